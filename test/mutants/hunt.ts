@@ -32,6 +32,8 @@ export interface HuntOptions {
   readonly jobs: number
   /** Number of seeds from the list of every build; null: all. */
   readonly seeds: number | null
+  /** Whether scenarios, properties and exhaustive tests are run, too. */
+  readonly withSuites: boolean
   /** Arguments of the runs with real processes, which follow one after another. */
   readonly soak: readonly (readonly string[])[]
 }
@@ -49,7 +51,7 @@ export async function hunt(options: HuntOptions): Promise<Hunt> {
   const began = performance.now()
   const first = await runSeeds(options, { from: 0, to: FIRST_SEEDS })
   let { count } = first
-  let caught = first.caught ?? (await runSuites(options.folder))
+  let caught = first.caught ?? (options.withSuites ? await runSuites(options.folder) : null)
   if (caught === null) {
     const others = await runSeeds(options, { from: FIRST_SEEDS, to: Number.POSITIVE_INFINITY })
     count += others.count

@@ -9,11 +9,12 @@ import { BAR, lineOf, type Row, tableOf, verdictOf } from './report.js'
 import { SavedHunts } from './saved.js'
 import { WorkingCopy } from './working-copy.js'
 
-const usage = `usage: npm run sim -- mutants [--only NAME,…] [--seeds N] [--jobs N] [--soak] [--save FILE]
+const usage = `usage: npm run sim -- mutants [--only NAME,…] [--seeds N] [--seeds-only] [--jobs N] [--soak] [--save FILE]
   Applies known bugs, one after the other, to a copy of this checkout, and shows which tests detect each: first some simulated seeds, then
   scenarios, properties and exhaustive tests, then the other seeds. Fails if less than ${BAR * 100} % are detected, or a patch no longer applies.
   --only NAME,…  only these bugs
   --seeds N      only the first N seeds of the list that every build runs (default: all)
+  --seeds-only   no other tests: shows what random simulation finds by itself
   --jobs N       number of processes that run seeds (default: one per core)
   --soak         tests with real processes, too, if nothing else detects a bug
   --save FILE    stores the results in FILE; those that it already has for the same patch and sources are not repeated
@@ -24,6 +25,7 @@ const { values } = parseArgs({
   options: {
     only: { type: 'string' },
     seeds: { type: 'string' },
+    'seeds-only': { type: 'boolean', default: false },
     jobs: { type: 'string' },
     soak: { type: 'boolean', default: false },
     save: { type: 'string' },
@@ -60,7 +62,7 @@ async function main(): Promise<number> {
 }
 
 function volume(): string {
-  return `${values.seeds ?? 'all'} seeds${values.soak ? ', soak' : ''}`
+  return `${values.seeds ?? 'all'} seeds${values['seeds-only'] ? ' only' : ''}${values.soak ? ', soak' : ''}`
 }
 
 async function rowOf(copy: WorkingCopy, mutant: Mutant): Promise<Row> {
@@ -68,7 +70,8 @@ async function rowOf(copy: WorkingCopy, mutant: Mutant): Promise<Row> {
   if (failure !== null) return { mutant, failure }
   const jobs = values.jobs === undefined ? availableParallelism() : wholeNumber('jobs', values.jobs)
   const seeds = values.seeds === undefined ? null : wholeNumber('seeds', values.seeds)
-  return { mutant, hunt: await hunt({ folder: copy.folder, jobs, seeds, soak: values.soak ? blackBox : [] }) }
+  const soak = values.soak ? blackBox : []
+  return { mutant, hunt: await hunt({ folder: copy.folder, jobs, seeds, withSuites: !values['seeds-only'], soak }) }
 }
 
 function named(all: readonly Mutant[], names: readonly string[]): readonly Mutant[] {
