@@ -1,0 +1,63 @@
+const KiB = 1024
+const MiB = 1024 * KiB
+
+const defaults = {
+  /** A commit of an entity, a snapshot with what it owes, the arguments of a call, the value of a view. */
+  rowBytesMax: 900 * KiB,
+  /** A snapshot is written once the commits since the last one outweigh it, and have at least this size. */
+  snapshotAfterBytes: 4 * KiB,
+  /** Steps of a group are gathered into one batch up to this size (one larger step still travels alone). */
+  commitBytesMax: 1 * MiB,
+  commitRowsMax: 990,
+  /** Calls and queries that wait in one group; above it new ones are refused with OVERLOADED. */
+  groupCallsMax: 10_000,
+  /** The same for the bytes of waiting arguments and rows, over all groups of a host. */
+  hostBytesMax: 128 * MiB,
+  /** Open calls and queries of one caller; above it they fail with OVERLOADED. */
+  callerCallsMax: 131_072,
+  callerBytesMax: 256 * MiB,
+  /** Calls to one entity that travel in one request. */
+  requestCallsMax: 1_000,
+  /** Requests, replies and frames are cut near this size (one larger item still travels alone). */
+  messageBytesTarget: 1 * MiB,
+  /** Entities in the memory of a host; above it the least recently used ones leave. */
+  residentsMax: 100_000,
+  /** An entity that was not used for this long leaves memory. */
+  idleMs: 60_000,
+  /** Ids of calls stay in memory for once to twice this time; older ones are searched in the log. */
+  recentCallsMs: 2_000,
+  /** Logs that a host reads at the same time. */
+  logReadsMax: 128,
+  /** Steps kept for watchers that lag, per view and arguments. */
+  feedStepsMax: 64,
+  feedBytesMax: 1 * MiB,
+  /** Watchers that wait at one host. */
+  watchersMax: 100_000,
+  /** This many failures in a row park an entity. */
+  failuresMax: 5,
+  /** How far the time of a call may be ahead of the host's. */
+  sinceAheadMsMax: 2_000,
+  /** Times in the wake index are rounded down to this, and hosts read the index this often. Equal on all hosts. */
+  wakePeriodMs: 60_000,
+} as const
+
+export type AppLimitName = keyof typeof defaults
+
+/** The bounds of hosts and callers; sizes in bytes. Simulations draw them small. */
+export interface AppLimits extends Readonly<Record<AppLimitName, number>> {
+  /** Called when a limit is reached. For statistics only. */
+  met(limit: AppLimitName): void
+  /** Whether `amount` is above the limit; calls `met` if so. */
+  exceeds(limit: AppLimitName, amount: number): boolean
+}
+
+/** The limits of production. */
+export const appLimits: AppLimits = {
+  ...defaults,
+  met() {},
+  exceeds(limit, amount) {
+    const isAbove = amount > this[limit]
+    if (isAbove) this.met(limit)
+    return isAbove
+  },
+}

@@ -1,0 +1,140 @@
+/**
+ * The rows of an app in the store, all in msgpack. G is `[app, kind, group]`, so no split separates the rows of a group.
+ *
+ * | key | value |
+ * |---|---|
+ * | `[G]` | `Head` |
+ * | `[G, id]` | `Parked`, if it is |
+ * | `[G, id, -n]` | `Commit` n; a scan meets the newest first |
+ * | `[G, id, -n, 'state']` | `Snapshot` after commit n: after the first, then from time to time |
+ * | `[G, ['all'], id]`, `[G, ['parked'], id]` | null: indexes |
+ * | `[G, ['aside'], id, message id]` | `SetAside` |
+ * | `[G, ['wake'], ms, id]` | null: the entity may owe something from this time on |
+ * | `[[app], 'hosts', name]` | `HostRow` |
+ * | `[[app], 'kinds', kind]` | `KindRow` |
+ */
+import type { TupleElement } from '../base/tuple.js'
+import type { Outcome } from './outcome.js'
+import type { Message } from './types.js'
+
+export type GroupKey = readonly [app: string, kind: string, group: number]
+export type RowKey = readonly TupleElement[]
+
+/** Where an entity is stored. */
+export interface EntityKey {
+  readonly group: GroupKey
+  readonly id: string
+}
+
+/** The fence of a group: every batch of its owner checks and rewrites it. */
+export interface Head {
+  /** The claim that owns the group: `host name.number`. */
+  readonly by: string
+  /** Grows with every batch. */
+  readonly n: number
+  /** The highest shape that has claimed the group. */
+  readonly shape: number
+}
+
+export type StoredEvent = readonly [name: string, data?: unknown]
+
+/** A message from the commit that sends it until the commit that settles it. */
+export interface OwedMessage extends Message {
+  /** `kind/id#n.position`; the id of the call at the receiver. */
+  readonly id: string
+  /** Number and time of the commit that sent it. */
+  readonly n: number
+  readonly since: number
+}
+
+/** One step of an entity. Empty parts are left out. */
+export interface Commit {
+  /** Cluster time in milliseconds. Never below that of the commit before it, nor below `since` of its call. */
+  at: number
+  call?: { readonly id: string; readonly name: string; readonly caller: string | null }
+  /** Of the call. */
+  outcome?: Outcome
+  /** The timer that fired; it is no longer owed, unless `timers` sets it again. */
+  fired?: string
+  /** Id of the message that its receiver has answered; it is no longer owed. */
+  settled?: string
+  events?: StoredEvent[]
+  timers?: (readonly [name: string, dueMs: number | null])[]
+  sends?: OwedMessage[]
+  /** The time of the entity's wake row from now on; null: it has none. */
+  wake?: number | null
+}
+
+/** An entity after a commit. */
+export interface Snapshot {
+  readonly shape: number
+  readonly state: unknown
+  readonly timers: readonly (readonly [name: string, dueMs: number])[]
+  readonly messages: readonly OwedMessage[]
+  readonly wake: number | null
+  /** Time of commit 1. */
+  readonly created: number
+}
+
+export interface Parked {
+  readonly reason: string
+}
+
+/** A message that was refused with no handler to take it back, or whose outcome can't be known any more. */
+export interface SetAside {
+  readonly message: OwedMessage
+  readonly outcome: Outcome
+}
+
+/** Rewritten by its host every second. */
+export interface HostRow {
+  readonly address: string
+  readonly runs: readonly { readonly kind: string; readonly shape: number; readonly groups: number }[]
+  /** Groups that it owns, and entities in its memory. */
+  readonly groups: number
+  readonly residents: number
+}
+
+export interface KindRow {
+  readonly groups: number
+}
+
+/** A row to put, with its encoded value, or to delete (null). */
+export interface RowWrite {
+  readonly key: RowKey
+  readonly value: Uint8Array | null
+  /** Identifies the key within its group, if several steps may write it. */
+  readonly slot?: string
+}
+
+export type Index = 'all' | 'aside' | 'parked' | 'wake'
+
+export const keys = {
+  head: (group: GroupKey): RowKey => [group],
+  /** The key of `Parked`, and the prefix of the log. */
+  entity: ({ group, id }: EntityKey): RowKey => [group, id],
+  commit: ({ group, id }: EntityKey, n: number): RowKey => [group, id, -n],
+  snapshot: ({ group, id }: EntityKey, n: number): RowKey => [group, id, -n, 'state'],
+  index: (group: GroupKey, index: Index, ...rest: RowKey): RowKey => [group, [index], ...rest],
+  hosts: (app: string, ...name: [string] | []): RowKey => [[app], 'hosts', ...name],
+  kinds: (app: string, ...kind: [string] | []): RowKey => [[app], 'kinds', ...kind],
+}
+
+/** `kind/id` */
+export function nameOf({ group, id }: EntityKey): string {
+  return `${group[1]}/${id}`
+}
+
+/** The group of an entity. Part of the stored format. */
+export function groupNumber(id: string, groups: number): number {
+  return hash(id) % groups
+}
+
+/** 32 bits: FNV-1a over UTF-16 code units, then the finalizer of MurmurHash3. */
+export function hash(text: string): number {
+  let bits = 0x811c9dc5
+  for (let at = 0; at < text.length; at++) bits = Math.imul(bits ^ text.charCodeAt(at), 0x01000193)
+  bits = Math.imul(bits ^ (bits >>> 16), 0x85ebca6b)
+  bits = Math.imul(bits ^ (bits >>> 13), 0xc2b2ae35)
+  return (bits ^ (bits >>> 16)) >>> 0
+}

@@ -1,0 +1,94 @@
+import type { Patch } from '../entity/patch.js'
+import type { Arguments, Entity, EventOf, Result } from '../entity/types.js'
+
+export interface AppOptions {
+  /** Name of the app. Processes that open the same name in one cluster share its entities. */
+  readonly app: string
+  /** The kinds that this process hosts: definitions, or modules that export them. Default: none, it only calls. */
+  readonly runs?: readonly object[] | undefined
+  /** Default deadline of calls and queries, in milliseconds. Default 10,000; at most 600,000. */
+  readonly deadlineMs?: number | undefined
+}
+
+export interface HandleOptions {
+  /** Milliseconds until a call or query fails at the latest. Default: that of the app. */
+  readonly deadlineMs?: number | undefined
+  /** 'stale' lets `look` answer without asking the store whether the host still owns the entity. */
+  readonly consistency?: 'linearizable' | 'stale' | undefined
+  /**
+   * Makes a call safe to repeat, also from another process: of all calls of one caller to one entity with this key one
+   * runs, and all get its outcome. The form is `unique text@time`, with `app.nowMs()` from before the first try;
+   * `app.idempotencyKey()` makes one.
+   */
+  readonly idempotencyKey?: string | undefined
+}
+
+export interface WatchOptions {
+  /** The `n` of the last update that the watcher has. Default: a view begins with its value, events with the next. */
+  readonly from?: number | undefined
+  /** Ends the iteration, without an error. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** The name of a view with its arguments. */
+export type ViewCall<V, Name extends keyof V> = readonly [Name, ...Arguments<V[Name]>]
+
+/** The methods that every handle has. `n` is the number of a commit of the entity, from 1. */
+export interface HandleMethods<S, E, C, V> {
+  /** A handle whose commands see this name as `turn.caller`. It can't contain "/". */
+  as(caller: string): Handle<S, E, C, V>
+  /** A handle with other options. */
+  with(options: HandleOptions): Handle<S, E, C, V>
+  /** The value of a view. Linearizable: it reflects every call that was answered before. */
+  look<Name extends keyof V & string>(view: Name, ...args: Arguments<V[Name]>): Promise<Result<V[Name]>>
+  /**
+   * The state after commit `n` (default: the last), folded from the log.
+   * @throws HoldfastError BELOW_FLOOR, if `history` no longer reaches back to it.
+   */
+  at(n?: number): Promise<{ n: number; state: S }>
+  /**
+   * The value of a view, and again whenever it changes. Continues by itself when hosts fail. A watcher that lags, or
+   * whose host changed, skips to the present value.
+   */
+  watch<Name extends keyof V & string>(
+    options: WatchOptions & { readonly view: ViewCall<V, Name>; readonly as?: 'absolutes' },
+  ): AsyncIterable<{ n: number; value: Result<V[Name]> }>
+  /** The same as patches (RFC 6902) for `applyPatch`. The first one, and one that skips, replaces the whole value. */
+  watch<Name extends keyof V & string>(
+    options: WatchOptions & { readonly view: ViewCall<V, Name>; readonly as: 'deltas' },
+  ): AsyncIterable<{ n: number; patch: Patch }>
+  /**
+   * The events of every commit that has some, in order, none left out.
+   * @throws HoldfastError BELOW_FLOOR, if `history` no longer has the next commit.
+   */
+  watch(options: WatchOptions & { readonly as: 'events' }): AsyncIterable<{ n: number; events: EventOf<E>[] }>
+}
+
+/**
+ * One entity, with a method for each command. A call resolves once its step is on disk on a majority, and runs at most
+ * once. Calls of one app to one entity run in the order in which they were made. A call throws `Refused` or a
+ * HoldfastError; only after OUTCOME_UNKNOWN may it have run, or still run.
+ */
+export type Handle<S, E, C, V> = HandleMethods<S, E, C, V> & {
+  readonly [Name in keyof C]: (...args: Arguments<C[Name]>) => Promise<Result<C[Name]>>
+}
+
+/** The reducers, commands or views of a kind that is known only by name. */
+export type Untyped = Record<string, (first: never, ...args: unknown[]) => unknown>
+
+/** The entities of an app, wherever they run. */
+export interface App {
+  /** This process's name among the hosts; null if it runs nothing. */
+  readonly host: string | null
+  /** A handle; it costs nothing. An entity exists from its first call on. `id` has 1 to 256 characters. */
+  entity<S, E, C, V>(of: Entity<S, E, C, V>, id: string): Handle<S, E, C, V>
+  entity(kind: string, id: string): Handle<unknown, Untyped, Untyped, Untyped>
+  /** Lets a parked entity run again. Does nothing if it is not parked. */
+  unpark(of: Entity | string, id: string): Promise<void>
+  /** The cluster's time in milliseconds since the Unix epoch, as far as this process knows it. */
+  nowMs(): number
+  /** A new key for `with({ idempotencyKey })`. */
+  idempotencyKey(): string
+  /** Ends watchers, waits for open calls, and hands all groups to other hosts. Does not close `db`. */
+  close(): Promise<void>
+}
