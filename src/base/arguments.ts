@@ -10,6 +10,7 @@ const isObject = (value: unknown) => typeof value === 'object' && value !== null
 const kinds = {
   'a string': isString,
   'a number': (value: unknown) => Number.isFinite(value),
+  'a whole number': (value: unknown) => Number.isSafeInteger(value) && (value as number) >= 0,
   'a whole number from 1': (value: unknown) => Number.isSafeInteger(value) && (value as number) >= 1,
   'true or false': (value: unknown) => typeof value === 'boolean',
   'a string or an object': (value: unknown) => isString(value) || isObject(value),

@@ -133,6 +133,20 @@ export const errorCatalogue = {
     exit: 3,
     text: 'the caller cancelled the call before it was sent',
   },
+  COMMAND_FAILED: {
+    grpc: 'ABORTED',
+    mayHaveBeenApplied: 'no',
+    retry: 'never',
+    exit: 5,
+    text: 'the code of an entity threw an error',
+  },
+  PARKED: {
+    grpc: 'FAILED_PRECONDITION',
+    mayHaveBeenApplied: 'no',
+    retry: 'caller',
+    exit: 5,
+    text: 'the entity takes no calls until its code is mended',
+  },
   INTERNAL: {
     grpc: 'INTERNAL',
     mayHaveBeenApplied: 'unknown',

@@ -138,7 +138,7 @@ export class HoldfastClient implements Holdfast {
       checkOptions(kindOf(operation), operation)
       const codec = ('codec' in operation ? operation.codec : undefined) ?? options.codec ?? this.#codec
       if ('put' in operation) {
-        const value = encodeValue(operation.value, codec)
+        const value = encodeValue(operation.value, operation.asStored === true ? 'bytes' : codec)
         writes.push({ kind: 'put', key: encodeKey(operation.put), codec, value })
       } else if ('delete' in operation) writes.push({ kind: 'delete', key: encodeKey(operation.delete) })
       else if ('add' in operation) writes.push(this.#addition({ ...operation, codec }))

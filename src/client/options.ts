@@ -37,7 +37,7 @@ const known = {
   delete: { ...writes, ifVersion: 'definite', ifValue: 'definite' } satisfies Names<DeleteOptions>,
   add: { ...calls, codec: 'any' } satisfies Names<AddOptions>,
   batch: writes satisfies Names<BatchOptions>,
-  'put of a batch': { put: 'any', value: 'any', codec: 'any' } satisfies Names<Operation<'put'>>,
+  'put of a batch': { put: 'any', value: 'any', codec: 'any', asStored: 'any' } satisfies Names<Operation<'put'>>,
   'delete of a batch': { delete: 'any' } satisfies Names<Operation<'delete'>>,
   'add of a batch': { add: 'any', by: 'any', codec: 'any' } satisfies Names<Operation<'add'>>,
   'check of a batch': { check: 'any', codec: 'any', ...conditions } satisfies Names<Operation<'check'>>,

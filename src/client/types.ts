@@ -63,7 +63,7 @@ export interface BatchOptions extends CallLimits {
 }
 
 export type BatchOperation =
-  | { readonly put: KeyInput; readonly value: unknown; readonly codec?: Codec | undefined }
+  | ({ readonly put: KeyInput; readonly value: unknown; readonly codec?: Codec | undefined } & StoredOptions)
   | { readonly delete: KeyInput }
   | { readonly add: KeyInput; readonly by: number; readonly codec?: Codec | undefined }
   | ({ readonly check: KeyInput; readonly codec?: Codec | undefined } & ConditionOptions)

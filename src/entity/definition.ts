@@ -21,7 +21,18 @@ export interface Definition {
 }
 
 /** Methods of handles, and names that JavaScript looks up on any object. */
-export const RESERVED_NAMES: readonly string[] = ['as', 'at', 'look', 'watch', 'with', 'then', 'toJSON']
+export const RESERVED_NAMES: readonly string[] = [
+  'as',
+  'at',
+  'look',
+  'watch',
+  'with',
+  'then',
+  'toJSON',
+  'toString',
+  'valueOf',
+  'constructor',
+]
 
 const BRAND = Symbol.for('holdfast.entity')
 const GROUPS_DEFAULT = 256

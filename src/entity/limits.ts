@@ -22,11 +22,13 @@ const defaults = {
   messageBytesTarget: 1 * MiB,
   /** Entities in the memory of a host; above it the least recently used ones leave. */
   residentsMax: 100_000,
+  /** The same for the size of their snapshots. */
+  residentBytesMax: 256 * MiB,
   /** An entity that was not used for this long leaves memory. */
   idleMs: 60_000,
   /** Ids of calls stay in memory for once to twice this time; older ones are searched in the log. */
   recentCallsMs: 2_000,
-  /** Logs that a host reads at the same time. */
+  /** Logs of one kind that a host reads at the same time, but at least two per group. */
   logReadsMax: 128,
   /** Steps kept for watchers that lag, per view and arguments. */
   feedStepsMax: 64,

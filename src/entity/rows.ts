@@ -16,6 +16,7 @@
 import type { TupleElement } from '../base/tuple.js'
 import type { Outcome } from './outcome.js'
 import type { Message } from './types.js'
+import { encode } from './values.js'
 
 export type GroupKey = readonly [app: string, kind: string, group: number]
 export type RowKey = readonly TupleElement[]
@@ -89,7 +90,7 @@ export interface SetAside {
 /** Rewritten by its host every second. */
 export interface HostRow {
   readonly address: string
-  readonly runs: readonly { readonly kind: string; readonly shape: number; readonly groups: number }[]
+  readonly runs: readonly { readonly kind: string; readonly shape: number }[]
   /** Groups that it owns, and entities in its memory. */
   readonly groups: number
   readonly residents: number
@@ -137,4 +138,16 @@ export function hash(text: string): number {
   bits = Math.imul(bits ^ (bits >>> 16), 0x85ebca6b)
   bits = Math.imul(bits ^ (bits >>> 13), 0xc2b2ae35)
   return (bits ^ (bits >>> 16)) >>> 0
+}
+
+/** The value of index rows. */
+export const NO_VALUE = encode(null)
+
+/** The rows that park an entity; null lets it run again. */
+export function parkedRows(entity: EntityKey, parked: Parked | null): RowWrite[] {
+  const { group, id } = entity
+  return [
+    { key: keys.entity(entity), value: parked && encode(parked), slot: `mark ${id}` },
+    { key: keys.index(group, 'parked', id), value: parked && NO_VALUE, slot: `parked ${id}` },
+  ]
 }

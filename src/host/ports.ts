@@ -38,10 +38,10 @@ export interface Watchdog {
 
 export const noWatchdog: Watchdog = { enter() {}, leave() {} }
 
-/** The outside world of a host or caller. The wall clock is not part of it. */
+/** The outside world of a host or caller. The wall clock is never read. */
 export interface AppPorts {
   readonly db: Holdfast
-  readonly clock: Omit<Clock, 'wallMs'>
+  readonly clock: Clock
   /** Also the source of the names of hosts and the ids of calls: no two processes may get the same numbers. */
   readonly random: Random
   readonly network: HostNetwork

@@ -16,8 +16,8 @@ export interface HandleOptions {
   /** 'stale' lets `look` answer without asking the store whether the host still owns the entity. */
   readonly consistency?: 'linearizable' | 'stale' | undefined
   /**
-   * Makes a call safe to repeat, also from another process: of all calls of one caller to one entity with this key one
-   * runs, and all get its outcome. The form is `unique text@time`, with `app.nowMs()` from before the first try;
+   * Makes a call safe to repeat, also from another process: of all calls with the same key, caller, entity and command
+   * one runs, and all get its outcome. The form is `unique text@time`, with `app.nowMs()` from before the first try;
    * `app.idempotencyKey()` makes one.
    */
   readonly idempotencyKey?: string | undefined

@@ -47,6 +47,8 @@ const modules: Readonly<Record<string, Module>> = {
     imports: ['src/base', 'src/protocol', 'src/range'],
     files: ['src/transport/connector.ts'],
   },
+  'src/entity': { imports: ['src/base'], files: ['src/client/data/values.ts'] },
+  'src/host': { imports: ['src/base', 'src/entity'], types: ['src/client'], files: ['src/client/calls/wheel.ts'] },
   'src/server': COMPOSITION,
   'src/simulator': COMPOSITION,
   'src/testing': { imports: ['src/base', 'src/client', 'src/protocol', 'src/simulator'] },

@@ -1,0 +1,39 @@
+import { HoldfastError } from '../base/errors.js'
+import { decodeValue, encodeValue } from '../client/data/values.js'
+import type { AppLimits } from './limits.js'
+
+/** @throws HoldfastError INVALID_ARGUMENT, for what would not come back as it is. */
+export function encode(value: unknown): Uint8Array {
+  return encodeValue(value, 'msgpack')
+}
+
+export function decode<T>(bytes: Uint8Array): T {
+  return decodeValue(bytes, 'msgpack') as T
+}
+
+/**
+ * Encodes something that a user's code has made; `what` names it in errors.
+ * @throws HoldfastError INVALID_ARGUMENT, TOO_LARGE.
+ */
+export function encodeChecked(what: string, value: unknown, limits: AppLimits): Uint8Array {
+  let bytes: Uint8Array
+  try {
+    bytes = encode(value)
+  } catch (error) {
+    if (!(error instanceof HoldfastError)) throw error
+    const advice = 'use plain objects, arrays, strings, numbers, dates and bytes'
+    throw new HoldfastError(error.code, `${what} can't be stored: ${error.message}; ${advice}`)
+  }
+  if (!limits.exceeds('rowBytesMax', bytes.length)) return bytes
+  const advice = `expected at most ${limits.rowBytesMax}: keep less in it, or spread it over several entities`
+  throw new HoldfastError('TOO_LARGE', `${what} would take ${bytes.length} bytes; ${advice}`)
+}
+
+/** Returns what a user's function has returned, unless that is a promise. */
+export function synchronous(what: string, result: unknown): unknown {
+  if (typeof (result as PromiseLike<unknown> | null)?.then !== 'function') return result
+  // Its rejection must not end the process.
+  void (result as PromiseLike<unknown>).then(undefined, () => {})
+  const advice = 'it must be synchronous: wait outside of the entity, and pass the result to a command'
+  throw new HoldfastError('COMMAND_FAILED', `${what} returned a promise; ${advice}`)
+}

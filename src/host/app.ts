@@ -1,0 +1,176 @@
+import { expectOptions } from '../base/arguments.js'
+import { type Random, randomBelow } from '../base/ports.js'
+import { type Definition, definitionOf, definitionsIn, expectId, expectName } from '../entity/definition.js'
+import { messageOf } from '../entity/outcome.js'
+import { keys } from '../entity/rows.js'
+import { EntityHandle, expectDeadline, type HandleContext, type HandleSettings } from './caller/handle.js'
+import { Requests } from './caller/requests.js'
+import type { Target } from './messages.js'
+import { Owner } from './owner/owner.js'
+import type { AppPorts, HostListener } from './ports.js'
+import { HEARTBEAT_MS, registerKind } from './routing/directory.js'
+import { Inbound } from './routing/inbound.js'
+import { BEAT_MS } from './routing/link.js'
+import { Router } from './routing/router.js'
+import { coalesced, every } from './timing.js'
+import type { App, AppOptions } from './types.js'
+
+const DEADLINE_MS = 10_000
+/** How long a host that stops waits for the store, for its last batches and again to remove its row. */
+const LEAVE_MS = 3_000
+
+/**
+ * Opens an app over the given ports: a caller, and with `runs` also a host.
+ * @throws HoldfastError INVALID_ARGUMENT, or the error of the store if it can't be reached.
+ */
+export async function openApp(ports: AppPorts, options: AppOptions): Promise<App> {
+  expectOptions(options, { app: 'a string', runs: 'an array or nothing', deadlineMs: 'a number or nothing' })
+  const { app: name, runs = [], deadlineMs = DEADLINE_MS } = options
+  expectName('app', name)
+  expectDeadline(deadlineMs)
+  const definitions = definitionsIn(runs)
+  const app = new OpenApp(ports, name, deadlineMs)
+  try {
+    await app.start(definitions)
+  } catch (error) {
+    await app.close()
+    throw error
+  }
+  return app
+}
+
+interface Hosting {
+  readonly owner: Owner
+  readonly inbound: Inbound
+  readonly listener: HostListener
+}
+
+class OpenApp implements App {
+  readonly #ports: AppPorts
+  readonly #router: Router
+  readonly #context: HandleContext
+  readonly #settings: HandleSettings
+  readonly #stops: (() => void)[] = []
+  #hosting: Hosting | null = null
+  #isLeaving = false
+  #isStoreSilent = false
+  #closed: Promise<void> | null = null
+
+  constructor(ports: AppPorts, name: string, deadlineMs: number) {
+    const prefix = randomName(ports.random, 16)
+    let calls = 0
+    this.#ports = ports
+    this.#router = new Router(ports, name)
+    this.#settings = { caller: null, deadlineMs, isStale: false, key: null }
+    this.#context = {
+      requests: new Requests(ports, this.#router),
+      limits: ports.limits,
+      polls: new Set(),
+      isClosed: false,
+      nowMs: () => this.nowMs(),
+      newCallId: () => prefix + ++calls,
+    }
+  }
+
+  get host(): string | null {
+    return this.#hosting?.owner.name ?? null
+  }
+
+  async start(definitions: ReadonlyMap<string, Definition>): Promise<void> {
+    const ports = this.#ports
+    const router = this.#router
+    if (definitions.size > 0) {
+      await Promise.all([...definitions.values()].map((each) => registerKind(ports.db, router.directory.app, each)))
+      const name = `h-${randomName(ports.random, 12)}`
+      const inbound = new Inbound(ports, name, router)
+      const listener = await ports.network.listen((connection) => inbound.accept(connection))
+      const owner = new Owner(ports, router, { name, definitions, onReleased: () => inbound.announce('released') })
+      this.#hosting = { owner, inbound, listener }
+    }
+    await this.#heartbeat()
+    router.setLocal(this.#hosting?.owner ?? null)
+    const heartbeat = coalesced(() => this.#heartbeat().catch((error) => this.#warnOnce(error)))
+    this.#stops.push(
+      every(ports.clock, HEARTBEAT_MS, () => void heartbeat()),
+      every(ports.clock, BEAT_MS, () => {
+        router.beat()
+        this.#hosting?.inbound.beat()
+      }),
+    )
+  }
+
+  entity(of: unknown, id: string): never {
+    return new EntityHandle(this.#context, targetOf(of, id), this.#settings) as never
+  }
+
+  async unpark(of: unknown, id: string): Promise<void> {
+    await this.#context.requests.query({ op: 'unpark', ...targetOf(of, id) }, this.#settings.deadlineMs).promise
+  }
+
+  nowMs(): number {
+    return this.#router.directory.nowMs()
+  }
+
+  idempotencyKey(): string {
+    return `${this.#context.newCallId()}@${this.nowMs()}`
+  }
+
+  close(): Promise<void> {
+    this.#closed ??= this.#close()
+    return this.#closed
+  }
+
+  async #close(): Promise<void> {
+    const context = this.#context
+    context.isClosed = true
+    for (const end of context.polls) end()
+    // First, as this may be the only host that can answer them.
+    await context.requests.drain()
+    this.#isLeaving = true
+    if (this.#hosting !== null) await this.#leave(this.#hosting)
+    for (const stop of this.#stops) stop()
+    this.#router.close()
+    this.#hosting?.inbound.close()
+    await this.#hosting?.listener.close()
+  }
+
+  async #leave({ owner, inbound }: Hosting): Promise<void> {
+    this.#router.setLocal(null)
+    inbound.announce('leaving')
+    await owner.close(LEAVE_MS)
+    inbound.announce('released')
+    // If the row stays, it grows old.
+    const key = keys.hosts(this.#router.directory.app, owner.name)
+    await this.#ports.db.delete(key, { deadlineMs: LEAVE_MS }).catch(() => {})
+  }
+
+  async #heartbeat(): Promise<void> {
+    const { directory } = this.#router
+    if (this.#isLeaving) return
+    if (this.#hosting !== null) {
+      const { owner, listener } = this.#hosting
+      const runs = [...owner.definitions.values()].map(({ kind, shape }) => ({ kind, shape }))
+      const sizes = { groups: owner.groups.size, residents: owner.memory.residents }
+      await directory.publish(owner.name, { address: listener.address, runs, ...sizes })
+    }
+    await directory.refresh()
+    this.#isStoreSilent = false
+  }
+
+  #warnOnce(error: unknown): void {
+    if (this.#isStoreSilent || this.#isLeaving) return
+    this.#isStoreSilent = true
+    this.#ports.logger.log('warn', `the app ${this.#router.directory.app} can't reach the store: ${messageOf(error)}`)
+  }
+}
+
+function targetOf(of: unknown, id: string): Target {
+  if (typeof of === 'string') expectName('the kind', of)
+  expectId('the id', id)
+  return { kind: typeof of === 'string' ? of : definitionOf(of).kind, id }
+}
+
+/** Five random bits per character. */
+function randomName(random: Random, length: number): string {
+  return Array.from({ length }, () => randomBelow(random, 32).toString(32)).join('')
+}

@@ -1,0 +1,141 @@
+/** What callers and hosts say to each other. A frame is an array of `Envelope`s in msgpack. */
+import { assertNever } from '../base/assert.js'
+import { type ErrorCode, HoldfastError } from '../base/errors.js'
+import type { Call } from '../entity/machine.js'
+import { messageOf } from '../entity/outcome.js'
+
+export const PROTOCOL = 1
+
+export interface Target {
+  readonly kind: string
+  readonly id: string
+}
+
+/** Runs calls in order. The host may answer only the first ones; it has not run the others. */
+export interface CallsRequest extends Target {
+  readonly op: 'calls'
+  readonly calls: readonly Call[]
+}
+
+export interface LookRequest extends Target {
+  readonly op: 'look'
+  readonly view: string
+  readonly args: Uint8Array
+  readonly isStale: boolean
+}
+
+/** A watcher asks for what came after commit `after`. So one that does not read costs nothing. */
+export interface PollRequest extends Target {
+  readonly op: 'poll'
+  /** Null: events. */
+  readonly view: string | null
+  readonly args: Uint8Array
+  /** Null: the present. */
+  readonly after: number | null
+  /** Asks for patches, if this is the feed from which the watcher has its value. */
+  readonly patchesOf: string | null
+  /** The first poll of a watcher is linearizable, and does not wait for a change. */
+  readonly isFirst: boolean
+}
+
+export type Request =
+  | CallsRequest
+  | LookRequest
+  | PollRequest
+  | (Target & { readonly op: 'state'; readonly n: number | null })
+  | (Target & { readonly op: 'unpark' })
+
+/** `bytes`: the events, the `Outcome` of a view, or a patch to the one before. */
+export interface Update {
+  readonly n: number
+  readonly bytes: Uint8Array
+  readonly isPatch?: true
+}
+
+export interface Failure {
+  readonly is: 'failure'
+  readonly code: ErrorCode
+  readonly message: string
+  /** The calls of the request may have been committed. */
+  readonly mayHaveRun?: true
+  /** Only hosts with at least this shape can serve the group. */
+  readonly shape?: number
+}
+
+export type Success =
+  | { readonly is: 'outcomes'; readonly outcomes: readonly Uint8Array[] }
+  | { readonly is: 'updates'; readonly feed: string; readonly updates: readonly Update[]; readonly upTo: number }
+
+export type Reply = Success | Failure
+export type Respond = (reply: Reply) => void
+
+export type Envelope =
+  /** First on a connection. `to` tells a host from a later one at the same address; `from`: the sender, if a host. */
+  | readonly ['hello', protocol: number, to: string, from: string | null]
+  | readonly ['request', number: number, request: Request, shape: number]
+  | readonly ['reply', number: number, reply: Reply]
+  /** 'released': the host has handed groups on. 'leaving': it takes no more requests. */
+  | readonly ['ping' | 'pong' | 'released' | 'leaving']
+
+export function failure({ code, message }: { code: ErrorCode; message: string }): Failure {
+  return { is: 'failure', code, message }
+}
+
+/** CANCELLED here means that the host's client was closed, which another host may make up for. */
+export function failureOf(error: unknown): Failure {
+  if (!(error instanceof HoldfastError)) return failure({ code: 'INTERNAL', message: messageOf(error) })
+  return error.code === 'CANCELLED' ? unavailable(error.message) : failure(error)
+}
+
+export function unavailable(message: string): Failure {
+  return failure({ code: 'UNAVAILABLE', message })
+}
+
+/** The fields of an item, besides names and payloads. */
+const ITEM_BYTES = 64
+
+/** About the encoded size; a character takes up to three bytes. */
+export function callBytes({ id, name, caller, args }: Call): number {
+  return ITEM_BYTES + 3 * (id.length + name.length + (caller?.length ?? 0)) + args.length
+}
+
+export function requestBytes(request: Request): number {
+  const bytes = 2 * ITEM_BYTES + 3 * request.id.length
+  if (request.op === 'calls') return request.calls.reduce((sum, call) => sum + callBytes(call), bytes)
+  return 'args' in request ? bytes + 3 * (request.view?.length ?? 0) + request.args.length : bytes
+}
+
+export function replyBytes(reply: Reply): number {
+  switch (reply.is) {
+    case 'outcomes':
+      return reply.outcomes.reduce((sum, { length }) => sum + length, ITEM_BYTES)
+    case 'updates':
+      return reply.updates.reduce((sum, { bytes }) => sum + ITEM_BYTES + bytes.length, ITEM_BYTES)
+    case 'failure':
+      return ITEM_BYTES + 3 * reply.message.length
+    default:
+      return assertNever(reply)
+  }
+}
+
+/** Whether something from the network has the form of a request. */
+export function isRequest(request: Request): boolean {
+  const isText = (text: unknown) => typeof text === 'string' && text.length <= 1_024 && text.isWellFormed()
+  const isNumber = (n: number | null) => n === null || (Number.isSafeInteger(n) && n >= 0)
+  const isCall = ({ id, since, name, caller, args }: Call) => {
+    return isText(id) && isText(name) && isText(caller ?? '') && isNumber(since) && args instanceof Uint8Array
+  }
+  if (!isText(request.kind) || !isText(request.id)) return false
+  switch (request.op) {
+    case 'calls':
+      return request.calls.every(isCall)
+    case 'look':
+      return isText(request.view) && request.args instanceof Uint8Array
+    case 'poll':
+      return isText(request.view ?? '') && request.args instanceof Uint8Array && isNumber(request.after)
+    case 'state':
+      return isNumber(request.n)
+    default:
+      return request.op === 'unpark'
+  }
+}

@@ -1,0 +1,250 @@
+import type { Definition } from '../../entity/definition.js'
+import { messageOf } from '../../entity/outcome.js'
+import { type EntityKey, type GroupKey, type Head, keys, type RowKey } from '../../entity/rows.js'
+import { failure, type Reply, type Request, type Respond, requestBytes, unavailable } from '../messages.js'
+import type { AppPorts } from '../ports.js'
+import type { Router } from '../routing/router.js'
+import { persist } from '../timing.js'
+import { Commits } from './commits.js'
+import { Fence, Fenced } from './fence.js'
+import { Resident } from './resident.js'
+
+/** What a group needs from its host. */
+export interface GroupHost {
+  readonly ports: AppPorts
+  readonly router: Router
+  /** What waits in all groups together. */
+  readonly load: { bytes: number; watchers: number }
+  /** Calls `group.takeConfirmations` in the next tick. */
+  confirmSoon(group: Group): void
+  trimSoon(entity: EntityKey, beforeMs: number): void
+  /** The estimated size of the entities in memory has grown. */
+  onGrown(residents: number, bytes: number): void
+  /** The claim has ended; `error` is null if it was released. */
+  onEnded(group: Group, error: unknown): void
+}
+
+/** One claim of a group on this host, with the entities that it has in memory. If it ends, all of that is dropped. */
+export class Group {
+  readonly host: GroupHost
+  readonly definition: Definition
+  readonly key: GroupKey
+  readonly fence: Fence
+  readonly commits: Commits
+  readonly residents = new Map<string, Resident>()
+  /** Entities take steps only while it is 'owned'. */
+  phase: 'claiming' | 'owned' | 'releasing' | 'ended' = 'claiming'
+  /** Entities with a step in the batch that was just committed. */
+  readonly justCommitted = new Set<Resident>()
+  readonly #open = new Set<Respond>()
+  readonly #alarms = new Map<string, { readonly atMs: number; readonly cancel: () => void }>()
+  /** Entities whose alarm has come, and that are not in memory. They are loaded one by one, beside callers' reads. */
+  readonly #sleepers = new Set<string>()
+  readonly #reads: (() => void)[] = []
+  #readsOpen = 0
+  #isWaking = false
+  #confirmations: (() => void)[] = []
+  #calls = 0
+  #cancelClaim = () => {}
+
+  constructor(host: GroupHost, definition: Definition, key: GroupKey, by: string) {
+    this.host = host
+    this.definition = definition
+    this.key = key
+    this.fence = new Fence(host.ports, key, { by, shape: definition.shape })
+    this.commits = new Commits(host.ports, this.fence, host.load, {
+      onError: this.end,
+      onCommitted: () => {
+        for (const resident of this.justCommitted) if (this.phase !== 'ended') resident.onCommitted()
+        this.justCommitted.clear()
+      },
+    })
+  }
+
+  claim(inMs: number): void {
+    const claim = async () => {
+      await this.fence.claim()
+      if (this.phase !== 'claiming') return
+      this.phase = 'owned'
+      this.#startReads()
+      this.readWakeRows()
+    }
+    this.#cancelClaim = this.host.ports.clock.setTimer(inMs, () => void claim().catch(this.end))
+  }
+
+  serve(request: Request, respond: Respond): void {
+    const { load, ports } = this.host
+    if (this.phase === 'releasing') return respond(unavailable('the group is moving to another host'))
+    const bytes = requestBytes(request)
+    const watchers = request.op === 'poll' ? 1 : 0
+    const calls = request.op === 'calls' ? request.calls.length : 1 - watchers
+    const isFull =
+      watchers > 0
+        ? ports.limits.exceeds('watchersMax', load.watchers + 1)
+        : this.#calls > 0 && ports.limits.exceeds('groupCallsMax', this.#calls + calls)
+    if (isFull || ports.limits.exceeds('hostBytesMax', load.bytes)) {
+      return respond(
+        failure({ code: 'OVERLOADED', message: `too much is waiting at the host of this ${request.kind}` }),
+      )
+    }
+    const respondOnce = (reply: Reply) => {
+      if (!this.#open.delete(respondOnce)) return
+      this.#calls -= calls
+      load.watchers -= watchers
+      load.bytes -= bytes
+      respond(reply)
+    }
+    this.#open.add(respondOnce)
+    this.#calls += calls
+    load.watchers += watchers
+    load.bytes += bytes
+    try {
+      this.#resident(request.id).serve(request, respondOnce)
+    } catch (error) {
+      this.end(error)
+    }
+  }
+
+  /** Calls `action` once the store has shown that the group was still owned at some moment after this call. */
+  confirm(action: () => void): void {
+    if (this.commits.isGathering) this.commits.afterAll(action)
+    else if (this.#confirmations.push(action) === 1) this.host.confirmSoon(this)
+  }
+
+  /** Returns what has to be called with the head, which must be read after this call. */
+  takeConfirmations(): (head: Head | undefined) => void {
+    const actions = this.#confirmations
+    this.#confirmations = []
+    return (head) => {
+      if (head?.by !== this.fence.by) this.end(new Fenced(head))
+      for (const action of actions) if (this.phase !== 'ended') action()
+    }
+  }
+
+  /**
+   * Reads from the store, a few reads at a time, and only once the claim is acknowledged: until then the previous owner
+   * may add commits. No callback is called once the group is no longer owned.
+   */
+  read<T>(read: () => Promise<T>, then: { done(value: T): void; failed(error: unknown): void }): void {
+    const isOwned = () => this.phase === 'owned'
+    const finish = (action: () => void) => {
+      this.#readsOpen--
+      this.#startReads()
+      if (isOwned()) action()
+    }
+    this.#reads.push(() => {
+      persist(this.host.ports, isOwned, read)
+        .then(
+          (value) => finish(() => then.done(value)),
+          (error) => finish(() => then.failed(error)),
+        )
+        .catch(this.end)
+    })
+    this.#startReads()
+  }
+
+  /** Sets alarms for the entities that may owe something before the next call of this. */
+  readWakeRows(): void {
+    const read = async () => {
+      for await (const { ms, id } of wakeRows(this.host, this.key)) {
+        if (this.phase !== 'owned') return
+        this.wakeAt(id, ms)
+      }
+    }
+    this.read(read, { done() {}, failed: this.end })
+  }
+
+  /** Has the entity look at what it owes at this cluster time or earlier. Far times are left to its wake row. */
+  wakeAt(id: string, atMs: number): void {
+    const { clock, limits } = this.host.ports
+    const known = this.#alarms.get(id)
+    if (this.phase !== 'owned' || (known !== undefined && known.atMs <= atMs)) return
+    const inMs = atMs - this.nowMs()
+    if (inMs > 2 * limits.wakePeriodMs) return limits.met('wakePeriodMs')
+    known?.cancel()
+    const cancel = clock.setTimer(Math.max(1, inMs), () => {
+      this.#alarms.delete(id)
+      try {
+        const resident = this.residents.get(id)
+        if (resident !== undefined) return resident.attend()
+        this.#sleepers.add(id)
+        this.#wakeNext()
+      } catch (error) {
+        this.end(error)
+      }
+    })
+    this.#alarms.set(id, { atMs, cancel })
+  }
+
+  nowMs(): number {
+    return this.host.router.directory.nowMs()
+  }
+
+  /** Takes no more steps, answers those taken, and ends. */
+  release(): void {
+    if (this.phase === 'releasing' || this.phase === 'ended') return
+    this.phase = 'releasing'
+    this.commits.afterAll(() => this.end(null))
+  }
+
+  /** Sends all callers on. The next owner finds their calls in the log, or runs them. */
+  readonly end = (error: unknown): void => {
+    if (this.phase === 'ended') return
+    const mayHaveRun = error !== null && this.phase !== 'claiming'
+    this.phase = 'ended'
+    this.fence.isOver = true
+    this.#cancelClaim()
+    this.commits.discard()
+    for (const { cancel } of this.#alarms.values()) cancel()
+    this.host.onEnded(this, error)
+    const reply = unavailable(error === null ? 'the group has moved to another host' : messageOf(error))
+    for (const respond of this.#open) respond(mayHaveRun ? { ...reply, mayHaveRun } : reply)
+  }
+
+  #resident(id: string): Resident {
+    let resident = this.residents.get(id)
+    if (resident === undefined) {
+      resident = new Resident(this, id)
+      this.residents.set(id, resident)
+      this.host.onGrown(1, 0)
+    }
+    return resident
+  }
+
+  /** The bound is divided among the groups, so that a range without a leader holds up only its own. */
+  #startReads(): void {
+    const { limits } = this.host.ports
+    while (this.phase === 'owned' && this.#reads.length > 0) {
+      if (this.#readsOpen >= 2 && limits.exceeds('logReadsMax', this.#readsOpen * this.definition.groups)) return
+      this.#readsOpen++
+      this.#reads.shift()!()
+    }
+  }
+
+  /** An entity looks at what it owes whenever it was loaded. */
+  #wakeNext(): void {
+    for (const id of this.#sleepers) {
+      if (this.#isWaking) return
+      this.#sleepers.delete(id)
+      if (this.residents.has(id)) continue
+      this.#isWaking = true
+      this.#resident(id).whenLoaded(() => {
+        this.#isWaking = false
+        this.#wakeNext()
+      })
+    }
+  }
+}
+
+/** The wake rows of a group up to two periods ahead, earliest first. */
+export async function* wakeRows(
+  { ports, router }: GroupHost,
+  group: GroupKey,
+  limit = Number.POSITIVE_INFINITY,
+): AsyncGenerator<{ ms: number; id: string }> {
+  const end = keys.index(group, 'wake', router.directory.nowMs() + 2 * ports.limits.wakePeriodMs)
+  for await (const { key } of ports.db.scan({ start: keys.index(group, 'wake'), end, limit, keysOnly: true })) {
+    const [, , ms, id] = key as RowKey
+    yield { ms: ms as number, id: id as string }
+  }
+}

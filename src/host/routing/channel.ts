@@ -1,0 +1,69 @@
+import { Packr } from 'msgpackr'
+import { messageOf } from '../../entity/outcome.js'
+import type { Envelope } from '../messages.js'
+import type { AppPorts, HostConnection, HostConnectionEvents } from '../ports.js'
+
+/** Records: the names of fields stand once in each frame. */
+const packr = new Packr({ useRecords: true })
+
+interface ChannelEvents {
+  /** Throws to end the connection. */
+  onEnvelope(envelope: Envelope): void
+  onClose(reason: string): void
+}
+
+/** Envelopes over a connection. Those of one tick travel in one frame. */
+export class Channel implements HostConnectionEvents {
+  /** Counted up by the owner of the channel, and reset by every frame. Not a time: this process may have been paused. */
+  silentBeats = 0
+  readonly #ports: AppPorts
+  readonly #events: ChannelEvents
+  readonly #connection: HostConnection
+  #unsent: Envelope[] = []
+  #unsentBytes = 0
+  #isClosed = false
+
+  /** `to`: an address, or a connection that was accepted. */
+  constructor(ports: AppPorts, to: string | HostConnection, events: ChannelEvents) {
+    this.#ports = ports
+    this.#events = events
+    this.#connection = typeof to === 'string' ? ports.network.connect(to, this) : to
+  }
+
+  send(envelope: Envelope, bytes = 0): void {
+    if (this.#isClosed) return
+    if (this.#ports.limits.exceeds('messageBytesTarget', this.#unsentBytes + bytes)) this.#flush()
+    if (this.#unsent.push(envelope) === 1) this.#ports.clock.defer(() => this.#flush())
+    this.#unsentBytes += bytes
+  }
+
+  close(reason: string): void {
+    if (this.#isClosed) return
+    this.#flush()
+    this.#isClosed = true
+    this.#connection.close()
+    this.#events.onClose(reason)
+  }
+
+  onFrame(frame: Uint8Array): void {
+    this.silentBeats = 0
+    try {
+      for (const envelope of packr.unpack(frame) as Envelope[]) if (!this.#isClosed) this.#events.onEnvelope(envelope)
+    } catch (error) {
+      this.#ports.logger.log('warn', `a connection is closed because of its last frame: ${messageOf(error)}`, { error })
+      this.close(messageOf(error))
+    }
+  }
+
+  onClose(error: Error): void {
+    this.#unsent = []
+    this.close(error.message)
+  }
+
+  #flush(): void {
+    if (this.#unsent.length === 0) return
+    this.#connection.send(packr.pack(this.#unsent))
+    this.#unsent = []
+    this.#unsentBytes = 0
+  }
+}

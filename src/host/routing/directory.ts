@@ -1,0 +1,117 @@
+import { HoldfastError } from '../../base/errors.js'
+import type { Version } from '../../base/ids.js'
+import { versionMs } from '../../base/version.js'
+import type { Holdfast } from '../../client/types.js'
+import type { Definition } from '../../entity/definition.js'
+import { type HostRow, type KindRow, keys, type RowKey } from '../../entity/rows.js'
+import type { AppPorts } from '../ports.js'
+import { coalesced } from '../timing.js'
+
+/** Hosts write their rows this often, and everybody reads them. */
+export const HEARTBEAT_MS = 1_000
+/** A host whose row is this much older than the newest one is gone. */
+export const GONE_AFTER_MS = 3_000
+const DELETED_AFTER_MS = 60_000
+const TIME_SAMPLES = 8
+
+export interface Listing {
+  /** By name, with the cluster time of the row. */
+  readonly hosts: ReadonlyMap<string, HostRow & { readonly writtenMs: number }>
+  /** Numbers of groups, by kind. */
+  readonly kinds: ReadonlyMap<string, number>
+}
+
+/** The hosts and kinds of an app. */
+export async function readListing(db: Holdfast, app: string): Promise<Listing> {
+  const hosts = new Map<string, HostRow & { writtenMs: number }>()
+  const kinds = new Map<string, number>()
+  for await (const { key, value, version } of db.scan({ start: keys.hosts(app), end: [...keys.kinds(app), 0] })) {
+    const [, table, name] = key as RowKey
+    if (table === 'hosts')
+      hosts.set(name as string, { ...(value as HostRow), writtenMs: versionMs(version as Version) })
+    if (table === 'kinds') kinds.set(name as string, (value as KindRow).groups)
+  }
+  return { hosts, kinds }
+}
+
+/** @throws HoldfastError INVALID_ARGUMENT, if the kind exists with another number of groups. */
+export async function registerKind(db: Holdfast, app: string, { kind, groups }: Definition): Promise<void> {
+  const key = keys.kinds(app, kind)
+  try {
+    await db.put(key, { groups } satisfies KindRow, { ifAbsent: true, codec: 'msgpack' })
+  } catch (error) {
+    if (!(error instanceof HoldfastError) || error.code !== 'CONDITION_FAILED') throw error
+    const fixed = (await db.get<KindRow>(key))?.groups
+    if (fixed === groups) return
+    const advice = `say groups: ${fixed}, or give the app or the kind another name`
+    const problem = `${kind} of the app ${app} is stored in ${fixed} groups, not ${groups}`
+    throw new HoldfastError('INVALID_ARGUMENT', `${problem}; ${advice}`)
+  }
+}
+
+/** Which hosts are alive, and the cluster's time. Both follow from the versions of the hosts' rows, not from a clock. */
+export class Directory {
+  readonly app: string
+  /** The name under which this process has published itself. */
+  self: string | null = null
+  /** The hosts that are alive. */
+  hosts: Listing['hosts'] = new Map()
+  kinds: Listing['kinds'] = new Map()
+  /** Resolves after a read that began after the call. */
+  readonly refresh = coalesced(async () => this.#take(await readListing(this.#ports.db, this.app)))
+  readonly #ports: AppPorts
+  readonly #onChange: () => void
+  /** Cluster time minus monotonic time. Each is too low by the time that its version took to get here. */
+  readonly #offsetsMs: number[] = []
+  #offsetMs = 0
+  #newestMs = 0
+  #resumedMs = 0
+  #obsolete: string | undefined
+
+  constructor(ports: AppPorts, app: string, onChange: () => void) {
+    this.#ports = ports
+    this.app = app
+    this.#onChange = onChange
+  }
+
+  /** Whole milliseconds; a little behind the cluster, never ahead. */
+  nowMs(): number {
+    return Math.floor(this.#ports.clock.monotonicMs() + this.#offsetMs)
+  }
+
+  /** Writes the row of this host. */
+  async publish(name: string, row: HostRow): Promise<void> {
+    const { db } = this.#ports
+    const obsolete = this.#obsolete === undefined || this.#obsolete === name ? [] : [this.#obsolete]
+    this.#obsolete = undefined
+    this.self = name
+    const { version } = await db.batch([
+      { put: keys.hosts(this.app, name), value: row, codec: 'msgpack' },
+      ...obsolete.map((other) => ({ delete: keys.hosts(this.app, other) })),
+    ])
+    this.#sampleTime(versionMs(version as Version))
+  }
+
+  #sampleTime(ms: number): void {
+    if (this.#offsetsMs.push(ms - this.#ports.clock.monotonicMs()) > TIME_SAMPLES) this.#offsetsMs.shift()
+    this.#offsetMs = Math.max(...this.#offsetsMs)
+  }
+
+  #take({ hosts, kinds }: Listing): void {
+    const before = this.hosts
+    const newestMs = Math.max(this.#newestMs, ...[...hosts.values()].map(({ writtenMs }) => writtenMs))
+    if (newestMs > this.#newestMs) this.#sampleTime(newestMs)
+    // After a pause of the store the first host that writes must not make all others look gone.
+    const hasPaused = newestMs - this.#newestMs > GONE_AFTER_MS - HEARTBEAT_MS
+    if (hasPaused) this.#resumedMs = newestMs
+    this.#newestMs = newestMs
+    const alive = [...hosts].filter(([name, { writtenMs }]) => {
+      if (writtenMs < newestMs - DELETED_AFTER_MS) this.#obsolete = name
+      return Math.max(writtenMs, before.has(name) ? this.#resumedMs : 0) >= newestMs - GONE_AFTER_MS
+    })
+    if (hasPaused) this.#obsolete = undefined
+    this.hosts = new Map(alive)
+    this.kinds = kinds
+    if (hasPaused || alive.length !== before.size || alive.some(([name]) => !before.has(name))) this.#onChange()
+  }
+}

@@ -1,0 +1,63 @@
+import { shown } from '../../base/arguments.js'
+import { type Envelope, isRequest, PROTOCOL, replyBytes } from '../messages.js'
+import type { AppPorts, HostConnection, HostConnectionEvents } from '../ports.js'
+import { Channel } from './channel.js'
+import type { Router } from './router.js'
+
+/** A caller pings at every beat. */
+const SILENT_BEATS_MAX = 150
+
+/** The connections that callers and other hosts have made to this host. */
+export class Inbound {
+  readonly #ports: AppPorts
+  readonly #name: string
+  readonly #router: Router
+  /** Each with whether it has said hello. */
+  readonly #channels = new Map<Channel, boolean>()
+  #isLeaving = false
+
+  constructor(ports: AppPorts, name: string, router: Router) {
+    this.#ports = ports
+    this.#name = name
+    this.#router = router
+  }
+
+  accept(connection: HostConnection): HostConnectionEvents {
+    const channel: Channel = new Channel(this.#ports, connection, {
+      onEnvelope: (envelope) => this.#take(channel, envelope),
+      onClose: () => this.#channels.delete(channel),
+    })
+    this.#channels.set(channel, false)
+    return channel
+  }
+
+  announce(notice: 'released' | 'leaving'): void {
+    this.#isLeaving ||= notice === 'leaving'
+    for (const [channel, isGreeted] of this.#channels) if (isGreeted) channel.send([notice])
+  }
+
+  beat(): void {
+    for (const channel of this.#channels.keys()) if (++channel.silentBeats > SILENT_BEATS_MAX) channel.close('silent')
+  }
+
+  close(): void {
+    for (const channel of this.#channels.keys()) channel.close('stopped')
+  }
+
+  #take(channel: Channel, envelope: Envelope): void {
+    if (envelope[0] === 'hello') {
+      const [, protocol, to, from] = envelope
+      if (protocol !== PROTOCOL) throw new Error(`its protocol is ${shown(protocol)}; expected ${PROTOCOL}`)
+      if (to !== this.#name || this.#isLeaving) return channel.close('the host is gone')
+      this.#channels.set(channel, true)
+      if (from !== null) this.#router.heardOf(from)
+      channel.send(['pong'])
+    } else if (this.#channels.get(channel) !== true) throw new Error('it did not begin with hello')
+    else if (envelope[0] === 'ping') channel.send(['pong'])
+    else if (envelope[0] === 'request') {
+      const [, number, request, shape] = envelope
+      if (!isRequest(request)) throw new Error('it has a malformed request')
+      this.#router.receive(request, shape, (reply) => channel.send(['reply', number, reply], replyBytes(reply)))
+    }
+  }
+}

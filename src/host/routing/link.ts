@@ -1,0 +1,100 @@
+import { type Envelope, PROTOCOL, type Request, type Respond, requestBytes, unavailable } from '../messages.js'
+import type { AppPorts } from '../ports.js'
+import { Channel } from './channel.js'
+
+/** Interval of pings. */
+export const BEAT_MS = 200
+/** A host that is silent for a second is passed over. */
+const SILENT_BEATS_MAX = 5
+/** Its connection is replaced only later, as a new one takes longer than a ping. */
+const DEAD_BEATS_MAX = 15
+
+/** The standing connection to one host, which also tells whether that host can be reached. */
+export class Link {
+  /** 'new': not heard from yet, and not silent for long; requests wait. */
+  state: 'new' | 'up' | 'down' = 'new'
+  /** Why it is down. */
+  problem = ''
+  readonly #ports: AppPorts
+  readonly #ends: { readonly address: string; readonly to: string; readonly from: string | null }
+  readonly #onChange: () => void
+  readonly #open = new Map<number, Respond>()
+  #unsent: (() => void)[] = []
+  #channel: Channel | null = null
+  #requests = 0
+  #isLeaving = false
+
+  /** `onChange`: the state has changed, or the host may have given up groups. */
+  constructor(ports: AppPorts, ends: { address: string; to: string; from: string | null }, onChange: () => void) {
+    this.#ports = ports
+    this.#ends = ends
+    this.#onChange = onChange
+    this.#dial()
+  }
+
+  /** Not while it is down. */
+  send(request: Request, shape: number, respond: Respond): void {
+    const number = ++this.#requests
+    this.#open.set(number, respond)
+    const send = () => this.#channel?.send(['request', number, request, shape], requestBytes(request))
+    if (this.state === 'up') send()
+    else this.#unsent.push(send)
+  }
+
+  beat(): void {
+    const channel = this.#channel
+    if (channel === null) return this.#dial()
+    channel.send(['ping'])
+    if (++channel.silentBeats >= DEAD_BEATS_MAX) channel.close('it does not answer')
+    else if (channel.silentBeats >= SILENT_BEATS_MAX) this.#fail('it does not answer')
+  }
+
+  close(): void {
+    this.#channel?.close('the connection was closed')
+  }
+
+  #dial(): void {
+    const { address, to, from } = this.#ends
+    this.#channel = new Channel(this.#ports, address, {
+      onEnvelope: (envelope) => this.#take(envelope),
+      onClose: (reason) => {
+        this.#channel = null
+        this.#fail(reason)
+      },
+    })
+    this.#channel.send(['hello', PROTOCOL, to, from])
+  }
+
+  #take(envelope: Envelope): void {
+    if (envelope[0] === 'reply') {
+      const respond = this.#open.get(envelope[1])
+      this.#open.delete(envelope[1])
+      respond?.(envelope[2])
+    } else if (envelope[0] === 'pong' && this.state !== 'up' && !this.#isLeaving) {
+      this.state = 'up'
+      for (const send of this.#unsent.splice(0)) send()
+      this.#onChange()
+    } else if (envelope[0] === 'leaving') {
+      // Open requests are still answered.
+      this.#isLeaving = true
+      this.#goDown('it is stopping')
+    } else if (envelope[0] === 'released') this.#onChange()
+  }
+
+  #fail(reason: string): void {
+    const wereSent = this.state !== 'new'
+    const open = [...this.#open.values()]
+    this.#open.clear()
+    this.#unsent = []
+    this.#goDown(reason)
+    const failure = unavailable(this.problem)
+    for (const respond of open) respond(wereSent ? { ...failure, mayHaveRun: true } : failure)
+  }
+
+  #goDown(reason: string): void {
+    this.problem = `host ${this.#ends.to} at ${this.#ends.address}: ${reason}`
+    if (this.state === 'down') return
+    this.state = 'down'
+    this.#onChange()
+  }
+}
