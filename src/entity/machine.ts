@@ -162,7 +162,7 @@ export class Machine {
     this.owed = new Owed()
     this.isStale = false
     // Commit 1 must be possible.
-    encodeChecked('the initial state', { ...this.#snapshot(), created: Number.MAX_SAFE_INTEGER }, this.limits)
+    encodeChecked('the initial state', { ...this.snapshot(), created: Number.MAX_SAFE_INTEGER }, this.limits)
   }
 
   #copyOfState(source: string, state: unknown): unknown {
@@ -282,7 +282,7 @@ export class Machine {
     const dueBytes = Math.min(Math.max(snapshotBytes, limits.snapshotAfterBytes), limits.rowBytesMax - snapshotBytes)
     if (this.#commitBytes < dueBytes) return null
     try {
-      const bytes = encodeChecked('the state, with the messages that it owes,', this.#snapshot(), limits)
+      const bytes = encodeChecked('the state, with the messages that it owes,', this.snapshot(), limits)
       if (this.n > 0) limits.met('snapshotAfterBytes')
       this.snapshotBytes = bytes.length
       this.#commitBytes = 0
@@ -293,7 +293,8 @@ export class Machine {
     }
   }
 
-  #snapshot(): Snapshot {
+  /** It shares the state. */
+  snapshot(): Snapshot {
     const { definition, state, owed, created } = this
     const messages = [...owed.messages.values()]
     return { shape: definition.shape, state, timers: [...owed.timers], messages, wake: owed.wake, created }

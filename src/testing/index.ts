@@ -55,3 +55,4 @@ export {
   type SimulateOptions,
   simulate,
 } from './simulate.js'
+export { type TestCalls, type TestEntity, testEntity } from './test-entity.js'

@@ -1,0 +1,129 @@
+import { expectArgument } from '../base/arguments.js'
+import { type Definition, definitionOf, expectId } from '../entity/definition.js'
+import { appLimits } from '../entity/limits.js'
+import { Machine, type Step } from '../entity/machine.js'
+import { type Outcome, Refused, refusalOf, replyOf } from '../entity/outcome.js'
+import { diff } from '../entity/patch.js'
+import type { Commit, EntityKey, Snapshot, StoredEvent } from '../entity/rows.js'
+import type { Arguments, Entity, EventOf, Message, Result } from '../entity/types.js'
+import { decode, encode, encodeChecked } from '../entity/values.js'
+import { EPOCH_MS } from '../simulator/world/process.js'
+
+/** The commands of an entity as synchronous functions. */
+export type TestCalls<C> = { readonly [Name in keyof C]: (...args: Arguments<C[Name]>) => Result<C[Name]> }
+
+export interface TestEntity<S, E, C, V> {
+  /** Calls without a caller. They throw what a real caller would get. */
+  readonly call: TestCalls<C>
+  /** Calls of this caller; `kind/id` stands for a message of that entity. */
+  as(caller: string): TestCalls<C>
+  look<Name extends keyof V & string>(view: Name, ...args: Arguments<V[Name]>): Result<V[Name]>
+  readonly state: S
+  /** All events so far. */
+  readonly events: readonly EventOf<E>[]
+  /** The messages that it has sent, unless they were refused. Nobody receives them. */
+  readonly messages: readonly Message[]
+  /** Lets this many milliseconds pass, and fires the timers that come due. */
+  advance(ms: number): void
+  /** Lets the receiver of the last message refuse it. */
+  refuseLast(code: string, details?: unknown): void
+}
+
+const TIMERS_AT_ONCE_MAX = 10_000
+
+/**
+ * One entity for a unit test, without a cluster. After every step it is loaded anew from its rows, and an error is thrown
+ * if that gives another state, or if the state can't be stored.
+ */
+export function testEntity<S, E, C, V>(of: Entity<S, E, C, V>, id = 'test'): TestEntity<S, E, C, V> {
+  expectId('the id', id)
+  return new LoneEntity(definitionOf(of), id) as unknown as TestEntity<S, E, C, V>
+}
+
+class LoneEntity {
+  readonly events: StoredEvent[] = []
+  readonly #definition: Definition
+  readonly #key: EntityKey
+  #machine: Machine
+  /** The snapshot after the last step. */
+  #stored: Uint8Array
+  #nowMs = EPOCH_MS
+
+  constructor(definition: Definition, id: string) {
+    this.#definition = definition
+    this.#key = { group: ['test', definition.kind, 0], id }
+    this.#machine = new Machine(definition, this.#key, null, appLimits)
+    this.#stored = encode(this.#machine.snapshot())
+  }
+
+  get state(): unknown {
+    return decode<Snapshot>(this.#stored).state
+  }
+
+  get messages(): Message[] {
+    return decode<Snapshot>(this.#stored).messages.map(({ kind, to, name, args }) => ({ kind, to, name, args }))
+  }
+
+  get call(): object {
+    return this.as(null)
+  }
+
+  as(caller: string | null): object {
+    const call = (name: string, ...given: unknown[]) => {
+      const args = encodeChecked('the arguments', given, appLimits)
+      const { step, outcome, failure } = this.#machine.call({ id: '', since: 0, name, caller, args }, this.#nowMs)
+      this.#take(() => step)
+      if (failure !== null) throw failure
+      return replyOf(decode<Outcome>(outcome))
+    }
+    return Object.fromEntries([...this.#definition.commands.keys()].map((name) => [name, call.bind(null, name)]))
+  }
+
+  look(view: string, ...args: unknown[]): unknown {
+    const outcome = this.#machine.view(view, encode(args))
+    this.#take(() => null)
+    return replyOf(decode<Outcome>(outcome))
+  }
+
+  advance(ms: number): void {
+    expectArgument('ms', ms, 'a whole number')
+    const endMs = this.#nowMs + ms
+    for (let atOnce = 0; this.#machine.owed.firstTimerMs <= endMs; atOnce++) {
+      const [name, dueMs] = [...this.#machine.owed.timers].sort(([, a], [, b]) => a - b)[0]!
+      if (dueMs > this.#nowMs) atOnce = 0
+      if (atOnce > TIMERS_AT_ONCE_MAX) throw new Error(`the timer ${name} is set again and again without a delay`)
+      this.#nowMs = dueMs
+      this.#take(() => this.#machine.fire(name, dueMs))
+    }
+    this.#nowMs = endMs
+  }
+
+  refuseLast(code: string, details?: unknown): void {
+    const message = [...this.#machine.owed.messages.values()].at(-1)
+    if (message === undefined) throw new Error('the entity owes no message')
+    this.#take(() => this.#machine.settle(message, refusalOf(new Refused(code, details)), this.#nowMs))
+  }
+
+  #take(takeStep: () => Step | null): void {
+    try {
+      const step = takeStep()
+      const loaded = this.#load(step === null ? [] : [decode<Commit>(encode(step.commit))])
+      const stored = encodeChecked('the state', loaded.snapshot(), appLimits)
+      const [difference] = this.#machine.isStale ? [] : diff(loaded.state, this.#machine.state)
+      if (difference !== undefined) {
+        const rule = 'only reducers may change it, and they must not use clocks or randomness'
+        throw new Error(`after a restart the state would differ at ${difference.path}: ${rule}`)
+      }
+      this.#stored = stored
+      this.events.push(...(step?.commit.events ?? []))
+    } finally {
+      this.#machine = this.#load([])
+    }
+  }
+
+  #load(commits: readonly Commit[]): Machine {
+    const { n, at } = this.#machine
+    const tail = { snapshot: decode<Snapshot>(this.#stored), commits, n, at, snapshotBytes: 0, commitBytes: 0 }
+    return new Machine(this.#definition, this.#key, tail, appLimits)
+  }
+}
