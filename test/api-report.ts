@@ -10,6 +10,7 @@ import { Extractor, ExtractorConfig, ExtractorLogLevel, type IConfigFile } from 
  */
 const ENTRIES = [
   { name: 'holdfast', folder: 'client', mentioned: true },
+  { name: 'holdfast-app', folder: 'app', mentioned: false },
   { name: 'holdfast-server', folder: 'server', mentioned: true },
   { name: 'holdfast-testing', folder: 'testing', mentioned: false },
 ]

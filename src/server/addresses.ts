@@ -32,7 +32,12 @@ export function addressHere({ host, port }: HostPort): string {
   return formatAddress({ host: here, port })
 }
 
-function isUnnamed(host: string): boolean {
+export function isLoopback(host: string): boolean {
+  return host === 'localhost' || host === '::1' || /^127(\.\d{1,3}){3}$/.test(host)
+}
+
+/** Whether it is a wildcard such as 0.0.0.0. */
+export function isUnnamed(host: string): boolean {
   return host === '0.0.0.0' || /^[0:]+$/.test(host)
 }
 
@@ -53,8 +58,7 @@ export function formatAddress({ host, port }: HostPort): string {
 
 /** Without TLS, anyone who reaches a port can read and write everything, so only loopback is allowed by default. */
 export function refuseOpenListener(name: string, { host, port }: HostPort, insecure: boolean): void {
-  const isLoopback = host === 'localhost' || host === '::1' || /^127(\.\d{1,3}){3}$/.test(host)
-  if (isLoopback || insecure) return
+  if (isLoopback(host) || insecure) return
   throw new HoldfastError(
     'NOT_PERMITTED',
     `${name} ${formatAddress({ host, port })} is outside loopback: connections are neither encrypted nor authenticated, ` +

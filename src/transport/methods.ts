@@ -26,6 +26,8 @@ const unary = (path: string): Method => method(path, false)
 
 export const streamMethods = { connect: method('/holdfast.v1.Stream/Connect', true) }
 
+export const hostMethods = { connect: method('/holdfast.app.v1.Host/Connect', true) }
+
 export const keyValueMethods = methodsOf('holdfast.v1.KeyValue', keyValueCalls)
 export const adminMethods = methodsOf('holdfast.v1.Admin', adminCalls)
 

@@ -71,7 +71,7 @@ function codeOf(status: grpc.status): ErrorCode {
  * grpc-js wraps socket errors in its own phrases, some with the time of day. This reduces them, so that the same
  * failure always has the same message.
  */
-function plain(details: string): string {
+export function plain(details: string): string {
   return details
     .replace(/^No connection established\. Last error: (?!null)(Error: )?/, '')
     .replace(/^The server does not implement the method .*/, 'a node answers here, but this is its port for others')

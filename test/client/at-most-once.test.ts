@@ -32,8 +32,8 @@ const afterRefusals: Record<ErrorCode, Ending> = {
   WRONG_CLUSTER: definite('WRONG_CLUSTER'),
   VERSION_TOO_FAR: definite('VERSION_TOO_FAR'),
   NOT_PERMITTED: definite('NOT_PERMITTED'),
-  COMMAND_FAILED: definite('NOT_PERMITTED'),
-  PARKED: definite('NOT_PERMITTED'),
+  COMMAND_FAILED: definite('COMMAND_FAILED'),
+  PARKED: definite('PARKED'),
   CANCELLED: definite('CANCELLED'),
   INTERNAL: { code: 'INTERNAL', mayHaveBeenApplied: true },
 }

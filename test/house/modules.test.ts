@@ -36,7 +36,7 @@ const modules: Readonly<Record<string, Module>> = {
   },
   'src/transport': {
     imports: ['src/base', 'src/protocol'],
-    types: ['src/raft', 'src/kv', 'src/replicas/ports.ts', 'src/client/ports.ts'],
+    types: ['src/raft', 'src/kv', 'src/replicas/ports.ts', 'src/client/ports.ts', 'src/host/ports.ts'],
     files: ['src/kv/types.ts', 'src/raft/types.ts'],
   },
   'src/replicas': {
@@ -46,6 +46,10 @@ const modules: Readonly<Record<string, Module>> = {
   'src/client': {
     imports: ['src/base', 'src/protocol', 'src/range'],
     files: ['src/transport/connector.ts'],
+  },
+  'src/app': {
+    imports: ['src/base', 'src/client', 'src/entity', 'src/host'],
+    files: ['src/transport/host-network.ts', 'src/server/addresses.ts', 'src/server/end-process.ts'],
   },
   'src/entity': { imports: ['src/base'], files: ['src/client/data/values.ts'] },
   'src/host': { imports: ['src/base', 'src/entity'], types: ['src/client'], files: ['src/client/calls/wheel.ts'] },
@@ -111,7 +115,7 @@ describe('imports between folders', () => {
   })
 })
 
-const PACKAGE_DOORS = ['src/client/index.ts', 'src/server/index.ts', 'src/testing/index.ts']
+const PACKAGE_DOORS = ['src/app/index.ts', 'src/client/index.ts', 'src/server/index.ts', 'src/testing/index.ts']
 /** The other programs in bench measure single folders from the inside. */
 const BLACK_BOX_PROGRAMS = ['bench/main.ts', 'bench/demo.ts', 'bench/failover.ts']
 
@@ -125,7 +129,7 @@ const packageHomes: readonly {
   { pattern: /^(classic-level|abstract-level)/, homes: ['src/storage/'], instead: 'go through the StateDb port' },
   {
     pattern: /^node:fs/,
-    homes: ['src/storage/', 'cli/'],
+    homes: ['src/storage/', 'cli/', 'src/app/watchdog-worker.ts'],
     instead: 'use the Files port of src/storage/types.ts',
   },
   {
