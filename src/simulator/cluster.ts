@@ -354,9 +354,9 @@ export class SimCluster {
     return new HoldfastClient(this.clientCore().core, 'msgpack')
   }
 
-  /** The core of the SDK in a client process of its own. `onAcknowledged`: called with each acknowledged write. */
-  clientCore(onAcknowledged?: OnAcknowledged): { core: ClientCore; process: SimProcess } {
-    return this.#clients.make(onAcknowledged)
+  /** The core of the SDK in a new process, by default at a new place. `onAcknowledged` gets each acknowledged write. */
+  clientCore(onAcknowledged?: OnAcknowledged, place?: string): { core: ClientCore; process: SimProcess } {
+    return this.#clients.make(onAcknowledged, place)
   }
 
   // ---- time ----

@@ -36,6 +36,7 @@ export {
   type PutOperation,
   type Verdict,
 } from '../simulator/histories/linearizability.js'
+export type { PartitionedFrom, SimulatedAppOptions, SimulatedHost } from '../simulator/hosts/types.js'
 export { drawFaultPlan, type PlanBounds } from '../simulator/plans/draw-plan.js'
 export { describePlan, type Fault, type FaultPlan, type Harm, type Target } from '../simulator/plans/fault-plan.js'
 export {

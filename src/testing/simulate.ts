@@ -2,8 +2,13 @@ import { type Expected, expectArgument, expectOptions, wrongArgument } from '../
 import { assert } from '../base/assert.js'
 import { HoldfastClient } from '../client/holdfast.js'
 import type { Holdfast } from '../client/types.js'
+import type { App } from '../host/types.js'
 import { SimCluster } from '../simulator/cluster.js'
 import { FaultInjector } from '../simulator/faults/fault-injector.js'
+import type { SimHost } from '../simulator/hosts/host.js'
+import { afflict, HOST_FAULTS } from '../simulator/hosts/host-faults.js'
+import { SimHosts } from '../simulator/hosts/hosts.js'
+import type { SimulatedAppOptions, SimulatedHost } from '../simulator/hosts/types.js'
 import { drawFaultPlan } from '../simulator/plans/draw-plan.js'
 import type { FaultAction, FaultPlan, Target } from '../simulator/plans/fault-plan.js'
 import { expectAction, expectPlan, targetsOf } from '../simulator/plans/plan-file.js'
@@ -20,7 +25,7 @@ export interface SimulateOptions {
   readonly nodes?: number
   /**
    * Faults in addition to those that you inject: 'none' (the default); 'drawn': random crashes, partitions, pauses and
-   * so on, determined by the seed; or a plan of your own. Times in a plan count from the first `run`.
+   * so on, of nodes and hosts, determined by the seed; or a plan of your own. Its times count from the first `run`.
    */
   readonly faults?: 'none' | 'drawn' | FaultPlan
   /** For 'drawn': when the last fault ends, in virtual milliseconds. Default 30,000. */
@@ -40,6 +45,13 @@ export interface SimulatedCluster {
   readonly nodes: readonly number[]
   /** Creates another client, as in another process: with its own session, connections and place in the network. */
   client(): Holdfast
+  /**
+   * Inside `run`: starts a process that hosts the entities in `runs`. Waits while the store can't be reached.
+   * @throws HoldfastError INVALID_ARGUMENT, as `open` does.
+   */
+  host(options: SimulatedAppOptions & { readonly runs: readonly object[] }): Promise<SimulatedHost>
+  /** Inside `run`: opens an app in a process that only calls, and that is never crashed or paused. */
+  app(options: Omit<SimulatedAppOptions, 'runs'>): Promise<App>
   /**
    * Runs `body` and lets virtual time pass until it settles; returns its result. `body` may wait only for the cluster
    * and its clock: starting a real timer throws a RealTimeError, and waiting for anything else from outside fails after
@@ -63,12 +75,12 @@ export interface SimulatedCluster {
   partition(target: Target, shape?: (Injected & { readonly kind: 'partition' })['shape']): () => void
   /** Injects any other fault. Returns a function that ends it; null if it can't take effect now. */
   inject(fault: Injected): (() => void) | null
-  /** Ends all faults: the network works, disks respond, all nodes run. */
+  /** Ends all faults: the network works, disks respond, all nodes run, and all hosts that were not closed. */
   heal(): void
   /**
    * Ends all faults, waits until every range has a leader and every replica is up to date, and checks the final state:
-   * replicas are equal, and contain everything acknowledged to `db` and every `client()`. Throws if a check fails, or
-   * after `limitMs` of virtual time (default 30,000).
+   * replicas are equal, and contain everything acknowledged to `db` and every `client()`; the rows of every app pass
+   * `check`. Throws if a check fails, or after `limitMs` of virtual time (default 30,000).
    */
   verify(limitMs?: number): Promise<void>
   /** Hash of all events: equal for the same seed and the same calls. */
@@ -108,7 +120,10 @@ const expected = {
 } satisfies Readonly<Record<keyof SimulateOptions, Expected>>
 
 const CHECK_EVERY_MS = 100
+/** Reading all rows of an app takes a round trip per group, also on slow links. */
+const CHECK_APPS_MS = 600_000
 const FROM_MS = 1_000
+const HOST_FAULTS_GAP_MS = 4_000
 /** Far enough in the future that no fault is ended by itself. */
 const NEVER_MS = Number.MAX_SAFE_INTEGER
 
@@ -119,6 +134,10 @@ class Simulated implements SimulatedCluster {
   readonly #cluster: SimCluster
   readonly #acknowledged: Acknowledged
   readonly #injector: FaultInjector
+  readonly #hosts: SimHosts
+  /** For how long after the start hosts get random faults. */
+  #hostsFaultyMs: number
+  #startedMs = 0
   #started = false
   #underWay: 'run' | 'verify' | null = null
   /** Errors thrown by callbacks of the clock that have not been reported yet. */
@@ -136,6 +155,8 @@ class Simulated implements SimulatedCluster {
     this.clock = virtualClockOf(process.clock, (error) => this.#thrown.push(error))
     this.nodes = this.#cluster.nodes.map(({ id }) => id)
     this.#injector = new FaultInjector(this.#cluster, plan, new SeededRandom(seed).fork('harm'))
+    this.#hosts = new SimHosts(this.#cluster, (writes, result) => this.#acknowledged.wrote(writes, result))
+    this.#hostsFaultyMs = options.faults === 'drawn' ? plan.healedMs : 0
   }
 
   get hash(): string {
@@ -148,6 +169,18 @@ class Simulated implements SimulatedCluster {
 
   client(): Holdfast {
     return new HoldfastClient(this.#clientCore().core, 'msgpack')
+  }
+
+  async host(options: SimulatedAppOptions): Promise<SimulatedHost> {
+    const host = await this.#open('host', options)
+    const untilMs = this.#startedMs + this.#hostsFaultyMs
+    const mayStrike = () => this.#hostsFaultyMs > 0
+    afflict(this.#hosts, host, { untilMs, kinds: HOST_FAULTS, gapMs: HOST_FAULTS_GAP_MS, mayStrike })
+    return host
+  }
+
+  app(options: SimulatedAppOptions): Promise<App> {
+    return this.#open('caller', options)
   }
 
   async run<T>(body: () => Promise<T>, options: { readonly limitMs?: number } = {}): Promise<T> {
@@ -204,20 +237,35 @@ class Simulated implements SimulatedCluster {
 
   heal(): void {
     this.#injector.heal()
+    this.#hosts.heal()
   }
 
   async verify(limitMs = 30_000): Promise<void> {
     expectArgument('limitMs', limitMs, 'a number')
     return this.#letTimePass('verify', async () => {
+      this.#hostsFaultyMs = 0
       this.heal()
-      const cluster = this.#cluster
-      const whole = await this.#runWhile(() => (cluster.unrest ?? cluster.lack) !== null, cluster.nowMs + limitMs)
-      if (!whole) throw new Error(`${limitMs} ms after all faults ended ${cluster.unrest ?? cluster.lack}`)
-      cluster.checkQuiet()
-      this.#acknowledged.checkHeld(cluster.nodes)
-      await cluster.checkStored()
-      this.#throwFound()
+      await this.#hosts.whilePaused(() => this.#check(limitMs))
     })
+  }
+
+  async #open(role: 'host' | 'caller', options: SimulatedAppOptions): Promise<SimHost> {
+    expectArgument('the options', options, 'an object')
+    assert(this.#underWay === 'run', 'opening an app takes virtual time: do it inside run')
+    return this.#hosts.add(role, options)
+  }
+
+  async #check(limitMs: number): Promise<void> {
+    const cluster = this.#cluster
+    const whole = await this.#runWhile(() => (cluster.unrest ?? cluster.lack) !== null, cluster.nowMs + limitMs)
+    if (!whole) throw new Error(`${limitMs} ms after all faults ended ${cluster.unrest ?? cluster.lack}`)
+    cluster.checkQuiet()
+    this.#acknowledged.checkHeld(cluster.nodes)
+    await cluster.checkStored()
+    this.#throwFound()
+    const checked = this.#hosts.check(this.db)
+    await this.#drive(checked, CHECK_APPS_MS)
+    await checked
   }
 
   async #letTimePass<T>(what: 'run' | 'verify', drive: () => Promise<T>): Promise<T> {
@@ -250,6 +298,7 @@ class Simulated implements SimulatedCluster {
     if (this.#started) return
     this.#started = true
     await this.#cluster.start()
+    this.#startedMs = this.#cluster.nowMs
     this.#injector.begin()
   }
 

@@ -54,8 +54,8 @@ const modules: Readonly<Record<string, Module>> = {
   'src/entity': { imports: ['src/base'], files: ['src/client/data/values.ts'] },
   'src/host': { imports: ['src/base', 'src/entity'], types: ['src/client'], files: ['src/client/calls/wheel.ts'] },
   'src/server': COMPOSITION,
-  'src/simulator': COMPOSITION,
-  'src/testing': { imports: ['src/base', 'src/client', 'src/protocol', 'src/simulator'] },
+  'src/simulator': { imports: [...COMPOSITION.imports, 'src/entity', 'src/host'] },
+  'src/testing': { imports: ['src/base', 'src/client', 'src/protocol', 'src/simulator', 'src/entity', 'src/host'] },
   cli: { imports: ['src/base', 'src/client'], files: ['src/server/end-process.ts'] },
 }
 

@@ -43,10 +43,11 @@ export class SimClients {
   }
 
   /** Creates a client process that knows all nodes. `onAcknowledged`: called with each acknowledged write. */
-  make(onAcknowledged?: OnAcknowledged): { core: ClientCore; process: SimProcess } {
-    const place = `client ${this.#places.length + 1}`
-    this.#places.push(place)
-    const random = this.#parts.random.fork(place)
+  make(onAcknowledged?: OnAcknowledged, at?: Place): { core: ClientCore; process: SimProcess } {
+    const name = `client ${this.#connectors.length + 1}`
+    const place = at ?? name
+    if (!this.#places.includes(place)) this.#places.push(place)
+    const random = this.#parts.random.fork(name)
     const process = this.#process(place)
     // From outside, the nodes have addresses that they do not know themselves, as with published container ports or a
     // tunnel.

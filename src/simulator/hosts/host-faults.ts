@@ -1,0 +1,78 @@
+import type { SeededRandom } from '../world/random.js'
+import type { SimHost } from './host.js'
+import type { SimHosts } from './hosts.js'
+
+const HOUR_MS = 3_600_000
+
+/** Each begins a fault, and returns what ends it. */
+type Strike = (host: SimHost, hosts: SimHosts, random: SeededRandom) => () => void
+
+const strikes = {
+  crash(host, hosts) {
+    const { process } = host
+    host.crash()
+    return () => host.state === 'crashed' && host.process === process && hosts.revive(host)
+  },
+  pause(host) {
+    host.pause()
+    return () => host.resume()
+  },
+  /** Its monotonic clock stops too. */
+  suspend(host) {
+    host.process.pause({ suspended: true })
+    return () => host.resume()
+  },
+  'cut off': (host) => host.partition('everything'),
+  'cut from nodes': (host) => host.partition('nodes'),
+  'cut from hosts': (host) => host.partition('hosts'),
+  'cut from callers': (host) => host.partition('callers'),
+  /** It goes on writing, while all others take it for dead. */
+  zombie: (host) => host.partition('apps'),
+  /** Its batches are applied, and it does not learn that. */
+  'deaf to nodes'({ place }, { cluster: { nodes, network } }) {
+    for (const node of nodes) network.block(node.place, place)
+    return () => {
+      for (const node of nodes) network.unblock(node.place, place)
+    }
+  },
+  reset(host, hosts) {
+    hosts.wires.reset(host.place)
+    return () => {}
+  },
+  clock(host, _, random) {
+    host.skewClock(random.pick([-HOUR_MS, HOUR_MS]))
+    return () => host.skewClock(0)
+  },
+} satisfies Record<string, Strike>
+
+export type HostFault = keyof typeof strikes
+export const HOST_FAULTS = Object.keys(strikes) as readonly HostFault[]
+
+export interface HostFaultBounds {
+  /** The virtual time by which all faults have ended. */
+  readonly untilMs: number
+  readonly kinds: readonly HostFault[]
+  /** Mean time between the end of a fault and the next. */
+  readonly gapMs: number
+  /** Whether the fault should still be carried out. */
+  mayStrike(kind: HostFault): boolean
+}
+
+/** Gives a host one random fault after another. Most are short; some outlast the deadlines of its calls to the store. */
+export function afflict(hosts: SimHosts, host: SimHost, bounds: HostFaultBounds): void {
+  const { scheduler, trace } = hosts.cluster
+  const random = hosts.cluster.random.fork(`faults of ${host.place}`)
+  for (let inMs = 0; ; ) {
+    inMs += random.between(0, 2 * bounds.gapMs)
+    const forMs = Math.min(random.between(0, random.pick([300, 2_500, 6_000])), bounds.untilMs - scheduler.nowMs - inMs)
+    if (forMs <= 0) return
+    const kind = random.pick(bounds.kinds)
+    const strike = () => {
+      if (host.state !== 'up' || host.process.isPaused || !bounds.mayStrike(kind)) return
+      trace.event(scheduler.nowMs, host.place, kind, 'for', Math.round(forMs))
+      scheduler.schedule(forMs, strikes[kind](host, hosts, random), true)
+    }
+    scheduler.schedule(inMs, strike, true)
+    inMs += forMs
+  }
+}
