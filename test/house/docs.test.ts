@@ -6,7 +6,7 @@ import { filesUnder, root } from './project.js'
 /** Folders whose files are compiled and run by tests. */
 const SHOWN = ['examples', 'test/testing/example']
 const examples = SHOWN.flatMap((folder) =>
-  readdirSync(join(root, folder)).map((file) => readFileSync(join(root, folder, file), 'utf8').trim()),
+  filesUnder(folder, '.ts').map((file) => readFileSync(join(root, file), 'utf8').trim()),
 )
 const pages = [
   ...readdirSync(root).filter((name) => name.endsWith('.md')),
