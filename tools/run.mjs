@@ -37,6 +37,7 @@ const tasks = {
     about: 'throughput and latency',
     program: 'bench/main.js',
     more: {
+      entities: { about: 'entities beside plain puts and stateless code', program: 'bench/entities.js' },
       failover: { about: 'how long writes pause when nodes die', program: 'bench/failover.js' },
       budget: { about: 'processor time of a put, by step', program: 'bench/budget.js' },
       overload: { about: 'memory of a node with slow clients or peers', program: 'bench/overload.js' },

@@ -16,19 +16,29 @@ export const VALUE = new Uint8Array(256).fill(7)
 /** 16 bytes. */
 export const keyAt = (n: number): string => `key${String(n % KEY_COUNT).padStart(13, '0')}`
 
-/** Runs `callers` loops in this process for `seconds`, each with one call in flight. */
-export async function measure(
+export interface Load {
+  readonly callers: number
+  /** Gets a number from which it chooses its key. If it resolves with false it is repeated, and counts as one call. */
+  call(n: number): PromiseLike<unknown>
+}
+
+export function measure(
   client: KeyValue,
-  load: { op: 'put' | 'get'; callers: number; seconds: number },
+  { op, callers, seconds }: { op: 'put' | 'get'; callers: number; seconds: number },
 ): Promise<Measured> {
+  const call = op === 'put' ? (n: number) => client.put(keyAt(n), VALUE) : (n: number) => client.get(keyAt(n))
+  return measureLoad({ callers, call }, seconds)
+}
+
+/** Runs a loop for each caller in this process, each with one call in flight. */
+export async function measureLoad({ callers, call }: Load, forSeconds: number): Promise<Measured> {
   const histogram = build({
     lowestDiscernibleValue: 1,
     highestTrackableValue: 60_000_000,
     numberOfSignificantValueDigits: 3,
   })
-  const call = load.op === 'put' ? (key: string) => client.put(key, VALUE) : (key: string) => client.get(key)
-  await drive(call, { ...load, seconds: WARM_UP_SECONDS }, null)
-  const { calls, seconds } = await drive(call, load, histogram)
+  await drive(call, { callers, seconds: WARM_UP_SECONDS }, null)
+  const { calls, seconds } = await drive(call, { callers, seconds: forSeconds }, histogram)
   const at = (percentile: number): number => Math.round(histogram.getValueAtPercentile(percentile) / 10) / 100
   return { perSecond: Math.round(calls / seconds), p50Ms: at(50), p99Ms: at(99) }
 }
@@ -54,7 +64,7 @@ export async function measureFirst(client: KeyValue): Promise<Measured> {
 }
 
 async function drive(
-  call: (key: string) => PromiseLike<unknown>,
+  call: Load['call'],
   load: { callers: number; seconds: number },
   histogram: Histogram | null,
 ): Promise<{ calls: number; seconds: number }> {
@@ -64,7 +74,8 @@ async function drive(
   let next = 0
   const caller = async (): Promise<void> => {
     for (let now = performance.now(); now < until; ) {
-      await call(keyAt(next++ * 7_919))
+      const n = next++ * 7_919
+      while ((await call(n)) === false) if (performance.now() >= until) return
       const after = performance.now()
       histogram?.recordValue(Math.max(1, Math.round((after - now) * 1_000)))
       calls++
@@ -76,10 +87,15 @@ async function drive(
 }
 
 /** Writes every key, so that all gets find a value. */
-export async function fill(client: KeyValue): Promise<void> {
+export function fill(client: KeyValue): Promise<void> {
+  return forEachNumber(KEY_COUNT, (n) => client.put(keyAt(n), VALUE))
+}
+
+/** Makes a call for each number below `count`, many at a time. */
+export async function forEachNumber(count: number, call: Load['call']): Promise<void> {
   let next = 0
   const caller = async (): Promise<void> => {
-    while (next < KEY_COUNT) await client.put(keyAt(next++), VALUE)
+    while (next < count) await call(next++)
   }
   await Promise.all(Array.from({ length: 256 }, caller))
 }

@@ -1,0 +1,63 @@
+// One piece of game logic, as an entity and written statelessly. A table takes 1 KiB when stored.
+import { entity, type Immutable, Refused } from '../../src/app/index.js'
+import { ConditionFailed, type Holdfast } from '../../src/client/index.js'
+
+interface State {
+  seats: { player: string; avatar: string; chips: number; hand: string[]; isIn: boolean }[]
+  pot: number
+  turn: number
+}
+
+export function newTable(id: string): State {
+  const seats = Array.from({ length: 6 }, (_, seat) => {
+    const player = `${id}-${seat}`.padEnd(24, '-')
+    const avatar = `https://example.com/avatars/${player}`.padEnd(96, '0')
+    return { player, avatar, chips: 1_000_000_000, hand: ['As', 'Td', '7c'], isIn: true }
+  })
+  return { seats, pot: 0, turn: 0 }
+}
+
+function checkBet({ seats, turn }: Immutable<State>, amount: number): void {
+  if (!(amount > 0 && amount <= seats[turn]!.chips)) throw new Refused('BAD_AMOUNT')
+}
+
+function applyBet(state: State, { amount }: { amount: number }): void {
+  state.seats[state.turn]!.chips -= amount
+  state.pot += amount
+  state.turn = (state.turn + 1) % state.seats.length
+}
+
+export const Table = entity(
+  'table',
+  { initial: newTable, events: { bet: applyBet } },
+  {
+    commands: {
+      bet(t, amount: number) {
+        checkBet(t.state, amount)
+        t.emit('bet', { amount })
+        return { pot: t.state.pot }
+      },
+    },
+    views: { round: ({ pot, turn }) => ({ pot, turn }) },
+  },
+)
+
+/** Read, compute, put if nobody came between. Returns whether the bet was made; if not, it has to be repeated. */
+export async function tryBetStatelessly(db: Holdfast, id: string, amount: number): Promise<boolean> {
+  const entry = await db.getEntry<State>(['table', id])
+  const state = entry?.value ?? newTable(id)
+  checkBet(state, amount)
+  applyBet(state, { amount })
+  try {
+    await db.put(['table', id], state, { ifVersion: entry?.version ?? 0 })
+    return true
+  } catch (error) {
+    if (error instanceof ConditionFailed) return false
+    throw error
+  }
+}
+
+export async function lookStatelessly(db: Holdfast, id: string): Promise<{ pot: number; turn: number }> {
+  const { pot, turn } = (await db.get<State>(['table', id])) ?? newTable(id)
+  return { pot, turn }
+}
