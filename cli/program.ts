@@ -22,6 +22,11 @@ const commands: Readonly<Record<string, () => Promise<(context: Context) => Comm
   transfer: async () => (await import('./commands/transfer.js')).transferCommand,
   import: async () => (await import('./commands/import.js')).importCommand,
   export: async () => (await import('./commands/export.js')).exportCommand,
+  hosts: async () => (await import('./commands/hosts.js')).hostsCommand,
+  entities: async () => (await import('./commands/entities.js')).entitiesCommand,
+  entity: async () => (await import('./commands/entity.js')).entityCommand,
+  call: async () => (await import('./commands/call.js')).callCommand,
+  check: async () => (await import('./commands/check.js')).checkCommand,
   bench: async () => (await import('./commands/bench.js')).benchCommand,
 }
 

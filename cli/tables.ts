@@ -36,6 +36,11 @@ const CELL_WIDTH_MAX = 200
 
 /** Makes text safe for a table cell: control characters are escaped, and long text is truncated. */
 export function oneLine(text: string): string {
-  const flat = text.replace(/\p{Cc}/gu, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`)
+  const flat = printable(text)
   return flat.length > CELL_WIDTH_MAX ? `${flat.slice(0, CELL_WIDTH_MAX)}…` : flat
+}
+
+/** Escapes control characters. */
+export function printable(text: string): string {
+  return text.replace(/\p{Cc}/gu, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`)
 }

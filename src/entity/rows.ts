@@ -12,6 +12,7 @@
  * | `[G, ['wake'], ms, id]` | null: the entity may owe something from this time on |
  * | `[[app], 'hosts', name]` | `HostRow` |
  * | `[[app], 'kinds', kind]` | `KindRow` |
+ * | `[['$apps'], app]` | null: index |
  */
 import type { TupleElement } from '../base/tuple.js'
 import type { Outcome } from './outcome.js'
@@ -117,6 +118,7 @@ export const keys = {
   commit: ({ group, id }: EntityKey, n: number): RowKey => [group, id, -n],
   snapshot: ({ group, id }: EntityKey, n: number): RowKey => [group, id, -n, 'state'],
   index: (group: GroupKey, index: Index, ...rest: RowKey): RowKey => [group, [index], ...rest],
+  apps: (...app: [string] | []): RowKey => [['$apps'], ...app],
   hosts: (app: string, ...name: [string] | []): RowKey => [[app], 'hosts', ...name],
   kinds: (app: string, ...kind: [string] | []): RowKey => [[app], 'kinds', ...kind],
 }

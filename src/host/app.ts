@@ -81,6 +81,7 @@ class OpenApp implements App {
     const router = this.#router
     if (definitions.size > 0) {
       await Promise.all([...definitions.values()].map((each) => registerKind(ports.db, router.directory.app, each)))
+      await ports.db.put(keys.apps(router.directory.app), null, { codec: 'msgpack' })
       const name = `h-${randomName(ports.random, 12)}`
       const inbound = new Inbound(ports, name, router)
       const listener = await ports.network.listen((connection) => inbound.accept(connection))

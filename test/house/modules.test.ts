@@ -56,7 +56,10 @@ const modules: Readonly<Record<string, Module>> = {
   'src/server': COMPOSITION,
   'src/simulator': { imports: [...COMPOSITION.imports, 'src/entity', 'src/host'] },
   'src/testing': { imports: ['src/base', 'src/client', 'src/protocol', 'src/simulator', 'src/entity', 'src/host'] },
-  cli: { imports: ['src/base', 'src/client'], files: ['src/server/end-process.ts'] },
+  cli: {
+    imports: ['src/base', 'src/client', 'src/app', 'src/entity', 'src/host/inspect'],
+    files: ['src/server/end-process.ts', 'src/host/log.ts', 'src/host/routing/directory.ts'],
+  },
 }
 
 /** Only these commands run nodes or work on the data of a stopped one. */

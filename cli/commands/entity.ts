@@ -1,0 +1,100 @@
+import { Command, Option } from 'commander'
+import { valueToJson } from '../../src/client/data/value-json.js'
+import type { Holdfast } from '../../src/client/index.js'
+import { type Commit, type EntityKey, groupNumber, nameOf } from '../../src/entity/rows.js'
+import { decode } from '../../src/entity/values.js'
+import { readTail, rowsOldestFirst } from '../../src/host/log.js'
+import { type AppCommandOptions, appOption, type EntityName, entityArgument, storedKind, withApp } from '../apps.js'
+import { deadlineOption, endpointOption, integer, jsonOption } from '../arguments.js'
+import { type Context, withCluster } from '../context.js'
+import { EXIT_NOT_FOUND } from '../failure.js'
+import { printable } from '../tables.js'
+import { type Terminal, writeJson, writeLine } from '../terminal.js'
+
+interface EntityOptions extends AppCommandOptions {
+  readonly log?: true
+  readonly at?: number
+  readonly unpark?: true
+}
+
+export function entityCommand(context: Context): Command {
+  return new Command('entity')
+    .description('show the state or the log of an entity')
+    .addArgument(entityArgument())
+    .option('--log', 'print its commits, oldest first')
+    .addOption(
+      new Option('--at <n>', 'the state after this commit, or the log up to it').argParser(
+        integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
+      ),
+    )
+    .addOption(new Option('--unpark', 'let it take calls again').conflicts(['log', 'at']))
+    .addOption(appOption())
+    .addOption(endpointOption())
+    .addOption(deadlineOption())
+    .addOption(jsonOption())
+    .addHelpText(
+      'after',
+      `
+The state is computed by a host, as that takes the entity's code. The log needs no host.
+
+Examples:
+  holdfast entity table/t-17
+  holdfast entity table/t-17 --log
+  holdfast entity table/t-17 --at 4000`,
+    )
+    .action(({ kind, id }: EntityName, options: EntityOptions) =>
+      withCluster(context, options, async (db) => {
+        const { terminal } = context
+        const { app, groups } = await storedKind(db, options, kind)
+        const entity: EntityKey = { group: [app, kind, groupNumber(id, groups)], id }
+        const { tail, parked } = await readTail(db, entity)
+        if (tail === null && parked === null) {
+          context.exitCode = EXIT_NOT_FOUND
+          return terminal.note(`${nameOf(entity)} was never called\n`)
+        }
+        if (parked !== null && !options.unpark) terminal.note(`it is parked: ${printable(parked.reason)}\n`)
+        if (options.log) return writeLog(terminal, db, entity, options)
+        await withApp(db, { app, deadlineMs: options.deadline }, async (opened) => {
+          if (!options.unpark) return writeJson(terminal, valueToJson(await opened.entity(kind, id).at(options.at)))
+          await opened.unpark(kind, id)
+          if (options.json) await writeJson(terminal, { wasParked: parked !== null })
+          else await writeLine(terminal, parked === null ? 'it was not parked' : 'unparked')
+        })
+      }),
+    )
+}
+
+async function writeLog(terminal: Terminal, db: Holdfast, entity: EntityKey, { at, json }: EntityOptions) {
+  for await (const { kind, n, bytes } of rowsOldestFirst(db, entity, at === undefined ? {} : { upTo: at })) {
+    if (kind !== 'commit') continue
+    const commit = decode<Commit>(bytes)
+    const lines = json
+      ? [jsonOf({ n, ...commit })]
+      : [`${n} ${timeOf(commit.at)} ${causeOf(commit)}`, ...effectsOf(commit)]
+    await writeLine(terminal, lines.map(printable).join('\n    '))
+  }
+}
+
+function causeOf({ call, fired, settled }: Commit): string {
+  if (call !== undefined) return `call ${call.name}${call.caller === null ? '' : ` by ${call.caller}`}`
+  if (fired !== undefined) return `timer ${fired}`
+  return settled === undefined ? 'upkeep' : `answer to ${settled}`
+}
+
+function* effectsOf({ events = [], timers = [], sends = [], outcome = {} }: Commit): Generator<string> {
+  for (const [name, ...data] of events) yield ['event', name, ...data.map(jsonOf)].join(' ')
+  for (const [name, dueMs] of timers) yield `timer ${name} ${dueMs === null ? 'cancelled' : `at ${timeOf(dueMs)}`}`
+  for (const { kind, to, name, args } of sends) yield `send ${name} ${jsonOf(args)} to ${kind}/${to}`
+  if ('reply' in outcome) yield `reply ${jsonOf(outcome.reply)}`
+  if ('refused' in outcome)
+    yield `refused ${outcome.refused}${'details' in outcome ? ` ${jsonOf(outcome.details)}` : ''}`
+  if ('failed' in outcome) yield `${outcome.failed}: ${outcome.message}`
+}
+
+function jsonOf(value: unknown): string {
+  return JSON.stringify(valueToJson(value))
+}
+
+function timeOf(ms: number): string {
+  return new Date(ms).toISOString()
+}
