@@ -1,8 +1,8 @@
 import { isBytes } from '../src/base/bytes.js'
 import { HoldfastError } from '../src/base/errors.js'
+import { parseJson } from '../src/client/data/json-text.js'
 import { keyFromJson } from '../src/client/data/key-json.js'
 import type { KeyInput } from '../src/client/index.js'
-import { parseJson } from './json.js'
 
 /**
  * Parses a key given on the command line: text that begins with `[` is a tuple in JSON, text that begins with

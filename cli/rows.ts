@@ -1,8 +1,8 @@
 import { Buffer } from 'node:buffer'
 import { HoldfastError } from '../src/base/errors.js'
+import { membersOf, parseJson } from '../src/client/data/json-text.js'
 import { keyFromJson, keyToJson } from '../src/client/data/key-json.js'
 import type { Codec, Entry, KeyInput } from '../src/client/index.js'
-import { membersOf, parseJson } from './json.js'
 import type { Line } from './lines.js'
 import { base64, bytesFromBase64, bytesOfJson, isUnfit, isValueCodec, jsonOfBytes, valueCodecs } from './values.js'
 

@@ -14,6 +14,7 @@ export type {
   Message,
   Turn,
 } from '../entity/types.js'
+export type { HttpOptions } from '../front/front.js'
 export { type CheckedEntity, type CheckOptions, type CheckResult, check } from '../host/inspect/check.js'
 export type { App, AppOptions, Handle, HandleMethods, HandleOptions, WatchOptions } from '../host/types.js'
-export { type OpenOptions, open } from './open.js'
+export { type OpenedApp, type OpenOptions, open } from './open.js'

@@ -7,6 +7,8 @@ import { realClock } from '../client/real-ports.js'
 import type { Holdfast } from '../client/types.js'
 import { definitionsIn } from '../entity/definition.js'
 import { appLimits } from '../entity/limits.js'
+import { Front, frontAddress, type HttpOptions } from '../front/front.js'
+import { frontLimits } from '../front/limits.js'
 import { openApp } from '../host/app.js'
 import { noWatchdog } from '../host/ports.js'
 import type { App, AppOptions } from '../host/types.js'
@@ -15,7 +17,7 @@ import { GrpcHostNetwork } from '../transport/host-network.js'
 import { closeOnSigterm } from './sigterm.js'
 import { WatchdogThread } from './watchdog.js'
 
-export interface OpenOptions extends AppOptions {
+export interface OpenOptions extends AppOptions, HttpOptions {
   /** host:port at which a host takes calls of other processes. Default: a free port of 127.0.0.1. */
   readonly listen?: string | undefined
   /** host:port under which others reach `listen`. Default: the same. */
@@ -31,6 +33,11 @@ export interface OpenOptions extends AppOptions {
   readonly logger?: Logger | undefined
 }
 
+export interface OpenedApp extends App {
+  /** Where `http` is served, such as 'http://127.0.0.1:7800'; null without that option. */
+  readonly url: string | null
+}
+
 const expected = {
   app: 'a string',
   runs: 'an array or nothing',
@@ -40,6 +47,9 @@ const expected = {
   insecure: 'true or false or nothing',
   watchdogMs: 'a whole number or nothing',
   logger: 'an object with a function log or nothing',
+  http: 'a string or nothing',
+  caller: 'a function or nothing',
+  fallback: 'a function or nothing',
 } satisfies Readonly<Record<keyof OpenOptions, Expected>>
 
 const WATCHDOG_MS = 2_000
@@ -57,27 +67,35 @@ const consoleLogger: Logger = {
 /**
  * Opens an app, to call its entities. With `runs` this process also becomes one of their hosts. On SIGTERM a host hands
  * its groups on and ends; if the program has a handler of its own, that has to call `close`.
- * @throws HoldfastError INVALID_ARGUMENT, also if a kind is stored with another number of groups; UNAVAILABLE.
+ * @throws HoldfastError INVALID_ARGUMENT, also if a kind is stored with another number of groups; NOT_PERMITTED for
+ * an address outside loopback; UNAVAILABLE.
  */
-export async function open(db: Holdfast, options: OpenOptions): Promise<App> {
+export async function open(db: Holdfast, options: OpenOptions): Promise<OpenedApp> {
   if (typeof db?.batch !== 'function') throw wrongArgument('db', db, 'what connect() resolves to')
   expectOptions(options, expected)
   const { runs, deadlineMs, logger = consoleLogger } = options
   const network = networkOf(options, logger)
+  const httpAddress = frontAddress(options)
   const watchdog = await startWatchdog(db, options, logger)
   const ports = { db, clock: realClock, random, network, watchdog: watchdog ?? noWatchdog, logger, limits: appLimits }
   const app = await openApp(ports, { app: options.app, runs, deadlineMs }).catch(async (error) => {
     await watchdog?.close()
     throw error
   })
+  const front = httpAddress && new Front({ app, clock: realClock, logger, limits: frontLimits }, options)
   const closeApp = app.close.bind(app)
   const close = async () => {
+    await front?.close()
     await closeApp()
     await watchdog?.close()
     forgetSigterm?.()
   }
-  const forgetSigterm = app.host === null ? null : closeOnSigterm(close)
-  return Object.assign(app, { close })
+  const forgetSigterm = app.host === null && front === null ? null : closeOnSigterm(close)
+  const url = await front?.listen(httpAddress!).catch(async (error) => {
+    await close()
+    throw error
+  })
+  return Object.assign(app, { close, url: url ?? null })
 }
 
 function networkOf({ listen = '127.0.0.1:0', advertise, insecure }: OpenOptions, logger: Logger): GrpcHostNetwork {

@@ -48,10 +48,14 @@ const modules: Readonly<Record<string, Module>> = {
     files: ['src/transport/connector.ts'],
   },
   'src/app': {
-    imports: ['src/base', 'src/client', 'src/entity', 'src/host'],
+    imports: ['src/base', 'src/client', 'src/entity', 'src/front', 'src/host'],
     files: ['src/transport/host-network.ts', 'src/server/addresses.ts', 'src/server/end-process.ts'],
   },
   'src/entity': { imports: ['src/base'], files: ['src/client/data/values.ts'] },
+  'src/front': {
+    imports: ['src/base', 'src/entity', 'src/host'],
+    files: ['src/client/data/json-text.ts', 'src/client/data/value-json.ts', 'src/server/addresses.ts'],
+  },
   'src/host': { imports: ['src/base', 'src/entity'], types: ['src/client'], files: ['src/client/calls/wheel.ts'] },
   'src/server': COMPOSITION,
   'src/simulator': { imports: [...COMPOSITION.imports, 'src/entity', 'src/host'] },

@@ -4,7 +4,7 @@ import { lineOf, parseSource, readSources, type SourceFile, visit } from './proj
 
 const PURE_MODULES = ['src/base', 'src/raft', 'src/kv', 'src/range', 'src/entity']
 /** Deterministic except for their ports, but they may use await and Buffers. */
-const PORT_MODULES = ['src/replicas', 'src/client', 'src/host', 'src/simulator', 'src/testing']
+const PORT_MODULES = ['src/replicas', 'src/client', 'src/host', 'src/front', 'src/simulator', 'src/testing']
 
 const CLOCK = 'use the injected Clock'
 const bannedEverywhere: Readonly<Record<string, string>> = {

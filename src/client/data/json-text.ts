@@ -1,5 +1,5 @@
-import { HoldfastError } from '../src/base/errors.js'
-import { valueToJson } from '../src/client/data/value-json.js'
+import { HoldfastError } from '../../base/errors.js'
+import { valueToJson } from './value-json.js'
 
 /**
  * Matches the structure of valid JSON text: a string, with the colon that follows if it is the name of a member; or a
