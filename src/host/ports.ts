@@ -38,7 +38,7 @@ export interface Watchdog {
 
 export const noWatchdog: Watchdog = { enter() {}, leave() {} }
 
-/** The outside world of a host or caller. The wall clock is never read. */
+/** The outside world of a host or caller. The wall clock decides nothing. */
 export interface AppPorts {
   readonly db: Holdfast
   readonly clock: Clock

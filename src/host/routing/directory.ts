@@ -13,6 +13,7 @@ export const HEARTBEAT_MS = 1_000
 export const GONE_AFTER_MS = 3_000
 const DELETED_AFTER_MS = 60_000
 const TIME_SAMPLES = 8
+const CLOCK_WARNING_MS = 10_000
 
 export interface Listing {
   /** By name, with the cluster time of the row. */
@@ -66,6 +67,8 @@ export class Directory {
   #offsetMs = 0
   #newestMs = 0
   #resumedMs = 0
+  #publishedMs = Number.POSITIVE_INFINITY
+  #isClockOff = false
   #obsolete: string | undefined
 
   constructor(ports: AppPorts, app: string, onChange: () => void) {
@@ -89,7 +92,27 @@ export class Directory {
       { put: keys.hosts(this.app, name), value: row, codec: 'msgpack' },
       ...obsolete.map((other) => ({ delete: keys.hosts(this.app, other) })),
     ])
-    this.#sampleTime(versionMs(version as Version))
+    this.#published(name, versionMs(version as Version))
+  }
+
+  #published(name: string, ms: number): void {
+    const { clock, logger } = this.#ports
+    const seconds = (of: number) => Math.round(Math.abs(of) / 1_000)
+    this.#sampleTime(ms)
+    if (ms - this.#publishedMs > GONE_AFTER_MS) {
+      const advice =
+        'nothing is lost; if that was not meant, look for a blocked process or a store that is out of reach'
+      const what = `host ${name} did not report for ${seconds(ms - this.#publishedMs)} s, so others may have had its groups`
+      logger.log('warn', `${what}: ${advice}`)
+      this.#onChange()
+    }
+    this.#publishedMs = ms
+    const aheadMs = clock.wallMs() - this.nowMs()
+    const wasOff = this.#isClockOff
+    this.#isClockOff = Math.abs(aheadMs) > CLOCK_WARNING_MS
+    if (wasOff || !this.#isClockOff) return
+    const what = `the clock of this machine is ${seconds(aheadMs)} s ${aheadMs > 0 ? 'ahead of' : 'behind'} the cluster's`
+    logger.log('warn', `${what}: set it right. Timers and turn.nowMs do not depend on it`)
   }
 
   #sampleTime(ms: number): void {
