@@ -10,6 +10,7 @@
  * | `[G, ['all'], id]`, `[G, ['parked'], id]` | null: indexes |
  * | `[G, ['aside'], id, message id]` | `SetAside` |
  * | `[G, ['wake'], ms, id]` | null: the entity may owe something from this time on |
+ * | `[[app], 'epoch']` | null: rewritten by every claim |
  * | `[[app], 'hosts', name]` | `HostRow` |
  * | `[[app], 'kinds', kind]` | `KindRow` |
  * | `[['$apps'], app]` | null: index |
@@ -119,6 +120,7 @@ export const keys = {
   snapshot: ({ group, id }: EntityKey, n: number): RowKey => [group, id, -n, 'state'],
   index: (group: GroupKey, index: Index, ...rest: RowKey): RowKey => [group, [index], ...rest],
   apps: (...app: [string] | []): RowKey => [['$apps'], ...app],
+  epoch: (app: string): RowKey => [[app], 'epoch'],
   hosts: (app: string, ...name: [string] | []): RowKey => [[app], 'hosts', ...name],
   kinds: (app: string, ...kind: [string] | []): RowKey => [[app], 'kinds', ...kind],
 }

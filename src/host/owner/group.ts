@@ -1,12 +1,13 @@
 import type { Definition } from '../../entity/definition.js'
 import { messageOf } from '../../entity/outcome.js'
-import { type EntityKey, type GroupKey, type Head, keys, type RowKey } from '../../entity/rows.js'
+import { type EntityKey, type GroupKey, keys, type RowKey } from '../../entity/rows.js'
 import { failure, type Reply, type Request, type Respond, requestBytes, unavailable } from '../messages.js'
 import type { AppPorts } from '../ports.js'
 import type { Router } from '../routing/router.js'
 import { persist } from '../timing.js'
 import { Commits } from './commits.js'
-import { Fence, Fenced } from './fence.js'
+import type { Confirmations } from './confirmations.js'
+import { Fence } from './fence.js'
 import { Resident } from './resident.js'
 
 /** What a group needs from its host. */
@@ -15,8 +16,7 @@ export interface GroupHost {
   readonly router: Router
   /** What waits in all groups together. */
   readonly load: { bytes: number; watchers: number }
-  /** Calls `group.takeConfirmations` in the next tick. */
-  confirmSoon(group: Group): void
+  readonly confirmations: Confirmations
   trimSoon(entity: EntityKey, beforeMs: number): void
   /** The estimated size of the entities in memory has grown. */
   onGrown(residents: number, bytes: number): void
@@ -43,7 +43,6 @@ export class Group {
   readonly #reads: (() => void)[] = []
   #readsOpen = 0
   #isWaking = false
-  #confirmations: (() => void)[] = []
   #calls = 0
   #cancelClaim = () => {}
 
@@ -64,6 +63,7 @@ export class Group {
   claim(inMs: number): void {
     const claim = async () => {
       await this.fence.claim()
+      await this.host.confirmations.announceClaim()
       if (this.phase !== 'claiming') return
       this.phase = 'owned'
       this.#startReads()
@@ -105,20 +105,10 @@ export class Group {
     }
   }
 
-  /** Calls `action` once the store has shown that the group was still owned at some moment after this call. */
+  /** Calls `action` once the store has shown that memory was still the truth at some moment after this call. */
   confirm(action: () => void): void {
     if (this.commits.isGathering) this.commits.afterAll(action)
-    else if (this.#confirmations.push(action) === 1) this.host.confirmSoon(this)
-  }
-
-  /** Returns what has to be called with the head, which must be read after this call. */
-  takeConfirmations(): (head: Head | undefined) => void {
-    const actions = this.#confirmations
-    this.#confirmations = []
-    return (head) => {
-      if (head?.by !== this.fence.by) this.end(new Fenced(head))
-      for (const action of actions) if (this.phase !== 'ended') action()
-    }
+    else this.host.confirmations.confirm(this, action)
   }
 
   /**

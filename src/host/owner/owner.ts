@@ -1,12 +1,13 @@
 import type { Definition } from '../../entity/definition.js'
 import { messageOf } from '../../entity/outcome.js'
-import { type EntityKey, type GroupKey, type Head, keys, nameOf } from '../../entity/rows.js'
+import { type EntityKey, type GroupKey, type Head, nameOf } from '../../entity/rows.js'
 import { trimLog } from '../log.js'
 import type { Request, Respond } from '../messages.js'
 import type { AppPorts } from '../ports.js'
 import { Link } from '../routing/link.js'
 import type { LocalHost, Router } from '../routing/router.js'
 import { backoffMs, coalesced, every } from '../timing.js'
+import { Confirmations } from './confirmations.js'
 import { Fenced } from './fence.js'
 import { Group, type GroupHost, wakeRows } from './group.js'
 import { Memory } from './memory.js'
@@ -14,8 +15,6 @@ import { Memory } from './memory.js'
 /** Hosts that disagree about a group take it from each other ever more slowly. */
 const CLAIM_BACKOFF = { firstMs: 100, lastMs: 3_000 }
 const LOSS_REMEMBERED_MS = 10_000
-/** Heads that are read together wait for the slowest range; after this time each is read alone. */
-const HEADS_TOGETHER_MS = 500
 const PATROL_RETRY_MS = 500
 const PATROL_READS_MAX = 256
 const TRIMS_MAX = 4
@@ -42,6 +41,7 @@ export class Owner implements LocalHost, GroupHost {
   readonly load = { bytes: 0, watchers: 0 }
   readonly groups = new Set<Group>()
   readonly memory: Memory
+  readonly confirmations: Confirmations
   readonly #slots = new Map<string, readonly Slot[]>()
   readonly #onReleased: () => void
   readonly #stops: (() => void)[]
@@ -49,7 +49,6 @@ export class Owner implements LocalHost, GroupHost {
   readonly #unchecked = new Set<Slot>()
   readonly #trims = new Map<string, () => Promise<void>>()
   #trimsOpen = 0
-  #unconfirmed: Group[] = []
   #claims = 0
   #isClosed = false
   #onEmpty = () => {}
@@ -65,6 +64,7 @@ export class Owner implements LocalHost, GroupHost {
     this.name = name
     this.definitions = definitions
     this.#onReleased = onReleased
+    this.confirmations = new Confirmations(ports, router.directory.app)
     this.memory = new Memory(ports, this.groups)
     for (const [kind, definition] of definitions) {
       const slots = Array.from({ length: definition.groups }, (_, number): Slot => {
@@ -88,10 +88,6 @@ export class Owner implements LocalHost, GroupHost {
 
   onGrown(residents: number, bytes: number): void {
     this.memory.grow(residents, bytes)
-  }
-
-  confirmSoon(group: Group): void {
-    if (this.#unconfirmed.push(group) === 1) this.ports.clock.defer(() => void this.#confirm())
   }
 
   trimSoon(entity: EntityKey, beforeMs: number): void {
@@ -127,6 +123,7 @@ export class Owner implements LocalHost, GroupHost {
   /** Releases all groups; those whose last batch is not back within `withinMs` are dropped. */
   async close(withinMs: number): Promise<void> {
     this.#isClosed = true
+    this.confirmations.isClosed = true
     for (const stop of this.#stops) stop()
     this.#trims.clear()
     for (const group of this.groups) group.release()
@@ -169,45 +166,29 @@ export class Owner implements LocalHost, GroupHost {
     this.#unchecked.clear()
     while (slots.length > 0 && !this.#isClosed) {
       const some = slots.splice(0, PATROL_READS_MAX)
-      const heads = await this.#tryReadHeads(some)
-      await Promise.all(some.map((slot, at) => this.#check(slot, heads, at).catch(() => this.#unchecked.add(slot))))
+      const heads = this.confirmations.readHeads(some)
+      await Promise.all(some.map((slot, at) => this.#check(slot, heads[at]!).catch(() => this.#unchecked.add(slot))))
     }
   })
 
   /** Claims the group if it should be here and owes something soon. Notices if another host has had it meanwhile. */
-  async #check(slot: Slot, heads: readonly (Head | undefined)[] | null, at: number): Promise<void> {
+  async #check(slot: Slot, read: Promise<Head | undefined>): Promise<void> {
     const [, kind, number] = slot.key
-    const head = heads === null ? await this.ports.db.get<Head>(keys.head(slot.key)) : heads[at]
+    const owned = slot.group?.phase === 'owned' ? slot.group : null
+    const head = await read
     if (head === undefined) return
     this.router.raiseShape(kind, number, head.shape)
     const { group } = slot
     if (group !== null) {
       if (head.by === group.fence.by) return
-      // The head may be older than the claim.
-      if (group.phase === 'owned') group.confirm(() => {})
+      // Else the head may be older than the claim.
+      if (group === owned) group.end(new Fenced(head))
       return void this.#unchecked.add(slot)
     }
     const isMine = () => this.router.hostOf(kind, number) === this
     if (!isMine() || slot.quietAt === head.n) return
     for await (const _ of wakeRows(this, slot.key, 1)) return void (isMine() && this.#claimed(slot))
     slot.quietAt = head.n
-  }
-
-  /** One read confirms all queries of a tick, like ReadIndex in Raft. */
-  async #confirm(): Promise<void> {
-    const groups = this.#unconfirmed
-    this.#unconfirmed = []
-    const confirmations = groups.map((group) => group.takeConfirmations())
-    const heads = await this.#tryReadHeads(groups)
-    for (const [at, { fence, end }] of groups.entries()) {
-      if (heads !== null) confirmations[at]!(heads[at])
-      else fence.readHead().then((entry) => confirmations[at]!(entry?.value), end)
-    }
-  }
-
-  #tryReadHeads(groups: readonly { readonly key: GroupKey }[]): Promise<(Head | undefined)[] | null> {
-    const heads = groups.map(({ key }) => keys.head(key))
-    return this.ports.db.getMany<Head>(heads, { deadlineMs: HEADS_TOGETHER_MS }).catch(() => null)
   }
 
   async #trim(): Promise<void> {
