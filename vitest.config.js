@@ -1,9 +1,19 @@
 import { defineConfig } from 'vitest/config'
 
 /** Folders whose tests run on virtual time, and leave nothing behind in their process. */
-const virtual = ['base', 'client', 'kv', 'raft', 'range', 'replicas', 'sim', 'simulator', 'testing'].map(
-  (folder) => `**/test/${folder}/**/*.test.js`,
-)
+const virtual = [
+  'base',
+  'client',
+  'entity',
+  'host',
+  'kv',
+  'raft',
+  'range',
+  'replicas',
+  'sim',
+  'simulator',
+  'testing',
+].map((folder) => `**/test/${folder}/**/*.test.js`)
 
 // Tests run as compiled JavaScript: what is tested is what is shipped, and worker threads find their files.
 export default defineConfig({

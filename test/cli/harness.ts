@@ -22,6 +22,12 @@ export class Harness {
   inputIsTty = false
   /** The result of `init`. */
   born: InitResult = { cluster: 'c0ffee', nodes: [FIRST, { ...FIRST, node: 2 }], made: true }
+  readonly #connect: Context['connect']
+
+  /** `connect`: to a real cluster instead. */
+  constructor(connect: Context['connect'] = async () => this.cluster as unknown as Holdfast) {
+    this.#connect = connect
+  }
 
   async run(argv: readonly string[], input: string | readonly Uint8Array[] = ''): Promise<Ran> {
     let out = ''
@@ -42,7 +48,7 @@ export class Harness {
       },
       connect: async (options) => {
         this.connected.push(options)
-        return this.cluster as unknown as Holdfast
+        return this.#connect(options)
       },
       initCluster: async (addresses, options) => {
         this.inits.push({ addresses, options })

@@ -1,0 +1,93 @@
+import { type ChildProcess, fork } from 'node:child_process'
+import { once } from 'node:events'
+import { fileURLToPath } from 'node:url'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { type App, open } from '../../src/app/index.js'
+import { connect } from '../../src/client/index.js'
+import { readListing } from '../../src/host/routing/directory.js'
+import { type LocalCluster, startLocalCluster } from '../../src/testing/index.js'
+import { Harness } from '../cli/harness.js'
+import { errorOf, List, upTo } from '../host/fixtures.js'
+
+let cluster: LocalCluster
+beforeAll(async () => {
+  cluster = await startLocalCluster()
+})
+afterAll(() => cluster.stop())
+
+async function startHost(app: string, watchdogMs = 0): Promise<ChildProcess> {
+  const args = [cluster.endpoints.join(), app, String(watchdogMs)]
+  const child = fork(fileURLToPath(new URL('./host-program.js', import.meta.url)), args, { execArgv: [], silent: true })
+  onTestFinished(() => void child.kill('SIGKILL'))
+  await once(child, 'message')
+  return child
+}
+
+async function openHere(app: string, runs: readonly object[] = []): Promise<App> {
+  const opened = await open(cluster.db, { app, runs, deadlineMs: 120_000, watchdogMs: 0 })
+  onTestFinished(() => opened.close())
+  return opened
+}
+
+function holdfast(line: string) {
+  const cli = new Harness((options) => connect({ ...options, endpoints: cluster.endpoints }))
+  return cli.run([...line.split(' '), '--deadline', '120000'])
+}
+
+describe('a host process', () => {
+  it('hands its groups on at SIGTERM, and no call fails', async () => {
+    const host = await startHost('term')
+    const app = await openHere('term')
+    const addAll = (n: number) => Promise.all(upTo(20).map((id) => app.entity(List, `${id}`).add(n)))
+    await addAll(1)
+    const calls = addAll(2)
+    host.kill('SIGTERM')
+    expect(await once(host, 'exit')).toEqual([143, null])
+    const next = await openHere('term', [List])
+    expect([...(await calls), ...(await addAll(3))]).toEqual([...Array(20).fill(2), ...Array(20).fill(3)])
+    expect([...(await readListing(cluster.db, 'term')).hosts.keys()]).toEqual([next.host])
+  })
+
+  it('is ended by a command that never returns, but the next one is not', async () => {
+    const host = await startHost('hang', 2_000)
+    const app = await openHere('hang')
+    const call = errorOf(app.entity('spinner', 'a').hang!())
+    expect(await once(host, 'exit')).toEqual([null, 'SIGKILL'])
+    await startHost('hang')
+    expect(await call).toMatch(/spinner\/a is parked: its code did not return within 2000 ms/)
+    expect((await holdfast('entities --parked')).out).toBe('spinner/a\n')
+    expect((await holdfast('entity spinner/a --app hang --unpark')).out).toBe('unparked\n')
+    expect(await app.entity('spinner', 'a').ping!()).toBe('pong')
+  })
+
+  it('listens outside loopback only if told that this is insecure', async () => {
+    const opened = open(cluster.db, { app: 'far', runs: [List], listen: '192.0.2.1:7900' })
+    expect(await errorOf(opened)).toMatch(/^NOT_PERMITTED: .*say insecure: true/)
+  })
+})
+
+describe('the command line', () => {
+  it('calls entities, and shows them with their hosts', async () => {
+    const { host } = await openHere('cli', [List])
+    const inApp = (line: string) => holdfast(`${line} --app cli`)
+    expect((await inApp('call list/a add {"n":9007199254740993} --as ann')).json).toEqual([1])
+    expect(await inApp('call list/a refuse -7')).toMatchObject({ exit: 5, err: 'refused: NO -7\n' })
+    expect((await inApp('call list/a --view items')).json).toEqual([[{ n: { $bigint: '9007199254740993' } }]])
+    expect((await inApp('entity list/a --at 0')).json).toEqual([{ n: 0, state: { items: [] } }])
+    expect((await inApp('entity list/a --log')).out).toMatch(
+      /^1 \S+Z call add by ann\n +event added .*\n +reply 1\n2 \S+Z call refuse\n +refused NO -7\n$/,
+    )
+    expect((await inApp('entities list')).out).toBe('list/a\n')
+    expect((await inApp('hosts')).out).toMatch(new RegExp(`\\ncli +${host} +127.0.0.1:.* list\\n$`))
+    expect((await holdfast('check cli')).out).toBe('entities: 1, commits: 2, problems: 0, warnings: 0\n')
+  })
+
+  it('says what is wrong', async () => {
+    await Promise.all([openHere('one', [List]), openHere('two', [List])])
+    expect(await holdfast('entity list/z --app one')).toMatchObject({ exit: 1, err: 'list/z was never called\n' })
+    expect((await holdfast('entity list/a')).err).toMatch(/one.*two.*choose one with --app/)
+    expect((await holdfast('entities lost --app one')).err).toMatch(/the kind is "lost"; expected list/)
+    expect((await holdfast('call list/a add ann')).err).toMatch(/argument 1 is "ann"; expected JSON/)
+    expect((await holdfast('check three')).err).toMatch(/the app is "three"; expected .*one/)
+  })
+})
