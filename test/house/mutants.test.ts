@@ -1,8 +1,10 @@
 import { execFile } from 'node:child_process'
+import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
-import { describe, expect, it } from 'vitest'
-import { readMutants } from '../mutants/mutant.js'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { type Mutant, readMutants } from '../mutants/mutant.js'
+import { WorkingCopy } from '../mutants/working-copy.js'
 import { root } from './project.js'
 
 const run = promisify(execFile)
@@ -14,4 +16,23 @@ describe('a planted bug', () => {
     const env = { ...process.env, GIT_CEILING_DIRECTORIES: dirname(root) }
     await expect(run('git', ['apply', '--check', path], { cwd: root, env })).resolves.toBeDefined()
   })
+
+  it.runIf(process.env.HOLDFAST_CI === '1')('still compiles (only in full builds, as it takes a while)', async () => {
+    const copy = new WorkingCopy(root)
+    onTestFinished(() => copy.remove())
+    for (const round of rounds()) expect.soft(await copy.plant(...round)).toBeNull()
+  })
 })
+
+/** Bugs in different files are planted together. */
+function rounds(): Mutant[][] {
+  const filesOf = ({ path }: Mutant): string[] => readFileSync(path, 'utf8').match(/^\+\+\+ .*/gm) ?? []
+  const all: Mutant[][] = []
+  for (const mutant of mutants) {
+    const files = filesOf(mutant)
+    const free = all.find((round) => !round.flatMap(filesOf).some((file) => files.includes(file)))
+    if (free === undefined) all.push([mutant])
+    else free.push(mutant)
+  }
+  return all
+}

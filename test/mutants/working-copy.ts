@@ -7,10 +7,10 @@ import { runNode } from './program.js'
 
 const BUILD_MS_MAX = 600_000
 
-/** A copy of the checkout with its compiled files, in which one bug at a time is planted. Compilation is incremental. */
+/** A copy of the checkout with its compiled files, in which bugs are planted. Compilation is incremental. */
 export class WorkingCopy {
   readonly folder: string
-  #planted: Mutant | null = null
+  readonly #planted: Mutant[] = []
 
   /** Copies all tracked files of `root` in their present state, and the compiled files. */
   constructor(root: string) {
@@ -26,20 +26,22 @@ export class WorkingCopy {
     symlinkSync(join(root, 'node_modules'), join(this.folder, 'node_modules'))
   }
 
-  /** Plants the bug and compiles. Null: it succeeded; otherwise the error. */
-  async plant(mutant: Mutant): Promise<string | null> {
-    if (this.#planted !== null) this.#apply(this.#planted, '--reverse')
-    this.#planted = null
+  /** Plants these bugs instead of the last ones, and compiles. Null: it succeeded; otherwise the error. */
+  async plant(...mutants: readonly Mutant[]): Promise<string | null> {
+    for (const planted of this.#planted.splice(0).reverse()) this.#apply(planted, '--reverse')
     try {
-      this.#apply(mutant)
+      for (const mutant of mutants) {
+        this.#apply(mutant)
+        this.#planted.push(mutant)
+      }
     } catch (error) {
       return `does not apply: ${String((error as { stderr?: unknown }).stderr ?? error).trim()}`
     }
-    this.#planted = mutant
     const tsc = join(this.folder, 'node_modules', 'typescript-native', 'bin', 'tsc')
     const rolldown = join(this.folder, 'node_modules', 'rolldown', 'bin', 'cli.mjs')
     for (const args of [
-      [tsc, '-p', '.'],
+      // A bug often leaves something unused.
+      [tsc, '-p', '.', '--noUnusedLocals', 'false', '--noUnusedParameters', 'false'],
       [rolldown, '-c'],
     ]) {
       const { code, output } = await runNode(args, { cwd: this.folder, msMax: BUILD_MS_MAX })
