@@ -55,6 +55,8 @@ describe('the examples', () => {
   it.each([
     ['first', ["[ 'user', 42, 'cart' ] { items: [ 'book' ] }", 'hello 1']],
     ['conditions', ['order 1']],
+    ['entities/first', ['2', 'NOT_POSITIVE', '2']],
+    ['entities/watching', ["1 [ [ 'added', 5 ] ]", '1 5', '2 6', '{ n: 1, state: { count: 5 } }']],
   ])('%s', async (name, expected) => {
     const { lines } = start(name)
     const shown: string[] = []
