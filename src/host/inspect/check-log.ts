@@ -15,6 +15,8 @@ export class LogCheck {
   owed: Owed | null = null
   /** Ids of the calls so far, with their commits. */
   readonly calls = new Map<string, number>()
+  /** Those of them that were refused or failed. */
+  readonly refused = new Set<string>()
   readonly #definition: Definition | undefined
   readonly #report: (problem: string) => void
   #at = 0
@@ -35,12 +37,13 @@ export class LogCheck {
   }
 
   takeCommit(n: number, commit: Commit): void {
-    const { at, call, fired, settled } = commit
+    const { at, call, outcome = {}, fired, settled } = commit
     const report = (problem: string) => this.#report(`commit ${n} ${problem}`)
     if (this.n > 0 && n !== this.n + 1) report(`follows commit ${this.n}`)
     if (at < this.#at) report('has an earlier time than the one before it')
     if (call !== undefined && this.calls.has(call.id)) report(`repeats the call of commit ${this.calls.get(call.id)}`)
     if (call !== undefined) this.calls.set(call.id, n)
+    if (call !== undefined && ('refused' in outcome || 'failed' in outcome)) this.refused.add(call.id)
     if (this.owed !== null) {
       const dueMs = fired === undefined ? at : this.owed.timers.get(fired)
       if (dueMs === undefined || at < dueMs) report(`fires the timer ${fired}, which was not due`)

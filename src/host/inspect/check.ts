@@ -35,6 +35,8 @@ export interface CheckedEntity {
   readonly messages: readonly (Message & { readonly id: string })[]
   /** The ids of the calls in its history, with the numbers of their commits. */
   readonly calls: ReadonlyMap<string, number>
+  /** The ids among `calls` that were refused or failed, and so changed nothing. */
+  readonly refused: ReadonlySet<string>
 }
 
 export interface CheckResult {
@@ -146,7 +148,7 @@ class GroupCheck {
     if (log === null) return
     this.#log = null
     const { groups, each, result } = this.#context
-    const { owed, n, calls } = log
+    const { owed, n, calls, refused } = log
     const { id } = log.key
     const report = (problem: string) => this.#note('problems', id, problem)
     const state = log.finish()
@@ -158,7 +160,7 @@ class GroupCheck {
     if (firstMs !== null && (wake === null || wake > firstMs)) report('no wake row comes before what it owes')
     else if (owed !== null && wake !== owed.wake) report(`its wake row is at ${wake}, but by its log at ${owed.wake}`)
     result.entities++
-    each?.({ kind: this.key[1], id, n, state, calls, messages: [...(owed?.messages.values() ?? [])] })
+    each?.({ kind: this.key[1], id, n, state, calls, refused, messages: [...(owed?.messages.values() ?? [])] })
   }
 
   #note(list: 'problems' | 'warnings', id: string, text: string): void {
