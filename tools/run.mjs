@@ -29,6 +29,7 @@ const tasks = {
     program: 'bench/demo.js',
     more: {
       counter: { about: 'an example: visits counted behind HTTP', program: 'examples/run.js', args: ['counter'] },
+      cards: { about: 'an example: a card game of entities, in the browser', program: 'examples/cards/main.js' },
       cart: { about: 'an example: carts and orders', program: 'examples/run.js', args: ['cart'] },
       sessions: { about: 'an example: sessions of a web server', program: 'examples/run.js', args: ['sessions'] },
     },

@@ -1,0 +1,34 @@
+import type { Holdfast } from 'holdfast'
+import { check } from 'holdfast/app'
+import { Table, type TableState } from './table.js'
+import { FIRST_CHIPS, Wallet } from './wallet.js'
+
+/**
+ * Counts all chips, also while the game runs: those in wallets, on tables and in messages must be those that the
+ * wallets began with. The app has to lie in one range, to be seen at one moment.
+ */
+export async function audit(db: Holdfast) {
+  const chips = { issued: 0, wallets: 0, tables: 0, messages: 0 }
+  const sent = new Map<string, number>()
+  const accepted = new Set<string>()
+  const { problems, warnings, commits } = await check(db, 'cards', {
+    runs: [Table, Wallet],
+    each({ kind, state, messages, calls, refused }) {
+      if (kind === 'wallet') {
+        chips.issued += FIRST_CHIPS
+        chips.wallets += (state as { chips: number }).chips
+      } else if (kind === 'table') {
+        const { seats, pot } = state as TableState
+        chips.tables += seats.reduce((sum, seat) => sum + seat.chips, pot)
+      }
+      for (const { id, name, args } of messages) if (name !== 'report') sent.set(id, args.at(-1) as number)
+      for (const id of calls.keys()) if (!refused.has(id)) accepted.add(id)
+    },
+  })
+  // A sender keeps a message until it has the answer, so for a moment the receiver has the same chips.
+  for (const [id, amount] of sent) if (!accepted.has(id)) chips.messages += amount
+  if (chips.wallets + chips.tables + chips.messages !== chips.issued) {
+    problems.push(`the chips don't add up: ${JSON.stringify(chips)}`)
+  }
+  return { chips, commits, problems: [...problems, ...warnings] }
+}

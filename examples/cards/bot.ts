@@ -1,0 +1,83 @@
+import { HoldfastError } from 'holdfast'
+import { type App, type Immutable, Refused } from 'holdfast/app'
+import { strengthOf } from './cards.js'
+import { SEATS, Table, type TableState } from './table.js'
+import { Wallet } from './wallet.js'
+
+const BUY_IN = 200
+
+export interface Bot {
+  readonly name: string
+  readonly table: string
+  readonly signal: AbortSignal
+  /** Waits before a move. */
+  think(round: number): Promise<unknown>
+  /** Called for each bet that was acknowledged. */
+  onBet?(bet: { player: string; amount: number; round: number; pot: number }): void
+}
+
+/** Plays until the signal. A bot that has lost everything comes back under a new name, with a new wallet. */
+export async function play(app: App, bot: Bot): Promise<void> {
+  for (let life = 1; !bot.signal.aborted; life++) {
+    await playUntilBroke(app, life === 1 ? bot : { ...bot, name: `${bot.name} ${life}` })
+  }
+}
+
+/** A bot sees what a person sees. Nothing here knows of hosts: watchers and calls follow the table by themselves. */
+async function playUntilBroke(app: App, bot: Bot): Promise<void> {
+  const { name, signal } = bot
+  const table = app.entity(Table, bot.table).as(name)
+  const wallet = app.entity(Wallet, name).as(name)
+  // Several updates may show the same occasion, as when somebody sits down during this bot's turn.
+  let lastOccasion = ''
+  const isNew = (occasion: string) => {
+    const before = lastOccasion
+    lastOccasion = occasion
+    return occasion !== before
+  }
+  for await (const { value: view } of table.watch({ view: ['seat', name], signal })) {
+    const seat = view.seats.find(({ player }) => player === name)
+    if (seat === undefined) {
+      if (view.seats.length === SEATS || !isNew(`sit ${view.round}`)) continue
+      if (!(await isAccepted(app, wallet, (once) => once.buyIn(bot.table, BUY_IN)))) return
+    } else if (view.turn?.player === name && isNew(`move ${view.round} ${view.pot} ${view.turn.untilMs}`)) {
+      await bot.think(view.round)
+      const move = choose(view, seat)
+      await isAccepted(app, table, async (once) => {
+        if (typeof move !== 'number') return once[move]()
+        const reply = await once.bet(move)
+        bot.onBet?.({ player: name, amount: move, ...reply })
+      })
+    } else if (view.turn === null && Math.abs(seat.chips - BUY_IN) > BUY_IN / 3 && isNew(`leave ${view.round}`)) {
+      await isAccepted(app, table, (once) => once.leave())
+    }
+  }
+}
+
+/** The better its hand, the larger a pot it stays in for. */
+function choose({ seats, pot, stake }: Immutable<TableState>, { chips, hand }: (typeof seats)[number]) {
+  const strength = strengthOf(hand!)
+  if (chips < stake) return 'fold'
+  if (pot < 60 * strength) return strength > 1 && chips > 8 * stake ? 2 * stake : stake
+  return strength > 0.6 && seats.filter((seat) => seat.hand !== null).length === 2 ? 'show' : 'fold'
+}
+
+/** Repeats a call beyond its deadline, until its outcome is known. With one key for all tries it runs once. */
+async function isAccepted<H>(
+  app: App,
+  handle: { with(options: { idempotencyKey: string }): H },
+  call: (once: H) => Promise<unknown>,
+): Promise<boolean> {
+  const once = handle.with({ idempotencyKey: app.idempotencyKey() })
+  for (;;) {
+    try {
+      await call(once)
+      return true
+    } catch (error) {
+      if (error instanceof Refused) return false
+      const mayPass =
+        error instanceof HoldfastError && ['OUTCOME_UNKNOWN', 'UNAVAILABLE', 'DEADLINE'].includes(error.code)
+      if (!mayPass) throw error
+    }
+  }
+}

@@ -1,0 +1,14 @@
+// A host: its share of the tables and wallets lives in the memory of this process. Start as many as you like.
+import { connect } from 'holdfast'
+import { open } from 'holdfast/app'
+import { Lobby } from './lobby.js'
+import { Table } from './table.js'
+import { Wallet } from './wallet.js'
+
+// If it was forked, it ends with its parent.
+process.on('disconnect', () => process.exit())
+
+const [listen, advertise] = process.argv.slice(2)
+const db = await connect({ deadlineMs: 60_000 })
+await open(db, { app: 'cards', runs: [Table, Wallet, Lobby], listen, advertise })
+process.send?.('ready')

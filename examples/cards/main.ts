@@ -1,0 +1,103 @@
+import { type ChildProcess, fork } from 'node:child_process'
+import { once, setMaxListeners } from 'node:events'
+import { readFile } from 'node:fs/promises'
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { connect } from 'holdfast'
+import { open } from 'holdfast/app'
+import { startLocalCluster } from 'holdfast/testing'
+import { audit } from './audit.js'
+import { play } from './bot.js'
+
+const RESTART_MS = 4_000
+const BOTS = {
+  Amber: ['Ada', 'Boris', 'Chen'],
+  Jade: ['Dara', 'Emil', 'Farah', 'Gus', 'Hana'],
+  Onyx: ['Ivo', 'Juno'],
+  Ruby: ['Kofi', 'Lena', 'Milo', 'Nia'],
+}
+/** This program runs from dist. */
+const PAGE = new URL('../../../examples/cards/page/', import.meta.url)
+const FILES = new Map([
+  ['/', { name: 'index.html', type: 'text/html' }],
+  ['/page.css', { name: 'page.css', type: 'text/css' }],
+  ['/page.js', { name: 'page.js', type: 'text/javascript' }],
+])
+
+if (process.argv.length > 2) {
+  console.log('A card game: three nodes, three hosts, bots, and a page on port PORT (default 7800). No options.')
+  process.exit(['--help', '-h'].includes(process.argv[2]!) ? 0 : 2)
+}
+
+const stopping = new AbortController()
+const { signal } = stopping
+setMaxListeners(0, signal)
+for (const name of ['SIGINT', 'SIGTERM']) process.on(name, () => stopping.abort())
+
+/** Oldest first. */
+const hosts = new Set<ChildProcess>()
+const cluster = await startLocalCluster({ nodes: 3 })
+try {
+  await Promise.all([startHost(), startHost(), startHost()])
+  await serveAndPlay()
+} catch (error) {
+  console.error(String(error))
+  process.exitCode = 1
+} finally {
+  stopping.abort()
+  for (const host of hosts) host.kill('SIGKILL')
+  await cluster.stop()
+}
+// Bots may still be thinking.
+process.exit()
+
+async function serveAndPlay(): Promise<void> {
+  const db = await connect({ endpoints: cluster.endpoints, deadlineMs: 60_000 })
+  const app = await open(db, {
+    app: 'cards',
+    deadlineMs: 60_000,
+    http: `127.0.0.1:${process.env.PORT ?? 7800}`,
+    // Everybody is who they claim to be. A real game looks up a session cookie here.
+    caller: (request) => urlOf(request).searchParams.get('player') || null,
+    fallback,
+  })
+  const think = () => sleep(800 + 1_200 * Math.random())
+  const bots = Object.entries(BOTS).flatMap(([table, names]) => {
+    return names.map((name) => play(app, { name, table, think, signal }))
+  })
+  console.log(`Play at ${app.url} (Ctrl-C ends the game and deletes its data)`)
+  console.log(`For the command line: export HOLDFAST_ENDPOINTS=${cluster.endpoints.join()}`)
+  await Promise.race(bots).finally(() => app.close())
+  const { chips, problems } = await audit(db)
+  console.log(problems.length === 0 ? `All ${chips.issued} chips are there.` : problems.join('\n'))
+}
+
+async function fallback(request: IncomingMessage, response: ServerResponse): Promise<unknown> {
+  const { pathname } = urlOf(request)
+  if (request.method === 'POST' && pathname === '/kill-host') {
+    const [oldest] = hosts
+    oldest?.kill('SIGKILL')
+    return response.end(oldest ? `kill -9 ${oldest.pid}: ${hosts.size - 1} of 3 hosts left` : 'No host is left')
+  }
+  const file = FILES.get(pathname)
+  if (file === undefined) return response.writeHead(404).end()
+  const content = await readFile(new URL(file.name, PAGE))
+  return response.writeHead(200, { 'Content-Type': `${file.type}; charset=utf-8` }).end(content)
+}
+
+/** Resolves when it serves. One that dies is replaced. */
+function startHost(): Promise<unknown> {
+  const env = { ...process.env, HOLDFAST_ENDPOINTS: cluster.endpoints.join() }
+  // Detached, so that Ctrl-C leaves it the time to answer open calls.
+  const host = fork(new URL('host.js', import.meta.url), { env, detached: true })
+  hosts.add(host)
+  host.on('exit', () => {
+    hosts.delete(host)
+    setTimeout(() => void startHost(), RESTART_MS)
+  })
+  return Promise.race([once(host, 'message'), once(host, 'exit')])
+}
+
+function urlOf(request: IncomingMessage): URL {
+  return new URL(`http://localhost${request.url}`)
+}

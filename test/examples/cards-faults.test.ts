@@ -1,0 +1,78 @@
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { Referee } from '../../bench/lib/game/referee.js'
+import { audit } from '../../examples/cards/audit.js'
+import { type Bot, play } from '../../examples/cards/bot.js'
+import { Lobby } from '../../examples/cards/lobby.js'
+import { BREAK_MS, Table } from '../../examples/cards/table.js'
+import { Wallet } from '../../examples/cards/wallet.js'
+import { SeededRandom, simulate } from '../../src/testing/index.js'
+
+const runs = [Table, Wallet, Lobby]
+
+it('bots lose no chip and no bet while nodes and hosts fail', async () => {
+  const seed = 2
+  const shuffle = new SeededRandom(seed)
+  const random = vi.spyOn(Math, 'random').mockImplementation(() => shuffle.next())
+  onTestFinished(() => random.mockRestore())
+  const cluster = simulate({ seed, faults: 'drawn' })
+  const referee = new Referee()
+  const stop = new AbortController()
+  const botAt = (table: string, name: string): Bot => {
+    const think = () => cluster.clock.sleep(200)
+    return { table, name, think, signal: stop.signal, onBet: (bet) => referee.acknowledge(table, bet) }
+  }
+  const game = async () => {
+    await Promise.all([1, 2].map(() => cluster.host({ app: 'cards', runs })))
+    const app = await cluster.app({ app: 'cards', deadlineMs: 60_000 })
+    // Seven want the six seats of one table.
+    const bots = [...'abcdefghij'].map((name, at) => play(app, botAt(at < 7 ? 'full' : 'small', name)))
+    await cluster.clock.sleep(40_000)
+    expect((await audit(cluster.db)).problems).toEqual([])
+    stop.abort()
+    await Promise.all(bots)
+    expect(await referee.violations(cluster.db)).toEqual([])
+  }
+  await cluster.run(game, { limitMs: 300_000 })
+  expect(referee.bets).toBeGreaterThan(10)
+  await cluster.verify()
+})
+
+it('the audit counts chips once at every moment of a buy-in, also of one that is refused', async () => {
+  const cluster = simulate({ seed: 1 })
+  await cluster.run(async () => {
+    await cluster.host({ app: 'cards', runs })
+    const wallet = (await cluster.app({ app: 'cards' })).entity(Wallet, 'ann').as('ann')
+    for (const amount of [100, 30]) {
+      const looks = Array.from({ length: 100 }, (_, ms) => cluster.clock.sleep(ms).then(() => audit(cluster.db)))
+      await wallet.buyIn('t', amount)
+      const seen = await Promise.all(looks)
+      expect(seen.flatMap(({ problems }) => problems)).toEqual([])
+      expect(seen.map(({ chips }) => chips.messages)).toContain(amount)
+      expect(seen.at(-1)!.chips).toMatchObject({ wallets: 900, tables: 100 })
+    }
+  })
+})
+
+it('audit and referee notice a log that was tampered with', async () => {
+  const cluster = simulate({ seed: 1 })
+  const { db } = cluster
+  const referee = new Referee()
+  await cluster.run(async () => {
+    await cluster.host({ app: 'cards', runs })
+    const app = await cluster.app({ app: 'cards' })
+    for (const name of ['ann', 'bob']) {
+      await app.entity(Wallet, name).as(name).buyIn('t', 100)
+      await cluster.clock.sleep(BREAK_MS + 500)
+    }
+    referee.acknowledge('t', { player: 'ann', amount: 5, ...(await app.entity(Table, 't').as('ann').bet(5)) })
+    const events = [
+      ['bet', { player: 'bob', amount: 5 }],
+      ['left', { player: 'ann' }],
+    ]
+    for await (const { key, value } of db.scan<{ call?: { name: string } } | null>({ namespace: 'all' })) {
+      if (value?.call?.name === 'bet') await db.put(key, { ...value, events })
+    }
+    expect((await referee.violations(db)).join()).toMatch(/out of turn.*not stored.*never acknowledged/)
+    expect((await audit(db)).problems.join()).toContain("the chips don't add up")
+  })
+})
