@@ -128,8 +128,9 @@ export class Machine {
     const { refused } = this.definition
     if (refused === undefined || ('failed' in outcome && outcome.failed === 'OUTCOME_UNKNOWN')) {
       const step = this.#seal(commit)
-      // Without details: together with the message they might not fit into a row.
-      const value = encode({ message, outcome: 'refused' in outcome ? { refused: outcome.refused } : outcome })
+      // Without details, and with a short code: together with the message they might not fit into a row.
+      const brief = 'refused' in outcome ? { refused: messageOf(outcome.refused) } : outcome
+      const value = encode({ message, outcome: brief })
       step.rows.push({ key: keys.index(this.key.group, 'aside', this.key.id, message.id), value })
       return step
     }
@@ -219,7 +220,8 @@ export class Machine {
   ): { outcome: Outcome; failure: HoldfastError | null } {
     if (error instanceof Refused) {
       try {
-        return { outcome: decode(encodeChecked('the refusal', refusalOf(error), this.limits)), failure: null }
+        // As deeply nested as in its commit, which must not fail.
+        return decode(encodeChecked('the refusal', { outcome: refusalOf(error), failure: null }, this.limits))
       } catch (unfit) {
         return this.#outcomeOf(unfit, part, name)
       }
