@@ -54,6 +54,8 @@ export class Resident {
   #handlerFailures = 0
   #pausedUntilMs = 0
   #trimmedMs = 0
+  /** The commit of the last timer that fired. */
+  #fired = 0
 
   constructor(group: Group, id: string) {
     this.group = group
@@ -121,11 +123,13 @@ export class Resident {
     const { owed, limits } = machine
     const nowMs = group.nowMs()
     if (nowMs < this.#pausedUntilMs) return group.wakeAt(this.key.id, this.#pausedUntilMs)
-    // Each at most once: a timer that sets itself again waits for its commit.
-    const timers = owed.firstTimerMs > nowMs ? [] : [...owed.timers].sort(([, a], [, b]) => a - b)
+    // Timers wait for the commit of the last ones, or one that sets itself again would outrun the store.
+    const mustWait = owed.firstTimerMs > nowMs || this.#fired > this.committed
+    const timers = mustWait ? [] : [...owed.timers].sort(([, a], [, b]) => a - b)
     for (const [name] of timers) {
       const isDue = (owed.timers.get(name) ?? Number.POSITIVE_INFINITY) <= nowMs
       if (isDue && !this.#handle(machine, () => machine.fire(name, nowMs))) return
+      this.#fired = machine.n
     }
     const moved = machine.maybeMoveWake(nowMs)
     if (moved !== null) this.#record(machine, moved)
