@@ -91,6 +91,10 @@ export function unavailable(message: string): Failure {
   return failure({ code: 'UNAVAILABLE', message })
 }
 
+export function overloaded(kind: string): Failure {
+  return failure({ code: 'OVERLOADED', message: `too much is waiting at the host of this ${kind}` })
+}
+
 /** The fields of an item, besides names and payloads. */
 const ITEM_BYTES = 64
 

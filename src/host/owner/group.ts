@@ -1,7 +1,7 @@
 import type { Definition } from '../../entity/definition.js'
 import { messageOf } from '../../entity/outcome.js'
 import { type EntityKey, type GroupKey, keys, type RowKey } from '../../entity/rows.js'
-import { failure, type Reply, type Request, type Respond, requestBytes, unavailable } from '../messages.js'
+import { overloaded, type Reply, type Request, type Respond, requestBytes, unavailable } from '../messages.js'
 import type { AppPorts } from '../ports.js'
 import type { Router } from '../routing/router.js'
 import { persist } from '../timing.js'
@@ -9,13 +9,15 @@ import { Commits } from './commits.js'
 import type { Confirmations } from './confirmations.js'
 import { Fence } from './fence.js'
 import { Resident } from './resident.js'
+import type { TimeSlice } from './time-slice.js'
 
 /** What a group needs from its host. */
 export interface GroupHost {
   readonly ports: AppPorts
   readonly router: Router
   /** What waits in all groups together. */
-  readonly load: { bytes: number; watchers: number }
+  readonly load: { bytes: number; watchers: number; viewBytes: number }
+  readonly slice: TimeSlice
   readonly confirmations: Confirmations
   trimSoon(entity: EntityKey, beforeMs: number): void
   /** The estimated size of the entities in memory has grown. */
@@ -44,6 +46,7 @@ export class Group {
   #readsOpen = 0
   #isWaking = false
   #calls = 0
+  #viewBytes = 0
   #cancelClaim = () => {}
 
   constructor(host: GroupHost, definition: Definition, key: GroupKey, by: string) {
@@ -82,11 +85,7 @@ export class Group {
       watchers > 0
         ? ports.limits.exceeds('watchersMax', load.watchers + 1)
         : this.#calls > 0 && ports.limits.exceeds('groupCallsMax', this.#calls + calls)
-    if (isFull || ports.limits.exceeds('hostBytesMax', load.bytes)) {
-      return respond(
-        failure({ code: 'OVERLOADED', message: `too much is waiting at the host of this ${request.kind}` }),
-      )
-    }
+    if (isFull || ports.limits.exceeds('hostBytesMax', load.bytes)) return respond(overloaded(request.kind))
     const respondOnce = (reply: Reply) => {
       if (!this.#open.delete(respondOnce)) return
       this.#calls -= calls
@@ -103,6 +102,12 @@ export class Group {
     } catch (error) {
       this.end(error)
     }
+  }
+
+  /** Counts the answer to a query while it waits; a negative number takes it back. */
+  holdView(bytes: number): void {
+    this.#viewBytes += bytes
+    this.host.load.viewBytes += bytes
   }
 
   /** Calls `action` once the store has shown that memory was still the truth at some moment after this call. */
@@ -185,6 +190,7 @@ export class Group {
     this.fence.isOver = true
     this.#cancelClaim()
     this.commits.discard()
+    this.holdView(-this.#viewBytes)
     for (const { cancel } of this.#alarms.values()) cancel()
     this.host.onEnded(this, error)
     const reply = unavailable(error === null ? 'the group has moved to another host' : messageOf(error))

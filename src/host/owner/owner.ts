@@ -11,6 +11,7 @@ import { Confirmations } from './confirmations.js'
 import { Fenced } from './fence.js'
 import { Group, type GroupHost, wakeRows } from './group.js'
 import { Memory } from './memory.js'
+import { TimeSlice } from './time-slice.js'
 
 /** Hosts that disagree about a group take it from each other ever more slowly. */
 const CLAIM_BACKOFF = { firstMs: 100, lastMs: 3_000 }
@@ -38,7 +39,8 @@ export class Owner implements LocalHost, GroupHost {
   readonly definitions: ReadonlyMap<string, Definition>
   readonly ports: AppPorts
   readonly router: Router
-  readonly load = { bytes: 0, watchers: 0 }
+  readonly load = { bytes: 0, watchers: 0, viewBytes: 0 }
+  readonly slice: TimeSlice
   readonly groups = new Set<Group>()
   readonly memory: Memory
   readonly confirmations: Confirmations
@@ -65,6 +67,7 @@ export class Owner implements LocalHost, GroupHost {
     this.definitions = definitions
     this.#onReleased = onReleased
     this.confirmations = new Confirmations(ports, router.directory.app)
+    this.slice = new TimeSlice(ports.clock)
     this.memory = new Memory(ports, this.groups)
     for (const [kind, definition] of definitions) {
       const slots = Array.from({ length: definition.groups }, (_, number): Slot => {

@@ -12,6 +12,7 @@ import {
   failure,
   failureOf,
   type LookRequest,
+  overloaded,
   type Reply,
   type Request,
   type Respond,
@@ -243,16 +244,18 @@ export class Resident {
       return this.#searches === null ? this.#search([request]) : void this.#searches.push(request)
     }
     const outcomes: Uint8Array[] = []
-    const { load } = this.group.host
+    const { load, slice } = this.group.host
     let bytes = -load.bytes
     for (const call of calls) {
       const known = found?.get(call.id)
       // A request may contain one idempotency key twice.
       if (known === undefined && outcomes.length > 0 && recent.has(call.id)) break
+      if (known === undefined && slice.isUsedUp()) break
       outcomes.push(known ?? this.#run(machine, call, nowMs))
       bytes += outcomes.at(-1)!.length
       if (this.#machine === null || limits.exceeds('messageBytesTarget', bytes + load.bytes)) break
     }
+    if (outcomes.length === 0) return respond(overloaded(machine.definition.kind))
     this.group.commits.afterAll(() => respond({ is: 'outcomes', outcomes }))
   }
 
@@ -286,10 +289,17 @@ export class Resident {
     })
   }
 
-  #look(machine: Machine, { view, args, isStale }: LookRequest, respond: Respond): void {
-    const { n } = machine
-    const reply: Reply = { is: 'outcomes', outcomes: [this.guard(() => machine.view(view, args))] }
-    const answer = () => (n <= this.committed ? respond(reply) : this.group.commits.afterAll(() => respond(reply)))
+  #look(machine: Machine, { kind, view, args, isStale }: LookRequest, respond: Respond): void {
+    const { n, limits } = machine
+    const { load, slice } = this.group.host
+    if (limits.exceeds('hostBytesMax', load.viewBytes) || slice.isUsedUp()) return respond(overloaded(kind))
+    const outcome = this.guard(() => machine.view(view, args))
+    this.group.holdView(outcome.length)
+    const send = () => {
+      this.group.holdView(-outcome.length)
+      respond({ is: 'outcomes', outcomes: [outcome] })
+    }
+    const answer = () => (n <= this.committed ? send() : this.group.commits.afterAll(send))
     if (isStale) answer()
     else this.group.confirm(answer)
   }
