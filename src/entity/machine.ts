@@ -147,6 +147,12 @@ export class Machine {
     return nowMs < this.owed.wakeMovesAtMs(this.limits.wakePeriodMs) ? null : this.#seal({ at: this.#time(nowMs) })
   }
 
+  /** A step that only writes a snapshot, if that is overdue: steps that are undone can't write one. */
+  maybeCatchUpSnapshot(nowMs: number): Step | null {
+    const isDue = this.n > 0 && this.#commitBytes >= Math.max(this.snapshotBytes, this.limits.snapshotAfterBytes)
+    return isDue ? this.#seal({ at: this.#time(nowMs) }) : null
+  }
+
   /** The encoded `Outcome` of a view, which is a copy. */
   view(name: string, args: Uint8Array): Uint8Array {
     try {

@@ -6,6 +6,7 @@ import type { Holdfast } from '../client/types.js'
 import type { Tail } from '../entity/machine.js'
 import { type Commit, type EntityKey, keys, nameOf, type Parked, type RowKey, type Snapshot } from '../entity/rows.js'
 import { decode } from '../entity/values.js'
+import type { AppPorts } from './ports.js'
 
 /** A commit, or the snapshot after it. */
 export interface LogRow {
@@ -17,7 +18,6 @@ export interface LogRow {
 /** Most readers need only the newest rows, so pages start small. */
 const FIRST_PAGE_ROWS = 24
 const PAGE_ROWS_MAX = 1_000
-const TRIM_ROWS_MAX = 100
 
 /** Rows from commit `upTo` back, each snapshot after its commit. By default from the mark of a parked entity on. */
 export async function* rowsNewestFirst(db: Holdfast, entity: EntityKey, upTo?: number): AsyncGenerator<LogRow> {
@@ -91,12 +91,12 @@ export function trimmed(entity: EntityKey, n: number): HoldfastError {
 }
 
 /** Deletes all rows below the last snapshot from before `beforeMs`. The oldest go first, so a log never has a gap. */
-export async function trimLog(db: Holdfast, entity: EntityKey, beforeMs: number): Promise<void> {
+export async function trimLog({ db, limits }: AppPorts, entity: EntityKey, beforeMs: number): Promise<void> {
   const span = { start: keys.commit(entity, Number.MAX_SAFE_INTEGER), end: keys.commit(entity, 0) }
   const older: RowKey[] = []
   let obsolete = 0
   const deleteSome = async () => {
-    const some = older.splice(0, Math.min(obsolete, TRIM_ROWS_MAX))
+    const some = older.splice(0, Math.min(obsolete, limits.commitRowsMax))
     obsolete -= some.length
     await db.batch(some.map((key) => ({ delete: key })))
   }
@@ -104,7 +104,7 @@ export async function trimLog(db: Holdfast, entity: EntityKey, beforeMs: number)
     if (versionMs(version as Version) >= beforeMs) break
     if (kindOf(key as RowKey) === 'snapshot') obsolete = older.length
     older.push(key as RowKey)
-    while (obsolete >= TRIM_ROWS_MAX) await deleteSome()
+    while (obsolete >= limits.commitRowsMax) await deleteSome()
   }
   if (obsolete > 0) await deleteSome()
 }

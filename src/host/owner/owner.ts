@@ -96,7 +96,7 @@ export class Owner implements LocalHost, GroupHost {
   trimSoon(entity: EntityKey, beforeMs: number): void {
     // One that is dropped, or fails, is made up for after a later snapshot.
     if (this.#trims.size >= this.ports.limits.residentsMax) return
-    this.#trims.set(nameOf(entity), () => trimLog(this.ports.db, entity, beforeMs))
+    this.#trims.set(nameOf(entity), () => trimLog(this.ports, entity, beforeMs))
     if (this.#trimsOpen < TRIMS_MAX) void this.#trim()
   }
 

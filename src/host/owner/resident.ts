@@ -215,6 +215,9 @@ export class Resident {
       const commits = tail?.commits ?? []
       this.#recent = new RecentCalls({ n: this.committed - commits.length, at: snapshotAt })
       for (const { call } of commits) if (call !== undefined) this.#recent.add(call.id)
+    } else {
+      const step = this.#machine.maybeCatchUpSnapshot(this.group.nowMs())
+      if (step !== null) this.#record(this.#machine, step)
     }
     return null
   }
