@@ -89,6 +89,8 @@ class OpenApp implements App {
       this.#hosting = { owner, inbound, listener }
     }
     await this.#heartbeat()
+    // A store that takes no writes may still serve queries.
+    if (this.#hosting === null) await router.directory.askTime().catch(() => {})
     router.setLocal(this.#hosting?.owner ?? null)
     const heartbeat = coalesced(() => this.#heartbeat().catch((error) => this.#warnOnce(error)))
     this.#stops.push(

@@ -82,6 +82,12 @@ export class Directory {
     return Math.floor(this.#ports.clock.monotonicMs() + this.#offsetMs)
   }
 
+  /** For a process that writes no row: those of hosts tell the time only while one of them runs. */
+  async askTime(): Promise<void> {
+    const { version } = await this.#ports.db.batch([{ delete: keys.hosts(this.app, '') }])
+    this.#sampleTime(versionMs(version as Version))
+  }
+
   /** Writes the row of this host. */
   async publish(name: string, row: HostRow): Promise<void> {
     const { db } = this.#ports
