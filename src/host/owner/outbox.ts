@@ -7,6 +7,8 @@ import { backoffMs } from '../timing.js'
 import type { Resident } from './resident.js'
 
 const BACKOFF = { firstMs: 20, lastMs: 2_000 }
+/** After about ten seconds. */
+const WARN_AT_TRY = 12
 
 interface Receiver {
   /** Cluster time from which the next request may leave; Infinity while one is open. */
@@ -70,6 +72,12 @@ export class Outbox {
     this.open--
     const settle = (outcome: Uint8Array, at: number) => sender.settle(messages[at]!, decode<Outcome>(outcome))
     if (reply.is === 'outcomes' && reply.outcomes.every(settle)) return void this.#receivers.delete(name)
+    if (reply.is === 'failure' && tries === WARN_AT_TRY) {
+      group.host.ports.logger.log(
+        'warn',
+        `messages from ${nameOf(sender.key)} to ${name} are waiting: ${reply.message}`,
+      )
+    }
     const freeAtMs = group.nowMs() + backoffMs(group.host.ports.random, tries, BACKOFF)
     this.#receivers.set(name, { freeAtMs, tries: tries + 1 })
     group.wakeAt(sender.key.id, freeAtMs)
