@@ -7,6 +7,8 @@ export type PatchOperation =
 
 type Container = Record<string, unknown>
 
+const PATHS_LENGTH_MAX = 1_000_000
+
 /** A patch from one decoded value to another, in linear time: arrays are compared by position. */
 export function diff(before: unknown, after: unknown, path = '', patch: Patch = []): Patch {
   if (!isContainer(before) || !isContainer(after) || Array.isArray(before) !== Array.isArray(after)) {
@@ -23,6 +25,13 @@ export function diff(before: unknown, after: unknown, path = '', patch: Patch = 
     else if (!Object.is(before[name], value)) diff(before[name], value, pathOf(name), patch)
   }
   return patch
+}
+
+/** A patch that is safe to encode. Paths repeat names, so their size may be the square of the value's. */
+export function boundedDiff(before: unknown, after: unknown): Patch {
+  const patch = diff(before, after)
+  const length = patch.reduce((sum, { path }) => sum + path.length, 0)
+  return length > PATHS_LENGTH_MAX ? [{ op: 'replace', path: '', value: after }] : patch
 }
 
 /** Returns the value after a patch from `watch`. The given value is not changed, and shares what stays the same. */

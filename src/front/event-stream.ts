@@ -1,5 +1,5 @@
 import { valueToJson } from '../client/data/value-json.js'
-import { diff } from '../entity/patch.js'
+import { boundedDiff } from '../entity/patch.js'
 import { every } from '../host/timing.js'
 import type { Exchange, Shared } from './exchange.js'
 import type { Problem } from './problems.js'
@@ -47,6 +47,6 @@ function patches(exchange: Exchange): (json: unknown) => unknown {
     const before = base
     base = { json, bytes: JSON.stringify(json).length }
     exchange.hold(base.bytes - before.bytes)
-    return diff(before.json, json)
+    return boundedDiff(before.json, json)
   }
 }

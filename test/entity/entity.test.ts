@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { applyPatch, entity } from '../../src/app/index.js'
-import { diff } from '../../src/entity/patch.js'
+import { boundedDiff, diff } from '../../src/entity/patch.js'
 import { groupNumber } from '../../src/entity/rows.js'
 import { testEntity } from '../../src/testing/index.js'
 import { List } from '../host/fixtures.js'
@@ -86,6 +86,11 @@ describe('an entity alone', () => {
 })
 
 describe('a patch', () => {
+  it('replaces the whole value if its paths would be far larger', () => {
+    const [before, after] = [0, 1].map((item) => ({ ['x'.repeat(10_000)]: Array(1_000).fill(item) }))
+    expect(boundedDiff(before, after).length).toBe(1)
+  })
+
   it('leads from any value to any other, and leaves the first as it was', () => {
     const leaves = [fc.constantFrom(null, undefined, 0, -0, 1n, 'x', new Date(0), new Date(1)), fc.uint8Array()]
     const value = fc.anything({ key: fc.constantFrom('', 'a', '0', '~1', '/', 'length'), values: leaves, maxDepth: 3 })

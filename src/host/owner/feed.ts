@@ -1,7 +1,7 @@
 import { HoldfastError } from '../../base/errors.js'
 import type { AppLimits } from '../../entity/limits.js'
 import type { Outcome } from '../../entity/outcome.js'
-import { diff, isSameBytes } from '../../entity/patch.js'
+import { boundedDiff, isSameBytes } from '../../entity/patch.js'
 import { decode, encodeChecked } from '../../entity/values.js'
 import type { PollRequest, Respond, Update } from '../messages.js'
 
@@ -46,7 +46,7 @@ export class Feed {
     this.args = new Uint8Array(args)
     this.from = first.n
     this.#limits = limits
-    this.#pending.push(first)
+    this.#pending.push(itemOf(first.n, first.bytes))
   }
 
   /** Commit `n` has these events, or leaves the view with this outcome. */
@@ -55,7 +55,7 @@ export class Feed {
       if (isSameBytes(this.#last.bytes, bytes)) return
       if (this.#pending.length > 1 && this.#excess(this.#pending) > 0) this.#pending.pop()
     }
-    this.#pending.push({ n, bytes })
+    this.#pending.push(itemOf(n, bytes))
   }
 
   /** All commits up to this one are acknowledged. */
@@ -102,7 +102,7 @@ export class Feed {
   #maybeAnswer({ request, respond, present }: Poll, evenIfEmpty: boolean): boolean {
     const newest = this.#items.at(-1)
     if (newest === undefined) return false
-    const after = request.after ?? (this.view === null ? this.#committed : -1)
+    const after = request.after ?? (this.view === null ? Math.min(present, this.#committed) : -1)
     const skips = after < this.from
     if (skips && newest.n < present) return false
     const updates = skips ? [{ n: newest.n, bytes: newest.bytes }] : this.#updates(after, request.patchesOf)
@@ -135,11 +135,17 @@ export class Feed {
     item.patch = { n, bytes }
     if (!('reply' in from && 'reply' in to)) return item.patch
     try {
-      item.patch = { n, bytes: encodeChecked('a patch', diff(from.reply, to.reply), this.#limits), isPatch: true }
+      const patch = encodeChecked('a patch', boundedDiff(from.reply, to.reply), this.#limits)
+      item.patch = { ...itemOf(n, patch), isPatch: true }
     } catch (error) {
       // Too large: the whole value goes instead.
       if (!(error instanceof HoldfastError)) throw error
     }
     return item.patch
   }
+}
+
+/** Copies the bytes: they are part of a buffer of the encoder, which may have megabytes. */
+function itemOf(n: number, bytes: Uint8Array): Item {
+  return { n, bytes: bytes.slice() }
 }
