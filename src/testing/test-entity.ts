@@ -33,7 +33,7 @@ const TIMERS_AT_ONCE_MAX = 10_000
 
 /**
  * One entity for a unit test, without a cluster. After every step it is loaded anew from its rows, and an error is thrown
- * if that gives another state, or if the state can't be stored.
+ * if that gives another state, or if the state can't be stored or holds one object twice.
  */
 export function testEntity<S, E, C, V>(of: Entity<S, E, C, V>, id = 'test'): TestEntity<S, E, C, V> {
   expectId('the id', id)
@@ -114,6 +114,7 @@ class LoneEntity {
         const rule = 'only reducers may change it, and they must not use clocks or randomness'
         throw new Error(`after a restart the state would differ at ${difference.path}: ${rule}`)
       }
+      expectTree(loaded.state)
       this.#stored = stored
       this.events.push(...(step?.commit.events ?? []))
     } finally {
@@ -126,4 +127,15 @@ class LoneEntity {
     const tail = { snapshot: decode<Snapshot>(this.#stored), commits, n, at, snapshotBytes: 0, commitBytes: 0 }
     return new Machine(this.#definition, this.#key, tail, appLimits)
   }
+}
+
+/** In a host's memory a change of a shared object shows in both places, but after a snapshot was loaded in one. */
+function expectTree(value: unknown, path = '', seen = new Map<object, string>()): void {
+  if (typeof value !== 'object' || value === null || value instanceof Date || value instanceof Uint8Array) return
+  if (seen.has(value)) {
+    const advice = 'after a restart they would be two: keep a copy, or an id'
+    throw new Error(`the state has the same object at ${seen.get(value)} and ${path}; ${advice}`)
+  }
+  seen.set(value, path)
+  for (const [name, inner] of Object.entries(value)) expectTree(inner, `${path}/${name}`, seen)
 }

@@ -57,6 +57,7 @@ describe('an entity alone', () => {
       events: {
         counted: (s) => void Object.assign(s, { value: count++ }),
         mapped: (s) => void Object.assign(s, { value: new Map() }),
+        shared: (s) => void Object.assign(s, { value: Array(2).fill({}) }),
         broke(s) {
           s.value = 'half'
           throw new Error('a bug')
@@ -68,6 +69,7 @@ describe('an entity alone', () => {
         assign: (t) => void Object.assign(t.state, { value: 1 }),
         count: (t) => t.emit('counted'),
         map: (t) => t.emit('mapped'),
+        share: (t) => t.emit('shared'),
         hide: (t) => void expect(() => t.emit('broke')).toThrow(),
       },
     },
@@ -77,6 +79,7 @@ describe('an entity alone', () => {
     ['assign', /would differ at \/value: only reducers may change it/],
     ['count', /would differ at \/value/],
     ['map', /can't be stored: .*class Map/],
+    ['share', /the same object at \/value\/0 and \/value\/1/],
     ['hide', /the reducer broke failed: Error: a bug/],
   ] as const)('reports what would go wrong after a restart: %s', (command, expected) => {
     const careless = testEntity(Careless)
