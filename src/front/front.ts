@@ -12,7 +12,7 @@ import { formatAddress, type HostPort, isLoopback, parseAddress } from '../serve
 import { failStream, sendStream } from './event-stream.js'
 import { Exchange, type Shared } from './exchange.js'
 import type { FrontLimits } from './limits.js'
-import { HttpError, problemOf } from './problems.js'
+import { HttpError, isPrivate, problemOf } from './problems.js'
 import { argumentsIn, lastEventId, type Route, refuseForeign, routeOf, wantsStream } from './request.js'
 
 export interface HttpOptions {
@@ -169,8 +169,9 @@ export class Front {
 
   #fail(exchange: Exchange, error: unknown): Promise<void> {
     const isKnown = error instanceof Refused || error instanceof HoldfastError
-    if (!isKnown) this.#log(error)
-    const problem = problemOf(isKnown ? error : new HoldfastError('INTERNAL', "see the server's log"))
+    // Why an entity was parked is logged once, by its host.
+    if (!isKnown || (isPrivate(error) && error.code !== 'PARKED')) this.#log(error)
+    const problem = problemOf(isKnown ? error : new HoldfastError('INTERNAL', messageOf(error)))
     // An EventSource gives up for good on any status but 200, which is right only if the request is to blame.
     const isStream = exchange.response.headersSent || (wantsStream(exchange.request) && problem.status >= 500)
     return isStream ? failStream(exchange, problem) : exchange.answer(problem.status, problem.body)

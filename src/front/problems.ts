@@ -24,8 +24,14 @@ const statuses: Partial<Record<ErrorCode, number>> = {
   OUTCOME_UNKNOWN: 504,
 }
 
+/** Whether its message may quote an exception, and so hidden state, or the arguments of another caller. */
+export function isPrivate(error: Refused | HoldfastError): boolean {
+  return error instanceof HoldfastError && ['COMMAND_FAILED', 'PARKED', 'INTERNAL'].includes(error.code)
+}
+
 export function problemOf(error: Refused | HoldfastError): Problem {
-  const { code, message } = error
+  const { code } = error
+  const message = isPrivate(error) ? "see the server's log" : error.message
   if (error instanceof Refused) {
     const details = error.details === undefined ? undefined : valueToJson(error.details)
     return { status: 409, body: { code, message, mayHaveBeenApplied: false, details } }

@@ -136,6 +136,13 @@ describe('commands and views over HTTP', () => {
     expect((await ask('POST /box/odd/refuse')).json).toMatchObject({ code: 'NO', details: { max: { $bigint: '1' } } })
   })
 
+  it('keeps the text of an exception from the browser', async () => {
+    expect((await ask('POST /box/a/crash')).json).toMatchObject({
+      code: 'COMMAND_FAILED',
+      message: "see the server's log",
+    })
+  })
+
   it('leaves other paths to the fallback', async () => {
     expect((await ask('GET /assets/images/a.png')).json).toBe('/assets/images/a.png')
     expect((await ask('GET /bug')).status).toBe(500)
