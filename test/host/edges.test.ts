@@ -6,7 +6,7 @@ import { readTail } from '../../src/host/log.js'
 import type { PollRequest } from '../../src/host/messages.js'
 import { Feed } from '../../src/host/owner/feed.js'
 import type { SimHost } from '../../src/simulator/hosts/host.js'
-import { errorOf, List, listKind, scenario, upTo } from './fixtures.js'
+import { errorOf, List, listKind, scenario, take, upTo } from './fixtures.js'
 
 /** One value; `onRun` is called by its command `set`, its timer and its view. */
 function cellKind(onRun = () => {}) {
@@ -166,6 +166,15 @@ describe('a watcher', () => {
     feed.publish(2)
     expect(respond.mock.lastCall).toMatchObject([{ updates: [{ n: 2 }] }])
   })
+
+  it('that lags skips to the present if the feeds of its host hold too much', () =>
+    scenario({ runs: [Cell], limits: { hostBytesMax: 50_000 } }, async ({ app, cluster }) => {
+      const cell = app.entity(Cell, 'a')
+      await take(1, cell.watch({ view: ['value'] }))
+      for (const n of upTo(8)) await cell.set(`${n}`.repeat(10_000))
+      await cluster.clock.sleep(2_500)
+      expect((await take(1, cell.watch({ view: ['value'], from: 1 })))[0]!.n).toBe(8)
+    }))
 
   it('does not keep the buffers of the encoder in memory', () => {
     const request = { ...poll, view: 'value' }

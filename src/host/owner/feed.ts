@@ -7,6 +7,8 @@ import type { PollRequest, Respond, Update } from '../messages.js'
 
 /** A poll is answered after this time even if nothing has happened, and a feed without polls ends. */
 const POLL_MS = 10_000
+/** The objects of an item. */
+const ITEM_BYTES = 256
 
 interface Item {
   readonly n: number
@@ -66,8 +68,7 @@ export class Feed {
     if (count === 0) return
     this.#items.push(...this.#pending.splice(0, count))
     this.#polls = this.#polls.filter((poll) => !this.#maybeAnswer(poll, poll.request.isFirst))
-    this.#items.splice(0, this.#excess(this.#items))
-    this.from = this.#items[0]!.n
+    this.#drop(this.#excess(this.#items))
   }
 
   /** A poll for events must not begin before `from`. */
@@ -77,8 +78,11 @@ export class Feed {
     if (!this.#maybeAnswer(poll, request.isFirst)) this.#polls.push(poll)
   }
 
-  /** Answers old polls. Returns whether somebody still watches. */
-  sweep(nowMs: number): boolean {
+  /** Answers old polls. Returns whether somebody still watches. `kept` sums up the past items of a host's feeds. */
+  sweep(nowMs: number, kept: { bytes: number }): boolean {
+    const past = this.#items.slice(0, -1)
+    for (const { bytes, patch } of past) kept.bytes += ITEM_BYTES + bytes.length + (patch?.bytes.length ?? 0)
+    if (past.length > 0 && this.#limits.exceeds('hostBytesMax', kept.bytes)) this.#drop(past.length)
     if (this.#polls.length > 0) this.#usedMs = nowMs
     this.#polls = this.#polls.filter((poll) => nowMs - poll.sinceMs < POLL_MS || !this.#maybeAnswer(poll, true))
     return nowMs - this.#usedMs < POLL_MS
@@ -86,6 +90,11 @@ export class Feed {
 
   get #last(): Item {
     return this.#pending.at(-1) ?? this.#items.at(-1)!
+  }
+
+  #drop(count: number): void {
+    this.#items.splice(0, count)
+    this.from = this.#items[0]!.n
   }
 
   /** How many of the first items are beyond the bounds. The last one never is. */

@@ -32,12 +32,13 @@ export class Memory {
   sweep(): void {
     const { clock, limits } = this.#ports
     const nowMs = clock.monotonicMs()
+    const keptInFeeds = { bytes: 0 }
     this.residents = 0
     this.#bytes = 0
     for (const group of this.#groups) {
       let isWatched = false
       for (const resident of group.residents.values()) {
-        resident.sweep(nowMs)
+        resident.sweep(nowMs, keptInFeeds)
         isWatched ||= resident.isWatched
         if (resident.isIdle && limits.exceeds('idleMs', nowMs - resident.usedMs))
           group.residents.delete(resident.key.id)

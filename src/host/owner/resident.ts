@@ -150,13 +150,13 @@ export class Resident {
   }
 
   /** Called every `recentCallsMs`. */
-  sweep(nowMs: number): void {
+  sweep(nowMs: number, kept: { bytes: number }): void {
     const machine = this.#machine
     const wasUsed = this.usedMs > nowMs
     if (wasUsed) this.usedMs = nowMs
     // Not during a search, which would then never catch up.
     if (machine !== null && this.#searches === null && this.#recent!.age(machine)) machine.limits.met('recentCallsMs')
-    if (this.#watchers?.sweep(nowMs) === false) this.#watchers = null
+    if (this.#watchers?.sweep(nowMs, kept) === false) this.#watchers = null
     // A watchdog takes its mark back if the code returns after all.
     if (this.#problem !== null && this.#waiting === null && wasUsed) this.#read()
   }

@@ -50,8 +50,8 @@ export class Watchers {
   }
 
   /** Returns whether somebody still watches. */
-  sweep(nowMs: number): boolean {
-    for (const [key, feed] of this.#feeds) if (!feed.sweep(nowMs)) this.#feeds.delete(key)
+  sweep(nowMs: number, kept: { bytes: number }): boolean {
+    for (const [key, feed] of this.#feeds) if (!feed.sweep(nowMs, kept)) this.#feeds.delete(key)
     return this.#feeds.size > 0
   }
 
