@@ -106,7 +106,7 @@ export class DiskFaults {
   #swapLogs(target: Target): Undo {
     const { cluster, restart } = this.#tools
     const pair = this.#toSwap(this.#one(target))
-    if (pair === null || this.#swapped.size > 0) return null
+    if (pair === null || pair[0] === pair[1] || this.#swapped.size > 0) return null
     const swap = (): void => {
       for (const node of pair) cluster.crash(node.id)
       pair[0].disk.swapLogs(pair[1].disk)
@@ -190,9 +190,9 @@ export class DiskFaults {
   }
 
   /** Prefers a node that is just starting. */
-  #toHarm(target: Target): number {
+  #toHarm(target: Target): number | null {
     const { nodes } = this.#tools.cluster
-    if (!this.#mayHarmMore) return this.#tools.random.pick([...this.#harmed])
+    if (!this.#mayHarmMore) return this.#harmed.size === 0 ? null : this.#tools.random.pick([...this.#harmed])
     return nodes.find((node) => node.isUp && !node.serves)?.id ?? this.#one(target)
   }
 

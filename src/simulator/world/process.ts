@@ -141,7 +141,9 @@ export class SimProcess {
         // It may have been cancelled while the process was paused, after the timer had fired.
         if (!cancelled) action()
       })
-    const cancel = this.#scheduler.schedule(delayMs, enter, settles)
+    // The clock of a client that was suspended is rounded differently: it may wait for a rest too small to pass.
+    const leastMs = settles && this.#suspendedMs > 0 ? 0.001 : 0
+    const cancel = this.#scheduler.schedule(Math.max(leastMs, delayMs), enter, settles)
     return () => {
       cancelled = true
       cancel()
