@@ -50,6 +50,7 @@ const tasks = {
     about: 'the simulated cluster, one run per seed',
     program: 'test/sim/run.js',
     more: {
+      entities: { about: 'entities under faults of hosts and nodes', program: 'test/sim/entities/run.js' },
       mutants: { about: 'applies known bugs, and shows which tests detect each', program: 'test/mutants/run.js' },
     },
   },

@@ -10,6 +10,7 @@ import { ClusterCheckers } from './checkers/cluster.js'
 import { keptTooLongOn } from './checkers/kept-too-long.js'
 import { leftoverOn } from './checkers/leftovers.js'
 import { checkAllStored, checkMoment, checkRest } from './checkers/moments.js'
+import type { RecordsModel } from './checkers/records.js'
 import { remainsOf, stateBytesOf } from './checkers/remains.js'
 import { Phases } from './faults/phases.js'
 import { SimNode } from './node.js'
@@ -18,7 +19,6 @@ import { simulatedLimits } from './plans/draw-limits.js'
 import type { RareChances } from './plans/rare-paths.js'
 import { Trace } from './trace.js'
 import { lackOf, unrestOf } from './wholeness.js'
-import { Acknowledged } from './workload/acknowledged.js'
 import type { ClientTally } from './workload/client-tally.js'
 import { SimClients } from './workload/clients.js'
 import type { OnAcknowledged } from './workload/observed-core.js'
@@ -180,9 +180,9 @@ export class SimCluster {
     return new CallChecker(this.#checkers.violations, this.#checkers.records, keyOf)
   }
 
-  /** The same for acknowledged writes of clients without a history. */
-  acknowledged(): Acknowledged {
-    return new Acknowledged(this.#checkers.records, (violation) => this.report(violation))
+  /** Everything that was ever written. */
+  get records(): RecordsModel {
+    return this.#checkers.records
   }
 
   get bornCuts(): readonly Key[] {

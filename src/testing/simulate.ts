@@ -12,7 +12,7 @@ import type { SimulatedAppOptions, SimulatedHost } from '../simulator/hosts/type
 import { drawFaultPlan } from '../simulator/plans/draw-plan.js'
 import type { FaultAction, FaultPlan, Target } from '../simulator/plans/fault-plan.js'
 import { expectAction, expectPlan, targetsOf } from '../simulator/plans/plan-file.js'
-import type { Acknowledged } from '../simulator/workload/acknowledged.js'
+import { Acknowledged } from '../simulator/workload/acknowledged.js'
 import { calmLink } from '../simulator/world/network.js'
 import { SeededRandom } from '../simulator/world/random.js'
 import { inVirtualTime, isInVirtualTime, withoutRealTimers } from '../simulator/world/timer-guard.js'
@@ -149,7 +149,7 @@ class Simulated implements SimulatedCluster {
     const { nodes, replicas = nodes, quality, syncMsMax, clockOffsetsMs, limits = {}, rare = {} } = plan
     const parts = { replicas, quality, syncMsMax, clockOffsetsMs, limits, rare }
     this.#cluster = new SimCluster({ seed, nodes, keepEvents, ...parts })
-    this.#acknowledged = this.#cluster.acknowledged()
+    this.#acknowledged = new Acknowledged(this.#cluster.records, (violation) => this.#cluster.report(violation))
     const { core, process } = this.#clientCore()
     this.db = new HoldfastClient(core, 'msgpack')
     this.clock = virtualClockOf(process.clock, (error) => this.#thrown.push(error))

@@ -8,6 +8,8 @@ export interface Mutant {
   readonly breaks: string
   /** A real problem of this kind, or its consequence. */
   readonly standsFor: string
+  /** It is in the code of entities or hosts, which no test of the store runs. */
+  readonly isInEntities: boolean
   /** Path of the patch. */
   readonly path: string
 }
@@ -27,5 +29,6 @@ function readMutant(path: string): Mutant {
   }
   const name = basename(path, '.patch')
   if (said('name') !== name) throw new Error(`${path} calls itself ${said('name')}`)
-  return { name, breaks: said('breaks'), standsFor: said('stands for'), path }
+  const isInEntities = /^\+\+\+ b\/src\/(entity|host)\//m.test(text)
+  return { name, breaks: said('breaks'), standsFor: said('stands for'), isInEntities, path }
 }

@@ -1,5 +1,6 @@
 import { parseArgs } from 'node:util'
-import type { Job } from '../sim/runner/jobs.js'
+import { ENTITY_WORKER, entitySeeds } from '../sim/entities/seeds.js'
+import type { Job, Outcome } from '../sim/runner/jobs.js'
 import { runJobs } from '../sim/runner/pool.js'
 import { fixed } from '../sim/seeds.js'
 
@@ -13,18 +14,24 @@ export interface SeedsRun {
 /** Runs the seeds at these positions of the list of every build, excluding `--to`, until one fails. */
 async function main(): Promise<void> {
   const { values } = parseArgs({
-    options: { jobs: { type: 'string' }, from: { type: 'string' }, to: { type: 'string' } },
+    options: {
+      jobs: { type: 'string' },
+      from: { type: 'string' },
+      to: { type: 'string' },
+      entities: { type: 'boolean', default: false },
+    },
   })
   let count = 0
   let failed: SeedsRun['failed'] = null
   function* jobs(): Generator<Job> {
-    for (const seed of fixed.slice(Number(values.from), Number(values.to))) {
+    for (const seed of (values.entities ? entitySeeds : fixed).slice(Number(values.from), Number(values.to))) {
       if (failed !== null) return
       yield { seed }
     }
   }
   try {
-    await runJobs({
+    await runJobs<Job, Pick<Outcome, 'seed' | 'violation'>>({
+      ...(values.entities ? { program: ENTITY_WORKER } : {}),
       processes: Number(values.jobs),
       jobs: jobs(),
       ended: ({ seed, violation }) => {

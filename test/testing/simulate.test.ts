@@ -7,6 +7,7 @@ import { ClientCore } from '../../src/client/core.js'
 import { HoldfastClient } from '../../src/client/holdfast.js'
 import type { Holdfast } from '../../src/client/types.js'
 import { SimCluster } from '../../src/simulator/cluster.js'
+import { Acknowledged } from '../../src/simulator/workload/acknowledged.js'
 import { RealTimeError } from '../../src/simulator/world/timer-guard.js'
 import { simulate } from '../../src/testing/simulate.js'
 
@@ -166,7 +167,7 @@ describe('an acknowledged write', () => {
   it('is reported if a replica lacks it at the end', async () => {
     const cluster = new SimCluster({ seed: 1 })
     await cluster.start()
-    const acknowledged = cluster.acknowledged()
+    const acknowledged = new Acknowledged(cluster.records, (violation) => cluster.report(violation))
     const { core } = cluster.clientCore((...written) => acknowledged.wrote(...written))
     await cluster.run(() => new HoldfastClient(core, 'msgpack').put('a', 1))
     await cluster.runWhile(() => cluster.unrest !== null, 5_000)

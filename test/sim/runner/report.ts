@@ -95,7 +95,7 @@ export function metBy(outcomes: readonly Outcome[]): ReadonlyMap<string, number>
   return totals(outcomes.map(({ met }) => met))
 }
 
-function totals(each: readonly Readonly<Record<string, number>>[]): ReadonlyMap<string, number> {
+export function totals(each: readonly Readonly<Record<string, number>>[]): ReadonlyMap<string, number> {
   const sums = new Map<string, number>()
   for (const counts of each) {
     for (const [name, count] of Object.entries(counts)) sums.set(name, (sums.get(name) ?? 0) + count)
@@ -103,7 +103,7 @@ function totals(each: readonly Readonly<Record<string, number>>[]): ReadonlyMap<
   return sums
 }
 
-function totalsText(sums: ReadonlyMap<string, number>): string {
+export function totalsText(sums: ReadonlyMap<string, number>): string {
   return [...sums]
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([name, count]) => `${name} ${count}`)

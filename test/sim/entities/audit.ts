@@ -1,0 +1,104 @@
+/** Checks of the whole history in the store. Each yields what is wrong. */
+import { isDeepStrictEqual } from 'node:util'
+import type { Head } from '../../../src/entity/rows.js'
+import { LogCheck } from '../../../src/host/inspect/check-log.js'
+import type { Ledger, Log, Written } from './ledger.js'
+import { type Account, OPENING_BALANCE } from './model.js'
+import type { EntityPlan } from './plan.js'
+
+/** The timers and messages that are still owed. */
+export function* owedIn({ logs }: Ledger): Generator<string> {
+  for (const [name, { commits }] of logs) {
+    const owed = new Set<string | undefined>()
+    for (const { fired, settled, timers = [], sends = [] } of commits) {
+      owed.delete(fired ?? settled)
+      for (const [timer, dueMs] of timers) owed[dueMs === null ? 'delete' : 'add'](timer)
+      for (const { id } of sends) owed.add(id)
+    }
+    for (const what of owed) yield `${name} still owes ${what}`
+  }
+}
+
+/** What holds at any time. */
+export function* auditLogs(ledger: Ledger, plan: EntityPlan): Generator<string> {
+  for (const heads of ledger.heads) yield* auditHeads(heads)
+  for (const [name, log] of ledger.logs) {
+    for (const problem of [...auditLog(log), ...auditTimes(log, plan)]) yield `${name}: ${problem}`
+    if (log.key.group[1] === 'register') continue
+    for (const [n, { state }] of log.snapshots) {
+      const isFold = isDeepStrictEqual((state as Account).shown, ledger.shownBy(name)[n])
+      if (!isFold) yield `${name}: snapshot ${n} is not the fold of the log`
+    }
+  }
+}
+
+/** What holds once nothing is owed. */
+export function* auditMessages(ledger: Ledger): Generator<string> {
+  let surplus = 0
+  for (const [name, { key, commits }] of ledger.logs) {
+    if (key.group[1] === 'register') continue
+    surplus += ledger.shownBy(name).at(-1)!.balance - OPENING_BALANCE
+    const lastAt = new Map<string, number>()
+    for (const { id, kind, to, since, args } of commits.flatMap(({ sends = [] }) => sends)) {
+      const receiver = `${kind}/${to}`
+      const run = ledger.commitsOf(receiver).find(({ call }) => call?.id === id)
+      if (ledger.aside.has(id)) {
+        if (!isTrimmedSince(ledger.commitsOf(receiver), since)) yield `the message ${id} was set aside without need`
+        if (run?.events === undefined) surplus += args[0] as number
+      } else if (run === undefined) yield `the message ${id} never reached ${receiver}`
+      if (run === undefined) continue
+      if (run.n < (lastAt.get(receiver) ?? 0)) yield `the message ${id} overtook an earlier one to ${receiver}`
+      if (run.at < since) yield `the message ${id} stands in the log of ${receiver} before its own time`
+      lastAt.set(receiver, run.n)
+    }
+  }
+  if (surplus !== 0) yield `the money has changed by ${surplus}`
+}
+
+/** Whether a log was trimmed so far that it has no commit from before this time. */
+function isTrimmedSince(commits: readonly Written[], sinceMs: number): boolean {
+  const oldest = commits.find(({ trimmedMs }) => trimmedMs === Number.POSITIVE_INFINITY)
+  return oldest !== undefined && oldest.n > 1 && oldest.at >= sinceMs
+}
+
+function* auditHeads(heads: readonly Head[]): Generator<string> {
+  for (const [at, head] of heads.slice(1).entries()) {
+    const before = heads[at]!
+    if (head.n <= before.n || head.shape < before.shape) {
+      yield `the head ${JSON.stringify(head)} follows ${JSON.stringify(before)}`
+    }
+  }
+}
+
+function auditLog({ key, commits, snapshots }: Log): string[] {
+  const problems = commits[0]?.n === 1 ? [] : ['it never had commit 1']
+  const check = new LogCheck(key, undefined, (problem) => problems.push(problem))
+  for (const commit of commits) {
+    const { n, outcome = {}, events, timers, sends } = commit
+    if (snapshots.has(n)) check.takeSnapshot(n, snapshots.get(n)!)
+    check.takeCommit(n, commit)
+    const saidNo = 'refused' in outcome || 'failed' in outcome
+    if (saidNo && (events ?? timers ?? sends) !== undefined) problems.push(`commit ${n} says no, and has an effect`)
+  }
+  return problems
+}
+
+/** By the versions of the rows, which no host chooses. */
+function* auditTimes({ commits }: Log, plan: EntityPlan): Generator<string> {
+  const slackMs = clockSlackMs(plan)
+  const due = new Map<string | undefined, number | null>()
+  for (const { n, fired, timers = [], writtenMs, trimmedMs } of commits) {
+    const earlyMs = (due.get(fired) ?? 0) - writtenMs
+    if (earlyMs > slackMs) yield `commit ${n} fires ${fired} ${earlyMs} ms early`
+    if (trimmedMs - writtenMs < plan.historyMs - slackMs) yield `commit ${n} was kept for ${trimmedMs - writtenMs} ms`
+    for (const [name, dueMs] of timers) due.set(name, dueMs)
+  }
+}
+
+/** How far the times of two leaders may be apart, and that of one from a steady clock. */
+function clockSlackMs({ store: { nodes, faults, clockOffsetsMs } }: EntityPlan): number {
+  const isWrong = faults.some(({ kind }) => kind === 'clock') || clockOffsetsMs.some((ms) => Math.abs(ms) > 1_000)
+  if (isWrong) return Number.POSITIVE_INFINITY
+  const isUnsteady = faults.some((fault) => fault.kind === 'drift' || (fault.kind === 'pause' && fault.suspended))
+  return (nodes === 1 ? 1 : 1_000) + (isUnsteady ? 5_000 : 0)
+}

@@ -1,0 +1,133 @@
+import type { Holdfast } from '../../../src/client/types.js'
+import { type AppLimitName, type AppLimits, appLimits } from '../../../src/entity/limits.js'
+import type { Entity } from '../../../src/entity/types.js'
+import type { SimHost } from '../../../src/simulator/hosts/host.js'
+import { afflict } from '../../../src/simulator/hosts/host-faults.js'
+import type { SeededRandom } from '../../../src/simulator/world/random.js'
+import { APP, definitionsOf } from './model.js'
+import { drawAccount, type World } from './world.js'
+
+/** Small, these can keep a watcher out or a handler failing for ever, so they end with the faults. */
+const LIFTED: readonly AppLimitName[] = ['rowBytesMax', 'watchersMax', 'hostBytesMax']
+const LONG_PAUSE_MS = 64_000
+
+/** The hosts of a run, and what an operator does to them and to the ranges. */
+export class Fleet {
+  readonly limitsMet: Partial<Record<AppLimitName, number>> = {}
+  /** The highest amount that any process has compared with each limit. */
+  readonly peaks = new Map<AppLimitName, number>()
+  readonly #world: World
+  readonly #random: SeededRandom
+  readonly #limits: Partial<AppLimits>
+  readonly #members: SimHost[] = []
+  #runs: readonly Entity[]
+  #untilMs = 0
+
+  constructor(world: World) {
+    this.#world = world
+    this.#random = world.cluster.random.fork('fleet')
+    this.#runs = this.#definitions(1)
+    const met = (limit: AppLimitName) => {
+      this.limitsMet[limit] = (this.limitsMet[limit] ?? 0) + 1
+    }
+    const drawn: AppLimits = { ...appLimits, ...world.plan.limits, met }
+    const exceeds = (limit: AppLimitName, amount: number) => {
+      this.peaks.set(limit, Math.max(amount, this.peaks.get(limit) ?? Number.NEGATIVE_INFINITY))
+      return (world.isHealed && LIFTED.includes(limit) ? appLimits : drawn).exceeds(limit, amount)
+    }
+    this.#limits = { ...drawn, exceeds }
+  }
+
+  /** Starts the hosts, and returns a caller. */
+  async start(): Promise<SimHost> {
+    await Promise.all(Array.from({ length: this.#world.plan.hosts }, () => this.#join()))
+    return this.#world.hosts.add('caller', { app: APP, limits: this.#limits })
+  }
+
+  /** Until the faults end; a deploy that has begun is finished. */
+  async run(db: Holdfast): Promise<void> {
+    const world = this.#world
+    const { isLong, deploys, store } = world.plan
+    const deployAtMs = world.cluster.nowMs + this.#random.between(0, store.healedMs / 2)
+    this.#untilMs = world.cluster.nowMs + store.healedMs
+    if (isLong) world.spawn(this.#pauseLong(this.#members.pop()!))
+    for (const host of this.#members) this.#afflict(host)
+    for (let isDeployDue = deploys; ; ) {
+      const pauseMs = this.#random.between(0, store.healedMs / 2)
+      if (world.cluster.nowMs + pauseMs >= this.#untilMs) return
+      await world.sleep(pauseMs)
+      if (isDeployDue && world.cluster.nowMs > deployAtMs) {
+        isDeployDue = false
+        await this.#deploy()
+      } else if (this.#random.chance(0.4)) this.#split(db)
+      else await this.#resize()
+    }
+  }
+
+  /** After the last call: what the hosts that go owe is left to the wake rows. */
+  async thinOut(): Promise<void> {
+    const [first, ...others] = this.#members
+    for (const host of others) {
+      const part = this.#random.next()
+      if (part < 0.3) host.crash()
+      else if (part < 0.5) await host.close()
+    }
+    if (this.#random.chance(0.2)) await first!.restart()
+  }
+
+  async #join(): Promise<SimHost> {
+    const host = await this.#world.hosts.add('host', { app: APP, runs: this.#runs, limits: this.#limits })
+    this.#members.push(host)
+    return host
+  }
+
+  async #resize(): Promise<void> {
+    const { length } = this.#members
+    const joins = length === 1 || (length === 2 && this.#random.chance(0.5))
+    this.#world.count(joins ? 'joins' : 'leaves')
+    if (joins) this.#afflict(await this.#join())
+    else await this.#members.splice(this.#random.below(length), 1)[0]!.close()
+  }
+
+  async #deploy(): Promise<void> {
+    this.#world.count('deploys')
+    this.#runs = this.#definitions(2)
+    for (const host of this.#members) {
+      await host.close()
+      await host.restart({ runs: this.#runs })
+      await this.#world.sleep(this.#random.between(0, 1_500))
+    }
+  }
+
+  /** In the middle of a log, which the store must not allow. */
+  #split(db: Holdfast): void {
+    const { kind, id } = drawAccount(this.#random)
+    db.cluster.split([[APP, kind, this.#random.below(this.#world.plan.groups)], id, -3]).then(
+      () => this.#world.count('splits'),
+      () => {},
+    )
+  }
+
+  async #pauseLong(host: SimHost): Promise<void> {
+    await this.#world.sleep(this.#random.between(1_000, 4_000))
+    this.#world.count('fault: pause of a minute')
+    host.pause()
+    await this.#world.sleep(LONG_PAUSE_MS)
+    host.resume()
+  }
+
+  #afflict(host: SimHost): void {
+    const { hosts, plan } = this.#world
+    const mayStrike = (kind: string) => {
+      this.#world.count(`fault: ${kind}`)
+      return true
+    }
+    afflict(hosts, host, { untilMs: this.#untilMs, kinds: plan.hostFaults, gapMs: plan.faultGapMs, mayStrike })
+  }
+
+  #definitions(shape: 1 | 2): readonly Entity[] {
+    const random = this.#random.fork(`failures of shape ${shape}`)
+    const chance = random.pick([0, 0.03, 0.1])
+    return definitionsOf(this.#world.plan, shape, () => !this.#world.isHealed && random.chance(chance))
+  }
+}

@@ -1,0 +1,88 @@
+import type { Key } from '../../../src/base/ids.js'
+import { KEYSPACES, storedKey } from '../../../src/base/keyspace.js'
+import { versionMs } from '../../../src/base/version.js'
+import { decodeKey } from '../../../src/client/data/keys.js'
+import type { Commit, EntityKey, GroupKey, Head, RowKey, SetAside, Snapshot } from '../../../src/entity/rows.js'
+import { nameOf } from '../../../src/entity/rows.js'
+import { decode } from '../../../src/entity/values.js'
+import type { StateRecord } from '../../../src/kv/types.js'
+import type { SimCluster } from '../../../src/simulator/cluster.js'
+import { type Account, newAccount, reducers } from './model.js'
+
+export interface Written extends Commit {
+  readonly n: number
+  /** The times of the versions that wrote and deleted it; Infinity: it is kept. */
+  readonly writtenMs: number
+  readonly trimmedMs: number
+}
+
+export interface Log {
+  readonly key: EntityKey
+  readonly commits: Written[]
+  readonly snapshots: Map<number, Snapshot>
+}
+
+/** All that the store has ever applied for the app, also what was trimmed or overwritten since. */
+export class Ledger {
+  /** By `kind/id`. */
+  readonly logs = new Map<string, Log>()
+  readonly heads: (readonly Head[])[] = []
+  readonly aside = new Map<string, SetAside>()
+  /** The entities that are parked now, and those that have a wake row now. */
+  readonly parked: EntityKey[] = []
+  readonly waking: string[] = []
+  readonly #cluster: SimCluster
+  readonly #states = new Map<string, Account['shown'][]>()
+
+  constructor(cluster: SimCluster) {
+    this.#cluster = cluster
+    for (const key of cluster.records.keysWith(storedKey(KEYSPACES.tuple, ''))) this.#take(key)
+    for (const { commits } of this.logs.values()) commits.sort((a, b) => a.n - b.n)
+  }
+
+  commitsOf(name: string): readonly Written[] {
+    return this.logs.get(name)?.commits ?? []
+  }
+
+  /** What an account shows after each number of commits, folded without the code of hosts. */
+  shownBy(name: string): readonly Account['shown'][] {
+    const known = this.#states.get(name)
+    if (known !== undefined) return known
+    const state = newAccount()
+    const states = [copyOf(state.shown)]
+    for (const { events = [] } of this.commitsOf(name)) {
+      for (const [event, data] of copyOf(events)) reducers[event as keyof typeof reducers](state, data as never)
+      states.push(copyOf(state.shown))
+    }
+    this.#states.set(name, states)
+    return states
+  }
+
+  #take(stored: Key): void {
+    const [group, id, ...rest] = decodeKey(stored) as unknown as [GroupKey, (string | [string])?, ...RowKey]
+    if (group[1] === undefined) return
+    const records = this.#cluster.records.recordsOf(stored)
+    const { value } = records.at(-1)!
+    if (id === undefined) this.heads.push(records.map((record) => decode<Head>(record.value!)))
+    else if (typeof id === 'string' && rest.length > 0) this.#takeLog({ group, id }, rest, records)
+    else if (value === null) return
+    else if (typeof id === 'string') this.parked.push({ group, id })
+    else if (id[0] === 'aside') this.aside.set(rest[1] as string, decode(value))
+    else if (id[0] === 'wake') this.waking.push(`${group[1]}/${rest[1]}`)
+  }
+
+  #takeLog(key: EntityKey, [minusN, isSnapshot]: RowKey, [first, ...later]: readonly StateRecord[]): void {
+    const n = -(minusN as number)
+    const name = nameOf(key)
+    const log: Log = this.logs.get(name) ?? { key, commits: [], snapshots: new Map() }
+    this.logs.set(name, log)
+    if (later.some(({ value }) => value !== null)) this.#cluster.report(`row ${n} of ${name} was written twice`)
+    if (isSnapshot !== undefined) return void log.snapshots.set(n, decode(first!.value!))
+    const trimmedMs = later[0] === undefined ? Number.POSITIVE_INFINITY : versionMs(later[0].version)
+    log.commits.push({ n, writtenMs: versionMs(first!.version), trimmedMs, ...decode<Commit>(first!.value!) })
+  }
+}
+
+function copyOf<T>(value: T): T {
+  return JSON.parse(JSON.stringify(value))
+}

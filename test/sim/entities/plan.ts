@@ -1,0 +1,94 @@
+import type { AppLimitName } from '../../../src/entity/limits.js'
+import { HOST_FAULTS, type HostFault } from '../../../src/simulator/hosts/host-faults.js'
+import { drawFaultPlan } from '../../../src/simulator/plans/draw-plan.js'
+import type { FaultPlan } from '../../../src/simulator/plans/fault-plan.js'
+import { calmLink } from '../../../src/simulator/world/network.js'
+import { SeededRandom } from '../../../src/simulator/world/random.js'
+
+/** What a seed decides before its run. Times are in milliseconds. */
+export interface EntityPlan {
+  /** Nodes and their faults. Its `healedMs` also ends the faults of hosts. */
+  readonly store: FaultPlan
+  readonly hosts: number
+  readonly hostFaults: readonly HostFault[]
+  readonly faultGapMs: number
+  /** One host is paused for more than a minute. */
+  readonly isLong: boolean
+  readonly deploys: boolean
+  /** The run goes on until memory and wake rows must be empty. */
+  readonly drains: boolean
+  readonly groups: number
+  readonly historyMs: number
+  /** Mean time between two actions of callers. */
+  readonly thinkMs: number
+  readonly limits: Partial<Record<AppLimitName, number>>
+}
+
+export const smallLimits: Readonly<Record<AppLimitName, readonly number[]>> = {
+  rowBytesMax: [1_500],
+  snapshotAfterBytes: [1, 600],
+  commitBytesMax: [300, 1_000],
+  commitRowsMax: [1, 4],
+  groupCallsMax: [2, 8],
+  hostBytesMax: [2_000],
+  callerCallsMax: [12],
+  callerBytesMax: [3_000],
+  requestCallsMax: [1, 3],
+  messageBytesTarget: [100, 600],
+  residentsMax: [1, 4],
+  residentBytesMax: [500],
+  idleMs: [100, 1_000],
+  recentCallsMs: [150, 500],
+  logReadsMax: [1],
+  feedStepsMax: [1, 3],
+  feedBytesMax: [200],
+  watchersMax: [1, 2],
+  failuresMax: [1, 2],
+  sinceAheadMsMax: [100],
+  wakePeriodMs: [700, 2_000],
+}
+
+/** With the values of production, little of what depends on these would happen in a run of seconds. */
+const MOSTLY_SMALL: readonly string[] = ['snapshotAfterBytes', 'idleMs', 'wakePeriodMs']
+const LONG_EVERY = 40
+const ACTIONS = 90
+/** The store has seeds of its own; with room in its caches a run is faster. */
+const ROOMY = {
+  latestCacheBytes: 256 * 1024,
+  overlayBytesMax: 256 * 1024,
+  tailBytesMax: 256 * 1024,
+  coldReadsOpenMax: 64,
+}
+
+export function drawEntityPlan(seed: number): EntityPlan {
+  const random = new SeededRandom(seed).fork('entity plan')
+  const isLong = seed % LONG_EVERY === 0
+  const faultyMs = isLong ? 70_000 : random.pick([6_000, 9_000])
+  const limits = Object.fromEntries(
+    Object.entries(smallLimits)
+      .filter(([name]) => random.chance(MOSTLY_SMALL.includes(name) ? 0.75 : 0.25))
+      .map(([name, values]) => [name, random.pick(values)]),
+  )
+  return {
+    store: drawStore(random.fork('store'), faultyMs),
+    hosts: random.pick(isLong ? [2] : [1, 2, 2, 3, 3]),
+    hostFaults: [random.pick(HOST_FAULTS), ...HOST_FAULTS.filter(() => random.chance(0.4))],
+    faultGapMs: faultyMs / random.pick([4, 8, 16]),
+    isLong,
+    deploys: random.chance(0.3),
+    drains: 'idleMs' in limits && 'wakePeriodMs' in limits && random.chance(0.2),
+    groups: random.pick([1, 2, 3]),
+    historyMs: random.pick([1_000, 3_000, 3_600_000]),
+    thinkMs: faultyMs / ACTIONS / (isLong ? 2 : 1),
+    limits,
+  }
+}
+
+function drawStore(random: SeededRandom, untilMs: number): FaultPlan {
+  const nodes = random.chance(0.2) ? 3 : 1
+  const plan = drawFaultPlan(random, { nodes, ranges: 1, fromMs: 0, untilMs, tempo: 0.7 })
+  // The clock of a single node is the cluster's time, which timers have to follow wherever it goes.
+  const faults = plan.faults.filter(({ kind }) => kind !== 'split' && (nodes > 1 || kind !== 'clock'))
+  const quality = random.chance(0.3) ? plan.quality : { ...calmLink, jitterMs: random.pick([0.2, 5, 15]) }
+  return { ...plan, faults, quality, ...(random.chance(0.8) ? { limits: ROOMY, rare: {} } : {}) }
+}

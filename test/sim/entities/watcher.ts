@@ -1,0 +1,100 @@
+import { isDeepStrictEqual } from 'node:util'
+import { applyPatch, type Patch } from '../../../src/entity/patch.js'
+import type { Target } from '../../../src/host/messages.js'
+import type { App } from '../../../src/host/types.js'
+import type { SeededRandom } from '../../../src/simulator/world/random.js'
+import { isExpected } from './callers.js'
+import type { Ledger } from './ledger.js'
+import { OPENING_BALANCE, views } from './model.js'
+import { drawAccount, type World } from './world.js'
+
+type Form = 'absolutes' | 'deltas' | 'events'
+
+interface Update {
+  readonly n: number
+  readonly value?: unknown
+  readonly patch?: Patch
+  readonly events?: unknown
+}
+
+/** Watches one account for a whole run. Sometimes it lags, or stops and resumes where it was. */
+export class Watcher {
+  readonly #world: World
+  readonly #random: SeededRandom
+  readonly #target: Target
+  readonly #name: string
+  readonly #as: Form
+  readonly #view: keyof typeof views
+  readonly #seen: { readonly after: number; readonly n: number; readonly value: unknown }[] = []
+  /** The commits after which it was told that the log is trimmed. */
+  readonly #floors: number[] = []
+  #from: number | undefined
+
+  constructor(world: World, as: Form) {
+    this.#world = world
+    this.#random = world.cluster.random.fork(`watcher of ${as}`)
+    this.#target = drawAccount(this.#random)
+    this.#name = `${this.#target.kind}/${this.#target.id}`
+    this.#as = as
+    this.#view = this.#random.chance(0.2) ? 'has' : 'shown'
+    this.#from = as === 'events' ? 0 : undefined
+  }
+
+  async run(app: App, signal: AbortSignal): Promise<void> {
+    const handle = app.entity(this.#target.kind, this.#target.id)
+    const what = this.#as === 'events' ? {} : { view: [this.#view, OPENING_BALANCE] }
+    while (!signal.aborted) {
+      try {
+        if (this.#floors.includes(this.#from ?? -1)) this.#from = (await handle.at()).n
+        await this.#read(handle.watch({ ...what, as: this.#as, from: this.#from, signal } as never))
+      } catch (error) {
+        if (!isExpected(error)) throw error
+        if (error.code === 'BELOW_FLOOR') this.#floors.push(this.#from!)
+        this.#world.count(error.code)
+      }
+      await this.#world.sleep(this.#random.between(50, 500))
+    }
+  }
+
+  *audit(ledger: Ledger): Generator<string> {
+    const commits = ledger.commitsOf(this.#name)
+    const who = `the watcher of ${this.#as} of ${this.#name}`
+    for (const { after, n, value } of this.#seen) {
+      const skips = this.#as === 'events' && commits.slice(after, n - 1).some(({ events }) => events !== undefined)
+      if (n <= after || skips) yield `${who} got commit ${n} after ${after}`
+      if (!isDeepStrictEqual(value, this.#valueAt(ledger, n)))
+        yield `${who} got ${JSON.stringify(value)} for commit ${n}`
+    }
+    for (const after of this.#floors) {
+      if (!Number.isFinite(commits[after]?.trimmedMs)) yield `${who} was denied commit ${after + 1}, which is kept`
+    }
+  }
+
+  /** Yields a line if it does not have the present yet. */
+  *lag(ledger: Ledger): Generator<string> {
+    const commits = ledger.commitsOf(this.#name)
+    const isBehind =
+      this.#as === 'events'
+        ? commits.slice(this.#from).some(({ events }) => events !== undefined)
+        : !isDeepStrictEqual(this.#seen.at(-1)?.value, this.#valueAt(ledger, commits.length))
+    if (isBehind) yield `the watcher of ${this.#as} of ${this.#name} is at commit ${this.#from} of ${commits.length}`
+  }
+
+  async #read(updates: AsyncIterable<Update>): Promise<void> {
+    for await (const { n, value, patch, events } of updates) {
+      const whole = patch === undefined ? (events ?? value) : applyPatch(this.#seen.at(-1)?.value, patch)
+      this.#seen.push({ after: this.#from ?? -1, n, value: whole })
+      this.#from = n
+      this.#world.count(patch?.some(({ path }) => path !== '') ? 'patches' : 'updates')
+      if (this.#world.isHealed) continue
+      if (this.#random.chance(0.05)) return
+      if (this.#random.chance(0.1)) await this.#world.sleep(this.#random.between(0, 2_000))
+    }
+  }
+
+  #valueAt(ledger: Ledger, n: number): unknown {
+    if (this.#as === 'events') return ledger.commitsOf(this.#name)[n - 1]?.events
+    const shown = ledger.shownBy(this.#name)[n]
+    return shown && views[this.#view]({ shown }, OPENING_BALANCE)
+  }
+}

@@ -1,0 +1,44 @@
+import type { SimCluster } from '../../../src/simulator/cluster.js'
+import type { SimHosts } from '../../../src/simulator/hosts/hosts.js'
+import { describeBug } from '../../../src/simulator/world/process.js'
+import type { SeededRandom } from '../../../src/simulator/world/random.js'
+import { ACCOUNTS } from './model.js'
+import type { EntityPlan } from './plan.js'
+
+/** What the parts of a run share. */
+export class World {
+  readonly plan: EntityPlan
+  readonly cluster: SimCluster
+  readonly hosts: SimHosts
+  /** How often each thing has happened. */
+  readonly counts: Record<string, number> = {}
+  isHealed = false
+
+  constructor(plan: EntityPlan, hosts: SimHosts) {
+    this.plan = plan
+    this.hosts = hosts
+    this.cluster = hosts.cluster
+  }
+
+  count(what: string, times = 1): void {
+    this.counts[what] = (this.counts[what] ?? 0) + times
+  }
+
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => this.cluster.scheduler.schedule(ms, resolve, true))
+  }
+
+  /** Lets a task go on beside the others. Its failure is a violation. */
+  spawn(task: Promise<unknown>): void {
+    task.catch((error) => this.cluster.report(`unexpected: ${describeBug(error)}`))
+  }
+
+  report(problems: Iterable<string>): void {
+    for (const problem of problems) this.cluster.report(problem)
+  }
+}
+
+/** A few accounts are busy; the others leave memory between their calls. */
+export function drawAccount(random: SeededRandom): { kind: string; id: string } {
+  return { kind: random.pick(ACCOUNTS), id: String(random.chance(0.6) ? 0 : random.below(5)) }
+}
