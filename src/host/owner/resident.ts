@@ -95,7 +95,7 @@ export class Resident {
       case 'state':
         return this.group.read(() => this.#stateAt(request.n), {
           done: respond,
-          failed: (error) => respond(failureOf(error)),
+          failed: (error) => this.group.confirm(() => respond(failureOf(error))),
         })
       case 'unpark':
         this.#setParked(null)
@@ -204,7 +204,8 @@ export class Resident {
     try {
       this.#machine = this.#fold(tail)
     } catch (error) {
-      if (this.#problem === null) this.#log(error as HoldfastError)
+      // The rows may be those of a higher shape, which has taken the group without this host knowing.
+      if (this.#problem === null) this.group.confirm(() => this.#log(error as HoldfastError))
       return failureOf(error)
     }
     // Only a host that has lost the group finds other commits than those that it wrote.
