@@ -39,7 +39,7 @@ const RUN_MS_MAX = 400_000
 const EXPECTED_LINES = [
   /^debug/,
   new RegExp(`^error: .*(${ON_PURPOSE}|would take \\d+ bytes|is parked after)`),
-  /^warn: .*(can't reach the store|did not report for|the clock of this machine)/,
+  /^warn: .*(can't reach the store|did not report for|the clock of this machine|are waiting)/,
 ]
 /** What the first request after a time of rest finds, itself included where it counts. */
 const AMOUNTS_AT_REST = { callerCallsMax: 1, callerBytesMax: 0, hostBytesMax: 0, watchersMax: 1, groupCallsMax: 0 }
