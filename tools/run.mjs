@@ -40,6 +40,7 @@ const tasks = {
     more: {
       entities: { about: 'entities beside plain puts and stateless code', program: 'bench/entities.js' },
       failover: { about: 'how long writes pause when nodes die', program: 'bench/failover.js' },
+      game: { about: 'bots at 2,000 card tables while hosts and nodes fail', program: 'bench/game.js' },
       budget: { about: 'processor time of a put, by step', program: 'bench/budget.js' },
       overload: { about: 'memory of a node with slow clients or peers', program: 'bench/overload.js' },
       million: { about: 'memory, restart and copy of a million keys', program: 'bench/million.js' },

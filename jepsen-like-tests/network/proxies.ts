@@ -7,6 +7,8 @@ import { HoldingProxy, type Obstacle } from './holding-proxy.js'
 import { Pace } from './pace.js'
 import { type Host, type Network, type NetworkFaults, type NetworkOptions, noFaults } from './types.js'
 
+type Process = Pick<NodeProcess, 'pid' | 'isUp'>
+
 /**
  * All nodes are on loopback, each behind two proxies: one for other nodes and one for clients. Blocked data is held
  * back and no connection is closed, as a reset would notify both sides at once, unlike a partition.
@@ -19,6 +21,7 @@ export class ProxyNetwork implements Network {
   readonly #places: NodePlace[] = []
   readonly #proxies: HoldingProxy[] = []
   #nodes: readonly NodeProcess[] = []
+  #clients: readonly Process[] = []
   #faults: NetworkFaults = noFaults
 
   readonly #random: () => number
@@ -48,6 +51,11 @@ export class ProxyNetwork implements Network {
     this.#nodes = nodes
   }
 
+  /** Clients that can be cut off one by one. Their numbers follow those of the nodes. */
+  attachClients(clients: readonly Process[]): void {
+    this.#clients = clients
+  }
+
   async impose(faults: NetworkFaults): Promise<void> {
     this.#faults = faults
     for (const proxy of this.#proxies) proxy.wake()
@@ -59,7 +67,11 @@ export class ProxyNetwork implements Network {
   ): Promise<HoldingProxy> {
     const proxy = await HoldingProxy.start({
       target,
-      callerOf: async (socket) => (isForClients ? 'clients' : this.#callerOf(socket)),
+      callerOf: async (socket) => {
+        // A dead client is dialled all the time, in vain, and each search of /proc takes milliseconds.
+        if (this.#clients[number - this.#nodes.length - 1]?.isUp === false) return 'clients'
+        return this.#callerOf(socket, isForClients ? this.#clients : this.#nodes)
+      },
       obstacle: (caller, direction) => this.#obstacles(direction === 'in' ? [caller, number] : [number, caller]),
     })
     scope.defer(`proxy of node ${number}`, () => proxy.close())
@@ -68,14 +80,15 @@ export class ProxyNetwork implements Network {
   }
 
   /** If the process of a connection has already ended, its host does not matter. */
-  async #callerOf(socket: Socket): Promise<Host> {
-    const running = this.#nodes.filter((node) => node.isUp)
+  async #callerOf(socket: Socket, among: readonly Process[]): Promise<Host> {
+    const running = among.filter((node) => node.isUp)
+    if (running.length === 0) return 'clients'
     const ports = { from: socket.remotePort ?? 0, to: socket.localPort ?? 0 }
     const pid = await ownerOf(
       ports,
       running.map((node) => node.pid),
     )
-    const at = this.#nodes.findIndex((node) => node.isUp && node.pid === pid)
+    const at = [...this.#nodes, ...this.#clients].findIndex((node) => node.isUp && node.pid === pid)
     return at === -1 ? 'clients' : at + 1
   }
 
