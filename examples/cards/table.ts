@@ -54,7 +54,12 @@ const events = {
 /** Three-card brag: in turn each player bets or folds, until one is left, or one of the last two pays for a show. */
 export const Table = entity(
   'table',
-  { initial: (): TableState => ({ seats: [], round: 0, pot: 0, stake: 0, turn: null, result: null }), events },
+  {
+    initial: (): TableState => ({ seats: [], round: 0, pot: 0, stake: 0, turn: null, result: null }),
+    events,
+    // Enough for a few hosts. The fewer groups, the more moves share a commit, and the sooner a host is replaced.
+    groups: 32,
+  },
   {
     commands: {
       sit(t, player: string, chips: number) {

@@ -16,6 +16,7 @@ export const Wallet = entity(
         s.chips += chips
       },
     },
+    groups: 32,
   },
   {
     commands: {
