@@ -9,8 +9,9 @@ import { definitionsIn } from '../entity/definition.js'
 import { appLimits } from '../entity/limits.js'
 import { Front, frontAddress, type HttpOptions } from '../front/front.js'
 import { frontLimits } from '../front/limits.js'
-import { openApp } from '../host/app.js'
+import { DEADLINE_MS, openApp } from '../host/app.js'
 import { noWatchdog } from '../host/ports.js'
+import { persist } from '../host/timing.js'
 import type { App, AppOptions } from '../host/types.js'
 import { formatAddress, isLoopback, isUnnamed, parseAddress, parseDialled } from '../server/addresses.js'
 import { GrpcHostNetwork } from '../transport/host-network.js'
@@ -115,7 +116,10 @@ async function startWatchdog(db: Holdfast, options: OpenOptions, logger: Logger)
   const { app, runs = [], watchdogMs = inspector.url() === undefined ? WATCHDOG_MS : 0 } = options
   const kinds = [...definitionsIn(runs).keys()]
   if (kinds.length === 0 || watchdogMs === 0) return null
-  const { nodes } = await db.cluster.status()
+  // Unlike other calls, this one gives up on nodes that are silent for half a second.
+  const untilMs = realClock.monotonicMs() + (options.deadlineMs ?? DEADLINE_MS)
+  const isWanted = () => realClock.monotonicMs() < untilMs
+  const { nodes } = await persist({ clock: realClock }, isWanted, () => db.cluster.status())
   const endpoints = nodes.map(({ address }) => address)
   return new WatchdogThread({ app, kinds, endpoints, limitMs: watchdogMs }, logger)
 }

@@ -72,6 +72,8 @@ export class Machine {
   snapshotBytes = 0
   /** Size of the commits after it; Infinity if the next step needs a snapshot anyway. */
   #commitBytes = Number.POSITIVE_INFINITY
+  /** The last wake row that was deleted together with a message. */
+  #wakeDropped: number | null = null
 
   /**
    * Folds the tail, which it takes over; null: a new entity.
@@ -142,9 +144,19 @@ export class Machine {
     return this.#handle(commit, 'the handler refused', (turn) => refused(turn, { kind, to, name, args }, why))
   }
 
+  /**
+   * From when on the wake row has to be moved. Periods end for all entities at once, so each group waits for a part of
+   * the next one.
+   */
+  get wakeMovesAtMs(): number {
+    const { wakePeriodMs } = this.limits
+    const atMs = this.owed.wakeMovesAtMs(wakePeriodMs)
+    return atMs === 0 ? 0 : atMs + Math.floor((wakePeriodMs * this.key.group[2]) / this.definition.groups)
+  }
+
   /** A step that only moves the wake row, if that is due. */
   maybeMoveWake(nowMs: number): Step | null {
-    return nowMs < this.owed.wakeMovesAtMs(this.limits.wakePeriodMs) ? null : this.#seal({ at: this.#time(nowMs) })
+    return nowMs < this.wakeMovesAtMs ? null : this.#seal({ at: this.#time(nowMs) })
   }
 
   /** A step that only writes a snapshot, if that is overdue: steps that are undone can't write one. */
@@ -272,7 +284,10 @@ export class Machine {
 
   #maybeMoveWakeRow(commit: Commit, rows: RowWrite[]): void {
     const { owed, key, limits } = this
-    if (commit.at < owed.wakeMovesAtMs(limits.wakePeriodMs)) return
+    // A row that stays costs a load at a takeover, and a step. Only who sends again and again is better off with it.
+    const isDone = commit.settled !== undefined && owed.messages.size === 0 && owed.timers.size === 0
+    if (isDone && owed.wake !== this.#wakeDropped) this.#wakeDropped = owed.wake
+    else if (commit.at < this.wakeMovesAtMs) return
     const write = (ms: number | null, value: Uint8Array | null) => {
       if (ms !== null) rows.push({ key: keys.index(key.group, 'wake', ms, key.id), value, slot: `${ms} ${key.id}` })
     }

@@ -15,7 +15,7 @@ import { Router } from './routing/router.js'
 import { coalesced, every } from './timing.js'
 import type { App, AppOptions } from './types.js'
 
-const DEADLINE_MS = 10_000
+export const DEADLINE_MS = 10_000
 /** How long a host that stops waits for the store, for its last batches and again to remove its row. */
 const LEAVE_MS = 3_000
 
@@ -88,7 +88,8 @@ class OpenApp implements App {
       const owner = new Owner(ports, router, { name, definitions, onReleased: () => inbound.announce('released') })
       this.#hosting = { owner, inbound, listener }
     }
-    await this.#heartbeat()
+    await this.#publish()
+    await router.directory.refresh()
     // A store that takes no writes may still serve queries.
     if (this.#hosting === null) await router.directory.askTime().catch(() => {})
     router.setLocal(this.#hosting?.owner ?? null)
@@ -147,17 +148,24 @@ class OpenApp implements App {
     await this.#ports.db.delete(key, { deadlineMs: LEAVE_MS }).catch(() => {})
   }
 
+  async #publish(): Promise<void> {
+    if (this.#isLeaving || this.#hosting === null) return
+    const { owner, listener } = this.#hosting
+    const runs = [...owner.definitions.values()].map(({ kind, shape }) => ({ kind, shape }))
+    const sizes = { groups: owner.groups.size, residents: owner.memory.residents }
+    await this.#router.directory.publish(owner.name, { address: listener.address, runs, ...sizes })
+  }
+
+  /** The next one does not wait for the read, which may queue behind loads: a host that takes over would seem gone. */
   async #heartbeat(): Promise<void> {
-    const { directory } = this.#router
+    await this.#publish()
     if (this.#isLeaving) return
-    if (this.#hosting !== null) {
-      const { owner, listener } = this.#hosting
-      const runs = [...owner.definitions.values()].map(({ kind, shape }) => ({ kind, shape }))
-      const sizes = { groups: owner.groups.size, residents: owner.memory.residents }
-      await directory.publish(owner.name, { address: listener.address, runs, ...sizes })
-    }
-    await directory.refresh()
-    this.#isStoreSilent = false
+    this.#router.directory.refresh().then(
+      () => {
+        this.#isStoreSilent = false
+      },
+      (error) => this.#warnOnce(error),
+    )
   }
 
   #warnOnce(error: unknown): void {

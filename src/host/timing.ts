@@ -6,7 +6,7 @@ const PAUSE_MS = 50
 
 /** Calls the store until it answers, fails for good, or the answer is no longer wanted: then throws the last error. */
 export async function persist<T>(
-  { clock }: AppPorts,
+  { clock }: Pick<AppPorts, 'clock'>,
   isWanted: () => boolean,
   attempt: (tries: number) => Promise<T>,
 ): Promise<T> {

@@ -1,9 +1,9 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type App, open } from '../../src/app/index.js'
-import { connect } from '../../src/client/index.js'
+import { connect, HoldfastError } from '../../src/client/index.js'
 import { readListing } from '../../src/host/routing/directory.js'
 import { type LocalCluster, startLocalCluster } from '../../src/testing/index.js'
 import { Harness } from '../cli/harness.js'
@@ -58,6 +58,12 @@ describe('a host process', () => {
     expect((await holdfast('entities --parked')).out).toBe('spinner/a\n')
     expect((await holdfast('entity spinner/a --app hang --unpark')).out).toBe('unparked\n')
     expect(await app.entity('spinner', 'a').ping!()).toBe('pong')
+  })
+
+  it('starts although the nodes were silent for a moment', async () => {
+    vi.spyOn(cluster.db.cluster, 'status').mockRejectedValueOnce(new HoldfastError('UNAVAILABLE', 'no node answered'))
+    const app = await open(cluster.db, { app: 'patient', runs: [List], deadlineMs: 120_000, watchdogMs: 120_000 })
+    await app.close()
   })
 
   it('listens outside loopback only if told that this is insecure', async () => {

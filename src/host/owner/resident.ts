@@ -121,7 +121,7 @@ export class Resident {
     const machine = this.#machine
     const { group } = this
     if (machine === null || machine.owed.wake === null || group.phase !== 'owned') return
-    const { owed, limits } = machine
+    const { owed } = machine
     const nowMs = group.nowMs()
     if (nowMs < this.#pausedUntilMs) return group.wakeAt(this.key.id, this.#pausedUntilMs)
     // Timers wait for the commit of the last ones, or one that sets itself again would outrun the store.
@@ -137,7 +137,7 @@ export class Resident {
     if (owed.messages.size > 0) this.#outbox ??= new Outbox(this)
     const retryMs = this.#outbox?.deliver(owed.messages.values(), nowMs) ?? Number.POSITIVE_INFINITY
     const timerMs = owed.firstTimerMs > nowMs ? owed.firstTimerMs : Number.POSITIVE_INFINITY
-    const nextMs = Math.min(timerMs, retryMs, owed.wakeMovesAtMs(limits.wakePeriodMs))
+    const nextMs = Math.min(timerMs, retryMs, machine.wakeMovesAtMs)
     if (Number.isFinite(nextMs)) group.wakeAt(this.key.id, nextMs)
   }
 
