@@ -427,11 +427,12 @@ export interface StateStore {
   lacksJournal(span: JournalSpan): boolean
   /**
    * Exactly these records, in this order: as many as amount to about `bytesMax` bytes, at least one. Null: one is
-   * damaged or missing.
+   * damaged or missing. `isKept` is for readers that do not prevent deletions: if it returns false when a record is
+   * missing, that is no damage, and the records before it are returned, possibly none.
    */
   readNamed(
     names: readonly RecordName[],
-    bytesMax: number,
+    how: { bytesMax: number; isKept?: () => boolean },
     done: (records: readonly StateRecord[] | null) => void,
   ): void
   /**

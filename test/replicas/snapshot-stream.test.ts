@@ -60,7 +60,7 @@ class FakeState {
   }
 
   /** Returns one record, as if there were no room for more. */
-  readNamed(names: readonly RecordName[], _: number, done: (found: readonly StateRecord[]) => void) {
+  readNamed(names: readonly RecordName[], _: unknown, done: (found: readonly StateRecord[]) => void) {
     done(records.filter(({ key }) => key === names[0]!.key))
   }
 }

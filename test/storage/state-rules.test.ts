@@ -421,6 +421,16 @@ describe('the state store', () => {
     }
   })
 
+  test.each([true, false])('a named record that is missing is damage only if it had to be kept (%s)', (isKept) => {
+    const told: StateDamage[] = []
+    const answered: unknown[] = []
+    store = openWith(db, { onDamage: (found) => told.push(found) })
+    const name = { storage, key: 'a' as Key, version: 1 as Version }
+    store.readNamed([name], { bytesMax: 999, isKept: () => isKept }, (found) => answered.push(found))
+    steps.runAll()
+    expect([answered, told.length]).toEqual(isKept ? [[null], 1] : [[[]], 0])
+  })
+
   test.each([
     ['the value', (put: DbPut): DbPut => ({ ...put, value: flipped(put.value, put.value.length - 5) })],
     ['the checksum', (put: DbPut): DbPut => ({ ...put, value: flipped(put.value, put.value.length - 1) })],

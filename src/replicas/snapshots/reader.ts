@@ -114,7 +114,7 @@ export class SnapshotReader {
         this.#go({ chunk: { records, journals }, more: more || whole < found.length, within }, done)
       }
       if (wanted.length === 0) take([])
-      else this.#state.readNamed(wanted, this.#bytesMax, take)
+      else this.#state.readNamed(wanted, { bytesMax: this.#bytesMax }, take)
     })
   }
 

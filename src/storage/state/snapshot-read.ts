@@ -57,7 +57,7 @@ const NAMED_AT_ONCE = 16
 /** Reads these records in this order, until they amount to about `bytesMax` bytes. */
 export function readNamed(
   db: StateDb,
-  { names, bytesMax }: { names: readonly RecordName[]; bytesMax: number },
+  { names, bytesMax, isKept }: { names: readonly RecordName[]; bytesMax: number; isKept?: () => boolean },
   done: (error: Error | null, records: readonly StateRecord[], rest: null) => void,
 ): void {
   const records: StateRecord[] = []
@@ -69,6 +69,7 @@ export function readNamed(
       if (error !== null) return done(error, [], null)
       for (const [at, { gte }] of seeks.entries()) {
         const put = found[at] ?? null
+        if (put === null && isKept?.() === false) return done(null, records, null)
         if (put === null) return done(new DamagedError('the journal names it, and it is not there', gte), [], null)
         const size = put.key.length + put.value.length
         if (records.length > 0 && bytes + size > bytesMax) return done(null, records, null)

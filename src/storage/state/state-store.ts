@@ -321,7 +321,7 @@ class LevelStateStore implements StateStore {
 
   readNamed(
     names: readonly RecordName[],
-    bytesMax: number,
+    how: { bytesMax: number; isKept?: () => boolean },
     done: (records: readonly StateRecord[] | null) => void,
   ): void {
     const bounds = names.map(({ storage, key, version }) => onlyKey(recordKey(storage, key, version)))
@@ -329,7 +329,7 @@ class LevelStateStore implements StateStore {
     this.#read<StateRecord, null>(
       'records that a journal names',
       hullOf(bounds),
-      (answer) => readNamed(this.#db, { names, bytesMax }, answer),
+      (answer) => readNamed(this.#db, { names, ...how }, answer),
       done,
     )
   }
