@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest'
-import type { RangeId } from '../../src/base/ids.js'
+import type { RangeId, Version } from '../../src/base/ids.js'
 import type { Replica } from '../../src/replicas/replica.js'
 import { LostOutcomes } from '../../src/replicas/state/lost-outcomes.js'
+import type { Proposal } from '../../src/replicas/writes/proposals.js'
 
 it('lost outcomes that a range has given up still count as missing for one that is to be repaired', () => {
   const healed: RangeId[] = []
@@ -17,4 +18,21 @@ it('lost outcomes that a range has given up still count as missing for one that 
   })
   lost.add(sole as unknown as Replica)
   expect(healed).toEqual([3, 1])
+})
+
+it('a gap in the journal is forgotten only when both floors are durably above it', () => {
+  const steps: string[] = []
+  const version = 7 as Version
+  const offer = ({ make, settle }: Proposal): void => {
+    steps.push(make(version).kind)
+    settle({ kind: 'done', version })
+  }
+  const start = (done: () => void): void => {
+    steps.push('sync')
+    done()
+  }
+  const state = { healedJournal: () => steps.push('forgotten') }
+  const lost = new LostOutcomes({ replicas: new Map(), state, stateSync: { start }, touch: () => {} })
+  lost.add({ range: 3, journals: [3], leads: true, proposals: { offer } } as unknown as Replica)
+  expect(steps).toEqual(['sessionFloor', 'collectionFloor', 'sync', 'forgotten'])
 })

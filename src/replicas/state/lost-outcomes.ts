@@ -16,8 +16,8 @@ interface Parts {
 /**
  * Replicas that have lost some of the journal from which their sessions are rebuilt, and that no other replica can
  * replace. As soon as one of them leads it raises its session floor, before it accepts a write: then a request that may
- * already have been answered is refused instead of executed twice. Afterwards the lost part of the journal is not
- * needed any more.
+ * already have been answered is refused instead of executed twice. It raises its collection floor, too, so that no
+ * watcher skips the lost changes. Afterwards the lost part of the journal is not needed any more.
  */
 export class LostOutcomes {
   readonly #parts: Parts
@@ -35,10 +35,15 @@ export class LostOutcomes {
   /** Call this when the replica has become the leader. */
   led(replica: Replica): void {
     if (!replica.leads || !this.#replicas.has(replica)) return
+    const sync = (): void => this.#parts.stateSync.start(() => this.#raised(replica))
+    this.#raise(replica, 'sessionFloor', () => this.#raise(replica, 'collectionFloor', sync))
+  }
+
+  #raise(replica: Replica, floor: 'sessionFloor' | 'collectionFloor', done: () => void): void {
     replica.proposals.offer({
-      make: (version) => ({ kind: 'sessionFloor', version, floor: version }),
+      make: (version) => ({ kind: floor, version, floor: version }),
       settle: ({ kind }) => {
-        if (kind === 'done') this.#parts.stateSync.start(() => this.#raised(replica))
+        if (kind === 'done') done()
       },
       bytes: FLOOR_COMMAND_BYTES,
       seen: NO_VERSION,
