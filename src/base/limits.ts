@@ -50,6 +50,20 @@ const defaults = {
    * size.
    */
   scanReadBytesMax: 4 * MiB,
+  /** A page of changes: their keys and values, plus 128 bytes each (one larger command still travels alone). */
+  changesBytesMax: 1 * MiB,
+  /** How much of the journal is read for one page of changes. */
+  changesJournalBytes: 128 * KiB,
+  /** Pages of changes that a node reads from the state database at once. */
+  changesReadsOpenMax: 4,
+  /** Requests that wait at a node for a change or for the disk; a watcher has one for each range. */
+  changesWaitingMax: 16_384,
+  /** The latest changes that a node keeps in memory, in equal shares for the ranges that are watched there. */
+  recentChangesBytesMax: 16 * MiB,
+  /** A request that has waited this long for a change gets an empty page. */
+  changesWaitMs: 1_000,
+  /** A watched replica that has applied nothing for this long requests an empty entry. */
+  changesIdleMs: 2_000,
   /** Written but not yet in LevelDB; above it proposals are refused with OVERLOADED. */
   overlayBytesMax: 64 * MiB,
   /** Batches queued for LevelDB are combined up to about this size. */

@@ -9,9 +9,12 @@ import type { Row } from '../protocol/rows.js'
 import type { ScanBody } from '../protocol/scan.js'
 import type { WriteBody } from '../protocol/write.js'
 import type { Results } from '../protocol/writes.js'
-import type { Answer, Body, CallOptions, Ending } from './calls/call.js'
+import type { Answer, Body, CallOptions, ChangesBody, Ending } from './calls/call.js'
 import { refusedGet, refusedPage, refusedWrite } from './calls/checks.js'
 import { GetJob } from './calls/get-job.js'
+import { pageSpan } from './calls/requests.js'
+import { Feed } from './changes/feed.js'
+import type { FeedAsked, FeedPorts, StoredBatch } from './changes/ports.js'
 import type { ClientCoreOptions } from './core-options.js'
 import { unexpected, unfoundRange, unknownRange } from './errors.js'
 import { Dispatcher } from './routing/dispatcher.js'
@@ -116,6 +119,30 @@ export class ClientCore {
           const got = answer.kind === 'page' && route !== null ? pageOf(body, answer, route.span) : null
           if (got === null) reject(unexpected(answer, 'a page'))
           else resolve(got)
+        },
+      })
+    })
+  }
+
+  /** See `Holdfast.changes`. The deadline applies to each request; default: the longest. */
+  changes(asked: FeedAsked, call: CallOptions = {}): AsyncIterable<StoredBatch> {
+    const ports: FeedPorts = {
+      limits: this.#limits,
+      clock: this.#clock,
+      ready: (options) => this.ready(options),
+      scanPage: (page, options) => this.scanPage(page, options),
+      changesPage: (body, options) => this.#changesPage(body, options),
+    }
+    return new Feed(ports, asked, call).batches()
+  }
+
+  #changesPage(body: ChangesBody, call: CallOptions): ReturnType<FeedPorts['changesPage']> {
+    return new Promise((resolve, reject) => {
+      this.#dispatcher.start(body, call, {
+        reject,
+        resolve: (answer, { route, tries }) => {
+          if (answer.kind !== 'changed' || route === null) reject(unexpected(answer, 'changes'))
+          else resolve({ ...answer, end: pageSpan(body, route.span).end!, turn: tries })
         },
       })
     })

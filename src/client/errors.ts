@@ -85,3 +85,7 @@ export function isRetried(code: ErrorCode): boolean {
 export function unexpected(answer: { readonly kind: string }, expected: string): HoldfastError {
   return new HoldfastError('INTERNAL', `a node answered with ${answer.kind}, expected ${expected}`)
 }
+
+export function cancelled(signal: AbortSignal): HoldfastError {
+  return new HoldfastError('CANCELLED', 'the caller cancelled the call', { cause: signal.reason })
+}

@@ -4,6 +4,7 @@ import type { NodeId, RangeId } from '../base/ids.js'
 import type { Codec } from '../protocol/codecs.js'
 import type { Condition } from '../protocol/conditions.js'
 import type { Write } from '../protocol/writes.js'
+import { changeBatches } from './changes/changes.js'
 import type { CallOptions, ClientCore, Written } from './core.js'
 import { ConditionFailed, conditionsOf } from './data/conditions.js'
 import { weakReadOf } from './data/consistency.js'
@@ -19,6 +20,8 @@ import type {
   BatchOperation,
   BatchOptions,
   CallLimits,
+  ChangeBatch,
+  ChangesOptions,
   ClusterCalls,
   DeleteOptions,
   Entry,
@@ -111,6 +114,10 @@ export class HoldfastClient implements Holdfast {
 
   scan<T = unknown>(options: ScanOptions = {}): AsyncIterable<Entry<T>> {
     return scanEntries<T>(this.#core, options)
+  }
+
+  changes<T = unknown>(options: ChangesOptions = {}): AsyncIterable<ChangeBatch<T>> {
+    return changeBatches<T>(this.#core, options)
   }
 
   /**

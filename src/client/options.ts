@@ -6,6 +6,7 @@ import type {
   BatchOperation,
   BatchOptions,
   CallLimits,
+  ChangesOptions,
   DefiniteOption,
   DeleteOptions,
   PutOptions,
@@ -33,6 +34,15 @@ const known = {
   call: calls,
   read: reads,
   scan: { ...reads, ...spans, limit: 'definite', reverse: 'any', keysOnly: 'any' } satisfies Names<ScanOptions>,
+  watch: {
+    ...calls,
+    ...spans,
+    from: 'definite',
+    batch: 'any',
+    latest: 'any',
+    keysOnly: 'any',
+    asStored: 'any',
+  } satisfies Names<ChangesOptions>,
   put: { ...writes, ...conditions, asStored: 'any' } satisfies Names<PutOptions>,
   delete: { ...writes, ifVersion: 'definite', ifValue: 'definite' } satisfies Names<DeleteOptions>,
   add: { ...calls, codec: 'any' } satisfies Names<AddOptions>,
@@ -71,6 +81,7 @@ const instead: Readonly<Record<string, string>> = {
   ifVersion: 'for a key that must not exist write 0, as in ifVersion: entry?.version ?? 0',
   ifValue: 'for a key that must not exist write ifAbsent: true',
   ifAbsent: 'write true or false',
+  from: 'say where to begin without a token, as in from: token ?? { snapshot: true }',
 }
 
 function invalid(message: string): HoldfastError {

@@ -78,6 +78,55 @@ export interface ScanOptions extends SpanOptions, ReadOptions {
   readonly keysOnly?: boolean | undefined
 }
 
+/** Keys are selected as for a scan. */
+export interface ChangesOptions extends SpanOptions, StoredOptions {
+  /**
+   * Where to begin. 'now' (the default): at a moment between the request for the first batch and its arrival. The `token`
+   * of a batch for the same keys: right behind that batch. `{ snapshot: true }`: with all present entries, read at one
+   * version, followed by the changes after that version.
+   */
+  readonly from?: string | { readonly snapshot: true }
+  /** Size of the batches. The changes of one write are in one batch even if they exceed it. */
+  readonly batch?:
+    | {
+        /** Maximum number of changes. Default 1,000. */
+        readonly most?: number | undefined
+        /** Approximate maximum size in bytes. Default 1 MiB. */
+        readonly bytes?: number | undefined
+        /** Milliseconds for which a batch that is not full waits for more changes, up to 60,000. Default 0. */
+        readonly lingerMs?: number | undefined
+      }
+    | undefined
+  /** Returns only the last change of each key within a batch. Default false. */
+  readonly latest?: boolean | undefined
+  /** Returns changes without values: `value` is undefined. Default false. */
+  readonly keysOnly?: boolean | undefined
+  /** Milliseconds for which a range may be unavailable before the iteration fails. Default and maximum: 600,000. */
+  readonly deadlineMs?: number
+  /** Ends the iteration, also while it waits: it fails with CANCELLED. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** A key was written (by a put or an addition), or deleted. Deleting a key that does not exist is no change. */
+export type Change<T = unknown> =
+  | (Entry<T> & { readonly deleted: false })
+  | { readonly key: DecodedKey; readonly version: number; readonly deleted: true }
+
+export interface ChangeBatch<T = unknown> {
+  /**
+   * By ascending version; those of a snapshot in key order. Empty in the first batch that is not part of a snapshot, and
+   * about every ten seconds while nothing changes.
+   */
+  readonly changes: readonly Change<T>[]
+  /**
+   * Pass it as `from` to continue behind this batch, in any client. Valid as long as the history behind it is kept: about
+   * ten minutes. So store the tokens of empty batches, too. URL-safe; contains a key and a version for each range.
+   */
+  readonly token: string
+  /** Whether these are entries of the snapshot. It is complete with the first batch for which this is false. */
+  readonly snapshot: boolean
+}
+
 /**
  * Options that change what a call does, such as conditions and bounds. Omit them or give them a value: an explicit
  * undefined is refused.
@@ -95,6 +144,7 @@ export type DefiniteOption =
   | 'end'
   | 'prefix'
   | 'namespace'
+  | 'from'
 
 /**
  * Compile-time check of an options object as written in a call: only names that `Known` has, and no undefined for a
@@ -209,6 +259,19 @@ export interface Holdfast {
   scan<T = unknown, Options extends ScanOptions & Given<Options, ScanOptions> = ScanOptions>(
     options?: Options,
   ): AsyncIterable<Entry<T>>
+  /**
+   * Follows the changes of a span of keys until you leave the loop: every committed change exactly once, and those of one
+   * write in the same batch, across splits and failures of nodes. Changes of one range, and so of one key or group, come
+   * in the order of their versions; different ranges do not wait for each other. Nothing is requested before the first
+   * batch is, nor while you do not read.
+   * @throws HoldfastError BELOW_FLOOR: the next changes are no longer kept; WRONG_CLUSTER: the token is from another
+   * cluster; DATA_LOST: their only copy is damaged. After these, start again with a snapshot. INVALID_ARGUMENT: the token
+   * is malformed or for other keys. CANCELLED: by `signal` or `close`. UNAVAILABLE, DEADLINE, OVERLOADED: after
+   * `deadlineMs`; continue from the last token.
+   */
+  changes<T = unknown, Options extends ChangesOptions & Given<Options, ChangesOptions> = ChangesOptions>(
+    options?: Options,
+  ): AsyncIterable<ChangeBatch<T>>
   /**
    * Executes all operations atomically, as one write with one version. All keys must be in one range (else
    * CROSSES_RANGES), and each may be written only once. `sums`: the new value for each addition, in order.

@@ -1,3 +1,4 @@
+import type { Span } from '../base/descriptor.js'
 import { HoldfastError } from '../base/errors.js'
 import type { Key } from '../base/ids.js'
 import { limits } from '../base/limits.js'
@@ -30,6 +31,14 @@ export function checkKey(key: Key): void {
 export function checkBound(name: string, bound: Key): void {
   if (bound.length > limits.keyBytesMax + 1) {
     tooLarge(`${name} has ${bound.length} bytes, expected at most ${limits.keyBytesMax + 1}`)
+  }
+}
+
+export function checkSpan({ start, end }: Span, show: Checking['show']): void {
+  checkBound('start', start)
+  if (end !== null) checkBound('end', end)
+  if (end !== null && start >= end) {
+    invalid(`the span is reversed or empty: it starts at ${show(start)} and ends at ${show(end)}`)
   }
 }
 

@@ -1,6 +1,7 @@
 import type { NodeInfo } from '../base/descriptor.js'
 import type { ErrorCode } from '../base/errors.js'
 import type { ClusterId, Generation, NodeId, RangeId, Version } from '../base/ids.js'
+import type { ChangesBody } from './changes.js'
 import type { FailedCondition } from './conditions.js'
 import type { GetBody } from './get.js'
 import type { Answer, Asked } from './operations.js'
@@ -31,6 +32,7 @@ export interface RangeHead extends Head {
 
 export interface GetRequest extends RangeHead, GetBody {}
 export interface ScanRequest extends RangeHead, ScanBody {}
+export interface ChangesRequest extends RangeHead, ChangesBody {}
 export interface WriteRequest extends RangeHead, WriteBody {}
 export interface SplitRequest extends RangeHead, SplitBody {}
 export interface TransferRequest extends RangeHead, TransferBody {}

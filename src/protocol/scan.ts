@@ -1,5 +1,5 @@
 import type { Key, Version } from '../base/ids.js'
-import { checkBound, checkCount, invalid } from './checks.js'
+import { checkCount, checkSpan } from './checks.js'
 import type { Operation } from './operation.js'
 import { bytesOfRows, type Row, readRow, writeRow } from './rows.js'
 import { readWeak, type WeakRead, writeWeak } from './weak-read.js'
@@ -48,11 +48,7 @@ export const scan: Operation<ScanBody, PageBody> = {
   keysOf: ({ start }) => [start],
   bytesOf: ({ start, end }) => start.length + (end?.length ?? 0),
   check({ start, end, limit, bytesMax }, { limits, show }) {
-    checkBound('start', start)
-    if (end !== null) checkBound('end', end)
-    if (end !== null && start >= end) {
-      invalid(`the span is reversed or empty: it starts at ${show(start)} and ends at ${show(end)}`)
-    }
+    checkSpan({ start, end }, show)
     checkCount('limit', limit, limits.scanRowsMax)
     checkCount('bytesMax', bytesMax, limits.scanBytesMax)
   },

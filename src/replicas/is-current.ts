@@ -13,7 +13,7 @@ export function isCurrent(replica: Replica, request: RangeRequest): boolean {
   if (keys.length === 0) return true
   const { generation, span } = replica.descriptor
   if (request.generation !== generation) return false
-  if (request.kind === 'scan' && !endsWithin(request.end, span.end)) return false
+  if ((request.kind === 'scan' || request.kind === 'changes') && !endsWithin(request.end, span.end)) return false
   return keys.every((key) => contains(span, key))
 }
 

@@ -8,6 +8,7 @@ import type { Buggify } from '../base/ports.js'
 import { maxVersion, versionAt } from '../base/version.js'
 import { bytesOf, keysOf } from '../protocol/operations.js'
 import type {
+  ChangesRequest,
   GetRequest,
   RangeRequest,
   Reply,
@@ -23,6 +24,7 @@ import type {
 import type { WeakRead } from '../protocol/weak-read.js'
 import { writeKind } from '../protocol/writes.js'
 import type { StateStore } from '../storage/types.js'
+import type { Watches } from './changes/watches.js'
 import type { Routes } from './index/routes.js'
 import { isCurrent } from './is-current.js'
 import type { Outbox } from './outbox.js'
@@ -55,6 +57,7 @@ export interface RequestParts {
   /** The nodes' clocks have been known for a while. */
   isSureOfTime(): boolean
   readonly versionReads: Pick<VersionReads, 'arrive' | 'takeAll'>
+  readonly watches: Pick<Watches, 'arrive' | 'takeAll'>
   readonly transfers: Pick<Transfers, 'begin' | 'takeAll'>
   /** Includes the replica in this turn or the next. */
   touch(replica: Replica): void
@@ -89,6 +92,8 @@ export class Requests {
       case 'get':
       case 'scan':
         return this.#read(request, sink)
+      case 'changes':
+        return this.#changes(request, sink)
       case 'write':
         return this.#write(request, sink)
       case 'split':
@@ -118,8 +123,13 @@ export class Requests {
   refuseAll(replica: Replica, error: ReplyError): void {
     const unknown = failure('OUTCOME_UNKNOWN', `${error.message}, before the outcome was known`)
     replica.proposals.leadLost(failed(error), failed(unknown))
-    const { transfers, versionReads } = this.#parts
-    const others = [...replica.reads.takeAll(), ...versionReads.takeAll(replica), ...transfers.takeAll(replica)]
+    const { transfers, versionReads, watches } = this.#parts
+    const others = [
+      ...replica.reads.takeAll(),
+      ...versionReads.takeAll(replica),
+      ...transfers.takeAll(replica),
+      ...watches.takeAll(replica),
+    ]
     for (const { request, sink } of others) this.refuse(request, sink, error)
   }
 
@@ -206,6 +216,13 @@ export class Requests {
     }
     if (this.#parts.versionReads.arrive(replica, read, needs)) return this.#parts.touch(replica)
     this.#overloaded(request, sink, `too many reads are waiting for range ${replica.range}`)
+  }
+
+  /** Only the leader judges the version: another replica may merely lag behind it. */
+  #changes(request: ChangesRequest, sink: ReplySink): void {
+    const replica = this.#present(request, sink)
+    if (replica === null || (replica.leads && this.#isTooFar(request, request.after, sink))) return
+    this.#parts.watches.arrive(replica, request, sink)
   }
 
   #overloaded(request: RangeRequest, sink: ReplySink, message: string): void {

@@ -2,6 +2,7 @@ import type { NodeId, RangeId, Version } from '../base/ids.js'
 import { NO_VERSION } from '../base/ids.js'
 import { neverBuggify } from '../base/ports.js'
 import type { NodeStatus } from '../protocol/status.js'
+import { Watches } from './changes/watches.js'
 import { DueTicks } from './due-ticks.js'
 import { ReplicaFactory } from './factory.js'
 import { statusOf } from './figures.js'
@@ -57,6 +58,7 @@ export class StoreParts {
   readonly duties: MetaDuties
   readonly ids: IdPool
   readonly versionReads: VersionReads
+  readonly watches: Watches
   readonly room: DiskRoom
   readonly transfers: Transfers
   readonly requests: Requests
@@ -109,6 +111,8 @@ export class StoreParts {
       monotonicMs,
     })
     const routes = new Routes({ replicas, index, nodes: nodes.byId, limits })
+    const advance = (replica: Replica, to: Version) => this.#advance(replica, to)
+    this.watches = new Watches({ limits, state, outbox, routes, advance, monotonicMs, wake })
     this.room = new DiskRoom({
       self: options.self.node,
       replicas,
@@ -134,6 +138,7 @@ export class StoreParts {
       clusterMs: () => time.clusterMs,
       isSureOfTime: () => time.isSure,
       versionReads: this.versionReads,
+      watches: this.watches,
       transfers: this.transfers,
       touch,
       room,
@@ -194,6 +199,7 @@ export class StoreParts {
         maintenance: () => this.maintenance,
         onApplied: (replica, applied) => {
           this.stateSync.applied(applied.outcomes.length)
+          this.watches.applied(replica, applied.records)
           this.#options.onApplied?.(replica, applied)
         },
       }),
@@ -208,6 +214,7 @@ export class StoreParts {
       this.duties.isDue(tick) ||
       this.ids.isWaiting ||
       this.versionReads.isWaiting ||
+      this.watches.isDue(tick) ||
       this.transfers.isWaiting ||
       this.maintenance.upkeep.isDue(tick)
     )

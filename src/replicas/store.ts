@@ -283,6 +283,7 @@ export class Store {
     if (!this.#isHere(replica)) return
     for (const read of replica.reads.takeServable(replica.applied)) this.#parts.requests.serve(replica, read)
     this.#parts.versionReads.turned(replica)
+    this.#parts.watches.turned(replica)
     if (replica.proposals.waiting > 0 && replica.raft.canPropose()) this.#touch(replica)
     if (replica.isHeld) this.#parts.held.add(replica)
     this.#parts.dueTicks.watch(replica, this.#parts.ticker.now)
@@ -333,13 +334,14 @@ export class Store {
   }
 
   #tick(now: number): void {
-    const { dueTicks, held, maintenance, duties, ids, versionReads, transfers } = this.#parts
+    const { dueTicks, held, maintenance, duties, ids, versionReads, watches, transfers } = this.#parts
     for (const replica of [...dueTicks.take(now), ...held]) this.#active.add(replica)
     held.clear()
     maintenance.upkeep.run(now)
     if (duties.isDue(now)) duties.report(now)
     ids.tick(this.#options.clock.monotonicMs())
     versionReads.tick()
+    if (watches.isDue(now)) watches.tick(now)
     transfers.tick()
   }
 
@@ -400,12 +402,12 @@ export class Store {
 
   /** Everything that waits in this node, with its limits. */
   queues(): readonly Queue[] {
-    const { requests, replicas, maintenance, transfers, versionReads } = this.#parts
+    const { requests, replicas, maintenance, transfers, versionReads, watches } = this.#parts
     const { sender, receiver } = maintenance
     return queuesOf({
       limits: this.#options.limits,
       replicas: replicas.values(),
-      others: [...requests.coldQueues, transfers.queue],
+      others: [...requests.coldQueues, ...watches.queues, transfers.queue],
       versionReadBytes: versionReads.bytesMost,
       snapshotsIn: receiver.open,
       snapshotsOut: sender.open,

@@ -43,6 +43,8 @@ export class ClientSession implements ReplySink {
   readonly #metrics: Metrics
   /** Requests without a reply yet, by id. */
   readonly #open = new Map<number, { readonly bytes: number; readonly kind: Request['kind'] }>()
+  /** How many of them are for changes. These wait for long, so they are limited apart from the others. */
+  #openPolls = 0
   #openBytes = 0
   #waitingBytes = 0
   #silentTicks = 0
@@ -162,17 +164,19 @@ export class ClientSession implements ReplySink {
     if (this.#isStopping) return { code: 'UNAVAILABLE', message: 'the node is stopping' }
     const bad = refusalOf(request)
     if (bad !== null) return bad
-    const overload = this.#overload(bytes)
+    const overload = this.#overload(request, bytes)
     if (overload !== null) return { code: 'OVERLOADED', message: overload }
     this.#open.set(request.id, { bytes, kind: request.kind })
+    if (request.kind === 'changes') this.#openPolls++
     this.#openBytes += bytes
     this.#load.opened(bytes)
     return null
   }
 
-  #overload(bytes: number): string | null {
-    if (this.#open.size >= limits.clientRequestsInFlightMax) {
-      return `${this.#open.size} requests are open, expected at most ${limits.clientRequestsInFlightMax}`
+  #overload({ kind }: Request, bytes: number): string | null {
+    const open = kind === 'changes' ? this.#openPolls : this.#open.size - this.#openPolls
+    if (open >= limits.clientRequestsInFlightMax) {
+      return `${open} requests are open, expected at most ${limits.clientRequestsInFlightMax}`
     }
     if (this.#openBytes + bytes > limits.clientBytesInFlightMax) {
       return `${this.#openBytes + bytes} bytes are open, expected at most ${limits.clientBytesInFlightMax}`
@@ -184,6 +188,7 @@ export class ClientSession implements ReplySink {
     const open = this.#open.get(reply.id)
     if (open === undefined) return false
     this.#open.delete(reply.id)
+    if (open.kind === 'changes') this.#openPolls--
     this.#openBytes -= open.bytes
     this.#load.closed(1, open.bytes)
     this.#metrics.count('requests_total', 1, `${open.kind} ${reply.kind === 'error' ? reply.error.code : 'OK'}`)
@@ -238,6 +243,7 @@ export class ClientSession implements ReplySink {
     this.#isClosed = true
     this.#load.closed(this.#open.size, this.#openBytes)
     this.#open.clear()
+    this.#openPolls = 0
     this.#openBytes = 0
     last?.()
     if (this.#waitingBytes === 0) this.#onGone(this)

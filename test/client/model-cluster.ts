@@ -111,6 +111,8 @@ export class ModelCluster extends FakeCluster {
       }
       case 'scan':
         return this.#page(request)
+      case 'changes':
+        throw new Error('the model keeps no history')
       case 'write':
         return this.#write(request)
       case 'split':
@@ -185,6 +187,7 @@ function keysOf(request: RangeRequest): readonly Key[] {
   switch (request.kind) {
     case 'get':
       return request.keys
+    case 'changes':
     case 'scan':
       return [request.start]
     case 'write':

@@ -229,7 +229,6 @@ const SERVER_PORTS: readonly string[] = [
   'src/client/real-ports.ts',
   'src/protocol/client-frames.ts',
   'src/protocol/server-frames.ts',
-  'src/protocol/wire/frames.ts',
   'src/storage/clean-mark.ts',
   'src/storage/data-directory.ts',
   'src/storage/files-node.ts',

@@ -20,6 +20,8 @@ export const limitExceptions: Readonly<Partial<Record<LimitName, string>>> = {
   electionTicksMin: TIME,
   electionTicksMax: TIME,
   readHeldMs: TIME,
+  changesWaitMs: TIME,
+  changesIdleMs: TIME,
   defaultDeadlineMs: 'every simulated call names its own',
   deadlineMsMax: 'refused before anything is sent: test/client/bounds',
   versionAheadMsMax: 'clients of a run know versions of its own cluster only: test/replicas/versions',

@@ -101,6 +101,16 @@ export const request: fc.Arbitrary<Request> = fc.oneof(
     weak,
   }),
   record({
+    kind: fc.constant('changes' as const),
+    ...common,
+    start: binary,
+    end: sometimes(binary),
+    after: version,
+    bytesMax: count,
+    waitMs: count,
+    keysOnly: fc.boolean(),
+  }),
+  record({
     kind: fc.constant('write' as const),
     ...common,
     origin,
@@ -161,6 +171,17 @@ export const reply: fc.Arbitrary<Reply> = fc.oneof(
     results: some(fc.oneof(fc.boolean(), fc.maxSafeInteger())),
   }),
   record({ ...head, kind: fc.constant('split' as const), child: branded<never>(id) }),
+  record({
+    ...head,
+    kind: fc.constant('changed' as const),
+    changes: some(
+      fc.oneof(
+        row,
+        row.map((each) => ({ ...each, value: null })),
+      ),
+    ),
+    joinedUpTo: version,
+  }),
   record({ ...head, kind: fc.constant('transferred' as const) }),
   record({ ...head, kind: fc.constant('routes' as const), routes: some(route), nodes: some(node) }),
   record({ ...head, kind: fc.constant('status' as const), status }),

@@ -7,7 +7,7 @@ import type { Version } from '../../src/base/ids.js'
 import { limits } from '../../src/base/limits.js'
 import { silentLogger } from '../../src/base/ports.js'
 import { encodeRequests } from '../../src/protocol/client-frames.js'
-import type { Reply, Request } from '../../src/protocol/requests.js'
+import type { GetRequest, Reply, Request } from '../../src/protocol/requests.js'
 import { REPLY_BYTES_MAX } from '../../src/transport/client-session.js'
 import { GrpcConnector } from '../../src/transport/connector.js'
 import { listen } from '../../src/transport/listener.js'
@@ -296,6 +296,21 @@ describe('a client that exceeds a limit is refused or disconnected, and the node
     await client.replies.find(({ id }) => id === 1)
     client.connection.send([get(5_000)])
     expect(client.replies.items).toHaveLength(2)
+  })
+
+  test('too many requests for changes: OVERLOADED, while others are still served', async () => {
+    const { address } = await start({ answer: (request) => (request.kind === 'changes' ? null : written(request)) })
+    const client = open(address)
+    await client.open()
+    const head = get(0) as GetRequest
+    const asked = { start: head.keys[0]!, end: null, after: head.seen, bytesMax: 1, waitMs: 0, keysOnly: false }
+    const count = limits.clientRequestsInFlightMax + 1
+    client.connection.send(Array.from({ length: count }, (_, i) => ({ ...head, ...asked, kind: 'changes', id: i + 1 })))
+    client.connection.send([get(5_000)])
+    expect(await client.replies.count(2)).toMatchObject([
+      { id: count, error: { code: 'OVERLOADED' } },
+      { id: 5_000, kind: 'written' },
+    ])
   })
 
   test('too many open bytes: OVERLOADED', async () => {

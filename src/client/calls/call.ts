@@ -30,6 +30,11 @@ export interface TransferBody extends AskedOf<'transfer'> {
   readonly found: Route
 }
 
+export interface ChangesBody extends AskedOf<'changes'> {
+  /** Each `turn` begins with another replica. */
+  readonly turn: number
+}
+
 export interface RoutesBody extends AskedOf<'routes'> {
   /** Each `turn` asks another node. */
   readonly turn: number
@@ -46,7 +51,11 @@ export interface HelloBody {
 }
 
 /** The `origin` and `order` of writes and splits are set when they are sent. */
-export type RangeBody = GetBody | TransferBody | Exclude<AskedOfRange, { kind: 'get' | 'transfer' }>
+export type RangeBody =
+  | GetBody
+  | ChangesBody
+  | TransferBody
+  | Exclude<AskedOfRange, { kind: 'get' | 'changes' | 'transfer' }>
 export type Body = RangeBody | RoutesBody | StatusBody | HelloBody
 
 export type Answer = Exclude<Reply, { kind: 'error' }> | { readonly kind: 'hello'; readonly hello: ServerHello }
@@ -138,6 +147,7 @@ export class Call extends Timed {
     this.deadlineAtMs = limits.deadlineAtMs
     this.bytes = limits.bytes
     this.ending = ending
+    if (body.kind === 'changes') this.tries = body.turn
   }
 
   get isDone(): boolean {
@@ -148,9 +158,15 @@ export class Call extends Timed {
     return this.body.kind !== 'hello' && operationOf(this.body).type === 'mutation'
   }
 
+  /** Whether a node may hold the request until something happens. Such calls take no room from the others. */
+  get isLongPoll(): boolean {
+    return this.body.kind === 'changes'
+  }
+
   /** Whether any replica may answer this read. */
   get isForAnyReplica(): boolean {
     const { body } = this
+    if (body.kind === 'changes') return true
     return 'weak' in body && body.weak !== undefined && body.weak.kind !== 'leaderLease'
   }
 

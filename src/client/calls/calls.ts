@@ -5,7 +5,7 @@ import type { Limits } from '../../base/limits.js'
 import type { Clock } from '../../base/ports.js'
 import { bytesOf } from '../../protocol/operations.js'
 import type { Reply } from '../../protocol/requests.js'
-import { finalError, isDefinite } from '../errors.js'
+import { cancelled, finalError, isDefinite } from '../errors.js'
 import { Admission } from './admission.js'
 import { type Answer, type Body, Call, type CallOptions, type CallOwner, type Ending } from './call.js'
 import { CallOrder } from './call-order.js'
@@ -60,7 +60,7 @@ export class Calls {
     }
     const call = this.#create(body, this.#ports.clock.monotonicMs() + deadlineMs, ending)
     this.#listen(call, options.signal)
-    if (body.kind === 'routes' || body.kind === 'status' || body.kind === 'hello') {
+    if (body.kind === 'routes' || body.kind === 'status' || body.kind === 'hello' || call.isLongPoll) {
       this.#ports.go(call)
       return
     }
@@ -205,8 +205,4 @@ export class Calls {
     if (call.admitted) this.#admission.leave(call)
     if (woken.length > 0 && !this.#isClosed) this.#ports.wake(woken)
   }
-}
-
-function cancelled(signal: AbortSignal): HoldfastError {
-  return new HoldfastError('CANCELLED', 'the caller cancelled the call', { cause: signal.reason })
 }

@@ -42,6 +42,12 @@ function askedOf(call: Call, body: RangeBody, range: Span, stamp: Stamp): AskedO
       return { kind: 'split', origin: originOf(call, stamp), at: body.at }
     case 'scan':
       return { ...body, ...pageSpan(body, range) }
+    case 'changes': {
+      const { after, bytesMax, keysOnly } = body
+      const span = pageSpan(body, range)
+      // The rest of the span is requested only after this reply.
+      return { kind: 'changes', ...span, after, bytesMax, keysOnly, waitMs: span.end === body.end ? body.waitMs : 0 }
+    }
     case 'transfer':
       return { kind: 'transfer', to: body.to }
     case 'get':

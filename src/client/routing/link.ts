@@ -58,6 +58,9 @@ export class NodeLink extends Timed {
   #attempt = 0
   #queued: Call[] = []
   readonly #open = new Map<number, Send>()
+  /** How many of the queued and of the open requests are long polls. */
+  #queuedPolls = 0
+  #openPolls = 0
   /** Ids of cancelled requests that the node has not been notified of. */
   #cancelled: number[] = []
   #nextId = 1
@@ -75,6 +78,11 @@ export class NodeLink extends Timed {
     this.#ports = ports
     this.#owner = owner
     this.#silenceMs = silenceMsOf(ports.limits)
+  }
+
+  /** Requests that the node should answer without delay. */
+  get #owed(): number {
+    return this.#open.size - this.#openPolls
   }
 
   get openCount(): number {
@@ -98,7 +106,7 @@ export class NodeLink extends Timed {
 
   /** Whether the limit of requests on one connection is not reached; the node would refuse more. */
   get hasRoom(): boolean {
-    return this.#open.size + this.#queued.length < this.#ports.limits.clientRequestsInFlightMax
+    return this.#owed + this.#queued.length - this.#queuedPolls < this.#ports.limits.clientRequestsInFlightMax
   }
 
   /**
@@ -149,6 +157,7 @@ export class NodeLink extends Timed {
   /** Queues the call; it is sent at the end of this tick, or when the connection opens. */
   enqueue(call: Call): void {
     this.#queued.push(call)
+    if (call.isLongPoll) this.#queuedPolls++
     if (this.state === 'open') {
       if (this.#queued.length === 1) this.#owner.flushSoon(this)
     } else this.maybeConnect()
@@ -173,7 +182,9 @@ export class NodeLink extends Timed {
   #sendQueued(connection: ClientConnection): void {
     const queued = this.#queued
     this.#queued = []
+    this.#queuedPolls = 0
     const requests: Request[] = []
+    const wasOwed = this.#owed > 0
     const nowMs = this.#ports.clock.monotonicMs()
     for (const call of queued) {
       // The call ended or was moved to another node while it was queued. Or this process was paused past the deadline:
@@ -183,15 +194,16 @@ export class NodeLink extends Timed {
       requests.push(this.#owner.requestFor(call, id))
       call.current.id = id
       this.#open.set(id, call.current)
+      if (call.isLongPoll) this.#openPolls++
     }
     if (requests.length === 0) return
-    if (this.#open.size === requests.length) this.#owe(nowMs)
+    if (!wasOwed && this.#owed > 0) this.#owe(nowMs)
     connection.send(requests)
   }
 
   override onDue(nowMs: number): void {
     if (this.state === 'connecting') this.#onConnectDue(nowMs)
-    else if (this.state === 'open' && this.#open.size > 0) this.#onOwedDue(nowMs)
+    else if (this.state === 'open' && this.#owed > 0) this.#onOwedDue(nowMs)
   }
 
   close(): void {
@@ -201,8 +213,10 @@ export class NodeLink extends Timed {
     this.#connection?.close()
     this.#connection = null
     this.#queued = []
+    this.#queuedPolls = 0
     this.#cancelled = []
     this.#open.clear()
+    this.#openPolls = 0
   }
 
   #takeId(): number {
@@ -237,9 +251,10 @@ export class NodeLink extends Timed {
       const send = this.#open.get(reply.id)
       if (send === undefined) continue
       this.#open.delete(reply.id)
+      if (send.call.isLongPoll) this.#openPolls--
       this.#owner.onReply(send, reply)
     }
-    if (this.#open.size > 0) this.#owe(this.#ports.clock.monotonicMs())
+    if (this.#owed > 0) this.#owe(this.#ports.clock.monotonicMs())
   }
 
   /**
@@ -249,7 +264,7 @@ export class NodeLink extends Timed {
   #onAlive(): void {
     if (!this.#silent || this.state !== 'open') return
     this.#silent = false
-    if (this.#open.size > 0) this.#owe(this.#ports.clock.monotonicMs())
+    if (this.#owed > 0) this.#owe(this.#ports.clock.monotonicMs())
   }
 
   #onClose(error: Error): void {
@@ -266,6 +281,7 @@ export class NodeLink extends Timed {
     wheel.disarm(this)
     const lost = [...this.#open.values()]
     this.#open.clear()
+    this.#openPolls = 0
     this.#cancelled = []
     this.#owner.onDown(this, { lost, unsent: this.#takeQueued() })
   }
@@ -295,6 +311,7 @@ export class NodeLink extends Timed {
   #takeQueued(): Call[] {
     const queued = this.#queued.filter((call) => call.state === 'queued' && call.current?.link === this)
     this.#queued = []
+    this.#queuedPolls = 0
     return queued
   }
 }

@@ -26,6 +26,8 @@ export function planOf(call: Call, body: RangeBody, routes: RouteCache, limits: 
     case 'scan':
       if (body.reverse) return sendOrFind(routes.findBelow(body.end), keyBelow(body.end))
       return sendOrFind(routes.find(body.start), body.start)
+    case 'changes':
+      return sendOrFind(routes.find(body.start), body.start)
     case 'write':
       return planWrite(call, body, routes)
     case 'split':

@@ -10,7 +10,7 @@ import type { PageRequest } from '../core.js'
 import type { Page } from './pages.js'
 
 /** How many times per `readHeldMs` a scan renews its hold on a version by reading at it. */
-const TOUCHES = 3
+export const TOUCHES = 3
 
 export interface WalkParts {
   readonly limits: Limits

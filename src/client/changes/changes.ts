@@ -1,0 +1,56 @@
+import { expectArgument, expectOptions, wrongArgument } from '../../base/arguments.js'
+import { limits } from '../../base/limits.js'
+import type { StoredChange } from '../../protocol/changes.js'
+import type { ClientCore } from '../core.js'
+import { entryOf } from '../data/entries.js'
+import { decodeKey } from '../data/keys.js'
+import { checkOptions } from '../options.js'
+import { storedSpan } from '../scans/spans.js'
+import type { Change, ChangeBatch, ChangesOptions } from '../types.js'
+import type { FeedAsked } from './ports.js'
+
+const CHANGES_MAX_DEFAULT = 1_000
+/** Well below the time for which history is kept. */
+const LINGER_MS_MAX = 60_000
+
+/** Implements `Holdfast.changes`. Sends no request before the first batch is requested. */
+export async function* changeBatches<T>(
+  core: ClientCore,
+  options: ChangesOptions,
+): AsyncGenerator<ChangeBatch<T>, void, undefined> {
+  checkOptions('watch', options)
+  const { deadlineMs, signal, keysOnly = false, latest = false } = options
+  expectArgument('keysOnly', keysOnly, 'true or false')
+  expectArgument('latest', latest, 'true or false')
+  const asked = { ...storedSpan(options), ...sizeOf(options), from: fromOf(options), keysOnly }
+  for await (const batch of core.changes(asked, { deadlineMs, signal })) {
+    const changes = latest ? lastOfEachKey(batch.changes) : batch.changes
+    yield { ...batch, changes: changes.map((change) => changeOf<T>(change, options)) }
+  }
+}
+
+function fromOf({ from = 'now' }: ChangesOptions): FeedAsked['from'] {
+  if (typeof from === 'string') return from === 'now' ? from : { token: from }
+  if (from?.snapshot === true && Object.keys(from).length === 1) return 'snapshot'
+  throw wrongArgument('from', from, "'now', a token, or { snapshot: true }")
+}
+
+function sizeOf({ batch = {} }: ChangesOptions): Pick<FeedAsked, 'changesMax' | 'bytesMax' | 'lingerMs'> {
+  expectArgument('batch', batch, 'an object')
+  const count = 'a whole number from 1 or nothing'
+  expectOptions(batch, { most: count, bytes: count, lingerMs: 'a number or nothing' })
+  const { most = CHANGES_MAX_DEFAULT, bytes = limits.changesBytesMax, lingerMs = 0 } = batch
+  if (lingerMs < 0 || lingerMs > LINGER_MS_MAX) throw wrongArgument('lingerMs', lingerMs, `0 to ${LINGER_MS_MAX}`)
+  return { changesMax: most, bytesMax: bytes, lingerMs }
+}
+
+function lastOfEachKey(changes: readonly StoredChange[]): readonly StoredChange[] {
+  const last = new Map(changes.map((change) => [change.key, change]))
+  return changes.filter((change) => last.get(change.key) === change)
+}
+
+function changeOf<T>({ key, version, codec, value }: StoredChange, options: ChangesOptions): Change<T> {
+  if (value === null) return { key: decodeKey(key), version, deleted: true }
+  if (options.keysOnly) return { key: decodeKey(key), value: undefined as T, version, codec, deleted: false }
+  return { ...entryOf<T>({ key, version, codec, value }, options), deleted: false }
+}
