@@ -151,6 +151,7 @@ async function streamRow(batch: number, kind: 'put' | 'get'): Promise<Row> {
       add: refuses,
       batch: refuses,
       scan: refuses,
+      changes: refuses,
       split: refuses,
       transfer: refuses,
       status: refuses,

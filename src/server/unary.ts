@@ -12,12 +12,16 @@ import type { Write } from '../protocol/writes.js'
 import { GrpcConnector } from '../transport/connector.js'
 import type { TransferAsked } from '../transport/unary/admin.js'
 import type { UnaryHandler } from '../transport/unary/calls.js'
+import type { ChangesAsked, ChangesResult } from '../transport/unary/changes.js'
 import type { CallContext, Entry, If, KeyAsked, Namespace } from '../transport/unary/common.js'
 import type { GetAsked, GetManyAsked } from '../transport/unary/get.js'
 import type { ScanAsked } from '../transport/unary/scan.js'
 import type { AddAsked, AddResult, BatchAsked, BatchResult, DeleteAsked, PutAsked } from '../transport/unary/writes.js'
 import { refuseUnreadable } from './readable.js'
 import { realClock, realRandom } from './real-ports.js'
+
+/** Smaller than in the SDK: this node holds the batches of all its callers. */
+const CHANGES_BATCH = { changesMax: 1_000, bytesMax: 64 * 1024, lingerMs: 0 }
 
 /**
  * Implements the unary services. A call may go to any node, which forwards it to the leader using the SDK's core: so
@@ -94,6 +98,18 @@ export class UnaryService implements UnaryHandler {
     if (start >= end!) return { entries: [], next: null }
     const page = await this.#client.scanPage({ start, end, reverse, limit, keysOnly, at: null }, { ...call, weak })
     return { entries: page.rows.map(entry), next: page.resume === null ? null : userBytes(page.resume) }
+  }
+
+  async *changes(request: ChangesAsked, signal: AbortSignal): AsyncIterable<ChangesResult> {
+    const { namespace, from, keysOnly } = request
+    const start = stored(namespace, request.start)
+    const end = request.end === null ? keyspaceSpan(KEYSPACES[namespace]).end! : stored(namespace, request.end)
+    // The usual deadline: if this node is cut off, the caller should soon continue at another one.
+    const call = { signal, deadlineMs: limits.defaultDeadlineMs }
+    for await (const batch of this.#client.changes({ start, end, from, keysOnly, ...CHANGES_BATCH }, call)) {
+      const changes = batch.changes.map((change) => ({ ...change, key: splitStoredKey(change.key).bytes as Key }))
+      yield { ...batch, changes }
+    }
   }
 
   async split({ namespace, key }: KeyAsked, call: CallContext) {

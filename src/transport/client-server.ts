@@ -107,6 +107,7 @@ export async function startClientServer(options: {
       isStopping = true
       clearInterval(watch)
       health.stopping()
+      unary.stop()
       for (const session of [...sessions]) session.stop()
       await listener.close(graceMs)
     },

@@ -28,7 +28,10 @@ export const streamMethods = { connect: method('/holdfast.v1.Stream/Connect', tr
 
 export const hostMethods = { connect: method('/holdfast.app.v1.Host/Connect', true) }
 
-export const keyValueMethods = methodsOf('holdfast.v1.KeyValue', keyValueCalls)
+export const keyValueMethods = {
+  ...methodsOf('holdfast.v1.KeyValue', keyValueCalls),
+  changes: { ...unary('/holdfast.v1.KeyValue/Changes'), responseStream: true },
+}
 export const adminMethods = methodsOf('holdfast.v1.Admin', adminCalls)
 
 function methodsOf<Calls extends object>(service: string, calls: Calls): Readonly<Record<keyof Calls, Method>> {

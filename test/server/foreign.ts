@@ -1,4 +1,5 @@
 import grpc from '@grpc/grpc-js'
+import { onTestFinished } from 'vitest'
 import { loadDefinitions } from '../../src/transport/proto-files.js'
 import type { Bench } from './support.js'
 
@@ -15,8 +16,7 @@ type Method = (
 
 /** A client that uses only the .proto files, like clients in other languages. */
 export function foreign(address: string, bench: Bench) {
-  const loaded = grpc.loadPackageDefinition(loadDefinitions('holdfast/v1/holdfast.proto'))
-  const { v1 } = loaded.holdfast as unknown as { v1: Record<string, grpc.ServiceClientConstructor> }
+  const v1 = services()
   const clients = new Map<string, grpc.Client>()
   bench.atEnd(async () => {
     for (const client of clients.values()) client.close()
@@ -30,6 +30,22 @@ export function foreign(address: string, bench: Bench) {
       call.call(client, request, options, (error, reply) => resolve({ error, reply: reply ?? {} }))
     })
   }
+}
+
+/** A call of Changes by such a client, which ends with the test. */
+export function foreignChanges(address: string, request: object): grpc.ClientReadableStream<Answer['reply']> {
+  const client = new (services().KeyValue!)(address, grpc.credentials.createInsecure())
+  const stream = client.Changes!(request) as grpc.ClientReadableStream<Answer['reply']>
+  onTestFinished(() => {
+    stream.on('error', () => {}).cancel()
+    client.close()
+  })
+  return stream
+}
+
+function services(): Record<string, grpc.ServiceClientConstructor> {
+  const loaded = grpc.loadPackageDefinition(loadDefinitions('holdfast/v1/holdfast.proto'))
+  return (loaded.holdfast as unknown as { v1: Record<string, grpc.ServiceClientConstructor> }).v1
 }
 
 /** The Holdfast error code of a failed call. */

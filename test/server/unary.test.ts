@@ -4,7 +4,7 @@ import healthPackage from 'grpc-health-check'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { limits } from '../../src/base/limits.js'
 import { type ClusterStatus, type Holdfast, initCluster } from '../../src/client/index.js'
-import { codeOf, foreign } from './foreign.js'
+import { codeOf, foreign, foreignChanges } from './foreign.js'
 import { Bench, eventually, serving, type TestNode } from './support.js'
 
 const bench = new Bench()
@@ -38,6 +38,23 @@ describe('a client that knows one node and the .proto', () => {
       }
     }
     expect(status.ranges.every(({ leader }) => leader !== null)).toBe(true)
+  })
+
+  test('follows changes from a snapshot, and continues from a token at another node', async () => {
+    const span = { start: bytes('w/'), end: bytes('w0') }
+    const follow = (node: TestNode, from: object) => {
+      const results = foreignChanges(node.client, { ...span, ...from })[Symbol.asyncIterator]()
+      return async () => (await results.next()).value as { token: string }
+    }
+    const { version } = await db.put('w/1', 'x', { codec: 'utf8' })
+    const first = await follow(nodes[0]!, { snapshot: true })()
+    const entry = { key: bytes('w/1'), value: bytes('x'), version: String(version) }
+    expect(first).toMatchObject({ snapshot: true, changes: [entry] })
+    const next = follow(nodes[1]!, { token: first.token })
+    await next()
+    await db.delete('w/1')
+    expect(await next()).toMatchObject({ changes: [{ key: bytes('w/1'), deleted: true }] })
+    await expect(follow(nodes[2]!, { token: 'x' })()).rejects.toMatchObject({ code: grpc.status.INVALID_ARGUMENT })
   })
 
   test('writes with conditions and in batches, deletes, and scans several ranges page by page', async () => {

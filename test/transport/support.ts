@@ -69,6 +69,7 @@ const noUnary: UnaryHandler = {
   add: refuses,
   batch: refuses,
   scan: refuses,
+  changes: refuses,
   split: refuses,
   transfer: refuses,
   status: refuses,

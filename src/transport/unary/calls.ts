@@ -1,4 +1,5 @@
 import { split, status, transfer } from './admin.js'
+import type { ChangesHandler } from './changes.js'
 import type { CallContext, UnaryCall } from './common.js'
 import { get, getMany } from './get.js'
 import { init } from './init.js'
@@ -17,4 +18,4 @@ type Handlers<Calls> = { readonly [Name in keyof Calls]: Handling<Calls[Name]> }
  * What a node provides for callers without the SDK's stream. If a method rejects with a HoldfastError, the caller gets
  * its code; other errors become INTERNAL.
  */
-export type UnaryHandler = Handlers<typeof keyValueCalls> & Handlers<Omit<typeof adminCalls, 'init'>>
+export type UnaryHandler = Handlers<typeof keyValueCalls> & Handlers<Omit<typeof adminCalls, 'init'>> & ChangesHandler

@@ -85,7 +85,7 @@ export function refuseLarge(bytes: number): void {
   throw new HoldfastError('TOO_LARGE', message)
 }
 
-function overloaded(message: string): HoldfastError {
+export function overloaded(message: string): HoldfastError {
   return new HoldfastError('OVERLOADED', message, { retryAfterMs: RETRY_AFTER_MS })
 }
 

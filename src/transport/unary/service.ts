@@ -5,6 +5,7 @@ import { encode } from '../../protocol/wire/frames.js'
 import { adminMethods, keyValueMethods } from '../methods.js'
 import { holdfastErrorOf, statusOf } from '../statuses.js'
 import { adminCalls, keyValueCalls, type UnaryHandler } from './calls.js'
+import { ChangeStreams } from './changes.js'
 import type { CallContext, UnaryCall } from './common.js'
 import type { CreatedCluster, InitAsked } from './init.js'
 import { refuseLarge, UnaryLoad } from './load.js'
@@ -19,9 +20,11 @@ type Run = (asked: unknown, context: CallContext) => Promise<unknown>
 export class UnaryService {
   readonly #logger: Logger
   readonly #load = new UnaryLoad()
+  readonly #streams: ChangeStreams
 
   constructor(logger: Logger) {
     this.#logger = logger
+    this.#streams = new ChangeStreams(logger)
   }
 
   /** The number of open calls, and the bytes that they hold. */
@@ -34,8 +37,14 @@ export class UnaryService {
       if (name === 'init') return (asked) => init(asked as InitAsked)
       return (asked, context) => (handler[name as keyof UnaryHandler] as Run).call(handler, asked, context)
     }
-    server.addService(keyValueMethods, this.#handles(keyValueCalls, run))
+    const changes: grpc.handleServerStreamingCall<Buffer, Buffer> = (call) => void this.#streams.serve(call, handler)
+    server.addService(keyValueMethods, { ...this.#handles(keyValueCalls, run), changes })
     server.addService(adminMethods, this.#handles(adminCalls, run))
+  }
+
+  /** Ends the calls that would never end by themselves. */
+  stop(): void {
+    this.#streams.stop()
   }
 
   #handles(calls: object, run: (name: string) => Run): Record<string, Handle> {
