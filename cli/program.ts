@@ -18,6 +18,7 @@ const commands: Readonly<Record<string, () => Promise<(context: Context) => Comm
   add: async () => (await import('./commands/add.js')).addCommand,
   del: async () => (await import('./commands/del.js')).delCommand,
   scan: async () => (await import('./commands/scan.js')).scanCommand,
+  watch: async () => (await import('./commands/watch.js')).watchCommand,
   split: async () => (await import('./commands/split.js')).splitCommand,
   transfer: async () => (await import('./commands/transfer.js')).transferCommand,
   import: async () => (await import('./commands/import.js')).importCommand,

@@ -1,0 +1,45 @@
+import { expect, it } from 'vitest'
+import type { ChangeBatch, ChangesOptions } from '../../src/client/index.js'
+import { Harness } from './harness.js'
+
+const batches: ChangeBatch[] = [
+  {
+    changes: [{ key: 'a', value: Buffer.from('x'), codec: 'utf8', version: 7, deleted: false }],
+    token: 't1',
+    snapshot: true,
+  },
+  { changes: [], token: 't2', snapshot: false },
+  { changes: [{ key: ['a', 1], version: 8, deleted: true }], token: 't3', snapshot: false },
+]
+
+async function watch(...args: string[]) {
+  const harness = new Harness()
+  const asked: ChangesOptions[] = []
+  Object.assign(harness.cluster, {
+    async *changes(options: ChangesOptions) {
+      asked.push(options)
+      yield* batches
+    },
+  })
+  return { ran: await harness.run(['watch', ...args]), asked }
+}
+
+it('holdfast watch prints a line for each change', async () => {
+  const { ran, asked } = await watch('["a"]', '--snapshot')
+  expect(asked).toMatchObject([{ prefix: ['a'], from: { snapshot: true } }])
+  expect(ran.out).toBe('7  put  a  x\n8  del  ["a",1]\n')
+  expect((await watch('--limit', '1')).ran).toMatchObject({ exit: 0, out: '7  put  a  x\n' })
+  expect((await watch('--snapshot', '--from', 't1')).ran.exit).toBe(2)
+})
+
+it('holdfast watch --json prints each token behind its changes', async () => {
+  const { ran, asked } = await watch('--json', '--from', 't0')
+  expect(asked).toMatchObject([{ namespace: 'all', from: 't0' }])
+  expect(ran.json).toEqual([
+    { key: 'a', value: 'x', version: 7, codec: 'utf8' },
+    { token: 't1' },
+    { token: 't2' },
+    { key: ['a', 1], version: 8, deleted: true },
+    { token: 't3' },
+  ])
+})
