@@ -11,6 +11,7 @@ import { drawPlanOf, kindOf } from './plans/kinds.js'
 import { expectPlan } from './plans/plan-file.js'
 import { History } from './workload/history.js'
 import { type Keys, keysOf, namesOf, REGISTERS, rawKey, registerAt } from './workload/registers.js'
+import { Watcher } from './workload/watcher.js'
 import { WorkloadClient } from './workload/workload.js'
 import { SeededRandom } from './world/random.js'
 import { RESEND_MS } from './world/stream.js'
@@ -92,6 +93,8 @@ const PAUSED_MS = 2_000
 const CALM_MS = 3_000
 /** After that, everything must be readable within this time. */
 const RECOVERY_MS = 10_000
+/** Watchers may take this many times as long, as their pages may have room for one command only. */
+const CATCH_UP = 3
 /** All replicas must be complete within this time: ten of them may have to be replaced, two at a time. */
 const WHOLE_MS = 30_000
 /** Data that is no longer needed must be deleted within this time. */
@@ -211,7 +214,9 @@ class Simulation {
       this.#clients(READERS_FROM + at, 1, { history: apart }),
     ).flat()
     const loops = Promise.all([...clients.map((client) => client.run()), ...readers.map((reader) => reader.watch())])
+    const watchers = Array.from({ length: this.#plan.watchers ?? 0 }, (_, at) => this.#startWatcher(at))
     await this.#runChecked(this.#plan.healedMs)
+    for (const watcher of watchers) watcher.hurry()
     const recoveryMs = this.#recoveryMs() + this.#sendingMs
     const [server] = this.#clients(clients.length + 2, 1)
     const served = server!.readAll(recoveryMs)
@@ -223,6 +228,7 @@ class Simulation {
     await cluster.run(() => served, recoveryMs)
     const [last] = this.#clients(clients.length + 1, 1)
     await cluster.run(() => last!.readAll(recoveryMs), recoveryMs)
+    await this.#endWatchers(watchers, CATCH_UP * recoveryMs)
     await this.#becomeWhole()
     if (this.#random.fork('stalls').chance(STALLED)) {
       await this.#writeBesideStalls(this.#clients(clients.length + 3, STALLED_CALLERS, { pace: () => HASTE }))
@@ -236,6 +242,22 @@ class Simulation {
     await this.#checkRemains()
     this.#calls.finish(namesOf(this.#keys))
     this.#checkHistory()
+  }
+
+  #startWatcher(at: number): Watcher {
+    const cluster = this.#cluster
+    const parts = { random: this.#random.fork(`watcher ${at}`), keys: this.#keys, calls: this.#calls }
+    const watcher = new Watcher({ ...cluster.clientCore(), ...parts, tally: cluster.tally })
+    watcher.run().catch((error: Error) => cluster.report(`a watcher failed: ${error.stack}`))
+    return watcher
+  }
+
+  async #endWatchers(watchers: readonly Watcher[], withinMs: number): Promise<void> {
+    for (const watcher of watchers) {
+      const hasAll = await this.#cluster.runWhile(() => watcher.lack !== null, withinMs)
+      if (!hasAll) this.#cluster.report(`${withinMs} ms after the last call a watcher still lacks ${watcher.lack}`)
+      watcher.stop()
+    }
   }
 
   async #becomeWhole(): Promise<void> {

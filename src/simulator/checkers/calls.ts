@@ -1,3 +1,4 @@
+import type { Span } from '../../base/descriptor.js'
 import type { Key, Version } from '../../base/ids.js'
 import { textOf } from '../workload/filled.js'
 import type { EndedCall, FollowedRead, HistoryObserver, ScannedPage, View } from '../workload/history.js'
@@ -5,6 +6,7 @@ import { AskedOrderChecker } from './asked-order.js'
 import type { RecordsModel } from './records.js'
 import { VersionChecker } from './versions.js'
 import type { Violations } from './violations.js'
+import { WatchChecker } from './watch.js'
 
 /**
  * Compares the replies to clients with what was written: every acknowledged write and every value read must be an
@@ -33,6 +35,11 @@ export class CallChecker implements HistoryObserver {
     this.#versions = new VersionChecker(violations)
     this.#order = new AskedOrderChecker(violations, records, keyOf)
     this.#keyOf = keyOf
+  }
+
+  /** Creates the checker for a watcher that is about to begin. */
+  watcher(asked: Span & { readonly snapshot: boolean }): WatchChecker {
+    return new WatchChecker(this.#violations, this.#records, asked)
   }
 
   ended(calls: readonly EndedCall[], isOneView: View): void {

@@ -16,6 +16,8 @@ export class RecordsModel {
   readonly #violations: Violations
   readonly #keys = new Map<Key, Map<Version, StateRecord>>()
   readonly #digests = new Map<RangeId, number>()
+  /** All records, in the order in which they were first applied. */
+  readonly history: { readonly range: RangeId; readonly record: StateRecord }[] = []
 
   constructor(violations: Violations) {
     this.#violations = violations
@@ -27,6 +29,7 @@ export class RecordsModel {
     for (const record of records) {
       sum = (sum + digestOf(record)) % MODULUS
       this.#add(range, record)
+      this.history.push({ range, record })
     }
     const before = this.#digests.get(range) ?? 0
     const expected = (before + sum) % MODULUS

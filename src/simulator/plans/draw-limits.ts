@@ -81,7 +81,22 @@ const smallMemories: { readonly [Name in LimitName]?: readonly number[] } = {
   splitsRememberedMax: [1, 2],
 }
 
+/** For runs with watchers. */
+const smallWatches: { readonly [Name in LimitName]?: readonly number[] } = {
+  changesBytesMax: [1, 400],
+  changesJournalBytes: [1, 1 * KiB],
+  changesReadsOpenMax: [1],
+  changesWaitingMax: [4],
+  recentChangesBytesMax: [0, 4 * KiB],
+  changesWaitMs: [300],
+  changesIdleMs: [500],
+}
+
 const DRAWN = 0.3
+
+export function drawWatchLimits(random: SeededRandom): Partial<LimitValues> {
+  return drawFrom(smallWatches, random)
+}
 
 /** Chooses small values for some of the limits, independently of each other. */
 export function drawLimits(random: SeededRandom): Partial<LimitValues> {

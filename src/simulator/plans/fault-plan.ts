@@ -149,6 +149,8 @@ export interface FaultPlan {
   readonly callers?: number
   /** Number of additional clients that repeatedly read everything from any replica, however old. Default 0. */
   readonly readers?: number
+  /** Number of additional clients that follow changes. Default 0. */
+  readonly watchers?: number
   /** Maximum pause of a client between two calls, in milliseconds. */
   readonly thinkMsMax: number
   /** Number of keys that are written individually; some more are written in pairs. Default 16. */
@@ -195,10 +197,10 @@ export function nameOf(fault: FaultAction): string {
 /** One line per fault, and the most important properties of the cluster. */
 export function describePlan(plan: FaultPlan): string {
   expectPlan(plan)
-  const { nodes, replicas = nodes, ranges, clients, callers = 1, readers = 0 } = plan
+  const { nodes, replicas = nodes, ranges, clients, callers = 1, readers = 0, watchers = 0 } = plan
   const { thinkMsMax, faults, clockOffsetsMs, syncMsMax } = plan
   const calls = `${clients} clients with ${callers} calls at once that pause up to ${Math.round(thinkMsMax)} ms`
-  const size = `${nodes} nodes, ${ranges} data ranges with ${replicas} replicas, ${calls}${readers === 0 ? '' : `, ${readers} that only read`}`
+  const size = `${nodes} nodes, ${ranges} data ranges with ${replicas} replicas, ${calls}${readers === 0 ? '' : `, ${readers} that only read`}${watchers === 0 ? '' : `, ${watchers} that watch`}`
   const rest = `clocks off by ${clockOffsetsMs.join(', ')} ms, syncs up to ${syncMsMax} ms`
   const limits = Object.entries(plan.limits ?? {}).map(([name, value]) => `${name} ${value}`)
   return [

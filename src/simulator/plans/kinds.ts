@@ -1,5 +1,6 @@
 import { registerAt } from '../workload/registers.js'
 import { SeededRandom } from '../world/random.js'
+import { drawWatchLimits } from './draw-limits.js'
 import { drawFaultPlan, type PlanBounds } from './draw-plan.js'
 import { type Fault, type FaultPlan, nameOf } from './fault-plan.js'
 
@@ -29,6 +30,9 @@ const ONE_IN: Readonly<Record<Exclude<Kind, 'minute'>, number>> = {
 const HOUR_MS = 3_600_000
 /** With a large state, one client reads from each replica all the time, even while that gets a new state. */
 const READERS = 3
+/** Part of the runs that have watchers, and their number. */
+const WATCHED = 0.25
+const WATCHERS = 2
 const SPLIT_EVERY_MS = 80
 /** There are no faults before this time. */
 const FROM_MS = 2_000
@@ -41,6 +45,16 @@ export function kindOf(seed: number): Kind {
 
 /** Creates the plan for a seed of this kind. `bounds` apply to the kind 'minute'. */
 export function drawPlanOf(kind: Kind, seed: number, bounds: Partial<PlanBounds> = {}): FaultPlan {
+  const plan = drawUnwatched(kind, seed, bounds)
+  const random = new SeededRandom(seed).fork('watchers')
+  // An hour of waiting for changes would take long and show little.
+  if (kind === 'hour' || !random.chance(WATCHED)) return plan
+  // With small limits, catching up with many ranges or over slow links takes longer than a run waits.
+  const limits = kind === 'many ranges' || kind === 'slow' ? {} : drawWatchLimits(random)
+  return { ...plan, watchers: WATCHERS, limits: { ...plan.limits, ...limits } }
+}
+
+function drawUnwatched(kind: Kind, seed: number, bounds: Partial<PlanBounds>): FaultPlan {
   const random = new SeededRandom(seed).fork('plan')
   const draw = (of: Partial<PlanBounds>): FaultPlan =>
     drawFaultPlan(random, { fromMs: FROM_MS, untilMs: 50_000, hasSmallItems: true, ...of })

@@ -115,6 +115,7 @@ const planSchema: z.ZodType<FaultPlan> = z
     clients: whole,
     callers: count.exactOptional(),
     readers: whole.exactOptional(),
+    watchers: whole.exactOptional(),
     thinkMsMax: ms,
     registers: count.exactOptional(),
     fillBytesMax: whole.exactOptional(),
