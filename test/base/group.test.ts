@@ -1,9 +1,10 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { dividesGroup, groupOf, splitPoint } from '../../src/base/group.js'
-import type { Key } from '../../src/base/ids.js'
+import type { ClusterId, Key } from '../../src/base/ids.js'
 import { DATA_SPAN, KEYSPACES, storedKey } from '../../src/base/keyspace.js'
 import { encodeTuple, type TupleElement } from '../../src/base/tuple.js'
+import { drawBirth } from '../../src/server/birth.js'
 import { times } from '../property.js'
 
 const tupleKey = (...tuple: TupleElement[]): Key => storedKey(KEYSPACES.tuple, encodeTuple(tuple))
@@ -39,6 +40,19 @@ test('a split point never separates a group, and is the requested key unless tha
       if (groupOf(at) === null || groupOf(at) === at) expect(point).toBe(at)
     }),
     times(500, 15),
+  )
+})
+
+test('the group of a key is its whole first element, and the first ranges of a cluster separate no group', () => {
+  const node = { clientAddress: 'a:1', peerAddress: 'a:2', pid: 1, token: 't' }
+  fc.assert(
+    fc.property(tuples, tuples, (group, rest) => {
+      const key = tupleKey(group, ...rest)
+      expect(groupOf(key)).toBe(tupleKey(group))
+      const { ranges } = drawBirth('c' as ClusterId, [node], { replicas: null, splitAt: [key] })
+      expect(ranges.at(-1)!.span.start).toBe(tupleKey(group))
+    }),
+    times(200, 17),
   )
 })
 

@@ -11,6 +11,7 @@ export interface Suite {
 
 /** Tests that drive a simulated cluster into a certain situation. */
 export const scenarios: readonly Suite[] = [
+  { file: 'test/sim/changes' },
   { file: 'test/sim/cluster' },
   { file: 'test/sim/collection' },
   { file: 'test/sim/copies' },
@@ -29,6 +30,7 @@ export const scenarios: readonly Suite[] = [
 
 /** Random tests with a simple model. */
 export const properties: readonly Suite[] = [
+  { file: 'test/base/group' },
   { file: 'test/raft/schedule' },
   { file: 'test/raft/quorum' },
   { file: 'test/client/schedules.property' },
