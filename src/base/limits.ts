@@ -60,6 +60,8 @@ const defaults = {
   changesWaitingMax: 16_384,
   /** The latest changes that a node keeps in memory, in equal shares for the ranges that are watched there. */
   recentChangesBytesMax: 16 * MiB,
+  /** How many of them are searched for one page, and then the rest of a command. */
+  recentChangesSearchedMax: 2_048,
   /** A request that has waited this long for a change gets an empty page. */
   changesWaitMs: 1_000,
   /** A watched replica that has applied nothing for this long requests an empty entry. */

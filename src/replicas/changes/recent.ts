@@ -43,8 +43,14 @@ export class RecentChanges {
     return true
   }
 
-  *above(after: Version, span: Span): Iterable<StoredChange> {
-    for (let at = this.#firstAbove(after); at < this.#changes.length; at++) {
+  /** The version reached with `count` changes above `after`; null if there are fewer. */
+  reach({ after, count }: { after: Version; count: number }): Version | null {
+    return this.#changes[this.#firstAbove(after) + count - 1]?.version ?? null
+  }
+
+  *between({ after, upTo }: { after: Version; upTo: Version }, span: Span): Iterable<StoredChange> {
+    const end = this.#firstAbove(upTo)
+    for (let at = this.#firstAbove(after); at < end; at++) {
       if (contains(span, this.#changes[at]!.key)) yield this.#changes[at]!
     }
   }

@@ -136,15 +136,14 @@ export class Watches {
 
   #serve(poll: Poll): void {
     if (!this.#mayServe(poll)) return
-    const { replica, request, after } = poll
+    const { replica, after } = poll
     const { limits, monotonicMs } = this.#parts
     const nowMs = monotonicMs()
     const watched = this.#valid(replica) ?? this.#watch(replica)
     watched.requestedMs = nowMs
     if (after < watched.recent.after) return this.#enqueue(poll)
-    const page = pageOf(watched.recent.above(after, request), { upTo: replica.clock, bytesMax: request.bytesMax })
-    if (page.upTo < replica.clock) limits.met('changesBytesMax')
-    if (page.changes.length > 0) return this.#answer(poll, page)
+    const page = this.#recentPage(watched, poll)
+    if (page.changes.length > 0 || page.upTo < replica.clock) return this.#answer(poll, page)
     if (nowMs - watched.movedMs > limits.changesIdleMs + limits.changesWaitMs) {
       return this.#unavailable(poll, 'gets no entries from a leader')
     }
@@ -167,6 +166,15 @@ export class Watches {
   }
 
   // ---- from memory ----
+
+  /** The search is limited: many watchers of rare keys may come back in one turn, each far behind. */
+  #recentPage({ recent }: Watched, { replica, request, after }: Poll): ChangePage {
+    const { limits } = this.#parts
+    const upTo = recent.reach({ after, count: limits.recentChangesSearchedMax }) ?? replica.clock
+    const page = pageOf(recent.between({ after, upTo }, request), { upTo, bytesMax: request.bytesMax })
+    if (page.upTo < replica.clock) limits.met(page.upTo < upTo ? 'changesBytesMax' : 'recentChangesSearchedMax')
+    return page
+  }
 
   #watch(replica: Replica): Watched {
     const { incarnation, clock, descriptor } = replica

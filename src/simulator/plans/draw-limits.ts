@@ -95,7 +95,7 @@ const smallWatches: { readonly [Name in LimitName]?: readonly number[] } = {
 const DRAWN = 0.3
 
 export function drawWatchLimits(random: SeededRandom): Partial<LimitValues> {
-  return drawFrom(smallWatches, random)
+  return { ...drawFrom(smallWatches, random), ...drawFrom({ recentChangesSearchedMax: [1, 8] }, random.fork('search')) }
 }
 
 /** Chooses small values for some of the limits, independently of each other. */
