@@ -165,7 +165,21 @@ export class Reader {
     throw new WireError(`field ${Math.floor(this.#tag / 8)} has an integer of more than 10 bytes`)
   }
 
+  /** Up to 28 bits with integer arithmetic: V8 then stores ids and indexes in their objects, not as boxed doubles. */
   #varint(): number {
+    let value = 0
+    for (let at = this.#at, shift = 0; at < this.#end && shift < 28; shift += 7) {
+      const byte = this.#buffer[at++]!
+      value |= (byte & 0x7f) << shift
+      if (byte < 0x80) {
+        this.#at = at
+        return value
+      }
+    }
+    return this.#longVarint()
+  }
+
+  #longVarint(): number {
     const buffer = this.#buffer
     const start = this.#at
     let value = 0

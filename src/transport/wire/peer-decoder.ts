@@ -66,6 +66,13 @@ function readMessage(reader: Reader, boot: BootId): PeerMessage | null {
   }
   reader.leave(outer)
   if (body === null) return null
+  const frequent = frequentMessage(body, { range, from, to, boot, term } as Envelope)
+  if (frequent !== null) {
+    idOf(range, 'range id')
+    idOf(from, 'sending replica id')
+    idOf(to, 'receiving replica id')
+    return frequent
+  }
   if (isNodes(body)) return body
   const of = idOf<RangeId>(range, 'range id')
   if (isAbout(body)) return { ...body, range: of }
@@ -77,6 +84,29 @@ function readMessage(reader: Reader, boot: BootId): PeerMessage | null {
   if (body.type === 'snapshotOffer') return { ...body, ...between, term: term as Term }
   if (isBetween(body)) return { ...body, ...between }
   return { ...body, ...between, boot, term: term as Term }
+}
+
+type Envelope = Pick<Message, 'range' | 'from' | 'to' | 'boot' | 'term'>
+
+/** The messages of every entry and heartbeat, built by name (docs/performance.md, "Code that runs per entry"). Null for others. */
+function frequentMessage(body: Body, { range, from, to, boot, term }: Envelope): Message | null {
+  if (body.type === 'append') {
+    const { type, previousIndex, previousTerm, entries, commit, allPersisted } = body
+    return { type, range, from, to, boot, term, previousIndex, previousTerm, entries, commit, allPersisted }
+  }
+  if (body.type === 'appendAccepted') {
+    const { type, matchIndex } = body
+    return { type, range, from, to, boot, term, matchIndex }
+  }
+  if (body.type === 'heartbeat') {
+    const { type, commit, allPersisted, round } = body
+    return { type, range, from, to, boot, term, commit, allPersisted, round }
+  }
+  if (body.type === 'heartbeatReply') {
+    const { type, round, lastIndex, needsSnapshot } = body
+    return { type, range, from, to, boot, term, round, lastIndex, needsSnapshot }
+  }
+  return null
 }
 
 type NodesMessage = ReportMessage | AllocateMessage | AllocatedMessage | FullMessage | PlaceMessage
@@ -108,7 +138,7 @@ const isAbout = (body: Body): body is AboutBody => aboutTypes.includes(body.type
 const isBetween = (body: Body): body is PlainBetween => betweenTypes.includes(body.type)
 
 type Without<Kind, Fields extends string> = Kind extends Message ? Omit<Kind, Fields> : never
-type RaftBody = Without<Message, 'range' | 'from' | 'to' | 'boot' | 'term'>
+type RaftBody = Without<Message, keyof Envelope>
 /** A message without its envelope. */
 type Body = RaftBody | ReplicaBody | PlacementBody | ReportMessage | AllocateMessage | AllocatedMessage | FullMessage
 
@@ -205,7 +235,7 @@ function readAppend(reader: Reader): Body {
     entries,
     commit: commit as LogIndex,
     allPersisted: allPersisted as LogIndex,
-  } satisfies Omit<Append, 'range' | 'from' | 'to' | 'boot' | 'term'>
+  } satisfies Omit<Append, keyof Envelope>
 }
 
 function readReport(reader: Reader): ReportMessage {
