@@ -251,7 +251,7 @@ export class Core {
   follow(leader: ReplicaId): void {
     assert(this.state.role !== 'leader', 'two leaders in one term', this.#term, leader, this.self)
     this.#boundUntilTick = this.clock + this.config.electionTicksMin
-    this.waiting.clear()
+    if (this.waiting.size > 0) this.waiting.clear()
     this.assisted = null
     if (this.state.role === 'follower' && this.state.leader !== null) {
       assert(this.state.leader === leader, 'two leaders in one term', this.#term, this.state.leader, leader)

@@ -43,7 +43,8 @@ export function answerWithTerm(core: Core, { from, term }: Append | Heartbeat): 
 function answer(core: Core, to: ReplicaId, round: number): void {
   const { needsSnapshot } = core
   const { lastIndex } = core.log
-  core.send({ type: 'heartbeatReply', ...core.envelope(to), round, lastIndex, needsSnapshot })
+  const { range, from, boot, term } = core.envelope(to)
+  core.send({ type: 'heartbeatReply', range, from, to, boot, term, round, lastIndex, needsSnapshot })
 }
 
 /** Committed entries are in every later leader's log (leader completeness), so they need no comparison. */

@@ -156,8 +156,8 @@ function broadcastHeartbeat(core: Core, leader: Leader, canRead: boolean): void 
     progress.heartbeatLeaves(round)
     // Beyond what it has acknowledged a follower may hold entries of another leader, which it must not commit.
     const known = Math.min(progress.match, commit) as LogIndex
-    const envelope = core.envelope(progress.replica)
-    core.outbox.sendNow({ type: 'heartbeat', ...envelope, commit: known, allPersisted, round })
+    const { range, from, to, boot, term } = core.envelope(progress.replica)
+    core.outbox.sendNow({ type: 'heartbeat', range, from, to, boot, term, commit: known, allPersisted, round })
   }
   if (leader.reads.isOpen) confirmReads(core, leader)
 }

@@ -1,5 +1,5 @@
 import { assert } from '../base/assert.js'
-import { type LogIndex, NO_INDEX, NO_VERSION, type Term, type Version } from '../base/ids.js'
+import { type LogIndex, NO_INDEX, NO_TERM, NO_VERSION, type Term, type Version } from '../base/ids.js'
 import type { Tail, Tails } from './tails.js'
 import type { Entry, InitialState, LogReader, SnapshotPoint } from './types.js'
 
@@ -22,6 +22,9 @@ export class ReplicaLog implements Tail {
   #entries: Entry[] = []
   #head = 0
   #first: LogIndex
+  /** The entry evicted last, which is committed: an append to an idle range needs its term. */
+  #evictedIndex = NO_INDEX
+  #evictedTerm = NO_TERM
   /** Entries up to here are persisted and committed, and may be evicted. Never falls. */
   #settled: LogIndex
   /** Memory of the entries #first..#settled. */
@@ -81,6 +84,7 @@ export class ReplicaLog implements Tail {
     assert(index >= this.#truncated.index, 'this entry was truncated', index, this.#truncated.index)
     if (index === this.#lastIndex) return this.#lastTerm
     if (index === this.#truncated.index) return this.#truncated.term
+    if (index === this.#evictedIndex) return this.#evictedTerm
     return index >= this.#first ? this.#at(index).term : this.#reader.term(index)
   }
 
@@ -183,12 +187,13 @@ export class ReplicaLog implements Tail {
   /** Entries up to `index` are persisted and committed. Those up to `done` will not be read again. */
   settle({ index, done }: { index: LogIndex; done: LogIndex }): void {
     assert(index <= this.#lastIndex, 'settled behind the end of the log', index, this.#lastIndex)
+    const bytesBefore = this.#settledBytes
     for (let next = Math.max(this.#settled + 1, this.#first); next <= index; next += 1) {
       this.#settledBytes += sizeOf(this.#at(next as LogIndex))
     }
     if (index > this.#settled) this.#settled = index
     this.#evictTo(Math.min(done, this.#settled) as LogIndex)
-    this.#tails.holds(this, this.#settledBytes)
+    if (this.#settledBytes !== bytesBefore) this.#tails.holds(this, this.#settledBytes)
   }
 
   release(): void {
@@ -213,6 +218,8 @@ export class ReplicaLog implements Tail {
     assert(entry !== undefined && entry.index === this.#first, 'the tail lost count', this.#first)
     assert(entry.index <= this.#settled, 'an entry that is still needed is evicted', entry.index)
     this.#settledBytes -= sizeOf(entry)
+    this.#evictedIndex = entry.index
+    this.#evictedTerm = entry.term
     this.#head += 1
     this.#first = (this.#first + 1) as LogIndex
   }

@@ -2,33 +2,36 @@ import { assert } from '../base/assert.js'
 import type { LogIndex, ReplicaId } from '../base/ids.js'
 import type { Message, Ready } from './types.js'
 
+/** Null instead of an empty list, as most are: they are checked for every range with something to do in a turn. */
+type List<T> = T[] | null
+
 /** Effects collected for the next takeReady. */
 export class Outbox {
-  readonly #sendNow: Message[] = []
-  readonly #sendAfterPersist: Message[] = []
-  readonly #reads: Ready['reads'][number][] = []
-  readonly #failedReads: number[] = []
-  readonly #snapshots: ReplicaId[] = []
+  #sendNow: List<Message> = null
+  #sendAfterPersist: List<Message> = null
+  #reads: List<Ready['reads'][number]> = null
+  #failedReads: List<number> = null
+  #snapshots: List<ReplicaId> = null
   /** Only the highest match index of a turn is acknowledged: it includes the others. */
   #acknowledgement: { readonly to: ReplicaId; readonly matchIndex: LogIndex } | null = null
 
   get isEmpty(): boolean {
     return (
-      this.#sendNow.length === 0 &&
-      this.#sendAfterPersist.length === 0 &&
-      this.#reads.length === 0 &&
-      this.#failedReads.length === 0 &&
-      this.#snapshots.length === 0 &&
+      this.#sendNow === null &&
+      this.#sendAfterPersist === null &&
+      this.#reads === null &&
+      this.#failedReads === null &&
+      this.#snapshots === null &&
       this.#acknowledgement === null
     )
   }
 
   sendNow(message: Message): void {
-    this.#sendNow.push(message)
+    this.#sendNow = added(this.#sendNow, message)
   }
 
   sendAfterPersist(message: Message): void {
-    this.#sendAfterPersist.push(message)
+    this.#sendAfterPersist = added(this.#sendAfterPersist, message)
   }
 
   acknowledge(to: ReplicaId, matchIndex: LogIndex): void {
@@ -44,37 +47,44 @@ export class Outbox {
   }
 
   confirmReads(reads: Ready['reads']): void {
-    for (const read of reads) this.#reads.push(read)
+    for (const read of reads) this.#reads = added(this.#reads, read)
   }
 
   failReads(contexts: readonly number[]): void {
-    for (const context of contexts) this.#failedReads.push(context)
+    for (const context of contexts) this.#failedReads = added(this.#failedReads, context)
   }
 
   askSnapshot(replica: ReplicaId): void {
-    this.#snapshots.push(replica)
+    this.#snapshots = added(this.#snapshots, replica)
   }
 
   /** The term changes: votes and acknowledgements of the old term that have not been sent must not be sent any more. */
   dropPromises(): void {
     this.#acknowledgement = null
-    this.#sendAfterPersist.length = 0
+    this.#sendAfterPersist = null
   }
 
   take(): Pick<Ready, 'sendNow' | 'sendAfterPersist' | 'reads' | 'failedReads' | 'snapshots'> {
-    return {
-      sendNow: drain(this.#sendNow),
-      sendAfterPersist: drain(this.#sendAfterPersist),
-      reads: drain(this.#reads),
-      failedReads: drain(this.#failedReads),
-      snapshots: drain(this.#snapshots),
+    const effects = {
+      sendNow: this.#sendNow ?? NOTHING,
+      sendAfterPersist: this.#sendAfterPersist ?? NOTHING,
+      reads: this.#reads ?? NOTHING,
+      failedReads: this.#failedReads ?? NOTHING,
+      snapshots: this.#snapshots ?? NOTHING,
     }
+    this.#sendNow = null
+    this.#sendAfterPersist = null
+    this.#reads = null
+    this.#failedReads = null
+    this.#snapshots = null
+    return effects
   }
 }
 
 const NOTHING: readonly never[] = []
 
-/** Allocates nothing for an empty list, as most are: this runs for every range with something to do in a turn. */
-function drain<T>(list: T[]): readonly T[] {
-  return list.length === 0 ? NOTHING : list.splice(0)
+function added<T>(list: List<T>, item: T): T[] {
+  if (list === null) return [item]
+  list.push(item)
+  return list
 }

@@ -27,6 +27,7 @@ export class Tails {
     this.#bytes += bytes - before
     if (bytes > before || bytes === 0) this.#held.delete(tail)
     if (bytes > 0) this.#held.set(tail, bytes)
+    if (this.#bytes <= this.#limits.tailBytesMax) return
     for (const [oldest, held] of this.#held) {
       if (!this.#limits.exceeds('tailBytesMax', this.#bytes)) return
       this.#held.delete(oldest)
