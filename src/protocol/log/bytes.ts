@@ -129,7 +129,7 @@ export class ByteReader {
   #at: number
 
   constructor(bytes: Uint8Array, at = 0, end = bytes.length) {
-    this.#bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+    this.#bytes = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
     this.#at = at
     this.#end = end
   }

@@ -34,7 +34,10 @@ const Kind = {
 const writer = new ByteWriter()
 const sessions = new SessionNames()
 
-/** The stored value of a journal record under `physicalKey`; owns its memory. Equal records have equal bytes. */
+/**
+ * The stored value of a journal record under `physicalKey`. Equal records have equal bytes. Short values share Node's 8 KiB
+ * pool, so they should not be kept for long.
+ */
 export function encodeJournal(physicalKey: Uint8Array, record: JournalRecord): Uint8Array {
   writer.reset()
   sessions.reset()
@@ -50,8 +53,11 @@ export function encodeJournal(physicalKey: Uint8Array, record: JournalRecord): U
     writer.binary(change.key)
     writer.uint56(change.version)
   }
-  writer.uint32(crc32(writer.view(), crc32(physicalKey)))
-  return writer.copy()
+  const body = writer.view()
+  const stored = Buffer.allocUnsafe(body.length + CHECKSUM_BYTES)
+  stored.set(body)
+  stored.writeUInt32BE(crc32(body, crc32(physicalKey)), body.length)
+  return stored
 }
 
 /** Throws DamagedError or UnknownFormatError. The result owns its memory. */

@@ -7,31 +7,29 @@ import type { Origin } from '../../protocol/origin.js'
 
 /** The session ids of one payload: written in full at their first use, and as a small number afterwards. */
 export class SessionNames {
-  readonly #numbers = new Map<SessionId, number>()
-  #last: SessionId | null = null
-  #lastNumber = 0
+  /** Has number 0. Most payloads have no other, and need no map. */
+  #first: SessionId | null = null
+  #others: Map<SessionId, number> | null = null
 
   reset(): void {
-    if (this.#numbers.size > 0) this.#numbers.clear()
-    this.#last = null
+    this.#first = null
+    this.#others = null
   }
 
   write(writer: ByteWriter, session: SessionId): void {
-    if (session === this.#last) {
-      writer.varint(this.#lastNumber)
-      return
+    const known = session === this.#first ? 0 : this.#others?.get(session)
+    writer.varint(known ?? this.#add(session))
+    if (known === undefined) writer.binary(session)
+  }
+
+  #add(session: SessionId): number {
+    if (this.#first === null) {
+      this.#first = session
+      return 0
     }
-    let number = this.#numbers.get(session)
-    if (number === undefined) {
-      number = this.#numbers.size
-      this.#numbers.set(session, number)
-      writer.varint(number)
-      writer.binary(session)
-    } else {
-      writer.varint(number)
-    }
-    this.#last = session
-    this.#lastNumber = number
+    this.#others ??= new Map()
+    this.#others.set(session, this.#others.size + 1)
+    return this.#others.size
   }
 }
 

@@ -19,8 +19,8 @@ import {
 interface End {
   last: number
   truncated: number
-  /** Terms of the entries in this batch, by index. */
-  readonly terms: Map<number, number>
+  /** The entries and truncation points in this batch, in the order added. */
+  readonly added: { readonly index: number; readonly term: number }[]
 }
 
 /**
@@ -69,7 +69,7 @@ class Admission {
     assert(entry.index > end.truncated, 'an entry at or below the truncation point', range, entry.index, end.truncated)
     assert(entry.index <= end.last + 1, 'a gap in the log of a range', range, end.last, entry.index)
     end.last = entry.index
-    end.terms.set(entry.index, entry.term)
+    end.added.push(entry)
     this.records.push(entryRecord('entry', range, entry))
   }
 
@@ -82,7 +82,7 @@ class Admission {
     const holds = truncated.index <= end.last && this.#term(range, end, truncated.index) === truncated.term
     if (!holds) end.last = truncated.index
     end.truncated = truncated.index
-    end.terms.set(truncated.index, truncated.term)
+    end.added.push(truncated)
     this.#births(checkpoint.bookkeeping.lineage)
     this.records.push(checkpointRecord(range, { truncated, last: end.last, body: packCheckpoint(checkpoint) }))
   }
@@ -103,7 +103,7 @@ class Admission {
     const before = this.#tombstones.get(range) ?? this.#contents.tombstones.get(range) ?? 0
     assert(lowest >= before, 'a tombstone went back', range, before, lowest)
     this.#tombstones.set(range, lowest)
-    this.#ends.set(range, { last: 0, truncated: 0, terms: new Map([[0, 0]]) })
+    this.#ends.set(range, { last: 0, truncated: 0, added: [{ index: 0, term: 0 }] })
     this.records.push(tombstoneRecord(range, lowest, 'drop'))
   }
 
@@ -120,14 +120,14 @@ class Admission {
   }
 
   #term(range: RangeId, end: End, index: number): number | null {
-    return end.terms.get(index) ?? this.#contents.term(range, index)
+    return end.added.findLast((each) => each.index === index)?.term ?? this.#contents.term(range, index)
   }
 
   #end(range: RangeId): End {
     let end = this.#ends.get(range)
     if (end === undefined) {
       const log = this.#contents.range(range)
-      end = { last: log?.last ?? 0, truncated: log?.truncated.index ?? 0, terms: new Map() }
+      end = { last: log?.last ?? 0, truncated: log?.truncated.index ?? 0, added: [] }
       this.#ends.set(range, end)
     }
     return end

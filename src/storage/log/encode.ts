@@ -70,7 +70,9 @@ export class BatchEncoder {
   seal(batch: EncodedBatch, place: BatchPlace): Uint8Array {
     const { length, recordsEnd, backAt, sparseRuns } = batch
     const rows = batch.records.length
-    writeHeaders(this.#staging, this.#view, { ...place, length, rows, recordsEnd, backAt, sparseRuns })
+    const { number, segment, offset, segmentBytes, reach } = place
+    const header = { number, segment, offset, segmentBytes, reach, length, rows, recordsEnd, backAt, sparseRuns }
+    writeHeaders(this.#staging, this.#view, header)
     return this.#staging.subarray(0, length)
   }
 

@@ -86,10 +86,13 @@ export function roundUp(value: number, step: number): number {
   return Math.ceil(value / step) * step
 }
 
-function writeHeader(view: DataView, at: number, header: BatchHeader): void {
+/** The fields in which the two headers of a batch differ. */
+type OfCopy = Pick<BatchHeader, 'copy' | 'contentsCrc'>
+
+function writeHeader(view: DataView, at: number, header: Omit<BatchHeader, keyof OfCopy>, own: OfCopy): void {
   view.setUint32(at, MAGIC, true)
   view.setUint16(at + 4, LOG_FORMAT, true)
-  view.setUint8(at + 6, header.copy)
+  view.setUint8(at + 6, own.copy)
   view.setUint8(at + 7, header.reach)
   setU64(view, at + 8, header.number)
   view.setUint32(at + 16, header.segment, true)
@@ -100,7 +103,7 @@ function writeHeader(view: DataView, at: number, header: BatchHeader): void {
   view.setUint32(at + 36, header.backAt, true)
   view.setUint32(at + 40, header.sparseRuns, true)
   view.setUint32(at + 44, header.segmentBytes, true)
-  view.setUint32(at + 48, header.contentsCrc, true)
+  view.setUint32(at + 48, own.contentsCrc, true)
   view.setUint32(at + 52, headerCrc(view, at), true)
 }
 
@@ -158,17 +161,13 @@ export function readRow(view: DataView, at: number): PlacedRow {
 }
 
 /** Writes both headers of a batch at the start of `bytes`, which already has the tables. */
-export function writeHeaders(
-  bytes: Uint8Array,
-  view: DataView,
-  header: Omit<BatchHeader, 'copy' | 'contentsCrc'>,
-): void {
+export function writeHeaders(bytes: Uint8Array, view: DataView, header: Omit<BatchHeader, keyof OfCopy>): void {
   const { rows, backAt, sparseRuns } = header
   const frontEnd = HEADER_BYTES + rows * ROW_BYTES
   const frontCrc = checksum(bytes, HEADER_BYTES, frontEnd)
-  writeHeader(view, 0, { ...header, copy: FRONT, contentsCrc: frontCrc })
+  writeHeader(view, 0, header, { copy: FRONT, contentsCrc: frontCrc })
   const backCrc = checksum(bytes, backAt + HEADER_BYTES, backAt + frontEnd + sparseRuns * SPARSE_RUN_BYTES)
-  writeHeader(view, backAt, { ...header, copy: BACK, contentsCrc: backCrc })
+  writeHeader(view, backAt, header, { copy: BACK, contentsCrc: backCrc })
 }
 
 /** Checksum of the record at `at`, over everything after the checksum itself. */

@@ -101,7 +101,10 @@ export class PlaceTable {
   }
 
   #term(at: number): number {
-    return this.#words[at + 4]! * 2 ** 32 + this.#words[at + 3]!
+    const low = this.#words[at + 3]!
+    const high = this.#words[at + 4]!
+    // The product would be a boxed double even if it is 0, and so would all terms that are copied from this one.
+    return high === 0 ? low : high * 2 ** 32 + low
   }
 
   #maybeShrink(): void {

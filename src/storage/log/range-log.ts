@@ -110,7 +110,7 @@ export class RangeLog {
   takeEntry(row: Row, place: RecordPlace, isDamaged: boolean): void {
     this.#cutFrom(row.index)
     if (row.index > this.last + 1) this.#cutFrom(0)
-    this.#places.push(row.index, { ...place, length: row.length, term: row.term })
+    this.#places.push(row.index, { segment: place.segment, offset: place.offset, length: row.length, term: row.term })
     this.#use.use(place.segment, RECORD_HEADER_BYTES + row.length)
     if (isDamaged) this.#damaged.add(row.index)
     if (row.kind === 'configuration') this.#configurations.push(row.index)

@@ -16,15 +16,39 @@ export interface LogRecord extends Row {
  */
 const NO_BODY = new Uint8Array(0)
 
+/**
+ * The records that every entry causes. As object literals they got a hidden class that V8 had already replaced, and each was
+ * migrated at its first use, which took longer than encoding it.
+ */
+class FrequentRecord implements LogRecord {
+  readonly type: Row['type']
+  readonly range: number
+  readonly body: Uint8Array
+  readonly length: number
+  readonly kind: Row['kind']
+  readonly index: number
+  readonly term: number
+  readonly timestamp: number
+
+  constructor(type: Row['type'], range: number, row: Omit<Row, 'type' | 'range' | 'length'>, body: Uint8Array) {
+    this.type = type
+    this.range = range
+    this.body = body
+    this.length = body.length
+    this.kind = row.kind
+    this.index = row.index
+    this.term = row.term
+    this.timestamp = row.timestamp
+  }
+}
+
 export function entryRecord(type: 'entry' | 'repair', range: RangeId, entry: Entry): LogRecord {
-  const { index, term, timestamp, kind, payload } = entry
-  return { type, kind, range, index, term, timestamp, length: payload.length, body: payload }
+  return new FrequentRecord(type, range, entry, entry.payload)
 }
 
 /** `index` is the commit index, `timestamp` the vote. */
 export function hardStateRecord(range: number, { term, vote, commit }: HardState): LogRecord {
-  const timestamp = vote ?? 0
-  return { type: 'hardState', kind: null, range, index: commit, term, timestamp, length: 0, body: NO_BODY }
+  return new FrequentRecord('hardState', range, { kind: null, index: commit, term, timestamp: vote ?? 0 }, NO_BODY)
 }
 
 export function hardStateOf({ index, term, timestamp }: Row): HardState {

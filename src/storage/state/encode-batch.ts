@@ -1,7 +1,7 @@
 import { encodeJournal } from '../codec/journal.js'
 import { recordValueLength, writeRecordValue } from '../codec/record.js'
 import type { DbPut, StateBatch } from '../types.js'
-import { journalKey, recordKeyLength, writeRecordKey } from './keys.js'
+import { JOURNAL_KEY_BYTES, recordKeyLength, writeJournalKey, writeRecordKey } from './keys.js'
 import type { Overlay, OverlayRecord } from './overlay.js'
 
 const VALUE_HEAD_BYTES = 4
@@ -38,7 +38,7 @@ export function encodeBatch(
     keyAt = end
   }
   for (const { range, record } of batch.journals) {
-    const key = journalKey(range, record.timestamp)
+    const key = writeJournalKey(Buffer.allocUnsafe(JOURNAL_KEY_BYTES), range, record.timestamp)
     const value = encodeJournal(key, record)
     puts.push({ key, value })
     bytes += key.length + value.length

@@ -14,6 +14,7 @@ const VERSION_BYTES = 7
 const ESCAPE = 0xff
 const TERMINATOR = 0x01
 export const JOURNAL_STORAGE = 0
+export const JOURNAL_KEY_BYTES = STORAGE_BYTES + 2 * VERSION_BYTES
 /** Storage ids from here on are not used for records: the last one is for the database's own keys (see own-keys.ts). */
 export const STORAGE_LIMIT = 0xffff_ffff
 const NEWEST = Number.MAX_SAFE_INTEGER
@@ -135,7 +136,11 @@ export function timestampOfJournal(key: Uint8Array): Version {
 
 /** `timestamp` may be one above the highest version, as the end of a half-open span. */
 export function journalKey(range: RangeId, timestamp: number): Uint8Array {
-  const bytes = new Uint8Array(STORAGE_BYTES + 2 * VERSION_BYTES)
+  return writeJournalKey(new Uint8Array(JOURNAL_KEY_BYTES), range, timestamp)
+}
+
+/** Fills and returns `bytes`, whose length is JOURNAL_KEY_BYTES. */
+export function writeJournalKey(bytes: Uint8Array, range: RangeId, timestamp: number): Uint8Array {
   writeStorage(bytes, 0, JOURNAL_STORAGE)
   writeUint56(bytes, STORAGE_BYTES, range)
   writeUint56(bytes, STORAGE_BYTES + VERSION_BYTES, timestamp)

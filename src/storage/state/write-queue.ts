@@ -139,7 +139,8 @@ export class WriteQueue {
   #flush(taken: readonly EncodedBatch[]): void {
     this.#inFlight = true
     this.#wasBetween = false
-    const puts: DbPut[] = taken.length === 1 ? taken[0]!.puts : taken.flatMap((batch) => batch.puts)
+    const puts: DbPut[] = []
+    for (const batch of taken) for (const put of batch.puts) puts.push(put)
     this.#writer.attempt({
       alone: false,
       write: (done) => this.#db.batch(puts, done),
