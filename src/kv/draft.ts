@@ -22,7 +22,9 @@ export class Draft {
   readonly returnableBytesMax: number
   returnableBytes: number
   readonly #reader: Reader
-  readonly #latest = new Map<Key, StateRecord>()
+  /** The first `#indexed` records by key. Filled by reads, as most entries have none. */
+  #byKey: Map<Key, StateRecord> | null = null
+  #indexed = 0
 
   constructor(reader: Reader, { valueBytesMax }: Pick<Limits, 'valueBytesMax'>) {
     this.returnableBytesMax = valueBytesMax
@@ -46,18 +48,22 @@ export class Draft {
   }
 
   put(key: Key, version: Version, codec: Codec, value: Uint8Array): void {
-    this.#add({ key, version, codec, value })
+    this.records.push({ key, version, codec, value })
   }
 
   /** Writes a tombstone if the key exists; returns whether it did. */
   delete(key: Key, version: Version): boolean {
     if (this.present(key) === null) return false
-    this.#add({ key, version, codec: 'bytes', value: null })
+    this.records.push({ key, version, codec: 'bytes', value: null })
     return true
   }
 
-  #add(record: StateRecord): void {
-    this.records.push(record)
-    this.#latest.set(record.key, record)
+  get #latest(): ReadonlyMap<Key, StateRecord> {
+    this.#byKey ??= new Map()
+    while (this.#indexed < this.records.length) {
+      const record = this.records[this.#indexed++]!
+      this.#byKey.set(record.key, record)
+    }
+    return this.#byKey
   }
 }

@@ -116,17 +116,20 @@ export class RangeMachine {
       }
       outcomes.push(outcome)
     }
-    this.#bookkeeping = {
-      ...this.#bookkeeping,
-      clock: entry.timestamp,
-      sessionFloor: this.#sessions.floor,
-      digest: digestWith(this.#bookkeeping.digest, draft.records, this.#ports.recordDigest),
-    }
+    this.#advance(entry.timestamp, draft.records)
     const replicas = this.#maybeReplace(entry, outcomes)
     const split = this.#maybeSplit(entry, outcomes)
     const { records } = draft
     const digest = entry.commands.some(({ kind }) => kind === 'digest') ? this.#bookkeeping.digest : null
     return { records, journal: journalOf(entry.timestamp, remembered, records), outcomes, split, replicas, digest }
+  }
+
+  /** By name (docs/performance.md, "Code that runs per entry"). */
+  #advance(clock: Version, records: readonly StateRecord[]): void {
+    const { descriptor, collectionFloor, rangeVersion, lineage, splits } = this.#bookkeeping
+    const sessionFloor = this.#sessions.floor
+    const digest = digestWith(this.#bookkeeping.digest, records, this.#ports.recordDigest)
+    this.#bookkeeping = { descriptor, clock, sessionFloor, collectionFloor, rangeVersion, lineage, splits, digest }
   }
 
   #checkVersions({ timestamp, commands }: AppliableEntry): void {

@@ -6,9 +6,9 @@ import type { Command } from './types.js'
 
 /** Keys whose latest record these commands may read, without duplicates. A put without conditions reads none. */
 export function keysNeeded(commands: readonly Command[]): readonly Key[] {
-  const keys = new Set<Key>()
+  const keys: Key[] = []
   for (const command of commands) addNeeds(command, keys)
-  return [...keys]
+  return keys.length > 1 ? [...new Set(keys)] : keys
 }
 
 /** Keys that the command may write. */
@@ -17,21 +17,21 @@ export function keysWritten(command: Command): readonly Key[] {
   return keysNeeded([command])
 }
 
-function addNeeds(command: Command, keys: Set<Key>): void {
+function addNeeds(command: Command, keys: Key[]): void {
   switch (command.kind) {
     case 'write':
-      for (const { key } of command.conditions) keys.add(key)
-      for (const write of command.writes) if (writeKind(write).readsPresent) keys.add(write.key)
+      for (const { key } of command.conditions) keys.push(key)
+      for (const write of command.writes) if (writeKind(write).readsPresent) keys.push(write.key)
       return
     case 'publish':
-      for (const { span } of command.descriptors) keys.add(descriptorKey(span.end))
-      for (const { node } of command.nodes) keys.add(nodeKey(node))
-      keys.add(counterKey('range'))
-      keys.add(counterKey('node'))
+      for (const { span } of command.descriptors) keys.push(descriptorKey(span.end))
+      for (const { node } of command.nodes) keys.push(nodeKey(node))
+      keys.push(counterKey('range'))
+      keys.push(counterKey('node'))
       return
     case 'allocate':
-      keys.add(counterKey(command.counter))
-      if (command.token !== null) keys.add(tokenKey(command.counter, command.token))
+      keys.push(counterKey(command.counter))
+      if (command.token !== null) keys.push(tokenKey(command.counter, command.token))
       return
     case 'split':
     case 'sessionFloor':

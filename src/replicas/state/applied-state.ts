@@ -47,7 +47,7 @@ export class AppliedState {
     this.#self = { id: parts.id, raft: parts.raft }
     this.#onFetched = onFetched
     this.#range = parts.range
-    const ports = { ...host.codec, limits: host.limits }
+    const ports = { recordDigest: host.codec.recordDigest, rangeVersion: host.codec.rangeVersion, limits: host.limits }
     this.#machine = new RangeMachine(parts.range, parts.bookkeeping, ports, parts.sessions ?? undefined)
     this.#storages = parts.storages
     this.#givenUp = parts.givenUp
@@ -95,7 +95,9 @@ export class AppliedState {
 
   /** Starts reading the records that the commands' conditions will need, while the entry is being replicated. */
   warm(commands: readonly Command[]): void {
-    const { missing } = this.#look(this.#machine.needs(commands))
+    const needs = this.#machine.needs(commands)
+    if (needs.length === 0) return
+    const { missing } = this.#look(needs)
     if (missing.length > 0) this.#host.state.fetch(missing, () => {})
   }
 
@@ -124,8 +126,9 @@ export class AppliedState {
    */
   apply(entry: Entry, commands: readonly Command[]): AppliedEntry | null {
     assert(entry.index === this.#applied.index + 1, 'entries apply in order', this.#range, entry.index)
-    if (this.#prefetched === null) {
-      const { prefetched, missing } = this.#look(this.#machine.needs(commands))
+    const needs = this.#prefetched === null ? this.#machine.needs(commands) : []
+    if (needs.length > 0) {
+      const { prefetched, missing } = this.#look(needs)
       if (missing.length > 0) {
         this.#fetch(prefetched, missing)
         return null
