@@ -31,6 +31,17 @@ export function intersection(a: Span, b: Span): Span | null {
   return { start: a.start > b.start ? a.start : b.start, end: compareEnds(a.end, b.end) < 0 ? a.end : b.end }
 }
 
+/** The keys of all these spans, as few spans as possible, in order. All must be valid. */
+export function merged(spans: readonly Span[]): readonly Span[] {
+  const result: Span[] = []
+  for (const span of spans.toSorted((a, b) => compareEnds(a.start, b.start))) {
+    const last = result.at(-1)
+    if (last === undefined || compareEnds(last.end, span.start) < 0) result.push(span)
+    else if (compareEnds(last.end, span.end) < 0) result[result.length - 1] = { start: last.start, end: span.end }
+  }
+  return result
+}
+
 /** The parts of `span` that none of `others` covers. All must be valid. */
 export function difference(span: Span, others: readonly Span[]): readonly Span[] {
   return others.reduce<readonly Span[]>((left, other) => left.flatMap((each) => cutOut(each, other)), [span])

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest'
 import type { Span } from '../../src/base/descriptor.js'
 import type { Generation, Key, RangeId } from '../../src/base/ids.js'
 import { isNewer, type Placed, RangeMap } from '../../src/range/range-map.js'
-import { compareEnds, contains, intersection, isValid, overlaps } from '../../src/range/span.js'
+import { compareEnds, contains, intersection, isValid, merged, overlaps } from '../../src/range/span.js'
 
 const key = (n: number) => String.fromCharCode(n) as Key
 const KEYS = 12
@@ -111,4 +111,14 @@ describe('range map', () => {
     expect(isNewer({ ...one, range: 2 as RangeId, epoch: 5 }, one)).toBe(false)
     expect(isNewer({ ...one, generation: 2 as Generation, epoch: 0 }, one)).toBe(true)
   })
+})
+
+test('merged spans have the same keys, in order, and do not touch each other', () => {
+  fc.assert(
+    fc.property(fc.array(spans, { maxLength: 5 }), (all) => {
+      const result = merged(all)
+      expect(result.flatMap(keysOf)).toEqual([...new Set(all.flatMap(keysOf))].sort((a, b) => a - b))
+      for (const [at, { start }] of result.slice(1).entries()) expect(compareEnds(result[at]!.end, start)).toBe(-1)
+    }),
+  )
 })

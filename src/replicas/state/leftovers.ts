@@ -1,6 +1,6 @@
 import type { Span } from '../../base/descriptor.js'
 import type { Key, StorageId } from '../../base/ids.js'
-import { difference } from '../../range/span.js'
+import { difference, merged } from '../../range/span.js'
 import type { StateStore } from '../../storage/types.js'
 import type { Replica } from '../replica.js'
 
@@ -42,13 +42,14 @@ export class Leftovers {
   }
 
   #pieces(): Pieces {
-    const pieces = new Map<StorageId, readonly Span[]>()
+    const pieces = new Map<StorageId, Span[]>()
     for (const { held } of this.#replicas()) {
       for (const { storage, span } of held) {
-        const others = pieces.get(storage) ?? []
-        pieces.set(storage, [...others, ...difference(span, others)])
+        const spans = pieces.get(storage)
+        if (spans === undefined) pieces.set(storage, [span])
+        else spans.push(span)
       }
     }
-    return pieces
+    return new Map([...pieces].map(([storage, spans]) => [storage, merged(spans)]))
   }
 }
