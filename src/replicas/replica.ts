@@ -256,8 +256,10 @@ export class Replica implements Persisting, Due {
     // A removed replica's clock is no longer advanced, so more ticks may have passed than the core allows at once.
     if (this.#isRemoved) return
     this.takeTicks()
+    // For a follower nothing follows from durable entries but its acknowledgement, which `release` sends.
+    const hasEffects = this.raft.role !== 'follower' || written.lastEntry === null || written.restored !== null
     this.raft.persisted(written)
-    this.#host.touch(this)
+    if (hasEffects) this.#host.touch(this)
   }
 
   release(messages: readonly Message[]): void {

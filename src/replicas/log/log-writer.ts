@@ -74,15 +74,11 @@ export class LogWriter {
     if (ready.hardState !== null) batch.items.push({ kind: 'hardState', range, hardState: ready.hardState })
     if (ready.entries.length > 0) batch.items.push({ kind: 'entries', range, entries: ready.entries })
     if (writes) batch.needed = true
-    if (writes || batch.needed) {
-      batch.waiters.push({ replica, ready })
-      return
-    }
+    // Nobody waits for a commit index.
+    else if (ready.sendAfterPersist.length === 0) return
+    if (batch.needed) batch.waiters.push({ replica, ready })
     // Nothing to sync: these messages need only the replica's earlier writes, which are durable or in flight.
-    if (ready.hardState !== null) batch.waiters.push({ replica, ready: { ...ready, sendAfterPersist: [] } })
-    if (ready.sendAfterPersist.length === 0) return
-    const messagesOnly: Ready = { ...ready, hardState: null }
-    if (this.#inFlight !== null) this.#inFlight.waiters.push({ replica, ready: messagesOnly })
+    else if (this.#inFlight !== null) this.#inFlight.waiters.push({ replica, ready: { ...ready, hardState: null } })
     else replica.release(ready.sendAfterPersist)
   }
 
