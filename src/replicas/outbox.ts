@@ -2,10 +2,13 @@ import type { NodeId } from '../base/ids.js'
 import type { Reply, ReplySink } from '../protocol/requests.js'
 import type { PeerMessage, PeerTransport } from './ports.js'
 
-/** Collects what the node sends at the end of a turn: one frame per peer, one message per client connection. */
+/**
+ * Collects what the node sends at the end of a turn: one frame per peer, one message per client connection. The maps are
+ * replaced, not cleared (docs/performance.md, "Code that runs per entry").
+ */
 export class Outbox {
-  readonly #messages = new Map<NodeId, PeerMessage[]>()
-  readonly #replies = new Map<ReplySink, Reply[]>()
+  #messages = new Map<NodeId, PeerMessage[]>()
+  #replies = new Map<ReplySink, Reply[]>()
 
   message(to: NodeId, message: PeerMessage): void {
     const list = this.#messages.get(to)
@@ -26,12 +29,12 @@ export class Outbox {
   flushMessages(transport: PeerTransport): void {
     if (this.#messages.size === 0) return
     for (const [to, messages] of this.#messages) transport.send(to, messages)
-    this.#messages.clear()
+    this.#messages = new Map()
   }
 
   flushReplies(): void {
     if (this.#replies.size === 0) return
     for (const [sink, replies] of this.#replies) sink.replies(replies)
-    this.#replies.clear()
+    this.#replies = new Map()
   }
 }

@@ -11,14 +11,16 @@ export class AddressBook {
   readonly #descriptor: () => Descriptor
   readonly #logged = new Map<ReplicaId, NodeId>()
   readonly #heard = new Map<ReplicaId, NodeId>()
+  /** The nodes found in the applied descriptor so far, by replica id: every message needs one. */
+  #applied: (NodeId | undefined)[] = []
 
   constructor(descriptor: () => Descriptor) {
     this.#descriptor = descriptor
   }
 
   nodeOf(replica: ReplicaId): NodeId | null {
-    const applied = this.#descriptor().replicas.find((each) => each.replica === replica)
-    return applied?.node ?? this.#logged.get(replica) ?? this.#heard.get(replica) ?? null
+    this.#applied[replica] ??= this.#descriptor().replicas.find((each) => each.replica === replica)?.node
+    return this.#applied[replica] ?? this.#logged.get(replica) ?? this.#heard.get(replica) ?? null
   }
 
   /** The id was assigned once and is not in the applied descriptor: it was removed for good, since ids are never reused. */
@@ -49,6 +51,7 @@ export class AddressBook {
 
   /** The applied descriptor changed: forgets what it now covers. */
   applied(): void {
+    this.#applied = []
     const { nextReplica } = this.#descriptor()
     for (const book of [this.#logged, this.#heard]) {
       for (const replica of book.keys()) if (replica < nextReplica) book.delete(replica)

@@ -46,7 +46,8 @@ export class Lease {
 
   /** A round is about to be sent, or was confirmed. Rounds are numbered per term. `null`: this replica does not lead. */
   observe(leading: { term: Term; lastRound: number; confirmedRound: number; mayLease: boolean } | null): void {
-    if (leading === null || leading.term !== this.#term) this.#reset(leading?.term ?? null)
+    const term = leading?.term ?? null
+    if (term !== this.#term) this.#reset(term)
     if (leading === null) return
     if (!leading.mayLease) this.#isGivenUp = true
     if (leading.lastRound > (this.#open.at(-1)?.round ?? this.#held?.round ?? 0)) {

@@ -56,6 +56,7 @@ export class DiskRoom {
 
   /** Whether a majority of the range's voters has room for writes, as far as is known. */
   isThereFor(replica: Replica): boolean {
+    if (this.#fullUntilMs.size === 0 && !this.isFullHere) return true
     const { voters, outgoing } = replica.raft.configuration
     const withRoom = (ids: readonly ReplicaId[]) => ids.filter((id) => !this.#isFullAt(replica, id)).length
     return [voters, outgoing].every((ids) => ids.length === 0 || 2 * withRoom(ids) > ids.length)

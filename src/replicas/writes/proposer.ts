@@ -57,16 +57,17 @@ export class Proposer {
     if (this.#proposals.waiting === 0 || !this.#raft.canPropose()) return
     const above = maxVersion(maxVersion(this.#lastProposed, this.#raft.lastTimestamp), this.#clock)
     const commandsMax = this.#host.buggify('short entry') ? 1 : this.#host.limits.entryCommandsMax
-    const now = { now: this.#host.now(), monotonicMs: this.#host.monotonicMs() }
-    const taken = this.#proposals.takeEntry({ above, commandsMax, ...now })
+    const now = this.#host.now()
+    const taken = this.#proposals.takeEntry({ above, commandsMax, now, monotonicMs: this.#host.monotonicMs() })
     if (taken === null) return
-    const timestamp = taken.commands.at(-1)!.version
-    const payload = this.#host.codec.encodeCommands(taken.commands)
+    const { commands, proposals, bytes } = taken
+    const timestamp = commands.at(-1)!.version
+    const payload = this.#host.codec.encodeCommands(commands)
     const at = this.#raft.propose({ kind: 'commands', timestamp, payload })
     assert(at !== null, 'a leader takes proposals', this.#descriptor.range)
     this.#lastProposed = timestamp
-    this.#proposals.proposed(at.index, { ...taken, term: at.term })
-    this.#state.warm(taken.commands)
+    this.#proposals.proposed(at.index, { term: at.term, commands, proposals, bytes })
+    this.#state.warm(commands)
   }
 
   /** Whether a membership change may be proposed: the last one is applied, and the core would accept one. */
