@@ -17,7 +17,12 @@ export interface CachedRoute {
  * nodes correct it.
  */
 export class RouteCache {
-  readonly #routes = new RangeMap<CachedRoute>(({ descriptor, span }) => ({ ...descriptor, span }))
+  readonly #routes = new RangeMap<CachedRoute>(({ descriptor: { range, generation, epoch }, span }) => ({
+    range,
+    span,
+    generation,
+    epoch,
+  }))
 
   /** The route whose span contains `key`. */
   find(key: Key): CachedRoute | null {
