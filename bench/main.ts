@@ -28,13 +28,16 @@ await runCommand(
       seconds: { value: 3, min: 1, max: 60, about: 'seconds per row and round' },
       json: 'print JSON',
     },
-    secondsMax: ({ rounds, seconds }) => 120 + rounds * systems.length * (60 + 10 * seconds),
+    secondsMax: ({ rounds, seconds }) => 120 + rounds * (systems.length + 1) * (60 + 10 * seconds),
   },
   async ({ compare, systems: named, rounds, seconds, json }) => {
     const chosen = choose(named || (compare ? systems.map(({ name }) => name).join(',') : 'holdfast'))
     const measured: Row[] = []
     for (let round = 1; round <= rounds; round++) {
-      for (const system of chosen) measured.push(...(await measureSystem(system, seconds)))
+      for (const system of chosen) {
+        measured.push(...(await measureSystem(system, seconds)))
+        if (system.hasRanges) measured.push(await measureRanges(system, seconds))
+      }
       process.stderr.write(`round ${round} of ${rounds} done\n`)
     }
     const rows = medians(measured)
@@ -55,12 +58,25 @@ async function measureSystem(system: System, seconds: number): Promise<Row[]> {
         own.push({ system: system.name, op, callers, ...(await measure(client, { op, callers, seconds })) })
       }
     }
-    if (running.split !== undefined) {
-      await running.split(RANGES)
-      const load = { op: 'put', callers: CALLERS_IN_RANGES, seconds } as const
-      own.push({ system: system.name, op: PUT_IN_RANGES, callers: load.callers, ...(await measure(client, load)) })
-    }
     return own
+  } finally {
+    await running.stop()
+  }
+}
+
+/**
+ * On a cluster of its own, which gets the same calls before this row as the one with a single range before its row of as many
+ * callers. Splits make V8 discard most of a node's optimized code, so a row directly after them would measure its compiler.
+ */
+async function measureRanges(system: System, seconds: number): Promise<Row> {
+  const running = await system.start(RANGES)
+  const { client } = running
+  try {
+    await measureFirst(client)
+    await fill(client)
+    await measure(client, { op: 'put', callers: 1, seconds })
+    const load = { op: 'put', callers: CALLERS_IN_RANGES, seconds } as const
+    return { system: system.name, op: PUT_IN_RANGES, callers: load.callers, ...(await measure(client, load)) }
   } finally {
     await running.stop()
   }

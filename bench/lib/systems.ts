@@ -13,8 +13,6 @@ import { KEY_COUNT, type KeyValue, keyAt } from './load.js'
 
 export interface RunningSystem {
   readonly client: KeyValue
-  /** Cuts the keys into so many ranges, where the system has ranges. */
-  split?(ranges: number): Promise<void>
   stop(): Promise<void>
 }
 
@@ -22,7 +20,9 @@ export interface System {
   readonly name: 'holdfast' | 'etcd3' | 'limit'
   /** Numbers of callers with which the system is measured. */
   readonly callers: readonly number[]
-  start(): Promise<RunningSystem>
+  readonly hasRanges?: true
+  /** `ranges`: the keys are cut into so many, if the system has ranges. Default 1. */
+  start(ranges?: number): Promise<RunningSystem>
 }
 
 const CALLERS = [1, 64, 512]
@@ -30,14 +30,13 @@ const CALLERS = [1, 64, 512]
 const holdfast: System = {
   name: 'holdfast',
   callers: CALLERS,
-  async start() {
+  hasRanges: true,
+  async start(ranges = 1) {
     const cluster = await ProcessCluster.start()
     const db = await cluster.connect()
+    for (let at = 1; at < ranges; at++) await db.cluster.split(keyAt(Math.floor((at * KEY_COUNT) / ranges)))
     return {
       client: { put: (key, value) => db.put(key, value, { codec: 'bytes' }), get: (key) => db.get(key) },
-      async split(ranges) {
-        for (let at = 1; at < ranges; at++) await db.cluster.split(keyAt(Math.floor((at * KEY_COUNT) / ranges)))
-      },
       async stop() {
         await db.close()
         await cluster.stop()
