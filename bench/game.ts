@@ -30,10 +30,11 @@ await runCommand(
     })
     const stage = await Stage.start(scope)
     const { endpoints } = stage.cluster
+    const auditor = startThread(scope, 'auditor', endpoints)
+    await once(auditor, 'message')
     const players = startThread(scope, 'players', { endpoints, tables, thinkMs: think } satisfies PlayersData)
     await ask(players, 'period')
     console.log(`${tables} tables are playing`)
-    const auditor = startThread(scope, 'auditor', endpoints)
     const pauses = await strike(stage, players, chosen, seconds)
     const played = await ask<PlayersReport>(players, 'end')
     const audited = await ask<AuditorReport>(auditor, 'end')

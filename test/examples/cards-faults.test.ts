@@ -1,13 +1,24 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { Ledger } from '../../bench/lib/game/ledger.js'
 import { Referee } from '../../bench/lib/game/referee.js'
 import { audit } from '../../examples/cards/audit.js'
 import { type Bot, play } from '../../examples/cards/bot.js'
 import { Lobby } from '../../examples/cards/lobby.js'
 import { BREAK_MS, Table } from '../../examples/cards/table.js'
 import { Wallet } from '../../examples/cards/wallet.js'
+import type { Holdfast } from '../../src/client/index.js'
 import { SeededRandom, simulate } from '../../src/testing/index.js'
 
 const runs = [Table, Wallet, Lobby]
+
+/** Commits are written once, so their rows are their changes. */
+async function ledgerOf(db: Holdfast): Promise<Ledger> {
+  const changes = []
+  for await (const entry of db.scan({ namespace: 'tuple' })) changes.push({ ...entry, deleted: false as const })
+  const ledger = new Ledger()
+  ledger.take(changes)
+  return ledger
+}
 
 it('bots lose no chip and no bet while nodes and hosts fail', async () => {
   const seed = 2
@@ -30,6 +41,7 @@ it('bots lose no chip and no bet while nodes and hosts fail', async () => {
     expect((await audit(cluster.db)).problems).toEqual([])
     stop.abort()
     await Promise.all(bots)
+    expect((await ledgerOf(cluster.db)).violation).toBeNull()
     expect(await referee.violations(cluster.db)).toEqual([])
   }
   await cluster.run(game, { limitMs: 300_000 })
@@ -53,7 +65,7 @@ it('the audit counts chips once at every moment of a buy-in, also of one that is
   })
 })
 
-it('audit and referee notice a log that was tampered with', async () => {
+it('audit, ledger and referee notice a log that was tampered with', async () => {
   const cluster = simulate({ seed: 1 })
   const { db } = cluster
   const referee = new Referee()
@@ -73,6 +85,7 @@ it('audit and referee notice a log that was tampered with', async () => {
       if (value?.call?.name === 'bet') await db.put(key, { ...value, events })
     }
     expect((await referee.violations(db)).join()).toMatch(/out of turn.*not stored.*never acknowledged/)
+    expect((await ledgerOf(db)).violation).toContain("the chips don't add up")
     expect((await audit(db)).problems.join()).toContain("the chips don't add up")
   })
 })

@@ -1,30 +1,28 @@
-/** A thread that counts the chips again and again, and once more when it is told to end. */
-import { setTimeout as sleep } from 'node:timers/promises'
+/** A thread that counts the chips after every write. Only at the end does it read all rows, which slows the game. */
 import { parentPort, workerData } from 'node:worker_threads'
 import { audit } from '../../../examples/cards/audit.js'
 import { connect } from '../../../src/client/index.js'
+import { Ledger } from './ledger.js'
 import type { AuditorReport } from './types.js'
 
-/** A look reads all history, so looks get rarer as that grows. */
-const REST_PER_LOOK = 4
-
 const db = await connect({ endpoints: workerData as string[], deadlineMs: 60_000 })
-const report: AuditorReport = { looks: 0, inTransit: 0, chips: 0, commits: 0, violations: [] }
-const end = new AbortController()
-parentPort!.once('message', () => end.abort())
-while (!end.signal.aborted) {
-  const startMs = performance.now()
-  await look()
-  await sleep(REST_PER_LOOK * (performance.now() - startMs), null, { signal: end.signal }).catch(() => {})
+const ledger = new Ledger()
+let endVersion = Number.POSITIVE_INFINITY
+let isFollowing = false
+parentPort!.once('message', () => {
+  void db.put('end', true).then(({ version }) => {
+    endVersion = version
+  })
+})
+for await (const { changes } of db.changes({ namespace: 'tuple', batch: { lingerMs: 500 } })) {
+  if (!isFollowing) parentPort!.postMessage('following')
+  isFollowing = true
+  ledger.take(changes)
+  // Hosts write every second.
+  if (changes.some(({ version }) => version > endVersion)) break
 }
-await look()
-parentPort!.postMessage(report)
-
-async function look(): Promise<void> {
-  const { chips, commits, problems } = await audit(db)
-  report.looks++
-  if (chips.messages > 0) report.inTransit++
-  report.chips = chips.issued
-  report.commits = commits
-  report.violations.push(...problems)
-}
+const { chips, commits, problems } = await audit(db)
+const { looks, inTransit, violation } = ledger
+const violations = violation === null ? problems : [violation, ...problems]
+if (ledger.chips.issued !== chips.issued) violations.unshift('the changes have not shown all wallets')
+parentPort!.postMessage({ looks, inTransit, chips: chips.issued, commits, violations } satisfies AuditorReport)

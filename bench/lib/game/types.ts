@@ -16,11 +16,11 @@ export interface PlayersReport {
 }
 
 export interface AuditorReport {
-  looks: number
+  readonly looks: number
   /** Looks that found chips in messages. */
-  inTransit: number
+  readonly inTransit: number
   /** At the last look. */
-  chips: number
-  commits: number
+  readonly chips: number
+  readonly commits: number
   readonly violations: string[]
 }
