@@ -19,7 +19,7 @@ interface Source {
 
 /**
  * Follows the changes behind a position, with one request at a time for each range. Requests are sent only within `next`,
- * so a watcher that does not read holds at most two pages of each range, and nothing on the nodes.
+ * so a watcher that does not read holds at most a batch and two pages of each range, and nothing on the nodes.
  */
 export class Tail {
   readonly #ports: FeedPorts
@@ -73,10 +73,12 @@ export class Tail {
   #request(): void {
     const { all } = this.#pieces
     const share = Math.max(PAGE_BYTES_MIN, Math.floor(this.#asked.bytesMax / all.length))
+    // A single busy range must be able to fill the batch, or it would yield only its share for each wait.
+    const isFilling = this.#asked.lingerMs > 0 && all.reduce((sum, { bytes }) => sum + bytes, 0) < this.#asked.bytesMax
     for (const piece of all) {
       const source = this.#sources.get(piece) ?? { abort: new AbortController(), turn: null, isOpen: false }
       this.#sources.set(piece, source)
-      if (!source.isOpen && piece.bytes < share) void this.#read(piece, source, share)
+      if (!source.isOpen && (isFilling || piece.bytes < share)) void this.#read(piece, source, share)
     }
   }
 
