@@ -199,7 +199,7 @@ export class StoreParts {
         maintenance: () => this.maintenance,
         onApplied: (replica, applied) => {
           this.stateSync.applied(applied.outcomes.length)
-          this.watches.applied(replica, applied.records)
+          this.watches.applied(replica, applied)
           this.#options.onApplied?.(replica, applied)
         },
       }),

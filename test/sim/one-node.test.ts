@@ -42,6 +42,15 @@ async function read(cluster: SimCluster, db: Holdfast): Promise<string[]> {
   return lost
 }
 
+async function tokenNow(db: Holdfast): Promise<string> {
+  return (await db.changes()[Symbol.asyncIterator]().next()).value.token
+}
+
+async function firstChanged(db: Holdfast, from: string): Promise<unknown> {
+  for await (const { changes } of db.changes({ from })) if (changes.length > 0) return changes[0]!.key
+  return null
+}
+
 describe('the only node with a range', () => {
   it('refuses damaged data with an error after each start, and serves the rest; a put restores a key', async () => {
     const { cluster, db } = await filled('refuses')
@@ -57,6 +66,28 @@ describe('the only node with a range', () => {
     expect(await read(cluster, db)).toEqual([NAMES[7], NAMES[8]])
     await cluster.run(() => db.put(NAMES[7]!, `of ${NAMES[7]}`))
     expect(await read(cluster, db)).toEqual([NAMES[8]])
+    expect(cluster.violations).toEqual([])
+  })
+
+  it('gives watchers the later changes of a key that was lost', async () => {
+    const { cluster, db } = await filled('restored')
+    await lose(cluster, NAMES[7]!)
+    await read(cluster, db)
+    const from = await cluster.run(() => tokenNow(db))
+    await cluster.run(() => db.put(NAMES[7]!, 'again'))
+    expect(await cluster.run(() => firstChanged(db, from))).toBe(NAMES[7])
+  })
+
+  it('tells watchers of a write that it cannot replay', async () => {
+    const { cluster, db } = await filled('depends')
+    const from = await cluster.run(() => tokenNow(db))
+    const check = { check: NAMES[7]!, ifValue: `of ${NAMES[7]}` }
+    await cluster.run(() => Promise.all([db.batch([check, { put: 'x', value: 1 }]), db.put('y', 1)]))
+    // Replay writes another journal record than the original execution.
+    cluster.node(1).disk.db.isAltered = true
+    cluster.alters(1, DATA)
+    await lose(cluster, NAMES[7]!)
+    expect(await cluster.run(codeOf(() => firstChanged(db, from)))).toBe('DATA_LOST')
     expect(cluster.violations).toEqual([])
   })
 

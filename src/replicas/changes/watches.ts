@@ -1,5 +1,6 @@
 import { NO_VERSION, type Version } from '../../base/ids.js'
 import { LAST_VERSION, maxVersion, nextVersion } from '../../base/version.js'
+import type { AppliedEntry } from '../../kv/types.js'
 import type { StoredChange } from '../../protocol/changes.js'
 import type { ChangesRequest, ReplyError, ReplySink } from '../../protocol/requests.js'
 import type { Routes } from '../index/routes.js'
@@ -44,6 +45,8 @@ interface Watched {
   readonly incarnation: number
   readonly generation: number
   readonly recent: RecentChanges
+  /** False: a command may have had changes that are lost, which only the journal names. */
+  isComplete: boolean
   /** Each has an `after` at or above `clock`. */
   waiting: Poll[]
   /** The replica's clock at the end of its last turn, and when it last moved. */
@@ -93,8 +96,11 @@ export class Watches {
     this.#serve({ replica, request, sink, untilMs, after })
   }
 
-  applied(replica: Replica, changes: readonly StoredChange[]): void {
-    if (this.#watched.size > 0) this.#watched.get(replica)?.recent.add(changes)
+  applied(replica: Replica, { records, outcomes }: AppliedEntry): void {
+    const watched = this.#watched.size > 0 ? this.#watched.get(replica) : undefined
+    if (watched === undefined) return
+    watched.recent.add(records)
+    if (outcomes.some(({ kind }) => kind === 'lost')) watched.isComplete = false
   }
 
   /** Called at the end of the replica's part of a turn: answers the requests whose keys have changed. */
@@ -183,6 +189,7 @@ export class Watches {
       incarnation,
       generation: descriptor.generation,
       recent: new RecentChanges(clock),
+      isComplete: true,
       waiting: [],
       clock,
       movedMs: nowMs,
@@ -197,8 +204,8 @@ export class Watches {
   #valid(replica: Replica): Watched | undefined {
     const watched = this.#watched.get(replica)
     if (watched === undefined) return undefined
-    if (watched.incarnation === replica.incarnation && watched.generation === replica.descriptor.generation)
-      return watched
+    const isSame = watched.incarnation === replica.incarnation && watched.generation === replica.descriptor.generation
+    if (isSame && watched.isComplete) return watched
     for (const poll of this.#unwatch(replica)) this.#serve(poll)
     return this.#watched.get(replica)
   }

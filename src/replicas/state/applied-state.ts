@@ -3,7 +3,7 @@ import type { Key, LogIndex, RangeId, StorageId, Term, Version } from '../../bas
 import { NO_VERSION } from '../../base/ids.js'
 import { RangeMachine } from '../../kv/machine.js'
 import { keysNeeded, keysWritten } from '../../kv/needs.js'
-import type { AppliedEntry, Command, SplitEffect, Stored } from '../../kv/types.js'
+import type { AppliedEntry, Command, JournalRecord, SplitEffect, Stored } from '../../kv/types.js'
 import type { Entry } from '../../raft/types.js'
 import { contains } from '../../range/span.js'
 import type { Checkpoint } from '../../storage/types.js'
@@ -139,11 +139,14 @@ export class AppliedState {
       { index: entry.index, term: entry.term, timestamp: entry.timestamp, commands },
       { latest: (key) => this.#latest(key), lost: this.#lost },
     )
-    for (const [at, { kind }] of applied.outcomes.entries()) if (kind === 'lost') this.#forget(commands[at]!)
+    let { journal } = applied
+    for (const [at, { kind }] of applied.outcomes.entries()) {
+      if (kind === 'lost') journal = withChanges(journal, entry.timestamp, this.#forget(commands[at]!))
+    }
     this.#prefetched = null
     this.#lost = NONE
     this.#applied = { index: entry.index, term: entry.term }
-    this.#write(applied)
+    this.#write(applied, journal)
     return applied
   }
 
@@ -171,12 +174,13 @@ export class AppliedState {
   /**
    * The outcome of the command depends on lost data. It may have been applied and answered before the loss was noticed,
    * so now the keys that it writes count as lost too (test: 'does not report an earlier write as done if data that its
-   * condition needed is lost').
+   * condition needed is lost'). Returns them: the journal must name them, or watchers would skip the command.
    */
-  #forget(command: Command): void {
+  #forget(command: Command): JournalRecord['changes'] {
     const { version } = command
-    if (!keysNeeded([command]).some((key) => (this.#lost.get(key) ?? NO_VERSION) >= version)) return
+    if (!keysNeeded([command]).some((key) => (this.#lost.get(key) ?? NO_VERSION) >= version)) return []
     this.#host.state.lose(keysWritten(command).map((key) => ({ storage: this.storageOf(key), key, upTo: version })))
+    return keysWritten(command).map((key) => ({ key, version }))
   }
 
   #latest(key: Key): Stored | null {
@@ -185,10 +189,10 @@ export class AppliedState {
     return stored
   }
 
-  #write(applied: AppliedEntry): void {
-    if (applied.records.length === 0 && applied.journal === null) return
+  #write(applied: AppliedEntry, journal: JournalRecord | null): void {
+    if (applied.records.length === 0 && journal === null) return
     const records = applied.records.map((record) => ({ storage: this.storageOf(record.key), record }))
-    const journals = applied.journal === null ? [] : [{ range: this.#range, record: applied.journal }]
+    const journals = journal === null ? [] : [{ range: this.#range, record: journal }]
     this.#host.state.write({ records, journals }, this.#host.logBatch())
   }
 
@@ -224,4 +228,14 @@ export class AppliedState {
     this.#prefetched = null
     this.#lost = NONE
   }
+}
+
+function withChanges(
+  journal: JournalRecord | null,
+  timestamp: Version,
+  added: JournalRecord['changes'],
+): JournalRecord | null {
+  if (added.length === 0) return journal
+  const changes = [...(journal?.changes ?? []), ...added].sort((a, b) => a.version - b.version)
+  return { timestamp, outcomes: journal?.outcomes ?? [], changes }
 }

@@ -46,6 +46,11 @@ export class Gaps {
     return this.countIn(bounds) > 0
   }
 
+  /** The same for one record, which is not missing if it was written after the damage. */
+  hideRecord(bounds: Bounds, version: Version): boolean {
+    return this.#db.gaps.some((gap) => version <= gap.upTo && meets(bounds, gap))
+  }
+
   countIn(bounds: Bounds): number {
     return this.#db.gaps.filter((gap) => meets(bounds, gap)).length
   }

@@ -325,7 +325,7 @@ class LevelStateStore implements StateStore {
     done: (records: readonly StateRecord[] | null) => void,
   ): void {
     const bounds = names.map(({ storage, key, version }) => onlyKey(recordKey(storage, key, version)))
-    if (!this.#gaps.isEmpty && bounds.some((each) => this.#gaps.hide(each))) return done(null)
+    if (names.some(({ version }, at) => this.#gaps.hideRecord(bounds[at]!, version))) return done(null)
     this.#read<StateRecord, null>(
       'records that a journal names',
       hullOf(bounds),
