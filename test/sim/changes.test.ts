@@ -186,6 +186,28 @@ describe('a watcher', () => {
     })
   })
 
+  it('can use a new token of an idle range whose last write is about to leave the history', async () => {
+    const { cluster, put, watch, tokenNow } = await started({ limits: { historyKeptMs: 5_000 } })
+    await put(1, 'a')
+    await cluster.runFor(4_000)
+    const from = await tokenNow()
+    const { after } = positionOf(from).marks[0]!
+    await cluster.runFor(90_000)
+    await put(2, 'a')
+    expect(await watch({ from }).take(1)).toEqual([['a=2']])
+    const marks = [{ ...positionOf(from).marks[0]!, after: (after - 1) as typeof after }]
+    await expect(watch({ from: tokenOf({ ...positionOf(from), marks }) }).take(1)).rejects.toThrow(/start again/)
+  })
+
+  it('does not linger while one of its ranges has enough changes for a batch', async () => {
+    const { cluster, put, watch, tokenNow } = await started({ splitAt: ['b', 'c', 'd'].map(rawKey) })
+    const from = await tokenNow()
+    for (let count = 0; count < 20; count++) await put('x'.repeat(5_000), 'a')
+    const beforeMs = cluster.nowMs
+    await watch({ from, batch: { bytes: 80_000, lingerMs: 5_000 } }).take(1)
+    expect(cluster.nowMs - beforeMs).toBeLessThan(1_000)
+  })
+
   it('ends while it waits: by its signal, by its deadline if no node answers, and when the client is closed', async () => {
     const { cluster, db, watch } = await started()
     const abort = new AbortController()

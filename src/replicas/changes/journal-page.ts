@@ -13,12 +13,20 @@ export interface JournalParts {
   readonly state: Pick<StateStore, 'readJournal' | 'readNamed'>
 }
 
-/** 'outdated': what was read may have been deleted meanwhile. */
-export type JournalPage = ChangePage | 'damaged' | 'outdated'
+/** 'outdated': what was read may have been deleted meanwhile. 'collected': a change is not above the floor. */
+export type JournalPage = ChangePage | 'damaged' | 'outdated' | 'collected'
+
+/**
+ * The journal is kept from the floor on, inclusive. That matters for an idle range: a new token has the version of its
+ * last write, however old, and the floor rises to the next version.
+ */
+export function hasJournalAbove({ machine }: Replica, after: Version): boolean {
+  return after + 1 >= machine.bookkeeping.collectionFloor
+}
 
 /**
  * Reads a page of changes from disk: their keys and versions from the journal of the range or of one that it was split
- * from, then the records. `after` must be at or above the collection floor, and below the replica's clock.
+ * from, then the records. `after` must satisfy `hasJournalAbove`, and be below the replica's clock.
  *
  * Nothing is skipped: every replica has the journals and all records above its collection floor (snapshots carry them,
  * see `piecesOf`), or the state store knows of the gap and refuses the read. They are deleted only after the floor has
@@ -31,8 +39,13 @@ export function readJournalPage(
   done: (page: JournalPage) => void,
 ): void {
   const { incarnation, machine } = replica
+  let oldestNamed = Number.POSITIVE_INFINITY
+  const isCollected = (): boolean => oldestNamed <= machine.bookkeeping.collectionFloor
   const isKept = (): boolean =>
-    replica.incarnation === incarnation && isCurrent(replica, request) && after >= machine.bookkeeping.collectionFloor
+    replica.incarnation === incarnation &&
+    isCurrent(replica, request) &&
+    hasJournalAbove(replica, after) &&
+    !isCollected()
 
   const readRecords = (names: readonly RecordName[], { upTo, bytesMax }: { upTo: Version; bytesMax: number }): void =>
     state.readNamed(names, { bytesMax, isKept }, (records) => {
@@ -57,7 +70,9 @@ export function readJournalPage(
       .flatMap(({ changes }) => changes)
       .filter(({ key, version }) => version > after && contains(request, key))
       .map(({ key, version }) => ({ storage: replica.storageOf(key), key, version }))
-    if (names.length === 0) done({ changes: [], upTo })
+    if (names.length === 0) return done({ changes: [], upTo })
+    oldestNamed = names[0]!.version
+    if (isCollected()) done('collected')
     else readRecords(names, { upTo, bytesMax: request.bytesMax })
   })
 }

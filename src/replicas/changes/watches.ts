@@ -10,7 +10,7 @@ import type { Queue } from '../queues.js'
 import type { Replica } from '../replica.js'
 import { errorReply, failure } from '../replies.js'
 import { isSole, stateless } from '../state/lost-state.js'
-import { type JournalPage, type JournalParts, readJournalPage } from './journal-page.js'
+import { hasJournalAbove, type JournalPage, type JournalParts, readJournalPage } from './journal-page.js'
 import { type ChangePage, pageOf } from './page.js'
 import { RecentChanges } from './recent.js'
 
@@ -92,7 +92,8 @@ export class Watches {
     const { after, waitMs, deadlineMs } = request
     const untilMs = this.#parts.monotonicMs() + Math.min(waitMs, deadlineMs / 2)
     // Like a scan, a watcher that is catching up keeps the history that it has still to read.
-    if (after >= replica.machine.bookkeeping.collectionFloor) replica.retention.readers.read(after)
+    const { collectionFloor } = replica.machine.bookkeeping
+    if (hasJournalAbove(replica, after)) replica.retention.readers.read(maxVersion(after, collectionFloor))
     this.#serve({ replica, request, sink, untilMs, after })
   }
 
@@ -266,14 +267,7 @@ export class Watches {
 
   #read(poll: Poll): void {
     const { replica, after } = poll
-    const { collectionFloor } = replica.machine.bookkeeping
-    if (after < collectionFloor) {
-      const kept = `range ${replica.range} keeps only those after ${collectionFloor}`
-      return this.#refuse(
-        poll,
-        failure('BELOW_FLOOR', `changes after version ${after} are needed, but ${kept}: ${START_AGAIN}`),
-      )
-    }
+    if (!hasJournalAbove(replica, after)) return this.#belowFloor(poll)
     if (after >= replica.clock) return this.#finish(poll, 'outdated')
     this.#reading++
     readJournalPage(this.#parts, poll, (page) => {
@@ -285,6 +279,7 @@ export class Watches {
   }
 
   #finish(poll: Poll, page: JournalPage): void {
+    if (page === 'collected') return this.#belowFloor(poll)
     if (page === 'outdated') return this.#unavailable(poll, 'has changed its state during the read')
     if (page !== 'damaged') return this.#answer(poll, page)
     if (!isSole(poll.replica)) return this.#unavailable(poll, 'has found its state damaged')
@@ -299,6 +294,12 @@ export class Watches {
     const joinedUpTo =
       request.start === replica.descriptor.span.start ? (replica.lineage?.to ?? NO_VERSION) : LAST_VERSION
     this.#parts.outbox.reply(sink, { kind: 'changed', id: request.id, version: page.upTo, changes, joinedUpTo })
+  }
+
+  #belowFloor(poll: Poll): void {
+    const { replica, after } = poll
+    const kept = `range ${replica.range} keeps only those after ${replica.machine.bookkeeping.collectionFloor}`
+    this.#refuse(poll, failure('BELOW_FLOOR', `changes after version ${after} are needed, but ${kept}: ${START_AGAIN}`))
   }
 
   #unavailable(poll: Poll, why: string): void {
