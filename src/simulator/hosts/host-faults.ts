@@ -64,9 +64,10 @@ export function afflict(hosts: SimHosts, host: SimHost, bounds: HostFaultBounds)
   const random = hosts.cluster.random.fork(`faults of ${host.place}`)
   for (let inMs = 0; ; ) {
     inMs += random.between(0, 2 * bounds.gapMs)
-    const forMs = Math.min(random.between(0, random.pick([300, 2_500, 6_000])), bounds.untilMs - scheduler.nowMs - inMs)
-    if (forMs <= 0) return
     const kind = random.pick(bounds.kinds)
+    const longestMs = random.pick(kind === 'deaf to nodes' ? [6_000] : [300, 2_500, 6_000])
+    const forMs = Math.min(random.between(0.2, 1) * longestMs, bounds.untilMs - scheduler.nowMs - inMs)
+    if (forMs <= 0) return
     const strike = () => {
       if (host.state !== 'up' || host.process.isPaused || !bounds.mayStrike(kind)) return
       trace.event(scheduler.nowMs, host.place, kind, 'for', Math.round(forMs))

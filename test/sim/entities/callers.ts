@@ -66,7 +66,8 @@ export class Callers {
       const part = random.next()
       if (part < 0.35) this.#useRegister()
       else if (part < 0.45) this.#look(drawAccount(random))
-      else if (part < 0.6) this.#world.spawn(this.#repeat(this.#drawCall(drawAccount(random))))
+      else if (part < 0.51) this.#race(this.#drawCall(drawAccount(random)))
+      else if (part < 0.62) this.#world.spawn(this.#repeat(this.#drawCall(drawAccount(random))))
       else this.#world.spawn(this.#burst(drawAccount(random)))
       // Actions come in clusters, so that they meet each other.
       await this.#world.sleep(random.between(0, random.chance(0.5) ? 10 : 4 * this.#world.plan.thinkMs))
@@ -119,6 +120,16 @@ export class Callers {
       const app = this.#drawApp()
       if (sinceMs <= app.nowMs() + 80) this.#call(app, { ...call, idempotencyKey: `${call.token}@${sinceMs}` })
       await this.#world.sleep(random.between(0, random.pick([0, 5, 3_000])))
+    }
+  }
+
+  /** Copies of an old call from several processes. Another call goes first, so that they share the next search of the log. */
+  #race(call: Call): void {
+    const apps = this.#world.hosts.all.filter(isRunning)
+    const sinceMs = Math.min(...apps.map((app) => app.nowMs())) - Math.min(this.#world.plan.historyMs, 10_000)
+    for (const app of apps) {
+      const own = app === apps[0] ? this.#drawCall(call) : call
+      this.#call(app, { ...own, idempotencyKey: `${own.token}@${sinceMs}` })
     }
   }
 

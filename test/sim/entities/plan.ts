@@ -69,10 +69,13 @@ export function drawEntityPlan(seed: number): EntityPlan {
       .filter(([name]) => random.chance(MOSTLY_SMALL.includes(name) ? 0.75 : 0.25))
       .map(([name, values]) => [name, random.pick(values)]),
   )
+  const hosts = random.pick(isLong ? [2] : [1, 2, 2, 3, 3])
+  // A single host keeps its groups while it repeats their commits; several fight for them if they disagree.
+  const favored = hosts === 1 ? 'deaf to nodes' : random.pick(['cut from hosts', 'zombie'] as const)
   return {
     store: drawStore(random.fork('store'), faultyMs),
-    hosts: random.pick(isLong ? [2] : [1, 2, 2, 3, 3]),
-    hostFaults: [random.pick(HOST_FAULTS), ...HOST_FAULTS.filter(() => random.chance(0.4))],
+    hosts,
+    hostFaults: [favored, favored, ...HOST_FAULTS.filter(() => random.chance(0.4))],
     faultGapMs: faultyMs / random.pick([4, 8, 16]),
     isLong,
     deploys: random.chance(0.3),

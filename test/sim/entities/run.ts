@@ -53,7 +53,7 @@ async function main(): Promise<number> {
     jobs: seeds.map((seed) => ({ seed, keepEvents: values.verbose ? EVENTS_KEPT : 0 })).values(),
     ended: (outcome) => {
       outcomes.push(outcome)
-      if (!values.ci || outcome.violation !== null) show(outcome)
+      show(outcome)
     },
   })
   const counts = totals(outcomes.map((outcome) => outcome.counts))
