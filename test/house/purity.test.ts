@@ -61,6 +61,9 @@ function findBanned(source: SourceFile, banned: Readonly<Record<string, string>>
 
 function isFreeName(node: ts.Identifier): boolean {
   const { parent } = node
+  // A date as a value reads no clock.
+  const isTested = ts.isBinaryExpression(parent) && parent.operatorToken.kind === ts.SyntaxKind.InstanceOfKeyword
+  if (node.text === 'Date' && (isTested || ts.isTypeReferenceNode(parent))) return false
   if (ts.isPropertyAccessExpression(parent)) return parent.expression === node
   if (ts.isPropertyAssignment(parent) || ts.isPropertySignature(parent))
     return 'initializer' in parent && parent.initializer === node
