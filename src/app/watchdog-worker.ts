@@ -2,13 +2,14 @@ import { writeSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { workerData } from 'node:worker_threads'
 import type { Holdfast } from '../client/types.js'
-import type { EntityKey } from '../entity/rows.js'
+import type { EntityKey, Parked } from '../entity/rows.js'
 import { endProcess } from '../server/end-process.js'
 import type { WatchdogData } from './watchdog.js'
 
 const BEAT_MS = 50
 const { app, kinds, endpoints, limitMs, running } = workerData as WatchdogData
 const reason = `its code did not return within ${limitMs} ms, so its host was ended`
+const suspicion: Parked = { reason: 'only for a few seconds, while its code held up a host', forMs: limitMs + 10_000 }
 
 for (;;) {
   const turn = Atomics.load(running, 0)
@@ -24,31 +25,40 @@ async function lasts(turn: number, ms: number): Promise<boolean> {
 
 /**
  * Callers take their call to the next host after a second. So the entity is parked long before the limit, and that is
- * taken back if its code returns after all.
+ * taken back if its code returns after all; or it lapses, if the process ends before either.
  */
 async function attend(turn: number): Promise<void> {
   const id = String.fromCharCode(...running.subarray(4, 4 + running[3]!))
   const entity: EntityKey = { group: [app, kinds[running[1]!]!, running[2]!], id }
-  const connected = import('../client/connect.js').then(({ connect }) => connect({ endpoints })).catch(() => null)
+  const connected = import('../client/connect.js')
+    .then(({ connect }) => connect({ endpoints, deadlineMs: 15_000 }))
+    .catch(() => null)
   if (await lasts(turn, limitMs / 5)) {
-    const parked = connected.then((db) => mark(db, entity, 0))
+    const marked = connected.then((db) => mark(db, entity, suspicion))
     const isStuck = await lasts(turn, (limitMs * 3) / 4)
-    const version = await parked
+    await marked
+    const isMarked = await mark(await connected, entity, isStuck ? { reason } : null)
     if (isStuck) {
       // The console of a worker goes through the main thread.
-      writeSync(2, `holdfast: ${entity.group[1]}/${id}${version === null ? '' : ' is parked'}: ${reason}\n`)
+      writeSync(2, `holdfast: ${entity.group[1]}/${id}${isMarked ? ' is parked' : ''}: ${reason}\n`)
       endProcess()
     }
-    if (version !== null) await mark(await connected, entity, version)
   }
   await (await connected)?.close()
 }
 
-/** Writes the mark (version 0), or deletes that of this version. Returns the version of the write; null: it failed. */
-async function mark(db: Holdfast | null, entity: EntityKey, ifVersion: number): Promise<number | null> {
+/** Writes or deletes the mark, unless the entity is parked for good. Returns false if that failed. */
+async function mark(db: Holdfast | null, entity: EntityKey, parked: Parked | null): Promise<boolean> {
+  if (db === null) return false
   const { keys, parkedRows } = await import('../entity/rows.js')
   const { operationOf } = await import('../host/owner/fence.js')
-  const rows = parkedRows(entity, ifVersion === 0 ? { reason } : null).map(operationOf)
-  const written = await db?.batch([{ check: keys.entity(entity), ifVersion }, ...rows]).catch(() => null)
-  return written?.version ?? null
+  const key = keys.entity(entity)
+  try {
+    const found = await db.getEntry<Parked>(key)
+    if (found !== undefined && found.value.forMs === undefined) return true
+    await db.batch([{ check: key, ifVersion: found?.version ?? 0 }, ...parkedRows(entity, parked).map(operationOf)])
+    return true
+  } catch {
+    return false
+  }
 }

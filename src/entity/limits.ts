@@ -28,11 +28,15 @@ const defaults = {
   idleMs: 60_000,
   /** Ids of calls stay in memory for once to twice this time; older ones are searched in the log. */
   recentCallsMs: 2_000,
+  /** An idempotency key is searched among this many commits; the outcome of an older one is unknown. */
+  keySearchCommitsMax: 50_000,
   /** Logs of one kind that a host reads at the same time, but at least two per group. */
   logReadsMax: 128,
   /** Steps kept for watchers that lag, per view and arguments. */
   feedStepsMax: 64,
   feedBytesMax: 1 * MiB,
+  /** Different views and arguments that are watched at one entity: each is computed at every step. */
+  entityFeedsMax: 1_000,
   /** Watchers that wait at one host. */
   watchersMax: 100_000,
   /** This many failures in a row park an entity. */

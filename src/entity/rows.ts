@@ -81,6 +81,8 @@ export interface Snapshot {
 
 export interface Parked {
   readonly reason: string
+  /** A watchdog's suspicion, which lapses this long after it was written. */
+  readonly forMs?: number
 }
 
 /** A message that was refused with no handler to take it back, or whose outcome can't be known any more. */

@@ -13,6 +13,7 @@ export interface LogRow {
   readonly kind: 'commit' | 'snapshot' | 'parked'
   readonly n: number
   readonly bytes: Uint8Array
+  readonly version: number
 }
 
 /** Most readers need only the newest rows, so pages start small. */
@@ -25,8 +26,8 @@ export async function* rowsNewestFirst(db: Holdfast, entity: EntityKey, upTo?: n
   let start = upTo === undefined ? keys.entity(entity) : keys.commit(entity, upTo)
   for (let limit = FIRST_PAGE_ROWS; ; limit = Math.min(PAGE_ROWS_MAX, limit * 2)) {
     let count = 0
-    for await (const { key, value } of db.scan<Uint8Array>({ start, end, limit, asStored: true })) {
-      yield rowOf(key as RowKey, value)
+    for await (const { key, value, version } of db.scan<Uint8Array>({ start, end, limit, asStored: true })) {
+      yield rowOf(key as RowKey, value, version)
       if (++count === limit) start = [...(key as RowKey), null]
     }
     if (count < limit) return
@@ -40,8 +41,8 @@ export async function* rowsOldestFirst(
   { after = 0, upTo = Number.MAX_SAFE_INTEGER } = {},
 ): AsyncGenerator<LogRow> {
   const span = { start: keys.commit(entity, upTo), end: keys.commit(entity, after) }
-  for await (const { key, value } of db.scan<Uint8Array>({ ...span, reverse: true, asStored: true })) {
-    yield rowOf(key as RowKey, value)
+  for await (const { key, value, version } of db.scan<Uint8Array>({ ...span, reverse: true, asStored: true })) {
+    yield rowOf(key as RowKey, value, version)
   }
 }
 
@@ -50,7 +51,7 @@ export interface Stored {
   readonly tail: Tail | null
   /** Time of the commit of the snapshot. */
   readonly snapshotAt: number
-  readonly parked: Parked | null
+  readonly parked: { readonly reason: string; readonly untilMs: number } | null
 }
 
 /**
@@ -59,12 +60,13 @@ export interface Stored {
  */
 export async function readTail(db: Holdfast, entity: EntityKey, upTo?: number): Promise<Stored> {
   const commits: Commit[] = []
-  let parked: Parked | null = null
+  let parked: Stored['parked'] = null
   let n = 0
   let commitBytes = 0
   for await (const row of rowsNewestFirst(db, entity, upTo)) {
     if (row.kind === 'parked') {
-      parked = decode<Parked>(row.bytes)
+      const { reason, forMs = Number.POSITIVE_INFINITY } = decode<Parked>(row.bytes)
+      parked = { reason, untilMs: versionMs(row.version as Version) + forMs }
       continue
     }
     if (row.kind === 'commit') commits.push(decode(row.bytes))
@@ -109,8 +111,8 @@ export async function trimLog({ db, limits }: AppPorts, entity: EntityKey, befor
   if (obsolete > 0) await deleteSome()
 }
 
-function rowOf(key: RowKey, bytes: Uint8Array): LogRow {
-  return { kind: kindOf(key), n: -(key[2] as number), bytes }
+function rowOf(key: RowKey, bytes: Uint8Array, version: number): LogRow {
+  return { kind: kindOf(key), n: -(key[2] as number), bytes, version }
 }
 
 function kindOf({ length }: RowKey): LogRow['kind'] {

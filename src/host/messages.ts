@@ -6,6 +6,9 @@ import { messageOf } from '../entity/outcome.js'
 
 export const PROTOCOL = 1
 
+/** Begins the id of a call that has an idempotency key, and of no other call or message. */
+export const KEYED = '/'
+
 export interface Target {
   readonly kind: string
   readonly id: string

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { check, entity } from '../../src/app/index.js'
+import { groupNumber, keys } from '../../src/entity/rows.js'
 import { errorOf, List, listKind, scenario, upTo } from './fixtures.js'
 
 describe('a command that has emitted an event', () => {
@@ -30,6 +31,20 @@ describe('an entity is parked', () => {
       expect(await app.entity(List, 'b').add(1)).toBe(1)
       expect(await errorOf(list.add(2))).toMatch(/^PARKED: .*a bug.*holdfast entity list\/a --app test --unpark/)
       await app.unpark(List, 'a')
+      expect(await list.add(2)).toBe(2)
+    }))
+
+  it('only for a while, if a watchdog suspected it and never came back to that', () =>
+    scenario({}, async ({ app, cluster }) => {
+      const list = app.entity(List, 'a')
+      await list.add(1)
+      await cluster.db.put(keys.entity({ group: ['test', 'list', groupNumber('a', 4)], id: 'a' }), {
+        reason: 'slow',
+        forMs: 5_000,
+      })
+      await errorOf(list.misbehave('throws'))
+      expect(await errorOf(list.add(2))).toMatch(/^PARKED/)
+      await cluster.clock.sleep(7_500)
       expect(await list.add(2)).toBe(2)
     }))
 

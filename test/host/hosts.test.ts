@@ -98,6 +98,15 @@ describe('history', () => {
       expect(await list.as('bob').add(2)).toBe(2)
     }))
 
+  it('is searched only so far for an idempotency key', () =>
+    scenario({ limits: { keySearchCommitsMax: 10 } }, async ({ app, cluster }) => {
+      const list = app.entity(List, 'a')
+      await Promise.all(upTo(10).map((n) => list.add(n)))
+      await cluster.clock.sleep(5_000)
+      expect(await list.with({ idempotencyKey: 'x@0' }).add(11)).toBe(11)
+      expect(await errorOf(list.with({ idempotencyKey: 'y@0' }).add(12))).toMatch(/^OUTCOME_UNKNOWN/)
+    }))
+
   it('has every state until it is trimmed; then nothing is skipped or repeated in silence', () =>
     scenario({ runs: [listKind({ history: '5s' })], limits: { snapshotAfterBytes: 300 } }, async ({ app, cluster }) => {
       const list = app.entity(List, 'a')
@@ -130,6 +139,14 @@ describe('watchers', () => {
       expect(await events).toEqual(upTo(4).map((n) => ({ n, events: [['added', n]] })))
       expect((await deltas).at(-1)!.patch).toEqual([{ op: 'add', path: '/3', value: 4 }])
       expect((await deltas).reduce((value, { patch }) => applyPatch(value, patch), {})).toEqual(upTo(4))
+    }))
+
+  it('of one entity have a bounded number of different views', () =>
+    scenario({ limits: { entityFeedsMax: 2 } }, async ({ app }) => {
+      const list = app.entity('list', 'a').with({ deadlineMs: 500 })
+      const first = (viewer: string) => take(1, list.watch({ view: ['items', viewer] }))
+      await Promise.all(['ann', 'bob', 'ann'].map(first))
+      expect(await errorOf(first('eve'))).toMatch(/^OVERLOADED: list\/a is watched with too many/)
     }))
 
   it('end with their signal, and with their app', () =>

@@ -2,7 +2,7 @@ import { expectArgument, expectOptions, wrongArgument } from '../../base/argumen
 import { limits as storeLimits } from '../../base/limits.js'
 import { expectCaller, expectId, RESERVED_NAMES } from '../../entity/definition.js'
 import { encode, encodeChecked } from '../../entity/values.js'
-import type { Target } from '../messages.js'
+import { KEYED, type Target } from '../messages.js'
 import type { HandleOptions } from '../types.js'
 import { type AnyWatchOptions, type WatchContext, watch } from './watch.js'
 
@@ -100,8 +100,8 @@ export class EntityHandle {
       if (key !== null && key.since > nowMs + context.limits.sinceAheadMsMax) {
         throw wrongArgument('the time of the idempotency key', key.since, `at most the cluster's, ${nowMs}`)
       }
-      // No id of a message begins with a slash, and no caller gets at the outcomes of another one.
-      const id = key === null ? context.newCallId() : `/${caller ?? ''}/${name}/${key.text}`
+      // No caller gets at the outcomes of another one.
+      const id = key === null ? context.newCallId() : `${KEYED}${caller ?? ''}/${name}/${key.text}`
       const call = { id, since: key?.since ?? nowMs, name, caller, args: this.#encode(given) }
       return context.requests.call(this.#target, call, deadlineMs)
     } catch (error) {

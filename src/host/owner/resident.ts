@@ -27,6 +27,7 @@ import { Watchers } from './watchers.js'
 
 /** Pauses before a handler that failed is tried again. */
 const HANDLER_BACKOFF = { firstMs: 1_000, lastMs: 30_000 }
+const SEARCH_SWEEPS = 15
 
 /**
  * An entity in the memory of its group's owner. Steps are taken at once, and what they show is held back until their
@@ -43,6 +44,7 @@ export class Resident {
   #machine: Machine | null = null
   /** Why it can't run. */
   #problem: Failure | null = null
+  #isSuspect = false
   /** What waits for the load; null if there is none. */
   #waiting: (() => void)[] | null = null
   /** Requests that wait for the next search of the log; null if none is running. */
@@ -55,6 +57,7 @@ export class Resident {
   #handlerFailures = 0
   #pausedUntilMs = 0
   #trimmedMs = 0
+  #sweepsInSearch = 0
   /** The commit of the last timer that fired. */
   #fired = 0
 
@@ -154,11 +157,13 @@ export class Resident {
     const machine = this.#machine
     const wasUsed = this.usedMs > nowMs
     if (wasUsed) this.usedMs = nowMs
-    // Not during a search, which would then never catch up.
-    if (machine !== null && this.#searches === null && this.#recent!.age(machine)) machine.limits.met('recentCallsMs')
+    // More slowly during searches, which would else never catch up.
+    if (machine !== null && (this.#searches === null || ++this.#sweepsInSearch % SEARCH_SWEEPS === 0)) {
+      if (this.#recent!.age(machine)) machine.limits.met('recentCallsMs')
+    }
     if (this.#watchers?.sweep(nowMs, kept) === false) this.#watchers = null
-    // A watchdog takes its mark back if the code returns after all.
-    if (this.#problem !== null && this.#waiting === null && wasUsed) this.#read()
+    // A watchdog's suspicion ends without a word to this host, and so may a failure of the store.
+    if (this.#problem !== null && this.#waiting === null && (wasUsed || this.#isSuspect)) this.#read()
   }
 
   /** Runs code of the user. */
@@ -196,7 +201,8 @@ export class Resident {
 
   /** Returns why the entity can't run, or null. */
   #install({ tail, snapshotAt, parked }: Stored): Failure | null {
-    if (parked !== null) {
+    if (parked !== null && this.group.nowMs() < parked.untilMs) {
+      this.#isSuspect = Number.isFinite(parked.untilMs)
       const name = nameOf(this.key)
       const advice = `After mending it: holdfast entity ${name} --app ${this.key.group[0]} --unpark`
       return failure({ code: 'PARKED', message: `${name} is parked: ${parked.reason}. ${advice}` })
@@ -286,7 +292,7 @@ export class Resident {
       if (next.length > 0) this.#search(next)
     }
     group.commits.afterAll(() => {
-      group.read(() => searchLog(group.host.ports.db, this.key, this.committed, requests), {
+      group.read(() => searchLog(group.host.ports, this.key, this.committed, requests), {
         done: () => finish((request) => this.whenLoaded(() => this.#call(request))),
         failed: (error) => finish(({ respond }) => respond(failureOf(error))),
       })

@@ -27,6 +27,10 @@ export class Watchers {
       return group.confirm(() => respond(failure(wrongArgument('from', after, expected))))
     }
     const feed = this.#feedOf(machine, request)
+    if (feed === null) {
+      const message = `${nameOf(key)} is watched with too many different views and arguments; let watchers share some`
+      return respond(failure({ code: 'OVERLOADED', message }))
+    }
     feed.publish(committed)
     if (view === null && after !== null && after < feed.from) {
       const upTo = Math.min(machine.n, after + PAST_COMMITS_MAX)
@@ -55,11 +59,12 @@ export class Watchers {
     return this.#feeds.size > 0
   }
 
-  #feedOf(machine: Machine, request: PollRequest): Feed {
+  #feedOf(machine: Machine, request: PollRequest): Feed | null {
     const { view, args } = request
     const key = view === null ? '' : `${args.join()} ${view}`
     let feed = this.#feeds.get(key)
     if (feed === undefined) {
+      if (machine.limits.exceeds('entityFeedsMax', this.#feeds.size + 1)) return null
       const { group } = this.#resident
       const bytes = view === null ? encode([]) : this.#resident.guard(() => machine.view(view, args))
       feed = new Feed(`${group.fence.by}.${machine.n}`, request, { n: machine.n, bytes }, machine.limits)
