@@ -54,7 +54,7 @@ export class RotRun {
     const onMade = (made: ProcessCluster): void => options.scope.defer('processes', () => made.stop())
     const splitAt = RANGES.slice(1).map((name) => `w/${name}`)
     const cluster = await ProcessCluster.start({ splitAt, onMade })
-    const run = new RotRun(cluster, await cluster.connect())
+    const run = new RotRun(cluster, await cluster.connect({ deadlineMs: STUCK_AFTER_MS }))
     await run.#write(options.keys)
     // When LevelDB is opened it writes the content of its log into a table.
     for (const node of cluster.nodes) await run.#restart(node)
@@ -248,9 +248,13 @@ export class RotRun {
     const at = Math.floor(((this.reads++ * 7_919) % 1_000_003) % this.#written)
     const key = this.#keyAt(at)
     if (!this.#ledger.acknowledged.has(key)) return
-    const value = await this.#db.get(key).catch(messageOf)
-    if (value !== valueFor(key, VALUE_BYTES))
+    try {
+      const value = await this.#db.get(key)
+      if (value === valueFor(key, VALUE_BYTES)) return
       this.#wrongReads.push(`wrong read: ${key}: ${String(JSON.stringify(value)).slice(0, 60)}`)
+    } catch (error) {
+      this.#wrongReads.push(`failed read: ${key}: ${messageOf(error)}`)
+    }
   }
 
   /** The keys alternate between all ranges. */
