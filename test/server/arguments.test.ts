@@ -6,6 +6,7 @@ import * as client from '../../src/client/index.js'
 import * as server from '../../src/server/index.js'
 import * as testing from '../../src/testing/index.js'
 import { ModelCluster } from '../client/model-cluster.js'
+import { List } from '../host/fixtures.js'
 
 type Args = readonly unknown[]
 type Call = (...args: never[]) => unknown
@@ -85,6 +86,7 @@ const functions: Record<string, Row> = {
     call: testing.simulate,
     args: [{ seed: 1, nodes: plan.nodes, faults: plan, faultyMs: 1, keepEvents: 1 }],
   },
+  testEntity: { call: testing.testEntity, args: [Object.assign(Object.create(null), List), 'a'] },
   simulateSeed: {
     call: testing.simulateSeed,
     args: [{ seed: 1, faultyMs: 1, thinkMsMax: 1, keepEvents: 1, prepare: REFUSED }],
@@ -125,7 +127,11 @@ function ofClient(name: keyof client.Holdfast | keyof client.ClusterCalls, args:
     call,
     args,
     end: async (result) =>
-      cluster.run(name === 'scan' ? takeAll(result as AsyncIterable<unknown>) : (result as Promise<unknown>)),
+      cluster.run(
+        name === 'scan' || name === 'changes'
+          ? takeAll(result as AsyncIterable<unknown>)
+          : (result as Promise<unknown>),
+      ),
   }
 }
 
@@ -141,6 +147,7 @@ const methods: Record<string, () => Row> = {
   getMany: () => ofClient('getMany', [['a', ['b', 1]], read]),
   add: () => ofClient('add', ['n', 2, { ...calls, codec: 'json' }]),
   delete: () => ofClient('delete', ['a', { ...calls, ifVersion: 0 }]),
+  changes: () => ofClient('changes', [{ ...calls, prefix: 'a', from: 'no token', batch: { most: 1 }, latest: true }]),
   scan: () =>
     ofClient('scan', [{ ...read, start: 'a', end: 'b', limit: 3, reverse: false, keysOnly: true, namespace: 'raw' }]),
   batch: () =>

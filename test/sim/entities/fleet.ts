@@ -8,7 +8,7 @@ import { APP, definitionsOf } from './model.js'
 import { drawAccount, type World } from './world.js'
 
 /** Small, these can keep a watcher out or a handler failing for ever, so they end with the faults. */
-const LIFTED: readonly AppLimitName[] = ['rowBytesMax', 'watchersMax', 'hostBytesMax']
+const LIFTED: readonly AppLimitName[] = ['rowBytesMax', 'watchersMax', 'entityFeedsMax', 'hostBytesMax']
 const LONG_PAUSE_MS = 64_000
 
 /** The hosts of a run, and what an operator does to them and to the ranges. */

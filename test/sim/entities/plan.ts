@@ -46,6 +46,8 @@ export const smallLimits: Readonly<Record<AppLimitName, readonly number[]>> = {
   failuresMax: [1, 2],
   sinceAheadMsMax: [100],
   wakePeriodMs: [700, 2_000],
+  keySearchCommitsMax: [2],
+  entityFeedsMax: [1],
 }
 
 /** With the values of production, little of what depends on these would happen in a run of seconds. */
