@@ -35,7 +35,7 @@ export const RESERVED_NAMES: readonly string[] = [
 ]
 
 const BRAND = Symbol.for('holdfast.entity')
-const GROUPS_DEFAULT = 256
+const GROUPS_DEFAULT = 64
 const GROUPS_MAX = 65_536
 const ID_LENGTH_MAX = 256
 const UNIT_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }

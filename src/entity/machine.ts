@@ -16,7 +16,7 @@ import {
   type Snapshot,
 } from './rows.js'
 import { OpenTurn } from './turn.js'
-import { decode, encode, encodeChecked, synchronous } from './values.js'
+import { decode, decodeArguments, encode, encodeChecked, synchronous } from './values.js'
 
 export interface Call {
   readonly id: string
@@ -102,7 +102,7 @@ export class Machine {
     const commit: Commit = { at, call }
     try {
       const command = handlerOf(this.definition, 'commands', name)
-      const reply = OpenTurn.run(this, commit, (turn) => command(turn, ...decode<unknown[]>(args)))
+      const reply = OpenTurn.run(this, commit, (turn) => command(turn, ...decodeArguments(args)))
       commit.outcome = reply === undefined ? {} : { reply }
       const outcome = encodeChecked('the reply', commit.outcome, this.limits)
       return { step: this.#seal(commit), outcome, failure: null }
@@ -169,7 +169,7 @@ export class Machine {
   view(name: string, args: Uint8Array): Uint8Array {
     try {
       const view = handlerOf(this.definition, 'views', name)
-      const reply = synchronous('it', view(this.state, ...decode<unknown[]>(args)))
+      const reply = synchronous('it', view(this.state, ...decodeArguments(args)))
       return encodeChecked('its value', { reply }, this.limits)
     } catch (error) {
       return encode(this.#outcomeOf(error, 'views', name).outcome)

@@ -70,7 +70,7 @@ export interface EntityModel<S, E> {
   readonly history?: Duration | 'forever'
   /**
    * Number of groups, 1 to 65,536; fixed when the kind is first run. A group lives on one host and in one range, and
-   * its entities share commits. Default 256.
+   * its entities share commits. Default 64.
    */
   readonly groups?: number
 }

@@ -11,6 +11,11 @@ export function decode<T>(bytes: Uint8Array): T {
   return decodeValue(bytes, 'msgpack') as T
 }
 
+/** Most views and many commands have none, which takes one byte. */
+export function decodeArguments(bytes: Uint8Array): unknown[] {
+  return bytes.length === 1 ? [] : decode(bytes)
+}
+
 /**
  * Encodes something that a user's code has made; `what` names it in errors.
  * @throws HoldfastError INVALID_ARGUMENT, TOO_LARGE.

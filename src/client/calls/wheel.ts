@@ -11,9 +11,16 @@ export abstract class Timed {
    * Used by the wheel: neighbours in the list of a slot (`before` of the first one is the list's head), and the
    * absolute slot; 0: not armed, -1: due in the present walk.
    */
-  before: Timed | null = null
-  after: Timed | null = null
-  slot = 0
+  declare before: Timed | null
+  declare after: Timed | null
+  declare slot: number
+
+  /** Assigned, as V8 defines the fields of a class with many subclasses on a slow path. */
+  constructor() {
+    this.before = null
+    this.after = null
+    this.slot = 0
+  }
 
   abstract onDue(nowMs: number): void
 }

@@ -18,11 +18,6 @@ const DEPTH_MAX = 128
  * many times.
  */
 const PARTS_MAX = limits.valueBytesMax
-/**
- * With the u flag, complete surrogate pairs don't match. UTF-8 can't represent lone ones: they would come back as
- * U+FFFD.
- */
-const LONE_SURROGATE = /\p{Surrogate}/u
 
 /**
  * Checks that a value survives encoding unchanged. Returns it, or a copy in which some parts are replaced for the
@@ -33,8 +28,9 @@ export function fitted(value: unknown, forms: Forms): unknown {
   return new Fitting(forms).part(value)
 }
 
+/** UTF-8 can't represent them: they would come back as U+FFFD. */
 export function hasLoneSurrogate(text: string): boolean {
-  return LONE_SURROGATE.test(text)
+  return !text.isWellFormed()
 }
 
 class Fitting {
@@ -110,7 +106,8 @@ class Fitting {
     )
     if (symbol !== undefined) this.#refuse(`a property named by ${String(symbol)}`)
     let copy: object | null = null
-    for (const [name, inner] of Object.entries(value)) {
+    for (const name of Object.keys(value)) {
+      const inner = (value as Record<string, unknown>)[name]
       // msgpackr renames this property when decoding.
       if (name === '__proto__' && this.#forms.hasMore) this.#refuse('a property named __proto__')
       const fit = this.#inner(this.#text(name), inner)

@@ -37,8 +37,10 @@ export class Group {
   /** Entities take steps only while it is 'owned'. */
   phase: 'claiming' | 'owned' | 'releasing' | 'ended' = 'claiming'
   /** Entities with a step in the batch that was just committed. */
-  readonly justCommitted = new Set<Resident>()
-  readonly #open = new Set<Respond>()
+  justCommitted = new Set<Resident>()
+  /** Open requests, and the free places among them. The discarded tables of a Set would keep them from dying young. */
+  readonly #open: (Respond | null)[] = []
+  readonly #free: number[] = []
   readonly #alarms = new Map<string, { readonly atMs: number; readonly cancel: () => void }>()
   /** Entities whose alarm has come, and that are not in memory. They are loaded one by one, beside callers' reads. */
   readonly #sleepers = new Set<string>()
@@ -58,7 +60,7 @@ export class Group {
       onError: this.end,
       onCommitted: () => {
         for (const resident of this.justCommitted) if (this.phase !== 'ended') resident.onCommitted()
-        this.justCommitted.clear()
+        this.justCommitted = new Set()
       },
     })
   }
@@ -86,14 +88,17 @@ export class Group {
         ? ports.limits.exceeds('watchersMax', load.watchers + 1)
         : this.#calls > 0 && ports.limits.exceeds('groupCallsMax', this.#calls + calls)
     if (isFull || ports.limits.exceeds('hostBytesMax', load.bytes)) return respond(overloaded(request.kind))
+    const place = this.#free.pop() ?? this.#open.length
     const respondOnce = (reply: Reply) => {
-      if (!this.#open.delete(respondOnce)) return
+      if (this.#open[place] !== respondOnce) return
+      this.#open[place] = null
+      this.#free.push(place)
       this.#calls -= calls
       load.watchers -= watchers
       load.bytes -= bytes
       respond(reply)
     }
-    this.#open.add(respondOnce)
+    this.#open[place] = respondOnce
     this.#calls += calls
     load.watchers += watchers
     load.bytes += bytes
@@ -194,7 +199,7 @@ export class Group {
     for (const { cancel } of this.#alarms.values()) cancel()
     this.host.onEnded(this, error)
     const reply = unavailable(error === null ? 'the group has moved to another host' : messageOf(error))
-    for (const respond of this.#open) respond(mayHaveRun ? { ...reply, mayHaveRun } : reply)
+    for (const respond of this.#open) respond?.(mayHaveRun ? { ...reply, mayHaveRun } : reply)
   }
 
   #resident(id: string): Resident {
