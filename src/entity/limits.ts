@@ -30,7 +30,7 @@ const defaults = {
   recentCallsMs: 2_000,
   /** An idempotency key is searched among this many commits; the outcome of an older one is unknown. */
   keySearchCommitsMax: 50_000,
-  /** Logs of one kind that a host reads at the same time, but at least two per group. */
+  /** Logs that a host reads at the same time, besides one per group. */
   logReadsMax: 128,
   /** Steps kept for watchers that lag, per view and arguments. */
   feedStepsMax: 64,

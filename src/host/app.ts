@@ -52,7 +52,7 @@ class OpenApp implements App {
   readonly #settings: HandleSettings
   readonly #stops: (() => void)[] = []
   #hosting: Hosting | null = null
-  #isLeaving = false
+  #hasLeft = false
   #isStoreSilent = false
   #closed: Promise<void> | null = null
 
@@ -83,9 +83,14 @@ class OpenApp implements App {
       await Promise.all([...definitions.values()].map((each) => registerKind(ports.db, router.directory.app, each)))
       await ports.db.put(keys.apps(router.directory.app), null, { codec: 'msgpack' })
       const name = `h-${randomName(ports.random, 12)}`
-      const inbound = new Inbound(ports, name, router)
-      const listener = await ports.network.listen((connection) => inbound.accept(connection))
       const owner = new Owner(ports, router, { name, definitions, onReleased: () => inbound.announce('released') })
+      const inbound: Inbound = new Inbound(ports, owner, router)
+      const listener = await ports.network
+        .listen((connection) => inbound.accept(connection))
+        .catch(async (error) => {
+          await owner.close(0)
+          throw error
+        })
       this.#hosting = { owner, inbound, listener }
     }
     await this.#publish()
@@ -130,8 +135,8 @@ class OpenApp implements App {
     for (const end of context.polls) end()
     // First, as this may be the only host that can answer them.
     await context.requests.drain()
-    this.#isLeaving = true
     if (this.#hosting !== null) await this.#leave(this.#hosting)
+    this.#hasLeft = true
     for (const stop of this.#stops) stop()
     this.#router.close()
     this.#hosting?.inbound.close()
@@ -142,6 +147,7 @@ class OpenApp implements App {
     this.#router.setLocal(null)
     inbound.announce('leaving')
     await owner.close(LEAVE_MS)
+    this.#hasLeft = true
     inbound.announce('released')
     // If the row stays, it grows old.
     const key = keys.hosts(this.#router.directory.app, owner.name)
@@ -149,7 +155,7 @@ class OpenApp implements App {
   }
 
   async #publish(): Promise<void> {
-    if (this.#isLeaving || this.#hosting === null) return
+    if (this.#hasLeft || this.#hosting === null) return
     const { owner, listener } = this.#hosting
     const runs = [...owner.definitions.values()].map(({ kind, shape }) => ({ kind, shape }))
     const sizes = { groups: owner.groups.size, residents: owner.memory.residents }
@@ -159,7 +165,7 @@ class OpenApp implements App {
   /** The next one does not wait for the read, which may queue behind loads: a host that takes over would seem gone. */
   async #heartbeat(): Promise<void> {
     await this.#publish()
-    if (this.#isLeaving) return
+    if (this.#hasLeft) return
     this.#router.directory.refresh().then(
       () => {
         this.#isStoreSilent = false
@@ -169,7 +175,7 @@ class OpenApp implements App {
   }
 
   #warnOnce(error: unknown): void {
-    if (this.#isStoreSilent || this.#isLeaving) return
+    if (this.#isStoreSilent || this.#hasLeft) return
     this.#isStoreSilent = true
     this.#ports.logger.log('warn', `the app ${this.#router.directory.app} can't reach the store: ${messageOf(error)}`)
   }

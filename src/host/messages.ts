@@ -75,9 +75,12 @@ export type Respond = (reply: Reply) => void
 export type Envelope =
   /** First on a connection. `to` tells a host from a later one at the same address; `from`: the sender, if a host. */
   | readonly ['hello', protocol: number, to: string, from: string | null]
-  | readonly ['request', number: number, request: Request, shape: number]
+  /** `needs`: the lowest shape that can serve it; or 'owned': only if the host has the group, which it is handing on. */
+  | readonly ['request', number: number, request: Request, needs: number | 'owned']
+  /** Is answered once the host no longer serves the group. */
+  | readonly ['release', number: number, kind: string, group: number]
   | readonly ['reply', number: number, reply: Reply]
-  /** 'released': the host has handed groups on. 'leaving': it takes no more requests. */
+  /** 'released': the host has handed groups on. 'leaving': it takes no more groups. */
   | readonly ['ping' | 'pong' | 'released' | 'leaving']
 
 export function failure({ code, message }: { code: ErrorCode; message: string }): Failure {

@@ -1,5 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { applyPatch, check, entity } from '../../src/app/index.js'
+import type { Version } from '../../src/base/ids.js'
+import { versionMs } from '../../src/base/version.js'
 import { type Commit, type EntityKey, groupNumber, keys } from '../../src/entity/rows.js'
 import { readListing } from '../../src/host/routing/directory.js'
 import type { SimulatedHost } from '../../src/testing/index.js'
@@ -25,6 +27,29 @@ describe('calls run once and in order, and wait', () => {
       expect(await Promise.all(calls)).toEqual(ids.map(() => upTo(5)))
       expect(await Promise.all(ids.map((id) => app.entity(List, id).add(6)))).toEqual(ids.map(() => 6))
       expect(cluster.clock.now() - beganMs).toBeLessThan(limitMs)
+    }),
+  )
+})
+
+describe('groups move one after the other, and are served meanwhile', () => {
+  it.each(['joins', 'leaves'])('if a host %s', (change) =>
+    scenario({ hosts: change === 'joins' ? 1 : 2, runs }, async ({ app, cluster, hosts }) => {
+      const many = upTo(320).map(String)
+      const lookAll = () => Promise.all(many.map((id) => app.entity(List, id).look('items')))
+      const heads = () => Promise.all(upTo(16).map((n) => cluster.db.getEntry(keys.head(['test', 'list', n - 1]))))
+      await cluster.clock.sleep(100)
+      await lookAll()
+      const beganMs = cluster.clock.now()
+      const changed = change === 'joins' ? cluster.host({ app: 'test', runs }) : hosts[0]!.close()
+      for (const _ of upTo(20)) {
+        await cluster.clock.sleep(100)
+        const askedMs = cluster.clock.now()
+        await lookAll()
+        expect(cluster.clock.now() - askedMs).toBeLessThan(100)
+      }
+      await changed
+      const claimsMs = (await heads()).map((head) => versionMs(head!.version as Version)).filter((ms) => ms > beganMs)
+      expect(Math.max(...claimsMs) - Math.min(...claimsMs)).toBeGreaterThan(400)
     }),
   )
 })

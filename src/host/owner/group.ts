@@ -16,7 +16,7 @@ export interface GroupHost {
   readonly ports: AppPorts
   readonly router: Router
   /** What waits in all groups together. */
-  readonly load: { bytes: number; watchers: number; viewBytes: number }
+  readonly load: { bytes: number; watchers: number; viewBytes: number; reads: number }
   readonly slice: TimeSlice
   readonly confirmations: Confirmations
   trimSoon(entity: EntityKey, beforeMs: number): void
@@ -45,6 +45,8 @@ export class Group {
   /** Entities whose alarm has come, and that are not in memory. They are loaded one by one, beside callers' reads. */
   readonly #sleepers = new Set<string>()
   readonly #reads: (() => void)[] = []
+  /** Loads that only watchers wait for, by id. They come last: nothing has happened to those entities. */
+  readonly #idleLoads = new Map<string, () => void>()
   #readsOpen = 0
   #isWaking = false
   #calls = 0
@@ -103,7 +105,7 @@ export class Group {
     load.watchers += watchers
     load.bytes += bytes
     try {
-      this.#resident(request.id).serve(request, respondOnce)
+      this.#resident(request.id, watchers > 0).serve(request, respondOnce)
     } catch (error) {
       this.end(error)
     }
@@ -125,21 +127,28 @@ export class Group {
    * Reads from the store, a few reads at a time, and only once the claim is acknowledged: until then the previous owner
    * may add commits. No callback is called once the group is no longer owned.
    */
-  read<T>(read: () => Promise<T>, then: { done(value: T): void; failed(error: unknown): void }): void {
+  read<T>(
+    read: () => Promise<T>,
+    then: { done(value: T): void; failed(error: unknown): void },
+    idleLoadOf?: string,
+  ): void {
     const isOwned = () => this.phase === 'owned'
     const finish = (action: () => void) => {
       this.#readsOpen--
+      this.host.load.reads--
       this.#startReads()
       if (isOwned()) action()
     }
-    this.#reads.push(() => {
+    const start = () => {
       persist(this.host.ports, isOwned, read)
         .then(
           (value) => finish(() => then.done(value)),
           (error) => finish(() => then.failed(error)),
         )
         .catch(this.end)
-    })
+    }
+    if (idleLoadOf === undefined) this.#reads.push(start)
+    else this.#idleLoads.set(idleLoadOf, start)
     this.#startReads()
   }
 
@@ -202,22 +211,31 @@ export class Group {
     for (const respond of this.#open) respond?.(mayHaveRun ? { ...reply, mayHaveRun } : reply)
   }
 
-  #resident(id: string): Resident {
+  #resident(id: string, isForWatcher: boolean): Resident {
+    if (!isForWatcher && this.#idleLoads.size > 0) this.#hurry(id)
     let resident = this.residents.get(id)
     if (resident === undefined) {
-      resident = new Resident(this, id)
+      resident = new Resident(this, id, isForWatcher)
       this.residents.set(id, resident)
       this.host.onGrown(1, 0)
     }
     return resident
   }
 
-  /** The bound is divided among the groups, so that a range without a leader holds up only its own. */
+  #hurry(id: string): void {
+    const start = this.#idleLoads.get(id)
+    if (this.#idleLoads.delete(id)) this.#reads.push(start!)
+  }
+
+  /** Each group may always have one read open, so that a range without a leader holds up only its own. */
   #startReads(): void {
-    const { limits } = this.host.ports
-    while (this.phase === 'owned' && this.#reads.length > 0) {
-      if (this.#readsOpen >= 2 && limits.exceeds('logReadsMax', this.#readsOpen * this.definition.groups)) return
+    const { load, ports } = this.host
+    while (this.phase === 'owned' && this.#reads.length + this.#idleLoads.size > 0) {
+      // The more a group has, the more it leaves to the others.
+      if (this.#readsOpen > 0 && ports.limits.exceeds('logReadsMax', load.reads + 4 * this.#readsOpen)) return
+      if (this.#reads.length === 0) this.#hurry(this.#idleLoads.keys().next().value!)
       this.#readsOpen++
+      load.reads++
       this.#reads.shift()!()
     }
   }
@@ -229,7 +247,7 @@ export class Group {
       this.#sleepers.delete(id)
       if (this.residents.has(id)) continue
       this.#isWaking = true
-      this.#resident(id).whenLoaded(() => {
+      this.#resident(id, false).whenLoaded(() => {
         this.#isWaking = false
         this.#wakeNext()
       })

@@ -1,8 +1,8 @@
 import type { Definition } from '../../entity/definition.js'
 import { messageOf } from '../../entity/outcome.js'
-import { type EntityKey, type GroupKey, type Head, nameOf } from '../../entity/rows.js'
+import { type EntityKey, type GroupKey, groupNumber, type Head, nameOf } from '../../entity/rows.js'
 import { trimLog } from '../log.js'
-import type { Request, Respond } from '../messages.js'
+import { type Request, type Respond, unavailable } from '../messages.js'
 import type { AppPorts } from '../ports.js'
 import { Link } from '../routing/link.js'
 import type { LocalHost, Router } from '../routing/router.js'
@@ -10,6 +10,7 @@ import { backoffMs, coalesced, every } from '../timing.js'
 import { Confirmations } from './confirmations.js'
 import { Fenced } from './fence.js'
 import { Group, type GroupHost, wakeRows } from './group.js'
+import { Arrival, Departures } from './handover.js'
 import { Memory } from './memory.js'
 import { TimeSlice } from './time-slice.js'
 
@@ -25,6 +26,8 @@ interface Slot {
   readonly definition: Definition
   readonly key: GroupKey
   group: Group | null
+  /** Before there is a `group`. */
+  arrival: Arrival | null
   /** Claims lost in a row, when the last was, and when the next may be made. */
   losses: number
   lostMs: number
@@ -39,12 +42,13 @@ export class Owner implements LocalHost, GroupHost {
   readonly definitions: ReadonlyMap<string, Definition>
   readonly ports: AppPorts
   readonly router: Router
-  readonly load = { bytes: 0, watchers: 0, viewBytes: 0 }
+  readonly load = { bytes: 0, watchers: 0, viewBytes: 0, reads: 0 }
   readonly slice: TimeSlice
   readonly groups = new Set<Group>()
   readonly memory: Memory
   readonly confirmations: Confirmations
   readonly #slots = new Map<string, readonly Slot[]>()
+  readonly #departures: Departures
   readonly #onReleased: () => void
   readonly #stops: (() => void)[]
   /** Groups whose heads have to be looked at; `#patrol` takes them. */
@@ -67,12 +71,13 @@ export class Owner implements LocalHost, GroupHost {
     this.definitions = definitions
     this.#onReleased = onReleased
     this.confirmations = new Confirmations(ports, router.directory.app)
+    this.#departures = new Departures(ports.clock)
     this.slice = new TimeSlice(ports.clock)
     this.memory = new Memory(ports, this.groups)
     for (const [kind, definition] of definitions) {
       const slots = Array.from({ length: definition.groups }, (_, number): Slot => {
         const key = [router.directory.app, kind, number] as const
-        return { definition, key, group: null, losses: 0, lostMs: 0, claimableMs: 0, quietAt: null }
+        return { definition, key, group: null, arrival: null, losses: 0, lostMs: 0, claimableMs: 0, quietAt: null }
       })
       this.#slots.set(kind, slots)
     }
@@ -85,6 +90,19 @@ export class Owner implements LocalHost, GroupHost {
 
   serve(request: Request, group: number, respond: Respond): void {
     this.#claimed(this.#slots.get(request.kind)![group]!).serve(request, respond)
+  }
+
+  serveOwned(request: Request, respond: Respond): void {
+    const slots = this.#slots.get(request.kind)
+    const group = slots?.[groupNumber(request.id, slots.length)]?.group
+    if (group?.phase === 'owned') group.serve(request, respond)
+    else respond(unavailable('the group is moving to another host'))
+  }
+
+  release(kind: string, number: number, done: () => void): void {
+    const group = this.#slots.get(kind)?.[number]?.group
+    if (group) this.#departures.add(group, done)
+    else done()
   }
 
   readonly onPlacementChanged: () => void = () => void this.#rebalance()
@@ -125,6 +143,8 @@ export class Owner implements LocalHost, GroupHost {
 
   /** Releases all groups; those whose last batch is not back within `withinMs` are dropped. */
   async close(withinMs: number): Promise<void> {
+    const moving = [...this.groups].filter((group) => this.#hasSuccessor(group))
+    await Promise.all(moving.map((group) => new Promise<void>((resolve) => this.#departures.add(group, resolve))))
     this.#isClosed = true
     this.confirmations.isClosed = true
     for (const stop of this.#stops) stop()
@@ -140,20 +160,26 @@ export class Owner implements LocalHost, GroupHost {
     cancel()
   }
 
-  #claimed(slot: Slot): Group {
-    if (slot.group === null) {
+  #claimed(slot: Slot): Group | Arrival {
+    if (slot.group !== null) return slot.group
+    slot.arrival ??= new Arrival(this, slot.key, () => {
+      slot.arrival = null
+      if (this.router.hostOf(slot.key[1], slot.key[2]) !== this) return null
       slot.group = new Group(this, slot.definition, slot.key, `${this.name}.${++this.#claims}`)
       slot.group.claim(Math.max(0, slot.claimableMs - this.ports.clock.monotonicMs()))
       this.groups.add(slot.group)
-    }
-    return slot.group
+      return slot.group
+    })
+    return slot.arrival
+  }
+
+  #hasSuccessor({ key }: Group): boolean {
+    const host = this.router.hostOf(key[1], key[2])
+    return host instanceof Link && host.state === 'up'
   }
 
   readonly #rebalance = coalesced(async () => {
-    for (const group of this.groups) {
-      const host = this.router.hostOf(group.key[1], group.key[2])
-      if (host instanceof Link && host.state === 'up') group.release()
-    }
+    for (const group of this.groups) if (this.#hasSuccessor(group)) this.#departures.add(group)
     for (const slots of this.#slots.values()) for (const slot of slots) this.#unchecked.add(slot)
     void this.#patrol()
   })
@@ -189,7 +215,7 @@ export class Owner implements LocalHost, GroupHost {
       return void this.#unchecked.add(slot)
     }
     const isMine = () => this.router.hostOf(kind, number) === this
-    if (!isMine() || slot.quietAt === head.n) return
+    if (!isMine() || slot.arrival !== null || slot.quietAt === head.n) return
     for await (const _ of wakeRows(this, slot.key, 1)) return void (isMine() && this.#claimed(slot))
     slot.quietAt = head.n
   }

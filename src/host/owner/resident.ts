@@ -61,10 +61,10 @@ export class Resident {
   /** The commit of the last timer that fired. */
   #fired = 0
 
-  constructor(group: Group, id: string) {
+  constructor(group: Group, id: string, isForWatcher: boolean) {
     this.group = group
     this.key = { group: group.key, id }
-    this.#read()
+    this.#read(isForWatcher)
   }
 
   /** Whether it may leave memory. With rows that are not committed it must not: the next load would miss them. */
@@ -184,7 +184,7 @@ export class Resident {
     this.group.commits.afterAll(() => this.#read())
   }
 
-  #read(): void {
+  #read(isForWatcher = false): void {
     this.#waiting ??= []
     const finish = (problem: Failure | null) => {
       const waiting = this.#waiting!
@@ -193,10 +193,11 @@ export class Resident {
       this.attend()
       for (const action of waiting) this.whenLoaded(action)
     }
-    this.group.read(() => readTail(this.group.host.ports.db, this.key), {
-      done: (stored) => finish(this.#install(stored)),
-      failed: (error) => finish(failureOf(error)),
-    })
+    const then = {
+      done: (stored: Stored) => finish(this.#install(stored)),
+      failed: (error: unknown) => finish(failureOf(error)),
+    }
+    this.group.read(() => readTail(this.group.host.ports.db, this.key), then, isForWatcher ? this.key.id : undefined)
   }
 
   /** Returns why the entity can't run, or null. */

@@ -1,8 +1,8 @@
 import { shown } from '../../base/arguments.js'
-import { type Envelope, isRequest, PROTOCOL, replyBytes } from '../messages.js'
+import { type Envelope, isRequest, PROTOCOL, type Respond, replyBytes } from '../messages.js'
 import type { AppPorts, HostConnection, HostConnectionEvents } from '../ports.js'
 import { Channel } from './channel.js'
-import type { Router } from './router.js'
+import type { LocalHost, Router } from './router.js'
 
 /** A caller pings at every beat. */
 const SILENT_BEATS_MAX = 150
@@ -10,15 +10,15 @@ const SILENT_BEATS_MAX = 150
 /** The connections that callers and other hosts have made to this host. */
 export class Inbound {
   readonly #ports: AppPorts
-  readonly #name: string
+  readonly #host: LocalHost
   readonly #router: Router
   /** Each with whether it has said hello. */
   readonly #channels = new Map<Channel, boolean>()
   #isLeaving = false
 
-  constructor(ports: AppPorts, name: string, router: Router) {
+  constructor(ports: AppPorts, host: LocalHost, router: Router) {
     this.#ports = ports
-    this.#name = name
+    this.#host = host
     this.#router = router
   }
 
@@ -48,16 +48,21 @@ export class Inbound {
     if (envelope[0] === 'hello') {
       const [, protocol, to, from] = envelope
       if (protocol !== PROTOCOL) throw new Error(`its protocol is ${shown(protocol)}; expected ${PROTOCOL}`)
-      if (to !== this.#name || this.#isLeaving) return channel.close('the host is gone')
+      if (to !== this.#host.name || this.#isLeaving) return channel.close('the host is gone')
       this.#channels.set(channel, true)
       if (from !== null) this.#router.heardOf(from)
       channel.send(['pong'])
     } else if (this.#channels.get(channel) !== true) throw new Error('it did not begin with hello')
     else if (envelope[0] === 'ping') channel.send(['pong'])
     else if (envelope[0] === 'request') {
-      const [, number, request, shape] = envelope
+      const [, number, request, needs] = envelope
       if (!isRequest(request)) throw new Error('it has a malformed request')
-      this.#router.receive(request, shape, (reply) => channel.send(['reply', number, reply], replyBytes(reply)))
+      const respond: Respond = (reply) => channel.send(['reply', number, reply], replyBytes(reply))
+      if (needs === 'owned') this.#host.serveOwned(request, respond)
+      else this.#router.receive(request, needs, respond)
+    } else if (envelope[0] === 'release') {
+      const [, number, kind, group] = envelope
+      this.#host.release(kind, group, () => channel.send(['reply', number, { is: 'outcomes', outcomes: [] }]))
     }
   }
 }

@@ -1,3 +1,4 @@
+import type { GroupKey } from '../../entity/rows.js'
 import { type Envelope, PROTOCOL, type Request, type Respond, requestBytes, unavailable } from '../messages.js'
 import type { AppPorts } from '../ports.js'
 import { Channel } from './channel.js'
@@ -32,13 +33,19 @@ export class Link {
     this.#dial()
   }
 
-  /** Not while it is down. */
-  send(request: Request, shape: number, respond: Respond): void {
-    const number = ++this.#requests
-    this.#open.set(number, respond)
-    const send = () => this.#channel?.send(['request', number, request, shape], requestBytes(request))
-    if (this.state === 'up') send()
-    else this.#unsent.push(send)
+  /** Whether requests may be sent. A host that leaves is down, but still serves the groups that it has. */
+  get isAnswering(): boolean {
+    if (this.state !== 'down') return true
+    return this.#isLeaving && this.#channel !== null && this.#channel.silentBeats < SILENT_BEATS_MAX
+  }
+
+  send(request: Request, needs: number | 'owned', respond: Respond): void {
+    this.#ask(['request', ++this.#requests, request, needs], requestBytes(request), respond)
+  }
+
+  /** Calls `done` once the host has released the group, or does not answer. */
+  askToRelease([, kind, group]: GroupKey, done: () => void): void {
+    this.#ask(['release', ++this.#requests, kind, group], 2 * kind.length, done)
   }
 
   beat(): void {
@@ -53,12 +60,19 @@ export class Link {
     this.#channel?.close('the connection was closed')
   }
 
+  #ask(envelope: Envelope, bytes: number, respond: Respond): void {
+    this.#open.set(this.#requests, respond)
+    if (this.state === 'new') this.#unsent.push(() => this.#channel?.send(envelope, bytes))
+    else this.#channel?.send(envelope, bytes)
+  }
+
   #dial(): void {
     const { address, to, from } = this.#ends
     this.#channel = new Channel(this.#ports, address, {
       onEnvelope: (envelope) => this.#take(envelope),
       onClose: (reason) => {
         this.#channel = null
+        this.#isLeaving = false
         this.#fail(reason)
       },
     })

@@ -12,6 +12,9 @@ export interface LocalHost {
   readonly name: string
   readonly definitions: ReadonlyMap<string, Definition>
   serve(request: Request, group: number, respond: Respond): void
+  /** For a group that it is handing on: fails unless it still has it. */
+  serveOwned(request: Request, respond: Respond): void
+  release(kind: string, group: number, done: () => void): void
   /** Groups may belong to other hosts than before. */
   onPlacementChanged(): void
 }
@@ -95,6 +98,12 @@ export class Router {
     if (local !== null && (local.definitions.get(kind)?.shape ?? 0) >= needed) hosts.push([local.name, local])
     const weight = (name: string) => hash(`${name}/${kind}/${group}`)
     return hosts.sort(([a], [b]) => weight(b) - weight(a) || (a < b ? -1 : 1)).map(([, host]) => host)
+  }
+
+  /** The link to another host, if that takes requests. */
+  answering(name: string): Link | null {
+    const link = this.#links.get(name)
+    return link?.isAnswering ? link : null
   }
 
   raiseShape(kind: string, group: number, shape: number): void {

@@ -1,0 +1,90 @@
+/**
+ * Groups move between living hosts one after the other. If all moved at once, each entity would wait for the loads of
+ * all others. None of this is needed for safety: whenever it fails, the new host claims the group, which fences the old.
+ */
+import type { Clock } from '../../base/ports.js'
+import { type GroupKey, type Head, keys } from '../../entity/rows.js'
+import { type Request, type Respond, unavailable } from '../messages.js'
+import type { Link } from '../routing/link.js'
+import type { Group, GroupHost } from './group.js'
+
+/** The time that the next host gets for loading one entity, unless all groups together would take longer than this. */
+const MS_PER_ENTITY = 8
+const TOTAL_MS_MAX = 5_000
+const READ_HEAD = { deadlineMs: 500 }
+
+/** The groups that this host is going to release. It serves each until its turn. */
+export class Departures {
+  readonly #clock: Clock
+  /** With what waits for their turn. */
+  readonly #queue = new Map<Group, (() => void)[]>()
+  /** When the queue should be empty; null: nothing is being released. */
+  #endMs: number | null = null
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  add(group: Group, onReleased: () => void = () => {}): void {
+    if (group.phase !== 'owned') {
+      group.release()
+      return onReleased()
+    }
+    if (this.#queue.get(group)?.push(onReleased) === undefined) this.#queue.set(group, [onReleased])
+    if (this.#endMs !== null) return
+    this.#endMs = this.#clock.monotonicMs() + TOTAL_MS_MAX
+    this.#clock.defer(() => this.#releaseNext())
+  }
+
+  #releaseNext(): void {
+    const [next] = this.#queue
+    if (next === undefined) {
+      this.#endMs = null
+      return
+    }
+    const [group, waiting] = next
+    const leftMs = Math.max(0, this.#endMs! - this.#clock.monotonicMs())
+    const pauseMs = Math.min(group.residents.size * MS_PER_ENTITY, leftMs / this.#queue.size)
+    this.#queue.delete(group)
+    group.release()
+    for (const action of waiting) action()
+    this.#clock.setTimer(this.#queue.size === 0 ? 0 : pauseMs, () => this.#releaseNext())
+  }
+}
+
+/** A group that this host is going to claim. As long as its owner answers and has not released it, requests go there. */
+export class Arrival {
+  readonly #claim: () => Group | null
+  #owner: Link | null = null
+  readonly #waiting: [Request, Respond][] = []
+  #isOver = false
+
+  /** `claim` is called once; it returns null if the group no longer belongs here. */
+  constructor({ ports, router }: GroupHost, key: GroupKey, claim: () => Group | null) {
+    this.#claim = claim
+    ports.db.get<Head>(keys.head(key), READ_HEAD).then((head) => {
+      this.#owner = head === undefined ? null : router.answering(head.by.slice(0, head.by.lastIndexOf('.')))
+      if (this.#owner === null) return this.#end()
+      this.#owner.askToRelease(key, this.#end)
+      for (const [request, respond] of this.#waiting.splice(0)) this.serve(request, respond)
+    }, this.#end)
+  }
+
+  serve(request: Request, respond: Respond): void {
+    if (this.#owner === null) return void this.#waiting.push([request, respond])
+    this.#owner.send(request, 'owned', (reply) => {
+      if (reply.is === 'failure' && reply.code === 'UNAVAILABLE') this.#end()
+      respond(reply)
+    })
+  }
+
+  readonly #end = (): void => {
+    if (this.#isOver) return
+    this.#isOver = true
+    const group = this.#claim()
+    for (const [request, respond] of this.#waiting.splice(0)) {
+      if (group === null || group.phase === 'ended') respond(unavailable('the group is moving to another host'))
+      else group.serve(request, respond)
+    }
+  }
+}
