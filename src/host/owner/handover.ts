@@ -8,9 +8,11 @@ import { type Request, type Respond, unavailable } from '../messages.js'
 import type { Link } from '../routing/link.js'
 import type { Group, GroupHost } from './group.js'
 
-/** The time that the next host gets for loading one entity, unless all groups together would take longer than this. */
-const MS_PER_ENTITY = 8
-const TOTAL_MS_MAX = 5_000
+/** The time that the next host gets for each entity of a group; it may have just started, and be slow. */
+const MS_PER_ENTITY = 20
+/** The time for all groups together. A host that stops has to be done before its supervisor kills it. */
+const TOTAL_MS = { staying: 12_000, leaving: 5_000 }
+const PAUSE_MS_MAX = 1_500
 const READ_HEAD = { deadlineMs: 500 }
 
 /** The groups that this host is going to release. It serves each until its turn. */
@@ -32,8 +34,15 @@ export class Departures {
     }
     if (this.#queue.get(group)?.push(onReleased) === undefined) this.#queue.set(group, [onReleased])
     if (this.#endMs !== null) return
-    this.#endMs = this.#clock.monotonicMs() + TOTAL_MS_MAX
+    this.#endMs = this.#clock.monotonicMs() + TOTAL_MS.staying
     this.#clock.defer(() => this.#releaseNext())
+  }
+
+  /** Resolves once all these groups are released. */
+  async leave(groups: readonly Group[]): Promise<void> {
+    const released = groups.map((group) => new Promise<void>((resolve) => this.add(group, resolve)))
+    if (this.#endMs !== null) this.#endMs = Math.min(this.#endMs, this.#clock.monotonicMs() + TOTAL_MS.leaving)
+    await Promise.all(released)
   }
 
   #releaseNext(): void {
@@ -44,7 +53,7 @@ export class Departures {
     }
     const [group, waiting] = next
     const leftMs = Math.max(0, this.#endMs! - this.#clock.monotonicMs())
-    const pauseMs = Math.min(group.residents.size * MS_PER_ENTITY, leftMs / this.#queue.size)
+    const pauseMs = Math.min(group.residents.size * MS_PER_ENTITY, leftMs / this.#queue.size, PAUSE_MS_MAX)
     this.#queue.delete(group)
     group.release()
     for (const action of waiting) action()

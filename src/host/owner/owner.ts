@@ -143,8 +143,7 @@ export class Owner implements LocalHost, GroupHost {
 
   /** Releases all groups; those whose last batch is not back within `withinMs` are dropped. */
   async close(withinMs: number): Promise<void> {
-    const moving = [...this.groups].filter((group) => this.#hasSuccessor(group))
-    await Promise.all(moving.map((group) => new Promise<void>((resolve) => this.#departures.add(group, resolve))))
+    await this.#departures.leave([...this.groups].filter((group) => this.#hasSuccessor(group)))
     this.#isClosed = true
     this.confirmations.isClosed = true
     for (const stop of this.#stops) stop()
