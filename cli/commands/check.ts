@@ -15,7 +15,7 @@ export function checkCommand(context: Context): Command {
   return new Command('check')
     .description('check the stored entities of an app')
     .argument('<app>', 'the name of the app')
-    .option('--runs <files>', 'modules that export its entities, separated by commas', commaList)
+    .option('--runs <files>', 'JavaScript modules that export its entities, separated by commas', commaList)
     .addOption(endpointOption())
     .addOption(deadlineOption())
     .addOption(jsonOption())
@@ -23,12 +23,14 @@ export function checkCommand(context: Context): Command {
       'after',
       `
 Reads all history, also while the app runs: logs have no gaps, no call ran twice, no timer early, and
-all that is owed will be found. With --runs, also that snapshots follow from the events. Warns of
-parked entities and of messages that were set aside. Exits with 1 if there are problems.
+all that is owed will be found. With --runs, also that each snapshot follows from the one before and
+the events between. Warns of parked entities, and of messages that are stuck or were set aside.
+Exits with 1 if there are problems.
 
 Examples:
   holdfast check game
-  holdfast check game --runs dist/table.js,dist/wallet.js`,
+  holdfast check game --runs dist/table.js,dist/wallet.js
+  NODE_OPTIONS='--import tsx' holdfast check game --runs table.ts`,
     )
     .action(async (app: string, options: ClusterOptions & { runs?: string[] }) => {
       const runs = await Promise.all((options.runs ?? []).map(load))
@@ -52,6 +54,7 @@ async function load(file: string): Promise<object> {
   try {
     return await import(pathToFileURL(file).href)
   } catch (error) {
-    throw new HoldfastError('INVALID_ARGUMENT', `${file} of --runs can't be loaded: ${messageOf(error)}`)
+    const advice = file.endsWith('.ts') ? "; compile it, or set NODE_OPTIONS='--import tsx'" : ''
+    throw new HoldfastError('INVALID_ARGUMENT', `${file} of --runs can't be loaded: ${messageOf(error)}${advice}`)
   }
 }

@@ -102,6 +102,9 @@ export interface HostRow {
 
 export interface KindRow {
   readonly groups: number
+  /** The highest shape that a host has run, and the names of its fields, events and timers. */
+  readonly shape: number
+  readonly parts: readonly string[]
 }
 
 /** A row to put, with its encoded value, or to delete (null). */

@@ -15,6 +15,7 @@ interface Subject {
   readonly n: number
 }
 
+const IN_PLACE = 'it returned a new state, which would be dropped; change the state in place'
 /** A thousand years. */
 const TIMER_MS_MAX = 1_000 * 365 * 86_400_000
 
@@ -60,7 +61,8 @@ export class OpenTurn {
     commit.events.push(decode(bytes))
     try {
       // A copy of its own: the reducer may keep it in the state, where the next event changes it.
-      synchronous('it', reducer(state, decode<StoredEvent>(bytes)[1]))
+      const result = synchronous('it', reducer(state, decode<StoredEvent>(bytes)[1]))
+      if (isNewState(result, state as object)) throw new HoldfastError('COMMAND_FAILED', IN_PLACE)
     } catch (error) {
       const message = `the reducer ${name} failed: ${messageOf(error)}`
       this.#reducerError = new HoldfastError('COMMAND_FAILED', message, { cause: error })
@@ -98,4 +100,11 @@ export class OpenTurn {
     if (!this.#isOver) return this.#commit
     throw new HoldfastError('COMMAND_FAILED', 'this turn is over: use it only until its handler returns')
   }
+}
+
+/** As reducers of Redux return it. Other results are harmless: an arrow function returns its last assignment. */
+function isNewState(result: unknown, state: object): boolean {
+  if (typeof result !== 'object' || result === null || result === state || Array.isArray(state)) return false
+  const fields = Object.keys(state)
+  return fields.length > 0 && fields.every((field) => field in result) && !Object.values(state).includes(result)
 }

@@ -8,7 +8,8 @@ import { Requests } from './caller/requests.js'
 import type { Target } from './messages.js'
 import { Owner } from './owner/owner.js'
 import type { AppPorts, HostListener } from './ports.js'
-import { HEARTBEAT_MS, registerKind } from './routing/directory.js'
+import { registerKind } from './register.js'
+import { HEARTBEAT_MS } from './routing/directory.js'
 import { Inbound } from './routing/inbound.js'
 import { BEAT_MS } from './routing/link.js'
 import { Router } from './routing/router.js'
@@ -80,7 +81,7 @@ class OpenApp implements App {
     const ports = this.#ports
     const router = this.#router
     if (definitions.size > 0) {
-      await Promise.all([...definitions.values()].map((each) => registerKind(ports.db, router.directory.app, each)))
+      await Promise.all([...definitions.values()].map((each) => registerKind(ports, router.directory.app, each)))
       await ports.db.put(keys.apps(router.directory.app), null, { codec: 'msgpack' })
       const name = `h-${randomName(ports.random, 12)}`
       const owner = new Owner(ports, router, { name, definitions, onReleased: () => inbound.announce('released') })

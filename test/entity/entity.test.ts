@@ -58,6 +58,7 @@ describe('an entity alone', () => {
         counted: (s) => void Object.assign(s, { value: count++ }),
         mapped: (s) => void Object.assign(s, { value: new Map() }),
         shared: (s) => void Object.assign(s, { value: Array(2).fill({}) }),
+        copied: (s) => ({ ...s, value: 1 }),
         broke(s) {
           s.value = 'half'
           throw new Error('a bug')
@@ -70,6 +71,7 @@ describe('an entity alone', () => {
         count: (t) => t.emit('counted'),
         map: (t) => t.emit('mapped'),
         share: (t) => t.emit('shared'),
+        copy: (t) => t.emit('copied'),
         hide: (t) => void expect(() => t.emit('broke')).toThrow(),
       },
     },
@@ -80,6 +82,7 @@ describe('an entity alone', () => {
     ['count', /would differ at \/value/],
     ['map', /can't be stored: .*class Map/],
     ['share', /the same object at \/value\/0 and \/value\/1/],
+    ['copy', /returned a new state, which would be dropped/],
     ['hide', /the reducer broke failed: Error: a bug/],
   ] as const)('reports what would go wrong after a restart: %s', (command, expected) => {
     const careless = testEntity(Careless)

@@ -53,6 +53,9 @@ describe('an entity is parked', () => {
       await app.entity(List, 'a').ring('bomb', 0)
       await cluster.clock.sleep(16_000)
       expect((await check(cluster.db, 'test')).warnings).toEqual([expect.stringMatching(/list\/a: parked: .*bang/)])
+      await app.entity(List, 'b').tell('a', 'add', [1])
+      await cluster.clock.sleep(22_000)
+      expect((await check(cluster.db, 'test')).warnings.join()).toMatch(/add to list\/a of commit 1 is not delivered/)
     }))
 
   it('as long as its host does not know one of its events', () =>
@@ -97,6 +100,13 @@ describe('an error says what to do', () => {
 })
 
 describe('a host', () => {
+  it('warns of a new field under the old shape', () =>
+    scenario({}, async ({ cluster }) => {
+      const model = { groups: 4, initial: () => ({ items: [], size: 0 }), events: {} }
+      const { logs } = await cluster.host({ app: 'test', runs: [entity('list', model, { commands: {} })] })
+      expect(logs).toEqual([expect.stringMatching(/^warn: list has a new field size, but still shape 1; say shape: 2/)])
+    }))
+
   it.each([3_600_000, -3_600_000])("whose clock is %i ms off keeps the cluster's time, and says so", (skewMs) =>
     scenario({}, async ({ app, cluster, hosts }) => {
       const list = app.entity(List, 'a')

@@ -8,6 +8,7 @@ import {
   groupNumber,
   type Index,
   nameOf,
+  type OwedMessage,
   type Parked,
   type RowKey,
   type SetAside,
@@ -44,11 +45,12 @@ export interface CheckResult {
   commits: number
   /** Rows that contradict each other; the first thousand. */
   readonly problems: string[]
-  /** What waits for a person: parked entities, and messages that were set aside; the first thousand. */
+  /** What waits for a person: parked entities, and messages that are stuck or were set aside; the first thousand. */
   readonly warnings: string[]
 }
 
 const LINES_MAX = 1_000
+const STUCK_MS = 20_000
 
 /**
  * Checks the rows of an app, also while it runs: logs without gaps, no call twice, no timer early or twice, snapshots
@@ -59,7 +61,8 @@ export async function check(db: Holdfast, app: string, options: CheckOptions = {
   expectName('app', app)
   expectOptions(options, { runs: 'an array or nothing', each: 'a function or nothing' })
   const definitions = definitionsIn(options.runs ?? [])
-  const { kinds } = await readListing(db, app)
+  const { kinds, hosts } = await readListing(db, app)
+  const nowMs = Math.max(0, ...[...hosts.values()].map(({ writtenMs }) => writtenMs))
   if (kinds.size === 0) throw wrongArgument('app', app, 'the name of an app that a host has opened')
   const result: CheckResult = { entities: 0, commits: 0, problems: [], warnings: [] }
   let group = null as GroupCheck | null
@@ -71,7 +74,7 @@ export async function check(db: Holdfast, app: string, options: CheckOptions = {
     if (groups === undefined) continue
     if (group?.key[1] !== kind || group.key[2] !== number) {
       group?.finish()
-      group = new GroupCheck(key, { groups, definition: definitions.get(kind), each: options.each, result })
+      group = new GroupCheck(key, { groups, definition: definitions.get(kind), each: options.each, result, nowMs })
     }
     group.take(row)
   }
@@ -81,6 +84,8 @@ export async function check(db: Holdfast, app: string, options: CheckOptions = {
 
 interface Context extends Pick<CheckOptions, 'each'> {
   readonly groups: number
+  /** When a host last reported. */
+  readonly nowMs: number
   readonly definition: Definition | undefined
   readonly result: CheckResult
 }
@@ -129,8 +134,7 @@ class GroupCheck {
       this.#wakes.set(id, rest[0] as number)
     } else if (index === 'aside') {
       const { message, outcome } = value as SetAside
-      const what = `${message.name} to ${message.kind}/${message.to} of commit ${message.n}`
-      this.#note('warnings', id, `the message ${what} was set aside: ${Object.values(outcome).join(': ')}`)
+      this.#note('warnings', id, `${describe(message)} was set aside: ${Object.values(outcome).join(': ')}`)
     }
   }
 
@@ -159,6 +163,10 @@ class GroupCheck {
     if (!this.#listed.delete(id)) report('it is missing from the index')
     if (firstMs !== null && (wake === null || wake > firstMs)) report('no wake row comes before what it owes')
     else if (owed !== null && wake !== owed.wake) report(`its wake row is at ${wake}, but by its log at ${owed.wake}`)
+    const [oldest] = owed?.messages.values() ?? []
+    if (oldest !== undefined && this.#context.nowMs - oldest.since > STUCK_MS) {
+      this.#note('warnings', id, `${describe(oldest)} is not delivered yet; the log of its host says why`)
+    }
     result.entities++
     each?.({ kind: this.key[1], id, n, state, calls, refused, messages: [...(owed?.messages.values() ?? [])] })
   }
@@ -167,4 +175,8 @@ class GroupCheck {
     const lines = this.#context.result[list]
     if (lines.length < LINES_MAX) lines.push(`${nameOf({ group: this.key, id })}: ${text}`)
   }
+}
+
+function describe({ name, kind, to, n }: OwedMessage): string {
+  return `the message ${name} to ${kind}/${to} of commit ${n}`
 }

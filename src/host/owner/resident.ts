@@ -379,6 +379,8 @@ export class Resident {
   }
 
   #log(error: HoldfastError): void {
-    this.group.host.ports.logger.log('error', error.message, { error: error.cause })
+    let { cause } = error
+    while (cause instanceof HoldfastError && cause.cause !== undefined) cause = cause.cause
+    this.group.host.ports.logger.log('error', error.message, { error: cause })
   }
 }

@@ -1,8 +1,6 @@
-import { HoldfastError } from '../../base/errors.js'
 import type { Version } from '../../base/ids.js'
 import { versionMs } from '../../base/version.js'
 import type { Holdfast } from '../../client/types.js'
-import type { Definition } from '../../entity/definition.js'
 import { type HostRow, type KindRow, keys, type RowKey } from '../../entity/rows.js'
 import type { AppPorts } from '../ports.js'
 import { coalesced } from '../timing.js'
@@ -33,21 +31,6 @@ export async function readListing(db: Holdfast, app: string): Promise<Listing> {
     if (table === 'kinds') kinds.set(name as string, (value as KindRow).groups)
   }
   return { hosts, kinds }
-}
-
-/** @throws HoldfastError INVALID_ARGUMENT, if the kind exists with another number of groups. */
-export async function registerKind(db: Holdfast, app: string, { kind, groups }: Definition): Promise<void> {
-  const key = keys.kinds(app, kind)
-  try {
-    await db.put(key, { groups } satisfies KindRow, { ifAbsent: true, codec: 'msgpack' })
-  } catch (error) {
-    if (!(error instanceof HoldfastError) || error.code !== 'CONDITION_FAILED') throw error
-    const fixed = (await db.get<KindRow>(key))?.groups
-    if (fixed === groups) return
-    const advice = `say groups: ${fixed}, or give the app or the kind another name`
-    const problem = `${kind} of the app ${app} is stored in ${fixed} groups, not ${groups}`
-    throw new HoldfastError('INVALID_ARGUMENT', `${problem}; ${advice}`)
-  }
 }
 
 /** Which hosts are alive, and the cluster's time. Both follow from the versions of the hosts' rows, not from a clock. */

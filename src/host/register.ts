@@ -1,0 +1,44 @@
+import { HoldfastError } from '../base/errors.js'
+import type { Definition } from '../entity/definition.js'
+import { type KindRow, keys } from '../entity/rows.js'
+import type { AppPorts } from './ports.js'
+
+/**
+ * Compares a definition with what is stored about its kind, and stores it if it is the first of its shape.
+ * @throws HoldfastError INVALID_ARGUMENT, if the kind exists with another number of groups.
+ */
+export async function registerKind(ports: AppPorts, app: string, definition: Definition): Promise<void> {
+  const { kind, groups, shape } = definition
+  const key = keys.kinds(app, kind)
+  const own: KindRow = { groups, shape, parts: partsOf(definition) }
+  const entry = await ports.db.getEntry<KindRow>(key)
+  const stored = entry?.value ?? { ...own, shape: 0 }
+  if (stored.groups !== groups) {
+    const advice = `say groups: ${stored.groups}, or give the app or the kind another name`
+    const problem = `${kind} of the app ${app} is stored in ${stored.groups} groups, not ${groups}`
+    throw new HoldfastError('INVALID_ARGUMENT', `${problem}; ${advice}`)
+  }
+  const added = own.parts.filter((part) => !stored.parts.includes(part))
+  if (stored.shape === shape && added.length > 0) {
+    const advice = `say shape: ${shape + 1}, and give stored states their new fields with from: { ${shape}: (old) => … }`
+    ports.logger.log('warn', `${kind} has a new ${added.join(', ')}, but still shape ${shape}; ${advice}`)
+  }
+  if (stored.shape >= shape) return
+  try {
+    await ports.db.put(key, own, { ifVersion: entry?.version ?? 0, codec: 'msgpack' })
+  } catch (error) {
+    if (!(error instanceof HoldfastError) || error.code !== 'CONDITION_FAILED') throw error
+    await registerKind(ports, app, definition)
+  }
+}
+
+function partsOf({ initial, events, timers }: Definition): string[] {
+  const named = (what: string, names: Iterable<string>) => [...names].map((name) => `${what} ${name}`)
+  const parts = [...named('event', events.keys()), ...named('timer', timers.keys())]
+  try {
+    return [...named('field', Object.keys(initial('0') as object)), ...parts]
+  } catch {
+    // It takes only ids of a certain form.
+    return parts
+  }
+}
