@@ -80,6 +80,12 @@ describe('the examples', () => {
     expect(await end()).toBe(0)
   })
 
+  it('entities/host', async () => {
+    const { ask, end } = await startService('entities/host')
+    expect(await ask('POST', 'counter/page/add', { body: '[3]' })).toMatchObject({ status: 200, body: expect.stringMatching(/^3\s*$/) })
+    await end()
+  })
+
   it('cart', async () => {
     const { ask, end } = await startService('cart')
     await Promise.all(['apple/2', 'apple/3', 'pear'].map((what) => ask('POST', `ann/${what}`)))
