@@ -82,7 +82,10 @@ describe('the examples', () => {
 
   it('entities/host', async () => {
     const { ask, end } = await startService('entities/host')
-    expect(await ask('POST', 'counter/page/add', { body: '[3]' })).toMatchObject({ status: 200, body: expect.stringMatching(/^3\s*$/) })
+    expect(await ask('POST', 'counter/page/add', { body: '[3]' })).toMatchObject({
+      status: 200,
+      body: expect.stringMatching(/^3\s*$/),
+    })
     await end()
   })
 
