@@ -24,6 +24,8 @@ const defaults = {
   residentsMax: 100_000,
   /** The same for the size of their snapshots. */
   residentBytesMax: 256 * MiB,
+  /** States kept as objects, by the size of their snapshots. The others, unless busy, are decoded for each use. */
+  unpackedBytesMax: 16 * MiB,
   /** An entity that was not used for this long leaves memory. */
   idleMs: 60_000,
   /** Ids of calls stay in memory for once to twice this time; older ones are searched in the log. */

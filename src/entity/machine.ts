@@ -60,7 +60,6 @@ export class Machine {
   readonly definition: Definition
   readonly key: EntityKey
   readonly limits: AppLimits
-  state: unknown
   owed: Owed
   /** Number and time of the last commit, and the time of the first. */
   n = 0
@@ -70,6 +69,9 @@ export class Machine {
   isStale = false
   /** Size of the last snapshot. */
   snapshotBytes = 0
+  /** The state as objects, as bytes, or both. */
+  #state: unknown = null
+  #packed: Uint8Array | null = null
   /** Size of the commits after it; Infinity if the next step needs a snapshot anyway. */
   #commitBytes = Number.POSITIVE_INFINITY
   /** The last wake row that was deleted together with a message. */
@@ -92,6 +94,21 @@ export class Machine {
       throw new HoldfastError('PARKED', `${nameOf(key)} can't be loaded: ${messageOf(error)}. ${advice}`, {
         cause: error,
       })
+    }
+  }
+
+  get state(): unknown {
+    this.#state ??= decode(this.#packed!)
+    return this.#state
+  }
+
+  /** Keeps the state only as bytes, which take about a third of the memory, until it is needed again. */
+  pack(): void {
+    try {
+      this.#packed ??= encode(this.#state).slice()
+      this.#state = null
+    } catch {
+      // It can't be stored, which its next snapshot reports.
     }
   }
 
@@ -177,7 +194,8 @@ export class Machine {
   }
 
   #reset(): void {
-    this.state = this.#copyOfState('initial', this.definition.initial(this.key.id))
+    this.#packed = null
+    this.#state = this.#copyOfState('initial', this.definition.initial(this.key.id))
     this.owed = new Owed()
     this.isStale = false
     // Commit 1 must be possible.
@@ -192,10 +210,10 @@ export class Machine {
   #fold({ snapshot, commits, n, at, snapshotBytes, commitBytes }: Tail): void {
     const { definition } = this
     if (snapshot.shape > definition.shape) throw wrongArgument('its shape', snapshot.shape, `${definition.shape}`)
-    this.state = snapshot.state
+    this.#state = snapshot.state
     for (let shape = snapshot.shape; shape < definition.shape; shape++) {
       const convert = definition.from.get(String(shape))
-      if (convert !== undefined) this.state = this.#copyOfState(`from[${shape}]`, convert(this.state))
+      if (convert !== undefined) this.#state = this.#copyOfState(`from[${shape}]`, convert(this.state))
     }
     for (const commit of commits) {
       for (const [name, data] of commit.events ?? []) {
@@ -262,6 +280,7 @@ export class Machine {
     const n = this.n + 1
     const rows: RowWrite[] = []
     const adds = commit.events !== undefined || commit.sends !== undefined || commit.timers !== undefined
+    if (commit.events !== undefined) this.#packed = null
     this.isStale = true
     if (!isStale) {
       this.owed.apply(commit)

@@ -8,6 +8,7 @@ import { persist } from '../timing.js'
 import { Commits } from './commits.js'
 import type { Confirmations } from './confirmations.js'
 import { Fence } from './fence.js'
+import type { Memory } from './memory.js'
 import { Resident } from './resident.js'
 import type { TimeSlice } from './time-slice.js'
 
@@ -18,10 +19,9 @@ export interface GroupHost {
   /** What waits in all groups together. */
   readonly load: { bytes: number; watchers: number; viewBytes: number; reads: number }
   readonly slice: TimeSlice
+  readonly memory: Memory
   readonly confirmations: Confirmations
   trimSoon(entity: EntityKey, beforeMs: number): void
-  /** The estimated size of the entities in memory has grown. */
-  onGrown(residents: number, bytes: number): void
   /** The claim has ended; `error` is null if it was released. */
   onEnded(group: Group, error: unknown): void
 }
@@ -217,7 +217,7 @@ export class Group {
     if (resident === undefined) {
       resident = new Resident(this, id, isForWatcher)
       this.residents.set(id, resident)
-      this.host.onGrown(1, 0)
+      this.host.memory.grow(1, 0)
     }
     return resident
   }

@@ -5,6 +5,10 @@ import type { Resident } from './resident.js'
 /** Eviction sorts all entities, so it makes more room than is needed, and waits a little. */
 const KEPT_PART = 0.95
 const EVICT_AFTER_MS = 50
+/** An entity that is used in more ticks than this between two sweeps is busy. */
+const USES_MAX = 4
+/** A sweep packs idle states to make room for others, but only this part of the bound, as that takes time. */
+const PACKED_PART = 1 / 16
 
 /** Bounds the entities in the memory of a host. One that leaves has nothing to save. */
 export class Memory {
@@ -12,6 +16,10 @@ export class Memory {
   residents = 0
   #bytes = 0
   #isEvicting = false
+  #unpackedBytes = 0
+  /** A state was packed for lack of room since the last sweep. */
+  #isCrowded = false
+  #justUnpacked = new Set<Resident>()
   readonly #ports: AppPorts
   readonly #groups: ReadonlySet<Group>
 
@@ -29,16 +37,32 @@ export class Memory {
     if (this.#isEvicting) clock.setTimer(EVICT_AFTER_MS, () => this.#evictOldest())
   }
 
+  /** Its state is in use. Without room it is packed again after this tick, while its objects are cheap to collect. */
+  unpacked(resident: Resident): void {
+    if (this.#justUnpacked.size === 0) this.#ports.clock.defer(() => this.#keepOrPack())
+    this.#justUnpacked.add(resident)
+  }
+
   sweep(): void {
     const { clock, limits } = this.#ports
     const nowMs = clock.monotonicMs()
     const keptInFeeds = { bytes: 0 }
+    let bytesToPack = this.#isCrowded ? PACKED_PART * limits.unpackedBytesMax : 0
+    this.#isCrowded = false
+    this.#unpackedBytes = 0
     this.residents = 0
     this.#bytes = 0
     for (const group of this.#groups) {
       let isWatched = false
       for (const resident of group.residents.values()) {
         resident.sweep(nowMs, keptInFeeds)
+        resident.uses = 0
+        if (resident.staysUnpacked && resident.usedMs < nowMs && bytesToPack > 0) {
+          resident.staysUnpacked = false
+          resident.pack()
+          bytesToPack -= resident.bytes
+        }
+        if (resident.staysUnpacked) this.#unpackedBytes += resident.bytes
         isWatched ||= resident.isWatched
         if (resident.isIdle && limits.exceeds('idleMs', nowMs - resident.usedMs))
           group.residents.delete(resident.key.id)
@@ -47,6 +71,17 @@ export class Memory {
       // Or its watchers would wait here while another host has the group.
       if (isWatched) group.confirm(() => {})
     }
+  }
+
+  #keepOrPack(): void {
+    for (const resident of this.#justUnpacked) {
+      const isFull = this.#ports.limits.exceeds('unpackedBytesMax', this.#unpackedBytes + resident.bytes)
+      this.#isCrowded ||= isFull
+      resident.staysUnpacked = !isFull || ++resident.uses > USES_MAX
+      if (resident.staysUnpacked) this.#unpackedBytes += resident.bytes
+      else resident.pack()
+    }
+    this.#justUnpacked = new Set()
   }
 
   #evictOldest(): void {

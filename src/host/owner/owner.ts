@@ -107,10 +107,6 @@ export class Owner implements LocalHost, GroupHost {
 
   readonly onPlacementChanged: () => void = () => void this.#rebalance()
 
-  onGrown(residents: number, bytes: number): void {
-    this.memory.grow(residents, bytes)
-  }
-
   trimSoon(entity: EntityKey, beforeMs: number): void {
     // One that is dropped, or fails, is made up for after a later snapshot.
     if (this.#trims.size >= this.ports.limits.residentsMax) return

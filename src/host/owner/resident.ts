@@ -40,6 +40,9 @@ export class Resident {
   committed = 0
   /** Monotonic time of the last sweep before which it was used; Infinity: since the last one. */
   usedMs = Number.POSITIVE_INFINITY
+  /** Whether its state stays unpacked; if not, in how many ticks it was used since the last sweep. For `Memory`. */
+  staysUnpacked = false
+  uses = 0
   /** Null while it is being loaded, or if it can't run. */
   #machine: Machine | null = null
   /** Why it can't run. */
@@ -166,9 +169,14 @@ export class Resident {
     if (this.#problem !== null && this.#waiting === null && (wasUsed || this.#isSuspect)) this.#read()
   }
 
+  pack(): void {
+    this.#machine?.pack()
+  }
+
   /** Runs code of the user. */
   guard<T>(action: () => T): T {
     const { watchdog } = this.group.host.ports
+    if (!this.staysUnpacked) this.group.host.memory.unpacked(this)
     watchdog.enter(this.key)
     try {
       return action()
@@ -218,7 +226,7 @@ export class Resident {
     // Only a host that has lost the group finds other commits than those that it wrote.
     if (this.#recent !== null && this.#machine.n !== this.committed) throw new Fenced(undefined)
     this.committed = this.#machine.n
-    this.group.host.onGrown(0, this.bytes)
+    this.group.host.memory.grow(0, this.bytes)
     if (this.#recent === null) {
       const commits = tail?.commits ?? []
       this.#recent = new RecentCalls({ n: this.committed - commits.length, at: snapshotAt })

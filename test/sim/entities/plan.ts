@@ -48,6 +48,7 @@ export const smallLimits: Readonly<Record<AppLimitName, readonly number[]>> = {
   wakePeriodMs: [700, 2_000],
   keySearchCommitsMax: [2],
   entityFeedsMax: [1],
+  unpackedBytesMax: [1, 300],
 }
 
 /** With the values of production, little of what depends on these would happen in a run of seconds. */
