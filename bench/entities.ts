@@ -34,16 +34,17 @@ await runCommand(
       rounds: { value: 3, min: 0, max: 20, about: 'rounds; 0: only memory' },
       seconds: { value: 2, min: 1, max: 3, about: 'seconds per row and round' },
       residents: { value: 100_000, min: 0, max: 100_000, about: 'entities of 1 KiB in one host; 0: only rates' },
+      heap: { value: 0, min: 0, max: 4_096, about: '--max-old-space-size of that host; 0: as Node chooses' },
     },
     secondsMax: ({ rounds }) => 600 + rounds * 200,
   },
-  async ({ rounds, seconds, residents }, scope) => {
+  async ({ rounds, seconds, residents, heap }, scope) => {
     const cluster = await ProcessCluster.start()
     scope.defer('the cluster', () => cluster.stop())
     const db = await cluster.connect()
     scope.defer('the client', () => db.close())
     const missed = rounds === 0 ? [] : report(await measureRounds(db, scope, { rounds, seconds }))
-    return residents === 0 ? missed : [...missed, ...(await measureMemory(db, scope, residents))]
+    return residents === 0 ? missed : [...missed, ...(await measureMemory(db, scope, { count: residents, heap }))]
   },
 )
 
@@ -105,8 +106,12 @@ function report(rounds: readonly Round[]): string[] {
   })
 }
 
-async function measureMemory(db: Holdfast, scope: Scope, count: number): Promise<string[]> {
-  const { app, pid } = await startHost(db, scope, 'memory')
+async function measureMemory(
+  db: Holdfast,
+  scope: Scope,
+  { count, heap }: { count: number; heap: number },
+): Promise<string[]> {
+  const { app, pid } = await startHost(db, scope, 'memory', heap === 0 ? [] : [`--max-old-space-size=${heap}`])
   const memory = new MemoryWatch(() => [pid])
   scope.defer('the watch of memory', () => memory.stop())
   await forEachNumber(count, (n) => app.entity(Table, `t-${n}`).bet(10))
@@ -123,9 +128,14 @@ async function measureMemory(db: Holdfast, scope: Scope, count: number): Promise
 }
 
 /** Starts a host in a process of its own, and opens its app here as a caller. */
-async function startHost(db: Holdfast, scope: Scope, name: string): Promise<{ app: App; pid: number }> {
+async function startHost(
+  db: Holdfast,
+  scope: Scope,
+  name: string,
+  execArgv: string[] = [],
+): Promise<{ app: App; pid: number }> {
   const endpoints = (await db.cluster.status()).nodes.map(({ address }) => address).join()
-  const child = fork(new URL('./lib/betting-host.js', import.meta.url), [endpoints, name])
+  const child = fork(new URL('./lib/betting-host.js', import.meta.url), [endpoints, name], { execArgv })
   scope.defer('a host', () => child.kill('SIGKILL'))
   await once(child, 'message')
   const app = await open(db, { app: name, deadlineMs: 60_000 })
