@@ -1,11 +1,13 @@
-import { Argument, InvalidArgumentError, Option } from 'commander'
+import { Argument, type Command, InvalidArgumentError, Option } from 'commander'
 import { type App, open } from '../src/app/index.js'
 import { wrongArgument } from '../src/base/arguments.js'
 import { HoldfastError } from '../src/base/errors.js'
 import type { Holdfast } from '../src/client/index.js'
-import { readApps } from '../src/host/inspect/lists.js'
-import { readListing } from '../src/host/routing/directory.js'
-import type { ClusterOptions } from './arguments.js'
+import type { KindType } from '../src/entity/definition.js'
+import { decode } from '../src/entity/values.js'
+import { readApps, readKinds } from '../src/host/inspect/lists.js'
+import { type ClusterOptions, deadlineOption, endpointOption, jsonOption } from './arguments.js'
+import { bytesOfArgument } from './values.js'
 
 export interface AppCommandOptions extends ClusterOptions {
   readonly app?: string
@@ -16,17 +18,15 @@ export interface EntityName {
   readonly id: string
 }
 
-/** A kind as it is stored. */
-export interface StoredKind {
-  readonly app: string
-  readonly kind: string
-  readonly groups: number
-}
-
 export const appOption = (about = 'the app, if several have this kind') => new Option('--app <name>', about)
 
-export const entityArgument = () =>
-  new Argument('<kind/id>', 'the entity').argParser((text): EntityName => {
+/** Adds the options of `AppCommandOptions`. */
+export function withAppOptions(command: Command): Command {
+  return command.addOption(appOption()).addOption(endpointOption()).addOption(deadlineOption()).addOption(jsonOption())
+}
+
+export const entityArgument = (name = '<kind/id>', about = 'the entity') =>
+  new Argument(name, about).argParser((text): EntityName => {
     const [, kind, id] = /^([^/]+)\/(.+)$/s.exec(text) ?? []
     if (kind === undefined || id === undefined) throw new InvalidArgumentError('Expected KIND/ID, as in table/t-17.')
     return { kind, id }
@@ -40,17 +40,14 @@ export async function chosenApps(db: Holdfast, app: string | undefined): Promise
   throw wrongArgument('the app', app, apps.join(', ') || 'one that a host has opened, and there is none yet')
 }
 
-export async function storedKinds(db: Holdfast, options: AppCommandOptions): Promise<StoredKind[]> {
-  const found: StoredKind[] = []
-  for (const app of await chosenApps(db, options.app)) {
-    for (const [kind, groups] of (await readListing(db, app)).kinds) found.push({ app, kind, groups })
-  }
-  return found
+/** By default of any type. */
+export async function storedKinds(db: Holdfast, options: AppCommandOptions, type?: KindType) {
+  return (await readKinds(db, await chosenApps(db, options.app))).filter((kind) => kind.type === (type ?? kind.type))
 }
 
 /** @throws HoldfastError INVALID_ARGUMENT, unless exactly one of the chosen apps has the kind. */
-export async function storedKind(db: Holdfast, options: AppCommandOptions, kind: string): Promise<StoredKind> {
-  const all = await storedKinds(db, options)
+export async function storedKind(db: Holdfast, options: AppCommandOptions, kind: string, type?: KindType) {
+  const all = await storedKinds(db, options, type)
   const found = all.filter((each) => each.kind === kind)
   if (found.length === 1) return found[0]!
   if (found.length > 1) {
@@ -58,7 +55,11 @@ export async function storedKind(db: Holdfast, options: AppCommandOptions, kind:
     throw new HoldfastError('INVALID_ARGUMENT', `the apps ${apps} all have a kind ${kind}; choose one with --app`)
   }
   const kinds = [...new Set(all.map((each) => each.kind))].join(', ')
-  throw wrongArgument('the kind', kind, kinds || 'one that a host has run, and there is none yet')
+  throw wrongArgument(
+    `the ${type === undefined || type === 'entity' ? 'kind' : type}`,
+    kind,
+    kinds || 'one that a host has run, and there is none yet',
+  )
 }
 
 /** Opens an app as a caller, runs `action`, and closes the app in any case. */
@@ -73,4 +74,18 @@ export async function withApp<T>(
   } finally {
     await app.close()
   }
+}
+
+export async function serveConsole(db: Holdfast, listen: string) {
+  const { startConsole } = await import('../src/console/console.js')
+  return startConsole({ db, open: (app) => open(db, { app }) }, listen)
+}
+
+export function parseValue(what: string, text: string): unknown {
+  try {
+    JSON.parse(text)
+  } catch {
+    throw wrongArgument(what, text, `JSON; a string is written as in '"ann"'`)
+  }
+  return decode(bytesOfArgument(text, 'msgpack'))
 }

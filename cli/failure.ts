@@ -1,5 +1,7 @@
 import { CommanderError } from 'commander'
 import { errorCatalogue, HoldfastError } from '../src/base/errors.js'
+import { valueToJson } from '../src/client/data/value-json.js'
+import { Refused } from '../src/entity/outcome.js'
 import type { Terminal } from './terminal.js'
 
 export const EXIT_DONE = 0
@@ -11,6 +13,7 @@ export const EXIT_UNAVAILABLE = 3
 export function reportFailure(terminal: Terminal, error: unknown, json: boolean): number {
   // Commander has already printed its message.
   if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT_DONE : EXIT_USAGE
+  if (error instanceof Refused) return reportRefusal(terminal, error, json)
   if (error instanceof HoldfastError) {
     terminal.note(
       json ? `${JSON.stringify({ error: errorToJson(error) })}\n` : `error: ${error.message} (${error.code})\n`,
@@ -26,6 +29,15 @@ export function reportFailure(terminal: Terminal, error: unknown, json: boolean)
   }
   terminal.note(`error: ${error instanceof Error ? (error.stack ?? message) : message}\n`)
   return errorCatalogue.INTERNAL.exit
+}
+
+function reportRefusal(terminal: Terminal, refusal: Refused, json: boolean): number {
+  const { code } = refusal
+  const details = refusal.details === undefined ? undefined : valueToJson(refusal.details)
+  const isSentence = typeof details === 'string' && !/\p{Cc}/u.test(details)
+  const text = isSentence ? refusal.message : `${code} ${JSON.stringify(details) ?? ''}`.trimEnd()
+  terminal.note(`${json ? JSON.stringify({ refused: { code, details } }) : `refused: ${text}`}\n`)
+  return code === 'NOT_FOUND' ? EXIT_NOT_FOUND : errorCatalogue.NOT_PERMITTED.exit
 }
 
 function errorToJson(error: HoldfastError): Record<string, unknown> {

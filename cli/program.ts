@@ -27,6 +27,10 @@ const commands: Readonly<Record<string, () => Promise<(context: Context) => Comm
   entities: async () => (await import('./commands/entities.js')).entitiesCommand,
   entity: async () => (await import('./commands/entity.js')).entityCommand,
   call: async () => (await import('./commands/call.js')).callCommand,
+  runs: async () => (await import('./commands/runs.js')).runsCommand,
+  run: async () => (await import('./commands/run.js')).runCommand,
+  consumers: async () => (await import('./commands/consumers.js')).consumersCommand,
+  console: async () => (await import('./commands/console.js')).consoleCommand,
   check: async () => (await import('./commands/check.js')).checkCommand,
   bench: async () => (await import('./commands/bench.js')).benchCommand,
 }

@@ -1,15 +1,19 @@
 import { Command } from 'commander'
-import { Refused } from '../../src/app/index.js'
 import { wrongArgument } from '../../src/base/arguments.js'
-import { errorCatalogue } from '../../src/base/errors.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
 import { RESERVED_NAMES } from '../../src/entity/definition.js'
-import { decode } from '../../src/entity/values.js'
-import { type AppCommandOptions, appOption, type EntityName, entityArgument, storedKind, withApp } from '../apps.js'
+import {
+  type AppCommandOptions,
+  appOption,
+  type EntityName,
+  entityArgument,
+  parseValue,
+  storedKind,
+  withApp,
+} from '../apps.js'
 import { deadlineOption, endpointOption, jsonOption } from '../arguments.js'
 import { type Context, withCluster } from '../context.js'
 import { writeJson } from '../terminal.js'
-import { bytesOfArgument } from '../values.js'
 
 interface CallOptions extends AppCommandOptions {
   readonly as?: string
@@ -38,40 +42,16 @@ Examples:
   holdfast call table/t-17 --view seat '"ann"'`,
     )
     .action(async ({ kind, id }: EntityName, name: string, texts: string[], options: CallOptions) => {
-      const args = texts.map(parseArgument)
+      const args = texts.map((text, at) => parseValue(`argument ${at + 1}`, text))
       if (!options.view && RESERVED_NAMES.includes(name)) throw wrongArgument('the name', name, `a command of ${kind}`)
-      try {
-        const reply = await withCluster(context, options, async (db) => {
-          const { app } = await storedKind(db, options, kind)
-          return withApp(db, { app, deadlineMs: options.deadline }, (opened) => {
-            const anybody = opened.entity(kind, id)
-            const handle = options.as === undefined ? anybody : anybody.as(options.as)
-            return options.view ? handle.look(name, ...args) : handle[name]!(...args)
-          })
+      const reply = await withCluster(context, options, async (db) => {
+        const { app } = await storedKind(db, options, kind, 'entity')
+        return withApp(db, { app, deadlineMs: options.deadline }, (opened) => {
+          const anybody = opened.entity(kind, id)
+          const handle = options.as === undefined ? anybody : anybody.as(options.as)
+          return options.view ? handle.look(name, ...args) : handle[name]!(...args)
         })
-        if (reply !== undefined || options.json) await writeJson(context.terminal, valueToJson(reply ?? null))
-      } catch (error) {
-        if (!(error instanceof Refused)) throw error
-        reportRefusal(context, error, options)
-      }
+      })
+      if (reply !== undefined || options.json) await writeJson(context.terminal, valueToJson(reply ?? null))
     })
-}
-
-function parseArgument(text: string, at: number): unknown {
-  try {
-    JSON.parse(text)
-  } catch {
-    throw wrongArgument(`argument ${at + 1}`, text, `JSON; a string is written as in '"ann"'`)
-  }
-  return decode(bytesOfArgument(text, 'msgpack'))
-}
-
-function reportRefusal(context: Context, refusal: Refused, { json }: CallOptions): void {
-  const { code } = refusal
-  const details = refusal.details === undefined ? undefined : valueToJson(refusal.details)
-  const text = json
-    ? JSON.stringify({ refused: { code, details } })
-    : `refused: ${code} ${JSON.stringify(details) ?? ''}`
-  context.terminal.note(`${text.trimEnd()}\n`)
-  context.exitCode = errorCatalogue.NOT_PERMITTED.exit
 }

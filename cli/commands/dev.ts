@@ -9,12 +9,13 @@ import { followEvents, ignoreUnavailable } from '../dev/events.js'
 import { greeting } from '../dev/greeting.js'
 import { type DevNode, type DevState, Layout } from '../dev/layout.js'
 import { lockFolder } from '../dev/lock.js'
-import { choosePorts, refusePortsInUse } from '../dev/ports.js'
+import { choosePorts, HTTP_PORT_OFFSET, refusePortsInUse } from '../dev/ports.js'
 import { Supervisor } from '../dev/supervisor.js'
 import { isServing } from '../dev/watch.js'
 
 const DEFAULT_NODES = 3
 const DEFAULT_PORT = 7400
+const CONSOLE_PORT_OFFSET = 300
 const NODES_MAX = 9
 const RANGES_MAX = 1_000
 const REPLICAS_MAX = 3
@@ -48,7 +49,7 @@ export function devCommand(context: Context): Command {
     .addOption(
       new Option(
         '--port <n>',
-        `client port of node 1; the others use the next ports. Ports for peers are 100 higher, for HTTP 200. 0: any free ports (default: ${DEFAULT_PORT})`,
+        `client port of node 1; the others use the next ports. Ports for peers are 100 higher, for metrics 200, for the console 300. 0: any free ports (default: ${DEFAULT_PORT})`,
       ).argParser(integer({ min: 0, max: 65_000 })),
     )
     .addOption(new Option('--data <folder>', 'directory of the cluster').default('.holdfast'))
@@ -150,8 +151,13 @@ async function serve({ state, layout, supervisor, say, context }: Parts, stop: A
   try {
     const status = await waitUntilServing(db, state.nodes.length, stop)
     if (status === null) return
-    await context.terminal.write(greeting(status, state, commandName(context)))
-    await followEvents(status, { db, supervisor, ranges: state.ranges, say }, stop)
+    const { serveConsole } = await import('../apps.js')
+    const [{ port, httpPort }] = state.nodes as [DevNode]
+    // Beside ports that were drawn, a fixed one might be taken from another cluster.
+    const wanted = httpPort === port + HTTP_PORT_OFFSET ? port + CONSOLE_PORT_OFFSET : 0
+    const pages = await serveConsole(db, `127.0.0.1:${wanted}`).catch(() => serveConsole(db, '127.0.0.1:0'))
+    await context.terminal.write(greeting(status, state, { command: commandName(context), consoleUrl: pages.url }))
+    await followEvents(status, { db, supervisor, ranges: state.ranges, say }, stop).finally(pages.close)
   } finally {
     await db.close()
   }

@@ -37,10 +37,11 @@ Examples:
     .action((only: string | undefined, options: EntitiesOptions) =>
       withCluster(context, options, async (db) => {
         const { terminal } = context
+        const type = options.parked ? undefined : 'entity'
         let left = options.limit || Number.POSITIVE_INFINITY
         for (const stored of only === undefined
-          ? await storedKinds(db, options)
-          : [await storedKind(db, options, only)]) {
+          ? await storedKinds(db, options, type)
+          : [await storedKind(db, options, only, type)]) {
           const { app, kind } = stored
           for await (const id of entityIds(db, stored, options.parked ? 'parked' : 'all')) {
             if (left-- === 0) return terminal.note(`there are more than ${options.limit}; --limit 0 prints all\n`)

@@ -1,6 +1,7 @@
 import { Command, Option } from 'commander'
 import { valueToJson } from '../../src/client/data/value-json.js'
 import type { Holdfast } from '../../src/client/index.js'
+import { causeOf, effectsOf, jsonOf, timeOf } from '../../src/console/commit-text.js'
 import { type Commit, type EntityKey, groupNumber, nameOf } from '../../src/entity/rows.js'
 import { decode } from '../../src/entity/values.js'
 import { readTail, rowsOldestFirst } from '../../src/host/log.js'
@@ -73,28 +74,4 @@ async function writeLog(terminal: Terminal, db: Holdfast, entity: EntityKey, { a
       : [`${n} ${timeOf(commit.at)} ${causeOf(commit)}`, ...effectsOf(commit)]
     await writeLine(terminal, lines.map(printable).join('\n    '))
   }
-}
-
-function causeOf({ call, fired, settled }: Commit): string {
-  if (call !== undefined) return `call ${call.name}${call.caller === null ? '' : ` by ${call.caller}`}`
-  if (fired !== undefined) return `timer ${fired}`
-  return settled === undefined ? 'upkeep' : `answer to ${settled}`
-}
-
-function* effectsOf({ events = [], timers = [], sends = [], outcome = {} }: Commit): Generator<string> {
-  for (const [name, ...data] of events) yield ['event', name, ...data.map(jsonOf)].join(' ')
-  for (const [name, dueMs] of timers) yield `timer ${name} ${dueMs === null ? 'cancelled' : `at ${timeOf(dueMs)}`}`
-  for (const { kind, to, name, args } of sends) yield `send ${name} ${jsonOf(args)} to ${kind}/${to}`
-  if ('reply' in outcome) yield `reply ${jsonOf(outcome.reply)}`
-  if ('refused' in outcome)
-    yield `refused ${outcome.refused}${'details' in outcome ? ` ${jsonOf(outcome.details)}` : ''}`
-  if ('failed' in outcome) yield `${outcome.failed}: ${outcome.message}`
-}
-
-function jsonOf(value: unknown): string {
-  return JSON.stringify(valueToJson(value))
-}
-
-function timeOf(ms: number): string {
-  return new Date(ms).toISOString()
 }

@@ -3,7 +3,11 @@ import { nodesTable } from '../status-tables.js'
 import type { DevState } from './layout.js'
 
 /** Printed once the cluster is ready: its nodes, and commands to try. */
-export function greeting(status: ClusterStatus, state: Pick<DevState, 'nodes'>, command: string): string {
+export function greeting(
+  status: ClusterStatus,
+  state: Pick<DevState, 'nodes'>,
+  { command, consoleUrl }: { command: string; consoleUrl: string },
+): string {
   const [first] = state.nodes
   const endpoint = first!.port === 7400 ? '' : ` -e 127.0.0.1:${first!.port}`
   const data = status.ranges.length - 1
@@ -17,6 +21,7 @@ ${status.ranges.length} ranges: the meta range and ${data} for data. Try:
   ${command} status${endpoint}
   ${command} bench --seconds 3${endpoint}
 
+Console: ${consoleUrl}
 Metrics of each node: ${state.nodes.map(({ httpPort }) => `http://127.0.0.1:${httpPort}/metrics`).join(' ')}
 Ctrl-C stops all nodes; the data is kept for the next start.
 

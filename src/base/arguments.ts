@@ -15,6 +15,7 @@ const kinds = {
   'true or false': (value: unknown) => typeof value === 'boolean',
   'a string or an object': (value: unknown) => isString(value) || isObject(value),
   'a string or a number': (value: unknown) => isString(value) || Number.isFinite(value),
+  'a number or a Date': (value: unknown) => Number.isFinite(value?.valueOf()),
   'an array': (value: unknown) => Array.isArray(value),
   'an array of strings': isStrings,
   'host:port or an array of these': (value: unknown) => isString(value) || isStrings(value),

@@ -1,12 +1,28 @@
 import { expectArgument, expectOptions, shown, wrongArgument } from '../base/arguments.js'
 import { HoldfastError } from '../base/errors.js'
-import type { Commands, Entity, EntityBehavior, EntityModel, Reducers, Views } from './types.js'
+import { Refused } from './outcome.js'
+import type { Commands, Entity, EntityBehavior, EntityModel, Reducers, Turn, Views } from './types.js'
 
 /** A function of the user. */
 export type Handler = (...args: unknown[]) => unknown
 
+/** Runs of workflows and parts of consumers are entities whose code is built in. */
+export type KindType = 'entity' | 'workflow' | 'consumer'
+
+/** How an entity stands in the indexes and counts of its group. */
+export interface Listing {
+  /** Its status, and since when it has it. */
+  readonly is: string
+  readonly atMs: number
+  /** Its fairness key, if it owes tasks. */
+  readonly busy: string | null
+  /** What it is counted under besides. Changes only with the status. */
+  tags(): Iterable<string>
+}
+
 /** An `Entity` as hosts see it: checked, with defaults, without types. */
 export interface Definition {
+  readonly type: KindType
   readonly kind: string
   readonly shape: number
   readonly groups: number
@@ -18,6 +34,8 @@ export interface Definition {
   readonly timers: ReadonlyMap<string, Handler>
   readonly views: ReadonlyMap<string, Handler>
   readonly refused: Handler | undefined
+  /** For kinds that are listed by status. Their initial state is `{}`. */
+  readonly listing?: (state: unknown, createdMs: number) => Listing
 }
 
 /** Methods of handles, and names that JavaScript looks up on any object. */
@@ -34,11 +52,16 @@ export const RESERVED_NAMES: readonly string[] = [
   'constructor',
 ]
 
+/** The caller of the built-in commands. Neither `as` nor a request over HTTP can take this name. */
+export const OWN_CALLER = '/'
+
+export const TASK_BRAND = Symbol.for('holdfast.task')
 const BRAND = Symbol.for('holdfast.entity')
 const GROUPS_DEFAULT = 64
 const GROUPS_MAX = 65_536
 const ID_LENGTH_MAX = 256
-const UNIT_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
+const DURATION_MS_MAX = 36_500 * 86_400_000
+const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
 
 /**
  * Defines a kind of entity. It takes two objects, so that TypeScript knows state and events when it checks the
@@ -74,10 +97,11 @@ export function entity<S, E extends Reducers<S>, C extends Commands<S, E>, V ext
   const unused = Object.keys(from).find((old) => !/^[1-9]\d*$/.test(old) || Number(old) >= shape)
   if (unused !== undefined) throw wrongArgument('a key of from', unused, `a shape below ${shape}`)
   const definition: Definition = {
+    type: 'entity',
     kind,
     shape,
     groups,
-    historyMs: historyMsOf(history),
+    historyMs: retentionMs('history', history),
     initial: model.initial as Handler,
     from: handlers('from', from),
     events: handlers('events', model.events),
@@ -89,6 +113,24 @@ export function entity<S, E extends Reducers<S>, C extends Commands<S, E>, V ext
   return Object.assign(definition, { [BRAND]: true })
 }
 
+/** A kind whose commands are only for their own handles, and for messages. */
+export function builtIn<S, E extends Reducers<S>>(
+  type: KindType,
+  kind: string,
+  model: EntityModel<S, E>,
+  behavior: EntityBehavior<S, E, Commands<S, E>, Views<S>>,
+): Definition {
+  expectName(`the name of the ${type}`, kind)
+  const guarded = Object.entries(behavior.commands).map(([name, command]) => {
+    const handler = (turn: Turn<S, E>, ...args: never[]) => {
+      if (turn.caller?.includes('/')) return command(turn, ...args)
+      throw new Refused('NOT_AN_ENTITY', `${kind} is a ${type}, and takes no calls as an entity`)
+    }
+    return [name, handler] as const
+  })
+  return { ...definitionOf(entity(kind, model, { ...behavior, commands: Object.fromEntries(guarded) })), type }
+}
+
 /** @throws HoldfastError INVALID_ARGUMENT, if `entity` did not make the value. */
 export function definitionOf(value: unknown, name = 'the entity'): Definition {
   if (isDefinition(value)) return value
@@ -97,15 +139,27 @@ export function definitionOf(value: unknown, name = 'the entity'): Definition {
 
 /** The definitions in a list of definitions and of modules that export some, by kind. */
 export function definitionsIn(runs: readonly object[]): ReadonlyMap<string, Definition> {
-  const found = new Map<string, Definition>()
+  return exportedBy(runs, isDefinition, ({ kind }) => kind)
+}
+
+/** The chosen ones among all that a host can run, by name. */
+export function exportedBy<T>(
+  runs: readonly object[],
+  isChosen: (value: unknown) => value is T,
+  nameOf: (chosen: T) => string,
+): ReadonlyMap<string, T> {
+  const isRunnable = (value: unknown) => isDefinition(value) || TASK_BRAND in Object(value)
+  const found = new Map<string, T>()
   for (const [at, item] of runs.entries()) {
-    const definitions = isDefinition(item) ? [item] : Object.values(item ?? {}).filter(isDefinition)
-    if (definitions.length === 0) throw wrongArgument(`runs[${at}]`, item, 'an entity, or a module that exports one')
-    for (const definition of definitions) {
-      if ((found.get(definition.kind) ?? definition) !== definition) {
-        throw new HoldfastError('INVALID_ARGUMENT', `runs has two entities of kind ${definition.kind}; expected one`)
+    const all: unknown[] = isRunnable(item) ? [item] : Object.values(item ?? {}).filter(isRunnable)
+    if (all.length === 0) {
+      throw wrongArgument(`runs[${at}]`, item, 'an entity, workflow, task or consumer, or a module that exports one')
+    }
+    for (const chosen of all.filter(isChosen)) {
+      if ((found.get(nameOf(chosen)) ?? chosen) !== chosen) {
+        throw new HoldfastError('INVALID_ARGUMENT', `runs has two definitions of ${nameOf(chosen)}; expected one`)
       }
-      found.set(definition.kind, definition)
+      found.set(nameOf(chosen), chosen)
     }
   }
   return found
@@ -146,9 +200,27 @@ function handlers(part: string, given: object = {}): ReadonlyMap<string, Handler
   return new Map(entries.map(([name, handler]) => [name, (handler as Handler).bind(given)]))
 }
 
-function historyMsOf(history: string): number {
-  if (history === 'forever') return Number.POSITIVE_INFINITY
-  const ms = Number(history.slice(0, -1)) * (UNIT_MS[history.slice(-1)] ?? Number.NaN)
+/** @throws HoldfastError INVALID_ARGUMENT, unless the text is a `Duration`. */
+export function durationMs(what: string, text: string): number {
+  const ms = parseDuration(text)
+  if (ms <= DURATION_MS_MAX) return ms
+  throw wrongArgument(what, text, "a duration of up to a hundred years, as in '500ms', '90s', '10m', '1h', '30d'")
+}
+
+/** The option `within`, for a timer of a process: those end at 2^31 ms. */
+export function timeoutMs(within: string): number {
+  const ms = durationMs('within', within)
+  if (ms >= 1 && ms <= 24 * 86_400_000) return ms
+  throw wrongArgument('within', within, "'1ms' to '24d'")
+}
+
+export function retentionMs(what: string, text: string): number {
+  const ms = text === 'forever' ? Number.POSITIVE_INFINITY : parseDuration(text)
   if (ms >= 1_000) return ms
-  throw wrongArgument('history', history, "'forever', or at least a second, as in '90s', '10m', '1h', '30d'")
+  throw wrongArgument(what, text, "'forever', or at least a second, as in '90s', '10m', '1h', '30d'")
+}
+
+function parseDuration(text: string): number {
+  const [, amount, unit = ''] = /^([\d.]+(?:e[+-]?\d+)?)(ms|[smhd])$/.exec(text) ?? []
+  return Math.round(Number(amount) * (UNIT_MS[unit] ?? Number.NaN))
 }

@@ -47,6 +47,16 @@ const defaults = {
   sinceAheadMsMax: 2_000,
   /** Times in the wake index are rounded down to this, and hosts read the index this often. Equal on all hosts. */
   wakePeriodMs: 60_000,
+  /** Index entries of busy runs that wait in the head of a group. */
+  headMarksMax: 128,
+  /** Tasks that the groups of a host owe. Above it the keys that have most can start no runs; above twice that, none. */
+  owedTasksMax: 500_000,
+  /** Results that a worker has yet to deliver; above it, or above `hostBytesMax`, it takes no more tasks. */
+  reportsMax: 10_000,
+  /** If no host has offered a task for this long, the runs that wait for it count as stuck. */
+  unservedMs: 10_000,
+  /** Entities whose commits one part of a consumer has set aside. With more it stops at the commit that fails. */
+  heldEntitiesMax: 256,
 } as const
 
 export type AppLimitName = keyof typeof defaults

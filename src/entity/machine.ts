@@ -1,7 +1,7 @@
 import { shown, wrongArgument } from '../base/arguments.js'
 import { assert } from '../base/assert.js'
 import { HoldfastError } from '../base/errors.js'
-import { type Definition, handlerOf } from './definition.js'
+import { type Definition, handlerOf, type Listing } from './definition.js'
 import type { AppLimits } from './limits.js'
 import { messageOf, type Outcome, Refused, refusalOf } from './outcome.js'
 import { Owed } from './owed.js'
@@ -15,6 +15,7 @@ import {
   type RowWrite,
   type Snapshot,
 } from './rows.js'
+import type { Relisting } from './summary.js'
 import { OpenTurn } from './turn.js'
 import { decode, decodeArguments, encode, encodeChecked, synchronous } from './values.js'
 
@@ -26,6 +27,8 @@ export interface Call {
   readonly caller: string | null
   /** An encoded array. */
   readonly args: Uint8Array
+  /** The caller has drawn the entity's id for this call, so nothing else can have created it. */
+  readonly isFirst?: true
 }
 
 /** The end of a log: the last snapshot, and the commits after it, oldest first. */
@@ -45,6 +48,7 @@ export interface Step {
   readonly commit: Commit
   readonly rows: RowWrite[]
   readonly hasSnapshot: boolean
+  readonly relisting: Relisting | null
 }
 
 export interface CallStep {
@@ -69,6 +73,8 @@ export class Machine {
   isStale = false
   /** Size of the last snapshot. */
   snapshotBytes = 0
+  /** Null, unless its kind is listed and it has a commit. */
+  listing: Listing | null = null
   /** The state as objects, as bytes, or both. */
   #state: unknown = null
   #packed: Uint8Array | null = null
@@ -100,6 +106,11 @@ export class Machine {
   get state(): unknown {
     this.#state ??= decode(this.#packed!)
     return this.#state
+  }
+
+  /** About the size of the state when stored. */
+  get bytes(): number {
+    return this.snapshotBytes + (this.listing === null ? 0 : this.#commitBytes)
   }
 
   /** Keeps the state only as bytes, which take about a third of the memory, until it is needed again. */
@@ -135,6 +146,14 @@ export class Machine {
     return this.#handle({ at: this.#time(nowMs), fired: name }, `the timer ${name}`, (turn) => {
       return handlerOf(this.definition, 'timers', name)(turn)
     })
+  }
+
+  /**
+   * A step of a built-in kind that neither a call nor a timer has caused.
+   * @throws HoldfastError, if the handler fails.
+   */
+  step(handler: (turn: OpenTurn) => void, nowMs: number): Step {
+    return this.#handle({ at: this.#time(nowMs) }, 'a step', handler)
   }
 
   /**
@@ -182,6 +201,11 @@ export class Machine {
     return isDue ? this.#seal({ at: this.#time(nowMs) }) : null
   }
 
+  /** The next step writes one. */
+  requireSnapshot(): void {
+    this.#commitBytes = Math.max(this.#commitBytes, this.limits.rowBytesMax)
+  }
+
   /** The encoded `Outcome` of a view, which is a copy. */
   view(name: string, args: Uint8Array): Uint8Array {
     try {
@@ -195,9 +219,14 @@ export class Machine {
 
   #reset(): void {
     this.#packed = null
-    this.#state = this.#copyOfState('initial', this.definition.initial(this.key.id))
     this.owed = new Owed()
     this.isStale = false
+    if (this.definition.listing !== undefined) {
+      this.#state = {}
+      this.#commitBytes = 0
+      return
+    }
+    this.#state = this.#copyOfState('initial', this.definition.initial(this.key.id))
     // Commit 1 must be possible.
     encodeChecked('the initial state', { ...this.snapshot(), created: Number.MAX_SAFE_INTEGER }, this.limits)
   }
@@ -224,6 +253,7 @@ export class Machine {
     this.n = n
     this.at = at
     this.created = snapshot.created
+    this.listing = definition.listing?.(this.state, this.created) ?? null
     this.snapshotBytes = snapshotBytes
     if (snapshot.shape === definition.shape) this.#commitBytes = commitBytes
   }
@@ -288,7 +318,8 @@ export class Machine {
     }
     if (n === 1) {
       this.created = commit.at
-      rows.push({ key: keys.index(key.group, 'all', key.id), value: NO_VALUE })
+      if (this.definition.listing !== undefined) commit.isOrigin = true
+      else rows.push({ key: keys.index(key.group, 'all', key.id), value: NO_VALUE })
     }
     const value = adds ? encodeChecked('the step', commit, limits) : encode(commit)
     rows.push({ key: keys.commit(key, n), value })
@@ -298,7 +329,15 @@ export class Machine {
     this.n = n
     this.at = commit.at
     this.isStale = isStale
-    return { n, commit, rows, hasSnapshot: snapshot !== null }
+    return { n, commit, rows, hasSnapshot: snapshot !== null, relisting: isStale ? null : this.#maybeRelist() }
+  }
+
+  #maybeRelist(): Relisting | null {
+    const before = this.listing
+    const after = this.definition.listing?.(this.state, this.created) ?? null
+    if (before?.is === after?.is && before?.atMs === after?.atMs && before?.busy === after?.busy) return null
+    this.listing = after
+    return { id: this.key.id, before, after }
   }
 
   #maybeMoveWakeRow(commit: Commit, rows: RowWrite[]): void {

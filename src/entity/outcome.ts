@@ -5,11 +5,11 @@ export class Refused extends Error {
   override readonly name = 'Refused'
   /** Chosen by the command, such as 'NOT_YOUR_TURN'. */
   readonly code: string
-  /** Any value that can be stored. */
+  /** Any value that can be stored. A string is also part of the message. */
   readonly details: unknown
 
   constructor(code: string, details?: unknown) {
-    super(code)
+    super(typeof details === 'string' ? `${code}: ${details}` : code)
     this.code = code
     this.details = details
   }

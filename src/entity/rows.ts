@@ -10,12 +10,18 @@
  * | `[G, ['all'], id]`, `[G, ['parked'], id]` | null: indexes |
  * | `[G, ['aside'], id, message id]` | `SetAside` |
  * | `[G, ['wake'], ms, id]` | null: the entity may owe something from this time on |
+ * | `[G, ['is'], status, ms, id]`, `[G, ['busy'], key, id]` | null: the `Mark`s of runs, which are not in 'all' |
+ * | `[G, ['held'], id, n]` | a commit that a consumer has set aside |
+ * | `[G, ['rows'], ...key]` | what a consumer has put |
+ * | `[[app], 'origins', consumer, part]` | where a consumer begins, unless at the beginning |
  * | `[[app], 'epoch']` | null: rewritten by every claim |
  * | `[[app], 'hosts', name]` | `HostRow` |
  * | `[[app], 'kinds', kind]` | `KindRow` |
  * | `[['$apps'], app]` | null: index |
  */
+import { utf8FromText } from '../base/text.js'
 import type { TupleElement } from '../base/tuple.js'
+import type { KindType } from './definition.js'
 import type { Outcome } from './outcome.js'
 import type { Message } from './types.js'
 import { encode } from './values.js'
@@ -29,8 +35,25 @@ export interface EntityKey {
   readonly id: string
 }
 
+/** An entry of an index of runs: by status and time, or of those that owe tasks. */
+export type Mark = readonly ['is', status: string, ms: number, id: string] | readonly ['busy', key: string, id: string]
+
+/** See `Summary`. What is left out is 0, or empty. */
+export interface HeadSummary {
+  /** No commit of the group has a later time. */
+  readonly at?: number
+  /** The same for the commits of entities that were erased. */
+  readonly erasedAt?: number
+  /** The number of commits with events, ever. */
+  readonly changes?: number
+  /** Entities by status and by tag. */
+  readonly counts?: Readonly<Record<string, number>>
+  /** Marks that have no row yet. Whoever scans an index reads these first. */
+  readonly marks?: readonly Mark[]
+}
+
 /** The fence of a group: every batch of its owner checks and rewrites it. */
-export interface Head {
+export interface Head extends HeadSummary {
   /** The claim that owns the group: `host name.number`. */
   readonly by: string
   /** Grows with every batch. */
@@ -66,6 +89,8 @@ export interface Commit {
   sends?: OwedMessage[]
   /** The time of the entity's wake row from now on; null: it has none. */
   wake?: number | null
+  /** It is commit 1, and needs no snapshot: the state before it is `{}`. */
+  isOrigin?: true
 }
 
 /** An entity after a commit. */
@@ -77,6 +102,11 @@ export interface Snapshot {
   readonly wake: number | null
   /** Time of commit 1. */
   readonly created: number
+}
+
+/** The entity before a commit with `isOrigin`. */
+export function originOf({ at }: Commit): Snapshot {
+  return { shape: 1, state: {}, timers: [], messages: [], wake: null, created: at }
 }
 
 export interface Parked {
@@ -98,9 +128,16 @@ export interface HostRow {
   /** Groups that it owns, and entities in its memory. */
   readonly groups: number
   readonly residents: number
+  /** The tasks that it runs, by id: how many at most, and how many now. */
+  readonly tasks: Readonly<Record<string, { readonly atOnce: number; readonly running: number }>>
+  /** The tasks of its groups that wait for room, by id. */
+  readonly queued: Readonly<Record<string, number>>
 }
 
 export interface KindRow {
+  readonly type: KindType
+  /** The kind that a consumer reads. */
+  readonly source?: string
   readonly groups: number
   /** The highest shape that a host has run, and the names of its fields, events and timers. */
   readonly shape: number
@@ -115,7 +152,7 @@ export interface RowWrite {
   readonly slot?: string
 }
 
-export type Index = 'all' | 'aside' | 'parked' | 'wake'
+export type Index = 'all' | 'aside' | 'parked' | 'wake' | Mark[0] | 'held' | 'rows'
 
 export const keys = {
   head: (group: GroupKey): RowKey => [group],
@@ -128,11 +165,17 @@ export const keys = {
   epoch: (app: string): RowKey => [[app], 'epoch'],
   hosts: (app: string, ...name: [string] | []): RowKey => [[app], 'hosts', ...name],
   kinds: (app: string, ...kind: [string] | []): RowKey => [[app], 'kinds', ...kind],
+  origin: ([app, consumer, part]: GroupKey): RowKey => [[app], 'origins', consumer, part],
 }
 
 /** `kind/id` */
 export function nameOf({ group, id }: EntityKey): string {
   return `${group[1]}/${id}`
+}
+
+/** In the order of their keys. */
+export function compareIds(a: string, b: string): number {
+  return a === b ? 0 : utf8FromText(a)! < utf8FromText(b)! ? -1 : 1
 }
 
 /** The group of an entity. Part of the stored format. */

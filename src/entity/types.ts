@@ -18,8 +18,8 @@ export type Views<S> = Record<string, (state: Immutable<S>, ...args: never[]) =>
 /** One of the events that the reducers `E` understand: its name and its data. */
 export type EventOf<E> = { [Name in keyof E & string]: [name: Name, ...data: Arguments<E[Name]>] }[keyof E & string]
 
-/** A number with a unit, as in '90s', '10m', '1h', '30d'. */
-export type Duration = `${number}${'s' | 'm' | 'h' | 'd'}`
+/** A number with a unit, as in '500ms', '90s', '10m', '1h', '30d'. */
+export type Duration = `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`
 
 /** What a command or timer can do. All of it is stored together with the reply, or none of it. */
 export interface Turn<S, E> {

@@ -1,10 +1,16 @@
 import { expectOptions } from '../base/arguments.js'
 import { type Random, randomBelow } from '../base/ports.js'
+import type { Consuming } from '../consumer/types.js'
 import { type Definition, definitionOf, definitionsIn, expectId, expectName } from '../entity/definition.js'
 import { messageOf } from '../entity/outcome.js'
 import { keys } from '../entity/rows.js'
-import { EntityHandle, expectDeadline, type HandleContext, type HandleSettings } from './caller/handle.js'
+import { type TaskDefinition, tasksIn } from '../flow/task.js'
+import type { AppContext } from './caller/built-in.js'
+import { ConsumerHandle } from './caller/consumer.js'
+import { EntityHandle, expectDeadline, type HandleSettings } from './caller/handle.js'
 import { Requests } from './caller/requests.js'
+import { RunHandle, startRun } from './caller/run.js'
+import { RunSet } from './caller/runs.js'
 import type { Target } from './messages.js'
 import { Owner } from './owner/owner.js'
 import type { AppPorts, HostListener } from './ports.js'
@@ -13,12 +19,16 @@ import { HEARTBEAT_MS } from './routing/directory.js'
 import { Inbound } from './routing/inbound.js'
 import { BEAT_MS } from './routing/link.js'
 import { Router } from './routing/router.js'
+import type { RunFilter, Runs, StartOptions } from './run-types.js'
+import { Worker } from './runs/worker.js'
 import { coalesced, every } from './timing.js'
 import type { App, AppOptions } from './types.js'
 
 export const DEADLINE_MS = 10_000
 /** How long a host that stops waits for the store, for its last batches and again to remove its row. */
 const LEAVE_MS = 3_000
+/** And how long for the tasks that it is running. */
+const DRAIN_MS = 3_000
 
 /**
  * Opens an app over the given ports: a caller, and with `runs` also a host.
@@ -30,9 +40,10 @@ export async function openApp(ports: AppPorts, options: AppOptions): Promise<App
   expectName('app', name)
   expectDeadline(deadlineMs)
   const definitions = definitionsIn(runs)
+  const tasks = tasksIn(runs)
   const app = new OpenApp(ports, name, deadlineMs)
   try {
-    await app.start(definitions)
+    await app.open(definitions, tasks)
   } catch (error) {
     await app.close()
     throw error
@@ -49,7 +60,7 @@ interface Hosting {
 class OpenApp implements App {
   readonly #ports: AppPorts
   readonly #router: Router
-  readonly #context: HandleContext
+  readonly #context: AppContext
   readonly #settings: HandleSettings
   readonly #stops: (() => void)[] = []
   #hosting: Hosting | null = null
@@ -65,6 +76,9 @@ class OpenApp implements App {
     this.#settings = { caller: null, deadlineMs, isStale: false, key: null }
     this.#context = {
       requests: new Requests(ports, this.#router),
+      db: ports.db,
+      directory: this.#router.directory,
+      deadlineMs,
       limits: ports.limits,
       polls: new Set(),
       isClosed: false,
@@ -77,14 +91,16 @@ class OpenApp implements App {
     return this.#hosting?.owner.name ?? null
   }
 
-  async start(definitions: ReadonlyMap<string, Definition>): Promise<void> {
+  async open(definitions: ReadonlyMap<string, Definition>, tasks: ReadonlyMap<string, TaskDefinition>): Promise<void> {
     const ports = this.#ports
     const router = this.#router
-    if (definitions.size > 0) {
+    if (definitions.size + tasks.size > 0) {
       await Promise.all([...definitions.values()].map((each) => registerKind(ports, router.directory.app, each)))
       await ports.db.put(keys.apps(router.directory.app), null, { codec: 'msgpack' })
       const name = `h-${randomName(ports.random, 12)}`
-      const owner = new Owner(ports, router, { name, definitions, onReleased: () => inbound.announce('released') })
+      const worker = new Worker(ports, router, name, tasks)
+      const onReleased = () => inbound.announce('released')
+      const owner = new Owner(ports, router, { name, definitions, worker, onReleased })
       const inbound: Inbound = new Inbound(ports, owner, router)
       const listener = await ports.network
         .listen((connection) => inbound.accept(connection))
@@ -105,12 +121,30 @@ class OpenApp implements App {
       every(ports.clock, BEAT_MS, () => {
         router.beat()
         this.#hosting?.inbound.beat()
+        this.#hosting?.owner.worker.beat()
+        this.#hosting?.owner.dispatcher.beat()
       }),
     )
   }
 
   entity(of: unknown, id: string): never {
     return new EntityHandle(this.#context, targetOf(of, id), this.#settings) as never
+  }
+
+  start(workflow: unknown, options: StartOptions, input?: unknown): Promise<never> {
+    return startRun(this.#context, workflow, options, input) as never
+  }
+
+  run(workflow: unknown, id: string): never {
+    return new RunHandle(this.#context, workflow, id) as never
+  }
+
+  runs(filter: RunFilter): Runs {
+    return new RunSet(this.#context, filter)
+  }
+
+  consumer(of: unknown): Consuming {
+    return new ConsumerHandle(this.#context, of)
   }
 
   async unpark(of: unknown, id: string): Promise<void> {
@@ -132,6 +166,8 @@ class OpenApp implements App {
 
   async #close(): Promise<void> {
     const context = this.#context
+    // Tasks may still call entities and start runs.
+    if (this.#hosting !== null) await this.#hosting.owner.worker.close(DRAIN_MS)
     context.isClosed = true
     for (const end of context.polls) end()
     // First, as this may be the only host that can answer them.
@@ -160,7 +196,8 @@ class OpenApp implements App {
     const { owner, listener } = this.#hosting
     const runs = [...owner.definitions.values()].map(({ kind, shape }) => ({ kind, shape }))
     const sizes = { groups: owner.groups.size, residents: owner.memory.residents }
-    await this.#router.directory.publish(owner.name, { address: listener.address, runs, ...sizes })
+    const work = { tasks: owner.worker.offers, queued: owner.dispatcher.queued }
+    await this.#router.directory.publish(owner.name, { address: listener.address, runs, ...sizes, ...work })
   }
 
   /** The next one does not wait for the read, which may queue behind loads: a host that takes over would seem gone. */

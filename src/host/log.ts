@@ -4,7 +4,16 @@ import type { Version } from '../base/ids.js'
 import { versionMs } from '../base/version.js'
 import type { Holdfast } from '../client/types.js'
 import type { Tail } from '../entity/machine.js'
-import { type Commit, type EntityKey, keys, nameOf, type Parked, type RowKey, type Snapshot } from '../entity/rows.js'
+import {
+  type Commit,
+  type EntityKey,
+  keys,
+  nameOf,
+  originOf,
+  type Parked,
+  type RowKey,
+  type Snapshot,
+} from '../entity/rows.js'
 import { decode } from '../entity/values.js'
 import type { AppPorts } from './ports.js'
 
@@ -84,7 +93,9 @@ export async function readTail(db: Holdfast, entity: EntityKey, upTo?: number): 
     commitBytes += row.bytes.length
   }
   if (n === 0) return { tail: null, snapshotAt: 0, parked }
-  throw trimmed(entity, n)
+  if (commits.at(-1)!.isOrigin !== true) throw trimmed(entity, n)
+  const tail = { snapshot: originOf(commits.at(-1)!), n, at: commits[0]!.at, snapshotBytes: 0, commitBytes }
+  return { tail: { ...tail, commits: commits.reverse() }, snapshotAt: 0, parked }
 }
 
 export function trimmed(entity: EntityKey, n: number): HoldfastError {

@@ -3,8 +3,9 @@ import { assertNever } from '../base/assert.js'
 import { type ErrorCode, HoldfastError } from '../base/errors.js'
 import type { Call } from '../entity/machine.js'
 import { messageOf } from '../entity/outcome.js'
+import type { Attempt } from '../flow/jobs.js'
 
-export const PROTOCOL = 1
+export const PROTOCOL = 2
 
 /** Begins the id of a call that has an idempotency key, and of no other call or message. */
 export const KEYED = '/'
@@ -41,7 +42,35 @@ export interface PollRequest extends Target {
   readonly isFirst: boolean
 }
 
+export type RunRequest =
+  /** Waits for the end of a run, for some seconds; then it has to be repeated. */
+  | (Target & { readonly op: 'result' })
+  /** `args`: an encoded `Report`. It may be repeated. */
+  | (Target & { readonly op: 'report'; readonly args: Uint8Array })
+
+/** One attempt at a task of the run `id`. */
+export interface Job extends Target {
+  /** Unique in the app. */
+  readonly name: string
+  readonly group: number
+  readonly task: string
+  readonly of: Attempt
+  readonly try: number
+  readonly args: Uint8Array
+}
+
+/** From the owner of a group to a worker. */
+export type Order =
+  /** Gives back the room that this owner has not used. Is answered once there is some, which is then kept for it. */
+  | { readonly op: 'room'; readonly task: string; readonly count: number }
+  /** Is answered once the worker no longer has the job; with OVERLOADED if it has no room. */
+  | { readonly op: 'run'; readonly job: Job }
+  /** 'follow': like 'run', for a job that the worker has listed. */
+  | { readonly op: 'follow' | 'abort'; readonly name: string }
+  | { readonly op: 'list'; readonly kind: string; readonly group: number }
+
 export type Request =
+  | RunRequest
   | CallsRequest
   | LookRequest
   | PollRequest
@@ -68,6 +97,10 @@ export interface Failure {
 export type Success =
   | { readonly is: 'outcomes'; readonly outcomes: readonly Uint8Array[] }
   | { readonly is: 'updates'; readonly feed: string; readonly updates: readonly Update[]; readonly upTo: number }
+  | { readonly is: 'room'; readonly count: number }
+  | { readonly is: 'jobs'; readonly jobs: readonly Pick<Job, 'id' | 'name'>[] }
+
+export const DONE: Success = { is: 'outcomes', outcomes: [] }
 
 export type Reply = Success | Failure
 export type Respond = (reply: Reply) => void
@@ -79,6 +112,7 @@ export type Envelope =
   | readonly ['request', number: number, request: Request, needs: number | 'owned']
   /** Is answered once the host no longer serves the group. */
   | readonly ['release', number: number, kind: string, group: number]
+  | readonly ['order', number: number, order: Order]
   | readonly ['reply', number: number, reply: Reply]
   /** 'released': the host has handed groups on. 'leaving': it takes no more groups. */
   | readonly ['ping' | 'pong' | 'released' | 'leaving']
@@ -112,7 +146,16 @@ export function callBytes({ id, name, caller, args }: Call): number {
 export function requestBytes(request: Request): number {
   const bytes = 2 * ITEM_BYTES + 3 * request.id.length
   if (request.op === 'calls') return request.calls.reduce((sum, call) => sum + callBytes(call), bytes)
+  if (request.op === 'report') return bytes + request.args.length
   return 'args' in request ? bytes + 3 * (request.view?.length ?? 0) + request.args.length : bytes
+}
+
+export function orderBytes(order: Order): number {
+  return order.op === 'run' ? jobNameBytes(order.job) + order.job.args.length : 16 * ITEM_BYTES
+}
+
+export function jobNameBytes({ name }: Pick<Job, 'name'>): number {
+  return 2 * (ITEM_BYTES + 3 * name.length)
 }
 
 export function replyBytes(reply: Reply): number {
@@ -121,6 +164,10 @@ export function replyBytes(reply: Reply): number {
       return reply.outcomes.reduce((sum, { length }) => sum + length, ITEM_BYTES)
     case 'updates':
       return reply.updates.reduce((sum, { bytes }) => sum + ITEM_BYTES + bytes.length, ITEM_BYTES)
+    case 'room':
+      return ITEM_BYTES
+    case 'jobs':
+      return reply.jobs.reduce((sum, job) => sum + jobNameBytes(job), ITEM_BYTES)
     case 'failure':
       return ITEM_BYTES + 3 * reply.message.length
     default:
@@ -145,7 +192,9 @@ export function isRequest(request: Request): boolean {
       return isText(request.view ?? '') && request.args instanceof Uint8Array && isNumber(request.after)
     case 'state':
       return isNumber(request.n)
+    case 'report':
+      return request.args instanceof Uint8Array
     default:
-      return request.op === 'unpark'
+      return request.op === 'unpark' || request.op === 'result'
   }
 }

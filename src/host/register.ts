@@ -1,20 +1,28 @@
 import { HoldfastError } from '../base/errors.js'
+import { isConsumer } from '../consumer/consumer.js'
 import type { Definition } from '../entity/definition.js'
 import { type KindRow, keys } from '../entity/rows.js'
+import { writeOrigins } from './consumers/source.js'
 import type { AppPorts } from './ports.js'
 
 /**
  * Compares a definition with what is stored about its kind, and stores it if it is the first of its shape.
- * @throws HoldfastError INVALID_ARGUMENT, if the kind exists with another number of groups.
+ * @throws HoldfastError INVALID_ARGUMENT, if the kind exists as something else, or with another number of groups.
  */
 export async function registerKind(ports: AppPorts, app: string, definition: Definition): Promise<void> {
-  const { kind, groups, shape } = definition
+  const { type, kind, groups, shape } = definition
+  const source = isConsumer(definition) && { source: definition.source.kind }
   const key = keys.kinds(app, kind)
-  const own: KindRow = { groups, shape, parts: partsOf(definition) }
+  const own: KindRow = { type, ...source, groups, shape, parts: type === 'entity' ? partsOf(definition) : [] }
   const entry = await ports.db.getEntry<KindRow>(key)
   const stored = entry?.value ?? { ...own, shape: 0 }
+  if (stored.type !== type || stored.source !== own.source) {
+    const what = (row: KindRow) => (row.source === undefined ? row.type : `${row.type} of ${row.source}`)
+    const problem = `${kind} of the app ${app} is stored as ${what(stored)}, not as ${what(own)}`
+    throw new HoldfastError('INVALID_ARGUMENT', `${problem}; give it another name`)
+  }
   if (stored.groups !== groups) {
-    const advice = `say groups: ${stored.groups}, or give the app or the kind another name`
+    const advice = `say ${source ? 'parallel' : 'groups'}: ${stored.groups}, or give the app or the kind another name`
     const problem = `${kind} of the app ${app} is stored in ${stored.groups} groups, not ${groups}`
     throw new HoldfastError('INVALID_ARGUMENT', `${problem}; ${advice}`)
   }
@@ -23,7 +31,9 @@ export async function registerKind(ports: AppPorts, app: string, definition: Def
     const advice = `say shape: ${shape + 1}, and give stored states their new fields with from: { ${shape}: (old) => … }`
     ports.logger.log('warn', `${kind} has a new ${added.join(', ')}, but still shape ${shape}; ${advice}`)
   }
+  if (isConsumer(definition)) await registerKind(ports, app, definition.source)
   if (stored.shape >= shape) return
+  if (isConsumer(definition) && definition.isFromNow) await writeOrigins(ports.db, app, definition)
   try {
     await ports.db.put(key, own, { ifVersion: entry?.version ?? 0, codec: 'msgpack' })
   } catch (error) {

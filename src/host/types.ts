@@ -1,10 +1,12 @@
+import type { Consumer, Consuming } from '../consumer/types.js'
 import type { Patch } from '../entity/patch.js'
 import type { Arguments, Entity, EventOf, Result } from '../entity/types.js'
+import type { Workflows } from './run-types.js'
 
 export interface AppOptions {
   /** Name of the app. Processes that open the same name in one cluster share its entities. */
   readonly app: string
-  /** The kinds that this process hosts: definitions, or modules that export them. Default: none, it only calls. */
+  /** The entities, workflows, tasks and consumers that this process hosts, or modules that export them. Default: none. */
   readonly runs?: readonly object[] | undefined
   /** Default deadline of calls and queries, in milliseconds. Default 10,000; at most 600,000. */
   readonly deadlineMs?: number | undefined
@@ -76,19 +78,24 @@ export type Handle<S, E, C, V> = HandleMethods<S, E, C, V> & {
 /** The reducers, commands or views of a kind that is known only by name. */
 export type Untyped = Record<string, (first: never, ...args: unknown[]) => unknown>
 
-/** The entities of an app, wherever they run. */
-export interface App {
+/** The entities, runs and consumers of an app, wherever they are hosted. */
+export interface App extends Workflows {
   /** This process's name among the hosts; null if it runs nothing. */
   readonly host: string | null
   /** A handle; it costs nothing. An entity exists from its first call on. `id` has 1 to 256 characters. */
   entity<S, E, C, V>(of: Entity<S, E, C, V>, id: string): Handle<S, E, C, V>
   entity(kind: string, id: string): Handle<unknown, Untyped, Untyped, Untyped>
+  /** A handle; it costs nothing. */
+  consumer(of: Consumer | string): Consuming
   /** Lets a parked entity run again. Does nothing if it is not parked. */
   unpark(of: Entity | string, id: string): Promise<void>
   /** The cluster's time in milliseconds since the Unix epoch, as far as this process knows it. */
   nowMs(): number
   /** A new key for `with({ idempotencyKey })`. */
   idempotencyKey(): string
-  /** Ends watchers, waits for open calls, and hands all groups to other hosts. Does not close `db`. */
+  /**
+   * Gives running tasks three seconds, ends watchers, waits for open calls, and hands all groups to other hosts. Does not
+   * close `db`.
+   */
   close(): Promise<void>
 }

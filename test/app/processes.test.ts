@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type App, open } from '../../src/app/index.js'
 import { connect, HoldfastError } from '../../src/client/index.js'
-import { readListing } from '../../src/host/routing/directory.js'
+import { readRoster } from '../../src/host/routing/directory.js'
 import { type LocalCluster, startLocalCluster } from '../../src/testing/index.js'
 import { Harness } from '../cli/harness.js'
 import { errorOf, List, upTo } from '../host/fixtures.js'
@@ -45,7 +45,7 @@ describe('a host process', () => {
     expect(await once(host, 'exit')).toEqual([143, null])
     const next = await openHere('term', [List])
     expect([...(await calls), ...(await addAll(3))]).toEqual([...Array(20).fill(2), ...Array(20).fill(3)])
-    expect([...(await readListing(cluster.db, 'term')).hosts.keys()]).toEqual([next.host])
+    expect([...(await readRoster(cluster.db, 'term')).hosts.keys()]).toEqual([next.host])
   })
 
   it('is ended by a command that never returns, but the next one is not', async () => {

@@ -76,5 +76,7 @@ it('the README shows what npm start prints', () => {
     })),
     ranges: [{}, {}],
   } as unknown as ClusterStatus
-  expect(readme).toContain(greeting(status, { nodes }, 'npx holdfast').trim())
+  expect(readme).toContain(
+    greeting(status, { nodes }, { command: 'npx holdfast', consoleUrl: 'http://127.0.0.1:7700' }).trim(),
+  )
 })

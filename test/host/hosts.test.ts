@@ -3,7 +3,7 @@ import { applyPatch, check, entity } from '../../src/app/index.js'
 import type { Version } from '../../src/base/ids.js'
 import { versionMs } from '../../src/base/version.js'
 import { type Commit, type EntityKey, groupNumber, keys } from '../../src/entity/rows.js'
-import { readListing } from '../../src/host/routing/directory.js'
+import { readRoster } from '../../src/host/routing/directory.js'
 import type { SimulatedHost } from '../../src/testing/index.js'
 import { errorOf, List, listKind, scenario, take, upTo } from './fixtures.js'
 
@@ -60,7 +60,7 @@ describe('without any call', () => {
       await Promise.all(ids.map((id) => app.entity(List, id).ring('bell', 5_000)))
       const joined = await cluster.host({ app: 'test', runs })
       await cluster.clock.sleep(2_500)
-      expect((await readListing(cluster.db, 'test')).hosts.get(joined.host!)!.groups).toBeGreaterThan(0)
+      expect((await readRoster(cluster.db, 'test')).hosts.get(joined.host!)!.groups).toBeGreaterThan(0)
       joined.crash()
       await cluster.clock.sleep(2_600)
       expect((await check(cluster.db, 'test')).commits).toBe(2 * ids.length)
@@ -70,7 +70,7 @@ describe('without any call', () => {
     scenario({ limits: { wakePeriodMs: 2_000, idleMs: 1_000 } }, async ({ app, cluster, hosts }) => {
       await app.entity(List, 'a').ring('bell', 15_000)
       await cluster.clock.sleep(8_000)
-      expect((await readListing(cluster.db, 'test')).hosts.get(hosts[0]!.host!)!.residents).toBe(0)
+      expect((await readRoster(cluster.db, 'test')).hosts.get(hosts[0]!.host!)!.residents).toBe(0)
       await cluster.clock.sleep(7_100)
       const states: unknown[] = []
       await check(cluster.db, 'test', { runs: [List], each: ({ state }) => states.push(state) })

@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from 'vitest'
 import type { Holdfast } from '../../src/client/index.js'
 import type { Commit } from '../../src/entity/rows.js'
-import { readListing } from '../../src/host/routing/directory.js'
+import { readRoster } from '../../src/host/routing/directory.js'
 import { List, listKind, scenario, upTo } from './fixtures.js'
 
 /** The commits that deleted a wake row without writing another. */
@@ -42,6 +42,6 @@ it('a host whose scans are slow still reports every second', () =>
       yield* scan(options)
     })
     await cluster.clock.sleep(4_500)
-    const { writtenMs } = (await readListing(cluster.db, 'test')).hosts.get(host!)!
+    const { writtenMs } = (await readRoster(cluster.db, 'test')).hosts.get(host!)!
     expect(app.nowMs() - writtenMs).toBeLessThan(1_100)
   }))

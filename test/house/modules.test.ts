@@ -48,20 +48,35 @@ const modules: Readonly<Record<string, Module>> = {
     files: ['src/transport/connector.ts'],
   },
   'src/app': {
-    imports: ['src/base', 'src/client', 'src/entity', 'src/front', 'src/host'],
-    files: ['src/transport/host-network.ts', 'src/server/addresses.ts', 'src/server/end-process.ts'],
+    imports: ['src/base', 'src/client', 'src/entity', 'src/flow', 'src/consumer', 'src/front', 'src/host'],
+    files: [
+      'src/console/drawing.ts',
+      'src/transport/host-network.ts',
+      'src/server/addresses.ts',
+      'src/server/end-process.ts',
+    ],
   },
   'src/entity': { imports: ['src/base'], files: ['src/client/data/values.ts'] },
   'src/front': {
     imports: ['src/base', 'src/entity', 'src/host'],
     files: ['src/client/data/json-text.ts', 'src/client/data/value-json.ts', 'src/server/addresses.ts'],
   },
-  'src/host': { imports: ['src/base', 'src/entity'], types: ['src/client'], files: ['src/client/calls/wheel.ts'] },
+  'src/flow': { imports: ['src/base', 'src/entity'] },
+  'src/consumer': { imports: ['src/base', 'src/entity'] },
+  'src/console': {
+    imports: ['src/base', 'src/client', 'src/entity', 'src/flow', 'src/front', 'src/host'],
+    files: ['src/server/addresses.ts'],
+  },
+  'src/host': {
+    imports: ['src/base', 'src/entity', 'src/flow', 'src/consumer'],
+    types: ['src/client'],
+    files: ['src/client/calls/wheel.ts'],
+  },
   'src/server': COMPOSITION,
   'src/simulator': { imports: [...COMPOSITION.imports, 'src/entity', 'src/host'] },
   'src/testing': { imports: ['src/base', 'src/client', 'src/protocol', 'src/simulator', 'src/entity', 'src/host'] },
   cli: {
-    imports: ['src/base', 'src/client', 'src/app', 'src/entity', 'src/host/inspect'],
+    imports: ['src/base', 'src/client', 'src/app', 'src/console', 'src/entity', 'src/host/inspect'],
     files: ['src/server/end-process.ts', 'src/host/log.ts', 'src/host/routing/directory.ts'],
   },
 }
@@ -196,7 +211,7 @@ describe('a real and a simulated node differ only in their ports', () => {
 
   it('only the simulator uses the simulated ones', () => {
     const onlyTesting = [...testing].filter((path) => !server.has(path))
-    expect(onlyTesting.filter((path) => !/^src\/(testing|simulator|entity|host)\//.test(path))).toEqual([])
+    expect(onlyTesting.filter((path) => !/^src\/(testing|simulator|entity|flow|consumer|host)\//.test(path))).toEqual([])
   })
 
   it('both run the same log, state, consensus, store and client', () => {

@@ -2,7 +2,7 @@ import ts from 'typescript'
 import { describe, expect, it } from 'vitest'
 import { lineOf, parseSource, readSources, type SourceFile, visit } from './project.js'
 
-const PURE_MODULES = ['src/base', 'src/raft', 'src/kv', 'src/range', 'src/entity']
+const PURE_MODULES = ['src/base', 'src/raft', 'src/kv', 'src/range', 'src/entity', 'src/flow', 'src/consumer']
 /** Deterministic except for their ports, but they may use await and Buffers. */
 const PORT_MODULES = ['src/replicas', 'src/client', 'src/host', 'src/front', 'src/simulator', 'src/testing']
 
@@ -64,6 +64,7 @@ function isFreeName(node: ts.Identifier): boolean {
   // A date as a value reads no clock.
   const isTested = ts.isBinaryExpression(parent) && parent.operatorToken.kind === ts.SyntaxKind.InstanceOfKeyword
   if (node.text === 'Date' && (isTested || ts.isTypeReferenceNode(parent))) return false
+  if (node.text === 'Promise' && ts.isTypeReferenceNode(parent)) return false
   if (ts.isPropertyAccessExpression(parent)) return parent.expression === node
   if (ts.isPropertyAssignment(parent) || ts.isPropertySignature(parent))
     return 'initializer' in parent && parent.initializer === node

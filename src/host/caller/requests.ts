@@ -150,7 +150,7 @@ export class Requests {
     if (pending.isDone) return
     this.#router.send(request, (reply) => {
       if (reply.is === 'outcomes') pending.settle(reply.outcomes[0]!)
-      else if (reply.is === 'updates') pending.resolve(reply)
+      else if (reply.is !== 'failure') pending.resolve(reply)
       else if (!isRetried(reply)) pending.fail(reply)
       else if (!pending.isDone) {
         pending.problem = reply

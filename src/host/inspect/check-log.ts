@@ -4,7 +4,7 @@ import { Machine } from '../../entity/machine.js'
 import { messageOf } from '../../entity/outcome.js'
 import { Owed } from '../../entity/owed.js'
 import { diff } from '../../entity/patch.js'
-import type { Commit, EntityKey, Snapshot } from '../../entity/rows.js'
+import { type Commit, type EntityKey, originOf, type Snapshot } from '../../entity/rows.js'
 
 /** Checks the log of one entity, oldest row first. It holds the commits since the last snapshot, and the ids of calls. */
 export class LogCheck {
@@ -44,6 +44,7 @@ export class LogCheck {
     if (call !== undefined && this.calls.has(call.id)) report(`repeats the call of commit ${this.calls.get(call.id)}`)
     if (call !== undefined) this.calls.set(call.id, n)
     if (call !== undefined && ('refused' in outcome || 'failed' in outcome)) this.refused.add(call.id)
+    if (commit.isOrigin) this.#compare(originOf(commit))
     if (this.owed !== null) {
       const dueMs = fired === undefined ? at : this.owed.timers.get(fired)
       if (dueMs === undefined || at < dueMs) report(`fires the timer ${fired}, which was not due`)
@@ -53,11 +54,13 @@ export class LogCheck {
     }
     this.n = n
     this.#at = at
-    if (this.#next?.n === n) this.#compare(this.#next.snapshot)
+    if (this.#next?.n !== n) return
+    this.#compare(this.#next.snapshot)
+    this.#next = null
   }
 
-  /** Returns the last state, if there is a definition that can fold it. */
-  finish(): unknown {
+  /** Returns the entity after its last commit, if there is a definition that can fold it. */
+  finish(): Machine | undefined {
     this.#expectNoSnapshot()
     if (this.#snapshot === null && this.n > 0) this.#report('its log has no snapshot')
     return this.#fold()
@@ -73,7 +76,7 @@ export class LogCheck {
     if (this.owed !== null && diff(listed(this.owed), listed(owed)).length > 0) {
       this.#report(`snapshot ${this.n} does not owe what the commits before it do`)
     }
-    const state = snapshot.shape === this.#definition?.shape ? this.#fold() : undefined
+    const state = snapshot.shape === this.#definition?.shape ? this.#fold()?.state : undefined
     const [difference] = state === undefined ? [] : diff(state, snapshot.state)
     if (difference !== undefined) {
       const causes = 'a command or view changes the state, or a reducer was changed or is not deterministic'
@@ -81,16 +84,15 @@ export class LogCheck {
     }
     this.owed = owed
     this.#snapshot = snapshot
-    this.#next = null
     this.#commits = []
   }
 
-  #fold(): unknown {
+  #fold(): Machine | undefined {
     if (this.#definition === undefined || this.#snapshot === null) return undefined
     const sizes = { snapshotBytes: 0, commitBytes: 0 }
     const tail = { snapshot: this.#snapshot, commits: this.#commits, n: this.n, at: this.#at, ...sizes }
     try {
-      return new Machine(this.#definition, this.key, tail, appLimits).state
+      return new Machine(this.#definition, this.key, tail, appLimits)
     } catch (error) {
       this.#report(messageOf(error))
       return undefined

@@ -6,6 +6,7 @@ import {
   type Commit,
   type GroupKey,
   groupNumber,
+  type Head,
   type Index,
   nameOf,
   type OwedMessage,
@@ -15,8 +16,10 @@ import {
   type Snapshot,
 } from '../../entity/rows.js'
 import type { Message } from '../../entity/types.js'
-import { readListing } from '../routing/directory.js'
+import { anyWorkflow } from '../../flow/workflow.js'
+import { readRoster } from '../routing/directory.js'
 import { LogCheck } from './check-log.js'
+import { MarksCheck } from './check-marks.js'
 
 export interface CheckOptions {
   /** Definitions, as for `open`. With them each snapshot is compared with the fold of the events before it. */
@@ -45,7 +48,7 @@ export interface CheckResult {
   commits: number
   /** Rows that contradict each other; the first thousand. */
   readonly problems: string[]
-  /** What waits for a person: parked entities, and messages that are stuck or were set aside; the first thousand. */
+  /** What waits for a person: parked entities, stuck runs and messages, and what was set aside; the first thousand. */
   readonly warnings: string[]
 }
 
@@ -54,14 +57,14 @@ const STUCK_MS = 20_000
 
 /**
  * Checks the rows of an app, also while it runs: logs without gaps, no call twice, no timer early or twice, snapshots
- * that match their logs, a wake row for all that is owed. Reads the whole history.
+ * that match their logs, a wake row for all that is owed, indexes and counts that match the runs. Reads the whole history.
  * @throws HoldfastError INVALID_ARGUMENT, if there is no such app.
  */
 export async function check(db: Holdfast, app: string, options: CheckOptions = {}): Promise<CheckResult> {
   expectName('app', app)
   expectOptions(options, { runs: 'an array or nothing', each: 'a function or nothing' })
   const definitions = definitionsIn(options.runs ?? [])
-  const { kinds, hosts } = await readListing(db, app)
+  const { kinds, hosts } = await readRoster(db, app)
   const nowMs = Math.max(0, ...[...hosts.values()].map(({ writtenMs }) => writtenMs))
   if (kinds.size === 0) throw wrongArgument('app', app, 'the name of an app that a host has opened')
   const result: CheckResult = { entities: 0, commits: 0, problems: [], warnings: [] }
@@ -70,11 +73,12 @@ export async function check(db: Holdfast, app: string, options: CheckOptions = {
   for await (const row of db.scan({ start: [[app, '']], end: [[app, -Number.MAX_VALUE]], reverse: true })) {
     const key = (row.key as RowKey)[0] as GroupKey
     const [, kind, number] = key
-    const groups = kinds.get(kind)
-    if (groups === undefined) continue
+    const stored = kinds.get(kind)
+    if (stored === undefined) continue
     if (group?.key[1] !== kind || group.key[2] !== number) {
       group?.finish()
-      group = new GroupCheck(key, { groups, definition: definitions.get(kind), each: options.each, result, nowMs })
+      const definition = stored.type === 'workflow' ? anyWorkflow(kind) : definitions.get(kind)
+      group = new GroupCheck(key, { groups: stored.groups, definition, each: options.each, result, nowMs })
     }
     group.take(row)
   }
@@ -96,6 +100,8 @@ class GroupCheck {
   readonly #context: Context
   readonly #listed = new Set<string>()
   readonly #wakes = new Map<string, number>()
+  readonly #marks = new MarksCheck()
+  #head: Head | undefined
   #log: LogCheck | null = null
   #newestVersion = 0
   #headVersion = 0
@@ -109,7 +115,7 @@ class GroupCheck {
     const [, id, ...rest] = key as RowKey
     if (id !== this.#log?.key.id) this.#finishLog()
     try {
-      if (id === undefined) this.#headVersion = version
+      if (id === undefined) [this.#head, this.#headVersion] = [value as Head, version]
       else if (typeof id !== 'string') this.#takeIndex((id as [Index])[0], rest, value)
       else if (rest.length === 0) this.#note('warnings', id, `parked: ${(value as Parked).reason}`)
       else this.#takeLog(id, rest, value, version)
@@ -121,6 +127,7 @@ class GroupCheck {
   finish(): void {
     this.#finishLog()
     for (const id of new Set([...this.#listed, ...this.#wakes.keys()])) this.#note('problems', id, 'it has no log')
+    for (const problem of this.#marks.finish(this.#head)) this.#note('problems', '*', `group ${this.key[2]} ${problem}`)
     if (this.#newestVersion > this.#headVersion) {
       this.#note('problems', '*', `group ${this.key[2]} has rows that were written without its head`)
     }
@@ -129,6 +136,8 @@ class GroupCheck {
   #takeIndex(index: Index, rest: RowKey, value: unknown): void {
     const id = rest[index === 'wake' ? 1 : 0] as string
     if (index === 'all') this.#listed.add(id)
+    else if (index === 'is' || index === 'busy') this.#marks.found([index, ...rest])
+    else if (index === 'held') this.#note('warnings', '*', `commit ${rest[1]} of ${id} is set aside`)
     else if (index === 'wake') {
       if (this.#wakes.has(id)) this.#note('problems', id, 'it has two wake rows')
       this.#wakes.set(id, rest[0] as number)
@@ -155,12 +164,14 @@ class GroupCheck {
     const { owed, n, calls, refused } = log
     const { id } = log.key
     const report = (problem: string) => this.#note('problems', id, problem)
-    const state = log.finish()
+    const { state, listing = null } = log.finish() ?? {}
     const wake = this.#wakes.get(id) ?? null
     const firstMs = owed?.wakeNeeded(1) ?? null
     this.#wakes.delete(id)
     if (groupNumber(id, groups) !== this.key[2]) report(`it does not belong in group ${this.key[2]}`)
-    if (!this.#listed.delete(id)) report('it is missing from the index')
+    if (listing?.is === 'stuck') this.#note('warnings', id, 'the run is stuck')
+    if (listing !== null) this.#marks.expect(id, listing)
+    else if (!this.#listed.delete(id)) report('it is missing from the index')
     if (firstMs !== null && (wake === null || wake > firstMs)) report('no wake row comes before what it owes')
     else if (owed !== null && wake !== owed.wake) report(`its wake row is at ${wake}, but by its log at ${owed.wake}`)
     const [oldest] = owed?.messages.values() ?? []

@@ -1,11 +1,13 @@
+import type { Step } from '../../entity/machine.js'
 import type { RowWrite } from '../../entity/rows.js'
+import { RELISTING_ROWS, type Relisting, type Tally } from '../../entity/summary.js'
 import type { AppPorts } from '../ports.js'
 import type { Fence } from './fence.js'
 
 /** An upper bound for the usual key; longer ones fit as a batch is far below the limit of the store. */
 const KEY_BYTES = 64
 
-interface Batch {
+interface Batch extends Tally {
   readonly rows: RowWrite[]
   /** Positions in `rows`. */
   slots: Map<string, number> | null
@@ -44,10 +46,17 @@ export class Commits {
     return this.#gathered.length > 0
   }
 
-  /** Adds the rows of one step, which stay together. */
-  add(rows: readonly RowWrite[]): void {
+  addStep({ rows, commit, relisting }: Step): void {
+    const tally = this.add(rows, relisting)
+    tally.at = Math.max(tally.at, commit.at)
+    if (commit.events !== undefined) tally.changes++
+  }
+
+  /** Adds rows that stay together. Returns the tally of their batch. */
+  add(rows: readonly RowWrite[], relisting: Relisting | null = null): Tally {
     const bytes = rows.reduce((sum, { value }) => sum + KEY_BYTES + (value?.length ?? 0), 0)
-    const batch = this.#batchWithRoom(rows.length, bytes)
+    const batch = this.#batchWithRoom(rows.length + (relisting === null ? 0 : RELISTING_ROWS), bytes)
+    if (relisting !== null) batch.relistings.push(relisting)
     batch.bytes += bytes
     this.#load.bytes += bytes
     for (const row of rows) {
@@ -59,6 +68,7 @@ export class Commits {
         batch.rows[position] = row
       }
     }
+    return batch
   }
 
   /** Calls `action` once all rows added so far are committed; never, if the claim ends before. */
@@ -67,6 +77,11 @@ export class Commits {
     const last = this.#gathered.at(-1) ?? this.#sent
     if (last === null) action()
     else last.waiting.push(action)
+  }
+
+  /** `afterAll` as a promise. */
+  flushed(): Promise<void> {
+    return new Promise((resolve) => this.afterAll(resolve))
   }
 
   /** The claim has ended. */
@@ -80,12 +95,21 @@ export class Commits {
     if (last === undefined) {
       if (this.#sent === null) this.#sendSoon()
     } else if (
-      !limits.exceeds('commitRowsMax', last.rows.length + rows) &&
+      !limits.exceeds('commitRowsMax', last.rows.length + RELISTING_ROWS * last.relistings.length + rows) &&
       !limits.exceeds('commitBytesMax', last.bytes + bytes)
     ) {
       return last
     }
-    const batch: Batch = { rows: [], slots: null, bytes: 0, waiting: [] }
+    const batch: Batch = {
+      rows: [],
+      slots: null,
+      bytes: 0,
+      waiting: [],
+      at: 0,
+      changes: 0,
+      erasedAt: 0,
+      relistings: [],
+    }
     this.#gathered.push(batch)
     return batch
   }
@@ -99,6 +123,7 @@ export class Commits {
     const batch = this.#gathered.shift()
     if (batch === undefined) return
     this.#sent = batch
+    batch.rows.push(...this.#fence.summary.take(batch, this.#ports.limits))
     try {
       await this.#fence.commit(batch.rows)
     } finally {

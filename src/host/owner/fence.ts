@@ -1,6 +1,7 @@
 import { HoldfastError } from '../../base/errors.js'
 import type { BatchOperation, Entry } from '../../client/types.js'
 import { type GroupKey, type Head, keys, type RowWrite } from '../../entity/rows.js'
+import { Summary } from '../../entity/summary.js'
 import type { AppPorts } from '../ports.js'
 import { growingDeadline, persist } from '../timing.js'
 
@@ -27,6 +28,8 @@ export class Fence {
   readonly by: string
   /** The claim has ended: calls to the store are no longer repeated. */
   isOver = false
+  /** As of the last batch that was sent. */
+  summary: Summary
   readonly #ports: AppPorts
   readonly #group: GroupKey
   readonly #shape: number
@@ -35,7 +38,8 @@ export class Fence {
   #version = 0
 
   /** `by` is never used for another claim. */
-  constructor(ports: AppPorts, group: GroupKey, { by, shape }: Omit<Head, 'n'>) {
+  constructor(ports: AppPorts, group: GroupKey, { by, shape }: Pick<Head, 'by' | 'shape'>) {
+    this.summary = new Summary(group)
     this.#ports = ports
     this.#group = group
     this.by = by
@@ -49,6 +53,7 @@ export class Fence {
       if (found !== undefined && found.value.shape > this.#shape) break
       this.#n = found?.value.n ?? 0
       this.#version = found?.version ?? 0
+      this.summary = new Summary(this.#group, found?.value)
       const other = await this.#tryCommit([])
       if (other === null) return
       found = other
@@ -74,7 +79,7 @@ export class Fence {
   /** Returns null, or the head that was in the way. */
   async #tryCommit(rows: readonly RowWrite[]): Promise<Entry<Head> | undefined | null> {
     const { db } = this.#ports
-    const head: Head = { by: this.by, n: ++this.#n, shape: this.#shape }
+    const head: Head = { by: this.by, n: ++this.#n, shape: this.#shape, ...this.summary.stored }
     const headKey = keys.head(this.#group)
     const operations: BatchOperation[] = [
       { check: headKey, ifVersion: this.#version },

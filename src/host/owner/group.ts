@@ -7,9 +7,10 @@ import type { Router } from '../routing/router.js'
 import { persist } from '../timing.js'
 import { Commits } from './commits.js'
 import type { Confirmations } from './confirmations.js'
+import type { Driver } from './driver.js'
 import { Fence } from './fence.js'
 import type { Memory } from './memory.js'
-import { Resident } from './resident.js'
+import { type Load, Resident } from './resident.js'
 import type { TimeSlice } from './time-slice.js'
 
 /** What a group needs from its host. */
@@ -21,6 +22,7 @@ export interface GroupHost {
   readonly slice: TimeSlice
   readonly memory: Memory
   readonly confirmations: Confirmations
+  driverOf(group: Group): Driver | null
   trimSoon(entity: EntityKey, beforeMs: number): void
   /** The claim has ended; `error` is null if it was released. */
   onEnded(group: Group, error: unknown): void
@@ -33,6 +35,7 @@ export class Group {
   readonly key: GroupKey
   readonly fence: Fence
   readonly commits: Commits
+  readonly driver: Driver | null
   readonly residents = new Map<string, Resident>()
   /** Entities take steps only while it is 'owned'. */
   phase: 'claiming' | 'owned' | 'releasing' | 'ended' = 'claiming'
@@ -47,6 +50,8 @@ export class Group {
   readonly #reads: (() => void)[] = []
   /** Loads that only watchers wait for, by id. They come last: nothing has happened to those entities. */
   readonly #idleLoads = new Map<string, () => void>()
+  /** Every entity that is stored but not in memory was created by this time. */
+  #coldUntilMs = Number.POSITIVE_INFINITY
   #readsOpen = 0
   #isWaking = false
   #calls = 0
@@ -65,6 +70,7 @@ export class Group {
         this.justCommitted = new Set()
       },
     })
+    this.driver = host.driverOf(this)
   }
 
   claim(inMs: number): void {
@@ -73,8 +79,10 @@ export class Group {
       await this.host.confirmations.announceClaim()
       if (this.phase !== 'claiming') return
       this.phase = 'owned'
+      this.#coldUntilMs = this.fence.summary.at
       this.#startReads()
       this.readWakeRows()
+      this.driver?.start()
     }
     this.#cancelClaim = this.host.ports.clock.setTimer(inMs, () => void claim().catch(this.end))
   }
@@ -83,13 +91,14 @@ export class Group {
     const { load, ports } = this.host
     if (this.phase === 'releasing') return respond(unavailable('the group is moving to another host'))
     const bytes = requestBytes(request)
-    const watchers = request.op === 'poll' ? 1 : 0
+    const watchers = request.op === 'poll' || request.op === 'result' ? 1 : 0
     const calls = request.op === 'calls' ? request.calls.length : 1 - watchers
     const isFull =
       watchers > 0
         ? ports.limits.exceeds('watchersMax', load.watchers + 1)
         : this.#calls > 0 && ports.limits.exceeds('groupCallsMax', this.#calls + calls)
     if (isFull || ports.limits.exceeds('hostBytesMax', load.bytes)) return respond(overloaded(request.kind))
+    if (this.driver?.isOverloadedBy?.(request)) return respond(overloaded(request.kind))
     const place = this.#free.pop() ?? this.#open.length
     const respondOnce = (reply: Reply) => {
       if (this.#open[place] !== respondOnce) return
@@ -105,7 +114,7 @@ export class Group {
     load.watchers += watchers
     load.bytes += bytes
     try {
-      this.#resident(request.id, watchers > 0).serve(request, respondOnce)
+      this.resident(request.id, this.#loadFor(request)).serve(request, respondOnce)
     } catch (error) {
       this.end(error)
     }
@@ -121,6 +130,12 @@ export class Group {
   confirm(action: () => void): void {
     if (this.commits.isGathering) this.commits.afterAll(action)
     else this.host.confirmations.confirm(this, action)
+  }
+
+  /** `confirm`, and besides all steps so far are committed. */
+  settled(action: () => void): void {
+    if (this.commits.isGathering) this.commits.afterAll(action)
+    else this.confirm(() => this.commits.afterAll(action))
   }
 
   /**
@@ -150,6 +165,25 @@ export class Group {
     if (idleLoadOf === undefined) this.#reads.push(start)
     else this.#idleLoads.set(idleLoadOf, start)
     this.#startReads()
+  }
+
+  /** `read` as a promise, which never settles once the group is no longer owned. */
+  fetch<T>(read: () => Promise<T>): Promise<T> {
+    return new Promise((done, failed) => this.read(read, { done, failed }))
+  }
+
+  /** Resolves once the entity is loaded; never, if the group is no longer owned. */
+  load(id: string): Promise<Resident> {
+    return new Promise((resolve) => {
+      const resident = this.phase === 'owned' ? this.resident(id) : null
+      resident?.whenLoaded(() => resolve(resident))
+    })
+  }
+
+  /** The entity has to be idle. */
+  evict({ key, machine }: Resident, createdByMs = machine?.created ?? this.fence.summary.at): void {
+    this.residents.delete(key.id)
+    this.#coldUntilMs = Math.max(this.#coldUntilMs, createdByMs)
   }
 
   /** Sets alarms for the entities that may owe something before the next call of this. */
@@ -204,6 +238,7 @@ export class Group {
     this.fence.isOver = true
     this.#cancelClaim()
     this.commits.discard()
+    this.driver?.stop()
     this.holdView(-this.#viewBytes)
     for (const { cancel } of this.#alarms.values()) cancel()
     this.host.onEnded(this, error)
@@ -211,15 +246,23 @@ export class Group {
     for (const respond of this.#open) respond?.(mayHaveRun ? { ...reply, mayHaveRun } : reply)
   }
 
-  #resident(id: string, isForWatcher: boolean): Resident {
-    if (!isForWatcher && this.#idleLoads.size > 0) this.#hurry(id)
+  /** The entity, which may have yet to be loaded. */
+  resident(id: string, load: Load = 'soon'): Resident {
+    if (load !== 'last' && this.#idleLoads.size > 0) this.#hurry(id)
     let resident = this.residents.get(id)
     if (resident === undefined) {
-      resident = new Resident(this, id, isForWatcher)
+      resident = new Resident(this, id, load)
       this.residents.set(id, resident)
       this.host.memory.grow(1, 0)
     }
     return resident
+  }
+
+  /** If a copy of a first call has run, it has created the entity, no earlier than its `since`. */
+  #loadFor(request: Request): Load {
+    if (request.op === 'poll') return 'last'
+    const call = request.op === 'calls' ? request.calls[0] : undefined
+    return call?.isFirst && call.since > this.#coldUntilMs ? 'none' : 'soon'
   }
 
   #hurry(id: string): void {
@@ -247,7 +290,7 @@ export class Group {
       this.#sleepers.delete(id)
       if (this.residents.has(id)) continue
       this.#isWaking = true
-      this.#resident(id, false).whenLoaded(() => {
+      this.resident(id).whenLoaded(() => {
         this.#isWaking = false
         this.#wakeNext()
       })

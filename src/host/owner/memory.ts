@@ -53,7 +53,7 @@ export class Memory {
     this.residents = 0
     this.#bytes = 0
     for (const group of this.#groups) {
-      let isWatched = false
+      let isWatched = group.driver?.sweep?.(nowMs) ?? false
       for (const resident of group.residents.values()) {
         resident.sweep(nowMs, keptInFeeds)
         resident.uses = 0
@@ -64,8 +64,9 @@ export class Memory {
         }
         if (resident.staysUnpacked) this.#unpackedBytes += resident.bytes
         isWatched ||= resident.isWatched
-        if (resident.isIdle && limits.exceeds('idleMs', nowMs - resident.usedMs))
-          group.residents.delete(resident.key.id)
+        // A run that owes no task is finished, or may wait for months.
+        const isDormant = resident.usedMs < nowMs && resident.machine?.listing?.busy === null
+        if (resident.isIdle && (isDormant || limits.exceeds('idleMs', nowMs - resident.usedMs))) group.evict(resident)
         else this.grow(1, resident.bytes)
       }
       // Or its watchers would wait here while another host has the group.
@@ -90,12 +91,12 @@ export class Memory {
     this.#isEvicting = false
     this.residents = all.length
     this.#bytes = all.reduce((sum, { bytes }) => sum + bytes, 0)
-    for (const { group, key, bytes } of all.filter(({ isIdle }) => isIdle).sort((a, b) => a.usedMs - b.usedMs || 0)) {
+    for (const resident of all.filter(({ isIdle }) => isIdle).sort((a, b) => a.usedMs - b.usedMs || 0)) {
       if (this.residents <= KEPT_PART * limits.residentsMax && this.#bytes <= KEPT_PART * limits.residentBytesMax)
         return
-      group.residents.delete(key.id)
+      resident.group.evict(resident)
       this.residents--
-      this.#bytes -= bytes
+      this.#bytes -= resident.bytes
     }
   }
 }

@@ -1,13 +1,18 @@
 import type { Definition } from '../../entity/definition.js'
 import { messageOf } from '../../entity/outcome.js'
 import { type EntityKey, type GroupKey, groupNumber, type Head, nameOf } from '../../entity/rows.js'
+import { PartDriver } from '../consumers/driver.js'
 import { trimLog } from '../log.js'
 import { type Request, type Respond, unavailable } from '../messages.js'
 import type { AppPorts } from '../ports.js'
 import { Link } from '../routing/link.js'
 import type { LocalHost, Router } from '../routing/router.js'
+import { Dispatcher } from '../runs/dispatcher.js'
+import { RunsDriver } from '../runs/driver.js'
+import type { Worker } from '../runs/worker.js'
 import { backoffMs, coalesced, every } from '../timing.js'
 import { Confirmations } from './confirmations.js'
+import type { Driver } from './driver.js'
 import { Fenced } from './fence.js'
 import { Group, type GroupHost, wakeRows } from './group.js'
 import { Arrival, Departures } from './handover.js'
@@ -47,6 +52,8 @@ export class Owner implements LocalHost, GroupHost {
   readonly groups = new Set<Group>()
   readonly memory: Memory
   readonly confirmations: Confirmations
+  readonly worker: Worker
+  readonly dispatcher: Dispatcher
   readonly #slots = new Map<string, readonly Slot[]>()
   readonly #departures: Departures
   readonly #onReleased: () => void
@@ -63,12 +70,19 @@ export class Owner implements LocalHost, GroupHost {
   constructor(
     ports: AppPorts,
     router: Router,
-    { name, definitions, onReleased }: Pick<LocalHost, 'name' | 'definitions'> & { onReleased(): void },
+    {
+      name,
+      definitions,
+      worker,
+      onReleased,
+    }: Pick<LocalHost, 'name' | 'definitions' | 'worker'> & { onReleased(): void },
   ) {
     this.ports = ports
     this.router = router
     this.name = name
     this.definitions = definitions
+    this.worker = worker
+    this.dispatcher = new Dispatcher(ports, router, worker)
     this.#onReleased = onReleased
     this.confirmations = new Confirmations(ports, router.directory.app)
     this.#departures = new Departures(ports.clock)
@@ -106,6 +120,12 @@ export class Owner implements LocalHost, GroupHost {
   }
 
   readonly onPlacementChanged: () => void = () => void this.#rebalance()
+
+  driverOf(group: Group): Driver | null {
+    const { type } = group.definition
+    if (type === 'entity') return null
+    return type === 'workflow' ? new RunsDriver(group, this.dispatcher) : new PartDriver(group)
+  }
 
   trimSoon(entity: EntityKey, beforeMs: number): void {
     // One that is dropped, or fails, is made up for after a later snapshot.
@@ -200,6 +220,10 @@ export class Owner implements LocalHost, GroupHost {
     const [, kind, number] = slot.key
     const owned = slot.group?.phase === 'owned' ? slot.group : null
     const head = await read
+    const isMine = () => this.router.hostOf(kind, number) === this
+    // A driver has work without calls or timers: a consumer from the start, a workflow once it has runs.
+    const isDriven = slot.definition.type === 'consumer' || head?.counts !== undefined
+    if (isDriven && slot.group === null) return void (isMine() && this.#claimed(slot))
     if (head === undefined) return
     this.router.raiseShape(kind, number, head.shape)
     const { group } = slot
@@ -209,7 +233,6 @@ export class Owner implements LocalHost, GroupHost {
       if (group === owned) group.end(new Fenced(head))
       return void this.#unchecked.add(slot)
     }
-    const isMine = () => this.router.hostOf(kind, number) === this
     if (!isMine() || slot.arrival !== null || slot.quietAt === head.n) return
     for await (const _ of wakeRows(this, slot.key, 1)) return void (isMine() && this.#claimed(slot))
     slot.quietAt = head.n

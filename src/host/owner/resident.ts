@@ -4,7 +4,7 @@ import { HoldfastError } from '../../base/errors.js'
 import { type Call, Machine, type Step, type Tail } from '../../entity/machine.js'
 import type { Outcome } from '../../entity/outcome.js'
 import { RecentCalls } from '../../entity/recent-calls.js'
-import { type EntityKey, nameOf, type OwedMessage, type Parked, parkedRows } from '../../entity/rows.js'
+import { type EntityKey, nameOf, type OwedMessage, type Parked, parkedRows, type RowWrite } from '../../entity/rows.js'
 import { encode, encodeChecked } from '../../entity/values.js'
 import { readTail, type Stored, trimmed } from '../log.js'
 import {
@@ -22,12 +22,16 @@ import { backoffMs } from '../timing.js'
 import { Fenced } from './fence.js'
 import type { Group } from './group.js'
 import { Outbox } from './outbox.js'
-import { type OpenCalls, searchLog } from './search.js'
+import { type OpenCalls, searchLog, tooOld } from './search.js'
 import { Watchers } from './watchers.js'
 
 /** Pauses before a handler that failed is tried again. */
 const HANDLER_BACKOFF = { firstMs: 1_000, lastMs: 30_000 }
 const SEARCH_SWEEPS = 15
+const NOTHING: Stored = { tail: null, snapshotAt: 0, parked: null }
+
+/** When its rows are read. 'last': only watchers wait for it. 'none': it is known to have none. */
+export type Load = 'soon' | 'last' | 'none'
 
 /**
  * An entity in the memory of its group's owner. Steps are taken at once, and what they show is held back until their
@@ -43,7 +47,6 @@ export class Resident {
   /** Whether its state stays unpacked; if not, in how many ticks it was used since the last sweep. For `Memory`. */
   staysUnpacked = false
   uses = 0
-  /** Null while it is being loaded, or if it can't run. */
   #machine: Machine | null = null
   /** Why it can't run. */
   #problem: Failure | null = null
@@ -64,10 +67,16 @@ export class Resident {
   /** The commit of the last timer that fired. */
   #fired = 0
 
-  constructor(group: Group, id: string, isForWatcher: boolean) {
+  constructor(group: Group, id: string, load: Load) {
     this.group = group
     this.key = { group: group.key, id }
-    this.#read(isForWatcher)
+    if (load === 'none') this.#install(NOTHING)
+    else this.#read(load === 'last')
+  }
+
+  /** Null while it is being loaded, or if it can't run. */
+  get machine(): Machine | null {
+    return this.#machine
   }
 
   /** Whether it may leave memory. With rows that are not committed it must not: the next load would miss them. */
@@ -82,7 +91,7 @@ export class Resident {
   }
 
   get bytes(): number {
-    return this.#machine?.snapshotBytes ?? 0
+    return this.#machine?.bytes ?? 0
   }
 
   serve(request: Request, respond: Respond): void {
@@ -103,6 +112,11 @@ export class Resident {
           done: respond,
           failed: (error) => this.group.confirm(() => respond(failureOf(error))),
         })
+      case 'report':
+      case 'result':
+        if (machine === null) return this.#refuse(respond)
+        if (this.group.driver?.serve) return this.group.driver.serve(this, request, respond)
+        return respond(failure(wrongArgument('the kind', request.kind, 'a workflow')))
       case 'unpark':
         this.#setParked(null)
         return this.group.commits.afterAll(() => respond({ is: 'outcomes', outcomes: [encode({})] }))
@@ -155,6 +169,29 @@ export class Resident {
     return this.#handle(machine, () => machine.settle(message, outcome, this.group.nowMs()))
   }
 
+  /** A step of its driver, with further rows. Returns false if it could not be taken. */
+  step<T>(handler: (turn: T) => void, rows: readonly RowWrite[] = []): boolean {
+    const machine = this.#machine
+    if (machine === null || this.group.phase !== 'owned') return false
+    return this.#handle(machine, () => {
+      const step = machine.step(handler as (turn: unknown) => void, this.group.nowMs())
+      step.rows.push(...rows)
+      return step
+    })
+  }
+
+  /** Deletes an idle entity, which has these rows besides its marks. Calls wait, and then find a new one. */
+  erase(rows: readonly RowWrite[]): void {
+    const { at, listing } = this.#machine!
+    const tally = this.group.commits.add(rows, { id: this.key.id, before: listing, after: null })
+    tally.erasedAt = Math.max(tally.erasedAt, at)
+    this.#machine = null
+    this.#recent = null
+    this.#fired = 0
+    this.#waiting = []
+    this.group.commits.afterAll(() => (this.#waiting!.length === 0 ? this.group.evict(this, at) : this.#read()))
+  }
+
   /** Called every `recentCallsMs`. */
   sweep(nowMs: number, kept: { bytes: number }): void {
     const machine = this.#machine
@@ -198,6 +235,7 @@ export class Resident {
       const waiting = this.#waiting!
       this.#waiting = null
       this.#problem = problem
+      if (problem === null) this.group.driver?.onChange(this, 'loaded')
       this.attend()
       for (const action of waiting) this.whenLoaded(action)
     }
@@ -266,7 +304,7 @@ export class Resident {
     const { load, slice } = this.group.host
     let bytes = -load.bytes
     for (const call of calls) {
-      const known = found?.get(call.id)
+      const known = found?.get(call.id) ?? (this.#mayBeErased(machine, call) ? tooOld(this.key) : undefined)
       // A request may contain one idempotency key twice.
       if (known === undefined && outcomes.length > 0 && recent.has(call.id)) break
       if (known === undefined && slice.isUsedUp()) break
@@ -276,6 +314,12 @@ export class Resident {
     }
     if (outcomes.length === 0) return respond(overloaded(machine.definition.kind))
     this.group.commits.afterAll(() => respond({ is: 'outcomes', outcomes }))
+  }
+
+  /** Whether the call may have run in an earlier entity with this id. */
+  #mayBeErased({ n, created }: Machine, { since }: Call): boolean {
+    const { erasedAt } = this.group.fence.summary
+    return erasedAt > 0 && since <= erasedAt && (n === 0 || created > since)
   }
 
   #run(machine: Machine, call: Call, nowMs: number): Uint8Array {
@@ -370,12 +414,13 @@ export class Resident {
     const { group } = this
     const { n } = step
     this.usedMs = Number.POSITIVE_INFINITY
-    group.commits.add(step.rows)
+    group.commits.addStep(step)
     group.commits.afterAll(() => {
       this.committed = n
       group.justCommitted.add(this)
     })
     this.#watchers?.record(machine, step)
+    if (!machine.isStale) group.driver?.onChange(this, step)
     if (step.hasSnapshot) this.#maybeTrim(machine)
   }
 

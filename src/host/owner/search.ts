@@ -54,7 +54,7 @@ function earliest(calls: readonly Call[]): number {
   return calls.reduce((min, { since }) => Math.min(min, since), Number.POSITIVE_INFINITY)
 }
 
-function tooOld(entity: EntityKey): Uint8Array {
+export function tooOld(entity: EntityKey): Uint8Array {
   const problem = `the call is older than the history that ${nameOf(entity)} keeps or searches, and may have run`
   const message = `${problem}; look at the state before you make a new one`
   return encode({ failed: 'OUTCOME_UNKNOWN', message } satisfies Outcome)

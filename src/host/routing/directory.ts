@@ -13,22 +13,21 @@ const DELETED_AFTER_MS = 60_000
 const TIME_SAMPLES = 8
 const CLOCK_WARNING_MS = 10_000
 
-export interface Listing {
+export interface Roster {
   /** By name, with the cluster time of the row. */
   readonly hosts: ReadonlyMap<string, HostRow & { readonly writtenMs: number }>
-  /** Numbers of groups, by kind. */
-  readonly kinds: ReadonlyMap<string, number>
+  readonly kinds: ReadonlyMap<string, KindRow>
 }
 
 /** The hosts and kinds of an app. */
-export async function readListing(db: Holdfast, app: string): Promise<Listing> {
+export async function readRoster(db: Holdfast, app: string): Promise<Roster> {
   const hosts = new Map<string, HostRow & { writtenMs: number }>()
-  const kinds = new Map<string, number>()
+  const kinds = new Map<string, KindRow>()
   for await (const { key, value, version } of db.scan({ start: keys.hosts(app), end: [...keys.kinds(app), 0] })) {
     const [, table, name] = key as RowKey
     if (table === 'hosts')
       hosts.set(name as string, { ...(value as HostRow), writtenMs: versionMs(version as Version) })
-    if (table === 'kinds') kinds.set(name as string, (value as KindRow).groups)
+    if (table === 'kinds') kinds.set(name as string, value as KindRow)
   }
   return { hosts, kinds }
 }
@@ -39,10 +38,10 @@ export class Directory {
   /** The name under which this process has published itself. */
   self: string | null = null
   /** The hosts that are alive. */
-  hosts: Listing['hosts'] = new Map()
-  kinds: Listing['kinds'] = new Map()
+  hosts: Roster['hosts'] = new Map()
+  kinds: Roster['kinds'] = new Map()
   /** Resolves after a read that began after the call. */
-  readonly refresh = coalesced(async () => this.#take(await readListing(this.#ports.db, this.app)))
+  readonly refresh = coalesced(async () => this.#take(await readRoster(this.#ports.db, this.app)))
   readonly #ports: AppPorts
   readonly #onChange: () => void
   /** Cluster time minus monotonic time. Each is too low by the time that its version took to get here. */
@@ -109,7 +108,7 @@ export class Directory {
     this.#offsetMs = Math.max(...this.#offsetsMs)
   }
 
-  #take({ hosts, kinds }: Listing): void {
+  #take({ hosts, kinds }: Roster): void {
     const before = this.hosts
     const newestMs = Math.max(this.#newestMs, ...[...hosts.values()].map(({ writtenMs }) => writtenMs))
     if (newestMs > this.#newestMs) this.#sampleTime(newestMs)

@@ -1,5 +1,5 @@
 import { shown } from '../../base/arguments.js'
-import { type Envelope, isRequest, PROTOCOL, type Respond, replyBytes } from '../messages.js'
+import { DONE, type Envelope, isRequest, PROTOCOL, type Respond, replyBytes } from '../messages.js'
 import type { AppPorts, HostConnection, HostConnectionEvents } from '../ports.js'
 import { Channel } from './channel.js'
 import type { LocalHost, Router } from './router.js'
@@ -25,7 +25,10 @@ export class Inbound {
   accept(connection: HostConnection): HostConnectionEvents {
     const channel: Channel = new Channel(this.#ports, connection, {
       onEnvelope: (envelope) => this.#take(channel, envelope),
-      onClose: () => this.#channels.delete(channel),
+      onClose: () => {
+        this.#channels.delete(channel)
+        this.#host.worker.forget(channel)
+      },
     })
     this.#channels.set(channel, false)
     return channel
@@ -60,9 +63,12 @@ export class Inbound {
       const respond: Respond = (reply) => channel.send(['reply', number, reply], replyBytes(reply))
       if (needs === 'owned') this.#host.serveOwned(request, respond)
       else this.#router.receive(request, needs, respond)
+    } else if (envelope[0] === 'order') {
+      const [, number, order] = envelope
+      this.#host.worker.serve(channel, order, (reply) => channel.send(['reply', number, reply], replyBytes(reply)))
     } else if (envelope[0] === 'release') {
       const [, number, kind, group] = envelope
-      this.#host.release(kind, group, () => channel.send(['reply', number, { is: 'outcomes', outcomes: [] }]))
+      this.#host.release(kind, group, () => channel.send(['reply', number, DONE]))
     }
   }
 }

@@ -1,5 +1,14 @@
 import type { GroupKey } from '../../entity/rows.js'
-import { type Envelope, PROTOCOL, type Request, type Respond, requestBytes, unavailable } from '../messages.js'
+import {
+  type Envelope,
+  type Order,
+  orderBytes,
+  PROTOCOL,
+  type Request,
+  type Respond,
+  requestBytes,
+  unavailable,
+} from '../messages.js'
 import type { AppPorts } from '../ports.js'
 import { Channel } from './channel.js'
 
@@ -16,6 +25,8 @@ export class Link {
   state: 'new' | 'up' | 'down' = 'new'
   /** Why it is down. */
   problem = ''
+  /** How often it has given up on its open requests. */
+  failures = 0
   readonly #ports: AppPorts
   readonly #ends: { readonly address: string; readonly to: string; readonly from: string | null }
   readonly #onChange: () => void
@@ -41,6 +52,12 @@ export class Link {
 
   send(request: Request, needs: number | 'owned', respond: Respond): void {
     this.#ask(['request', ++this.#requests, request, needs], requestBytes(request), respond)
+  }
+
+  /** Fails if the link has had more than these `failures`: orders build on the ones before. */
+  order(failures: number, order: Order, respond: Respond): void {
+    if (failures === this.failures) this.#ask(['order', ++this.#requests, order], orderBytes(order), respond)
+    else this.#ports.clock.defer(() => respond(unavailable(this.problem)))
   }
 
   /** Calls `done` once the host has released the group, or does not answer. */
@@ -98,6 +115,7 @@ export class Link {
   #fail(reason: string): void {
     const wereSent = this.state !== 'new'
     const open = [...this.#open.values()]
+    this.failures++
     this.#open.clear()
     this.#unsent = []
     this.#goDown(reason)

@@ -4,6 +4,7 @@ import { messageOf } from '../../entity/outcome.js'
 import { groupNumber, hash } from '../../entity/rows.js'
 import { type Failure, failure, type Request, type Respond, unavailable } from '../messages.js'
 import type { AppPorts } from '../ports.js'
+import type { Worker } from '../runs/worker.js'
 import { Directory } from './directory.js'
 import { Link } from './link.js'
 
@@ -11,6 +12,7 @@ import { Link } from './link.js'
 export interface LocalHost {
   readonly name: string
   readonly definitions: ReadonlyMap<string, Definition>
+  readonly worker: Worker
   serve(request: Request, group: number, respond: Respond): void
   /** For a group that it is handing on: fails unless it still has it. */
   serveOwned(request: Request, respond: Respond): void
@@ -130,7 +132,7 @@ export class Router {
   #placementOf(kind: string): Placement | undefined {
     const known = this.#placements.get(kind)
     if (known !== undefined) return known
-    const groups = this.directory.kinds.get(kind)
+    const groups = this.directory.kinds.get(kind)?.groups
     if (groups === undefined) return undefined
     this.#placements.set(kind, { groups, shapes: [], hosts: [] })
     return this.#placements.get(kind)
