@@ -5,6 +5,7 @@ const virtual = [
   'base',
   'client',
   'entity',
+  'flow',
   'host',
   'kv',
   'raft',

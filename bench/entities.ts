@@ -1,14 +1,13 @@
 // Three node processes; callers in this process, which is also the host, unless a row says otherwise. In each round all
 // rows take turns. A row is the median of its rounds, and a bar the median of the ratios within rounds.
-import { fork } from 'node:child_process'
-import { once } from 'node:events'
 import Printed from 'cli-table3'
 import { runCommand, type Scope } from '../jepsen-like-tests/command.js'
 import { eventually, ProcessCluster } from '../jepsen-like-tests/processes.js'
 import { type App, open } from '../src/app/index.js'
 import type { Holdfast } from '../src/client/index.js'
-import { readListing } from '../src/host/routing/directory.js'
+import { readRoster } from '../src/host/routing/directory.js'
 import { lookStatelessly, Table, tryBetStatelessly } from './lib/betting.js'
+import { startHost } from './lib/host-process.js'
 import { forEachNumber, keyAt, type Load, type Measured, measureLoad, VALUE } from './lib/load.js'
 import { MemoryWatch } from './lib/memory.js'
 
@@ -72,7 +71,7 @@ function loadsOf(db: Holdfast, local: App, remote: App) {
 async function measureRounds(db: Holdfast, scope: Scope, { rounds, seconds }: { rounds: number; seconds: number }) {
   const local = await open(db, { app: 'local', runs: [Table] })
   scope.defer('the host', () => local.close())
-  const loads = loadsOf(db, local, (await startHost(db, scope, 'remote')).app)
+  const loads = loadsOf(db, local, (await startHost(db, scope, { name: 'remote', runs: 'betting' })).app)
   const measured: Round[] = []
   while (measured.length < rounds) {
     const round: Partial<Round> = {}
@@ -111,13 +110,17 @@ async function measureMemory(
   scope: Scope,
   { count, heap }: { count: number; heap: number },
 ): Promise<string[]> {
-  const { app, pid } = await startHost(db, scope, 'memory', heap === 0 ? [] : [`--max-old-space-size=${heap}`])
+  const { app, pid } = await startHost(db, scope, {
+    name: 'memory',
+    runs: 'betting',
+    execArgv: heap === 0 ? [] : [`--max-old-space-size=${heap}`],
+  })
   const memory = new MemoryWatch(() => [pid])
   scope.defer('the watch of memory', () => memory.stop())
   await forEachNumber(count, (n) => app.entity(Table, `t-${n}`).bet(10))
   await eventually(`the host has ${count} entities in memory`, 300_000, async () => {
     await forEachNumber(count, (n) => app.entity(Table, `t-${n}`).look('round'))
-    const [host] = (await readListing(db, 'memory')).hosts.values()
+    const [host] = (await readRoster(db, 'memory')).hosts.values()
     if (host?.residents !== count) throw new Error(`it has ${host?.residents}`)
     return true
   })
@@ -125,20 +128,4 @@ async function measureMemory(
   const line = `a host with ${count} entities of 1 KiB took at most ${megabytes} MB (bar: under ${RESIDENT_MB_MAX})`
   console.log(line)
   return megabytes < RESIDENT_MB_MAX ? [] : [line]
-}
-
-/** Starts a host in a process of its own, and opens its app here as a caller. */
-async function startHost(
-  db: Holdfast,
-  scope: Scope,
-  name: string,
-  execArgv: string[] = [],
-): Promise<{ app: App; pid: number }> {
-  const endpoints = (await db.cluster.status()).nodes.map(({ address }) => address).join()
-  const child = fork(new URL('./lib/betting-host.js', import.meta.url), [endpoints, name], { execArgv })
-  scope.defer('a host', () => child.kill('SIGKILL'))
-  await once(child, 'message')
-  const app = await open(db, { app: name, deadlineMs: 60_000 })
-  scope.defer('a caller', () => app.close())
-  return { app, pid: child.pid! }
 }

@@ -31,6 +31,10 @@ const tasks = {
       counter: { about: 'an example: visits counted behind HTTP', program: 'examples/run.js', args: ['counter'] },
       cards: { about: 'an example: a card game of entities, in the browser', program: 'examples/cards/main.js' },
       cart: { about: 'an example: carts and orders', program: 'examples/run.js', args: ['cart'] },
+      sellers: {
+        about: 'an example: runs of a workflow to look at and repair in the console',
+        program: 'examples/workflows/demo.js',
+      },
       sessions: { about: 'an example: sessions of a web server', program: 'examples/run.js', args: ['sessions'] },
     },
   },
@@ -39,6 +43,7 @@ const tasks = {
     program: 'bench/main.js',
     more: {
       entities: { about: 'entities beside plain puts and stateless code', program: 'bench/entities.js' },
+      workflows: { about: 'runs per second, and a million open ones', program: 'bench/workflows.js' },
       failover: { about: 'how long writes pause when nodes die', program: 'bench/failover.js' },
       game: { about: 'bots at 2,000 card tables while hosts and nodes fail', program: 'bench/game.js' },
       budget: { about: 'processor time of a put, by step', program: 'bench/budget.js' },
@@ -52,6 +57,10 @@ const tasks = {
     program: 'test/sim/run.js',
     more: {
       entities: { about: 'entities under faults of hosts and nodes', program: 'test/sim/entities/run.js' },
+      workflows: {
+        about: 'random graphs against an oracle, and a consumer, under the same faults',
+        program: 'test/sim/workflows/run.js',
+      },
       mutants: { about: 'applies known bugs, and shows which tests detect each', program: 'test/mutants/run.js' },
     },
   },

@@ -1,9 +1,8 @@
-// A host in a process of its own. Arguments: endpoints, app. It ends with its parent.
+// A host in a process of its own. Arguments: endpoints, app, module. It ends with its parent.
 import { open } from '../../src/app/index.js'
 import { connect } from '../../src/client/index.js'
-import { Table } from './betting.js'
 
-const [endpoints, app] = process.argv.slice(2) as [string, string]
+const [endpoints, app, runs] = process.argv.slice(2) as [string, string, string]
 process.on('disconnect', () => process.exit())
-await open(await connect({ endpoints }), { app, runs: [Table] })
+await open(await connect({ endpoints }), { app, runs: [await import(`./${runs}.js`)] })
 process.send!('ready')

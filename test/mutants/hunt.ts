@@ -1,7 +1,7 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { entitySeeds } from '../sim/entities/seeds.js'
+import { type SuiteName, suites } from '../sim/entities/seeds.js'
 import { fixed } from '../sim/seeds.js'
 import { exhaustive, properties, type Suite, scenarios } from './parts.js'
 import { runNode } from './program.js'
@@ -33,8 +33,8 @@ export interface HuntOptions {
   readonly jobs: number
   /** Number of seeds from the list of every build; null: all. */
   readonly seeds: number | null
-  /** Runs the seeds of entities, and nothing else. */
-  readonly isInEntities: boolean
+  /** Runs the seeds of this simulation, and nothing else. */
+  readonly simulation: SuiteName | undefined
   /** Whether scenarios, properties and exhaustive tests are run, too. */
   readonly withSuites: boolean
   /** Arguments of the runs with real processes, which follow one after another. */
@@ -52,7 +52,7 @@ const SOAK_MS_MAX = 900_000
 /** Runs the most effective tests first: some seeds, the tests, the other seeds, real processes. Ends when any of them fails. */
 export async function hunt(options: HuntOptions): Promise<Hunt> {
   const began = performance.now()
-  if (options.isInEntities) {
+  if (options.simulation) {
     const { caught, count } = await runSeeds(options, { from: 0, to: Number.POSITIVE_INFINITY })
     return { caught, seeds: count, ms: performance.now() - began }
   }
@@ -69,14 +69,14 @@ export async function hunt(options: HuntOptions): Promise<Hunt> {
 
 /** Runs the seeds at these positions of the list, excluding `to`. */
 async function runSeeds(
-  { folder, jobs, seeds, isInEntities }: HuntOptions,
+  { folder, jobs, seeds, simulation }: HuntOptions,
   { from, to }: { from: number; to: number },
 ): Promise<{ count: number; caught: Caught | null }> {
-  const end = Math.min(to, seeds ?? (isInEntities ? entitySeeds : fixed).length)
+  const end = Math.min(to, seeds ?? (simulation ? suites[simulation].seeds : fixed).length)
   if (from >= end) return { count: 0, caught: null }
   const program = join(folder, 'dist', 'test', 'mutants', 'seeds-program.js')
   const args = [program, '--jobs', String(jobs), '--from', String(from), '--to', String(end)]
-  if (isInEntities) args.push('--entities')
+  if (simulation) args.push('--suite', simulation)
   const { code, output } = await runNode(args, { cwd: folder, msMax: SEEDS_MS_MAX })
   if (code === null) return { count: 0, caught: { by: 'seed', where: 'all', said: 'the seeds do not end' } }
   const last = output.trim().split('\n').at(-1)!

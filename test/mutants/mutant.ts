@@ -1,5 +1,11 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
+import type { SuiteName } from '../sim/entities/seeds.js'
+
+const SIMULATIONS = [
+  ['workflows', /^\+{3} b\/src\/(flow|consumer|host\/runs|host\/consumers|entity\/summary)\b/m],
+  ['entities', /^\+{3} b\/src\/(entity|host)\//m],
+] as const
 
 /** A bug that is planted on purpose: a patch for the sources with a header that describes it. */
 export interface Mutant {
@@ -8,8 +14,8 @@ export interface Mutant {
   readonly breaks: string
   /** A real problem of this kind, or its consequence. */
   readonly standsFor: string
-  /** It is in the code of entities or hosts, which no test of the store runs. */
-  readonly isInEntities: boolean
+  /** For code above the store, which none of its tests runs: the simulation that does. */
+  readonly simulation: SuiteName | undefined
   /** Path of the patch. */
   readonly path: string
 }
@@ -29,6 +35,6 @@ function readMutant(path: string): Mutant {
   }
   const name = basename(path, '.patch')
   if (said('name') !== name) throw new Error(`${path} calls itself ${said('name')}`)
-  const isInEntities = /^\+\+\+ b\/src\/(entity|host)\//m.test(text)
-  return { name, breaks: said('breaks'), standsFor: said('stands for'), isInEntities, path }
+  const simulation = SIMULATIONS.find(([, files]) => files.test(text))?.[0]
+  return { name, breaks: said('breaks'), standsFor: said('stands for'), simulation, path }
 }

@@ -12,7 +12,7 @@ import { WorkingCopy } from './working-copy.js'
 const usage = `usage: npm run sim -- mutants [--only NAME,…] [--seeds N] [--seeds-only] [--jobs N] [--soak] [--save FILE]
   Applies known bugs, one after the other, to a copy of this checkout, and shows which tests detect each: first some simulated seeds, then
   scenarios, properties and exhaustive tests, then the other seeds. Fails if less than ${BAR * 100} % are detected, or a patch no longer applies.
-  Bugs in src/entity and src/host get the seeds of entities only.
+  Bugs in entities, workflows and consumers get only the seeds of their own simulation.
   --only NAME,…  only these bugs
   --seeds N      only the first N seeds of the list that every build runs (default: all)
   --seeds-only   no other tests: shows what random simulation finds by itself
@@ -73,7 +73,7 @@ async function rowOf(copy: WorkingCopy, mutant: Mutant): Promise<Row> {
   const seeds = values.seeds === undefined ? null : wholeNumber('seeds', values.seeds)
   const soak = values.soak ? blackBox : []
   const options = { folder: copy.folder, jobs, seeds, withSuites: !values['seeds-only'], soak }
-  return { mutant, hunt: await hunt({ ...options, isInEntities: mutant.isInEntities }) }
+  return { mutant, hunt: await hunt({ ...options, simulation: mutant.simulation }) }
 }
 
 function named(all: readonly Mutant[], names: readonly string[]): readonly Mutant[] {

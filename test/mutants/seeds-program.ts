@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util'
-import { ENTITY_WORKER, entitySeeds } from '../sim/entities/seeds.js'
+import { type SuiteName, suites } from '../sim/entities/seeds.js'
 import type { Job, Outcome } from '../sim/runner/jobs.js'
 import { runJobs } from '../sim/runner/pool.js'
 import { fixed } from '../sim/seeds.js'
@@ -18,20 +18,21 @@ async function main(): Promise<void> {
       jobs: { type: 'string' },
       from: { type: 'string' },
       to: { type: 'string' },
-      entities: { type: 'boolean', default: false },
+      suite: { type: 'string' },
     },
   })
+  const { seeds, ...program } = values.suite === undefined ? { seeds: fixed } : suites[values.suite as SuiteName]
   let count = 0
   let failed: SeedsRun['failed'] = null
   function* jobs(): Generator<Job> {
-    for (const seed of (values.entities ? entitySeeds : fixed).slice(Number(values.from), Number(values.to))) {
+    for (const seed of seeds.slice(Number(values.from), Number(values.to))) {
       if (failed !== null) return
       yield { seed }
     }
   }
   try {
     await runJobs<Job, Pick<Outcome, 'seed' | 'violation'>>({
-      ...(values.entities ? { program: ENTITY_WORKER } : {}),
+      ...program,
       processes: Number(values.jobs),
       jobs: jobs(),
       ended: ({ seed, violation }) => {

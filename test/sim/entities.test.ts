@@ -1,12 +1,15 @@
 import { describe, expect, it } from 'vitest'
-import { entitySeeds } from './entities/seeds.js'
+import { suites } from './entities/seeds.js'
 import { simulateEntities } from './entities/simulation.js'
 
 describe('entities under faults of hosts and nodes', () => {
-  it.each(entitySeeds.slice(0, 3))('keep all guarantees with seed %i, which decides the whole run', async (seed) => {
-    const outcome = await simulateEntities({ seed })
-    expect(outcome.violation).toBeNull()
-    expect(outcome.counts.replies).toBeGreaterThan(20)
-    expect(await simulateEntities({ seed })).toEqual(outcome)
-  })
+  it.each(suites.entities.seeds.slice(0, 3))(
+    'keep all guarantees with seed %i, which decides the whole run',
+    async (seed) => {
+      const outcome = await simulateEntities({ seed })
+      expect(outcome.violation).toBeNull()
+      expect(outcome.counts.replies).toBeGreaterThan(20)
+      expect(await simulateEntities({ seed })).toEqual(outcome)
+    },
+  )
 })

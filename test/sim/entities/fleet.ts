@@ -1,15 +1,26 @@
 import type { Holdfast } from '../../../src/client/types.js'
 import { type AppLimitName, type AppLimits, appLimits } from '../../../src/entity/limits.js'
-import type { Entity } from '../../../src/entity/types.js'
+import { FaultInjector } from '../../../src/simulator/faults/fault-injector.js'
 import type { SimHost } from '../../../src/simulator/hosts/host.js'
 import { afflict } from '../../../src/simulator/hosts/host-faults.js'
 import type { SeededRandom } from '../../../src/simulator/world/random.js'
-import { APP, definitionsOf } from './model.js'
-import { drawAccount, type World } from './world.js'
+import { APP } from './model.js'
+import type { World } from './world.js'
 
 /** Small, these can keep a watcher out or a handler failing for ever, so they end with the faults. */
 const LIFTED: readonly AppLimitName[] = ['rowBytesMax', 'watchersMax', 'entityFeedsMax', 'hostBytesMax']
+const USUAL_LINES = [
+  /^debug/,
+  /^warn: .*(can't reach the store|did not report for|the clock of this machine|are waiting)/,
+]
 const LONG_PAUSE_MS = 64_000
+
+/** What the hosts run. */
+export interface Model {
+  /** Before and after a deploy. */
+  runs(shape: 1 | 2, shouldFail: () => boolean): readonly object[]
+  drawEntity(random: SeededRandom): { kind: string; id: string }
+}
 
 /** The hosts of a run, and what an operator does to them and to the ranges. */
 export class Fleet {
@@ -17,13 +28,15 @@ export class Fleet {
   /** The highest amount that any process has compared with each limit. */
   readonly peaks = new Map<AppLimitName, number>()
   readonly #world: World
+  readonly #model: Model
   readonly #random: SeededRandom
   readonly #limits: Partial<AppLimits>
   readonly #members: SimHost[] = []
-  #runs: readonly Entity[]
+  #runs: readonly object[]
   #untilMs = 0
 
-  constructor(world: World) {
+  constructor(world: World, model: Model) {
+    this.#model = model
     this.#world = world
     this.#random = world.cluster.random.fork('fleet')
     this.#runs = this.#definitions(1)
@@ -44,8 +57,33 @@ export class Fleet {
     return this.#world.hosts.add('caller', { app: APP, limits: this.#limits })
   }
 
-  /** Until the faults end; a deploy that has begun is finished. */
+  /** Causes the faults of nodes and hosts, and heals all. A deploy that has begun is finished. */
   async run(db: Holdfast): Promise<void> {
+    const world = this.#world
+    const { cluster, plan, hosts } = world
+    const injector = new FaultInjector(cluster, plan.store, cluster.random.fork('harm'))
+    injector.begin()
+    const heal = async () => {
+      await world.sleep(plan.store.healedMs)
+      world.isHealed = true
+      hosts.heal()
+    }
+    await Promise.all([heal(), this.#operate(db)])
+    world.count('faults of nodes', injector.tookEffect)
+  }
+
+  /** Stops all hosts, and checks their rows and what they have logged. */
+  async finish(db: Holdfast, expected: readonly RegExp[]): Promise<void> {
+    const world = this.#world
+    await Promise.all(world.hosts.all.map((host) => host.close()))
+    await world.hosts.check(db)
+    for (const { place, logs } of world.hosts.all) {
+      const unexpected = logs.filter((line) => ![...USUAL_LINES, ...expected].some((pattern) => pattern.test(line)))
+      world.report(unexpected.map((line) => `${place} logged ${line}`))
+    }
+  }
+
+  async #operate(db: Holdfast): Promise<void> {
     const world = this.#world
     const { isLong, deploys, store } = world.plan
     const deployAtMs = world.cluster.nowMs + this.#random.between(0, store.healedMs / 2)
@@ -62,6 +100,11 @@ export class Fleet {
       } else if (this.#random.chance(0.4)) this.#split(db)
       else await this.#resize()
     }
+  }
+
+  /** During `run`: a host with other work, which has faults but is not replaced. */
+  async addOutsider(runs: readonly object[]): Promise<void> {
+    this.#afflict(await this.#world.hosts.add('host', { app: APP, runs, limits: this.#limits }))
   }
 
   /** After the last call: what the hosts that go owe is left to the wake rows. */
@@ -101,7 +144,7 @@ export class Fleet {
 
   /** In the middle of a log, which the store must not allow. */
   #split(db: Holdfast): void {
-    const { kind, id } = drawAccount(this.#random)
+    const { kind, id } = this.#model.drawEntity(this.#random)
     db.cluster.split([[APP, kind, this.#random.below(this.#world.plan.groups)], id, -3]).then(
       () => this.#world.count('splits'),
       () => {},
@@ -125,9 +168,9 @@ export class Fleet {
     afflict(hosts, host, { untilMs: this.#untilMs, kinds: plan.hostFaults, gapMs: plan.faultGapMs, mayStrike })
   }
 
-  #definitions(shape: 1 | 2): readonly Entity[] {
+  #definitions(shape: 1 | 2): readonly object[] {
     const random = this.#random.fork(`failures of shape ${shape}`)
     const chance = random.pick([0, 0.03, 0.1])
-    return definitionsOf(this.#world.plan, shape, () => !this.#world.isHealed && random.chance(chance))
+    return this.#model.runs(shape, () => !this.#world.isHealed && random.chance(chance))
   }
 }

@@ -24,7 +24,10 @@ export interface EntityPlan {
   readonly limits: Partial<Record<AppLimitName, number>>
 }
 
-export const smallLimits: Readonly<Record<AppLimitName, readonly number[]>> = {
+/** These are met by the simulation of workflows and consumers. */
+export type WorkLimitName = 'headMarksMax' | 'owedTasksMax' | 'reportsMax' | 'unservedMs' | 'heldEntitiesMax'
+
+export const smallLimits: Readonly<Record<Exclude<AppLimitName, WorkLimitName>, readonly number[]>> = {
   rowBytesMax: [1_500],
   snapshotAfterBytes: [1, 600],
   commitBytesMax: [300, 1_000],

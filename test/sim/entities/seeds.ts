@@ -1,4 +1,9 @@
-/** The seeds of every full build; chosen to take less than a minute on two cores. */
-export const entitySeeds: readonly number[] = Array.from({ length: 80 }, (_, at) => 1 + at)
+const upTo = (count: number): readonly number[] => Array.from({ length: count }, (_, at) => 1 + at)
 
-export const ENTITY_WORKER = new URL('./worker.js', import.meta.url)
+/** The simulations with hosts, and their seeds of every full build: each list takes less than a minute on two cores. */
+export const suites = {
+  entities: { seeds: upTo(80), program: new URL('./worker.js', import.meta.url) },
+  workflows: { seeds: upTo(60), program: new URL('../workflows/worker.js', import.meta.url) },
+}
+
+export type SuiteName = keyof typeof suites

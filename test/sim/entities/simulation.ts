@@ -1,18 +1,17 @@
 import type { Holdfast } from '../../../src/client/types.js'
 import type { AppLimitName } from '../../../src/entity/limits.js'
-import { readListing } from '../../../src/host/routing/directory.js'
+import { readRoster } from '../../../src/host/routing/directory.js'
 import { SimCluster } from '../../../src/simulator/cluster.js'
-import { FaultInjector } from '../../../src/simulator/faults/fault-injector.js'
 import type { SimHost } from '../../../src/simulator/hosts/host.js'
 import { SimHosts } from '../../../src/simulator/hosts/hosts.js'
 import { auditLogs, auditMessages, owedIn } from './audit.js'
 import { Callers } from './callers.js'
-import { Fleet } from './fleet.js'
+import { Fleet, type Model } from './fleet.js'
 import { Ledger } from './ledger.js'
-import { ACCOUNTS, APP, ON_PURPOSE } from './model.js'
-import { drawEntityPlan } from './plan.js'
+import { ACCOUNTS, APP, definitionsOf, ON_PURPOSE } from './model.js'
+import { drawEntityPlan, type EntityPlan } from './plan.js'
 import { Watcher } from './watcher.js'
-import { World } from './world.js'
+import { drawAccount, World } from './world.js'
 
 export interface EntityJob {
   readonly seed: number
@@ -36,22 +35,29 @@ const REST_MS = 30_000
 /** A poll that was left behind ends after ten seconds, and its feed after ten more. */
 const DRAINED_MS = 30_000
 const RUN_MS_MAX = 400_000
-const EXPECTED_LINES = [
-  /^debug/,
-  new RegExp(`^error: .*(${ON_PURPOSE}|would take \\d+ bytes|is parked after)`),
-  /^warn: .*(can't reach the store|did not report for|the clock of this machine|are waiting)/,
-]
+const EXPECTED_LINES = [new RegExp(`^error: .*(${ON_PURPOSE}|would take \\d+ bytes|is parked after)`)]
 /** What the first request after a time of rest finds, itself included where it counts. */
 const AMOUNTS_AT_REST = { callerCallsMax: 1, callerBytesMax: 0, hostBytesMax: 0, watchersMax: 1, groupCallsMax: 0 }
 
 /** Runs entities under faults of hosts and nodes, heals all, and checks. What it finds is in `violation`. */
-export async function simulateEntities({ seed, keepEvents = 0 }: EntityJob): Promise<EntityOutcome> {
-  const plan = drawEntityPlan(seed)
+export function simulateEntities(job: EntityJob): Promise<EntityOutcome> {
+  return simulateApp(job, drawEntityPlan(job.seed), (world) => {
+    const runs = definitionsOf.bind(null, world.plan)
+    return { runs, drawEntity: drawAccount, run: (fleet) => new Run(world, fleet).run() }
+  })
+}
+
+export async function simulateApp(
+  { seed, keepEvents = 0 }: EntityJob,
+  plan: EntityPlan,
+  modelOf: (world: World) => Model & { run(fleet: Fleet): Promise<void> },
+): Promise<EntityOutcome> {
   const cluster = new SimCluster({ ...plan.store, seed, keepEvents })
   const world = new World(plan, new SimHosts(cluster))
-  const fleet = new Fleet(world)
+  const model = modelOf(world)
+  const fleet = new Fleet(world, model)
   await cluster.start()
-  await cluster.run(() => new Run(world, fleet).run(), RUN_MS_MAX).catch((error) => cluster.report(error.stack))
+  await cluster.run(() => model.run(fleet), RUN_MS_MAX).catch((error) => cluster.report(error.stack))
   const { trace, violations, nowMs } = cluster
   const figures = { virtualMs: nowMs, counts: world.counts, limitsMet: fleet.limitsMet }
   return { seed, hash: trace.hash, violation: violations[0] ?? null, ...figures, lastEvents: trace.last }
@@ -77,33 +83,14 @@ class Run {
     const app = await this.#fleet.start()
     const watching = new AbortController()
     for (const watcher of this.#watchers) world.spawn(watcher.run(app, watching.signal))
-    await this.#runFaults()
+    world.spawn(this.#callers.run())
+    await this.#fleet.run(this.#db)
     await this.#fleet.thinOut()
     await this.#comeToRest(app)
     watching.abort()
     if (world.plan.drains) await this.#checkDrained(app)
     await Promise.all(ACCOUNTS.map((kind) => app.entity(kind, '0').with({ deadlineMs: REST_MS }).look('shown')))
-    await Promise.all(world.hosts.all.map((host) => host.close()))
-    await world.hosts.check(this.#db)
-    for (const { place, logs } of world.hosts.all) {
-      const unexpected = logs.filter((line) => !EXPECTED_LINES.some((pattern) => pattern.test(line)))
-      world.report(unexpected.map((line) => `${place} logged ${line}`))
-    }
-  }
-
-  async #runFaults(): Promise<void> {
-    const world = this.#world
-    const { cluster, plan, hosts } = world
-    const injector = new FaultInjector(cluster, plan.store, cluster.random.fork('harm'))
-    injector.begin()
-    world.spawn(this.#callers.run())
-    const heal = async () => {
-      await world.sleep(plan.store.healedMs)
-      world.isHealed = true
-      hosts.heal()
-    }
-    await Promise.all([heal(), this.#fleet.run(this.#db)])
-    world.count('faults of nodes', injector.tookEffect)
+    await this.#fleet.finish(this.#db, EXPECTED_LINES)
   }
 
   /** It looks into the store from outside: a request would wake the entities that have to wake by themselves. */
@@ -147,7 +134,7 @@ class Run {
     await world.sleep(DRAINED_MS)
     world.count('checks for leaks')
     world.report(new Ledger(world.cluster).waking.map((name) => `at rest ${name} keeps its wake row`))
-    const { hosts } = await readListing(this.#db, APP)
+    const { hosts } = await readRoster(this.#db, APP)
     for (const { place, host } of world.hosts.all.filter(({ state, host }) => state === 'up' && host !== null)) {
       const residents = hosts.get(host!)?.residents
       if (residents !== 0) world.cluster.report(`at rest ${place} keeps ${residents} entities in memory`)

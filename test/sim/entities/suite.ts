@@ -1,15 +1,27 @@
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
-import { HOST_FAULTS } from '../../../src/simulator/hosts/host-faults.js'
 import { describePlan } from '../../../src/simulator/plans/fault-plan.js'
 import { runJobs } from '../runner/pool.js'
 import { totals, totalsText } from '../runner/report.js'
-import { drawEntityPlan, smallLimits } from './plan.js'
-import { ENTITY_WORKER, entitySeeds } from './seeds.js'
+import type { EntityPlan } from './plan.js'
+import { type SuiteName, suites } from './seeds.js'
 import type { EntityJob, EntityOutcome } from './simulation.js'
 
-const usage = `usage: npm run sim -- entities [--seed N | --seeds COUNT --from SEED | --ci] [--jobs N] [--verbose]
-  Simulates entities with random faults of hosts and nodes, and checks all guarantees. The same seed gives the same run.
+/** A simulation with hosts. */
+interface Suite {
+  readonly name: SuiteName
+  planOf(seed: number): EntityPlan
+  /** The limits that the fixed list must meet, and what else must happen in it, or its checks would prove nothing. */
+  readonly limits: readonly string[]
+  readonly demanded: readonly string[]
+  /** The counts that are printed for each seed. */
+  readonly figures: readonly string[]
+}
+
+const usageOf = (
+  name: string,
+) => `usage: npm run sim -- ${name} [--seed N | --seeds COUNT --from SEED | --ci] [--jobs N] [--verbose]
+  Simulates ${name} with random faults of hosts and nodes, and checks all guarantees. The same seed gives the same run.
   --seed N       run one seed (default 1)
   --seeds COUNT  run this many seeds
   --from SEED    the first of them (default 1)
@@ -17,14 +29,6 @@ const usage = `usage: npm run sim -- entities [--seed N | --seeds COUNT --from S
   --jobs N       number of processes (default: one per core)
   --verbose      print the plan of each run, its faults, and what its hosts logged`
 
-/** What must happen in the fixed list, or its checks would prove nothing. */
-const DEMANDED = [
-  ...[...HOST_FAULTS, 'pause of a minute'].map((kind) => `fault: ${kind}`),
-  ...['faults of nodes', 'splits', 'joins', 'leaves', 'deploys', 'takeovers', 'checks for leaks'],
-  ...['replies', 'refusals', 'timers', 'messages', 'updates', 'patches', 'commits trimmed'],
-  ...['COMMAND_FAILED', 'OUTCOME_UNKNOWN', 'OVERLOADED', 'PARKED', 'TOO_LARGE', 'BELOW_FLOOR'],
-]
-const LIMITS = Object.keys(smallLimits)
 const EVENTS_KEPT = 1_000_000
 
 const { values } = parseArgs({
@@ -39,21 +43,25 @@ const { values } = parseArgs({
   },
 })
 
-if (values.help) console.log(usage)
-else process.exitCode = await main()
+export async function runSuite(suite: Suite): Promise<void> {
+  if (values.help) console.log(usageOf(suite.name))
+  else process.exitCode = await main(suite)
+}
 
-async function main(): Promise<number> {
+async function main(suite: Suite): Promise<number> {
   const began = performance.now()
   const first = numberOf('seed') ?? numberOf('from') ?? 1
-  const seeds = values.ci ? entitySeeds : Array.from({ length: numberOf('seeds') ?? 1 }, (_, at) => first + at)
+  const seeds = values.ci
+    ? suites[suite.name].seeds
+    : Array.from({ length: numberOf('seeds') ?? 1 }, (_, at) => first + at)
   const outcomes: EntityOutcome[] = []
   await runJobs<EntityJob, EntityOutcome>({
-    program: ENTITY_WORKER,
+    program: suites[suite.name].program,
     processes: numberOf('jobs') ?? availableParallelism(),
     jobs: seeds.map((seed) => ({ seed, keepEvents: values.verbose ? EVENTS_KEPT : 0 })).values(),
     ended: (outcome) => {
       outcomes.push(outcome)
-      show(outcome)
+      show(suite, outcome)
     },
   })
   const counts = totals(outcomes.map((outcome) => outcome.counts))
@@ -61,35 +69,35 @@ async function main(): Promise<number> {
   const row = (name: string, times: unknown) => `${name.padEnd(20)}${String(times).padStart(9)}`
   console.log(totalsText(counts))
   if (seeds.length > 1) {
-    console.log([row('limit', 'times met'), ...LIMITS.map((name) => row(name, met.get(name) ?? 0))].join('\n'))
+    console.log([row('limit', 'times met'), ...suite.limits.map((name) => row(name, met.get(name) ?? 0))].join('\n'))
   }
   const lacks = values.ci
-    ? [...LIMITS, ...DEMANDED].filter((name) => (met.get(name) ?? counts.get(name) ?? 0) === 0)
+    ? [...suite.limits, ...suite.demanded].filter((name) => (met.get(name) ?? counts.get(name) ?? 0) === 0)
     : []
   for (const name of lacks) console.log(`FAILED no seed met ${name}`)
   const failed = outcomes.filter(({ violation }) => violation !== null).length
   console.log(
-    `${seeds.length} seeds of entities, ${failed} failed; ${Math.round((performance.now() - began) / 1000)} s`,
+    `${seeds.length} seeds of ${suite.name}, ${failed} failed; ${Math.round((performance.now() - began) / 1000)} s`,
   )
   return failed + lacks.length > 0 ? 1 : 0
 }
 
-function show({ seed, hash, violation, virtualMs, counts, lastEvents }: EntityOutcome): void {
+function show(suite: Suite, { seed, hash, violation, virtualMs, counts, lastEvents }: EntityOutcome): void {
   if (values.verbose) {
-    const { store, ...plan } = drawEntityPlan(seed)
+    const { store, ...plan } = suite.planOf(seed)
     const events = lastEvents.filter((line) => /^ *[\d.]+ (host|plan) (?!.* frame )/.test(line))
     console.log([JSON.stringify(plan), describePlan(store), ...events].join('\n'))
   }
-  const figures = ['replies', 'commits', 'takeovers'].map((name) => `${counts[name] ?? 0} ${name}`).join(', ')
+  const figures = suite.figures.map((name) => `${counts[name] ?? 0} ${name}`).join(', ')
   const line = `seed ${seed} ${hash} ${figures}, ${(virtualMs / 1000).toFixed(1)} virtual s`
   if (violation === null) console.log(`ok     ${line}`)
-  else console.log(`FAILED ${line}\n${violation}\nreplay: npm run sim -- entities --seed ${seed} --verbose`)
+  else console.log(`FAILED ${line}\n${violation}\nreplay: npm run sim -- ${suite.name} --seed ${seed} --verbose`)
 }
 
 function numberOf(name: 'seed' | 'seeds' | 'from' | 'jobs'): number | undefined {
   const text = values[name]
   if (text === undefined) return undefined
   if (/^[1-9]\d{0,14}$/.test(text)) return Number(text)
-  console.error(`--${name} takes a whole number from 1, not '${text}'\n${usage}`)
+  console.error(`--${name} takes a whole number from 1, not '${text}'; see --help`)
   process.exit(2)
 }

@@ -1,0 +1,20 @@
+// A host with some runs to look at and repair. Start the cluster first, by npm start, and open its console.
+import { connect } from 'holdfast'
+import { open } from 'holdfast/app'
+import { Counter } from '../entities/counter.js'
+import * as sellers from './sellers.js'
+import { totals } from './totals.js'
+
+if (process.argv.length > 2) console.log('Hosts some runs on the cluster of `npm start`, until Ctrl-C. No options.')
+else {
+  const shop = await open(await connect(), { app: 'shop', runs: [sellers, Counter, totals] })
+  const { running, stuck, completed, cancelled } = await shop.runs({ of: sellers.verifySeller }).counts()
+  const first = running + stuck + completed + cancelled + 1
+  const verdicts = { ann: true, bob: false, 'van dam': true, eve: null }
+  for (const [at, [name, ok]] of Object.entries(verdicts).entries()) {
+    const run = await shop.start(sellers.verifySeller, { id: `s-${first + at}` }, name)
+    if (ok !== null) await run.post('verdict', { ok })
+    await shop.entity(Counter, 'sellers').add(1)
+  }
+  console.log(`s-${first + 2} gets stuck, and s-${first + 3} waits for a verdict: see Runs in the console.`)
+}

@@ -1,0 +1,23 @@
+import { simulate } from 'holdfast/testing'
+import { expect, it } from 'vitest'
+import * as sellers from './sellers.js'
+
+it('is repaired and replayed, whatever crashes', async () => {
+  const cluster = simulate({ seed: 1, nodes: 3 })
+  await cluster.run(async () => {
+    const host = await cluster.host({ app: 'shop', runs: [sellers] })
+    const shop = await cluster.app({ app: 'shop' })
+    const run = await shop.start(sellers.verifySeller, {}, 'van dam')
+    cluster.crash('leader')
+    await host.restart()
+
+    await run.post('verdict', { ok: true })
+    await expect(run.result()).rejects.toMatchObject({ code: 'STUCK' })
+    await run.amend('fetch-seller', { name: 'van dam', email: 'dam@example.com' })
+    expect(await run.result()).toBe('to dam@example.com: signed contract with van dam, usual terms')
+
+    await run.replay('clause', 'no fees')
+    expect(await run.result()).toMatch(/no fees$/)
+  })
+  await cluster.verify()
+})

@@ -1,0 +1,16 @@
+import { HOST_FAULTS } from '../../../src/simulator/hosts/host-faults.js'
+import { drawEntityPlan, smallLimits } from './plan.js'
+import { runSuite } from './suite.js'
+
+await runSuite({
+  name: 'entities',
+  planOf: drawEntityPlan,
+  limits: Object.keys(smallLimits),
+  figures: ['replies', 'commits', 'takeovers'],
+  demanded: [
+    ...[...HOST_FAULTS, 'pause of a minute'].map((kind) => `fault: ${kind}`),
+    ...['faults of nodes', 'splits', 'joins', 'leaves', 'deploys', 'takeovers', 'checks for leaks'],
+    ...['replies', 'refusals', 'timers', 'messages', 'updates', 'patches', 'commits trimmed'],
+    ...['COMMAND_FAILED', 'OUTCOME_UNKNOWN', 'OVERLOADED', 'PARKED', 'TOO_LARGE', 'BELOW_FLOOR'],
+  ],
+})

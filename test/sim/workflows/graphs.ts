@@ -1,0 +1,169 @@
+import { isDeepStrictEqual as isEqual } from 'node:util'
+import {
+  type App,
+  type AuditEntry,
+  CancelPath,
+  GiveUp,
+  type Ref,
+  Refused,
+  type Run,
+  type RunGraph,
+  type TaskContext,
+  task,
+  workflow,
+} from '../../../src/app/index.js'
+import { HoldfastError } from '../../../src/base/errors.js'
+import type { SeededRandom } from '../../../src/simulator/world/random.js'
+import { ON_PURPOSE } from '../entities/model.js'
+import type { World } from '../entities/world.js'
+import { CANCELLED, compute, drawGraph, oracle, type Sketch } from './oracle.js'
+
+const RUNS = 7
+const ACTIONS = 6
+
+/** Runs of random graphs, people who repair them at random, and the comparison of all that with the oracle. */
+export class Graphs {
+  readonly tasks
+  readonly workflow
+  readonly #world: World
+  readonly #random: SeededRandom
+  readonly #calls: { id: string; node: number; execution: number; args: unknown[] }[] = []
+  /** Whether each value that was given to a run has to be in its log, or must not be. */
+  readonly #given = new Map<number, boolean>()
+  readonly #started: string[] = []
+  #values = 0
+
+  constructor(world: World) {
+    this.#world = world
+    this.#random = world.cluster.random.fork('graphs')
+    const options = { within: '800ms', tries: 2, atOnce: this.#random.pick([1, 3, 100]) } as const
+    const work = (context: TaskContext, ...args: unknown[]) => this.#work(context, args)
+    this.tasks = { near: task('near', options, work), far: task('far', options, work) }
+    this.workflow = workflow('graph', { groups: world.plan.groups }, (w, graph: readonly Sketch[]) => {
+      const refs: Ref<unknown>[] = []
+      for (const [at, { type, inputs }] of graph.entries()) {
+        const given = inputs.map(({ from, isMaybe }) => (isMaybe ? w.maybe(refs[from]!) : refs[from]!))
+        if (type === 'event') refs.push(w.event(`e${at}`, { within: '2s' }))
+        else if (type === 'replay') refs.push(w.replay(`e${at}`))
+        else refs.push(type === 'timer' ? w.after(...given).sleep('300ms') : w.run(this.tasks[type], ...given))
+      }
+      return refs.at(-1)!
+    })
+  }
+
+  async drive(app: App): Promise<void> {
+    const random = this.#random
+    const live = async (at: number) => {
+      await this.#world.sleep(random.between(0, 0.8 * this.#world.plan.store.healedMs))
+      const graph = drawGraph(random)
+      const options = { id: random.chance(0.5) ? `r${at}` : undefined, fairnessKey: random.pick(['a', 'b']) }
+      const run = await (random.chance(0.8)
+        ? app.start(this.workflow, options, graph)
+        : app.start('graph', options, graph))
+      this.#started.push(run.id)
+      for (let left = ACTIONS; left > 0 && !this.#world.isHealed; left--) {
+        await this.#world.sleep(random.between(0, random.pick([100, 1_000])))
+        await this.#meddle(run, graph).catch(expectPassing)
+      }
+    }
+    await Promise.all(Array.from({ length: RUNS }, (_, at) => live(at).catch(expectPassing)))
+  }
+
+  /** Only a sidelined task gets a call. All else has to go on without one. */
+  async unrest(app: App): Promise<string[]> {
+    const open: string[] = []
+    for (const is of ['stuck', 'running'] as const) {
+      for await (const { id } of app.runs({ of: 'graph', is })) {
+        const { nodes } = await app.run('graph', id).graph()
+        if (nodes.some((node) => node.is === 'sidelined')) await app.run('graph', id).retry().catch(expectPassing)
+        open.push(`${id} is ${is}: ${nodes.map((node) => `${node.name} ${node.is}`).join(', ')}`)
+      }
+    }
+    const { running, stuck } = await app.runs({ of: 'graph' }).counts()
+    return running + stuck > 0 ? [...open, 'runs are counted as open'] : open
+  }
+
+  async audit(app: App): Promise<void> {
+    const world = this.#world
+    const found: unknown[] = []
+    for await (const { id } of app.runs({ of: 'graph' })) {
+      const run = app.run('graph', id)
+      const [graph, log] = await Promise.all([run.graph(), run.log()])
+      const result = await run.result().catch((error) => (error instanceof Refused ? CANCELLED : String(error)))
+      found.push(id, ...log.map(({ value }) => value))
+      for (const { what } of log) world.count(what)
+      world.report([...this.#compare(graph, log, result)].map((problem) => `in the run ${id}, ${problem}`))
+    }
+    const ids = [...this.#started, ...this.#calls.map(({ id }) => id)].map((id) => [id, true] as const)
+    for (const [value, isStored] of [...this.#given, ...ids]) {
+      const times = found.filter((each) => each === value).length
+      if (times !== Number(isStored)) world.report([`${value} is stored ${times} times, not ${Number(isStored)}`])
+    }
+  }
+
+  *#compare({ id, is, input, nodes }: RunGraph, log: readonly AuditEntry[], result: unknown): Generator<string> {
+    const graph = input as Sketch[]
+    const valuesOf = (...steps: AuditEntry['what'][]) =>
+      log
+        .filter(({ what }) => steps.includes(what))
+        .map(({ node, value }): [number, unknown] => [Number(node!.slice(1)), value])
+    const [posts, replays] = [valuesOf('posted', 'amended'), valuesOf('replayed')]
+    for (const { node, execution, args } of this.#calls.filter((call) => call.id === id)) {
+      const argsAfter = (count: number) =>
+        oracle(graph, new Map(posts.slice(0, count)), replays.slice(0, execution))[node]!.args
+      const isRight = [...posts.keys(), posts.length].some((count) => isEqual(argsAfter(count), args))
+      if (!isRight)
+        yield `${nodes[node]!.name} ran with ${JSON.stringify(args)}, not ${JSON.stringify(argsAfter(posts.length))}`
+    }
+    const completions = log
+      .filter(({ what }) => what === 'completed')
+      .map(({ node, execution }) => `${node} ${execution}`)
+    if (new Set(completions).size < completions.length) yield 'a task was completed twice'
+    const ends = oracle(graph, new Map(posts), replays)
+    if (result !== (is === 'cancelled' ? CANCELLED : ends.at(-1)!.value)) yield `the result is ${result}`
+    for (const [at, node] of nodes.entries()) {
+      if (node.type !== 'task' || (is === 'cancelled' && node.is === 'cancelled')) continue
+      const found = [node.is === 'completed' ? node.value : node.is, node.execution]
+      const expected = [ends[at]!.value, ends[at]!.execution]
+      if (!isEqual(found, expected)) yield `${node.name} has the value and execution ${found}, not ${expected}`
+    }
+  }
+
+  async #meddle(run: Run, graph: readonly Sketch[]): Promise<unknown> {
+    const random = this.#random
+    const events = [...graph.keys()].filter((at) => ['event', 'replay'].includes(graph[at]!.type))
+    if (random.chance(0.02)) return run.cancel()
+    if (events.length === 0 || random.chance(0.1)) return run.retry()
+    const at = random.pick(events)
+    // With several, some would keep the old value.
+    const hasOneTaker = graph.filter(({ inputs }) => inputs.some(({ from }) => from === at)).length === 1
+    const verb = graph[at]!.type === 'replay' ? 'replay' : hasOneTaker && random.chance(0.5) ? 'amend' : 'post'
+    const value = --this.#values
+    try {
+      await run[verb](`e${at}`, value)
+      return this.#given.set(value, true)
+    } catch (error) {
+      if (!(error instanceof HoldfastError && error.mayHaveBeenApplied)) this.#given.set(value, false)
+      throw error
+    }
+  }
+
+  async #work({ id, key }: TaskContext, args: unknown[]): Promise<number> {
+    const random = this.#random
+    const [, node, execution] = /(\d+)\.(\d+)@\d+$/.exec(key)!.map(Number) as [number, number, number]
+    this.#calls.push({ id, node, execution, args })
+    if (!this.#world.isHealed) {
+      await this.#world.sleep(random.between(0, random.pick([5, 100, 1_000])))
+      if (random.chance(0.1)) throw new (random.pick([Error, Error, GiveUp]))(ON_PURPOSE)
+    }
+    const value = compute(node, args)
+    if (value === CANCELLED) throw new CancelPath()
+    return value
+  }
+}
+
+/** Throws unless the error is one that faults or bad timing explain. */
+export function expectPassing(error: unknown): void {
+  const codes = 'OUTCOME_UNKNOWN UNAVAILABLE DEADLINE OVERLOADED NOT_NOW FINISHED EXPIRED ALREADY_POSTED TOO_OFTEN'
+  if (!codes.split(' ').includes((error as Refused).code)) throw error
+}

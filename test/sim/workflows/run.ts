@@ -1,0 +1,18 @@
+import { HOST_FAULTS } from '../../../src/simulator/hosts/host-faults.js'
+import { runSuite } from '../entities/suite.js'
+import { drawWorkflowPlan, smallLimits } from './simulation.js'
+
+const STEPS =
+  'started posted due completed failed declined reassigned unserved discarded retried amended replayed cancelled refused'
+
+await runSuite({
+  name: 'workflows',
+  planOf: drawWorkflowPlan,
+  limits: Object.keys(smallLimits),
+  figures: ['started', 'completed', 'consumed'],
+  demanded: [
+    ...HOST_FAULTS.map((kind) => `fault: ${kind}`),
+    ...['faults of nodes', 'splits', 'joins', 'leaves', 'deploys', 'erased', 'consumed', 'set aside'],
+    ...STEPS.split(' '),
+  ],
+})

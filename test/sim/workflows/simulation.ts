@@ -1,0 +1,68 @@
+import { SeededRandom } from '../../../src/simulator/world/random.js'
+import type { Fleet } from '../entities/fleet.js'
+import { drawEntityPlan, type EntityPlan, type WorkLimitName } from '../entities/plan.js'
+import { type EntityJob, type EntityOutcome, simulateApp } from '../entities/simulation.js'
+import type { World } from '../entities/world.js'
+import { expectPassing, Graphs } from './graphs.js'
+import { Streams } from './streams.js'
+
+export const smallLimits: Readonly<Record<WorkLimitName, readonly number[]>> = {
+  headMarksMax: [0, 2],
+  owedTasksMax: [3],
+  reportsMax: [0, 1],
+  unservedMs: [300],
+  heldEntitiesMax: [1],
+}
+
+const REST_MS = 40_000
+const EXPECTED_LINES = [/^(info|warn): .* failed, try \d/, /^warn: consumer .*set aside/]
+
+/** As for entities. The bounds of a run are made for rows of the real size. */
+export function drawWorkflowPlan(seed: number): EntityPlan {
+  const random = new SeededRandom(seed).fork('workflow plan')
+  const plan = drawEntityPlan(seed)
+  const { rowBytesMax: _, ...shared } = plan.limits
+  const own = Object.entries(smallLimits).flatMap(([name, values]) =>
+    random.chance(0.3) ? [[name, random.pick(values)]] : [],
+  )
+  return { ...plan, hosts: Math.min(2, plan.hosts), limits: { ...shared, ...Object.fromEntries(own) } }
+}
+
+export function simulateWorkflows(job: EntityJob): Promise<EntityOutcome> {
+  return simulateApp(job, drawWorkflowPlan(job.seed), (world) => {
+    const [graphs, streams] = [new Graphs(world), new Streams(world)]
+    // Else it begins late, with a scan.
+    const consumers = job.seed % 2 === 0 ? [streams.consumer] : []
+    return {
+      runs: () => [graphs.workflow, graphs.tasks.near, streams.hosted, ...consumers],
+      drawEntity: (random) => ({ kind: random.pick(['graph', 'list']), id: 'a' }),
+      run: (fleet) => run(world, fleet, graphs, streams),
+    }
+  })
+}
+
+async function run(world: World, fleet: Fleet, graphs: Graphs, streams: Streams): Promise<void> {
+  const db = world.cluster.client()
+  const app = await fleet.start()
+  const addWorker = async () => {
+    await world.sleep(world.cluster.random.fork('worker').between(0, world.plan.store.healedMs / 2))
+    await fleet.addOutsider([graphs.tasks, streams.consumer])
+  }
+  await Promise.all([fleet.run(db), addWorker(), graphs.drive(app), streams.drive(app)])
+  await fleet.thinOut()
+  const lookAt = (part: Graphs | Streams) =>
+    part.unrest(app).catch((error) => {
+      expectPassing(error)
+      return [String(error)]
+    })
+  const untilMs = world.cluster.nowMs + REST_MS
+  for (let pauseMs = 1_000; ; pauseMs += 250) {
+    await world.sleep(pauseMs)
+    const unrest = [...(await lookAt(graphs)), ...(await lookAt(streams))]
+    if (unrest.length === 0) break
+    if (world.cluster.nowMs > untilMs) return world.report([`${REST_MS} ms after the last fault ${unrest.join('; ')}`])
+  }
+  await graphs.audit(app)
+  await streams.audit(app)
+  await fleet.finish(db, EXPECTED_LINES)
+}
