@@ -19,7 +19,7 @@ const STYLE = new Html(`
 :root { color-scheme: light dark; --line: #8884; --dim: light-dark(#59636e, #9198a1); --link: light-dark(#0969da, #4493f8) }
 body { margin: 0; font: 14px/1.5 system-ui, sans-serif }
 nav { display: flex; flex-wrap: wrap; gap: 0 22px; padding: 0 24px; background: #1f2328; color: #fff }
-nav > * { padding: 12px 0; color: inherit; text-transform: capitalize }
+nav a, nav strong { padding: 12px 0; color: inherit; text-transform: capitalize }
 nav [aria-current] { box-shadow: inset 0 -3px #fd8c73 }
 main { padding: 4px 24px 40px; max-width: 1280px }
 h1 { font-size: 22px; overflow-wrap: anywhere } h2 { font-size: 16px; margin: 28px 0 8px }
