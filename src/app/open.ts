@@ -15,6 +15,7 @@ import { persist } from '../host/timing.js'
 import type { App, AppOptions } from '../host/types.js'
 import { formatAddress, isLoopback, isUnnamed, parseAddress, parseDialled } from '../server/addresses.js'
 import { GrpcHostNetwork } from '../transport/host-network.js'
+import { collectSooner } from './heap.js'
 import { closeOnSigterm } from './sigterm.js'
 import { WatchdogThread } from './watchdog.js'
 
@@ -78,7 +79,16 @@ export async function open(db: Holdfast, options: OpenOptions): Promise<OpenedAp
   const network = networkOf(options, logger)
   const httpAddress = frontAddress(options)
   const watchdog = await startWatchdog(db, options, logger)
-  const ports = { db, clock: realClock, random, network, watchdog: watchdog ?? noWatchdog, logger, limits: appLimits }
+  const ports = {
+    db,
+    clock: realClock,
+    random,
+    network,
+    watchdog: watchdog ?? noWatchdog,
+    logger,
+    limits: appLimits,
+    onCrowded: collectSooner,
+  }
   const app = await openApp(ports, { app: options.app, runs, deadlineMs }).catch(async (error) => {
     await watchdog?.close()
     throw error

@@ -17,7 +17,9 @@ import {
 } from './rows.js'
 import type { Relisting } from './summary.js'
 import { OpenTurn } from './turn.js'
-import { decode, decodeArguments, encode, encodeChecked, synchronous } from './values.js'
+import { decode, decodeArguments, encode, encodeChecked, encodeStrictly, synchronous } from './values.js'
+
+const NO_REPLY = encode({}).slice()
 
 export interface Call {
   readonly id: string
@@ -116,7 +118,7 @@ export class Machine {
   /** Keeps the state only as bytes, which take about a third of the memory, until it is needed again. */
   pack(): void {
     try {
-      this.#packed ??= encode(this.#state).slice()
+      this.#packed ??= encodeStrictly(this.#state).slice()
       this.#state = null
     } catch {
       // It can't be stored, which its next snapshot reports.
@@ -132,7 +134,7 @@ export class Machine {
       const command = handlerOf(this.definition, 'commands', name)
       const reply = OpenTurn.run(this, commit, (turn) => command(turn, ...decodeArguments(args)))
       commit.outcome = reply === undefined ? {} : { reply }
-      const outcome = encodeChecked('the reply', commit.outcome, this.limits)
+      const outcome = reply === undefined ? NO_REPLY : encodeChecked('the reply', commit.outcome, this.limits)
       return { step: this.#seal(commit), outcome, failure: null }
     } catch (error) {
       this.#abandon(commit)
@@ -232,7 +234,7 @@ export class Machine {
   }
 
   #copyOfState(source: string, state: unknown): unknown {
-    if (typeof synchronous(source, state) === 'object' && state !== null) return decode(encode(state))
+    if (typeof synchronous(source, state) === 'object' && state !== null) return decode(encodeStrictly(state))
     throw wrongArgument(`the state from ${source}`, state, 'an object or an array, which reducers can change')
   }
 
@@ -321,7 +323,7 @@ export class Machine {
       if (this.definition.listing !== undefined) commit.isOrigin = true
       else rows.push({ key: keys.index(key.group, 'all', key.id), value: NO_VALUE })
     }
-    const value = adds ? encodeChecked('the step', commit, limits) : encode(commit)
+    const value = adds ? encodeChecked('the step', commit, limits, encode) : encode(commit)
     rows.push({ key: keys.commit(key, n), value })
     this.#commitBytes += value.length
     const snapshot = isStale ? null : this.#maybeSnapshot(adds || n === 1)

@@ -3,7 +3,7 @@ import { HoldfastError } from '../base/errors.js'
 import { type Definition, definitionOf, expectId, handlerOf } from './definition.js'
 import type { AppLimits } from './limits.js'
 import { messageOf } from './outcome.js'
-import { type Commit, type EntityKey, nameOf, type StoredEvent } from './rows.js'
+import { type Commit, type EntityKey, nameOf } from './rows.js'
 import { decode, encodeChecked, synchronous } from './values.js'
 
 /** The entity that a turn works on, before its step. */
@@ -56,12 +56,14 @@ export class OpenTurn {
     const commit = this.#open()
     const { definition, limits, state } = this.#subject
     const reducer = handlerOf(definition, 'events', name)
-    const bytes = encodeChecked('an event', data === undefined ? [name] : [name, data], limits)
+    // Built-in kinds emit only what was decoded, and never change it.
+    const bytes = data === undefined || definition.type !== 'entity' ? null : encodeChecked('an event', data, limits)
+    const copy = () => (bytes === null ? data : decode(bytes))
     commit.events ??= []
-    commit.events.push(decode(bytes))
+    commit.events.push(data === undefined ? [name] : [name, copy()])
     try {
       // A copy of its own: the reducer may keep it in the state, where the next event changes it.
-      const result = synchronous('it', reducer(state, decode<StoredEvent>(bytes)[1]))
+      const result = synchronous('it', reducer(state, copy()))
       if (isNewState(result, state as object)) throw new HoldfastError('COMMAND_FAILED', IN_PLACE)
     } catch (error) {
       const message = `the reducer ${name} failed: ${messageOf(error)}`

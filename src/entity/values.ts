@@ -1,9 +1,12 @@
 import { HoldfastError } from '../base/errors.js'
-import { decodeValue, encodeValue } from '../client/data/values.js'
+import { decodeValue, encodeAgain, encodeValue } from '../client/data/values.js'
 import type { AppLimits } from './limits.js'
 
+/** For rows and messages whose parts are checked already. */
+export const encode = encodeAgain
+
 /** @throws HoldfastError INVALID_ARGUMENT, for what would not come back as it is. */
-export function encode(value: unknown): Uint8Array {
+export function encodeStrictly(value: unknown): Uint8Array {
   return encodeValue(value, 'msgpack')
 }
 
@@ -20,10 +23,10 @@ export function decodeArguments(bytes: Uint8Array): unknown[] {
  * Encodes something that a user's code has made; `what` names it in errors.
  * @throws HoldfastError INVALID_ARGUMENT, TOO_LARGE.
  */
-export function encodeChecked(what: string, value: unknown, limits: AppLimits): Uint8Array {
+export function encodeChecked(what: string, value: unknown, limits: AppLimits, how = encodeStrictly): Uint8Array {
   let bytes: Uint8Array
   try {
-    bytes = encode(value)
+    bytes = how(value)
   } catch (error) {
     if (!(error instanceof HoldfastError)) throw error
     const advice = 'use plain objects, arrays, strings, numbers, dates and bytes'

@@ -5,7 +5,7 @@ import { appLimits } from '../entity/limits.js'
 import { Refused } from '../entity/outcome.js'
 import { diff } from '../entity/patch.js'
 import type { Turn } from '../entity/types.js'
-import { encodeChecked } from '../entity/values.js'
+import { encode, encodeChecked } from '../entity/values.js'
 import { checkGraph, type Graph } from './graph.js'
 import {
   hasFailed,
@@ -128,14 +128,20 @@ function nextDueMs({ run }: State): number | null {
 }
 
 /**
- * The size of a value in a run.
+ * The size in a run of a value that was decoded, or checked.
  * @throws HoldfastError INVALID_ARGUMENT, TOO_LARGE.
  */
-export function sizeOf(what: string, value: unknown): number {
+function sizeOf(what: string, value: unknown): number {
   // As deeply nested as in any row, whose encoding must not fail.
-  const { length } = encodeChecked(what, [[[[[[value]]]]]], UNBOUNDED)
+  const { length } = encodeChecked(what, [[[[[[value]]]]]], UNBOUNDED, encode)
   if (length > VALUES_BYTES_MAX) throw tooLarge(what, length, VALUES_BYTES_MAX)
   return length
+}
+
+/** The same for what a task has returned. */
+export function sizeOfResult(value: unknown): number {
+  if (typeof value === 'object') encodeChecked('the result', value, UNBOUNDED)
+  return sizeOf('the result', value)
 }
 
 const UNBOUNDED = { ...appLimits, rowBytesMax: Number.POSITIVE_INFINITY }

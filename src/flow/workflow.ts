@@ -1,6 +1,6 @@
 import { expectArgument, expectOptions, wrongArgument } from '../base/arguments.js'
 import { builtIn, type Definition, definitionOf, type Handler, retentionMs } from '../entity/definition.js'
-import { decode, encode } from '../entity/values.js'
+import { decode, encodeStrictly } from '../entity/values.js'
 import { commands, onDue, type RunTurn, start, timed } from './commands.js'
 import { buildGraph, type Graph } from './graph.js'
 import { listingOf, reducers, type State } from './run.js'
@@ -36,9 +36,9 @@ export function workflow<Input = void, Result = void>(
   const graphOf = (input: unknown) => buildGraph(build as Handler, version, input)
   const all: Record<string, (t: RunTurn, ...args: never[]) => unknown> = {
     ...commands,
-    // A copy, as the function may change its input, which a second start is compared with.
+    // Copies, as the function may change its input, and later the values that it has put into the graph.
     start: (t, input: unknown, key: string = '', graph?: Graph) =>
-      start(t, input, key, () => graph ?? graphOf(decode<unknown[]>(encode([input]))[0])),
+      start(t, input, key, () => graph ?? copyOf(graphOf(copyOf(input)))),
   }
   const timedCommands = Object.entries(all).map(([command, handler]) => {
     return [command, (t: RunTurn, ...args: never[]) => timed(t, () => handler(t, ...args))] as const
@@ -65,4 +65,8 @@ export function anyWorkflow(name: string): Definition {
 export function workflowOf(value: unknown): WorkflowDefinition {
   if ((value as Definition | null)?.type === 'workflow') return value as WorkflowDefinition
   throw wrongArgument('the workflow', value, 'what workflow() returns, or its name')
+}
+
+function copyOf<T>(value: T): T {
+  return decode<[T]>(encodeStrictly([value]))[0]
 }

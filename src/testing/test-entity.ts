@@ -80,7 +80,7 @@ class LoneEntity {
   }
 
   look(view: string, ...args: unknown[]): unknown {
-    const outcome = this.#machine.view(view, encode(args))
+    const outcome = this.#machine.view(view, encodeChecked('the arguments', args, appLimits))
     this.#take(() => null)
     return replyOf(decode<Outcome>(outcome))
   }

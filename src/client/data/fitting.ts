@@ -28,6 +28,25 @@ export function fitted(value: unknown, forms: Forms): unknown {
   return new Fitting(forms).part(value)
 }
 
+/**
+ * Whether msgpack needs nothing replaced in the value. Several times faster than `fitted`, as it does not look for
+ * symbols, nor for holes and properties of arrays.
+ */
+export function isSimple(value: unknown, depth = 0): boolean {
+  if (typeof value === 'string') return value.isWellFormed()
+  if (typeof value === 'number') return !Object.is(value, -0)
+  if (typeof value !== 'object') return value === undefined ? depth > 0 : typeof value === 'boolean'
+  if (value === null) return true
+  if (depth > DEPTH_MAX) return false
+  if (Array.isArray(value)) {
+    for (const inner of value) if (!isSimple(inner, depth + 1)) return false
+    return true
+  }
+  if (value.constructor !== Object) return false
+  for (const name in value) if (!isSimple((value as Record<string, unknown>)[name], depth + 1)) return false
+  return true
+}
+
 /** UTF-8 can't represent them: they would come back as U+FFFD. */
 export function hasLoneSurrogate(text: string): boolean {
   return !text.isWellFormed()

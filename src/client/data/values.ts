@@ -4,7 +4,7 @@ import { wrongArgument } from '../../base/arguments.js'
 import { isBytes } from '../../base/bytes.js'
 import { HoldfastError } from '../../base/errors.js'
 import type { Codec } from '../../protocol/codecs.js'
-import { classOf, type Forms, fitted, hasLoneSurrogate } from './fitting.js'
+import { classOf, type Forms, fitted, hasLoneSurrogate, isSimple } from './fitting.js'
 
 /**
  * No records and no shared structures: a value's bytes can be decoded by themselves. Objects use the shortest encoding,
@@ -60,6 +60,11 @@ export function encodeValue(value: unknown, codec: Codec): Uint8Array {
     default:
       throw unknownCodec(codec)
   }
+}
+
+/** `encodeValue` with msgpack, for a value in which all that comes from a user has passed that before, or was decoded. */
+export function encodeAgain(value: unknown): Uint8Array {
+  return plain(packr.pack(isSimple(value) ? value : fitted(value, MSGPACK)))
 }
 
 /**

@@ -2,6 +2,7 @@ import { HoldfastError } from '../../base/errors.js'
 import type { BatchOperation, Entry } from '../../client/types.js'
 import { type GroupKey, type Head, keys, type RowWrite } from '../../entity/rows.js'
 import { Summary } from '../../entity/summary.js'
+import { encode } from '../../entity/values.js'
 import type { AppPorts } from '../ports.js'
 import { growingDeadline, persist } from '../timing.js'
 
@@ -83,7 +84,7 @@ export class Fence {
     const headKey = keys.head(this.#group)
     const operations: BatchOperation[] = [
       { check: headKey, ifVersion: this.#version },
-      { put: headKey, value: head, codec: 'msgpack' },
+      operationOf({ key: headKey, value: encode(head) }),
       ...rows.map(operationOf),
     ]
     try {

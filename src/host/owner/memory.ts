@@ -48,6 +48,7 @@ export class Memory {
     const nowMs = clock.monotonicMs()
     const keptInFeeds = { bytes: 0 }
     let bytesToPack = this.#isCrowded ? PACKED_PART * limits.unpackedBytesMax : 0
+    if (this.#isCrowded) this.#ports.onCrowded?.()
     this.#isCrowded = false
     this.#unpackedBytes = 0
     this.residents = 0

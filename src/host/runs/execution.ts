@@ -1,7 +1,7 @@
 import { HoldfastError } from '../../base/errors.js'
 import { messageOf } from '../../entity/outcome.js'
 import { decodeArguments } from '../../entity/values.js'
-import { sizeOf } from '../../flow/commands.js'
+import { sizeOfResult } from '../../flow/commands.js'
 import type { Ending } from '../../flow/jobs.js'
 import { CancelPath, GiveUp, type TaskDefinition } from '../../flow/task.js'
 import type { TaskContext } from '../../flow/types.js'
@@ -122,7 +122,7 @@ export class Execution {
 /** Another try would repeat the task's effects, and end the same way. */
 function resultOf(value: unknown): Ending {
   try {
-    return { is: 'completed', value, bytes: sizeOf('the result', value) }
+    return { is: 'completed', value, bytes: sizeOfResult(value) }
   } catch (error) {
     const code = error instanceof HoldfastError ? `${error.code}: ` : ''
     return { is: 'failed', error: code + messageOf(error), tries: 1 }
