@@ -1,3 +1,4 @@
+import { isSameBytes } from '../base/bytes.js'
 /** The part of JSON Patch (RFC 6902) that watchers get. Values may also be bytes, dates and bigints. */
 export type Patch = PatchOperation[]
 
@@ -63,8 +64,4 @@ function isSameLeaf(a: unknown, b: unknown): boolean {
   if (a instanceof Date && b instanceof Date) return Object.is(a.getTime(), b.getTime())
   if (a instanceof Uint8Array && b instanceof Uint8Array) return isSameBytes(a, b)
   return Object.is(a, b)
-}
-
-export function isSameBytes(a: Uint8Array, b: Uint8Array): boolean {
-  return a.length === b.length && a.every((byte, at) => byte === b[at])
 }

@@ -1,4 +1,5 @@
 import { assertNever } from '../base/assert.js'
+import { isSameBytes } from '../base/bytes.js'
 import type { Descriptor } from '../base/descriptor.js'
 import type { Key } from '../base/ids.js'
 import { META_RANGE, NO_VERSION } from '../base/ids.js'
@@ -76,16 +77,10 @@ function holds(condition: Condition, present: Present | null): boolean {
     case 'absent':
       return present === null
     case 'value':
-      return present !== null && present.codec === condition.codec && areEqual(present.value, condition.value)
+      return present !== null && present.codec === condition.codec && isSameBytes(present.value, condition.value)
     default:
       return assertNever(condition)
   }
-}
-
-function areEqual(a: Uint8Array, b: Uint8Array): boolean {
-  if (a.length !== b.length) return false
-  for (let at = 0; at < a.length; at += 1) if (a[at] !== b[at]) return false
-  return true
 }
 
 function write(command: WriteCommand, sums: ReadonlyMap<Write, Sum>, draft: Draft): Results {

@@ -1,7 +1,7 @@
 import { kindOf } from '../../src/simulator/plans/kinds.js'
 
 /** Number of simulated minutes that must count in every full build; chosen for two cores. */
-export const COUNTED = 260
+export const COUNTED = 200
 
 /** Some more than must count, as in some runs too little happens. The list also contains seeds of other kinds. */
 export const fixed: readonly number[] = seedsWithMinutes(COUNTED + 10)

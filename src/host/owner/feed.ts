@@ -1,7 +1,8 @@
+import { isSameBytes } from '../../base/bytes.js'
 import { HoldfastError } from '../../base/errors.js'
 import type { AppLimits } from '../../entity/limits.js'
 import type { Outcome } from '../../entity/outcome.js'
-import { boundedDiff, isSameBytes } from '../../entity/patch.js'
+import { boundedDiff } from '../../entity/patch.js'
 import { decode, encodeChecked } from '../../entity/values.js'
 import type { PollRequest, Respond, Update } from '../messages.js'
 

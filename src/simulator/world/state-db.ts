@@ -1,4 +1,5 @@
 import { assert } from '../../base/assert.js'
+import { isSameBytes } from '../../base/bytes.js'
 import type { Random } from '../../base/ports.js'
 import type { Written } from '../../storage/damage.js'
 import type { DbPut, Gap, Healed, ScrubStatus, StateDamage, StateDb, StateVerdict } from '../../storage/types.js'
@@ -404,7 +405,7 @@ export class MemoryStateDb implements StateDb {
       const wasRotten = this.#rot.keys.delete(key)
       batch.undo.push({ key, before, wasRotten })
       if (before !== null && !isDamaged(before) && !this.isAltered) {
-        assert(sameBytes(before.value, put.value), 'a record was written twice with two contents', key)
+        assert(isSameBytes(before.value, put.value), 'a record was written twice with two contents', key)
       }
     }
     for (const key of batch.removed) {
@@ -451,8 +452,4 @@ function copyOf({ key, value }: DbPut): DbPut {
 
 function stringOf(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1')
-}
-
-function sameBytes(a: Uint8Array, b: Uint8Array): boolean {
-  return Buffer.compare(a, b) === 0
 }
