@@ -10,6 +10,8 @@ import { action, count, field, lines, link, note, type Page, search, table, time
 import { firstPage, type Visit } from '../visit.js'
 
 const LINE_LENGTH_MAX = 300
+/** For one step, which can have a hundred thousand events. */
+const LINES_MAX = 50
 
 export async function entitiesPage(visit: Visit): Promise<Page> {
   if (visit.optional('kind') === undefined) {
@@ -63,7 +65,12 @@ export async function entityPage(visit: Visit): Promise<Page> {
     .map((row) => {
       const commit = decode<Commit>(row.bytes)
       const cut = (line: string) => (line.length > LINE_LENGTH_MAX ? `${line.slice(0, LINE_LENGTH_MAX)}…` : line)
-      const effects = [...effectsOf(commit)].map((line) => html`<code>${cut(line)}</code>`)
+      const effects: Content[] = []
+      for (const line of effectsOf(commit)) {
+        const isFull = effects.length === LINES_MAX
+        effects.push(isFull ? '… (the command line prints all)' : html`<code>${cut(line)}</code>`)
+        if (isFull) break
+      }
       return [step(row.n, row.n), time(commit.at), causeOf(commit), lines(effects)]
     })
   const body = html`${parked && [note('bad', `Parked: ${parked.reason}`), action(urlOf('/entity', own), 'Let it take calls again')]}
