@@ -6,6 +6,8 @@ import type { ConsumedCommit, Consumer, ConsumerOptions, Output } from './types.
 const MiB = 1024 * 1024
 const PARTS_DEFAULT = 4
 const PARTS_MAX = 1_024
+/** A part has a cursor for each of its groups, all in one row. */
+const PART_GROUPS_MAX = 4_096
 
 /** A `Consumer` as hosts see it. */
 export interface ConsumerDefinition extends Definition {
@@ -41,13 +43,15 @@ export function consumer<E>(
   expectOptions(options.batch ?? {}, { most: count, bytes: count, lingerMs: 'a whole number or nothing' })
   expectArgument('the function of the consumer', handler, 'a function')
   const source = definitionOf(options.of, 'of')
-  const { from = 'beginning', parallel = Math.min(PARTS_DEFAULT, source.groups), tries = 3, within = '1m' } = options
+  const { from = 'beginning', tries = 3, within = '1m' } = options
   const { most = 500, bytes = MiB, lingerMs = 0 } = options.batch ?? {}
   const partsMax = Math.min(PARTS_MAX, source.groups)
+  const partsMin = Math.ceil(source.groups / PART_GROUPS_MAX)
+  const { parallel = Math.max(partsMin, Math.min(PARTS_DEFAULT, partsMax)) } = options
   if (source.type !== 'entity') throw wrongArgument('of', source.kind, `a kind of entity, not a ${source.type}`)
   if (from !== 'beginning' && from !== 'now') throw wrongArgument('from', from, 'beginning or now')
-  if (parallel > partsMax)
-    throw wrongArgument('parallel', parallel, `at most ${partsMax}, for the groups of ${source.kind}`)
+  if (parallel < partsMin || parallel > partsMax)
+    throw wrongArgument('parallel', parallel, `${partsMin} to ${partsMax}, for the groups of ${source.kind}`)
   if (bytes > 4 * MiB) throw wrongArgument('bytes', bytes, `at most ${4 * MiB}`)
   if (lingerMs > 60_000) throw wrongArgument('lingerMs', lingerMs, 'at most 60000')
   const definition: ConsumerDefinition = {

@@ -6,7 +6,10 @@ export interface ConsumerOptions<E> {
   readonly of: Entity<unknown, E>
   /** Where it begins when first run: with all commits that the entities' `history` has, or with new ones. Default 'beginning'. */
   readonly from?: 'beginning' | 'now'
-  /** Its parts, which run side by side, on any hosts. At most the groups of the kind; fixed when first run. Default 4. */
+  /**
+   * Its parts, which run side by side, on any hosts. Each takes 1 to 4,096 groups of the kind. Fixed when first run.
+   * Default 4, or the nearest possible number.
+   */
   readonly parallel?: number
   readonly batch?: {
     /** Commits in a batch. Default 500. */

@@ -13,7 +13,7 @@
  * | `[G, ['is'], status, ms, id]`, `[G, ['busy'], key, id]` | null: the `Mark`s of runs, which are not in 'all' |
  * | `[G, ['held'], id, n]` | a commit that a consumer has set aside |
  * | `[G, ['rows'], ...key]` | what a consumer has put |
- * | `[[app], 'origins', consumer, part]` | where a consumer begins, unless at the beginning |
+ * | `[[app], 'origins', consumer, source, parts, part]` | where a consumer begins, unless at the beginning |
  * | `[[app], 'epoch']` | null: rewritten by every claim |
  * | `[[app], 'hosts', name]` | `HostRow` |
  * | `[[app], 'kinds', kind]` | `KindRow` |
@@ -165,7 +165,10 @@ export const keys = {
   epoch: (app: string): RowKey => [[app], 'epoch'],
   hosts: (app: string, ...name: [string] | []): RowKey => [[app], 'hosts', ...name],
   kinds: (app: string, ...kind: [string] | []): RowKey => [[app], 'kinds', ...kind],
-  origin: ([app, consumer, part]: GroupKey): RowKey => [[app], 'origins', consumer, part],
+  /** Written before the `KindRow`, which a definition with another source or other parts may still get. */
+  origin([app, consumer, part]: GroupKey, source: string, parts: number): RowKey {
+    return [[app], 'origins', consumer, source, parts, part]
+  },
 }
 
 /** `kind/id` */

@@ -1,5 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { type ConsumerOptions, consumer, type Output } from '../../src/app/index.js'
+import type { ConsumerDefinition } from '../../src/consumer/consumer.js'
+import { writeOrigins } from '../../src/host/consumers/source.js'
+import { simulate } from '../../src/testing/index.js'
 import { errorOf, List, listKind, scenario, take, upTo } from '../host/fixtures.js'
 
 /** A consumer of lists that notes the items of each batch that it has handled. */
@@ -101,6 +104,63 @@ describe('a consumer', () => {
       expect(host.logs.join()).toContain(`commit ${batches[0]![0]} of list/a is the next that is kept`)
     })
   })
+
+  it('does not make the others wait for all that hang', () => {
+    let mustHang = false
+    const { notes, batches } = noting({ tries: 1, within: '2s' }, (item) => {
+      return item === 'bad' && (mustHang ? new Promise(() => {}) : Promise.reject(new Error('no')))
+    })
+    return scenario({ runs: [List, notes] }, async ({ app, cluster }) => {
+      await Promise.all(upTo(5).map((n) => app.entity(List, `${n}`).add('bad')))
+      await cluster.clock.sleep(800)
+      const { id } = (await app.consumer(notes).status()).setAside[4]!
+      mustHang = true
+      await app.consumer(notes).skip(id, 1)
+      await Promise.all([app.entity(List, 'a').add('good'), cluster.clock.sleep(3_000)])
+      expect([batches, (await app.consumer(notes).status()).setAside.length]).toEqual([[['good']], 4])
+    })
+  })
+
+  it('goes on in the middle of a write after its token has expired', async () => {
+    let isStuck = true
+    const { notes, batches } = noting({ batch: { most: 1 } }, (item) => isStuck && item === 3 && new Promise(() => {}))
+    const cluster = simulate({ seed: 1, nodes: 1 })
+    const run = async () => {
+      const host = await cluster.host({ app: 'test', runs: [List, notes] })
+      const add = (...items: number[]) => Promise.all(items.map((item) => app.entity(List, 'a').add(item)))
+      let app = await cluster.app({ app: 'test' })
+      await cluster.clock.sleep(1_000)
+      await add(1, 2, 3, 4)
+      await Promise.all([add(5), cluster.clock.sleep(1_000)])
+      host.crash()
+      await app.close()
+      await cluster.clock.sleep(900_000)
+      isStuck = false
+      await host.restart()
+      app = await cluster.app({ app: 'test' })
+      await Promise.all([add(6), cluster.clock.sleep(3_000)])
+      expect(batches.flat()).toEqual(upTo(6))
+      expect(await app.consumer(notes).status()).toMatchObject({ behind: 0, gaps: 0 })
+    }
+    await cluster.run(run, { limitMs: 1_000_000 })
+  })
+
+  it('has enough parts for the offset of each to fit into a row', () => {
+    const of = listKind({ groups: 65_536 })
+    expect(() => noting({ of })).toThrow(/parallel is 1; expected 16 to 1024/)
+    expect(consumer('notes', { of }, () => {})).toMatchObject({ groups: 16 })
+  })
+
+  it('does not begin where a first start with other parts, which has failed, would have', () =>
+    scenario({}, async ({ app, cluster }) => {
+      const addToAll = (item: string) => Promise.all(upTo(8).map((n) => app.entity(List, `${n}`).add(item)))
+      const { notes, batches } = noting({ from: 'now' })
+      await addToAll('old')
+      await writeOrigins(cluster.db, 'test', noting({ from: 'now', parallel: 4 }).notes as ConsumerDefinition)
+      await cluster.host({ app: 'test', runs: [notes] })
+      await Promise.all([addToAll('new'), cluster.clock.sleep(1_000)])
+      expect(batches.flat()).toEqual(Array(8).fill('new'))
+    }))
 
   it('keeps its number of parts', () =>
     scenario({ runs: [noting().notes] }, async ({ cluster }) => {

@@ -16,6 +16,8 @@ import { type Item, readOrigin, Source, type StoredCommit, sourceGroups } from '
 
 const BATCH_BACKOFF = { firstMs: 200, lastMs: 10_000 }
 const HELD_BACKOFF = { firstMs: 1_000, lastMs: 60_000 }
+/** After this time with what is set aside, the other entities get their turn. */
+const HELD_TURN_MS = 1_000
 /** What one step may write, so that it fits into a batch of the store, and its messages twice into a snapshot. */
 const STEP_MAX = { rows: 900, rowBytes: 1024 * 1024, messageBytes: 256 * 1024 }
 
@@ -26,8 +28,8 @@ export class PartDriver implements Driver {
   readonly #definition: ConsumerDefinition
   readonly #id: string
   readonly #stop = new AbortController()
-  /** The next try at what is set aside, in monotonic time, and the tries so far. */
-  #retry = { atMs: Number.NEGATIVE_INFINITY, tries: 0 }
+  /** The next try at what is set aside, in monotonic time; the rounds so far, and the entities left in this one. */
+  #retry: { atMs: number; tries: number; left?: string[] } = { atMs: Number.NEGATIVE_INFINITY, tries: 0 }
   #wake = () => {}
 
   constructor(group: Group) {
@@ -59,7 +61,8 @@ export class PartDriver implements Driver {
   async #run(): Promise<void> {
     const group = this.#group
     if ((await this.#state()).offset === null) {
-      const origin = await group.fetch(() => readOrigin(this.#ports.db, group.key))
+      const key = keys.origin(group.key, this.#definition.source.kind, this.#definition.groups)
+      const origin = await group.fetch(() => readOrigin(this.#ports.db, key))
       await this.#commit(new Effects(), [], (t) => t.emit('advanced', { ...origin, held: [], gaps: 0 }))
     }
     const source = new Source(this.#ports, sourceGroups(this.#definition, group.key), (await this.#state()).offset!)
@@ -135,9 +138,14 @@ export class PartDriver implements Driver {
     const retry = this.#retry
     const startMs = this.#nowMs()
     if (startMs < retry.atMs) return false
-    for (const { id } of (await this.#state()).held) await this.#release(id)
+    if (!retry.left?.length) {
+      const skippedFirst = (await this.#state()).held.toSorted((a, b) => b.skipUpTo - a.skipUpTo)
+      retry.left = skippedFirst.map(({ id }) => id)
+    }
+    while (retry.left.length > 0 && this.#nowMs() < startMs + HELD_TURN_MS) await this.#release(retry.left.shift()!)
+    const leastMs = retry.left.length > 0 ? 0 : backoffMs(this.#ports.random, retry.tries++, HELD_BACKOFF)
     // Commits that hang until their time-out leave most of the time to the others.
-    const pauseMs = Math.max(backoffMs(this.#ports.random, retry.tries++, HELD_BACKOFF), 4 * (this.#nowMs() - startMs))
+    const pauseMs = Math.max(leastMs, 4 * (this.#nowMs() - startMs))
     retry.atMs = (await this.#state()).held.length === 0 ? Number.POSITIVE_INFINITY : this.#nowMs() + pauseMs
     return true
   }

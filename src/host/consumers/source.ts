@@ -143,8 +143,8 @@ export function sourceGroups({ source, groups: parts }: ConsumerDefinition, [app
   return groupsOf({ app, kind, groups }).filter((group) => partOf(group[2], { groups, parts }) === part)
 }
 
-export async function readOrigin(db: Holdfast, part: GroupKey): Promise<Offset> {
-  return (await db.get<Offset>(keys.origin(part))) ?? { token: null, cursors: {} }
+export async function readOrigin(db: Holdfast, key: RowKey): Promise<Offset> {
+  return (await db.get<Offset>(key)) ?? { token: null, cursors: {} }
 }
 
 /** Fixes 'now' before `open` resolves: the parts may start much later. */
@@ -154,7 +154,8 @@ export async function writeOrigins(db: Holdfast, app: string, definition: Consum
     const token = await newToken(db, groups)
     const cursors = await Promise.all(groups.map(async (group) => [group[2], await presentCursor(db, group)]))
     const origin: Offset = { token, cursors: Object.fromEntries(cursors) }
-    await db.put(keys.origin(part), origin, { ifAbsent: true, codec: 'msgpack' }).catch((error) => {
+    const key = keys.origin(part, definition.source.kind, definition.groups)
+    await db.put(key, origin, { ifAbsent: true, codec: 'msgpack' }).catch((error) => {
       if (!(error instanceof HoldfastError) || error.code !== 'CONDITION_FAILED') throw error
     })
   }

@@ -11,7 +11,7 @@ import { groupsOf, readHeads, type StoredKind } from './lists.js'
 export async function readConsumer(db: Holdfast, consumer: StoredKind & KindRow): Promise<ConsumerStatus> {
   const { app, source: of = '', groups: parts } = consumer
   const { groups } = (await db.get<KindRow>(keys.kinds(app, of)))!
-  const states = await Promise.all(groupsOf(consumer).map((part) => readPart(db, part, parts)))
+  const states = await Promise.all(groupsOf(consumer).map((part) => readPart(db, part, of, parts)))
   const heads = await readHeads(db, { app, kind: of, groups })
   const sum = (numbers: readonly number[]) => numbers.reduce((a, b) => a + b, 0)
   const behind = sum(heads.map((head) => head?.changes ?? 0)) - sum(states.flatMap(({ consumed }) => consumed))
@@ -19,11 +19,11 @@ export async function readConsumer(db: Holdfast, consumer: StoredKind & KindRow)
   return { of, parts, behind: Math.max(0, behind), setAside, gaps: sum(states.map(({ gaps }) => gaps)) }
 }
 
-async function readPart(db: Holdfast, group: GroupKey, parts: number) {
+async function readPart(db: Holdfast, group: GroupKey, source: string, parts: number) {
   const key = { group, id: partId(group[2], parts) }
   const { tail } = await readTail(db, key)
   const { offset, held, gaps } = new Machine(partDefinition(group[1], parts), key, tail, appLimits).state as PartState
-  const { cursors } = offset ?? (await readOrigin(db, group))
+  const { cursors } = offset ?? (await readOrigin(db, keys.origin(group, source, parts)))
   const setAside = []
   for (const { id, commits } of held) {
     for await (const { key: row, value } of db.scan<HeldRow>({ prefix: keys.index(group, 'held', id), limit: 1 })) {
