@@ -112,7 +112,9 @@ export class Machine {
 
   /** About the size of the state when stored. */
   get bytes(): number {
-    return this.snapshotBytes + (this.listing === null ? 0 : this.#commitBytes)
+    const since = Number.isFinite(this.#commitBytes) ? this.#commitBytes : 0
+    // A run keeps what its commits have. Most commits of other entities replace what was there.
+    return this.listing === null ? Math.max(this.snapshotBytes, since / 4) : this.snapshotBytes + since
   }
 
   /** Keeps the state only as bytes, which take about a third of the memory, until it is needed again. */

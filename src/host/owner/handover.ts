@@ -13,26 +13,27 @@ const MS_PER_ENTITY = 20
 /** The time for all groups together. A host that stops has to be done before its supervisor kills it. */
 const TOTAL_MS = { staying: 12_000, leaving: 5_000 }
 const PAUSE_MS_MAX = 1_500
+const LAST_BATCH_MS = 300
 const READ_HEAD = { deadlineMs: 500 }
 
 /** The groups that this host is going to release. It serves each until its turn. */
 export class Departures {
   readonly #clock: Clock
+  readonly #hasSuccessor: (group: Group) => boolean
   /** With what waits for their turn. */
   readonly #queue = new Map<Group, (() => void)[]>()
   /** When the queue should be empty; null: nothing is being released. */
   #endMs: number | null = null
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, hasSuccessor: (group: Group) => boolean) {
+    this.#hasSuccessor = hasSuccessor
     this.#clock = clock
   }
 
-  add(group: Group, onReleased: () => void = () => {}): void {
-    if (group.phase !== 'owned') {
-      group.release()
-      return onReleased()
-    }
-    if (this.#queue.get(group)?.push(onReleased) === undefined) this.#queue.set(group, [onReleased])
+  /** Unless somebody waits for it, the group stays if its successor is gone by its turn. */
+  add(group: Group, ...waiting: (() => void)[]): void {
+    if (group.phase !== 'owned') return this.#release(group, waiting)
+    this.#queue.set(group, [...(this.#queue.get(group) ?? []), ...waiting])
     if (this.#endMs !== null) return
     this.#endMs = this.#clock.monotonicMs() + TOTAL_MS.staying
     this.#clock.defer(() => this.#releaseNext())
@@ -53,11 +54,23 @@ export class Departures {
     }
     const [group, waiting] = next
     const leftMs = Math.max(0, this.#endMs! - this.#clock.monotonicMs())
-    const pauseMs = Math.min(group.residents.size * MS_PER_ENTITY, leftMs / this.#queue.size, PAUSE_MS_MAX)
+    const goes = waiting.length > 0 || this.#hasSuccessor(group)
+    const entities = goes && group.phase === 'owned' ? group.residents.size : 0
+    const pauseMs = Math.min(entities * MS_PER_ENTITY, leftMs / this.#queue.size, PAUSE_MS_MAX)
     this.#queue.delete(group)
-    group.release()
-    for (const action of waiting) action()
+    if (goes) this.#release(group, waiting)
     this.#clock.setTimer(this.#queue.size === 0 ? 0 : pauseMs, () => this.#releaseNext())
+  }
+
+  /** Those who wait are told once the last batch is back, which their claim would else fence. */
+  #release(group: Group, waiting: (() => void)[]): void {
+    const tell = () => {
+      cancel()
+      for (const action of waiting.splice(0)) action()
+    }
+    const cancel = this.#clock.setTimer(group.phase === 'ended' ? 0 : LAST_BATCH_MS, tell)
+    group.commits.afterAll(() => this.#clock.defer(tell))
+    group.release()
   }
 }
 

@@ -60,10 +60,10 @@ export class Memory {
         resident.uses = 0
         if (resident.staysUnpacked && resident.usedMs < nowMs && bytesToPack > 0) {
           resident.staysUnpacked = false
-          resident.pack()
           bytesToPack -= resident.bytes
         }
         if (resident.staysUnpacked) this.#unpackedBytes += resident.bytes
+        else resident.pack()
         isWatched ||= resident.isWatched
         // A run that owes no task is finished, or may wait for months.
         const isDormant = resident.usedMs < nowMs && resident.machine?.listing?.busy === null

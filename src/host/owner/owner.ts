@@ -85,7 +85,7 @@ export class Owner implements LocalHost, GroupHost {
     this.dispatcher = new Dispatcher(ports, router, worker)
     this.#onReleased = onReleased
     this.confirmations = new Confirmations(ports, router.directory.app)
-    this.#departures = new Departures(ports.clock)
+    this.#departures = new Departures(ports.clock, (group) => this.#hasSuccessor(group))
     this.slice = new TimeSlice(ports.clock)
     this.memory = new Memory(ports, this.groups)
     for (const [kind, definition] of definitions) {
