@@ -122,6 +122,7 @@ export class Machine {
     try {
       this.#packed ??= encodeStrictly(this.#state).slice()
       this.#state = null
+      this.listing &&= detached(this.listing)
     } catch {
       // It can't be stored, which its next snapshot reports.
     }
@@ -384,4 +385,10 @@ export class Machine {
     const messages = [...owed.messages.values()]
     return { shape: definition.shape, state, timers: [...owed.timers], messages, wake: owed.wake, created }
   }
+}
+
+/** `tags` would keep the objects of the state alive. */
+function detached(listing: Listing): Listing {
+  const tags = [...listing.tags()]
+  return { ...listing, tags: () => tags }
 }

@@ -1,6 +1,7 @@
 /** What people and programs can do to a run. The details of each refusal are a sentence. */
 import { expectArgument, shown } from '../base/arguments.js'
 import { HoldfastError } from '../base/errors.js'
+import { expectId } from '../entity/definition.js'
 import { appLimits } from '../entity/limits.js'
 import { Refused } from '../entity/outcome.js'
 import { diff } from '../entity/patch.js'
@@ -33,6 +34,7 @@ export function start(t: RunTurn, input: unknown, key: string, build: () => Grap
     const problem = `${t.id} was started with ${shown(t.state.run.input)}, not ${shown(input)}`
     throw refusal('ALREADY_STARTED', `${problem}; use another id`)
   }
+  if (key !== '') expectId('fairnessKey', key)
   const graph = build()
   checkGraph(graph)
   const bytes = sizeOf('the graph, with its input,', [graph, input])

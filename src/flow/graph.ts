@@ -5,6 +5,8 @@ import { durationMs, expectName, type Handler } from '../entity/definition.js'
 import { isTask } from './task.js'
 
 export const NODES_MAX = 1_000
+/** Each argument is a copy, and all of them have to fit into one message to a worker. */
+const REPEATS_MAX = 8
 
 /** `node`: a position in the graph. `maybe`: it may be cancelled. `after`: it is no argument. */
 export interface Edge {
@@ -102,6 +104,7 @@ export function checkGraph({ nodes, result }: Graph): void {
     if (name !== of && (type === 'event' || type === 'replay')) {
       throw invalid(`the name ${of} is used twice; give the event a name of its own`)
     }
+    if (inputs.length > REPEATS_MAX) checkRepeats(name, inputs, names)
     let own: number | undefined
     for (const edge of inputs.filter(isEdge)) {
       const source = sourceOf(name, edge)
@@ -118,6 +121,15 @@ export function checkGraph({ nodes, result }: Graph): void {
   if (isEdge(result)) sourceOf('the result', result)
   const unused = nodes.find(({ type }, at) => type === 'replay' && !replayed.has(at))
   if (unused !== undefined) throw invalid(`the replay event ${unused.of} belongs to no task; pass it to one`)
+}
+
+function checkRepeats(name: string, inputs: readonly Input[], names: readonly string[]): void {
+  const uses = new Uint8Array(names.length)
+  for (const { node, after } of inputs.filter(isEdge)) {
+    if (!after && ++uses[node]! > REPEATS_MAX) {
+      throw invalid(`${name} takes ${names[node]} more than ${REPEATS_MAX} times; pass it once`)
+    }
+  }
 }
 
 export function namesOf(nodes: readonly NodeSpec[]): string[] {

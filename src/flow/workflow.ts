@@ -1,6 +1,7 @@
 import { expectArgument, expectOptions, wrongArgument } from '../base/arguments.js'
 import { builtIn, type Definition, definitionOf, type Handler, retentionMs } from '../entity/definition.js'
-import { decode, encodeStrictly } from '../entity/values.js'
+import { appLimits } from '../entity/limits.js'
+import { decode, encodeChecked } from '../entity/values.js'
 import { commands, onDue, type RunTurn, start, timed } from './commands.js'
 import { buildGraph, type Graph } from './graph.js'
 import { listingOf, reducers, type State } from './run.js'
@@ -33,12 +34,10 @@ export function workflow<Input = void, Result = void>(
   })
   expectArgument('the function of the workflow', build, 'a function')
   const { version = 1, keep = '30d', groups = GROUPS_DEFAULT } = options
-  const graphOf = (input: unknown) => buildGraph(build as Handler, version, input)
+  const graphOf = (input: unknown) => buildGraph(build as Handler, version, copyOf('the input', input))
   const all: Record<string, (t: RunTurn, ...args: never[]) => unknown> = {
     ...commands,
-    // Copies, as the function may change its input, and later the values that it has put into the graph.
-    start: (t, input: unknown, key: string = '', graph?: Graph) =>
-      start(t, input, key, () => graph ?? copyOf(graphOf(copyOf(input)))),
+    start: (t, input: unknown, key: string = '', graph?: Graph) => start(t, input, key, () => graph ?? copyOf('the graph', graphOf(input))),
   }
   const timedCommands = Object.entries(all).map(([command, handler]) => {
     return [command, (t: RunTurn, ...args: never[]) => timed(t, () => handler(t, ...args))] as const
@@ -57,6 +56,11 @@ export function workflow<Input = void, Result = void>(
   return definition
 }
 
+/** The function of a workflow may change its input, which a second start is compared with, or later its plain values. */
+function copyOf<T>(what: string, value: T): T {
+  return typeof value === 'object' ? decode(encodeChecked(what, value, appLimits)) : value
+}
+
 /** Enough to fold the rows of any workflow. */
 export function anyWorkflow(name: string): Definition {
   return definitionOf(workflow(name, {}, () => {}))
@@ -65,8 +69,4 @@ export function anyWorkflow(name: string): Definition {
 export function workflowOf(value: unknown): WorkflowDefinition {
   if ((value as Definition | null)?.type === 'workflow') return value as WorkflowDefinition
   throw wrongArgument('the workflow', value, 'what workflow() returns, or its name')
-}
-
-function copyOf<T>(value: T): T {
-  return decode<[T]>(encodeStrictly([value]))[0]
 }

@@ -103,14 +103,14 @@ export class RunsDriver implements Driver, Issuer {
   maybeJob(ticket: Ticket): Job | null {
     const resident = this.#group.residents.get(ticket.id)
     const isProven = this.#group.phase === 'owned' && this.#nowMs() - this.#provenMs < PROOF_MS
-    return isProven && ticket.doubt === null && resident?.machine ? this.#jobOf(resident, ticket) : null
+    return isProven && ticket.doubt === null && resident?.machine ? this.#jobOf(guardedRunOf(resident), ticket) : null
   }
 
-  prepare(ticket: Ticket, done: (job: Job) => void): void {
+  prepare(ticket: Ticket, done: (jobOf: () => Job) => void): void {
     this.#withRun(ticket, (resident) => {
-      const job = this.#jobOf(resident, ticket)
+      const run = guardedRunOf(resident)
       if (isWaiting(ticket)) this.#recordDoubt(resident, ticket)
-      this.#afterProof(() => done(job))
+      this.#afterProof(() => done(() => this.#jobOf(run, ticket)))
     })
   }
 
@@ -196,10 +196,9 @@ export class RunsDriver implements Driver, Issuer {
   }
 
   /** The inputs of an open ticket do not change, so they are committed if its own step is. */
-  #jobOf(resident: Resident, ticket: Ticket): Job {
+  #jobOf(run: Run, ticket: Ticket): Job {
     const { id, task, of } = ticket
     const [, kind, group] = this.#group.key
-    const run = resident.guard(() => runOf(resident)!)
     const node = run.nodes[of.node]!
     const args = encode(argumentsOf(run, node))
     return { kind, id, name: this.#nameOf(ticket), group, task, of, try: node.count + 1, args }
@@ -237,6 +236,10 @@ export class RunsDriver implements Driver, Issuer {
     }
     await Promise.all(Array.from({ length: LOADS_AT_ONCE }, loadNext))
   }
+}
+
+function guardedRunOf(resident: Resident): Run {
+  return resident.guard(() => runOf(resident)!)
 }
 
 function runOf({ machine }: Resident): Run | undefined {

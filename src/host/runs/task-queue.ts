@@ -16,10 +16,11 @@ export class TaskQueue {
   #waiting = new FairQueue<Ticket>()
   #obsolete = 0
   /** They have had their turn. */
-  readonly #prepared: (readonly [Ticket, Job])[] = []
+  readonly #prepared: (readonly [Ticket, () => Job])[] = []
   #preparing = 0
   readonly #asked = new WeakSet<WorkerLink>()
   #isAsking = false
+  #isResting = false
   #servedMs: number
   /** Tickets that have yet to be marked as unserved; null while the task is served. */
   #unmarked: Ticket[] | null = null
@@ -98,7 +99,7 @@ export class TaskQueue {
 
   #ask(worker: WorkerLink): void {
     const count = this.#preparing > 0 ? this.#prepared.length : this.size
-    if (count === 0 || this.#asked.has(worker)) return
+    if (count === 0 || this.#isResting || this.#asked.has(worker)) return
     this.#asked.add(worker)
     worker.order({ op: 'room', task: this.#task, count }, (reply) => {
       this.#asked.delete(worker)
@@ -111,21 +112,36 @@ export class TaskQueue {
   /** Returns the room that is left. No more tickets get their turn than there is room for, or later keys would wait. */
   #fill(worker: WorkerLink, room: number): number {
     let left = room
+    let bytes = 0
     while (left > 0 && (this.#prepared.length > 0 || (this.#waiting.size > 0 && left > this.#preparing))) {
       const [ticket, prepared] = this.#prepared.shift() ?? [this.#waiting.shift()!]
       ticket.isQueued = false
       if (!isWaiting(ticket)) continue
-      const job = prepared ?? ticket.issuer.maybeJob(ticket)
-      if (job === null) this.#prepare(ticket)
+      const job = prepared?.() ?? ticket.issuer.maybeJob(ticket)
+      if (job === null) this.#prepare(ticket, room)
       else {
         left--
         this.entrust(worker, ticket, { op: 'run', job })
+        bytes += job.args.length
+      }
+      if (this.#ports.limits.exceeds('messageBytesTarget', bytes)) {
+        this.#rest()
+        break
       }
     }
     return left
   }
 
-  #prepare(ticket: Ticket): void {
+  /** Many tasks may take one large value. To encode it for all at once would leave pings unanswered. */
+  #rest(): void {
+    this.#isResting = true
+    this.#ports.clock.setTimer(1, () => {
+      this.#isResting = false
+      this.#askSoon()
+    })
+  }
+
+  #prepare(ticket: Ticket, room: number): void {
     let isAwaited = true
     const goOn = () => {
       if (isAwaited) this.#preparing--
@@ -136,8 +152,10 @@ export class TaskQueue {
     const cancel = this.#ports.clock.setTimer(PREPARE_MS, goOn)
     this.#preparing++
     ticket.isQueued = true
-    ticket.issuer.prepare(ticket, (job) => {
-      this.#prepared.push([ticket, job])
+    ticket.issuer.prepare(ticket, (jobOf) => {
+      // While the store is away, ever more tickets get their turn. They must not all stand before the next key.
+      if (isAwaited || this.#prepared.length < room) this.#prepared.push([ticket, jobOf])
+      else this.push(ticket)
       goOn()
     })
   }
