@@ -28,7 +28,8 @@ export function withAppOptions(command: Command): Command {
 export const entityArgument = (name = '<kind/id>', about = 'the entity') =>
   new Argument(name, about).argParser((text): EntityName => {
     const [, kind, id] = /^([^/]+)\/(.+)$/s.exec(text) ?? []
-    if (kind === undefined || id === undefined) throw new InvalidArgumentError('Expected KIND/ID, as in table/t-17.')
+    if (kind === undefined || id === undefined)
+      throw new InvalidArgumentError(`Expected ${name.slice(1, -1).toUpperCase()}, joined by a slash.`)
     return { kind, id }
   })
 

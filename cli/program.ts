@@ -52,7 +52,7 @@ export async function runCli(argv: readonly string[], context: Context): Promise
  */
 async function createProgram(named: string | undefined, context: Context): Promise<Command> {
   const program = new Command('holdfast')
-    .description('A Raft-replicated, sharded, disk-durable key-value store')
+    .description('A Raft-replicated, sharded, disk-durable key-value store, with entities and workflows on it')
     .version(packageVersion())
     .exitOverride()
     .configureOutput({

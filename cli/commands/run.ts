@@ -1,9 +1,10 @@
 import { Argument, Command, Option } from 'commander'
-import { type App, type AuditEntry, type Run, type RunGraph, toMermaid, toSvg } from '../../src/app/index.js'
+import { type App, type AuditEntry, Refused, type Run, type RunGraph, toMermaid, toSvg } from '../../src/app/index.js'
 import { wrongArgument } from '../../src/base/arguments.js'
 import { HoldfastError } from '../../src/base/errors.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
-import { changesOf, jsonOf, timeOf, tryOf } from '../../src/console/commit-text.js'
+import { absenceOf, changesOf, dueText, jsonOf, timeOf, tryOf } from '../../src/console/commit-text.js'
+import { readHosts } from '../../src/host/inspect/lists.js'
 import {
   type AppCommandOptions,
   type EntityName,
@@ -45,7 +46,9 @@ const actions: Readonly<Record<string, Action>> = {
   retry: {
     takes: ['[TASK]'],
     about: 'try a failed task again, by default all',
-    perform: (run, name) => run.retry(name),
+    perform: async (run, name) => {
+      if ((await run.retry(name)) === 0) throw new Refused('NOT_NOW', `no task of ${run.id} has failed`)
+    },
   },
   amend: {
     takes: ['NAME', 'JSON'],
@@ -104,6 +107,12 @@ Examples:
           const run = app.run(kind, id)
           if (verb !== undefined) await actions[verb]!.perform(run, texts[0]!, data, { app, at: options.at })
           await show(context.terminal, run, options)
+          if (options.json || VIEWS.some((each) => options[each])) return
+          const graph = await run.graph()
+          const absent = absenceOf(graph, await readHosts(db, [stored.app], Date.now()))
+          if (absent !== null) context.terminal.note(`\n${absent}\n`)
+          if (graph.is === 'stuck')
+            context.terminal.note('\nTo repair it: retry, amend an input, or complete; see --help.\n')
         })
       })
     })
@@ -134,7 +143,11 @@ async function show(terminal: Terminal, run: Run, { log, mermaid, svg, result, j
 
 function graphText({ workflow, id, is, sinceMs, input, result, nodes }: RunGraph): string {
   const rows = nodes.map((node) => {
-    const details = ['value' in node && jsonOf(node.value), node.error, node.dueMs && `due at ${timeOf(node.dueMs)}`]
+    const details = [
+      'value' in node && jsonOf(node.value),
+      node.error,
+      node.dueMs && `${dueText(node)} ${timeOf(node.dueMs)}`,
+    ]
     return [
       node.name,
       node.task ?? node.type,

@@ -4,11 +4,11 @@ import { wrongArgument } from '../../src/base/arguments.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { durationMs } from '../../src/entity/definition.js'
 import { readHosts, type StoredKind } from '../../src/host/inspect/lists.js'
-import { countRuns, RUN_STATUSES, searchRuns } from '../../src/host/inspect/runs.js'
+import { countRuns, RUN_STATUSES, readProblem, searchRuns } from '../../src/host/inspect/runs.js'
 import { type AppCommandOptions, storedKind, storedKinds, withApp, withAppOptions } from '../apps.js'
 import { integer } from '../arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { printable, table } from '../tables.js'
+import { oneLine, printable, table } from '../tables.js'
 import { type Terminal, writeJson, writeLine } from '../terminal.js'
 
 const LIMIT_DEFAULT = 100
@@ -27,7 +27,7 @@ export function runsCommand(context: Context): Command {
   const filters = ['is', 'since', 'until', 'limit', 'retry', 'cancel'] as const
   const command = new Command('runs')
     .description('count and search the runs of workflows; retry or cancel many')
-    .argument('[workflow]', 'list its runs, newest first; without it: counts of all workflows')
+    .argument('[workflow]', 'list its runs, newest first; without it and filters: counts of all workflows')
     .addOption(new Option('--is <status>', 'only runs with this status').choices(RUN_STATUSES))
     .option(
       '--since <time>',
@@ -63,14 +63,15 @@ Examples:
       withCluster(context, options, async (db) => {
         const { terminal } = context
         const filter = filters.find((each) => options[each] !== undefined)
-        if (name === undefined && filter) throw wrongArgument('the workflow', name, `its name, for --${filter}`)
+        const changes = options.retry ?? options.cancel
+        if (name === undefined && changes) throw wrongArgument('the workflow', name, 'its name, to change its runs')
         const kinds =
           name === undefined
             ? await storedKinds(db, options, 'workflow')
             : [await storedKind(db, options, name, 'workflow')]
         if (options.needs) await writeNeeds(terminal, db, kinds, options)
-        else if (name === undefined) await writeCounts(terminal, db, kinds, options)
-        else await (options.retry || options.cancel ? changeRuns : writeRuns)(terminal, db, kinds[0]!, options)
+        else if (name === undefined && filter === undefined) await writeCounts(terminal, db, kinds, options)
+        else for (const kind of kinds) await (changes ? changeRuns : writeRuns)(terminal, db, kind, options)
       }),
     )
 }
@@ -117,7 +118,12 @@ async function writeRuns(terminal: Terminal, db: Holdfast, kind: StoredKind, opt
   for await (const run of searchRuns(db, kind, is === undefined ? RUN_STATUSES : [is], { since, until })) {
     if (left-- === 0) return terminal.note(`there are more than ${limit}; --limit 0 prints all\n`)
     const line = `${new Date(run.sinceMs).toISOString()}  ${run.is.padEnd(9)}  ${kind.kind}/${printable(run.id)}`
-    await writeLine(terminal, options.json ? JSON.stringify(run) : line)
+    await writeLine(
+      terminal,
+      options.json
+        ? JSON.stringify({ workflow: kind.kind, ...run })
+        : `${line}  ${oneLine(await readProblem(db, kind, run))}`.trimEnd(),
+    )
   }
 }
 

@@ -7,7 +7,11 @@ import { totals } from './totals.js'
 
 if (process.argv.length > 2) console.log('Hosts some runs on the cluster of `npm start`, until Ctrl-C. No options.')
 else {
-  const shop = await open(await connect(), { app: 'shop', runs: [sellers, Counter, totals] })
+  const db = await connect().catch(({ message }: Error) => {
+    console.error(`${message}\nThis needs a cluster: run npm start in another terminal.`)
+    process.exit(1)
+  })
+  const shop = await open(db, { app: 'shop', runs: [sellers, Counter, totals] })
   const { running, stuck, completed, cancelled } = await shop.runs({ of: sellers.verifySeller }).counts()
   const first = running + stuck + completed + cancelled + 1
   const verdicts = { ann: true, bob: false, 'van dam': true, eve: null }
@@ -16,5 +20,7 @@ else {
     if (ok !== null) await run.post('verdict', { ok })
     await shop.entity(Counter, 'sellers').add(1)
   }
-  console.log(`s-${first + 2} gets stuck, and s-${first + 3} waits for a verdict: see Runs in the console.`)
+  console.log(
+    `s-${first + 2} gets stuck, and s-${first + 3} waits for a verdict: see http://127.0.0.1:7700/runs. Ctrl-C ends this host.`,
+  )
 }

@@ -1,7 +1,8 @@
 /** Steps of entities and runs in words, for pages and for the command line. */
 import { valueToJson } from '../client/data/value-json.js'
-import type { Commit } from '../entity/rows.js'
-import type { AuditEntry } from '../flow/types.js'
+import type { Commit, HostRow } from '../entity/rows.js'
+import { isFinished } from '../flow/run.js'
+import type { AuditEntry, GraphNode, RunGraph } from '../flow/types.js'
 
 export function causeOf({ call, fired, settled }: Commit): string {
   if (call !== undefined) return `call ${call.name}${call.caller === null ? '' : ` by ${call.caller}`}`
@@ -36,4 +37,26 @@ export function tryOf({ host, tookMs, execution, try: tried }: AuditEntry): stri
 export function changesOf({ node, what, changes }: AuditEntry): string {
   const news = Object.entries(changes).filter(([name, is]) => name !== node || is !== what)
   return news.map(([name, is]) => `${name} → ${is}`).join(', ')
+}
+
+/** What happens at `dueMs`. */
+export function dueText(node: GraphNode): string {
+  if (node.type === 'task') return 'next try at'
+  return node.type === 'event' && !node.isPosted ? 'expires at' : 'due at'
+}
+
+/** What an open run needs now and no host runs; null: nothing. The run itself can't know that without an owner. */
+export function absenceOf(
+  { workflow, is, nodes }: RunGraph,
+  hosts: readonly (Pick<HostRow, 'runs' | 'tasks'> & { up: boolean })[],
+) {
+  const hosted = hosts.flatMap(({ up, runs, tasks }) =>
+    up ? [...runs.map(({ kind }) => kind), ...Object.keys(tasks)] : [],
+  )
+  const needed = new Set([
+    workflow,
+    ...nodes.flatMap((node) => (node.is === 'running' && !node.isUnserved ? node.task! : [])),
+  ])
+  const absent = [...needed].filter((name) => !hosted.includes(name))
+  return absent.length === 0 || isFinished(is) ? null : `No host runs ${absent.join(', ')} now.`
 }

@@ -60,7 +60,9 @@ export async function toSvg(graph: RunGraph): Promise<string> {
   const extent = [...routes.flat(), ...nodes.map((_, at) => side(at, 1))]
   const width = Math.ceil(extent.reduce((most, { x }) => Math.max(most, x), 0) + GAP.margin)
   const height = Math.ceil(extent.reduce((most, { y }) => Math.max(most, y), 0) + BOX.height / 2 + GAP.margin)
-  return html`<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}" viewBox="0 0 ${width} ${height}" role="img" aria-label="The graph of this run" font-family="ui-monospace, monospace" font-size="13" text-anchor="middle">
+  // Edges may pass above the first box.
+  const top = Math.floor(extent.reduce((least, { y }) => Math.min(least, y - GAP.margin), 0))
+  return html`<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height - top}" viewBox="0 ${top} ${width} ${height - top}" role="img" aria-label="The graph of this run" font-family="ui-monospace, monospace" font-size="13" text-anchor="middle">
 <marker id="arrow" markerWidth="7" markerHeight="6" refX="7" refY="3" orient="auto"><path d="M0 0L7 3L0 6z" fill="#8c959f"/></marker>
 <g fill="none" stroke="#8c959f" stroke-width="1.3">${arrows}</g>
 ${shapes}</svg>

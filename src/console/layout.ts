@@ -29,7 +29,8 @@ th, td { padding: 6px 16px 6px 0; border-bottom: 1px solid var(--line); text-ali
 th, .dim, time { color: var(--dim); font-weight: normal } th, time { white-space: nowrap }
 code, pre { font: 12.5px ui-monospace, monospace; white-space: pre-wrap; overflow-wrap: anywhere }
 form { display: flex; flex-wrap: wrap; gap: 8px; align-items: center; margin: 8px 0 }
-input, select, button { font: inherit; padding: 4px 10px; border: 1px solid #888a; border-radius: 6px }
+textarea { width: 28em; max-width: 90%; max-height: 12em; field-sizing: content }
+input, textarea, select, button { font: inherit; padding: 4px 10px; border: 1px solid #888a; border-radius: 6px }
 button, summary { cursor: pointer } button.bad { border-color: #cf222e }
 .scroll { overflow: auto } .graph { max-height: 70vh }
 .badge { padding: 1px 9px; border-radius: 1em; background: #8883; white-space: nowrap }
@@ -114,8 +115,14 @@ export function field(label: string, name: string, given: string | number | unde
 }
 
 /** A button that changes something; its label says what. `data` names a field for JSON. `isFinal`: it can't be undone. */
-export function action(url: string, label: string, { data, isFinal }: { data?: string; isFinal?: true } = {}): Html {
-  const input = data && html`<input name="data" size="32" aria-label="${data}" placeholder="${data}, as JSON" required>`
+export function action(
+  url: string,
+  label: string,
+  { data, given, isFinal }: { data?: string; given?: unknown; isFinal?: true } = {},
+): Html {
+  const input =
+    data &&
+    html`<textarea name="data" aria-label="${data}" placeholder="${data}, as JSON" required>${given !== undefined && JSON.stringify(valueToJson(given))}</textarea>`
   const sure = isFinal && html`<label><input type="checkbox" required> This can't be undone</label>`
   return html`<form method="post" action="${url}">${input}<button class="${isFinal && 'bad'}">${label}</button>${sure}</form>`
 }

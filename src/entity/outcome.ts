@@ -22,6 +22,7 @@ export type Outcome =
   | { readonly failed: ErrorCode; readonly message: string }
 
 const MESSAGE_LENGTH_MAX = 1_000
+const CAUSES_MAX = 3
 
 /** Returns the reply, or throws the refusal or the failure. */
 export function replyOf(outcome: Outcome): unknown {
@@ -37,9 +38,16 @@ export function refusalOf({ code, details }: Refused): Outcome {
 /** The text of anything thrown, in a form that can be stored. */
 export function messageOf(error: unknown): string {
   try {
-    const text = error instanceof HoldfastError ? error.message : String(error)
-    return text.slice(0, MESSAGE_LENGTH_MAX).toWellFormed()
+    return textOf(error, CAUSES_MAX).slice(0, MESSAGE_LENGTH_MAX).toWellFormed()
   } catch {
     return 'an object without a text'
   }
+}
+
+function textOf(error: unknown, causes: number): string {
+  if (error instanceof HoldfastError) return error.message
+  const text = String(error)
+  if (text === '[object Object]') return JSON.stringify(error)
+  const cause = causes > 0 ? (error as Error | null)?.cause : undefined
+  return cause === undefined ? text : `${text} (${textOf(cause, causes - 1)})`
 }

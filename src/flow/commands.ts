@@ -58,7 +58,11 @@ export const commands = {
   amend(t: RunTurn, name: string, value: unknown): void {
     const { run, node, about } = find(t, name, ['event', 'task', 'replay'])
     expectOpen(t, run, `${name} can't be amended`)
-    if (node.bytes === 0) throw refusal('NOT_NOW', `${name} is ${node.is}, and has no value to amend`)
+    if (node.bytes === 0)
+      throw refusal(
+        'NOT_NOW',
+        `${name} is ${node.is}, and has no value; amend one of its inputs, or use post or complete`,
+      )
     const takers = takersOf(run, about.node)
     const running = takers.find(({ is }) => is === 'running')
     if (running !== undefined) throw refusal('NOT_NOW', `${running.name} is running with the value of ${name}`)

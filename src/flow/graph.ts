@@ -42,8 +42,14 @@ class Ref {
     this.edge = edge
   }
 
-  [Symbol.toPrimitive](): never {
-    throw invalid('a Ref has no value while the graph is built; pass it to a task, and compute there')
+  // Without a compiler `ref.field` would silently be undefined.
+  static {
+    const get = (plain: object, name: string | symbol) => {
+      const isProbe = typeof name === 'symbol' ? name !== Symbol.toPrimitive : name === 'then' || name === 'href'
+      if (isProbe) return Reflect.get(plain, name)
+      throw invalid('a Ref has no value while the graph is built; pass it to a task, and compute there')
+    }
+    Object.setPrototypeOf(Ref.prototype, new Proxy({}, { get }))
   }
 }
 

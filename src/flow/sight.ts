@@ -41,6 +41,7 @@ function nodeOf({ nodes }: Run, node: Node): GraphNode {
     task: type === 'task' ? spec.of : undefined,
     value,
     error,
+    isPosted: (is === 'pending' && node.bytes > 0) || undefined,
     isUnserved: node.isUnserved || undefined,
     dueMs: node.dueMs ?? undefined,
   })

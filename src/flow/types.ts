@@ -75,7 +75,7 @@ export interface WorkflowOptions {
 
 /** What entities and consumers can `send` to a run. */
 export interface RunCommands<Input> {
-  start(turn: never, input: Input): void
+  start(turn: never, input: Input, fairnessKey?: string): void
   post(turn: never, event: string, data?: unknown): void
   cancel(turn: never): void
 }
@@ -115,6 +115,8 @@ export interface GraphNode {
   readonly error?: string
   /** It is 'running', but no host runs this task. */
   readonly isUnserved?: true
+  /** It is an event that is 'pending' only until `dueMs`. */
+  readonly isPosted?: true
   /** When it is tried again, is triggered, or expires. */
   readonly dueMs?: number
 }

@@ -96,7 +96,7 @@ export interface Runs extends AsyncIterable<FoundRun> {
 export interface Workflows {
   /**
    * Starts a run, and resolves once it is stored. With the id and the input of an existing run, it returns that one. Given
-   * the name of a workflow, its host builds the graph.
+   * the name of a workflow, its host builds the graph, and what goes wrong in that is COMMAND_FAILED.
    * @throws Refused ALREADY_STARTED, with another input. HoldfastError INVALID_ARGUMENT, for a graph that can't run;
    * TOO_LARGE: input, graph and results of a run take at most 512 KiB.
    */

@@ -173,7 +173,9 @@ it('the command line does the same', async () => {
     exit: 5,
     err: expect.stringMatching(/^refused: STUCK: notify/),
   })
-  expect((await holdfast('runs verify-seller --is stuck --since 1h')).out).toMatch(/^\S+ +stuck +verify-seller\/c-1\n$/)
+  expect((await holdfast('runs --is stuck --since 1h')).out).toMatch(
+    /^\S+ +stuck +verify-seller\/c-1 +notify: .* no address\n$/,
+  )
   expect((await holdfast('runs')).out).toMatch(/shop +verify-seller +\d +1 /)
   expect((await holdfast('runs --needs')).out).toContain('notify@1')
   expect([(await holdfast('runs verify-seller --cancel')).exit, (await run('amend verdict')).exit]).toEqual([2, 2])

@@ -72,6 +72,7 @@ describe('a consumer', () => {
       expect(await setAside()).toEqual([{ id: 'a', n: 2, commits: 3, error: 'Error: no' }])
       expect(batches.splice(0).flat().sort()).toEqual(['a1', 'b1'])
       expect(await errorOf(handle.skip('b', 1))).toMatch(/^NOT_FOUND/)
+      expect(await errorOf(handle.skip('a', 1))).toMatch(/commit 2 of a is set aside, not 1/)
       await handle.skip('a', 2)
       expect(await setAside()).toEqual([{ id: 'a', n: 3, commits: 2, error: 'it did not end within 100 ms' }])
       bad.clear()

@@ -67,12 +67,12 @@ describe('a run', () => {
   it('tries again after 1, 2 and 4 s under one key, is sidelined, and goes on after retry', () => {
     const keys: string[] = []
     const flaky = task('flaky', { tries: 4 }, ({ key, try: tried }) => {
-      if (keys.push(key) < 5) throw new Error(`down at try ${tried}`)
+      if (keys.push(key) < 5) throw new Error(`down at try ${tried}`, { cause: { status: 503 } })
     })
     const flow = workflow('flow', {}, (w) => w.run(flaky))
     return scenario({ runs: [flaky, flow] }, async ({ app }) => {
       const run = await app.start(flow, {})
-      expect(await errorOf(run.result())).toMatch(/^STUCK.*flaky .* down at try 4/)
+      expect(await errorOf(run.result())).toMatch(/^STUCK.*flaky .* down at try 4 \({"status":503}\)/)
       const times = (await run.log()).filter(({ what }) => what === 'failed').map(({ atMs }) => atMs)
       expect(times.map((ms) => Math.floor((ms - times[0]!) / 1_000))).toEqual([0, 1, 3, 7])
       expect(await run.retry()).toBe(1)
@@ -124,6 +124,18 @@ describe('a run', () => {
       await cluster.clock.sleep(500)
       expect(await app.run(chain, 'sent').result()).toBe(4)
     })
+  })
+
+  it('is erased also if memory keeps nothing', () => {
+    const flow = workflow('flow', { keep: '1s', groups: 1 }, (w) => w.run(text, 5_000))
+    return scenario(
+      { runs: [flow, text], limits: { wakePeriodMs: 1_000, recentCallsMs: 0.2 } },
+      async ({ app, cluster }) => {
+        await app.start(flow, {})
+        await cluster.clock.sleep(2_500)
+        expect(await all(app.runs({ of: flow }))).toEqual([])
+      },
+    )
   })
 
   it('is erased when its time is over, however long its log, and its id is free again', () => {
@@ -202,6 +214,7 @@ describe('bad input', () => {
         [(w) => [w.event('e'), w.event('e')].length, /name e is used twice/],
         [(w) => w.run(any, { nested: w.event('e') }), /Ref.* an argument of its own/],
         [(w) => `${w.event('e')}`, /a Ref has no value/],
+        [(w) => Reflect.get(w.event('e'), 'field'), /a Ref has no value/],
         [async (w) => w.run(any), /returned a promise/],
         [(w) => upTo(1_001).map(() => w.run(any)), /more than 1000 nodes/],
         [(w) => w.sleep('soon' as never), /the sleep is "soon"/],

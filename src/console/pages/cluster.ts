@@ -37,16 +37,23 @@ export async function clusterPage(visit: Visit): Promise<Page> {
 }
 
 export async function hostsPage({ db }: Visit): Promise<Page> {
-  const rows = (await readHosts(db, await readApps(db), Date.now())).map((host) => [
-    host.app,
-    lines([host.host, html`<span class="dim">${host.address}</span>`]),
-    [badge(host.up ? 'up' : 'gone'), !host.up && ` for ${count(Math.round(host.seenMs / 1_000))} s`],
-    lines(host.runs.map(({ kind, shape }) => (shape === 1 ? kind : `${kind}, shape ${shape}`))),
-    count(host.groups),
-    count(host.entities),
-    lines(Object.entries(host.tasks).map(([task, { running, atOnce }]) => `${task}: ${running} of ${count(atOnce)}`)),
-    lines(Object.entries(host.queued).map(([task, queued]) => `${task}: ${count(queued)}`)),
-  ])
+  const hosts = await readHosts(db, await readApps(db), Date.now())
+  const rows = hosts
+    .sort((a, b) => Number(b.up) - Number(a.up))
+    .map((host) =>
+      [
+        host.app,
+        lines([host.host, html`<span class="dim">${host.address}</span>`]),
+        [badge(host.up ? 'up' : 'gone'), !host.up && ` for ${count(Math.round(host.seenMs / 1_000))} s`],
+        lines(host.runs.map(({ kind, shape }) => (shape === 1 ? kind : `${kind}, shape ${shape}`))),
+        count(host.groups),
+        count(host.entities),
+        lines(
+          Object.entries(host.tasks).map(([task, { running, atOnce }]) => `${task}: ${running} of ${count(atOnce)}`),
+        ),
+        lines(Object.entries(host.queued).map(([task, queued]) => `${task}: ${count(queued)}`)),
+      ].map((cell, column) => (host.up || column < 4) && cell),
+    )
   const headings = ['App', 'Host', 'State', 'Kinds', 'Groups', 'In memory', 'Tasks running', 'Tasks queued']
   return { title: 'Hosts', body: table(headings, rows, 'None. A process becomes a host by open(db, { app, runs }).') }
 }

@@ -25,7 +25,7 @@ export async function dataPage(visit: Visit): Promise<Page> {
   })
   const body = html`${search('/data', {}, field('Keys that begin with', 'prefix', text), 'Show')}
 <p class="dim">Text, or a tuple such as ["user", 7]. ${link('/data', {}, 'All strings')} · ${link('/data', { prefix: '[]' }, 'All tuples')}</p>
-${table(['Key', 'Value', 'Written'], rows, 'No such key.')}
+${table(['Key', 'Value', 'Written'], rows, text === undefined ? 'No key is a string. Entities and runs are among the tuples.' : 'No such key.')}
 <p>${next && link('/data', { prefix: text, start: keyText(next) }, 'More keys')}</p>`
   return { title: 'Data', body }
 }

@@ -3,9 +3,10 @@ import { valueToJson } from '../../client/data/value-json.js'
 import { nameOf } from '../../entity/rows.js'
 import { isFinished } from '../../flow/run.js'
 import type { AuditEntry, GraphNode, RunGraph } from '../../flow/types.js'
+import { readHosts } from '../../host/inspect/lists.js'
 import { readAudit, readGraph } from '../../host/inspect/runs.js'
 import type { Run } from '../../host/run-types.js'
-import { changesOf, tryOf } from '../commit-text.js'
+import { absenceOf, changesOf, dueText, tryOf } from '../commit-text.js'
 import { toMermaid, toSvg } from '../drawing.js'
 import { type Content, Html, html } from '../html.js'
 import { action, badge, lines, link, note, type Page, type Params, table, time, urlOf, value } from '../layout.js'
@@ -27,12 +28,13 @@ export async function runPage(visit: Visit): Promise<Page> {
   const [app, kind] = key.group
   const own = { app, kind, id: key.id }
   const [graph, log] = await Promise.all([readGraph(visit.db, key), readAudit(visit.db, key)])
+  const absent = absenceOf(graph, await readHosts(visit.db, [app], Date.now()))
   const problems = graph.nodes.filter(({ is, isUnserved }) => is === 'sidelined' || isUnserved)
   const nodes = graph.nodes.map((node) => [
     node.name,
     node.task ?? node.type,
     badge(node.is),
-    lines([value(node.value), node.error, node.dueMs !== undefined && ['due at ', time(node.dueMs)]]),
+    lines([value(node.value), node.error, node.dueMs !== undefined && [`${dueText(node)} `, time(node.dueMs)]]),
   ])
   const cancel = action(urlOf('/run', { ...own, do: 'cancel' }), 'Cancel the run, and abort its tasks', {
     isFinal: true,
@@ -43,8 +45,8 @@ export async function runPage(visit: Visit): Promise<Page> {
   ]
   const to = visit.number('to') ?? log.length
   const from = Math.max(0, to - LOG_ROWS)
-  const body = html`<p><span id="status">${badge(graph.is)}</span> since ${time(graph.sinceMs)} · version ${graph.version}${graph.fairnessKey && ` · key ${graph.fairnessKey}`} · ${link('/run', own, 'Refresh')} · ${link('/runs', { app, kind }, 'All runs')}${['JSON', 'Mermaid', 'SVG'].map((as) => [' · ', link('/graph', { ...own, as }, as)])}</p>
-${problems.slice(0, 5).map(({ name, error }) => note('bad', `${name}: ${error}`))}
+  const body = html`<p><span id="status">${badge(graph.is)}</span> since ${time(graph.sinceMs)} · workflow version ${graph.version}${graph.fairnessKey && ` · key ${graph.fairnessKey}`} · ${link('/run', own, 'Refresh')} · ${link('/runs', { app, kind }, 'All runs')}${['JSON', 'Mermaid', 'SVG'].map((as) => [' · ', link('/graph', { ...own, as }, as)])}</p>
+${absent && note('bad', absent)}${problems.slice(0, 5).map(({ name, error }) => note('bad', `${name}: ${error}`))}
 <div class="scroll graph">${new Html(await toSvg(graph))}</div>
 ${lines([graph.input !== undefined && ['Input: ', value(graph.input)], 'result' in graph && ['Result: ', value(graph.result)]])}
 ${buttons.length > 0 && html`<h2>What you can do</h2>${buttons}`}
@@ -57,7 +59,11 @@ ${table(['Step', 'Time', 'What', 'Of', 'Details'], log.slice(from, to).map(logRo
 function* buttonsOf(graph: RunGraph, node: GraphNode, own: Params): Generator<Html> {
   const { name, type, is } = node
   const button = (what: string, label: string, data?: string) =>
-    action(urlOf('/run', { ...own, do: what, name }), label, data === undefined ? {} : { data: `${data} of ${name}` })
+    action(
+      urlOf('/run', { ...own, do: what, name }),
+      label,
+      data === undefined ? {} : { data: `${data} of ${name}`, given: node.value },
+    )
   const hasFailed = (each: GraphNode) => each.is === 'errored' || each.is === 'sidelined'
   const takers = graph.nodes.filter((each) => each.type === 'task' && each.inputs.some(({ from }) => from === name))
   const failed = takers.filter(hasFailed).map((each) => each.name)
@@ -65,7 +71,7 @@ function* buttonsOf(graph: RunGraph, node: GraphNode, own: Params): Generator<Ht
     yield button('replay', `Replay: run ${takers[0]!.name} and all behind it again`, 'Data')
   }
   if (isFinished(graph.is)) return
-  if (type === 'event' && is === 'pending' && !('value' in node)) yield button('post', `Post ${name}`, 'Data')
+  if (type === 'event' && is === 'pending' && !node.isPosted) yield button('post', `Post ${name}`, 'Data')
   if (hasFailed(node)) yield button('retry', `Try ${name} again now`)
   if (hasFailed(node) || node.isUnserved) yield button('complete', `Complete ${name} without running it`, 'Result')
   if (type !== 'replay' && 'value' in node && failed.length > 0) {

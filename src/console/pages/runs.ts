@@ -1,7 +1,7 @@
 import { wrongArgument } from '../../base/arguments.js'
 import type { RunStatus } from '../../flow/types.js'
 import { readHosts } from '../../host/inspect/lists.js'
-import { countRuns, RUN_STATUSES, searchRuns } from '../../host/inspect/runs.js'
+import { countRuns, RUN_STATUSES, readProblem, searchRuns } from '../../host/inspect/runs.js'
 import { html } from '../html.js'
 import { action, badge, count, field, link, note, type Page, search, table, time, urlOf } from '../layout.js'
 import { firstPage, type Visit } from '../visit.js'
@@ -23,6 +23,7 @@ export async function runsPage(visit: Visit): Promise<Page> {
   const needs = Object.entries(counts.needs).map(([task, runs]) => {
     return { task, runs, hosts: hosts.filter(({ up, tasks }) => up && task in tasks).length }
   })
+  const problems = await Promise.all(rows.map((run) => readProblem(visit.db, stored, run)))
   const missing = needs.filter((need) => need.hosts === 0).map(({ task }) => task)
   const options = RUN_STATUSES.map((each) => html`<option${each === is && ' selected'}>${each}</option>`)
   const fields = [
@@ -32,17 +33,22 @@ export async function runsPage(visit: Visit): Promise<Page> {
   ]
   const which =
     (own.since ?? own.until) === undefined ? `all stuck runs (${count(counts.stuck)})` : 'the stuck runs of this time'
-  const body = html`${missing.length > 0 && note('bad', `No host runs ${missing.join(', ')}, which open runs name. They go on once one does.`)}
+  const body = html`${missing.length > 0 && note('bad', `No host runs ${missing.join(', ')}, which open runs need. They go on once one does.`)}
 <p>${RUN_STATUSES.map((each) => html`${link('/runs', { app, kind, is: each }, [count(counts[each]), ' ', badge(each)])} &ensp; `)}</p>
 ${search('/runs', { app, kind }, fields, 'Search')}${search('/run', { app, kind }, field('Id', 'id', ''), 'Open')}
 ${is === 'stuck' && rows.length > 0 && action(urlOf('/runs', own), `Retry the failed tasks of ${which}`)}
 ${table(
-  ['Run', 'Status', 'Since'],
-  rows.map((run) => [link('/run', { app, kind, id: run.id }, run.id), badge(run.is), time(run.sinceMs)]),
+  ['Run', 'Status', 'Since', 'Problem'],
+  rows.map((run, at) => [
+    link('/run', { app, kind, id: run.id }, run.id),
+    badge(run.is),
+    time(run.sinceMs),
+    problems[at],
+  ]),
   'No such run.',
 )}
 <p>${last && link('/runs', { ...own, after: last.id, afterMs: last.sinceMs }, 'Older runs')}</p>
-<h2>Tasks that open runs name</h2>
+<h2>Tasks needed by open runs</h2>
 ${table(
   ['Task', 'Runs', 'Hosts that run it'],
   needs.map((need) => [need.task, count(need.runs), need.hosts]),
@@ -57,7 +63,9 @@ async function overview(visit: Visit): Promise<Page> {
     return [
       app,
       link('/runs', { app, kind }, kind),
-      ...RUN_STATUSES.map((is) => link('/runs', { app, kind, is }, count(counts[is]))),
+      ...RUN_STATUSES.map((is) =>
+        link('/runs', { app, kind, is }, [count(counts[is]), is === 'stuck' && counts.stuck > 0 && [' ', badge(is)]]),
+      ),
     ]
   })
   const headings = ['App', 'Workflow', 'Running', 'Stuck', 'Completed', 'Cancelled']

@@ -3,6 +3,7 @@ import type { TupleElement } from '../../base/tuple.js'
 import { partId, partOf } from '../../consumer/part.js'
 import type { ConsumerStatus, Consuming } from '../../consumer/types.js'
 import { expectId } from '../../entity/definition.js'
+import { Refused } from '../../entity/outcome.js'
 import { groupNumber, keys, type RowKey } from '../../entity/rows.js'
 import { readConsumer } from '../inspect/consumers.js'
 import { groupsOf } from '../inspect/lists.js'
@@ -38,6 +39,9 @@ export class ConsumerHandle implements Consuming {
   async skip(id: string, n: number): Promise<void> {
     expectId('the id', id)
     expectArgument('n', n, 'a whole number from 1')
+    const held = (await this.status()).setAside.find((each) => each.id === id)
+    if (held !== undefined && held.n > n)
+      throw new Refused('NOT_FOUND', `commit ${held.n} of ${id} is set aside, not ${n}`)
     const { groups: parts, source } = await this.#stored()
     const { groups } = await storedKind(this.#context, 'entity', source!)
     await this.#call(partId(partOf(groupNumber(id, groups), { groups, parts }), parts), 'skip', id, n)

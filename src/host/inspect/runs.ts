@@ -7,6 +7,7 @@ import {
   compareIds,
   type EntityKey,
   type GroupKey,
+  groupNumber,
   keys,
   type RowKey,
   type Snapshot,
@@ -49,6 +50,18 @@ export async function readAudit(db: Holdfast, key: EntityKey): Promise<AuditEntr
   }
   if (folded.n === 0) throw notFound(key.id)
   return entries
+}
+
+/** Why a run is stuck; empty for others. */
+export async function readProblem(
+  db: Holdfast,
+  { app, kind, groups }: StoredKind,
+  { id, is }: FoundRun,
+): Promise<string> {
+  if (is !== 'stuck') return ''
+  const { nodes } = await readGraph(db, { group: [app, kind, groupNumber(id, groups)], id })
+  const node = nodes.find((each) => each.is === 'sidelined' || each.isUnserved)
+  return node === undefined ? '' : `${node.name}: ${node.error}`
 }
 
 export async function countRuns(db: Holdfast, kind: StoredKind): Promise<RunCounts> {

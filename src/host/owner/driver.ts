@@ -13,6 +13,6 @@ export interface Driver {
   /** For an entity that is loaded. */
   serve?(resident: Resident, request: RunRequest, respond: Respond): void
   isOverloadedBy?(request: Request): boolean
-  /** Called every few seconds. Returns whether somebody waits here, so that the claim should be confirmed. */
-  sweep?(nowMs: number): boolean
+  /** Called every few seconds. */
+  sweep?(nowMs: number): void
 }

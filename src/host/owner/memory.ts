@@ -54,7 +54,8 @@ export class Memory {
     this.residents = 0
     this.#bytes = 0
     for (const group of this.#groups) {
-      let isWatched = group.driver?.sweep?.(nowMs) ?? false
+      group.driver?.sweep?.(nowMs)
+      let isWatched = false
       for (const resident of group.residents.values()) {
         resident.sweep(nowMs, keptInFeeds)
         resident.uses = 0

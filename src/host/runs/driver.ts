@@ -16,8 +16,10 @@ import { type Issuer, isWaiting, type Ticket, type WorkerLink } from './ticket.j
 
 /** Without a newer proof of its claim a host hands out nothing: after a pause its whole queue may be done or cancelled. */
 const PROOF_MS = 500
+/** Sweeps renew the proof within this time, so a prepared job does not lose its room to a read again and again. */
+const PREPARED_PROOF_MS = 5_000
 const LOADS_AT_ONCE = 8
-const INHERITED = 'the run has moved to another host, and no worker has the task'
+const INHERITED = 'the run has a new owner, and the task was waiting or was lost'
 const NONE: readonly never[] = []
 
 /**
@@ -96,21 +98,21 @@ export class RunsDriver implements Driver, Issuer {
     return call?.name === 'start' && this.#dispatcher.isFull(() => String(decodeArguments(call.args)[1] ?? ''))
   }
 
-  sweep(nowMs: number): boolean {
-    return this.#results.sweep(nowMs) || this.#tickets.size > 0
+  sweep(nowMs: number): void {
+    if (this.#results.sweep(nowMs) || this.#tickets.size > 0) this.#afterProof(() => {})
   }
 
   maybeJob(ticket: Ticket): Job | null {
     const resident = this.#group.residents.get(ticket.id)
-    const isProven = this.#group.phase === 'owned' && this.#nowMs() - this.#provenMs < PROOF_MS
+    const isProven = this.#isProven(PROOF_MS)
     return isProven && ticket.doubt === null && resident?.machine ? this.#jobOf(guardedRunOf(resident), ticket) : null
   }
 
-  prepare(ticket: Ticket, done: (jobOf: () => Job) => void): void {
+  prepare(ticket: Ticket, done: (jobOf: () => Job | null) => void): void {
     this.#withRun(ticket, (resident) => {
       const run = guardedRunOf(resident)
       if (isWaiting(ticket)) this.#recordDoubt(resident, ticket)
-      this.#afterProof(() => done(() => this.#jobOf(run, ticket)))
+      this.#afterProof(() => done(() => (this.#isProven(PREPARED_PROOF_MS) ? this.#jobOf(run, ticket) : null)))
     })
   }
 
@@ -206,6 +208,10 @@ export class RunsDriver implements Driver, Issuer {
 
   #nameOf({ id, of }: Ticket): string {
     return `${this.#group.key[1]}/${id}/${of.startedMs}.${of.node}.${of.attempt}`
+  }
+
+  #isProven(withinMs: number): boolean {
+    return this.#group.phase === 'owned' && this.#nowMs() - this.#provenMs < withinMs
   }
 
   #afterProof(action: () => void): void {

@@ -109,7 +109,7 @@ export class Execution {
     const tries = error instanceof GiveUp ? 1 : this.#task.tries
     if (this.#phase === 'running') {
       const message = `${task} of ${kind}/${id} failed, try ${tried}${tried < tries ? '' : ', the last'}: ${messageOf(error)}`
-      this.#host.ports.logger.log(tried < tries ? 'info' : 'warn', message, { error })
+      this.#host.ports.logger.log(tried < tries ? 'info' : 'warn', message, error instanceof GiveUp ? {} : { error })
     }
     return { is: 'failed', error: messageOf(error), tries }
   }

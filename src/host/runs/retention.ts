@@ -1,4 +1,3 @@
-import type { Machine } from '../../entity/machine.js'
 import { type EntityKey, keys, type RowKey } from '../../entity/rows.js'
 import { ABSENT, isFinished } from '../../flow/run.js'
 import { workflowOf } from '../../flow/workflow.js'
@@ -45,17 +44,17 @@ async function eraseAll(group: Group, is: string, { fromMs, beforeMs }: { fromMs
 
 /** All its rows go in one batch, so a run is whole or gone. A long log is cut down to its last snapshot first. */
 async function maybeErase(group: Group, id: string, beforeMs: number): Promise<boolean> {
-  const resident = await group.load(id)
-  const { machine, key } = resident
-  const isExpired = ({ listing }: Machine) => listing !== null && isFinished(listing.is) && listing.atMs < beforeMs
-  if (machine === null || !resident.isIdle || !isExpired(machine)) return false
-  const { n, owed } = machine
+  const { machine: found, key, isIdle } = await group.load(id)
+  if (!isIdle || !found?.listing || !isFinished(found.listing.is) || found.listing.atMs >= beforeMs) return false
+  const { n, owed } = found
   const rows =
-    machine.snapshotBytes === 0
+    found.snapshotBytes === 0
       ? Array.from({ length: n }, (_, at) => keys.commit(key, at + 1))
       : await readKeys(group, { start: keys.commit(key, n), end: keys.commit(key, 0), limit: ERASED_ROWS_MAX + 1 })
-  const isSame = group.residents.get(id)?.machine === machine && machine.n === n
-  if (!isSame || !resident.isIdle || group.phase !== 'owned') return false
+  // It may have taken a step, or left memory.
+  const resident = await group.load(id)
+  const { machine } = resident
+  if (machine?.n !== n || !resident.isIdle || group.phase !== 'owned') return false
   if (rows.length > ERASED_ROWS_MAX) {
     machine.requireSnapshot()
     if (resident.step(() => {})) await eraseLog(group, key, n)

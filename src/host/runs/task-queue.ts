@@ -16,7 +16,7 @@ export class TaskQueue {
   #waiting = new FairQueue<Ticket>()
   #obsolete = 0
   /** They have had their turn. */
-  readonly #prepared: (readonly [Ticket, () => Job])[] = []
+  readonly #prepared: (readonly [Ticket, () => Job | null])[] = []
   #preparing = 0
   readonly #asked = new WeakSet<WorkerLink>()
   #isAsking = false

@@ -32,7 +32,7 @@ export interface Issuer {
   /** The job, if it can leave at once. */
   maybeJob(ticket: Ticket): Job | null
   /** Loads the run, and takes the step that is needed. Calls `done` if the job can leave then. */
-  prepare(ticket: Ticket, done: (jobOf: () => Job) => void): void
+  prepare(ticket: Ticket, done: (jobOf: () => Job | null) => void): void
   markUnserved(ticket: Ticket): void
   /** Takes over the jobs of the group that the worker has, and aborts those that are no longer wanted. */
   survey(worker: WorkerLink): Promise<void>

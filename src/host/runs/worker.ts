@@ -12,6 +12,8 @@ import { Execution, type ExecutionHost } from './execution.js'
 import { Room } from './room.js'
 
 const BACKOFF = { firstMs: 10, lastMs: 1_000 }
+/** After about ten minutes a result is dropped, and its task will run again: else one workflow could fill the worker. */
+const REPORT_TRIES_MAX = 800
 
 /**
  * Runs the tasks that owners hand to this host. It has a job until the result is committed, by whichever host owns the
@@ -103,7 +105,8 @@ export class Worker implements ExecutionHost {
     const send = (tries: number) => {
       if (this.#phase === 'closed') return
       this.#router.send({ op: 'report', kind, id, args }, (reply) => {
-        if (reply.is === 'failure') return void clock.setTimer(backoffMs(random, tries, BACKOFF), () => send(tries + 1))
+        if (reply.is === 'failure' && tries < REPORT_TRIES_MAX)
+          return void clock.setTimer(backoffMs(random, tries, BACKOFF), () => send(tries + 1))
         if (this.#isFull()) for (const room of this.#rooms.values()) room.grantSoon()
         this.#reports.count--
         this.#reports.bytes -= args.length
