@@ -44,6 +44,7 @@ const tasks = {
     more: {
       entities: { about: 'entities beside plain puts and stateless code', program: 'bench/entities.js' },
       workflows: { about: 'runs per second, and a million open ones', program: 'bench/workflows.js' },
+      flux: { about: "Flux's benchmark graphs, calm and under kills", program: 'bench/flux.js' },
       failover: { about: 'how long writes pause when nodes die', program: 'bench/failover.js' },
       game: { about: 'bots at 2,000 card tables while hosts and nodes fail', program: 'bench/game.js' },
       budget: { about: 'processor time of a put, by step', program: 'bench/budget.js' },

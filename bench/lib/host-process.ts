@@ -8,7 +8,7 @@ import type { Holdfast } from '../../src/client/index.js'
 export async function startHost(
   db: Holdfast,
   scope: Scope,
-  { name, runs, execArgv = [] }: { name: string; runs: 'betting' | 'flows'; execArgv?: string[] },
+  { name, runs, execArgv = [] }: { name: string; runs: 'betting' | 'flows' | 'flux'; execArgv?: string[] },
 ): Promise<{ app: App; pid: number }> {
   const endpoints = (await db.cluster.status()).nodes.map(({ address }) => address).join()
   const child = fork(new URL('./host-program.js', import.meta.url), [endpoints, name, runs], { execArgv })

@@ -4,5 +4,6 @@ import { connect } from '../../src/client/index.js'
 
 const [endpoints, app, runs] = process.argv.slice(2) as [string, string, string]
 process.on('disconnect', () => process.exit())
-await open(await connect({ endpoints }), { app, runs: [await import(`./${runs}.js`)] })
+const loaded: { runs?: object[] } = await import(`./${runs}.js`)
+await open(await connect({ endpoints }), { app, runs: loaded.runs ?? [loaded] })
 process.send!('ready')
