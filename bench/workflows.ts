@@ -117,7 +117,7 @@ async function measureOpenRuns(app: App, count: number, megabytes: () => number[
       runs.push({ id, input })
     })
   }
-  const growth = Math.max(...peaks.at(-1)!.map((last, at) => last / peaks[1]![at]!))
+  const growth = Math.max(...peaks.at(-1)!.map((last, at) => last / Math.max(peaks[0]![at]!, peaks[1]![at]!)))
   const completeOne = async () => {
     const at = Math.floor(Math.random() * runs.length)
     const { id, input } = runs[at]!
