@@ -37,7 +37,8 @@ export function workflow<Input = void, Result = void>(
   const graphOf = (input: unknown) => buildGraph(build as Handler, version, copyOf('the input', input))
   const all: Record<string, (t: RunTurn, ...args: never[]) => unknown> = {
     ...commands,
-    start: (t, input: unknown, key: string = '', graph?: Graph) => start(t, input, key, () => graph ?? copyOf('the graph', graphOf(input))),
+    start: (t, input: unknown, key: string = '', graph?: Graph) =>
+      start(t, input, key, () => graph ?? copyOf('the graph', graphOf(input))),
   }
   const timedCommands = Object.entries(all).map(([command, handler]) => {
     return [command, (t: RunTurn, ...args: never[]) => timed(t, () => handler(t, ...args))] as const

@@ -211,7 +211,9 @@ describe('a real and a simulated node differ only in their ports', () => {
 
   it('only the simulator uses the simulated ones', () => {
     const onlyTesting = [...testing].filter((path) => !server.has(path))
-    expect(onlyTesting.filter((path) => !/^src\/(testing|simulator|entity|flow|consumer|host)\//.test(path))).toEqual([])
+    expect(onlyTesting.filter((path) => !/^src\/(testing|simulator|entity|flow|consumer|host)\//.test(path))).toEqual(
+      [],
+    )
   })
 
   it('both run the same log, state, consensus, store and client', () => {
