@@ -110,6 +110,8 @@ const defaults = {
   appendBytesInFlightMax: 8 * MiB,
   /** Entries that are not needed for a commit are sent to a replica a few milliseconds later, unless they have this many bytes. */
   deferredBytesMax: 64 * KiB,
+  /** If more ranges of a node have such entries, these wait for the next heartbeat. */
+  promptDeferralsMax: 8,
   /**
    * Entries kept in memory though they are in the log on disk, over all ranges: for followers that lag a little, and
    * for apply.

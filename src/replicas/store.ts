@@ -15,6 +15,7 @@ import { openReplicas } from './state/open-replicas.js'
 import type { StoreOptions } from './store-options.js'
 import { StoreParts } from './store-parts.js'
 import { transferTargetsOf } from './upkeep/drain.js'
+import { Deferrals } from './writes/deferrals.js'
 
 /** The longest delay of a turn that nobody waits for. */
 const PATIENCE_MS = 5
@@ -34,8 +35,7 @@ export class Store {
   #active = new Set<Replica>()
   #scheduled = false
   #isPatient = false
-  /** Leaders that send their last entries to some peers only with the next turn that nobody waits for. */
-  readonly #deferring = new Set<Replica>()
+  readonly #deferring: Deferrals<Replica>
   /** This turn has not finished reading its inputs: a replica that becomes active now is still part of it. */
   #taking = false
   #serving = false
@@ -43,6 +43,7 @@ export class Store {
 
   constructor(options: StoreOptions) {
     this.#options = options
+    this.#deferring = new Deferrals(options.limits)
     this.#buggify = options.buggify ?? neverBuggify
     this.#parts = new StoreParts(options, {
       wake: () => this.#wake(),
@@ -186,11 +187,11 @@ export class Store {
     this.#isPatient = true
     this.#options.clock.setTimer(PATIENCE_MS, () => {
       this.#isPatient = false
-      for (const replica of this.#deferring) {
+      for (const replica of this.#deferring.takeDue()) {
         replica.raft.sendDeferred()
         this.#touch(replica)
       }
-      this.#deferring.clear()
+      if (!this.#deferring.isEmpty) this.#wakeLater()
       this.#wake()
     })
   }

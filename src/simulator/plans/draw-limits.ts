@@ -107,6 +107,7 @@ export function drawLimits(random: SeededRandom): Partial<LimitValues> {
     ...drawFrom(smallReads, random.fork('reads')),
     ...repairs,
     ...drawFrom(smallMemories, random.fork('memories')),
+    ...drawFrom({ promptDeferralsMax: [0, 1] }, random.fork('deferrals')),
   }
 }
 
