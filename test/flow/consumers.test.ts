@@ -163,6 +163,29 @@ describe('a consumer', () => {
       expect(batches.flat()).toEqual(Array(8).fill('new'))
     }))
 
+  it('takes no step on the state that another host has left meanwhile', () => {
+    let onCall = (): unknown => Promise.reject(new Error('no'))
+    const { notes } = noting({ tries: 1 }, () => onCall())
+    return scenario({}, async ({ app, cluster }) => {
+      const first = await cluster.host({ app: 'test', runs: [notes], limits: { idleMs: 1, recentCallsMs: 100 } })
+      await app.entity(List, 'a').add(1)
+      await cluster.clock.sleep(500)
+      const finish = await new Promise<() => void>((called) => {
+        onCall = () => new Promise<void>(called)
+      })
+      onCall = () => {}
+      await cluster.clock.sleep(500)
+      first.pause()
+      await cluster.host({ app: 'test', runs: [notes] })
+      await cluster.clock.sleep(2_000)
+      finish()
+      first.resume()
+      await cluster.clock.sleep(1_000)
+      expect(first.logs.filter((line) => line.startsWith('error'))).toEqual([])
+      expect((await app.consumer(notes).status()).setAside).toEqual([])
+    })
+  })
+
   it('keeps its number of parts', () =>
     scenario({ runs: [noting().notes] }, async ({ cluster }) => {
       expect(await errorOf(cluster.host({ app: 'test', runs: [noting({ parallel: 2 }).notes] }))).toMatch(

@@ -6,6 +6,7 @@ import { messageOf } from '../../entity/outcome.js'
 import { keys, type RowKey, type RowWrite } from '../../entity/rows.js'
 import { encode } from '../../entity/values.js'
 import type { Driver } from '../owner/driver.js'
+import { Fenced } from '../owner/fence.js'
 import type { Group } from '../owner/group.js'
 import type { Resident } from '../owner/resident.js'
 import type { AppPorts } from '../ports.js'
@@ -31,6 +32,8 @@ export class PartDriver implements Driver {
   /** The next try at what is set aside, in monotonic time; the rounds so far, and the entities left in this one. */
   #retry: { atMs: number; tries: number; left?: string[] } = { atMs: Number.NEGATIVE_INFINITY, tries: 0 }
   #wake = () => {}
+  /** The last commit of the part. */
+  #n: number | null = null
 
   constructor(group: Group) {
     this.#group = group
@@ -52,7 +55,10 @@ export class PartDriver implements Driver {
     this.#wake()
   }
 
-  onChange(_: Resident, step: Step | 'loaded'): void {
+  onChange({ machine, committed }: Resident, step: Step | 'loaded'): void {
+    // The part had left memory, and another host has gone on with it.
+    if (step === 'loaded' && committed > (this.#n ?? committed)) throw new Fenced(undefined)
+    this.#n = machine!.n
     if (step !== 'loaded' && step.commit.call !== undefined) this.#retry = { atMs: this.#nowMs(), tries: 0 }
     this.#wake()
   }

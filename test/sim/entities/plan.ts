@@ -99,5 +99,7 @@ function drawStore(random: SeededRandom, untilMs: number): FaultPlan {
   // The clock of a single node is the cluster's time, which timers have to follow wherever it goes.
   const faults = plan.faults.filter(({ kind }) => kind !== 'split' && (nodes > 1 || kind !== 'clock'))
   const quality = random.chance(0.3) ? plan.quality : { ...calmLink, jitterMs: random.pick([0.2, 5, 15]) }
-  return { ...plan, faults, quality, ...(random.chance(0.8) ? { limits: ROOMY, rare: {} } : {}) }
+  // The checks at the end scan all rows, for longer than a second.
+  const { historyHeldMsMax: _, ...limits } = plan.limits ?? {}
+  return { ...plan, faults, quality, limits, ...(random.chance(0.8) ? { limits: ROOMY, rare: {} } : {}) }
 }
