@@ -40,7 +40,10 @@ await runCommand(
   async ({ mib, 'memory-mib': memoryMib }, scope) => {
     if (process.platform !== 'linux')
       throw new Skip('anonymous memory is read from /proc, which this system does not have')
-    const cluster = await ProcessCluster.start({ onMade: (made) => scope.defer('processes', () => made.stop()) })
+    const cluster = await ProcessCluster.start({
+      flags: ['--split-mib', String(4 * mib)],
+      onMade: (made) => scope.defer('processes', () => made.stop()),
+    })
     const db = await cluster.connect({ deadlineMs: 60_000 })
     scope.defer('client', () => db.close())
     await fill(db, { mib, from: 0 })

@@ -33,6 +33,10 @@ const flag: Kind<boolean> = {
       [false, false],
     ]).get(given),
 }
+const count: Kind<number> = {
+  expected: 'a whole number from 1',
+  read: (given) => (/^[1-9]\d{0,8}$/.test(String(given)) ? Number(given) : undefined),
+}
 const level: Kind<(typeof logLevels)[number]> = {
   expected: `one of ${logLevels.join(', ')}`,
   read: (given) => logLevels.find((each) => each === given),
@@ -52,6 +56,7 @@ const settings = {
   join: list,
   moved: flag,
   insecure: flag,
+  'split-mib': count,
   'log-level': level,
 } as const
 

@@ -47,6 +47,7 @@ const tasks = {
       flux: { about: "Flux's benchmark graphs, calm and under kills", program: 'bench/flux.js' },
       failover: { about: 'how long writes pause when nodes die', program: 'bench/failover.js' },
       game: { about: 'bots at 2,000 card tables while hosts and nodes fail', program: 'bench/game.js' },
+      ranges: { about: 'what splits and many ranges cost', program: 'bench/ranges.js' },
       budget: { about: 'processor time of a put, by step', program: 'bench/budget.js' },
       overload: { about: 'memory of a node with slow clients or peers', program: 'bench/overload.js' },
       million: { about: 'memory, restart and copy of a million keys', program: 'bench/million.js' },

@@ -46,6 +46,7 @@ interface StartFlags {
   readonly join?: readonly string[]
   readonly moved?: true
   readonly insecure?: true
+  readonly splitMib?: number
   readonly logLevel?: (typeof logLevels)[number]
 }
 
@@ -90,6 +91,11 @@ export function startCommand(context: Context): Command {
     .addOption(
       new Option('--insecure', 'allow addresses outside loopback, although there is no encryption or authentication'),
     )
+    .option(
+      '--split-mib <n>',
+      'split a range once it takes this many MiB on disk (default: 256)',
+      integer({ min: 1, max: 1e8 }),
+    )
     .addOption(
       new Option('--log-level <level>', `minimum level of log messages (default: ${DEFAULTS.logLevel})`).choices(
         logLevels,
@@ -133,6 +139,7 @@ interface NodeSettings {
   readonly join: readonly string[]
   readonly moved: boolean
   readonly insecure: boolean
+  readonly splitMib: number | undefined
   readonly logLevel: LogLevel
 }
 
@@ -151,6 +158,7 @@ async function settingsOf(flags: StartFlags, context: Context): Promise<NodeSett
     join: settings.join ?? [],
     moved: settings.moved ?? false,
     insecure: settings.insecure ?? false,
+    splitMib: settings['split-mib'],
     logLevel: settings['log-level'] ?? DEFAULTS.logLevel,
   }
 }
@@ -174,6 +182,7 @@ function settingsOfFlags(flags: StartFlags): StartSettings {
     join: flags.join === undefined ? undefined : [...flags.join],
     moved: flags.moved,
     insecure: flags.insecure,
+    'split-mib': flags.splitMib,
     'log-level': flags.logLevel,
   }
   return Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined))

@@ -37,6 +37,6 @@ export function splitPoint(at: Key, span: Span): Key | null {
 }
 
 /** The first key of the lowest possible group behind this one: the same tuple with one more element, null. */
-function nextGroup(group: Key): Key {
+export function nextGroup(group: Key): Key {
   return `${group.slice(0, -1)}\x01\0` as Key
 }

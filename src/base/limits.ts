@@ -39,6 +39,8 @@ const defaults = {
   coldReadsOpenMax: 64,
   /** Reads that wait for the state database: their keys, plus 256 bytes each. */
   coldReadKeyBytesMax: 32 * MiB,
+  /** A leader splits its range above this size on disk: compressed, with the versions that are kept. */
+  splitBytes: 256 * MiB,
   splitsWaitingMax: 1_000,
   transfersWaitingMax: 1_000,
   /** Rows in the reply to one get (one larger row still travels alone); the client requests the rest. */

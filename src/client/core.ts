@@ -51,6 +51,8 @@ export class ClientCore {
   readonly #dispatcher: Dispatcher
   readonly #limits: Limits
   readonly #clock: Clock
+  /** The routes that a transfer has last fetched. A range keeps its first key, by which it is found. */
+  #listed = new Map<RangeId, Route>()
   readonly #defaultDeadlineMs: number
 
   constructor(options: ClientCoreOptions) {
@@ -183,9 +185,12 @@ export class ClientCore {
    * then all nodes for their replicas, until the range is found or certainly does not exist.
    */
   async #routeOf(range: RangeId, call: CallOptions, untilMs: number): Promise<Route> {
+    const listed = this.#listed.get(range)
+    if (listed !== undefined) return listed
     for (let turn = 0; ; turn++) {
       const { nodes, routes } = await this.#allRoutes(turn, this.#until(untilMs, call))
-      const found = routes.find(({ descriptor }) => descriptor.range === range)
+      this.#listed = new Map(routes.map((route) => [route.descriptor.range, route]))
+      const found = this.#listed.get(range)
       if (found !== undefined) return found
       if ((turn + 1) % Math.max(1, nodes.length) !== 0) continue
       const answers = await this.#statuses(this.#until(untilMs, call))

@@ -296,6 +296,14 @@ export class Raft {
     if (state.role === 'leader') sendDeferred(state)
   }
 
+  /** A leader's next Ready tells all peers what is committed, which they else hear with the next entry or heartbeat. */
+  announceCommit(): void {
+    const { state } = this.#core
+    if (state.role !== 'leader') return
+    state.heartbeatDue = true
+    sendDeferred(state)
+  }
+
   /**
    * Whether nothing waits for this acknowledgement: a leader has committed its whole log, and that peer has all of it.
    */

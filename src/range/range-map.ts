@@ -41,6 +41,12 @@ export class RangeMap<T> implements Iterable<T> {
     return this.#items.slice(from, to)
   }
 
+  /** The first `limit` items that end after `key`. */
+  from(key: Key, limit: number): readonly T[] {
+    const first = this.#firstEndingBehind(key)
+    return this.#items.slice(first, first + limit)
+  }
+
   /** The parts of `span` that no item covers, in key order. */
   gaps(span: Span): readonly Span[] {
     const gaps: Span[] = []

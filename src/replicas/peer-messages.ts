@@ -1,5 +1,6 @@
 import type { NodeId, RangeId, Version } from '../base/ids.js'
 import type { Message } from '../raft/types.js'
+import { EarlyVotes } from './early-votes.js'
 import type { KnownNodes } from './index/known-nodes.js'
 import type { MetaDuties } from './index/meta-duties.js'
 import type { Placement } from './membership/placement.js'
@@ -31,6 +32,7 @@ export interface PeerMessageParts {
   readonly digests: Digests
   /** Makes the log of a range reach a version, which the leader does with an empty entry if necessary. */
   advance(replica: Replica, version: Version): void
+  monotonicMs(): number
   send(to: NodeId, message: PeerMessage): void
   touch(replica: Replica): void
 }
@@ -38,9 +40,16 @@ export interface PeerMessageParts {
 /** Dispatches the messages of other nodes. */
 export class PeerMessages {
   readonly #parts: PeerMessageParts
+  readonly #early: EarlyVotes
 
   constructor(parts: PeerMessageParts) {
     this.#parts = parts
+    this.#early = new EarlyVotes(parts.monotonicMs)
+  }
+
+  takeEarlyVotes(): void {
+    if (this.#early.isEmpty) return
+    for (const { from, message } of this.#early.take(this.#parts.replicas)) this.#step(from, message)
   }
 
   take(from: NodeId, message: PeerMessage): void {
@@ -107,6 +116,7 @@ export class PeerMessages {
 
   #step(from: NodeId, message: Message): void {
     const replica = this.#parts.replicas.get(message.range)
+    if (replica === undefined && message.type === 'vote') this.#early.keep(from, message)
     if (replica === undefined || replica.id !== message.to) return this.#parts.placement.unknown(from, message)
     if (replica.book.hears(message.from, from)) {
       replica.takeTicks()

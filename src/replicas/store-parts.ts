@@ -154,6 +154,7 @@ export class StoreParts {
       stateSync,
       room,
       index,
+      ids,
       now: () => time.now,
       tellLeader: (replica, version) => this.#advance(replica, version),
       rangeVersionKnownBy: (node) =>
@@ -170,6 +171,7 @@ export class StoreParts {
       duties,
       ids,
       room,
+      monotonicMs,
       send,
       touch,
     })

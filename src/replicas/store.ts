@@ -248,6 +248,7 @@ export class Store {
 
   /** Returns the replicas with something to do in this turn. */
   #takeInputs(): Iterable<Replica> {
+    this.#parts.peerMessages.takeEarlyVotes()
     this.#takeFrames()
     this.#takeRequests()
     if (this.#parts.ticker.take()) this.#tick(this.#parts.ticker.now)

@@ -15,9 +15,17 @@ export interface Watched {
 
 /** Gauges that are computed when metrics are requested; 0 until the node is open. */
 export function nodeGauges(watched: Watched): Readonly<Record<string, SampledGauge>> {
+  let scraped: StoreFigures | null = null
   const figures = <Value>(value: (figures: StoreFigures) => Value, closed: Value): Value => {
     const { open } = watched
-    return open === null ? closed : value(open.store.figures())
+    if (open === null) return closed
+    // They take a walk over all replicas, and all gauges of a scrape are sampled in one tick.
+    if (scraped === null)
+      setImmediate(() => {
+        scraped = null
+      })
+    scraped ??= open.store.figures()
+    return value(scraped)
   }
   const store = (help: string, value: (figures: StoreFigures) => number): SampledGauge => ({
     help,

@@ -1,5 +1,5 @@
+import type { Files } from '../storage/files.js'
 import { type Identity, IdentityDamaged, newIdentity, readIdentity, writeIdentity } from '../storage/identity.js'
-import type { Files } from '../storage/types.js'
 import { callIdentify } from '../transport/peer-calls.js'
 import { newToken } from './real-ports.js'
 

@@ -60,6 +60,8 @@ export interface NodeOptions {
   readonly insecure?: boolean
   /** Size of log files; two are created at the first start. Larger batches get larger files. Default 32 MiB. */
   readonly logSegmentBytes?: number
+  /** A range that this node leads is split once it takes more mebibytes than this on disk. Default 256. */
+  readonly splitMib?: number | undefined
   readonly logger: Logger
   /** Called for fatal errors, such as a failed fsync. Default: logs the reason and kills this process. */
   readonly fatal?: Fatal
@@ -96,6 +98,7 @@ const expected = {
   moved: 'true or false or nothing',
   insecure: 'true or false or nothing',
   logSegmentBytes: 'a whole number from 1 or nothing',
+  splitMib: 'a whole number from 1 or nothing',
   logger: 'an object with a function log',
   fatal: 'a function or nothing',
 } satisfies Readonly<Record<keyof NodeOptions, Expected>>
@@ -217,8 +220,9 @@ async function startIn(
       const onRejected = (error: HoldfastError) => ending.rejected(error)
       const { clock } = watch
       const { isSuspect: suspect } = shutdown
-      const { logSegmentBytes = limits.logSegmentBytes } = options
-      const given = { dataDirectory, files, putAside, self, boot, limits: { ...limits, logSegmentBytes } }
+      const { logSegmentBytes = limits.logSegmentBytes, splitMib } = options
+      const splitBytes = splitMib === undefined ? limits.splitBytes : splitMib * 2 ** 20
+      const given = { dataDirectory, files, putAside, self, boot, limits: { ...limits, logSegmentBytes, splitBytes } }
       const bootOf = (other: NodeId) => bootsSeen.bootOf(other)
       const parts = { ...given, bootOf, suspect, clock, logger, metrics, fatal, onRejected }
       nodeId = node

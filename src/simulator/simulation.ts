@@ -394,9 +394,12 @@ class Simulation {
     const { historyKeptMs, sessionKeptMs, readHeldMs, tickMs } = cluster.limits
     const restMs = 1.2 * Math.max(historyKeptMs, sessionKeptMs) + 2 * readHeldMs + REST_TICKS * tickMs
     if (restMs > Math.max(REST_MS_MAX, this.#plan.healedMs)) return
-    const untilMs = cluster.nowMs + restMs
+    let untilMs = cluster.nowMs + restMs
     while (cluster.nowMs < untilMs && cluster.violations.length === 0) {
+      const splits = cluster.limitsMet.splitBytes
       await cluster.runFor(restMs / 20)
+      // A range that has split off by itself counts these times from its start.
+      if (cluster.limitsMet.splitBytes !== splits) untilMs = cluster.nowMs + restMs
       if (cluster.remains === null) return
     }
     cluster.report(`${restMs} ms after the last call ${cluster.remains}`)

@@ -2,7 +2,7 @@ import { HoldfastError } from '../base/errors.js'
 import type { BootId, NodeId } from '../base/ids.js'
 import type { Clock, Logger } from '../base/ports.js'
 import { parseChecked, printChecked } from './checked-json.js'
-import type { Files } from './types.js'
+import type { Files } from './files.js'
 
 const FILE = 'peers.json'
 const FORMAT = 1

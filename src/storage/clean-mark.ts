@@ -1,4 +1,4 @@
-import type { Files } from './types.js'
+import type { Files } from './files.js'
 
 const FILE = 'CLEAN'
 const TOP = '.'

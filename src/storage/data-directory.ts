@@ -2,10 +2,10 @@ import { chmod, mkdir, readdir, rename, stat } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { HoldfastError } from '../base/errors.js'
 import type { Metrics } from '../base/ports.js'
+import type { Files } from './files.js'
 import { openNodeFiles } from './files-node.js'
 import { IdentityDamaged, readIdentity } from './identity.js'
 import { takeLock } from './lock.js'
-import type { Files } from './types.js'
 
 /** Version of the layout of the whole directory (docs/decisions/0001-disk-layout.md). */
 export const DIRECTORY_FORMAT = 1

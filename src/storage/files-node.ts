@@ -2,8 +2,8 @@ import { readSync } from 'node:fs'
 import { type FileHandle, mkdir, open, readdir, readFile, rename, rm, statfs } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { type Metrics, silentMetrics } from '../base/ports.js'
+import type { Files, LogFile } from './files.js'
 import { SyncThread } from './sync-thread.js'
-import type { Files, LogFile } from './types.js'
 
 /** A new segment is written and synced in pieces of this size, so that the syncs of the log never wait for all of it. */
 const FILL_BYTES = 2 * 1024 * 1024

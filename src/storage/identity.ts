@@ -4,8 +4,8 @@ import type { Descriptor, NodeInfo } from '../base/descriptor.js'
 import { HoldfastError } from '../base/errors.js'
 import type { BootId, ClusterId, Key, NodeId } from '../base/ids.js'
 import { parseChecked, parseObject, printChecked } from './checked-json.js'
+import type { Files } from './files.js'
 import { LOG_DIRECTORY } from './log/segments.js'
-import type { Files } from './types.js'
 
 /** One start of the node. `counter` is 1 for the first; `batch` is the log batch that recorded it. */
 export interface Boot {

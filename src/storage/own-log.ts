@@ -3,10 +3,11 @@ import type { BootId } from '../base/ids.js'
 import type { Limits } from '../base/limits.js'
 import type { Buggify, Clock, Fatal, Logger } from '../base/ports.js'
 import type { DataDirectory } from './data-directory.js'
+import type { Files } from './files.js'
 import { type Identity, isSoleHolder, nextBootCounter, rejoined, withBoot, writeIdentity } from './identity.js'
 import { LogForgot } from './log/forgot.js'
 import { openNodeLog } from './log/log.js'
-import type { Files, NodeLog, NodeRecord } from './types.js'
+import type { NodeLog, NodeRecord } from './types.js'
 
 export interface OwnLogParts {
   readonly dataDirectory: string

@@ -5,31 +5,7 @@ import type { Row } from '../protocol/rows.js'
 import type { Entry, HardState, LogReader } from '../raft/types.js'
 import type { Written } from './damage.js'
 
-// ---- what storage needs: implemented in files-node.ts and leveldb/, and for simulations in src/simulator/world ----
-
-/** An open log file. Only one writeAndSync may run at a time. */
-export interface LogFile {
-  readonly size: number
-  /** Writes in place and makes that durable (fdatasync), on a separate thread. */
-  writeAndSync(write: { bytes: Uint8Array; at: number }, done: (error: Error | null) => void): void
-  readSync(range: { at: number; length: number }): Uint8Array
-  close(): Promise<void>
-}
-
-/** The data directory. Paths are relative to it, with '/'. */
-export interface Files {
-  list(directory: string): Promise<string[]>
-  makeDirectory(directory: string): Promise<void>
-  /** Creates a file of `size` zero bytes. File and directory are synced when it resolves. Does not use the log's sync thread. */
-  createLogFile(path: string, size: number): Promise<LogFile>
-  openLogFile(path: string): Promise<LogFile>
-  /** null: there is no such file. For small files. */
-  read(path: string): Promise<Uint8Array | null>
-  /** Replaces the file atomically: temporary file, fsync, rename, fsync of the directory. */
-  replace(path: string, bytes: Uint8Array): Promise<void>
-  remove(path: string): Promise<void>
-  syncDirectory(directory: string): Promise<void>
-}
+// ---- what storage needs: implemented in leveldb/, and for simulations in src/simulator/world ----
 
 export interface DbPut {
   readonly key: Uint8Array
@@ -57,6 +33,8 @@ export interface StateDb {
     bounds: { gte: Uint8Array; lt: Uint8Array; reverse: boolean; limit: number; bytesMax: number },
     done: (error: Error | null, rows: readonly DbPut[]) => void,
   ): void
+  /** About the bytes that these records take on disk, without reading them. The latest writes may be left out. */
+  size(bounds: Bounds, done: (error: Error | null, bytes: number) => void): void
   /**
    * When this is done, every batch finished before the call is durable, in all log files. `marker` identifies the sync:
    * it is higher than all before, and can be found when the database is opened next.
@@ -314,6 +292,12 @@ export interface StateChunk {
   readonly journals: readonly { readonly range: RangeId; readonly record: JournalRecord }[]
 }
 
+export interface Halving {
+  readonly bytes: number
+  /** `at`: a boundary of the key or group in the middle; of no use if `smallerBytes` is 0. */
+  readonly cut: { readonly at: Key; readonly smallerBytes: number } | null
+}
+
 export interface Collected {
   readonly deleted: number
   /** The key where the next call continues; null at the span's end. */
@@ -459,6 +443,8 @@ export interface StateStore {
     work: { storage: StorageId; span: Span; floor: Version; durable: Version },
     done: (collected: Collected) => void,
   ): void
+  /** Measures a span, and finds its middle if it is larger than `aboveBytes`. Null: it can't be read now. */
+  halve(work: { storage: StorageId; span: Span; aboveBytes: number }, done: (halving: Halving | null) => void): void
   /** Ranges that may have journal records here. */
   readonly journals: ReadonlySet<RangeId>
   /** Adds to `journals` the ranges whose journal records were written before this start. */

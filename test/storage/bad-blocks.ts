@@ -1,6 +1,6 @@
 import type { MemoryFiles } from '../../src/simulator/world/files.js'
+import type { Files, LogFile } from '../../src/storage/files.js'
 import { BLOCK_BYTES } from '../../src/storage/log/layout.js'
-import type { Files, LogFile } from '../../src/storage/types.js'
 
 /** A block of a segment. */
 export interface Block {

@@ -2,8 +2,8 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import type { Files, LogFile } from '../../src/storage/files.js'
 import { openNodeFiles } from '../../src/storage/files-node.js'
-import type { Files, LogFile } from '../../src/storage/types.js'
 import { memoryFiles } from './log-support.js'
 
 interface Implementation {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
+import type { Files, LogFile } from '../../src/storage/files.js'
 import { LogForgot } from '../../src/storage/log/forgot.js'
-import type { Files, LogFile } from '../../src/storage/types.js'
 import { append, entriesItem, entry, hardState, hardStateItem, memoryFiles, nodeItem, openLog } from './log-support.js'
 
 /** Counts the open files. */

@@ -1,6 +1,7 @@
 import type { MemoryFiles } from '../../src/simulator/world/files.js'
+import type { Files } from '../../src/storage/files.js'
 import { LogForgot } from '../../src/storage/log/forgot.js'
-import type { Files, LogItem } from '../../src/storage/types.js'
+import type { LogItem } from '../../src/storage/types.js'
 import { append, contentsOf, memoryFiles, openLog } from './log-support.js'
 
 export const SEGMENT_BYTES = 24 * 1024

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { MemoryFiles } from '../../src/simulator/world/files.js'
-import type { Files, LogFile } from '../../src/storage/types.js'
+import type { Files, LogFile } from '../../src/storage/files.js'
 import { FIRST, SECTOR_BYTES } from './log-images.js'
 import { append, contentsOf, entriesItem, entry, memoryFiles, nodeItem, openLog, withSegments } from './log-support.js'
 

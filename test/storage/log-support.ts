@@ -3,8 +3,9 @@ import { type Limits, limits } from '../../src/base/limits.js'
 import { type Fatal, type Logger, type Random, silentLogger } from '../../src/base/ports.js'
 import type { Entry, HardState } from '../../src/raft/types.js'
 import { MemoryFiles } from '../../src/simulator/world/files.js'
+import type { Files } from '../../src/storage/files.js'
 import { openNodeLog } from '../../src/storage/log/log.js'
-import type { Checkpoint, Files, LogItem, NodeLog, RecoveredRange } from '../../src/storage/types.js'
+import type { Checkpoint, LogItem, NodeLog, RecoveredRange } from '../../src/storage/types.js'
 
 /** mulberry32 (Tommy Ettinger), public domain: good enough for tests. */
 export function seeded(seed: number): Random {

@@ -5,9 +5,10 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { LogIndex } from '../../src/base/ids.js'
 import { silentLogger } from '../../src/base/ports.js'
 import { MemoryFiles } from '../../src/simulator/world/files.js'
+import type { Files } from '../../src/storage/files.js'
 import { openNodeFiles } from '../../src/storage/files-node.js'
 import { openNodeLog } from '../../src/storage/log/log.js'
-import type { Files, NodeLog } from '../../src/storage/types.js'
+import type { NodeLog } from '../../src/storage/types.js'
 import {
   append,
   checkpoint,

@@ -1,14 +1,17 @@
+import { randomBytes } from 'node:crypto'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import type { RangeId, StorageId } from '../../src/base/ids.js'
+import type { Key, RangeId, StorageId, Version } from '../../src/base/ids.js'
 import { LAST_VERSION } from '../../src/base/version.js'
 import { SeededRandom } from '../../src/simulator/world/random.js'
 import { MemoryStateDb } from '../../src/simulator/world/state-db.js'
 import { openStateDb } from '../../src/storage/leveldb/open.js'
+import { encodeBatch } from '../../src/storage/state/encode-batch.js'
+import { halve } from '../../src/storage/state/halves.js'
 import { journalKey } from '../../src/storage/state/keys.js'
-import type { DbPut, StateDb } from '../../src/storage/types.js'
+import type { DbPut, Halving, StateDb } from '../../src/storage/types.js'
 import { Steps, seededRandom } from './steps.js'
 
 const put = (key: string, value = key): DbPut => ({
@@ -319,4 +322,29 @@ describe('power loss in the simulated database', () => {
     db.batch([{ ...record, value: Buffer.from('y') }], () => {})
     expect(() => steps.runAll()).toThrow(/two contents/)
   })
+})
+
+test('LevelDB knows the sizes of its tables well enough to halve a span', async () => {
+  const storage = 1 as StorageId
+  const records = Array.from({ length: 1_000 }, (_, i) => {
+    return {
+      storage,
+      record: {
+        key: numbered(i) as Key,
+        version: 1 as Version,
+        codec: 'bytes',
+        value: randomBytes(i < 100 ? 9_000 : 1_000),
+      },
+    } as const
+  })
+  const first = await openLevelDb(directory)
+  await written(first, encodeBatch({ records, journals: [] }, null).puts)
+  // Opening it again writes the memtable to a table.
+  await first.close()
+  const db = await openLevelDb(directory)
+  const work = { storage, span: { start: '' as Key, end: null }, aboveBytes: 1_000_000 }
+  const { bytes, cut } = (await new Promise<Halving | null>((resolve) => halve(db, work, resolve)))!
+  await db.close()
+  expect(bytes / 1_800_000).toBeCloseTo(1, 1)
+  expect(cut!.at > numbered(85) && cut!.at < numbered(215)).toBe(true)
 })

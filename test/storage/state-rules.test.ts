@@ -65,6 +65,8 @@ class Watched implements StateDb {
     })
   }
 
+  readonly size: StateDb['size'] = (bounds, done) => this.inner.size(bounds, done)
+
   seek(
     seeks: readonly { gte: Uint8Array; lt: Uint8Array }[],
     done: (error: Error | null, found: readonly (DbPut | null)[]) => void,

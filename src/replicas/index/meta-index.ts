@@ -80,6 +80,6 @@ export class MetaIndex {
 
   /** Up to `limit` descriptors that cover [from, …), in key order. */
   from(from: Key, limit: number): readonly Descriptor[] {
-    return this.#ranges.overlapping({ start: from, end: null }).slice(0, limit)
+    return this.#ranges.from(from, limit)
   }
 }

@@ -4,7 +4,7 @@ import { META_RANGE, NO_VERSION } from '../../base/ids.js'
 import type { Limits } from '../../base/limits.js'
 import type { Reply, ReplyError, RoutesRequest } from '../../protocol/requests.js'
 import type { Route } from '../../protocol/routes.js'
-import { contains } from '../../range/span.js'
+import { contains, overlaps } from '../../range/span.js'
 import type { Replica } from '../replica.js'
 import { errorReply, failure } from '../replies.js'
 import { isSole } from '../state/lost-state.js'
@@ -60,10 +60,11 @@ export class Routes {
   }
 
   #forKey(key: Key): Route | null {
-    for (const replica of this.#replicas.values()) {
-      if (knowsItsRange(replica) && contains(replica.descriptor.span, key)) return ownRoute(replica)
-    }
+    const holds = (replica: Replica) => knowsItsRange(replica) && contains(replica.descriptor.span, key)
     const indexed = this.#index.from(key, 1)[0]
+    const expected = indexed && this.#replicas.get(indexed.range)
+    if (expected !== undefined && holds(expected)) return ownRoute(expected)
+    for (const replica of this.#replicas.values()) if (holds(replica)) return ownRoute(replica)
     return indexed === undefined ? null : this.#route(indexed)
   }
 
@@ -77,9 +78,14 @@ export class Routes {
   reply(request: RoutesRequest): Reply {
     const limit = this.#limits.exceeds('routesMax', request.limit) ? this.#limits.routesMax : request.limit
     const routes = new Map<RangeId, Route>()
-    for (const descriptor of this.#index.from(request.from, limit))
-      routes.set(descriptor.range, this.#route(descriptor))
-    for (const replica of this.#ownFrom(request.from, limit)) routes.set(replica.range, ownRoute(replica))
+    const indexed = this.#index.from(request.from, limit)
+    for (const descriptor of indexed) routes.set(descriptor.range, this.#route(descriptor))
+    // The index may not show a split yet that this node has applied. What begins behind a full page is not needed.
+    const page = { start: request.from, end: indexed[limit - 1]?.span.end ?? null }
+    for (const replica of this.#replicas.values()) {
+      if (overlaps(replica.descriptor.span, page) && knowsItsRange(replica))
+        routes.set(replica.range, ownRoute(replica))
+    }
     // The last range has no end, so a node that knows any later range finds one here. If nothing is found, other nodes
     // know: the client asks them.
     if (routes.size === 0)
@@ -91,18 +97,6 @@ export class Routes {
       routes: [...routes.values()].sort(byStart).slice(0, limit),
       nodes: [...this.#nodes.values()],
     }
-  }
-
-  /** This node's own replicas: the index may not show a split yet that this node has applied. */
-  #ownFrom(from: Key, limit: number): readonly Replica[] {
-    const covers = (replica: Replica) => {
-      const { end } = replica.descriptor.span
-      return knowsItsRange(replica) && (end === null || end > from)
-    }
-    return [...this.#replicas.values()]
-      .filter(covers)
-      .sort((a, b) => byStart(ownRoute(a), ownRoute(b)))
-      .slice(0, limit)
   }
 
   /** The node that is believed to lead the meta range. */

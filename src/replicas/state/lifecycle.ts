@@ -179,6 +179,9 @@ export class Lifecycle {
     // If a start replays the split, our log may already have entries of the child, and some may be damaged.
     this.#parts.onChild(child)
     this.#parts.stateSync.wantForChild()
+    // The child can be elected only where the split is applied.
+    parent.raft.announceCommit()
+    this.#parts.touch(parent)
     this.#parts.touch(child)
     return true
   }

@@ -17,6 +17,7 @@ import { SnapshotSender } from '../snapshots/sender.js'
 import { Lifecycle } from '../state/lifecycle.js'
 import { Mending } from '../state/mending.js'
 import type { StateSync } from '../state/state-sync.js'
+import type { IdPool } from '../writes/id-pool.js'
 import { Collector } from './collector.js'
 import { Digests } from './digests.js'
 import type { DiskRoom } from './disk-room.js'
@@ -25,6 +26,7 @@ import { EntryRepair } from './entry-repair.js'
 import { Floors, isBehindItsFloors } from './floors.js'
 import { Upkeep } from './jobs.js'
 import { RangeVersions } from './range-versions.js'
+import { Splitter } from './splitter.js'
 import { StateRepair } from './state-repair.js'
 
 export interface MaintenanceParts {
@@ -36,6 +38,7 @@ export interface MaintenanceParts {
   readonly stateSync: StateSync
   readonly room: DiskRoom
   readonly index: MetaIndex
+  readonly ids: IdPool
   readonly codec: EntryCodec
   readonly boot: BootId
   readonly clock: Clock
@@ -66,13 +69,14 @@ const EVERY = {
   collection: 250,
   floors: 25,
   digests: 500,
+  sizes: 500,
   rangeVersions: 50,
   replay: 25,
 } as const
 
 /**
  * Everything that a node does for its replicas besides serving clients: membership changes, snapshots, repairs,
- * collection, draining.
+ * collection, splits, draining.
  */
 export class Maintenance {
   readonly lifecycle: Lifecycle
@@ -191,6 +195,7 @@ export class Maintenance {
     const { lifecycle, sender, receiver, repair, stateRepair, replacement, digests } = this
     const { now, replicas, room, codec, touch, logger, stateSync, rangeVersionKnownBy: knownBy } = this.#parts
     const versions = new RangeVersions({ replicas, known: codec.rangeVersion, knownBy, touch, logger })
+    const splitter = new Splitter(this.#parts)
     return new Upkeep([
       { everyTicks: EVERY.snapshots, isWaiting: () => sender.isWaiting, run: () => sender.look() },
       { everyTicks: EVERY.snapshots, isWaiting: () => receiver.isWaiting, run: () => receiver.look() },
@@ -203,6 +208,7 @@ export class Maintenance {
       { everyTicks: EVERY.collection, run: () => lifecycle.look() },
       { everyTicks: EVERY.collection, run: () => this.#lookForCollection(collector) },
       { everyTicks: EVERY.digests, run: () => digests.look(now()) },
+      { everyTicks: EVERY.sizes, run: () => splitter.look() },
       { everyTicks: EVERY.replay, isWaiting: () => stateSync.isReplayLong, run: () => stateSync.want() },
       { everyTicks: EVERY.rangeVersions, isWaiting: () => versions.isWaiting, run: () => versions.look() },
     ])

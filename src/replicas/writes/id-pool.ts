@@ -4,7 +4,7 @@ import { type Random, randomBelow } from '../../base/ports.js'
 import type { ReplyError } from '../../protocol/requests.js'
 import { failure } from '../replies.js'
 
-/** Number of ids requested at once. Ids that a node has not used when it stops are lost. */
+/** Ids requested at once, unless more splits wait. Ids that a node has not used when it stops are lost. */
 const IDS_PER_REQUEST = 4
 /** Ticks after which an unanswered request is repeated. */
 const REPEAT_TICKS = 25
@@ -25,8 +25,8 @@ export class IdPool {
   #waiting: IdWaiter[] = []
   /** Starts at a random number, so that answers to requests from before a restart are not accepted. */
   #request: number
-  /** Unanswered requests, so that a repeated answer does not provide its ids twice. */
-  readonly #unanswered = new Set<number>()
+  /** Unanswered requests with their counts, so that a repeated answer does not provide its ids twice. */
+  readonly #unanswered = new Map<number, number>()
   #ticksUntilRepeat = 0
   readonly #limits: Limits
   readonly #ask: (request: number, count: number) => void
@@ -53,9 +53,10 @@ export class IdPool {
   #send(): void {
     this.#ticksUntilRepeat = REPEAT_TICKS
     this.#request++
-    this.#unanswered.add(this.#request)
-    if (this.#unanswered.size > UNANSWERED_MAX) this.#unanswered.delete(this.#unanswered.values().next().value!)
-    this.#ask(this.#request, IDS_PER_REQUEST)
+    const count = Math.max(IDS_PER_REQUEST, this.#waiting.length)
+    this.#unanswered.set(this.#request, count)
+    if (this.#unanswered.size > UNANSWERED_MAX) this.#unanswered.delete(this.#unanswered.keys().next().value!)
+    this.#ask(this.#request, count)
   }
 
   /**
@@ -63,9 +64,12 @@ export class IdPool {
    * before the one that can.
    */
   allocated(request: number, first: number | null): void {
-    if (first === null || !this.#unanswered.delete(request)) return
-    for (let at = 0; at < IDS_PER_REQUEST; at++) this.#ids.push((first + at) as RangeId)
+    const count = this.#unanswered.get(request)
+    if (first === null || count === undefined) return
+    this.#unanswered.delete(request)
+    for (let at = 0; at < count; at++) this.#ids.push((first + at) as RangeId)
     while (this.#waiting.length > 0 && this.#ids.length > 0) this.#waiting.shift()!.use(this.#ids.shift()!)
+    if (this.isWaiting) this.#send()
   }
 
   refuseAll(error: ReplyError): void {

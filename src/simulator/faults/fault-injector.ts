@@ -190,8 +190,11 @@ export class FaultInjector {
     const at = rawKey(key)
     const { bornCuts, nodes, scheduler } = this.#cluster
     this.#asked.push(at)
-    // Of two splits at the same key, either may be executed first.
-    const mayBeCut = () => bornCuts.includes(at) || this.#asked.filter((key) => key === at).length > 1
+    // Of two splits at the same key, either may be executed first; one may be the range's own.
+    const mayBeCut = () =>
+      bornCuts.includes(at) ||
+      this.#asked.filter((key) => key === at).length > 1 ||
+      'splitBytes' in this.#cluster.limitsMet
     const to = this.#random.pick(nodes).id as NodeId
     const transfer = (range: RangeId): void => {
       done()

@@ -33,6 +33,8 @@ const READERS = 3
 /** Part of the runs that have watchers, and their number. */
 const WATCHED = 0.25
 const WATCHERS = 2
+/** Part of the runs whose ranges split by themselves. */
+const SPLIT_BY_SIZE = 0.2
 const SPLIT_EVERY_MS = 80
 /** There are no faults before this time. */
 const FROM_MS = 2_000
@@ -45,13 +47,18 @@ export function kindOf(seed: number): Kind {
 
 /** Creates the plan for a seed of this kind. `bounds` apply to the kind 'minute'. */
 export function drawPlanOf(kind: Kind, seed: number, bounds: Partial<PlanBounds> = {}): FaultPlan {
-  const plan = drawUnwatched(kind, seed, bounds)
+  const plan = maybeSplitBySize(kind, drawUnwatched(kind, seed, bounds), new SeededRandom(seed).fork('sizes'))
   const random = new SeededRandom(seed).fork('watchers')
   // An hour of waiting for changes would take long and show little.
   if (kind === 'hour' || !random.chance(WATCHED)) return plan
   // With small limits, catching up with many ranges or over slow links takes longer than a run waits.
   const limits = kind === 'many ranges' || kind === 'slow' ? {} : drawWatchLimits(random)
   return { ...plan, watchers: WATCHERS, limits: { ...plan.limits, ...limits } }
+}
+
+function maybeSplitBySize(kind: Kind, plan: FaultPlan, random: SeededRandom): FaultPlan {
+  if (kind === 'hour' || !random.chance(SPLIT_BY_SIZE)) return plan
+  return { ...plan, limits: { ...plan.limits, splitBytes: random.pick([4, 16, 64]) * 1024 } }
 }
 
 function drawUnwatched(kind: Kind, seed: number, bounds: Partial<PlanBounds>): FaultPlan {

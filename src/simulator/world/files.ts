@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.js'
 import { type Random, randomBelow } from '../../base/ports.js'
-import type { Files, LogFile } from '../../storage/types.js'
+import type { Files, LogFile } from '../../storage/files.js'
 
 const SECTOR_BYTES = 512
 /** A disk with sectors of 4 KiB loses this much at once. */

@@ -245,6 +245,16 @@ export class MemoryStateDb implements StateDb {
     this.#read(() => done(null, rows))
   }
 
+  size({ gte, lt }: { gte: Uint8Array; lt: Uint8Array }, done: (error: Error | null, bytes: number) => void): void {
+    const all = Number.POSITIVE_INFINITY
+    this.range({ gte, lt, reverse: false, limit: all, bytesMax: all }, (error, rows) => {
+      done(
+        error,
+        rows.reduce((sum, { key, value }) => sum + key.length + value.length, 0),
+      )
+    })
+  }
+
   sync(done: (error: Error | null, marker: number) => void): void {
     if (this.isFull) return this.#after(this.#latencyMs, () => done(diskFull(), 0))
     const covered = new Set(this.#covered())

@@ -5,7 +5,7 @@ import { DamagedError } from '../../protocol/log/errors.js'
 import type { Written } from '../damage.js'
 import { isDiskFull } from '../disk-full.js'
 import { storageOf } from '../state/keys.js'
-import type { DbPut, Gap, Healed, ScrubStatus, StateDamage, StateDb } from '../types.js'
+import type { Bounds, DbPut, Gap, Healed, ScrubStatus, StateDamage, StateDb } from '../types.js'
 import type { DamageFile } from './damage-file.js'
 import { inspect } from './inspect.js'
 import { readManifest, userKey } from './manifest.js'
@@ -156,6 +156,14 @@ export class LevelDb implements StateDb {
       this.#read(bounds),
       (rows) => done(null, rows),
       (error) => done(readError(error), []),
+    )
+  }
+
+  size({ gte, lt }: Bounds, done: (error: Error | null, bytes: number) => void): void {
+    settle(
+      this.#level.approximateSize(gte, lt),
+      (bytes) => done(null, bytes),
+      (error) => done(error, 0),
     )
   }
 

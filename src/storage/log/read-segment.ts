@@ -1,4 +1,4 @@
-import type { LogFile } from '../types.js'
+import type { LogFile } from '../files.js'
 import { isUnreadable } from '../unreadable.js'
 import type { SegmentImage } from './inspect.js'
 import { BLOCK_BYTES, dataView, roundUp } from './layout.js'

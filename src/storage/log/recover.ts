@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.js'
 import { HoldfastError } from '../../base/errors.js'
-import type { LogFile } from '../types.js'
+import type { LogFile } from '../files.js'
 import { LogForgot } from './forgot.js'
 import { ANY_REACH, BATCH_BYTES_MIN, BLOCK_BYTES } from './layout.js'
 import { LogContents } from './ranges.js'

@@ -1,5 +1,5 @@
 import type { Logger } from '../../base/ports.js'
-import type { LogFile } from '../types.js'
+import type { LogFile } from '../files.js'
 import { LogForgot } from './forgot.js'
 import {
   type Flaw,

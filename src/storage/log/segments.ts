@@ -1,7 +1,7 @@
 import type { Limits } from '../../base/limits.js'
 import type { Buggify, Clock, Fatal, Logger } from '../../base/ports.js'
 import { isDiskFull } from '../disk-full.js'
-import type { Files, LogFile } from '../types.js'
+import type { Files, LogFile } from '../files.js'
 
 export const LOG_DIRECTORY = 'log'
 

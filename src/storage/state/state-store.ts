@@ -7,12 +7,12 @@ import { LAST_VERSION, maxVersion } from '../../base/version.js'
 import type { JournalRecord, StateRecord, Stored } from '../../kv/types.js'
 import { DamagedError } from '../../protocol/log/errors.js'
 import type { Row } from '../../protocol/rows.js'
-import { recordDigest } from '../codec/digest.js'
 import { damageOf, union, type Written } from '../damage.js'
 import type {
   Checkpoint,
   Collected,
   Fetched,
+  Halving,
   JournalSpan,
   Lookup,
   PreparedFetch,
@@ -27,13 +27,14 @@ import { type Bounds, hullOf, journalBounds, onlyKey, recordBounds } from './bou
 import type { CollectWork } from './collect-pass.js'
 import { Collector } from './collector.js'
 import { DamageReports } from './damage-reports.js'
-import { DbReader } from './db-reader.js'
+import { type Answer, DbReader } from './db-reader.js'
 import { DbWriter } from './db-writer.js'
 import { Deletions } from './deletions.js'
 import { beginOf, EmptySpans, type Search } from './empty-spans.js'
 import { encodeBatch } from './encode-batch.js'
 import { FillGaps } from './fill-gaps.js'
 import { Gaps } from './gaps.js'
+import { halve } from './halves.js'
 import { Ingest } from './ingest.js'
 import { endOfKey, recordKey } from './keys.js'
 import { LatestCache } from './latest-cache.js'
@@ -43,10 +44,8 @@ import { type Page, PageScan } from './page-scan.js'
 import { ReadBarrier } from './read-barrier.js'
 import { readStored } from './read-record.js'
 import { readJournals, readNamed, readRecords, type SnapshotPage } from './snapshot-read.js'
+import { digestOf } from './span-digest.js'
 import { WriteQueue } from './write-queue.js'
-
-const DIGEST_ROWS = 1_000
-const DIGEST_BYTES = 1024 * 1024
 
 export interface StateStoreOptions {
   readonly db: StateDb
@@ -364,6 +363,11 @@ class LevelStateStore implements StateStore {
     this.#collector.collect(work, done)
   }
 
+  readonly halve: StateStore['halve'] = (work, done) => {
+    const search = (answer: Answer<Halving | null>) => halve(this.#db, work, (found) => answer(null, found))
+    this.#reader.read(recordBounds(work), search, (_, found) => done(found))
+  }
+
   get journals(): ReadonlySet<RangeId> {
     return this.#damage.journals
   }
@@ -387,18 +391,7 @@ class LevelStateStore implements StateStore {
   }
 
   digest(slice: { storage: StorageId; span: Span; at: Version }, done: (digest: number | null) => void): void {
-    let sum = 0
-    const next = (start: Key): void => {
-      const span = { start, end: slice.span.end }
-      const page = { ...slice, span, reverse: false, limit: DIGEST_ROWS, bytesMax: DIGEST_BYTES, keysOnly: false }
-      this.scan(page, (rows, rest) => {
-        if (rows === null) return done(null)
-        for (const row of rows) sum = (sum + recordDigest(row)) >>> 0
-        if (rest === null) done(sum)
-        else next(rest)
-      })
-    }
-    next(slice.span.start)
+    digestOf(this, slice, done)
   }
 
   sync(done: () => void): void {
