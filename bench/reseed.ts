@@ -41,7 +41,7 @@ await runCommand(
     if (process.platform !== 'linux')
       throw new Skip('anonymous memory is read from /proc, which this system does not have')
     const cluster = await ProcessCluster.start({
-      flags: ['--split-mib', String(4 * mib)],
+      flags: ['--split-mib', String(4 * (mib + SERVICE_MIB))],
       onMade: (made) => scope.defer('processes', () => made.stop()),
     })
     const db = await cluster.connect({ deadlineMs: 60_000 })

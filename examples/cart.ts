@@ -7,13 +7,16 @@ type Cart = Readonly<Record<string, number>>
 
 const db = await connect()
 
+/** Keys that begin with the same nested tuple are a group: they stay in one range, so a batch can change them together. */
+const cartOf = (user: string) => [['user', user], 'cart']
+
 /** Optimistic locking: reads the cart, and writes the new one if nobody changed it meanwhile; else starts again. */
 async function change(user: string, next: (cart: Cart) => Cart): Promise<Cart> {
   for (;;) {
-    const entry = await db.getEntry<Cart>(['cart', user])
+    const entry = await db.getEntry<Cart>(cartOf(user))
     const cart = next(entry?.value ?? {})
     try {
-      await db.put(['cart', user], cart, { ifVersion: entry?.version ?? 0 })
+      await db.put(cartOf(user), cart, { ifVersion: entry?.version ?? 0 })
       return cart
     } catch (error) {
       if (!(error instanceof ConditionFailed)) throw error
@@ -23,19 +26,19 @@ async function change(user: string, next: (cart: Cart) => Cart): Promise<Cart> {
 
 /** Saves the order and deletes the cart atomically, in one batch. */
 async function order(user: string): Promise<Cart | null> {
-  const entry = await db.getEntry<Cart>(['cart', user])
+  const entry = await db.getEntry<Cart>(cartOf(user))
   if (entry === undefined) return null
   await db.batch([
-    { check: ['cart', user], ifVersion: entry.version },
-    { delete: ['cart', user] },
-    { put: ['cart', user, 'ordered', entry.version], value: entry.value },
+    { check: cartOf(user), ifVersion: entry.version },
+    { delete: cartOf(user) },
+    { put: [['user', user], 'ordered', entry.version], value: entry.value },
   ])
   return entry.value
 }
 
 serve(
   async (request, [user = '', item, count]) => {
-    if (request.method !== 'POST') return { body: (await db.get<Cart>(['cart', user])) ?? {} }
+    if (request.method !== 'POST') return { body: (await db.get<Cart>(cartOf(user))) ?? {} }
     if (item === 'order') return { body: await order(user) }
     const more = Number(count ?? 1)
     if (item === undefined || !Number.isSafeInteger(more)) {

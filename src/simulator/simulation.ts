@@ -9,6 +9,7 @@ import { LogTally } from './log-tally.js'
 import { describePlan, type FaultPlan } from './plans/fault-plan.js'
 import { drawPlanOf, kindOf } from './plans/kinds.js'
 import { expectPlan } from './plans/plan-file.js'
+import { descriptorsOf } from './wholeness.js'
 import { History } from './workload/history.js'
 import { type Keys, keysOf, namesOf, REGISTERS, rawKey, registerAt } from './workload/registers.js'
 import { Watcher } from './workload/watcher.js'
@@ -396,10 +397,10 @@ class Simulation {
     if (restMs > Math.max(REST_MS_MAX, this.#plan.healedMs)) return
     let untilMs = cluster.nowMs + restMs
     while (cluster.nowMs < untilMs && cluster.violations.length === 0) {
-      const splits = cluster.limitsMet.splitBytes
+      const ranges = descriptorsOf(cluster.nodes).size
       await cluster.runFor(restMs / 20)
       // A range that has split off by itself counts these times from its start.
-      if (cluster.limitsMet.splitBytes !== splits) untilMs = cluster.nowMs + restMs
+      if (descriptorsOf(cluster.nodes).size !== ranges) untilMs = cluster.nowMs + restMs
       if (cluster.remains === null) return
     }
     cluster.report(`${restMs} ms after the last call ${cluster.remains}`)
@@ -433,7 +434,7 @@ class Simulation {
       met: this.#cluster.tally.counts,
       restarts: this.#injector.restarts,
       leaderChanges,
-      ranges: this.#plan.ranges + (this.#injector.byKind.split ?? 0),
+      ranges: descriptorsOf(this.#cluster.nodes).size - 1,
       entries: entriesApplied,
       lastEvents: trace.last,
     }

@@ -6,8 +6,8 @@ const numbers = (count: number) => Array.from({ length: count }, (_, at) => at)
 const VALUE = new Uint8Array(1_000)
 const limits = { splitBytes: 40_000, overlayBytesMax: 1_000_000 }
 
-async function simulated(body: (db: Holdfast, cluster: SimCluster) => Promise<void>): Promise<void> {
-  const cluster = new SimCluster({ seed: 1, limits })
+async function simulated(body: (db: Holdfast, cluster: SimCluster) => Promise<void>, more = {}): Promise<void> {
+  const cluster = new SimCluster({ seed: 1, limits: { ...limits, ...more } })
   await cluster.start()
   await cluster.run(() => body(cluster.client(), cluster), 120_000)
   expect(cluster.violations).toEqual([])
@@ -55,3 +55,17 @@ it('many splits at once wait neither for their ids nor for a heartbeat', () =>
     expect(Math.max(...firstPuts)).toBeLessThan(60)
     expect(await timed(Promise.all(numbers(12).map((n) => db.cluster.split(keyAt(10 * n + 5)))))).toBeLessThan(100)
   }))
+
+it('outcomes expire in the last range, though it is split more often than they do', () =>
+  simulated(
+    async (db, cluster) => {
+      for (const key of 'abcdefgh') {
+        await db.cluster.split(key)
+        await db.put(key, 1)
+        await new Promise<void>((resolve) => cluster.scheduler.schedule(2_000, resolve, true))
+      }
+      const last = cluster.node(1).store!.replica((await db.cluster.ranges()).at(-1)!.id as never)!
+      expect(last.machine.bookkeeping.sessionFloor).toBeGreaterThan(0)
+    },
+    { sessionKeptMs: 6_000 },
+  ))

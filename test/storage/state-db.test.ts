@@ -343,7 +343,9 @@ test('LevelDB knows the sizes of its tables well enough to halve a span', async 
   await first.close()
   const db = await openLevelDb(directory)
   const work = { storage, span: { start: '' as Key, end: null }, aboveBytes: 1_000_000 }
-  const { bytes, cut } = (await new Promise<Halving | null>((resolve) => halve(db, work, resolve)))!
+  const { bytes, cut } = (await new Promise<Halving | null>((resolve) =>
+    halve({ db, reader: { read: (_, start, done) => start(done) } }, work, resolve),
+  ))!
   await db.close()
   expect(bytes / 1_800_000).toBeCloseTo(1, 1)
   expect(cut!.at > numbered(85) && cut!.at < numbered(215)).toBe(true)

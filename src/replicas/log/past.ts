@@ -21,6 +21,10 @@ export class Past {
     this.#reachMs = reachMs
   }
 
+  inherit(parent: Past): void {
+    this.#moments.push(...parent.#moments)
+  }
+
   /** Records a point if one is due; call this often. `written`: the version of the last write. */
   look(ms: number, written: Version): void {
     const last = this.#moments.at(-1)

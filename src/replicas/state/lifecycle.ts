@@ -173,6 +173,7 @@ export class Lifecycle {
     if (this.#parts.replicas.has(range)) return false
     const child = this.#parts.factory.child(parent, effect, { storages, lowest: this.lowestAllowed(range) })
     if (child === null) return false
+    child.retention.inherit(parent.retention)
     const { generation } = parent.descriptor
     this.#parts.logger.log('info', 'split', { range: parent.range, child: range, generation })
     this.#parts.replicas.set(range, child)

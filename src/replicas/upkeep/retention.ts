@@ -35,6 +35,18 @@ export class Retention {
     this.#heldHistory = new Past(limits.historyKeptMs + limits.historyHeldMsMax)
   }
 
+  /**
+   * The range was just split from `parent`. With ascending keys the youngest range splits again and again: if each began
+   * without a past, its floors would never rise.
+   */
+  inherit(parent: Retention): void {
+    this.#sessions.inherit(parent.#sessions)
+    this.#history.inherit(parent.#history)
+    this.#heldHistory.inherit(parent.#heldHistory)
+    const { lowest } = parent.readers
+    if (lowest !== null) this.readers.read(lowest)
+  }
+
   /** An entry has written records or outcomes of requests. */
   wrote(version: Version): void {
     this.#written = maxVersion(this.#written, version)

@@ -217,7 +217,7 @@ export class WorkloadClient {
     if (dice < 83) return this.#scan(call)
     if (dice < 87) return this.#mixedBatch([name, this.#neighbourOf(name)], call)
     if (dice < 93) return this.#putBoth(halvesOf(pair), call)
-    // Both keys of a pair are always in one range, so one read of both never sees half a batch.
+    // A read of both keys that one range answers never sees half a batch.
     return void (await this.#calls.get(halvesOf(pair), call, { isOneView: true }))
   }
 

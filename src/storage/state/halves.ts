@@ -1,8 +1,9 @@
 import type { Span } from '../../base/descriptor.js'
 import { groupOf, nextGroup } from '../../base/group.js'
 import type { Key, StorageId } from '../../base/ids.js'
-import type { Halving, StateDb } from '../types.js'
+import type { DbPut, Halving, StateDb } from '../types.js'
 import { recordBounds } from './bounds.js'
+import type { DbReader } from './db-reader.js'
 import { readRecord } from './read-record.js'
 
 const STEPS_MAX = 40
@@ -20,7 +21,7 @@ type Search<T> = Generator<Question, T, unknown>
 
 /** Null: the database could not be read. That is left to those who need the records. */
 export function halve(
-  db: Pick<StateDb, 'size' | 'range'>,
+  { db, reader }: { db: Pick<StateDb, 'size' | 'range'>; reader: Pick<DbReader, 'read'> },
   { storage, span, aboveBytes }: { storage: StorageId; span: Span; aboveBytes: number },
   done: (halving: Halving | null) => void,
 ): void {
@@ -30,16 +31,21 @@ export function halve(
     const { value, done: isDone } = search.next(answer)
     if (isDone) return done(value)
     const bounds = recordBounds({ storage, span: value.span })
-    if (value.asks === 'size') return db.size(bounds, goOn)
-    db.range({ ...bounds, reverse: value.asks === 'last', limit: 1, bytesMax: 1 }, (failure, [row]) => {
-      let key: Key | undefined
-      try {
-        key = row && readRecord(row).key
-      } catch (damage) {
-        return goOn(damage)
-      }
-      goOn(failure, key)
-    })
+    if (value.asks === 'size') return reader.read<number>(bounds, (answer) => db.size(bounds, answer), goOn)
+    const page = { ...bounds, reverse: value.asks === 'last', limit: 1, bytesMax: 1 }
+    reader.read<readonly DbPut[]>(
+      bounds,
+      (answer) => db.range(page, answer),
+      (failure, [row]) => {
+        let key: Key | undefined
+        try {
+          key = row && readRecord(row).key
+        } catch (damage) {
+          return goOn(damage)
+        }
+        goOn(failure, key)
+      },
+    )
   }
   goOn(null)
 }

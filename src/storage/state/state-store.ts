@@ -12,7 +12,6 @@ import type {
   Checkpoint,
   Collected,
   Fetched,
-  Halving,
   JournalSpan,
   Lookup,
   PreparedFetch,
@@ -27,7 +26,7 @@ import { type Bounds, hullOf, journalBounds, onlyKey, recordBounds } from './bou
 import type { CollectWork } from './collect-pass.js'
 import { Collector } from './collector.js'
 import { DamageReports } from './damage-reports.js'
-import { type Answer, DbReader } from './db-reader.js'
+import { DbReader } from './db-reader.js'
 import { DbWriter } from './db-writer.js'
 import { Deletions } from './deletions.js'
 import { beginOf, EmptySpans, type Search } from './empty-spans.js'
@@ -363,10 +362,7 @@ class LevelStateStore implements StateStore {
     this.#collector.collect(work, done)
   }
 
-  readonly halve: StateStore['halve'] = (work, done) => {
-    const search = (answer: Answer<Halving | null>) => halve(this.#db, work, (found) => answer(null, found))
-    this.#reader.read(recordBounds(work), search, (_, found) => done(found))
-  }
+  readonly halve: StateStore['halve'] = (work, done) => halve({ db: this.#db, reader: this.#reader }, work, done)
 
   get journals(): ReadonlySet<RangeId> {
     return this.#damage.journals
