@@ -39,8 +39,10 @@ const defaults = {
   coldReadsOpenMax: 64,
   /** Reads that wait for the state database: their keys, plus 256 bytes each. */
   coldReadKeyBytesMax: 32 * MiB,
-  /** A leader splits its range above this size on disk: compressed, with the versions that are kept. */
+  /** A leader splits its range above this size on disk: compressed, with the versions that are kept. Met by splits by load too. */
   splitBytes: 256 * MiB,
+  /** For how long a leader watches the keys of its requests before it splits its range by load. */
+  loadSampleMs: 10_000,
   splitsWaitingMax: 1_000,
   transfersWaitingMax: 1_000,
   /** Rows in the reply to one get (one larger row still travels alone); the client requests the rest. */

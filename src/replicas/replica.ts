@@ -1,4 +1,3 @@
-import { assert } from '../base/assert.js'
 import type { Descriptor, ReplicaDescriptor } from '../base/descriptor.js'
 import type { Key, LogIndex, NodeId, RangeId, ReplicaId, StorageId, Term, Version } from '../base/ids.js'
 import { journalsOf } from '../kv/lineage.js'
@@ -12,17 +11,17 @@ import { overlaps } from '../range/span.js'
 import type { Checkpoint, Vacated } from '../storage/types.js'
 import type { Due } from './due-ticks.js'
 import type { AddressBook } from './index/address-book.js'
+import { Load } from './load/load.js'
 import type { Persisting } from './log/log-writer.js'
 import { vacatedBy } from './membership/skipped-splits.js'
 import type { SnapshotOfferMessage } from './ports.js'
 import { Lease, leaseMsOf } from './reads/lease.js'
 import { Reads } from './reads/reads.js'
 import type { ReplicaHost, ReplicaParts, StagedState } from './replica-parts.js'
-import type { Settled } from './replies.js'
 import { AppliedState } from './state/applied-state.js'
 import { Checkpoints } from './state/checkpoints.js'
 import { Retention } from './upkeep/retention.js'
-import { Proposals } from './writes/proposals.js'
+import { Proposals, settleAll } from './writes/proposals.js'
 import { Proposer } from './writes/proposer.js'
 
 type SnapshotPlace = Pick<SnapshotOfferMessage, 'index' | 'entryTerm' | 'bookkeeping'>
@@ -35,6 +34,7 @@ export class Replica implements Persisting, Due {
   readonly book: AddressBook
   readonly proposals: Proposals
   readonly reads: Reads
+  readonly load: Load
   readonly retention: Retention
   readonly #state: AppliedState
   readonly #proposer: Proposer
@@ -59,6 +59,7 @@ export class Replica implements Persisting, Due {
     this.#lease = new Lease(host, leaseMsOf(host.limits))
     this.proposals = new Proposals(host.limits)
     this.reads = new Reads(host.limits)
+    this.load = new Load(host)
     this.retention = new Retention(host.limits, () => host.monotonicMs(), parts.bookkeeping.clock)
     this.range = parts.range
     this.id = parts.id
@@ -491,9 +492,4 @@ export class Replica implements Persisting, Due {
   checkpointWritten(checkpoint: Checkpoint): void {
     this.#checkpoints.written(checkpoint)
   }
-}
-
-function settleAll(proposals: readonly { settle(settled: Settled): void }[], outcomes: readonly Settled[]): void {
-  assert(proposals.length === outcomes.length, 'one outcome per command', proposals.length, outcomes.length)
-  for (let at = 0; at < proposals.length; at++) proposals[at]!.settle(outcomes[at]!)
 }

@@ -50,12 +50,14 @@ export function reportsOf(parts: ReportParts): Reports {
       if (applied.digest !== null) maintenance().digests.applied(replica, applied.digest)
     },
     onSplit(parent, effect, storages) {
+      parent.load.restart()
       if (maintenance().lifecycle.split(parent, effect, storages)) duties().reportSoon()
     },
     onLeadership(replica) {
       const { raft, leaderNode, range } = replica
       const { role, term, leader } = raft
       logger.log('info', 'leadership', { range, role, term, leader, leaderNode })
+      replica.load.restart()
       if (!replica.leads) return requests().leadLost(replica)
       replica.retention.readers.forget()
       duties().reportSoon()

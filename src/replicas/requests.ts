@@ -190,6 +190,7 @@ export class Requests {
     const expiresAt = this.#parts.monotonicMs() + request.deadlineMs
     const read = { request, sink, bytes: bytesOf(request), expiresAt }
     if (isForAnyReplica) return this.#readByVersion(replica, read, weak)
+    replica.load.add(request, read.bytes)
     const isFull = this.#parts.buggify('reads full')
     if (!isFull && replica.reads.arrive(read)) return this.#parts.touch(replica)
     this.#overloaded(request, sink, `too many reads are waiting for range ${replica.range}`)
@@ -234,9 +235,11 @@ export class Requests {
     if (replica === null) return
     if (this.#isRefusedForSpace(replica, request, sink)) return
     const { origin, order, generation, conditions, writes, wantValue } = request
+    const bytes = bytesOf(request)
+    replica.load.add(request, bytes)
     this.#offer(replica, request, sink, {
       make: (version) => ({ kind: 'write', version, origin, order, generation, conditions, writes, wantValue }),
-      bytes: bytesOf(request),
+      bytes,
       expiresAt: this.#parts.monotonicMs() + request.deadlineMs,
       endsEntry: false,
     })

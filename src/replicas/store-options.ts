@@ -21,6 +21,8 @@ export interface StoreOptions {
   readonly codec: EntryCodec
   readonly transport: PeerTransport
   readonly clock: Clock
+  /** For how long the event loop has been at work so far, in turns and between them. */
+  busyMs(): number
   readonly random: Random
   readonly logger: Logger
   readonly fatal: Fatal

@@ -10,6 +10,7 @@ import { KnownNodes } from './index/known-nodes.js'
 import { MetaDuties } from './index/meta-duties.js'
 import { MetaIndex } from './index/meta-index.js'
 import { Routes } from './index/routes.js'
+import { Busy } from './load/busy.js'
 import { LogTime } from './log/log-time.js'
 import { LogWriter } from './log/log-writer.js'
 import { Outbox } from './outbox.js'
@@ -53,6 +54,7 @@ export class StoreParts {
   readonly nodes: KnownNodes
   readonly writer: LogWriter
   readonly ticker: Ticker
+  readonly busy: Busy
   readonly time: LogTime
   readonly stateSync: StateSync
   readonly duties: MetaDuties
@@ -81,6 +83,7 @@ export class StoreParts {
       wake()
     }
     this.#startedMs = monotonicMs()
+    this.busy = new Busy({ monotonicMs, busyMs: options.busyMs })
     this.time = new LogTime(clock, limits)
     this.nodes = new KnownNodes(options.self, birth.nodes, (info) => options.onNode?.(info))
     // Only a turn tells the state store what is durable.

@@ -106,6 +106,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     codec: replicaCodec,
     transport: peers,
     clock,
+    busyMs: () => performance.eventLoopUtilization().active,
     random: realRandom,
     logger,
     metrics,

@@ -26,6 +26,8 @@ const TURN_MS = 0.2
  * from what is on their own disks.
  */
 const BOOTS_WRITTEN_EVERY_MS = 1_000
+/** Computing takes no virtual time. A node counts as half busy at a hundred requests a second. */
+const BUSY_MS_PER_REQUEST = 5
 
 /** One process of a node, until it stops or crashes. Composed like the real one, but with simulated clock, disk and network. */
 export class NodeLife {
@@ -42,6 +44,7 @@ export class NodeLife {
   #store: Store | null = null
   #peers: PeerSessions | null = null
   #serves = false
+  #requests = 0
   #isOver = false
 
   /** `random`: the node's generator. */
@@ -63,7 +66,10 @@ export class NodeLife {
       place: node.place,
       process: this.process,
       hello: () => (this.#serves ? (this.#store?.hello() ?? null) : null),
-      submit: (requests, sink) => this.#store?.submit(requests, sink),
+      submit: (requests, sink) => {
+        this.#requests += requests.length
+        this.#store?.submit(requests, sink)
+      },
     }
   }
 
@@ -188,6 +194,7 @@ export class NodeLife {
           peers.send(to, messages)
         },
       },
+      busyMs: () => this.#requests * BUSY_MS_PER_REQUEST,
       random: this.#random.fork('store'),
       buggify: this.#buggify(),
       onNode: (node) => peers.setPeer(node),

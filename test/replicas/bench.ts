@@ -217,6 +217,7 @@ export class Bench {
       codec: replicaCodec,
       transport: { send: (to, messages) => this.#send(to, messages) },
       clock: { ...process.clock, defer: (action) => process.clock.defer(() => this.#runTurn(action)) },
+      busyMs: () => 0,
       random: this.#random.fork('store'),
       logger: silentLogger,
       fatal: (reason, cause) => {

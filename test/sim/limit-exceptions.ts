@@ -19,6 +19,7 @@ export const limitExceptions: Readonly<Partial<Record<LimitName, string>>> = {
   heartbeatTicks: TIME,
   electionTicksMin: TIME,
   electionTicksMax: TIME,
+  loadSampleMs: TIME,
   readHeldMs: TIME,
   changesWaitMs: TIME,
   changesIdleMs: TIME,

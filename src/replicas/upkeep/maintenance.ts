@@ -87,6 +87,7 @@ export class Maintenance {
   readonly repair: EntryRepair
   readonly stateRepair: StateRepair
   readonly digests: Digests
+  readonly splitter: Splitter
   readonly upkeep: Upkeep
   readonly #parts: MaintenanceParts
   #drain: Drain | null = null
@@ -183,6 +184,7 @@ export class Maintenance {
       logger,
     })
     this.digests = new Digests({ limits, replicas, send, touch, onDivergence })
+    this.splitter = new Splitter(parts)
     const sync = (done: () => void) => stateSync.start(done)
     const snapshots = () => [...this.sender.needs, ...this.receiver.needs]
     this.upkeep = this.#jobs(
@@ -195,7 +197,6 @@ export class Maintenance {
     const { lifecycle, sender, receiver, repair, stateRepair, replacement, digests } = this
     const { now, replicas, room, codec, touch, logger, stateSync, rangeVersionKnownBy: knownBy } = this.#parts
     const versions = new RangeVersions({ replicas, known: codec.rangeVersion, knownBy, touch, logger })
-    const splitter = new Splitter(this.#parts)
     return new Upkeep([
       { everyTicks: EVERY.snapshots, isWaiting: () => sender.isWaiting, run: () => sender.look() },
       { everyTicks: EVERY.snapshots, isWaiting: () => receiver.isWaiting, run: () => receiver.look() },
@@ -208,7 +209,7 @@ export class Maintenance {
       { everyTicks: EVERY.collection, run: () => lifecycle.look() },
       { everyTicks: EVERY.collection, run: () => this.#lookForCollection(collector) },
       { everyTicks: EVERY.digests, run: () => digests.look(now()) },
-      { everyTicks: EVERY.sizes, run: () => splitter.look() },
+      { everyTicks: EVERY.sizes, run: () => this.splitter.look() },
       { everyTicks: EVERY.replay, isWaiting: () => stateSync.isReplayLong, run: () => stateSync.want() },
       { everyTicks: EVERY.rangeVersions, isWaiting: () => versions.isWaiting, run: () => versions.look() },
     ])

@@ -11,6 +11,8 @@ const COMMAND_BYTES = 64
 const PATIENCE_MS = 5_000
 /** No smaller part of `splitBytes` is cut off, or a large group would shed a range for each key written beside it. */
 const SMALLEST_PART = 1 / 8
+/** About so many ranges are measured in a round though they have applied nothing: flushes and compactions change sizes too. */
+const IDLE_PER_ROUND = 64
 
 export interface SplitterParts {
   readonly limits: Limits
@@ -24,14 +26,16 @@ export interface SplitterParts {
 }
 
 /**
- * Splits the ranges led here that are larger than `splitBytes` (decision 0032). It proposes what a split by hand does, for
- * the generation that it has measured, so apply refuses whatever is outdated. What fails is found again in the next round.
+ * Splits the ranges led here that are larger than `splitBytes` (decision 0032), and on order those that are too busy
+ * (decision 0036). It proposes what a split by hand does, for the generation that it has measured, so apply refuses
+ * whatever is outdated. What fails is found again.
  */
 export class Splitter {
   readonly #parts: SplitterParts
-  /** The entry at which each was last found to need no split. */
-  readonly #settled = new WeakMap<Replica, LogIndex>()
-  readonly #reported = new WeakSet<Replica>()
+  /** `settledAt`: the entry at which it was found to need no split. */
+  readonly #measured = new WeakMap<Replica, { readonly bytes: number; readonly settledAt: LogIndex | null }>()
+  readonly #reportedBytes = new WeakMap<Replica, number>()
+  #rounds = 0
   /** The rest of this round, measured one at a time. */
   #round: Replica[] | null = null
 
@@ -39,14 +43,31 @@ export class Splitter {
     this.#parts = parts
   }
 
+  /** The size on disk when it was last measured, which only a leader does. Null: it never was. */
+  bytesOf(replica: Replica): number | null {
+    return this.#measured.get(replica)?.bytes ?? null
+  }
+
+  /** Call this again and again while the split is wanted: the search for a key takes `loadSampleMs` and more. */
+  splitByLoad(replica: Replica): void {
+    const found = maySplit(replica) ? replica.load.findCut() : null
+    if (found === null) return
+    if (found.at !== null) return this.#propose(replica, replica.descriptor.generation, found.at)
+    const fields = { range: replica.range, hottestPercent: Math.round(100 * found.hottest) }
+    this.#parts.logger.log('warn', 'a busy range is not split, as no key would halve its load', fields)
+  }
+
   look(): void {
-    if (this.#round !== null || this.#parts.room.isFullHere) return
-    this.#round = [...this.#parts.replicas.values()].filter((each) => each.applied !== this.#settled.get(each))
+    if (this.#round !== null) return
+    const led = [...this.#parts.replicas.values()].filter(({ leads }) => leads)
+    const every = Math.ceil(led.length / IDLE_PER_ROUND)
+    const turn = this.#rounds++ % every
+    this.#round = led.filter((each, at) => at % every === turn || each.applied !== this.#measured.get(each)?.settledAt)
     this.#measureNext(this.#round)
   }
 
   #measureNext(round: Replica[]): void {
-    while (round.length > 0 && !maySplit(round.at(-1)!)) round.pop()
+    while (round.at(-1)?.leads === false) round.pop()
     const replica = round.pop()
     if (replica === undefined) {
       this.#round = null
@@ -54,28 +75,31 @@ export class Splitter {
     }
     const { applied, descriptor, storages } = replica
     this.#parts.state.halve({ ...storages[0]!, aboveBytes: this.#parts.limits.splitBytes }, (halving) => {
-      if (halving !== null && !this.#maybeSplit(replica, descriptor.generation, halving))
-        this.#settled.set(replica, applied)
+      if (halving !== null) {
+        const isSplit = this.#maybeSplit(replica, descriptor.generation, halving)
+        this.#measured.set(replica, { bytes: halving.bytes, settledAt: isSplit ? null : applied })
+      }
       this.#measureNext(round)
     })
   }
 
   #maybeSplit(replica: Replica, generation: Generation, { bytes, cut }: Halving): boolean {
     const { limits, logger } = this.#parts
-    if (cut === null) return false
+    if (cut === null || replica.range === META_RANGE) return false
     if (cut.smallerBytes > SMALLEST_PART * limits.splitBytes) {
       this.#propose(replica, generation, cut.at)
       return true
     }
-    if (this.#reported.has(replica)) return false
-    this.#reported.add(replica)
+    if (bytes < 2 * (this.#reportedBytes.get(replica) ?? 0)) return false
+    this.#reportedBytes.set(replica, bytes)
     const fields = { range: replica.range, bytes }
     logger.log('warn', 'a large range is not split, as it is nearly all one key or group', fields)
     return false
   }
 
   #propose(replica: Replica, generation: Generation, at: Key): void {
-    const { clock, ids, limits, touch } = this.#parts
+    const { clock, ids, limits, room, touch } = this.#parts
+    if (room.isFullHere || !maySplit(replica)) return
     const expiresAt = clock.monotonicMs() + PATIENCE_MS
     const use = (child: RangeId) => {
       if (!maySplit(replica)) return

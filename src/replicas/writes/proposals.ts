@@ -1,3 +1,4 @@
+import { assert } from '../../base/assert.js'
 import type { LogIndex, Term, Version } from '../../base/ids.js'
 import type { Limits } from '../../base/limits.js'
 import { maxVersion, nextVersion } from '../../base/version.js'
@@ -139,4 +140,12 @@ export class Proposals {
     for (const proposal of waiting) proposal.settle(settleWaiting)
     for (const proposal of inFlight) proposal.settle(settleInFlight)
   }
+}
+
+export function settleAll(
+  proposals: readonly { settle(settled: Settled): void }[],
+  outcomes: readonly Settled[],
+): void {
+  assert(proposals.length === outcomes.length, 'one outcome per command', proposals.length, outcomes.length)
+  for (let at = 0; at < proposals.length; at++) proposals[at]!.settle(outcomes[at]!)
 }
