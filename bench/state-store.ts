@@ -6,12 +6,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { ClassicLevel } from 'classic-level'
 import type { Key, RangeId, StorageId, Version } from '../src/base/ids.js'
-import { limits } from '../src/base/limits.js'
-import { silentLogger } from '../src/base/ports.js'
-import { realClock } from '../src/server/real-ports.js'
-import { openStateDb } from '../src/storage/leveldb/open.js'
-import { openStateStore } from '../src/storage/state/state-store.js'
 import type { StateBatch, StateStore } from '../src/storage/types.js'
+import { openState } from './lib/state.js'
 
 const ENTRIES = 3000
 const COMMANDS = 100
@@ -56,17 +52,7 @@ async function inDirectory(action: (path: string) => Promise<void>): Promise<voi
 }
 
 async function stateStore(path: string): Promise<void> {
-  const { db } = await openStateDb(path, { disk: 'bench', marker: 0, suspect: false, nextStorage: 100 as StorageId })
-  const store = openStateStore({
-    db,
-    limits,
-    clock: realClock,
-    onDamage: ({ what }) => console.error(what),
-    logger: silentLogger,
-    fatal: (reason) => {
-      throw new Error(reason)
-    },
-  })
+  const { store } = await openState(path)
   const batches = Array.from({ length: ENTRIES }, (_, entry) => batchOf(entry))
   const [from, cpu] = [us(), process.cpuUsage()]
   const writing: number[] = []

@@ -82,6 +82,8 @@ const defaults = {
   stateReadBytesMax: 1 * MiB,
   /** After reading this many records, a pass of collection ends with the current key. */
   collectPassRowsMax: 2_048,
+  /** A pass over changed keys only, with a seek for each, costs as much at this many. */
+  collectPassKeysMax: 128,
   /** Cache of the newest records of recently used keys, index included. */
   latestCacheBytes: 64 * MiB,
   /**

@@ -302,8 +302,8 @@ export interface Collected {
   readonly deleted: number
   /** The key where the next call continues; null at the span's end. */
   readonly next: Key | null
-  /** Some tombstones had to be left until a sync covers the deletes of what they hide: another pass can delete them then. */
-  readonly isLeft: boolean
+  /** Keys whose tombstones had to be left until a sync covers the deletes of what they hide: another pass can delete them then. */
+  readonly left: readonly Key[]
 }
 
 /** Records of a span, from a replica that has them, to be written where some are missing. */
@@ -437,10 +437,10 @@ export interface StateStore {
   dropStorage(storage: StorageId, span?: Span): void
   /**
    * Deletes what no read at or above `floor` can see, in one pass of limited size from the span's start on. `floor` and
-   * `durable`, the clock, are from the last durable checkpoint.
+   * `durable`, the clock, are from the last durable checkpoint. `keys`, in order: the pass covers all of these, and no others.
    */
   collect(
-    work: { storage: StorageId; span: Span; floor: Version; durable: Version },
+    work: { storage: StorageId; span: Span; keys?: readonly Key[]; floor: Version; durable: Version },
     done: (collected: Collected) => void,
   ): void
   /** Measures a span, and finds its middle if it is larger than `aboveBytes`. Null: it can't be read now. */
@@ -452,11 +452,11 @@ export interface StateStore {
   /**
    * Deletes journal records of `range` with timestamp <= upTo, in one pass of limited size. `may` is called directly
    * before the delete, as a snapshot may have restored these records. `more`: there may be more; if none were deleted,
-   * try again later.
+   * try again later. The next pass is faster if it goes on `from` the `last` one deleted.
    */
   collectJournal(
-    work: { range: RangeId; upTo: Version; may: () => boolean },
-    done: (deleted: number, more: boolean) => void,
+    work: { range: RangeId; from?: Version; upTo: Version; may: () => boolean },
+    done: (deleted: number, more: boolean, last?: Version) => void,
   ): void
   /**
    * The sum (32 bits) of the digests of all records in the span that a read at `at` sees, read from LevelDB. Null:

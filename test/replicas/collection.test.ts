@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { RangeId } from '../../src/base/ids.js'
+import { limits as usual } from '../../src/base/limits.js'
 import { LAST_VERSION } from '../../src/base/version.js'
 import type { Bookkeeping } from '../../src/kv/types.js'
 import type { Replica } from '../../src/replicas/replica.js'
@@ -7,12 +8,15 @@ import { Collector } from '../../src/replicas/upkeep/collector.js'
 import { k, v } from './requests.js'
 
 const range = 2 as RangeId
+/** Every sweep reads all keys. */
+const limits = { ...usual, collectPassKeysMax: 0 }
 
 describe('collection', () => {
   type State = ConstructorParameters<typeof Collector>[0]['state']
   const idle: State = {
-    collect: (_, done) => done({ deleted: 0, next: null, isLeft: false }),
+    collect: (_, done) => done({ deleted: 0, next: null, left: [] }),
     collectJournal: (_, done) => done(0, false),
+    readJournal: (_, done) => done(null, false),
     findJournals: (done) => done(),
     journals: new Set(),
   }
@@ -29,9 +33,11 @@ describe('collection', () => {
       get all() {
         return [...replicas.values()]
       },
+      arrivals: 0,
       isUnborn: () => false,
     }
     new Collector({
+      limits,
       state: { ...idle, collectJournal },
       replicas,
       lifecycle,
@@ -43,8 +49,9 @@ describe('collection', () => {
     const needs = { ...durable, collectionFloor: v(40), sessionFloor: v(40) }
     const child = { ...parent, range: 3, durable: needs, lineage: { range, to: v(80), before: null } }
     replicas.set(3 as RangeId, child as unknown as Replica)
+    lifecycle.arrivals++
     passes[1]!.more()
-    expect(passes.map(({ of }) => of)).toEqual(['2 up to 89', '2 up to 89', '3 up to 39'])
+    expect(passes.map(({ of }) => of)).toEqual(['2 up to 89', '2 up to 89'])
   })
 
   interface Fake {
@@ -76,14 +83,15 @@ describe('collection', () => {
     const state: State = {
       collect: ({ storage, span: part, floor, durable }, done) => {
         passes.push(`${storage} from ${part.start.slice(4)} below ${floor} as of ${durable}`)
-        const isLeft = tombstones.delete(storage)
-        done({ deleted: 1, next: part.start === span.start ? k('m') : null, isLeft })
+        const left = tombstones.delete(storage) ? [k('b')] : []
+        done({ deleted: 1, next: part.start === span.start ? k('m') : null, left })
       },
       collectJournal: ({ range: of, upTo }, done) => {
         journals.push(`${of} up to ${upTo === LAST_VERSION ? 'the end' : upTo}`)
         if (!held.isSo) present.delete(of)
         done(0, held.isSo)
       },
+      readJournal: (_, done) => done(null, false),
       findJournals: (done) => {
         for (const each of left) present.add(each as RangeId)
         done()
@@ -91,10 +99,18 @@ describe('collection', () => {
       journals: present,
     }
     const map = new Map(replicas.map((each) => [each.range as RangeId, each as unknown as Replica]))
-    const lifecycle = { all: [...map.values()], isUnborn: (of: RangeId) => of === 13 }
+    const lifecycle = { all: [...map.values()], arrivals: 0, isUnborn: (of: RangeId) => of === 13 }
     const sync = (done: () => void) => syncs.push(done)
     const monotonicMs = () => clock.nowMs
-    const collector = new Collector({ state, replicas: map, lifecycle, snapshots: () => snapshots, sync, monotonicMs })
+    const collector = new Collector({
+      limits,
+      state,
+      replicas: map,
+      lifecycle,
+      snapshots: () => snapshots,
+      sync,
+      monotonicMs,
+    })
     return { collector, snapshots, passes, journals, replicas, held, tombstones, syncs, clock }
   }
 
@@ -135,10 +151,11 @@ describe('collection', () => {
     const turns: string[] = []
     let nowMs = 0
     const collector = new Collector({
+      limits,
       state: {
         ...idle,
         collect: (_, done) => {
-          if (turns.push('values') < 99) done({ deleted: 1, next: null, isLeft: false })
+          if (turns.push('values') < 99) done({ deleted: 1, next: null, left: [] })
         },
         collectJournal: (_, done) => {
           turns.push('journal')
@@ -146,7 +163,7 @@ describe('collection', () => {
         },
       },
       replicas: new Map([[range, moving]]),
-      lifecycle: { all: [moving], isUnborn: () => false },
+      lifecycle: { all: [moving], arrivals: 0, isUnborn: () => false },
       snapshots: () => [],
       sync: () => {},
       monotonicMs: () => (nowMs += 1_000),

@@ -1,9 +1,10 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import type { Version } from '../../src/base/ids.js'
 import type { ClientCore } from '../../src/client/core.js'
 import { SimCluster } from '../../src/simulator/cluster.js'
 import { rawKey } from '../../src/simulator/workload/registers.js'
 import { Client, DATA, get, text } from '../replicas/requests.js'
+import { fill } from './data.js'
 
 const KEYS = Array.from({ length: 20 }, (_, at) => `a${String(at).padStart(2, '0')}`)
 /** Floors rise every ten seconds, and data below them is searched every five. */
@@ -62,6 +63,25 @@ describe('collection of old versions', () => {
       await expect(cluster.run(() => pageOf(core, from, at))).rejects.toMatchObject({ code: 'BELOW_FLOOR' })
     }
     expect(cluster.violations).toEqual([])
+  })
+
+  it('reads only the changed keys of a large range, and leaves nothing behind', async () => {
+    const limits = { historyKeptMs: 1_000, sessionKeptMs: 1_000, stateReadRowsMax: 8, collectPassRowsMax: 8 }
+    const cluster = new SimCluster({ seed: 1, limits })
+    await cluster.start()
+    const keys = [...(await fill(cluster, 'a', 100, 10)).keys()]
+    await cluster.runFor(COLLECTED_MS)
+    const collect = vi.spyOn(cluster.node(1).state!, 'collect')
+    const db = cluster.client()
+    for (const key of keys.slice(0, 12)) {
+      // So many versions that the tombstone has to wait for a sync.
+      await cluster.run(() => Promise.all(KEYS.map((value) => db.put(key, value))).then(() => db.delete(key)))
+      await cluster.runFor(1_000)
+    }
+    await cluster.runFor(2 * COLLECTED_MS)
+    const visited = collect.mock.calls.flatMap<string>(([work]) => work.keys ?? 'all')
+    expect(new Set(visited)).toEqual(new Set(keys.slice(0, 12).map((key) => rawKey(key))))
+    expect(cluster.remains).toBeNull()
   })
 
   it.each([1, 2, 3, 4])('restores no deleted key when the power fails directly afterwards (seed %i)', async (seed) => {

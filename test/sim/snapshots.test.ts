@@ -113,7 +113,8 @@ describe('a node with an empty disk', () => {
       expect(cluster.violations).toEqual([])
     }
     const [few, many] = writesPerRange as [number, number]
-    expect(many).toBeLessThan(1.5 * few)
+    // Two snapshots that arrive at once may both bring a journal.
+    expect(many).toBeLessThan(2 * few)
   })
 
   it('keeps what has arrived of a range while that is split, and then split again', async () => {

@@ -1,5 +1,5 @@
 import fc from 'fast-check'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import type { Key, RangeId, StorageId, Version } from '../../src/base/ids.js'
 import { type LimitValues, limits } from '../../src/base/limits.js'
 import { silentLogger } from '../../src/base/ports.js'
@@ -163,9 +163,10 @@ describe('collection', () => {
   test(
     'a power cut at any time restores nothing that a read above the floor could see',
     () => {
+      const only = fc.record({ keys: fc.subarray([...'abc'] as Key[]) }, { requiredKeys: [] })
       const anyStep = fc.oneof(
         { weight: 6, arbitrary: fc.record({ kind: fc.constant('put' as const), key: fc.nat(2), gone: fc.boolean() }) },
-        { weight: 3, arbitrary: fc.record({ kind: fc.constant('collect' as const), back: fc.nat(6) }) },
+        { weight: 3, arbitrary: fc.record({ kind: fc.constant('collect' as const), back: fc.nat(6), only }) },
         { weight: 1, arbitrary: fc.record({ kind: fc.constant('sync' as const) }) },
         { weight: 2, arbitrary: fc.record({ kind: fc.constant('run' as const), steps: fc.nat(6) }) },
         { weight: 1, arbitrary: fc.record({ kind: fc.constant('crash' as const) }) },
@@ -188,7 +189,7 @@ describe('collection', () => {
             } else if (step.kind === 'collect') {
               floor = Math.max(floor, durable - step.back)
               const work = { storage, span: ALL, floor: v(floor), durable: v(durable) }
-              bench.store.collect(work, () => {})
+              bench.store.collect({ ...work, ...step.only }, () => {})
             } else if (step.kind === 'sync') {
               const covered = clock
               bench.store.sync(() => {
@@ -286,6 +287,17 @@ describe('collection', () => {
     expect(bench.records(4 as StorageId)).toHaveLength(750)
     bench.store.dropStorage(3 as StorageId)
     bench.steps.runAll()
+  })
+
+  test('dropped storage ids are deleted one after the other, without going over deleted keys again and again', () => {
+    const bench = new Bench(seededRandom(1), { stateReadRowsMax: 2 })
+    const storages = [3, 4] as StorageId[]
+    for (const into of storages) for (let i = 1; i <= 7; i++) bench.put(`k${i}`, 10 * into + i, 'x', into)
+    const range = vi.spyOn(bench.db, 'range')
+    for (const each of storages) bench.store.dropStorage(each)
+    bench.steps.runAll()
+    const starts = range.mock.calls.map(([{ gte }]) => gte.join())
+    expect(starts.map((start) => starts.indexOf(start))).toEqual([0, 1, 2, 3, 0, 5, 6, 7, 8, 5])
   })
 
   test('waits while LevelDB is busy with compactions', () => {

@@ -35,7 +35,7 @@ export class Leftovers {
     const held = this.#pieces()
     for (const [storage, spans] of this.#held) {
       const rest = held.get(storage)
-      const gone = rest === undefined ? [EVERYTHING] : spans.flatMap((each) => difference(each, rest))
+      const gone = rest === undefined ? [EVERYTHING] : lost(spans, rest)
       for (const span of gone) this.#state.dropStorage(storage, span)
     }
     this.#held = held
@@ -52,4 +52,10 @@ export class Leftovers {
     }
     return new Map([...pieces].map(([storage, spans]) => [storage, merged(spans)]))
   }
+}
+
+/** Ranges that move away can leave thousands of spans under one storage id, of which few change at a time. */
+function lost(before: readonly Span[], now: readonly Span[]): readonly Span[] {
+  const ends = new Map(now.map(({ start, end }) => [start, end]))
+  return before.flatMap((span) => (ends.get(span.start) === span.end ? [] : difference(span, now)))
 }

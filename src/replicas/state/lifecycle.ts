@@ -105,6 +105,7 @@ export class Lifecycle {
    * child ranges.
    */
   readonly #givingUp = new Set<Replica>()
+  #arrivals = 0
 
   constructor(parts: LifecycleParts) {
     this.#parts = parts
@@ -135,7 +136,7 @@ export class Lifecycle {
     this.#parts.writer.tombstone({ range, lowest: id }, () => {
       if (this.#parts.replicas.has(range) || this.lowestAllowed(range) !== id) return
       const replica = this.#parts.factory.empty(range, id)
-      this.#parts.replicas.set(range, replica)
+      this.#add(replica)
       this.#parts.logger.log('info', 'replica placed', { range, replica: id })
       this.#parts.touch(replica)
     })
@@ -161,7 +162,7 @@ export class Lifecycle {
     writer.checkpoints([{ range, checkpoint }], () => {
       if (replicas.has(range) || this.lowestAllowed(range) !== id) return
       const replica = factory.recovered(range, FRESH, checkpoint)
-      replicas.set(range, replica)
+      this.#add(replica)
       logger.log('info', 'voter created for a skipped split', { range, replica: id })
       touch(replica)
     })
@@ -176,7 +177,7 @@ export class Lifecycle {
     child.retention.inherit(parent.retention)
     const { generation } = parent.descriptor
     this.#parts.logger.log('info', 'split', { range: parent.range, child: range, generation })
-    this.#parts.replicas.set(range, child)
+    this.#add(child)
     // If a start replays the split, our log may already have entries of the child, and some may be damaged.
     this.#parts.onChild(child)
     this.#parts.stateSync.wantForChild()
@@ -329,6 +330,7 @@ export class Lifecycle {
     replica.install({ machine, storages, applied: { index, term } })
     // In the same step as the installation, as entries applied from now on build on it.
     if (replica.range === META_RANGE) this.#parts.index.replace(staged.indexRows)
+    this.#arrivals++
     this.#switches.set(replica, { checkpoint: replica.checkpoint(), done })
     this.#parts.touch(replica)
   }
@@ -391,6 +393,16 @@ export class Lifecycle {
   }
 
   // ---- what is needed ----
+
+  /** Counts new replicas and installed snapshots: nothing else makes replicas need more of the journals than before. */
+  get arrivals(): number {
+    return this.#arrivals
+  }
+
+  #add(replica: Replica): void {
+    this.#parts.replicas.set(replica.range, replica)
+    this.#arrivals++
+  }
 
   /** The replicas here, and those that a start would still find, as their tombstone is not durable yet. */
   get all(): readonly Replica[] {

@@ -1,12 +1,12 @@
-import type { Span } from '../../base/descriptor.js'
-import type { RangeId, StorageId, Version } from '../../base/ids.js'
+import type { RangeId, Version } from '../../base/ids.js'
 import { NO_VERSION } from '../../base/ids.js'
 import { LAST_VERSION } from '../../base/version.js'
 import type { Bookkeeping, Lineage } from '../../kv/types.js'
-import { isValid, overlaps } from '../../range/span.js'
+import { overlaps } from '../../range/span.js'
 import type { StateStore } from '../../storage/types.js'
 import type { Replica } from '../replica.js'
 import type { Lifecycle } from '../state/lifecycle.js'
+import { type SweepParts, type Swept, sweep } from './sweep.js'
 
 /**
  * A large range rests after each collection. Reading through a range takes about 9 us of the event loop per record, and
@@ -20,17 +20,26 @@ interface Done {
   readonly incarnation: number
   readonly floor: Version
   readonly restsUntilMs: number
+  readonly swept: Swept | null
 }
 
-interface Pass {
-  readonly storage: StorageId
-  readonly span: Span
+interface JournalPass {
+  readonly range: RangeId
+  readonly from: Version
+  readonly upTo: Version
 }
 
-interface CollectorParts {
-  readonly state: Pick<StateStore, 'collect' | 'collectJournal' | 'findJournals' | 'journals'>
+/** Somebody needs the journals of a range and of its ancestors, except up to `below`. */
+interface Need {
+  readonly range: RangeId
+  readonly lineage: Lineage | null
+  readonly below: Version
+}
+
+interface CollectorParts extends SweepParts {
+  readonly state: SweepParts['state'] & Pick<StateStore, 'collectJournal' | 'findJournals' | 'journals'>
   readonly replicas: ReadonlyMap<RangeId, Replica>
-  readonly lifecycle: Pick<Lifecycle, 'all' | 'isUnborn'>
+  readonly lifecycle: Pick<Lifecycle, 'all' | 'isUnborn' | 'arrivals'>
   /** Calls `done` after a complete state sync that starts after this call. */
   sync(done: () => void): void
   /** The bookkeeping of snapshots being sent or received: what they need must be kept, as for replicas here. */
@@ -53,12 +62,8 @@ export class Collector {
   readonly #done = new WeakMap<Replica, Done>()
   /** The same for each range's journal. */
   readonly #journalDone = new Map<RangeId, Version>()
-  /**
-   * Ranges whose records, and whose journals, were already collected in this round. Floors may rise faster than a round
-   * takes: without this the journals would never be reached (test: 'the journals are reached although the floors rise
-   * all the time').
-   */
-  readonly #hadTurn = { values: new Set<RangeId>(), journal: new Set<RangeId>() }
+  /** What the replicas need of the journals. That only gets less until another one arrives. */
+  #needed: { readonly arrivals: number; readonly upTo: ReadonlyMap<RangeId, Version> } | null = null
   /** Journals that the next round must go through again. */
   readonly #again = new Set<RangeId>()
   /** Replicas for which a pass had to leave some records until the next sync. */
@@ -70,37 +75,58 @@ export class Collector {
     this.#parts = parts
   }
 
-  /** Starts a round through all ranges, unless one is in progress. */
+  /**
+   * Starts a round through all ranges, unless one is in progress. Each has one turn in it, as floors may rise faster than
+   * a round takes (test: 'the journals are reached although the floors rise all the time').
+   */
   look(): void {
     if (this.#running) return
     this.#running = true
     for (const range of this.#again) this.#journalDone.delete(range)
     this.#again.clear()
-    this.#hadTurn.values.clear()
-    this.#hadTurn.journal.clear()
-    if (this.#hasFound) return this.#next()
+    const begin = () => this.#nextRecords([...this.#parts.replicas.values()].reverse())
+    if (this.#hasFound) return begin()
     this.#hasFound = true
-    this.#parts.state.findJournals(() => this.#next())
+    this.#parts.state.findJournals(begin)
   }
 
-  #next(): void {
-    for (const replica of this.#parts.replicas.values()) {
-      const durable = replica.durable
-      if (durable === null || !replica.hasState || this.#hadTurn.values.has(replica.range)) continue
-      const floor = this.#floorOf(durable)
-      const { incarnation } = replica
-      const done = this.#done.get(replica)
-      const isResting = done !== undefined && this.#parts.monotonicMs() < done.restsUntilMs
-      if (done?.incarnation === incarnation && (done.floor >= floor || isResting)) continue
-      this.#done.set(replica, { incarnation, floor, restsUntilMs: 0 })
-      this.#hadTurn.values.add(replica.range)
-      return this.#collect(replica, { floor, durable: durable.clock })
-    }
-    for (const [range, upTo] of this.#journals()) {
-      if ((this.#journalDone.get(range) ?? 0) >= upTo || this.#hadTurn.journal.has(range)) continue
+  #nextRecords(rest: Replica[]): void {
+    while (rest.length > 0) if (this.#maybeSweep(rest.pop()!, () => this.#nextRecords(rest))) return
+    this.#needed = null
+    const ranges = new Set([...this.#ofReplicas().keys(), ...this.#ofSnapshots().keys(), ...this.#parts.state.journals])
+    this.#nextJournal([...ranges].reverse())
+  }
+
+  #maybeSweep(replica: Replica, then: () => void): boolean {
+    const { durable, incarnation } = replica
+    if (durable === null || !replica.hasState) return false
+    const { monotonicMs } = this.#parts
+    const done = this.#doneOf(replica)
+    const doneUpTo = done?.floor ?? NO_VERSION
+    if (durable.collectionFloor <= doneUpTo || (done !== null && monotonicMs() < done.restsUntilMs)) return false
+    const floor = this.#floorOf(durable)
+    if (floor <= doneUpTo) return false
+    sweep(this.#parts, { replica, durable, floor, last: done?.swept ?? null }, ({ passes, isLeft, swept }) => {
+      if (isLeft) this.#left.add(replica)
+      this.#done.set(replica, { incarnation, floor, swept, restsUntilMs: monotonicMs() + passes * REST_MS_PER_PASS })
+      then()
+    })
+    return true
+  }
+
+  #doneOf(replica: Replica): Done | null {
+    const done = this.#done.get(replica)
+    return done?.incarnation === replica.incarnation ? done : null
+  }
+
+  #nextJournal(rest: RangeId[]): void {
+    const upToOf = this.#deletable()
+    while (rest.length > 0) {
+      const range = rest.pop()!
+      const upTo = upToOf(range)
+      if ((this.#journalDone.get(range) ?? 0) >= upTo) continue
       this.#journalDone.set(range, upTo)
-      this.#hadTurn.journal.add(range)
-      return this.#collectJournal(range, upTo)
+      return this.#collectJournal({ range, from: NO_VERSION, upTo }, () => this.#nextJournal(rest))
     }
     this.#running = false
     const left = [...this.#left]
@@ -118,71 +144,62 @@ export class Collector {
     return Math.min(collectionFloor, ...sent.map((each) => each.collectionFloor)) as Version
   }
 
-  #collect(replica: Replica, upTo: { floor: Version; durable: Version }): void {
-    const passes: Pass[] = replica.storages.map(({ storage, span }) => ({ storage, span }))
-    let restMs = 0
-    const next = (): void => {
-      const pass = passes.shift()
-      if (pass === undefined) {
-        this.#rest(replica, restMs)
-        return this.#next()
-      }
-      // The state was replaced meanwhile, and the old one is deleted as a whole.
-      if (!replica.storages.some(({ storage }) => storage === pass.storage)) return next()
-      restMs += REST_MS_PER_PASS
-      this.#parts.state.collect({ ...pass, ...upTo }, ({ next: from, isLeft }) => {
-        if (isLeft) this.#left.add(replica)
-        const rest = from === null ? null : { start: from, end: pass.span.end }
-        if (rest !== null && isValid(rest)) passes.unshift({ storage: pass.storage, span: rest })
-        next()
-      })
-    }
-    next()
-  }
-
-  #rest(replica: Replica, restMs: number): void {
-    const restsUntilMs = this.#parts.monotonicMs() + restMs
-    this.#done.set(replica, { ...this.#done.get(replica)!, restsUntilMs })
-  }
-
   /** `may` is checked again, as a replica that was created meanwhile may need records that were not reached yet. */
-  #collectJournal(range: RangeId, upTo: Version): void {
-    const may = () => (this.#journals().get(range) ?? 0) >= upTo
-    this.#parts.state.collectJournal({ range, upTo, may }, (deleted, more) => {
-      if (deleted > 0 && more && may()) return this.#collectJournal(range, upTo)
+  #collectJournal({ range, from, upTo }: JournalPass, then: () => void): void {
+    const may = () => this.#deletable()(range) >= upTo
+    this.#parts.state.collectJournal({ range, from, upTo, may }, (deleted, more, last = from) => {
+      if (deleted > 0 && more && may()) return this.#collectJournal({ range, from: last, upTo }, then)
       // The whole journal was deleted: if a replica of the range is created later, start again.
       if (more || upTo === LAST_VERSION) this.#again.add(range)
-      this.#next()
+      then()
     })
   }
 
-  /**
-   * Up to which version the journal of each range may be deleted. The range itself and the ranges split from it need
-   * records to rebuild their sessions. Replicas with the lowest floor come first, so each part of a lineage is handled
-   * once. A journal that nobody needs is deleted as a whole.
-   */
-  #journals(): ReadonlyMap<RangeId, Version> {
-    const { state, lifecycle, snapshots } = this.#parts
-    const upTo = new Map<RangeId, Version>()
-    const seen = new Set<Lineage>()
-    const replicas = lifecycle.all.map(({ range, durable, lineage }) => {
-      return { range, lineage, below: durable === null ? NO_VERSION : collectable(durable) }
-    })
-    const others = snapshots().map((each) => {
-      return { range: each.descriptor.range, lineage: each.lineage, below: collectable(each) }
-    })
-    for (const { range, lineage, below } of [...replicas, ...others].sort((a, b) => a.below - b.below)) {
-      if (!upTo.has(range)) upTo.set(range, below)
-      for (let piece = lineage; piece !== null && !seen.has(piece); piece = piece.before) {
-        seen.add(piece)
-        if (piece.to > below && !upTo.has(piece.range)) upTo.set(piece.range, below)
-      }
+  /** Up to which version the journal of a range may be deleted now. One that nobody needs is deleted as a whole. */
+  #deletable(): (range: RangeId) => Version {
+    const [ofReplicas, ofSnapshots] = [this.#ofReplicas(), this.#ofSnapshots()]
+    return (range) => {
+      const upTo = Math.min(ofReplicas.get(range) ?? LAST_VERSION, ofSnapshots.get(range) ?? LAST_VERSION) as Version
+      return upTo === LAST_VERSION && this.#parts.lifecycle.isUnborn(range) ? NO_VERSION : upTo
     }
-    for (const range of state.journals) {
-      if (!upTo.has(range)) upTo.set(range, lifecycle.isUnborn(range) ? NO_VERSION : LAST_VERSION)
-    }
-    return upTo
   }
+
+  #ofReplicas(): ReadonlyMap<RangeId, Version> {
+    const { lifecycle } = this.#parts
+    const { arrivals } = lifecycle
+    if (this.#needed?.arrivals !== arrivals)
+      this.#needed = { arrivals, upTo: lowestOf(lifecycle.all.flatMap((each) => this.#needsOf(each))) }
+    return this.#needed.upTo
+  }
+
+  /** To rebuild its sessions, and for its next sweep. */
+  #needsOf(replica: Replica): readonly Need[] {
+    const { range, durable, lineage } = replica
+    const own = { range, lineage, below: durable === null ? NO_VERSION : collectable(durable) }
+    const swept = this.#doneOf(replica)?.swept?.at
+    return swept === undefined ? [own] : [own, { range, lineage: swept.lineage, below: swept.collectionFloor }]
+  }
+
+  #ofSnapshots(): ReadonlyMap<RangeId, Version> {
+    const all = this.#parts.snapshots()
+    return lowestOf(
+      all.map((each) => ({ range: each.descriptor.range, lineage: each.lineage, below: collectable(each) })),
+    )
+  }
+}
+
+/** For each journal that is needed. The lowest come first, so each part of a lineage is handled once. */
+function lowestOf(needs: Need[]): ReadonlyMap<RangeId, Version> {
+  const upTo = new Map<RangeId, Version>()
+  const seen = new Set<Lineage>()
+  for (const { range, lineage, below } of needs.sort((a, b) => a.below - b.below)) {
+    if (!upTo.has(range)) upTo.set(range, below)
+    for (let piece = lineage; piece !== null && !seen.has(piece); piece = piece.before) {
+      seen.add(piece)
+      if (piece.to > below && !upTo.has(piece.range)) upTo.set(piece.range, below)
+    }
+  }
+  return upTo
 }
 
 /** The version up to which a range no longer needs its journal. */

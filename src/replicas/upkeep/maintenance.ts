@@ -74,6 +74,9 @@ const EVERY = {
   replay: 25,
 } as const
 
+/** Looking for garbage goes through all replicas. A node with n times as many as this looks only every nth time. */
+const RANGES_PER_COLLECTION = 1_000
+
 /**
  * Everything that a node does for its replicas besides serving clients: membership changes, snapshots, repairs,
  * collection, splits, draining.
@@ -91,6 +94,7 @@ export class Maintenance {
   readonly upkeep: Upkeep
   readonly #parts: MaintenanceParts
   #drain: Drain | null = null
+  #collectionsDue = 0
 
   constructor(parts: MaintenanceParts) {
     this.#parts = parts
@@ -188,13 +192,13 @@ export class Maintenance {
     const sync = (done: () => void) => stateSync.start(done)
     const snapshots = () => [...this.sender.needs, ...this.receiver.needs]
     this.upkeep = this.#jobs(
-      new Collector({ state, replicas, lifecycle, snapshots, sync, monotonicMs }),
+      new Collector({ limits, state, replicas, lifecycle, snapshots, sync, monotonicMs }),
       new Floors(parts),
     )
   }
 
   #jobs(collector: Collector, floors: Floors): Upkeep {
-    const { lifecycle, sender, receiver, repair, stateRepair, replacement, digests } = this
+    const { sender, receiver, repair, stateRepair, replacement, digests } = this
     const { now, replicas, room, codec, touch, logger, stateSync, rangeVersionKnownBy: knownBy } = this.#parts
     const versions = new RangeVersions({ replicas, known: codec.rangeVersion, knownBy, touch, logger })
     return new Upkeep([
@@ -206,7 +210,6 @@ export class Maintenance {
       { everyTicks: EVERY.room, isWaiting: () => room.isWaiting, run: () => room.look() },
       { everyTicks: EVERY.drain, isWaiting: () => this.#drain !== null, run: () => this.#lookDrain() },
       { everyTicks: EVERY.floors, run: () => floors.look() },
-      { everyTicks: EVERY.collection, run: () => lifecycle.look() },
       { everyTicks: EVERY.collection, run: () => this.#lookForCollection(collector) },
       { everyTicks: EVERY.digests, run: () => digests.look(now()) },
       { everyTicks: EVERY.sizes, run: () => this.splitter.look() },
@@ -220,6 +223,9 @@ export class Maintenance {
    * when they rise.
    */
   #lookForCollection(collector: Collector): void {
+    if (++this.#collectionsDue * RANGES_PER_COLLECTION < this.#parts.replicas.size) return
+    this.#collectionsDue = 0
+    this.lifecycle.look()
     if ([...this.#parts.replicas.values()].some(isBehindItsFloors)) this.#parts.stateSync.want()
     collector.look()
   }

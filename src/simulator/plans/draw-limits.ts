@@ -65,6 +65,7 @@ const smallReads: { readonly [Name in LimitName]?: readonly number[] } = {
   // With less, a busy database would delete one large record at a time, for longer than a run rests at its end.
   stateReadBytesMax: [16 * KiB, 64 * KiB],
   collectPassRowsMax: [8, 64],
+  collectPassKeysMax: [1, 4],
 }
 
 /** Likewise. */

@@ -15,6 +15,7 @@ export interface StoredRow {
 export interface CollectWork {
   readonly storage: StorageId
   readonly span: Span
+  readonly keys?: readonly Key[]
   readonly floor: Version
   readonly durable: Version
 }
@@ -42,9 +43,8 @@ export class CollectPass {
   readonly #limit: Version
   readonly #parts: PassParts
   bounds: Bounds
-  deleted = 0
-  /** A tombstone had to be left, because what it hides may come back. */
-  isLeft = false
+  /** Keys whose tombstone had to be left, because what it hides may come back. */
+  readonly left: Key[] = []
   #rows = 0
   #key: Key | null = null
   /** The newest version at or below the limit was reached. */
@@ -93,7 +93,6 @@ export class CollectPass {
     }
     this.#rows += found.length
     const finished = this.#goOn(found, last, ofKey, victims)
-    this.deleted += victims.length
     return { victims, finished }
   }
 
@@ -131,7 +130,7 @@ export class CollectPass {
     if (this.#tombstone !== null && this.#isInFrontOfDamage(this.#tombstone)) this.#tombstone = null
     const isSafe = this.#tombstone !== null && !this.#isCut && !this.#parts.isUnsynced(this.#key!)
     if (isSafe) victims.push(this.#tombstone!)
-    else this.isLeft ||= this.#tombstone !== null
+    else if (this.#tombstone !== null) this.left.push(this.#key!)
     this.#found = false
     this.#tombstone = null
     this.#isCut = false

@@ -1,7 +1,7 @@
 import type { Span } from '../../base/descriptor.js'
 import type { Key, RangeId, StorageId, Version } from '../../base/ids.js'
 import type { Limits } from '../../base/limits.js'
-import type { Collected, DbPut, JournalSpan, StateDb } from '../types.js'
+import type { Collected, DbPut, JournalSpan, StateDb, StateStore } from '../types.js'
 import { type Bounds, journalBounds, onlyKey, recordBounds } from './bounds.js'
 import { CollectPass, type CollectWork, isCut, type StoredRow } from './collect-pass.js'
 import type { DbReader } from './db-reader.js'
@@ -12,7 +12,7 @@ import { readRecord } from './read-record.js'
 import { UnsyncedDeletes } from './unsynced-deletes.js'
 
 /** Pause between pieces while a storage id is deleted, so that other work goes on. */
-const DROP_PAUSE_MS = 5
+const DROP_PAUSE_MS = 20
 
 interface Piece {
   readonly storage: StorageId
@@ -60,30 +60,40 @@ export class Collector {
   }
 
   collect(work: CollectWork, done: (collected: Collected) => void): void {
-    const { storage } = work
-    // As of now: the pass itself keeps track of its own deletes.
-    const pass = new CollectPass(work, {
+    const { storage, keys } = work
+    const parts = {
       limits: this.#limits,
+      // As of now: a pass itself keeps track of its own deletes.
       isUnsynced: this.#unsynced.picture(storage),
-      isDamaged: (bounds) => this.#gaps.hide(bounds),
-    })
-    const end = (next: Key | null) => done({ deleted: pass.deleted, next, isLeft: pass.isLeft })
-    const next = (): void => {
+      isDamaged: (bounds: Bounds) => this.#gaps.hide(bounds),
+    }
+    const spans = keys?.map((key) => ({ start: key, end: `${key}\0` as Key })) ?? [work.span]
+    const passes = spans.map((span) => new CollectPass({ ...work, span }, parts))
+    const victims: Uint8Array[] = []
+    let deleted = 0
+    const end = (next: Key | null) => done({ deleted, next, left: passes.flatMap(({ left }) => left) })
+    const next = (at: number): void => {
+      const pass = passes[at]
+      if (pass === undefined) return end(passes.at(-1)?.next ?? null)
       this.#read(pass.bounds, storedRow, (found) => {
         if (found === null) return end(null)
         const taken = pass.take(found)
-        const goOn = (): void => (taken.finished ? end(pass.next) : next())
-        if (taken.victims.length === 0) return goOn()
+        victims.push(...taken.victims)
+        const goOn = (): void => next(taken.finished ? at + 1 : at)
+        // Every delete holds up all reads, so single keys share one.
+        const mayWait = at + 1 < passes.length && victims.length < this.#limits.stateReadRowsMax
+        if (victims.length === 0 || mayWait) return goOn()
+        deleted += victims.length
         // Added both before and after the delete: a sync that begins in between may cover it or not.
-        const touched = { start: work.span.start, end: pass.end }
+        const touched = { start: spans[0]!.start, end: pass.end }
         this.#unsynced.add(storage, touched)
-        this.#deletions.remove(taken.victims, () => {
+        this.#deletions.remove(victims.splice(0), () => {
           this.#unsynced.add(storage, touched)
           goOn()
         })
       })
     }
-    this.#afterWritten(next)
+    this.#afterWritten(() => next(0))
   }
 
   /** Reports each range that has journal records, with one read per range. */
@@ -99,16 +109,18 @@ export class Collector {
     next(0)
   }
 
-  collectJournal(
-    { range, upTo, may }: { range: RangeId; upTo: Version; may: () => boolean },
-    done: (deleted: number, more: boolean) => void,
-  ): void {
-    const bounds = { gte: journalKey(range, 0), lt: journalKey(range, upTo + 1) }
+  collectJournal(...[{ range, from, upTo, may }, done]: Parameters<StateStore['collectJournal']>): void {
+    const bounds = { gte: journalKey(range, from ?? 0), lt: journalKey(range, upTo + 1) }
     this.#afterWritten(() =>
       this.#range(bounds, (found) => {
         if (found === null || found.length === 0) return done(0, false)
         const more = isCut(found, this.#limits)
-        this.#deletions.remove(keysOf(found), (deleted) => done(deleted ? found.length : 0, !deleted || more), may)
+        const last = timestampOfJournal(found.at(-1)!.key)
+        this.#deletions.remove(
+          keysOf(found),
+          (deleted) => (deleted ? done(found.length, more, last) : done(0, true)),
+          may,
+        )
       }),
     )
   }
@@ -132,24 +144,34 @@ export class Collector {
     this.#afterWritten(() => next(bounds))
   }
 
+  /** One piece at a time, however many ranges have left. */
   drop(piece: Piece): void {
     this.#dropping.push(piece)
-    if (this.#dropping.length === 1) this.#afterWritten(() => this.#dropNext())
+    if (this.#dropping.length === 1) this.#dropFrom(null)
   }
 
-  /** Deletes one piece after another. After an interruption it starts over, and skips what is already deleted. */
-  #dropNext(): void {
+  /**
+   * Goes on behind the last deleted key: LevelDB would step over all deleted ones again for each read from the start
+   * (null). Only such a read ends the piece, as there may have been late writes.
+   */
+  #dropFrom(from: Uint8Array | null): void {
     const [piece] = this.#dropping
-    if (piece === undefined || this.#closed) return
+    if (piece === undefined) return
     const { storage, span } = piece
-    const later = (): void => this.#deletions.later(DROP_PAUSE_MS, () => this.#afterWritten(() => this.#dropNext()))
-    this.#range(recordBounds(piece), (found) => {
-      if (found !== null && found.length > 0) return this.#deletions.remove(keysOf(found), later)
-      this.#dropping.shift()
-      if (found === null) return later()
+    const { gte, lt } = recordBounds(piece)
+    const take = (found: readonly DbPut[] | null): void => {
+      if (found !== null && found.length > 0) {
+        const next = isCut(found, this.#limits) ? onlyKey(found.at(-1)!.key).lt : null
+        const later = (): void => this.#deletions.later(DROP_PAUSE_MS, () => this.#dropFrom(next))
+        return this.#deletions.remove(keysOf(found), later)
+      }
+      if (from === null) this.#dropping.shift()
       // If only part of a storage id is dropped, the rest is still in use and may be what the damage concerns.
-      if (span.start === '' && span.end === null) this.#db.healed({ storage })
-      this.#afterWritten(() => this.#dropNext())
+      if (from === null && found !== null && span.start === '' && span.end === null) this.#db.healed({ storage })
+      this.#dropFrom(null)
+    }
+    this.#afterWritten(() => {
+      if (!this.#closed) this.#range({ gte: from ?? gte, lt }, take)
     })
   }
 

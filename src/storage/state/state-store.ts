@@ -372,13 +372,10 @@ class LevelStateStore implements StateStore {
     this.#collector.findJournals((range) => this.#damage.usesJournal(range), done)
   }
 
-  collectJournal(
-    work: { range: RangeId; upTo: Version; may: () => boolean },
-    done: (deleted: number, more: boolean) => void,
-  ): void {
-    this.#collector.collectJournal(work, (deleted, more) => {
+  collectJournal(...[work, done]: Parameters<StateStore['collectJournal']>): void {
+    this.#collector.collectJournal(work, (deleted, more, last) => {
       if (!more && work.upTo === LAST_VERSION) this.#damage.journals.delete(work.range)
-      done(deleted, more)
+      done(deleted, more, last)
     })
   }
 

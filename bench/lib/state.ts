@@ -1,0 +1,22 @@
+import type { StorageId } from '../../src/base/ids.js'
+import { limits } from '../../src/base/limits.js'
+import { silentLogger } from '../../src/base/ports.js'
+import { realClock } from '../../src/server/real-ports.js'
+import { openStateDb } from '../../src/storage/leveldb/open.js'
+import { openStateStore } from '../../src/storage/state/state-store.js'
+
+/** A new state store over LevelDB, without a node. */
+export async function openState(path: string) {
+  const { db } = await openStateDb(path, { disk: 'bench', marker: 0, suspect: false, nextStorage: 100 as StorageId })
+  const store = openStateStore({
+    db,
+    limits,
+    clock: realClock,
+    onDamage: ({ what }) => console.error(what),
+    logger: silentLogger,
+    fatal: (reason) => {
+      throw new Error(reason)
+    },
+  })
+  return { db, store }
+}
