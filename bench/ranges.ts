@@ -1,21 +1,31 @@
 // Three node processes whose data is cut into ever more ranges; callers in this process.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { runCommand } from '../jepsen-like-tests/command.js'
-import { ProcessCluster } from '../jepsen-like-tests/processes.js'
+import { eventually, ProcessCluster } from '../jepsen-like-tests/processes.js'
 import type { Holdfast } from '../src/client/index.js'
 import { KEY_COUNT, keyAt, measureLoad, VALUE } from './lib/load.js'
 import { anonymousBytes, processorSeconds } from './lib/memory.js'
 import { Page } from './lib/node-metrics.js'
 
 const AT_ONCE = 8
-const IDLE_SECONDS = 4
-const PROBES = 20
+const IDLE_SECONDS = 10
+/** A look costs a node a walk over its replicas. */
+const LOOK_EVERY_MS = 150
+const PROBES = 10
+const BARS = {
+  'busiest node when idle, % of a core': 5,
+  'largest node, MB': 700,
+  'kill -9: nine of ten leads elsewhere, ms': 1_000,
+  'kill -9: all leads elsewhere, ms': 3_000,
+  'kill -9: terms grow by at most': 1,
+}
 
 await runCommand(
   {
     name: 'bench -- ranges',
-    about: 'What ranges cost: splits, idle time, memory, puts, metrics and transfers, at 1, 100 and more ranges.',
-    settings: { ranges: { value: 1_000, min: 101, max: 10_000, about: 'ranges in the last column' } },
+    about:
+      'What ranges cost: splits, idle time, memory, puts, transfers and the death of a node, at 1, 100, 1,000 and more ranges.',
+    settings: { ranges: { value: 10_000, min: 2, max: 10_000, about: 'ranges in the last column' } },
     secondsMax: ({ ranges }) => 300 + ranges / 2,
   },
   async ({ ranges }, scope) => {
@@ -24,16 +34,19 @@ await runCommand(
     const db = await cluster.connect()
     scope.defer('the client', () => db.close())
     const rows: Record<string, Record<string, unknown>> = {}
-    const counts = [1, 100, ranges]
+    const counts = [...[1, 100, 1_000].filter((count) => count < ranges), ranges]
     for (const [at, count] of counts.entries()) {
       const figures = {
         ...(at > 0 && (await split(db, { from: counts[at - 1]!, to: count }))),
+        ...(await spreadLeads(db)),
         ...(await measure(cluster, db)),
+        ...(await killOne(cluster, db)),
       }
       for (const [name, figure] of Object.entries(figures)) rows[name] = { ...rows[name], [count]: figure }
     }
     console.table(rows)
-    return null
+    const missed = Object.entries(BARS).filter(([name, most]) => !(Number(rows[name]![ranges]) <= most))
+    return missed.map(([name, most]) => `${name}: ${rows[name]![ranges]}, expected at most ${most}`)
   },
 )
 
@@ -72,23 +85,63 @@ async function split(db: Holdfast, { from, to }: { from: number; to: number }) {
 async function measure({ nodes }: ProcessCluster, db: Holdfast) {
   const call = (n: number) => db.put(keyAt(n), VALUE)
   const [many, alone] = [await measureLoad({ callers: 64, call }, 2), await measureLoad({ callers: 1, call }, 2)]
+  // What the puts leave to be done.
+  await sleep(2_000)
   const before = nodes.map(({ pid }) => processorSeconds(pid))
   await sleep(1_000 * IDLE_SECONDS)
   const idleSeconds = Math.max(...nodes.map(({ pid }, at) => processorSeconds(pid) - before[at]!))
-  const [scrapes, transfers]: [number[], number[]] = [[], []]
-  const { id, leader, replicas } = (await db.cluster.ranges()).at(-1)!
-  const [home = replicas[0]!, away] = [leader ?? undefined, replicas.findLast((node) => node !== leader)!]
-  for (let probe = 0; probe < PROBES; probe++) {
-    await timed(scrapes, () => Page.of(nodes[0]!.httpAddress))
-    await timed(transfers, () => db.cluster.transfer({ range: id, to: probe % 2 === 0 ? away : home }))
-  }
+  const scrapes: number[] = []
+  for (let probe = 0; probe < PROBES; probe++) await timed(scrapes, () => Page.of(nodes[0]!.httpAddress))
   return {
-    'busiest node when idle, % of a core': Math.round((100 * idleSeconds) / IDLE_SECONDS),
+    'busiest node when idle, % of a core': Math.round((1_000 * idleSeconds) / IDLE_SECONDS) / 10,
     'largest node, MB': Math.round(Math.max(...nodes.map(({ pid }) => anonymousBytes(pid))) / 1e6),
     'put, one caller, p50 ms': alone.p50Ms,
     'put, one caller, p99 ms': alone.p99Ms,
     'puts per second, 64 callers': many.perSecond,
     '/metrics, p50 ms': median(scrapes),
-    'a transfer, p50 ms': median(transfers),
+  }
+}
+
+/** Nodes of one machine do not do that by themselves. */
+async function spreadLeads(db: Holdfast) {
+  const left = [...(await db.cluster.ranges())]
+  const transfers: number[] = []
+  const transferSome = async () => {
+    for (let range = left.pop(); range !== undefined; range = left.pop()) {
+      const move = { range: range.id, to: range.replicas[left.length % range.replicas.length]! }
+      if (move.to !== range.leader) await timed(transfers, () => db.cluster.transfer(move))
+    }
+  }
+  await Promise.all(Array.from({ length: 8 * AT_ONCE }, transferSome))
+  return transfers.length === 0 ? {} : { [`a transfer, ${8 * AT_ONCE} at once, p50 ms`]: median(transfers) }
+}
+
+async function killOne(cluster: ProcessCluster, db: Holdfast) {
+  const termsOf = async () =>
+    (await db.cluster.status()).ranges.map(({ states }) => Math.max(...states.map(({ term }) => term)))
+  const [terms, victim] = [await termsOf(), await cluster.busiest(db)]
+  const missing = async () => {
+    const pages = cluster.nodes.filter((node) => node !== victim).map(({ httpAddress }) => Page.of(httpAddress))
+    return (await Promise.all(pages)).reduce((left, page) => left - page.value('holdfast_leaders'), terms.length)
+  }
+  const leads = await missing()
+  const killedMs = performance.now()
+  await victim.end('SIGKILL')
+  let left = leads
+  const msUntil = async (most: number) => {
+    while (left > most) left = await sleep(LOOK_EVERY_MS).then(missing)
+    return Math.round(performance.now() - killedMs)
+  }
+  const [mostMs, allMs] = [await msUntil(leads / 10), await msUntil(0)]
+  const startedMs = performance.now()
+  victim.start()
+  await eventually('the start', 120_000, () => sleep(LOOK_EVERY_MS).then(async () => (await victim.isReady()) || null))
+  const readyMs = Math.round(performance.now() - startedMs)
+  return {
+    'kill -9: leads of the node': leads,
+    'kill -9: nine of ten leads elsewhere, ms': mostMs,
+    'kill -9: all leads elsewhere, ms': allMs,
+    'kill -9: terms grow by at most': Math.max(...(await termsOf()).map((term, at) => term - terms[at]!)),
+    'its start until it is ready, ms': readyMs,
   }
 }

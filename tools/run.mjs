@@ -59,6 +59,7 @@ const tasks = {
     about: 'the simulated cluster, one run per seed',
     program: 'test/sim/run.js',
     more: {
+      rest: { about: 'every order of messages and faults of a resting range', program: 'test/raft/rest/run.js' },
       entities: { about: 'entities under faults of hosts and nodes', program: 'test/sim/entities/run.js' },
       workflows: {
         about: 'random graphs against an oracle, and a consumer, under the same faults',

@@ -162,6 +162,9 @@ const defaults = {
   /** Ranges in one reply to a lookup of routes. */
   routesMax: 500,
 
+  /** Replicas that look for a leader at the same time, after a start or when a node is lost. */
+  wakingMax: 500,
+
   tickMs: 20,
   heartbeatTicks: 5,
   electionTicksMin: 25,

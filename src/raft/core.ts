@@ -22,6 +22,7 @@ import type {
   HardState,
   InitialState,
   Leadership,
+  Liveness,
   LogReader,
   Message,
   RaftConfig,
@@ -48,6 +49,10 @@ export class Core {
   clock: number
   /** Ticks since a leader was heard, a vote was granted, or the role changed. */
   waited = 0
+  /** Nothing is due, and ticks only advance the clock (see rest.ts). */
+  isResting = false
+  /** The boot of its present leader, if it has rested under it. */
+  restedUnder: BootId | null = null
   #patience: number
   /**
    * Until this tick a leader may hold a lease that this replica confirmed, so it grants only votes that are exempt (see
@@ -102,6 +107,10 @@ export class Core {
 
   get self(): ReplicaId {
     return this.config.replica
+  }
+
+  get liveness(): Liveness {
+    return this.#ports.liveness
   }
 
   get term(): Term {
@@ -218,8 +227,24 @@ export class Core {
     const { mayCampaign, mayAssist, campaignsLate } = this.fitness
     if (this.state.role !== 'follower' || campaignsLate || !(mayCampaign || mayAssist)) return
     if (!mayCampaign) this.assisted = candidate
+    this.isResting = false
     const rivals = Math.max(1, this.configuration.voters.length - 2)
     this.#patience = Math.min(this.#patience, this.waited + 1 + randomBelow(this.#ports.random, rivals))
+  }
+
+  /** Its timeout ends as soon as the others, who have heard the same heartbeats, are no longer bound. */
+  campaignSoon(): void {
+    this.#patience = this.waited + 1 + Math.max(0, this.#boundUntilTick - this.clock)
+  }
+
+  /** It is bound as if it had heard its leader at `tick`. */
+  bindFrom(tick: number): void {
+    this.#boundUntilTick = Math.max(this.#boundUntilTick, tick + this.config.electionTicksMin)
+  }
+
+  /** Promises nothing, so it does not wait for the disk, which may hang. */
+  wake(other: ReplicaId): void {
+    this.outbox.sendNow({ type: 'wake', ...this.envelope(other) })
   }
 
   moveToTerm(term: Term): void {
@@ -242,6 +267,11 @@ export class Core {
     assert(leader !== this.self, 'a replica follows itself', leader)
     if (this.state.role === 'leader') this.outbox.failReads(this.state.reads.abandon())
     if (term !== this.#term) this.moveToTerm(term)
+    else if (this.state.role === 'leader') {
+      for (const { replica, restRound } of this.state.peers.values()) if (restRound > 0) this.wake(replica)
+    }
+    this.isResting = false
+    this.restedUnder = null
     this.state = { role: 'follower', leader }
     this.assisted = null
     this.restartWait()
@@ -252,6 +282,7 @@ export class Core {
     assert(this.state.role !== 'leader', 'two leaders in one term', this.#term, leader, this.self)
     this.#boundUntilTick = this.clock + this.config.electionTicksMin
     if (this.waiting.size > 0) this.waiting.clear()
+    this.isResting = false
     this.assisted = null
     if (this.state.role === 'follower' && this.state.leader !== null) {
       assert(this.state.leader === leader, 'two leaders in one term', this.#term, this.state.leader, leader)

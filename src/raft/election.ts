@@ -4,11 +4,12 @@ import type { Core } from './core.js'
 import { becomeLeader } from './leader.js'
 import { heardWaiting, isFirstInLine, isLeaderless } from './leaderless.js'
 import { allVoters, isVoter, voteResult } from './quorum.js'
+import { ticksUntilReminder } from './rest.js'
 import type { Candidate, Leader, PreCandidate, RoleState } from './roles.js'
 import type { PreVote, PreVoteReply, TimeoutNow, Vote, VoteReply } from './types.js'
 
 export function ticksUntilImpatient(core: Core, state: NotLeading): number {
-  if (state.role === 'follower' && !core.isNew) return core.patienceLeft
+  if (state.role === 'follower' && !core.isNew) return Math.min(core.patienceLeft, ticksUntilReminder(core))
   const { heartbeatTicks } = core.config
   return Math.min(
     core.patienceLeft,
@@ -26,10 +27,11 @@ function firstAsk({ role }: NotLeading): number {
 
 /** Advances the clock of a replica that does not lead. */
 export function waitForLeader(core: Core, state: NotLeading, ticks: number): void {
+  if (state.role === 'follower' && ticks === ticksUntilReminder(core)) core.wake(state.leader!)
   core.waited += ticks
   if (core.isImpatient) {
     if (core.mayCampaign) becomePreCandidate(core)
-    else core.restartWait()
+    else wakeVoters(core)
     return
   }
   if (core.waited % core.config.heartbeatTicks !== firstAsk(state)) return
@@ -38,6 +40,12 @@ export function waitForLeader(core: Core, state: NotLeading, ticks: number): voi
     askForVotes(core, state)
     maybeCampaignAtOnce(core)
   }
+}
+
+/** It can't campaign, and those that could may rest under a leader that is gone. */
+function wakeVoters(core: Core): void {
+  for (const voter of allVoters(core.configuration)) if (voter !== core.self) core.wake(voter)
+  core.restartWait()
 }
 
 /** Skips the election timeout and the check for leases if it is certain that no lease exists (see leaderless.ts). */
@@ -82,6 +90,7 @@ export function becomeCandidate(core: Core, { transfer }: { transfer: boolean })
   )
   core.moveToTerm((core.term + 1) as Term)
   core.voteFor(core.self)
+  core.isResting = false
   const state: Candidate = { role: 'candidate', votes: new Map(), transfer }
   core.state = state
   core.restartWait()

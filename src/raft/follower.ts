@@ -1,6 +1,7 @@
 import { assert } from '../base/assert.js'
 import type { LogIndex, ReplicaId } from '../base/ids.js'
 import type { Core } from './core.js'
+import { maybeAcceptRest } from './rest.js'
 import type { Append, Entry, Heartbeat } from './types.js'
 
 /** An append from the leader of the current term (thesis 3.5, 3.6). */
@@ -28,6 +29,7 @@ export function onHeartbeat(core: Core, message: Heartbeat): void {
   const { lastIndex } = core.log
   if (message.commit > core.commit && message.commit <= lastIndex) core.commitTo(message.commit)
   core.learnAllPersisted(message.allPersisted)
+  maybeAcceptRest(core, message)
   answer(core, message.from, message.round)
 }
 
@@ -41,10 +43,10 @@ export function answerWithTerm(core: Core, { from, term }: Append | Heartbeat): 
 }
 
 function answer(core: Core, to: ReplicaId, round: number): void {
-  const { needsSnapshot } = core
+  const { needsSnapshot, isResting: rests } = core
   const { lastIndex } = core.log
   const { range, from, boot, term } = core.envelope(to)
-  core.send({ type: 'heartbeatReply', range, from, to, boot, term, round, lastIndex, needsSnapshot })
+  core.send({ type: 'heartbeatReply', range, from, to, boot, term, round, lastIndex, needsSnapshot, rests })
 }
 
 /** Committed entries are in every later leader's log (leader completeness), so they need no comparison. */

@@ -7,6 +7,7 @@ import { Progress } from './progress.js'
 import { allReplicas, isVoter, majorityValue } from './quorum.js'
 import { ReadRounds } from './reads.js'
 import { retryLost, sendAppends } from './replication.js'
+import { maybeOfferRest, mayLeaderRest, wakeLeader } from './rest.js'
 import type { Leader } from './roles.js'
 import { askToCampaign, maybeGiveUpTransfer, transferLead } from './transfer.js'
 import type { Configuration, EntryKind, HeartbeatReply } from './types.js'
@@ -29,6 +30,7 @@ export function becomeLeader(core: Core): void {
     preferred: [],
     hasDeferred: false,
     isDeferralOver: false,
+    offer: null,
   }
   core.state = leader
   followConfiguration(core, leader)
@@ -58,7 +60,11 @@ export function appendOwn(
  */
 function followConfiguration(core: Core, leader: Leader): void {
   const replicas = allReplicas(core.configuration)
-  for (const known of leader.peers.keys()) if (!replicas.has(known)) leader.peers.delete(known)
+  for (const { replica, restRound } of leader.peers.values()) {
+    if (replicas.has(replica)) continue
+    if (restRound > 0) core.wake(replica)
+    leader.peers.delete(replica)
+  }
   const next = (core.log.lastIndex + 1) as LogIndex
   for (const replica of replicas) {
     if (replica === core.self || leader.peers.has(replica)) continue
@@ -115,6 +121,8 @@ export function lead(core: Core, leader: Leader): void {
     core.becomeFollower({ term: core.term, leader: null })
     return
   }
+  core.isResting = mayLeaderRest(core, leader)
+  if (core.isResting) return
   leader.heartbeatDue = true
   sendDeferred(leader)
   askToCampaign(core, leader)
@@ -139,6 +147,7 @@ export function onHeartbeatReply(core: Core, leader: Leader, progress: Progress,
 
 /** Sends heartbeats, if they are due or reads wait for them, and appends. Called by takeReady. */
 export function flush(core: Core, leader: Leader): void {
+  if (core.isResting && !mayLeaderRest(core, leader)) wakeLeader(core, leader)
   const canRead = isReadyToServe(core)
   if (leader.heartbeatDue || (canRead && leader.reads.isWaiting)) broadcastHeartbeat(core, leader, canRead)
   if (leader.appendsDue) sendAppends(core, leader)
@@ -152,12 +161,13 @@ function broadcastHeartbeat(core: Core, leader: Leader, canRead: boolean): void 
   leader.heartbeatDue = false
   const { commit, allPersisted } = core
   const round = leader.reads.begin(canRead ? commit : null)
+  const rests = maybeOfferRest(core, leader, round)
   for (const progress of leader.peers.values()) {
     progress.heartbeatLeaves(round)
     // Beyond what it has acknowledged a follower may hold entries of another leader, which it must not commit.
     const known = Math.min(progress.match, commit) as LogIndex
     const { range, from, to, boot, term } = core.envelope(progress.replica)
-    core.outbox.sendNow({ type: 'heartbeat', range, from, to, boot, term, commit: known, allPersisted, round })
+    core.outbox.sendNow({ type: 'heartbeat', range, from, to, boot, term, commit: known, allPersisted, round, rests })
   }
   if (leader.reads.isOpen) confirmReads(core, leader)
 }

@@ -38,6 +38,8 @@ export class Progress {
   #streamFromTick = 0
   /** Highest read round that this replica has answered. */
   confirmedRound = 0
+  /** The round in which it agreed to rest; 0: it is awake. */
+  restRound = 0
   /** The leader's tick when this replica last answered. */
   heardTick: number
 
@@ -46,6 +48,10 @@ export class Progress {
     this.#next = next
     this.#config = config
     this.heardTick = tick
+  }
+
+  get boot(): BootId | null {
+    return this.#boot
   }
 
   get match(): LogIndex {

@@ -15,6 +15,7 @@ import {
   ticksUntilHeartbeat,
 } from './leader.js'
 import { commitsWhenPersisted, matchAdvanced } from './replication.js'
+import { mayRest, quietTicksOf, wakeFollower } from './rest.js'
 import { restore } from './restore.js'
 import { step } from './step.js'
 import { transferLead } from './transfer.js'
@@ -156,9 +157,35 @@ export class Raft {
     step(this.#core, message)
   }
 
+  get isResting(): boolean {
+    return this.#core.isResting
+  }
+
+  /** It rests, but may not any longer. Check this whenever its `Liveness` has changed, and call `wake`. */
+  get mustWake(): boolean {
+    return this.#core.isResting && !mayRest(this.#core)
+  }
+
+  /** Stops the election timer of a replica without a leader until `wake`. It still votes. False: it is not waiting. */
+  maybePark(): boolean {
+    const core = this.#core
+    if (core.leader !== null || core.state.role === 'candidate') return false
+    core.becomeFollower({ term: core.term, leader: null })
+    core.isResting = true
+    return true
+  }
+
+  /** There is at least one more round of heartbeats before the range rests. */
+  wake(): void {
+    const core = this.#core
+    if (core.state.role === 'leader') core.state.offer = null
+    else if (core.isResting) wakeFollower(core)
+  }
+
   /** Ticks until this replica has something to do, at least 1, if no message comes before. */
   get ticksUntilDue(): number {
     const core = this.#core
+    if (core.isResting) return Number.POSITIVE_INFINITY
     return core.state.role === 'leader' ? ticksUntilHeartbeat(core) : ticksUntilImpatient(core, core.state)
   }
 
@@ -170,6 +197,7 @@ export class Raft {
     const core = this.#core
     assert(ticks > 0 && ticks <= this.ticksUntilDue, 'ticks beyond the one that is due', ticks)
     core.clock += ticks
+    if (core.isResting) return
     if (core.state.role === 'leader') lead(core, core.state)
     else waitForLeader(core, core.state, ticks)
   }
@@ -271,6 +299,7 @@ export class Raft {
     if (isToStop && core.state.role !== 'follower') core.becomeFollower({ term: core.term, leader: null })
     else if (waitsAnew && core.state.role === 'follower') core.restartWait()
     if (fitness.mayCampaign) core.assisted = null
+    if (core.leader !== null && this.mustWake) this.wake()
   }
 
   /** The payload of an applied entry on disk is damaged: replicas that need it or an earlier one get a snapshot. */
@@ -414,8 +443,9 @@ export class Raft {
       allPersisted: core.allPersisted,
       configuration: core.configuration,
       isTransferring: this.isTransferring,
-      progress: peers.map(({ replica, match, next, state, forgotten, heardTick }) => {
-        return { replica, match, next, state, forgotten, quietTicks: core.clock - heardTick }
+      progress: peers.map((peer) => {
+        const { replica, match, next, state, forgotten } = peer
+        return { replica, match, next, state, forgotten, quietTicks: quietTicksOf(core, peer) }
       }),
     }
   }

@@ -43,6 +43,8 @@ export interface Leader {
   hasDeferred: boolean
   /** The next appends go to all peers. */
   isDeferralOver: boolean
+  /** Heartbeats from `round` on have offered rest, and told these indexes (see rest.ts). */
+  offer: { readonly round: number; readonly commit: LogIndex; readonly allPersisted: LogIndex } | null
 }
 
 export type RoleState = Follower | PreCandidate | Candidate | Leader

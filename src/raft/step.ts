@@ -4,7 +4,8 @@ import { onPreVote, onPreVoteReply, onTimeoutNow, onVote, onVoteReply, onWaiting
 import { answerWithTerm, onAppend, onHeartbeat } from './follower.js'
 import { onHeartbeatReply } from './leader.js'
 import { onAppendAccepted, onAppendRejected } from './replication.js'
-import type { AppendAccepted, AppendRejected, HeartbeatReply, Message } from './types.js'
+import { disturb } from './rest.js'
+import type { AppendAccepted, AppendRejected, HeartbeatReply, Message, Wake } from './types.js'
 
 /**
  * Entry point of all messages: drops those for other replicas and those to be ignored, updates the term, and calls the
@@ -12,11 +13,13 @@ import type { AppendAccepted, AppendRejected, HeartbeatReply, Message } from './
  */
 export function step(core: Core, message: Message): void {
   if (message.range !== core.config.range || message.to !== core.self || message.from === core.self) return
+  disturb(core, message)
+  if (message.type === 'wake') return
   take(core, message)
   if (message.type === 'preVote') onWaiting(core, message)
 }
 
-function take(core: Core, message: Message): void {
+function take(core: Core, message: Exclude<Message, Wake>): void {
   if (isDeaf(core, message)) return
   if (message.term > core.term && !isAboutNextTerm(message)) {
     const isFromLeader = message.type === 'append' || message.type === 'heartbeat'
@@ -41,7 +44,7 @@ function answerStale(core: Core, message: Message): void {
   else if (message.type === 'vote') core.send({ type: 'voteReply', ...envelope, granted: false })
 }
 
-function dispatch(core: Core, message: Message): void {
+function dispatch(core: Core, message: Exclude<Message, Wake>): void {
   switch (message.type) {
     case 'preVote':
       return onPreVote(core, message)
@@ -72,6 +75,7 @@ function onPeerReply(core: Core, message: AppendAccepted | AppendRejected | Hear
   if (progress === undefined) return
   if (progress.sawBoot(message.boot)) core.state.appendsDue = true
   if (!progress.forgotten) progress.heardTick = core.clock
+  progress.restRound = message.type === 'heartbeatReply' && message.rests ? message.round : 0
   if (message.type === 'appendAccepted') onAppendAccepted(core, core.state, progress, message)
   else if (message.type === 'appendRejected') onAppendRejected(core, core.state, progress, message)
   else onHeartbeatReply(core, core.state, progress, message)

@@ -108,6 +108,8 @@ export interface Heartbeat extends Envelope {
   readonly commit: LogIndex
   readonly allPersisted: LogIndex
   readonly round: number
+  /** The leader is idle: a follower that has its whole log may stop its timer (see rest.ts). */
+  readonly rests?: boolean
 }
 
 export interface HeartbeatReply extends Envelope {
@@ -117,11 +119,18 @@ export interface HeartbeatReply extends Envelope {
   readonly lastIndex: LogIndex
   /** The follower's state is missing or damaged. Its log may be intact, so it goes on acknowledging while a snapshot is sent. */
   readonly needsSnapshot: boolean
+  /** It has stopped its timer. */
+  readonly rests?: boolean
 }
 
 /** From the leader to the voter that is to take over, which has the whole log: campaign at once (thesis 3.10). */
 export interface TimeoutNow extends Envelope {
   readonly type: 'timeoutNow'
+}
+
+/** The sender is awake and misses a leader's heartbeats. Changes no term (see rest.ts). */
+export interface Wake extends Envelope {
+  readonly type: 'wake'
 }
 
 export type Message =
@@ -135,6 +144,7 @@ export type Message =
   | Heartbeat
   | HeartbeatReply
   | TimeoutNow
+  | Wake
 
 /**
  * Reads log entries that are no longer in the core's memory. Synchronous: reads are bounded and mostly served by the
@@ -299,9 +309,20 @@ export interface RaftStatus extends Leadership {
   }[]
 }
 
+/** What a node knows about the nodes of a range's other replicas. Two nodes are in contact while each hears the other. */
+export interface Liveness {
+  /** The boot of the replica's node; null: it is not in contact. */
+  bootOf(replica: ReplicaId): BootId | null
+  /** Ticks since the last beat that showed it in contact. */
+  quietTicks(replica: ReplicaId): number
+  /** Whether the node of `witness` is in contact, and says that it hears that of `replica`. */
+  hears(witness: ReplicaId, replica: ReplicaId): boolean
+}
+
 /** What the node provides to a replica. */
 export interface RaftPorts {
   readonly random: Random
+  readonly liveness: Liveness
   /** Shared by all replicas of the node. */
   readonly tails: Tails
   /**

@@ -27,8 +27,10 @@ export class DueTicks<T extends Due> {
 
   /** Call this after anything that may have made `item` due earlier. `now` is the current tick. */
   watch(item: T, now: number): void {
-    const at = Math.min(item.dueAt, now + TICKS_AHEAD - 1)
-    assert(at > now, 'due in the past', item.dueAt, now)
+    const { dueAt } = item
+    if (dueAt === Number.POSITIVE_INFINITY) return
+    const at = Math.min(dueAt, now + TICKS_AHEAD - 1)
+    assert(at > now, 'due in the past', dueAt, now)
     if (item.watchedAt > now && item.watchedAt <= at) return
     item.watchedAt = at
     this.#bucket(at).push(item)

@@ -14,6 +14,7 @@ import { configurationOf } from './configuration.js'
 import { AddressBook } from './index/address-book.js'
 import { Replica } from './replica.js'
 import type { ReplicaHost } from './replica-parts.js'
+import { type Contacts, RangeLiveness } from './rest/contacts.js'
 
 /** The nodes and ranges that a new cluster starts with. */
 export interface Birth {
@@ -40,6 +41,7 @@ interface FactoryParts {
   readonly boot: BootId
   readonly random: Random
   readonly log: NodeLog
+  readonly contacts: Contacts
 }
 
 /** Creates replicas: recovered from the log, from the cluster's bootstrap, by a split, or empty to receive a snapshot. */
@@ -190,6 +192,7 @@ export class ReplicaFactory {
       {
         random,
         tails: this.#tails,
+        liveness: new RangeLiveness(this.#parts.contacts, book),
         nextTimestamp: (above: Version) => replica?.timestampAbove(above) ?? maxVersion(nextVersion(above), host.now()),
         decodeConfiguration: (payload) => {
           const replicas = replicasIn(host.codec.decodeCommands(payload))

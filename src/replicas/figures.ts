@@ -7,6 +7,7 @@ import type { Replica } from './replica.js'
 /** The load and health of a node at one moment. */
 export interface StoreFigures {
   readonly replicas: number
+  readonly resting: number
   readonly leaders: number
   /** Ranges with a replica here whose leader this node does not know. */
   readonly leaderless: readonly RangeId[]
@@ -49,30 +50,43 @@ export function figuresOf(parts: {
   readonly state: Pick<StateStore, 'overlayBytes' | 'isFull'>
   readonly log: Pick<NodeLog, 'diskBytes' | 'isFull'>
 }): StoreFigures {
-  const all = [...parts.replicas]
-  const sum = (value: (replica: Replica) => number): number => all.reduce((total, each) => total + value(each), 0)
-  const lag = (value: (replica: Replica) => number): Lag => ({
-    sum: sum(value),
-    max: all.reduce((most, each) => Math.max(most, value(each)), 0),
-  })
   return {
-    replicas: all.length,
-    leaders: sum(({ leads }) => (leads ? 1 : 0)),
-    leaderless: all.filter(({ raft }) => raft.leader === null).map(({ range }) => range),
-    proposals: sum(({ proposals }) => proposals.count),
-    proposalBytes: sum(({ proposals }) => proposals.bytes),
-    reads: sum(({ reads }) => reads.waiting),
+    ...sumsOf(parts.replicas),
     coldReads: parts.coldReads,
     frames: parts.frames,
     snapshots: parts.snapshots,
     diskFull: parts.state.isFull || parts.log.isFull,
     overlayBytes: parts.state.overlayBytes,
     logBytes: parts.log.diskBytes,
-    uncommitted: lag(({ raft }) => raft.lastIndex - raft.commit),
-    unapplied: lag(({ raft, applied }) => raft.commit - applied),
     clockAheadMs: parts.clockAheadMs,
-    historyHeldMs: all.reduce((most, each) => Math.max(most, each.historyHeldMs), 0),
   }
+}
+
+/** In one pass: reaching a replica that has rested costs more than all that is done with it. */
+function sumsOf(replicas: Iterable<Replica>) {
+  const sums = { replicas: 0, resting: 0, leaders: 0, proposals: 0, proposalBytes: 0, reads: 0, historyHeldMs: 0 }
+  const [uncommitted, unapplied] = [
+    { sum: 0, max: 0 },
+    { sum: 0, max: 0 },
+  ]
+  const leaderless: RangeId[] = []
+  const add = (lag: typeof unapplied, entries: number) => {
+    lag.sum += entries
+    lag.max = Math.max(lag.max, entries)
+  }
+  for (const { range, raft, leads, applied, proposals, reads, historyHeldMs } of replicas) {
+    sums.replicas++
+    if (raft.isResting) sums.resting++
+    if (leads) sums.leaders++
+    if (raft.leader === null) leaderless.push(range)
+    sums.proposals += proposals.count
+    sums.proposalBytes += proposals.bytes
+    sums.reads += reads.waiting
+    sums.historyHeldMs = Math.max(sums.historyHeldMs, historyHeldMs)
+    add(uncommitted, raft.lastIndex - raft.commit)
+    add(unapplied, raft.commit - applied)
+  }
+  return { ...sums, uncommitted, unapplied, leaderless }
 }
 
 /** The status of a node, as `holdfast status` shows it. */

@@ -94,6 +94,9 @@ export class PeerMessages {
         return stateRepair.answered(message)
       case 'digest':
         return digests.received(message)
+      case 'beat':
+        // NodeWatch took it on arrival.
+        return
       case 'advance':
         return this.#advance(message)
       default:
@@ -131,5 +134,5 @@ export class PeerMessages {
 }
 
 function isAsking({ type }: Message): boolean {
-  return type === 'preVote' || type === 'vote' || type === 'append' || type === 'heartbeat'
+  return type === 'preVote' || type === 'vote' || type === 'wake' || type === 'append' || type === 'heartbeat'
 }

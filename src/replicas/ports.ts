@@ -30,6 +30,13 @@ export interface FullMessage {
   readonly type: 'full'
 }
 
+/** From each node to each other one, every heartbeat interval: it stands in for the heartbeats of resting ranges. */
+export interface BeatMessage {
+  readonly type: 'beat'
+  /** The nodes whose beats the sender gets. */
+  readonly hears: readonly NodeId[]
+}
+
 // ---- between replicas, besides Raft's: each names the range, the sender's and the receiver's replica ----
 
 interface BetweenReplicas {
@@ -204,6 +211,7 @@ export type PlacementMessage = AbsentMessage | RemovedMessage | PlaceMessage | V
 
 export type PeerMessage =
   | Message
+  | BeatMessage
   | ReportMessage
   | AllocateMessage
   | AllocatedMessage

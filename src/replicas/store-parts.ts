@@ -22,6 +22,8 @@ import type { ReplicaHost } from './replica-parts.js'
 import { failure } from './replies.js'
 import { reportsOf } from './reports.js'
 import { Requests } from './requests.js'
+import { NodeWatch } from './rest/node-watch.js'
+import { RecentReplicas } from './rest/recent-replicas.js'
 import { StateSync } from './state/state-sync.js'
 import type { StoreOptions } from './store-options.js'
 import { Ticker } from './ticker.js'
@@ -45,6 +47,7 @@ interface Loop {
 /** Creates the parts of a node's store and connects them, in the order of their dependencies. */
 export class StoreParts {
   readonly replicas = new Map<RangeId, Replica>()
+  readonly recent = new RecentReplicas(this.replicas)
   readonly index = new MetaIndex()
   readonly outbox = new Outbox()
   /** Replicas by the tick at which they have a timeout. */
@@ -64,6 +67,7 @@ export class StoreParts {
   readonly room: DiskRoom
   readonly transfers: Transfers
   readonly requests: Requests
+  readonly nodeWatch: NodeWatch
   readonly factory: ReplicaFactory
   readonly maintenance: Maintenance
   readonly peerMessages: PeerMessages
@@ -147,11 +151,21 @@ export class StoreParts {
       room,
       status: (id) => ({ kind: 'status', id, version: NO_VERSION, status: this.status() }),
     })
-    this.factory = new ReplicaFactory({ host: this.#host(), boot, random, log })
+    const host = this.#host()
+    this.nodeWatch = new NodeWatch({
+      ...host,
+      self: options.self.node,
+      replicas,
+      outbox,
+      others: () => nodes.others,
+      wake,
+    })
+    this.factory = new ReplicaFactory({ host, boot, random, log, contacts: this.nodeWatch.contacts })
     const { factory } = this
     this.maintenance = new Maintenance({
       ...options,
       replicas,
+      recent: this.recent,
       factory,
       writer,
       stateSync,
@@ -215,6 +229,7 @@ export class StoreParts {
   #isIdle(tick: number): boolean {
     return !(
       this.dueTicks.has(tick) ||
+      this.nodeWatch.isDue(tick) ||
       this.held.size > 0 ||
       this.duties.isDue(tick) ||
       this.ids.isWaiting ||

@@ -70,6 +70,7 @@ export class Store {
       for (const node of index.nodes) nodes.listed(node)
       this.#serving = true
       maintenance.opened(broken)
+      this.#parts.nodeWatch.waking.opened()
       ticker.start()
       this.#wake()
       done()
@@ -110,7 +111,10 @@ export class Store {
 
   receive(frame: PeerFrame): void {
     if (this.#stopped) return
-    this.#frames.push({ frame, monotonicMs: this.#options.clock.monotonicMs() })
+    const { nodeWatch, time } = this.#parts
+    const monotonicMs = this.#options.clock.monotonicMs()
+    if (!nodeWatch.received(frame) && time.isSure) return time.heard(frame.from, { wallMs: frame.wallMs, monotonicMs })
+    this.#frames.push({ frame, monotonicMs })
     if (frame.messages.every((message) => this.#canWait(message))) this.#wakeSoon()
     else this.#wake()
   }
@@ -123,7 +127,9 @@ export class Store {
 
   /** The transport has connected to a node. */
   peerUp(node: NodeId): void {
+    this.#parts.nodeWatch.contacts.connected(node)
     for (const replica of this.#parts.replicas.values()) {
+      if (replica.raft.isResting) continue
       for (const peer of replica.descriptor.replicas) {
         if (peer.node === node && replica.raft.maybeGreet(peer.replica)) this.#touch(replica)
       }
@@ -133,8 +139,11 @@ export class Store {
   /** The transport has lost its connection to a node. */
   peerDown(node: NodeId): void {
     this.#parts.nodes.lost(node)
+    this.#parts.nodeWatch.disconnected(node)
     this.#parts.maintenance.sender.peerDown(node)
     for (const replica of this.#parts.replicas.values()) {
+      // At rest nothing was under way.
+      if (replica.raft.isResting) continue
       for (const peer of replica.descriptor.replicas) if (peer.node === node) replica.raft.unreachable(peer.replica)
     }
   }
@@ -252,6 +261,7 @@ export class Store {
     this.#takeFrames()
     this.#takeRequests()
     if (this.#parts.ticker.take()) this.#tick(this.#parts.ticker.now)
+    this.#parts.nodeWatch.turn()
     const active = this.#active
     this.#active = new Set()
     for (const replica of active) if (!this.#isHere(replica)) active.delete(replica)
@@ -275,7 +285,11 @@ export class Store {
     if (!replica.reads.hasArrived) return
     const refused = replica.reads.begin(
       (context) => replica.raft.readIndex(context),
-      () => replica.leaseIndex(),
+      () => {
+        // Heartbeats renew the lease for as long as it is used.
+        replica.raft.wake()
+        return replica.leaseIndex()
+      },
     )
     this.#parts.requests.refuseReads(refused, replica)
   }
@@ -287,6 +301,7 @@ export class Store {
     this.#parts.versionReads.turned(replica)
     this.#parts.watches.turned(replica)
     if (replica.proposals.waiting > 0 && replica.raft.canPropose()) this.#touch(replica)
+    this.#parts.recent.add(replica)
     if (replica.isHeld) this.#parts.held.add(replica)
     this.#parts.dueTicks.watch(replica, this.#parts.ticker.now)
   }
@@ -339,8 +354,10 @@ export class Store {
     const { dueTicks, held, maintenance, duties, ids, versionReads, watches, transfers } = this.#parts
     for (const replica of [...dueTicks.take(now), ...held]) this.#active.add(replica)
     held.clear()
+    this.#parts.recent.tick(now)
+    this.#parts.nodeWatch.tick(now)
     maintenance.upkeep.run(now)
-    if (duties.isDue(now)) duties.report(now)
+    if (duties.isDue(now)) duties.report(now, this.#parts.recent.values())
     ids.tick(this.#options.clock.monotonicMs())
     versionReads.tick()
     if (watches.isDue(now)) watches.tick(now)

@@ -10,7 +10,7 @@ export interface Watched {
   readonly open: OpenNode | null
   readonly clients: ClientServer | null
   readonly peerServer: PeerServer | null
-  ready(): Readiness
+  ready(figures: StoreFigures): Readiness
 }
 
 /** Gauges that are computed when metrics are requested; 0 until the node is open. */
@@ -44,8 +44,9 @@ export function nodeGauges(watched: Watched): Readonly<Record<string, SampledGau
     },
   })
   return {
-    ready: { help: '1: /readyz says yes', sample: () => (watched.ready().ready ? 1 : 0) },
+    ready: store('1: /readyz says yes', (now) => (watched.ready(now).ready ? 1 : 0)),
     replicas: store('Replicas on this node', ({ replicas }) => replicas),
+    replicas_resting: store('Replicas that are idle, and need no heartbeats', ({ resting }) => resting),
     leaders: store('Ranges that this node leads', ({ leaders }) => leaders),
     ranges_without_leader: store('Ranges here whose leader is not known', ({ leaderless }) => leaderless.length),
     queue_proposals: store('Writes waiting or on their way through the log', ({ proposals }) => proposals),

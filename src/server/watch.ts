@@ -42,8 +42,7 @@ export class Watch implements HttpPages {
     return open === null || this.#loop.runs(() => open.store.submit([], nobody))
   }
 
-  ready(): Readiness {
-    const figures = this.open?.store.figures() ?? null
+  ready(figures = this.open?.store.figures() ?? null): Readiness {
     return readinessOf({ phase: this.phase, isMember: this.#isMember(), figures })
   }
 

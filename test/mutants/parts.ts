@@ -25,6 +25,7 @@ export const scenarios: readonly Suite[] = [
   { file: 'test/sim/one-node' },
   { file: 'test/sim/replacement' },
   { file: 'test/sim/splits' },
+  { file: 'test/sim/rest' },
   { file: 'test/sim/unknown-outcome' },
   { file: 'test/sim/weak-reads' },
   { file: 'test/sim/young-child' },
@@ -44,6 +45,7 @@ export const properties: readonly Suite[] = [
 
 /** Tests that try every possible position, for instance of a damaged byte. */
 export const exhaustive: readonly Suite[] = [
+  { file: 'test/raft/rest/rest' },
   {
     file: 'test/storage/log-damage',
     tests: [

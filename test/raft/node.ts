@@ -7,6 +7,7 @@ import type {
   Configuration,
   Entry,
   InitialState,
+  Liveness,
   Message,
   RaftConfig,
   Ready,
@@ -69,6 +70,8 @@ export class Node {
   /** null: crashed. */
   raft: Raft | null = null
   boot = 0
+  /** Without contacts a range of several replicas never rests. */
+  liveness: Liveness = { bootOf: () => null, quietTicks: () => 0, hears: () => false }
 
   /** Without `birth` the replica waits for a snapshot. */
   constructor(
@@ -106,6 +109,7 @@ export class Node {
       random: { next: () => (isGrowing ? 0.999 : this.#random.next()) },
       nextTimestamp: (above: Version) => (above + 1) as Version,
       decodeConfiguration,
+      liveness: this.liveness,
       tails: new Tails({ ...limits, tailBytesMax: this.#tailBytesMax }),
     })
     isGrowing = false

@@ -26,6 +26,7 @@ function showMessage(message: Message): string {
         : `${head} at ${message.rejectedIndex} hint ${message.hintIndex}/${message.hintTerm}`
     case 'heartbeat':
       return `${head} round ${message.round} commit ${message.commit}`
+    case 'wake':
     case 'timeoutNow':
       return head
     case 'heartbeatReply':

@@ -77,7 +77,7 @@ describe('an index that could not be read at a start', () => {
       replicas: new Map(replicas.map((each) => [each.descriptor.range, each as unknown as Replica])),
     })
     for (let tick = 1; tick <= 10; tick++) {
-      duties.report(tick)
+      duties.report(tick, replicas as unknown as Replica[])
       settle.at(-1)!()
     }
     // First all initial ranges and nodes, then the node that was reported meanwhile.

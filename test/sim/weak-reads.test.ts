@@ -25,6 +25,9 @@ class Scene {
     await scene.cluster.start()
     await scene.put('before')
     await scene.cluster.runFor(500)
+    // A resting leader has no lease.
+    await scene.read(scene.leader, { kind: 'leaderLease' })
+    await scene.cluster.runFor(10)
     return scene
   }
 
@@ -130,6 +133,7 @@ describe('a read under the leader lease', () => {
     const scene = await Scene.open(16)
     const { leader: old, cluster } = scene
     const { raft } = cluster.node(old).store!.replica(DATA)!
+    expect(await scene.read(old, LEASE)).toBe('before')
     expect(await cluster.runWhile(() => raft.readRounds.last === raft.readRounds.confirmed, 1_000)).toBe(true)
     cluster.pause(old)
     // Enough time for the answers, but not for later events.

@@ -58,10 +58,10 @@ export class MetaDuties {
   }
 
   /** Reports to the meta range's leader the descriptors and the node that the index lacks, as far as this node knows. */
-  report(tick: number): void {
+  report(tick: number, replicas: Iterable<Replica>): void {
     this.#reportAtTick = tick + REPORT_EVERY_TICKS
-    const { index, limits, replicas } = this.#parts
-    const unknown = [...replicas.values()].filter(({ leads, descriptor }) => leads && !index.has(descriptor))
+    const { index, limits } = this.#parts
+    const unknown = [...replicas].filter(({ leads, descriptor }) => leads && !index.has(descriptor))
     const descriptors = fitting(
       unknown.map(({ descriptor }) => descriptor),
       limits,

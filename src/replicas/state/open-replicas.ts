@@ -32,6 +32,9 @@ interface OpenParts {
 const FORGOT =
   'the log may have lost votes or acknowledgements of a replica, so it is not started: its range replaces it'
 
+/** Each holds an iterator of LevelDB, with its buffers. */
+const RESTORES_AT_ONCE = 64
+
 interface Found {
   readonly recovered: Omit<RecoveredRange, 'checkpoint'>
   readonly checkpoint: Checkpoint
@@ -114,6 +117,7 @@ function restoreAll(
   const broken: Replica[] = []
   let open = found.size
   if (open === 0) return done({ replicas, broken })
+  const waiting: (() => void)[] = []
   for (const [range, { recovered, checkpoint }] of found) {
     const replica = parts.factory.recovered(range, recovered, checkpoint)
     replicas.push(replica)
@@ -122,11 +126,23 @@ function restoreAll(
     if (!replica.hasState && wasPlaced) logLostState(parts.logger, replica, { what, isMendable: replica.isMendable })
     else if (isHit(parts.stateVerdict, checkpoint)) logDamagedState(parts.logger, replica, what)
     const lacksOutcomes = replica.hasState && isJournalHit(parts.stateVerdict, checkpoint)
-    restore(parts, replica, (whole) => {
-      if (!whole || lacksOutcomes) broken.push(replica)
-      if (--open === 0) done({ replicas, broken })
-    })
+    waiting.push(() =>
+      restore(parts, replica, (whole) => {
+        if (!whole || lacksOutcomes) broken.push(replica)
+        if (--open === 0) done({ replicas, broken })
+        else goOn()
+      }),
+    )
   }
+  let isLooping = false
+  const goOn = (): void => {
+    // A replica without a journal is restored at once.
+    if (isLooping) return
+    isLooping = true
+    while (waiting.length > 0 && open - waiting.length < RESTORES_AT_ONCE) waiting.shift()!()
+    isLooping = false
+  }
+  goOn()
 }
 
 function bornCheckpoints(parts: OpenParts): { range: RangeId; checkpoint: Checkpoint }[] {

@@ -141,7 +141,7 @@ export class StateSync {
   }
 
   #pictures(): readonly Picture[] {
-    const replicas = [...this.#replicas.values()].filter(({ isCheckpointable }) => isCheckpointable)
+    const replicas = [...this.#replicas.values()].filter((each) => !isSettled(each) && each.isCheckpointable)
     const ranges = replicas.map((replica) => ({ ...replica.truncatable, pinned: this.#pinned(replica) }))
     const isLetGo = this.#buggify('log cut early')
     const { logKeptForSlowBytes, logKeptForSnapshotsBytes: forSnapshots } = this.#limits
@@ -175,4 +175,9 @@ export class StateSync {
     }
     done()
   }
+}
+
+/** Its log is empty, and its checkpoint says so: true of most ranges at rest. */
+function isSettled(replica: Replica): boolean {
+  return !replica.needsCheckpoint(replica.truncated) && replica.truncated === replica.raft.lastIndex
 }

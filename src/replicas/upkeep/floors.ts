@@ -1,4 +1,4 @@
-import type { RangeId, Version } from '../../base/ids.js'
+import type { Version } from '../../base/ids.js'
 import { NO_VERSION } from '../../base/ids.js'
 import type { LimitName, Limits } from '../../base/limits.js'
 import type { Command } from '../../kv/types.js'
@@ -12,7 +12,7 @@ const KEPT_OF_TOO_MANY = 0.75
 type Kind = 'sessionFloor' | 'collectionFloor'
 
 export interface FloorParts {
-  readonly replicas: ReadonlyMap<RangeId, Replica>
+  readonly replicas: { values(): Iterable<Replica> }
   readonly limits: Limits
   touch(replica: Replica): void
   readonly room: Pick<DiskRoom, 'isFullHere'>

@@ -12,6 +12,7 @@ import { SkippedSplits } from '../membership/skipped-splits.js'
 import type { PeerMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
 import type { EntryCodec } from '../replica-parts.js'
+import type { RecentReplicas } from '../rest/recent-replicas.js'
 import { SnapshotReceiver } from '../snapshots/receiver.js'
 import { SnapshotSender } from '../snapshots/sender.js'
 import { Lifecycle } from '../state/lifecycle.js'
@@ -31,6 +32,7 @@ import { StateRepair } from './state-repair.js'
 
 export interface MaintenanceParts {
   readonly replicas: Map<RangeId, Replica>
+  readonly recent: RecentReplicas
   readonly factory: ReplicaFactory
   readonly log: NodeLog
   readonly state: StateStore
@@ -193,14 +195,14 @@ export class Maintenance {
     const snapshots = () => [...this.sender.needs, ...this.receiver.needs]
     this.upkeep = this.#jobs(
       new Collector({ limits, state, replicas, lifecycle, snapshots, sync, monotonicMs }),
-      new Floors(parts),
+      new Floors({ ...parts, replicas: parts.recent }),
     )
   }
 
   #jobs(collector: Collector, floors: Floors): Upkeep {
     const { sender, receiver, repair, stateRepair, replacement, digests } = this
-    const { now, replicas, room, codec, touch, logger, stateSync, rangeVersionKnownBy: knownBy } = this.#parts
-    const versions = new RangeVersions({ replicas, known: codec.rangeVersion, knownBy, touch, logger })
+    const { now, recent, room, codec, touch, logger, stateSync, rangeVersionKnownBy: knownBy } = this.#parts
+    const versions = new RangeVersions({ replicas: recent, known: codec.rangeVersion, knownBy, touch, logger })
     return new Upkeep([
       { everyTicks: EVERY.snapshots, isWaiting: () => sender.isWaiting, run: () => sender.look() },
       { everyTicks: EVERY.snapshots, isWaiting: () => receiver.isWaiting, run: () => receiver.look() },

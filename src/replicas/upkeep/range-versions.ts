@@ -1,4 +1,4 @@
-import type { NodeId, RangeId } from '../../base/ids.js'
+import type { NodeId } from '../../base/ids.js'
 import { NO_VERSION } from '../../base/ids.js'
 import type { Logger } from '../../base/ports.js'
 import type { Replica } from '../replica.js'
@@ -6,7 +6,7 @@ import type { Replica } from '../replica.js'
 const COMMAND_BYTES = 64
 
 export interface RangeVersionParts {
-  readonly replicas: ReadonlyMap<RangeId, Replica>
+  readonly replicas: { values(): Iterable<Replica> }
   /** The newest range version that this program supports. */
   readonly known: number
   /**

@@ -109,6 +109,7 @@ export function drawLimits(random: SeededRandom): Partial<LimitValues> {
     ...repairs,
     ...drawFrom(smallMemories, random.fork('memories')),
     ...drawFrom({ promptDeferralsMax: [0, 1] }, random.fork('deferrals')),
+    ...drawFrom({ wakingMax: [4] }, random.fork('rest')),
   }
 }
 

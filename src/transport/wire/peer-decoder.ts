@@ -1,11 +1,12 @@
 import type { Descriptor, NodeInfo } from '../../base/descriptor.js'
-import type { BootId, LogIndex, RangeId, ReplicaId, Term } from '../../base/ids.js'
+import type { BootId, LogIndex, NodeId, RangeId, ReplicaId, Term } from '../../base/ids.js'
 import { idOf, readDescriptor, readNode, readNumbers } from '../../protocol/wire/descriptors.js'
 import { Reader, WireError } from '../../protocol/wire/reader.js'
 import type { Append, Entry, Message } from '../../raft/types.js'
 import type {
   AllocatedMessage,
   AllocateMessage,
+  BeatMessage,
   FullMessage,
   PeerMessage,
   PlaceMessage,
@@ -19,6 +20,7 @@ import {
   APPEND,
   APPEND_ACCEPTED,
   APPEND_REJECTED,
+  BEAT,
   FRAME,
   HEARTBEAT,
   HEARTBEAT_REPLY,
@@ -99,21 +101,22 @@ function frequentMessage(body: Body, { range, from, to, boot, term }: Envelope):
     return { type, range, from, to, boot, term, matchIndex }
   }
   if (body.type === 'heartbeat') {
-    const { type, commit, allPersisted, round } = body
-    return { type, range, from, to, boot, term, commit, allPersisted, round }
+    const { type, commit, allPersisted, round, rests = false } = body
+    return { type, range, from, to, boot, term, commit, allPersisted, round, rests }
   }
   if (body.type === 'heartbeatReply') {
-    const { type, round, lastIndex, needsSnapshot } = body
-    return { type, range, from, to, boot, term, round, lastIndex, needsSnapshot }
+    const { type, round, lastIndex, needsSnapshot, rests = false } = body
+    return { type, range, from, to, boot, term, round, lastIndex, needsSnapshot, rests }
   }
   return null
 }
 
-type NodesMessage = ReportMessage | AllocateMessage | AllocatedMessage | FullMessage | PlaceMessage
+type NodesMessage = BeatMessage | ReportMessage | AllocateMessage | AllocatedMessage | FullMessage | PlaceMessage
 type AboutBody = Exclude<PlacementBody, PlaceMessage>
 type PlainBetween = Exclude<ReplicaBody, { type: 'snapshotOffer' }>
 
 const nodesTypes: readonly string[] = [
+  'beat',
   'report',
   'allocate',
   'allocated',
@@ -140,7 +143,7 @@ const isBetween = (body: Body): body is PlainBetween => betweenTypes.includes(bo
 type Without<Kind, Fields extends string> = Kind extends Message ? Omit<Kind, Fields> : never
 type RaftBody = Without<Message, keyof Envelope>
 /** A message without its envelope. */
-type Body = RaftBody | ReplicaBody | PlacementBody | ReportMessage | AllocateMessage | AllocatedMessage | FullMessage
+type Body = RaftBody | ReplicaBody | PlacementBody | NodesMessage
 
 function readBody(reader: Reader, tag: number): Body | null {
   switch (tag) {
@@ -162,18 +165,40 @@ function readBody(reader: Reader, tag: number): Body | null {
       }
     }
     case MESSAGE.heartbeat: {
-      const fields = [HEARTBEAT.commit, HEARTBEAT.allPersisted, HEARTBEAT.round]
-      const [commit, allPersisted, round = 0] = readNumbers(reader, fields)
-      return { type: 'heartbeat', commit: commit as LogIndex, allPersisted: allPersisted as LogIndex, round }
+      const fields = [HEARTBEAT.commit, HEARTBEAT.allPersisted, HEARTBEAT.round, HEARTBEAT.rests]
+      const [commit, allPersisted, round = 0, rests] = readNumbers(reader, fields)
+      return {
+        type: 'heartbeat',
+        commit: commit as LogIndex,
+        allPersisted: allPersisted as LogIndex,
+        round,
+        rests: rests !== 0,
+      }
     }
     case MESSAGE.heartbeatReply: {
-      const fields = [HEARTBEAT_REPLY.round, HEARTBEAT_REPLY.lastIndex, HEARTBEAT_REPLY.needsSnapshot]
-      const [round = 0, lastIndex, needs] = readNumbers(reader, fields)
-      return { type: 'heartbeatReply', round, lastIndex: lastIndex as LogIndex, needsSnapshot: needs !== 0 }
+      const fields = [
+        HEARTBEAT_REPLY.round,
+        HEARTBEAT_REPLY.lastIndex,
+        HEARTBEAT_REPLY.needsSnapshot,
+        HEARTBEAT_REPLY.rests,
+      ]
+      const [round = 0, lastIndex, needs, rests] = readNumbers(reader, fields)
+      return {
+        type: 'heartbeatReply',
+        round,
+        lastIndex: lastIndex as LogIndex,
+        needsSnapshot: needs !== 0,
+        rests: rests !== 0,
+      }
     }
     case MESSAGE.timeoutNow:
       readNumbers(reader, [])
       return { type: 'timeoutNow' }
+    case MESSAGE.wake:
+      readNumbers(reader, [])
+      return { type: 'wake' }
+    case MESSAGE.beat:
+      return readBeat(reader)
     case MESSAGE.preVote:
       return { type: 'preVote', ...readPlace(readNumbers(reader, [VOTE.lastIndex, VOTE.lastTerm])) }
     case MESSAGE.vote: {
@@ -236,6 +261,17 @@ function readAppend(reader: Reader): Body {
     commit: commit as LogIndex,
     allPersisted: allPersisted as LogIndex,
   } satisfies Omit<Append, keyof Envelope>
+}
+
+function readBeat(reader: Reader): BeatMessage {
+  const outer = reader.enter()
+  const hears: NodeId[] = []
+  for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
+    if (tag === BEAT.hears) hears.push(idOf(reader.uint(), 'node id'))
+    else reader.skip()
+  }
+  reader.leave(outer)
+  return { type: 'beat', hears }
 }
 
 function readReport(reader: Reader): ReportMessage {

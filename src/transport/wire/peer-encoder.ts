@@ -10,6 +10,7 @@ import {
   APPEND,
   APPEND_ACCEPTED,
   APPEND_REJECTED,
+  BEAT,
   FRAME,
   HEARTBEAT,
   HEARTBEAT_REPLY,
@@ -47,6 +48,11 @@ function writeMessage(writer: Writer, message: PeerMessage): void {
       writer.open(MESSAGE.report)
       for (const descriptor of message.descriptors) writeDescriptor(writer, REPORT.descriptors, descriptor)
       for (const node of message.nodes) writeNode(writer, REPORT.nodes, node)
+      writer.close()
+      break
+    case 'beat':
+      writer.open(MESSAGE.beat)
+      for (const node of message.hears) writer.uint(BEAT.hears, node)
       writer.close()
       break
     case 'allocate':
@@ -123,15 +129,18 @@ function writeKind(writer: Writer, message: Message): void {
       writer.uint(HEARTBEAT.commit, message.commit)
       writer.uint(HEARTBEAT.allPersisted, message.allPersisted)
       writer.uint(HEARTBEAT.round, message.round)
+      writer.flag(HEARTBEAT.rests, message.rests === true)
       break
     case 'heartbeatReply':
       writer.open(MESSAGE.heartbeatReply)
       writer.uint(HEARTBEAT_REPLY.round, message.round)
       writer.uint(HEARTBEAT_REPLY.lastIndex, message.lastIndex)
       writer.flag(HEARTBEAT_REPLY.needsSnapshot, message.needsSnapshot)
+      writer.flag(HEARTBEAT_REPLY.rests, message.rests === true)
       break
     case 'timeoutNow':
-      writer.open(MESSAGE.timeoutNow)
+    case 'wake':
+      writer.open(MESSAGE[message.type])
       break
     case 'preVote':
     case 'vote':

@@ -52,6 +52,8 @@ export const MESSAGE = {
   full: bytes(30),
   fetchRecords: bytes(31),
   fetchedRecords: bytes(32),
+  beat: bytes(33),
+  wake: bytes(34),
 }
 export const ENTRY = { index: varint(1), term: varint(2), timestamp: fixed64(3), kind: varint(4), payload: bytes(5) }
 export const APPEND = {
@@ -68,8 +70,9 @@ export const APPEND_REJECTED = {
   hintTerm: varint(3),
   needsSnapshot: varint(4),
 }
-export const HEARTBEAT = { commit: varint(1), allPersisted: varint(2), round: varint(3) }
-export const HEARTBEAT_REPLY = { round: varint(1), lastIndex: varint(2), needsSnapshot: varint(3) }
+export const HEARTBEAT = { commit: varint(1), allPersisted: varint(2), round: varint(3), rests: varint(4) }
+export const BEAT = { hears: varint(1) }
+export const HEARTBEAT_REPLY = { round: varint(1), lastIndex: varint(2), needsSnapshot: varint(3), rests: varint(4) }
 export const VOTE = { lastIndex: varint(1), lastTerm: varint(2), transfer: varint(3) }
 export const VOTE_REPLY = { granted: varint(1) }
 export const REPORT = { descriptors: bytes(1), nodes: bytes(2) }

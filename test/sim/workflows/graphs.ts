@@ -30,7 +30,8 @@ export class Graphs {
   readonly #calls: { id: string; node: number; execution: number; args: unknown[] }[] = []
   /** Whether each value that was given to a run has to be in its log, or must not be. */
   readonly #given = new Map<number, boolean>()
-  readonly #started: string[] = []
+  readonly #started = new Map<string, { run: Run; graph: readonly Sketch[] }>()
+  readonly #races: Promise<unknown>[] = []
   #values = 0
 
   constructor(world: World) {
@@ -60,7 +61,7 @@ export class Graphs {
       const run = await (random.chance(0.8)
         ? app.start(this.workflow, options, graph)
         : app.start('graph', options, graph))
-      this.#started.push(run.id)
+      this.#started.set(run.id, { run, graph })
       for (let left = ACTIONS; left > 0 && !this.#world.isHealed; left--) {
         await this.#world.sleep(random.between(0, random.pick([100, 1_000])))
         await this.#meddle(run, graph).catch(expectPassing)
@@ -71,6 +72,7 @@ export class Graphs {
 
   /** Only a sidelined task gets a call. All else has to go on without one. */
   async unrest(app: App): Promise<string[]> {
+    await Promise.all(this.#races)
     const open: string[] = []
     for (const is of ['stuck', 'running'] as const) {
       for await (const { id } of app.runs({ of: 'graph', is })) {
@@ -94,7 +96,7 @@ export class Graphs {
       for (const { what } of log) world.count(what)
       world.report([...this.#compare(graph, log, result)].map((problem) => `in the run ${id}, ${problem}`))
     }
-    const ids = [...this.#started, ...this.#calls.map(({ id }) => id)].map((id) => [id, true] as const)
+    const ids = [...this.#started.keys(), ...this.#calls.map(({ id }) => id)].map((id) => [id, true] as const)
     for (const [value, isStored] of [...this.#given, ...ids]) {
       const times = found.filter((each) => each === value).length
       if (times !== Number(isStored)) world.report([`${value} is stored ${times} times, not ${Number(isStored)}`])
@@ -138,6 +140,10 @@ export class Graphs {
     // With several, some would keep the old value.
     const hasOneTaker = graph.filter(({ inputs }) => inputs.some(({ from }) => from === at)).length === 1
     const verb = graph[at]!.type === 'replay' ? 'replay' : hasOneTaker && random.chance(0.5) ? 'amend' : 'post'
+    return this.#give(run, verb, at)
+  }
+
+  async #give(run: Run, verb: 'post' | 'amend' | 'replay', at: number): Promise<unknown> {
     const value = --this.#values
     try {
       await run[verb](`e${at}`, value)
@@ -148,6 +154,15 @@ export class Graphs {
     }
   }
 
+  /** A result that is on its way when its task is replayed: the worker has not heard of that. */
+  async #raceWithReplay(id: string): Promise<void> {
+    const { run, graph = [] } = this.#started.get(id) ?? {}
+    const at = graph.findIndex(({ type }) => type === 'replay')
+    if (run === undefined || at < 0 || this.#world.isHealed) return
+    this.#races.push(this.#give(run, 'replay', at).catch(expectPassing))
+    await this.#world.sleep(this.#random.between(0, 5))
+  }
+
   async #work({ id, key }: TaskContext, args: unknown[]): Promise<number> {
     const random = this.#random
     const [, node, execution] = /(\d+)\.(\d+)@\d+$/.exec(key)!.map(Number) as [number, number, number]
@@ -155,6 +170,7 @@ export class Graphs {
     if (!this.#world.isHealed) {
       await this.#world.sleep(random.between(0, random.pick([5, 100, 1_000])))
       if (random.chance(0.1)) throw new (random.pick([Error, Error, GiveUp]))(ON_PURPOSE)
+      if (random.chance(0.3)) await this.#raceWithReplay(id)
     }
     const value = compute(node, args)
     if (value === CANCELLED) throw new CancelPath()

@@ -1,0 +1,97 @@
+import type { BootId, NodeId, ReplicaId } from '../../base/ids.js'
+import type { Liveness } from '../../raft/types.js'
+import type { BeatMessage } from '../ports.js'
+
+interface Beat {
+  readonly boot: BootId
+  readonly hears: readonly NodeId[]
+  readonly tick: number
+}
+
+/**
+ * Which nodes this one hears, and whom they hear. Two nodes are in contact while each hears the other. Silence is counted
+ * in this node's ticks, so a node that stood still blames nobody. Methods return whether something has changed.
+ */
+export class Contacts {
+  readonly #self: NodeId
+  readonly #silentTicks: number
+  readonly #tick: () => number
+  readonly #heard = new Map<NodeId, Beat>()
+  readonly #lastContact = new Map<NodeId | null, number>()
+  /** Their last beats may still arrive. */
+  readonly #disconnected = new Set<NodeId>()
+
+  constructor(parts: { self: NodeId; silentTicks: number; tick(): number }) {
+    this.#self = parts.self
+    this.#silentTicks = parts.silentTicks
+    this.#tick = parts.tick
+  }
+
+  get beat(): BeatMessage {
+    return { type: 'beat', hears: [...this.#heard.keys()] }
+  }
+
+  heard(node: NodeId, boot: BootId, { hears }: BeatMessage): boolean {
+    if (this.#disconnected.has(node)) return false
+    const last = this.#heard.get(node)
+    const tick = this.#tick()
+    this.#heard.set(node, { boot, hears, tick })
+    if (hears.includes(this.#self)) this.#lastContact.set(node, tick)
+    return last?.boot !== boot || last.hears.length !== hears.length || hears.some((id) => !last.hears.includes(id))
+  }
+
+  connected(node: NodeId): void {
+    this.#disconnected.delete(node)
+  }
+
+  disconnected(node: NodeId): boolean {
+    this.#disconnected.add(node)
+    return this.#heard.delete(node)
+  }
+
+  /** Whether `dropSilent` has something to do at that tick. */
+  hasSilent(tick: number): boolean {
+    for (const beat of this.#heard.values()) if (tick - beat.tick >= this.#silentTicks) return true
+    return false
+  }
+
+  dropSilent(): boolean {
+    const { size } = this.#heard
+    for (const [node, beat] of this.#heard) if (this.#tick() - beat.tick >= this.#silentTicks) this.#heard.delete(node)
+    return this.#heard.size < size
+  }
+
+  /** The node's last beat, if it is in contact. */
+  with(node: NodeId | null): Beat | undefined {
+    const beat = node === null ? undefined : this.#heard.get(node)
+    return beat?.hears.includes(this.#self) ? beat : undefined
+  }
+
+  quietTicks(node: NodeId | null): number {
+    return this.#tick() - (this.#lastContact.get(node) ?? 0)
+  }
+}
+
+/** The contacts of a node, as one of its replicas sees them. */
+export class RangeLiveness implements Liveness {
+  readonly #contacts: Contacts
+  readonly #book: { nodeOf(replica: ReplicaId): NodeId | null }
+
+  constructor(contacts: Contacts, book: { nodeOf(replica: ReplicaId): NodeId | null }) {
+    this.#contacts = contacts
+    this.#book = book
+  }
+
+  bootOf(replica: ReplicaId): BootId | null {
+    return this.#contacts.with(this.#book.nodeOf(replica))?.boot ?? null
+  }
+
+  quietTicks(replica: ReplicaId): number {
+    return this.#contacts.quietTicks(this.#book.nodeOf(replica))
+  }
+
+  hears(witness: ReplicaId, replica: ReplicaId): boolean {
+    const node = this.#book.nodeOf(replica)
+    return node !== null && this.#contacts.with(this.#book.nodeOf(witness))?.hears.includes(node) === true
+  }
+}

@@ -1,0 +1,68 @@
+import type { NodeId } from '../../base/ids.js'
+import type { Outbox } from '../outbox.js'
+import type { PeerFrame } from '../ports.js'
+import { Contacts } from './contacts.js'
+import { Waking, type WakingParts } from './waking.js'
+
+const ROLL_CALL_TICKS = 250
+
+export interface NodeWatchParts extends WakingParts {
+  readonly self: NodeId
+  readonly outbox: Pick<Outbox, 'message'>
+  others(): readonly NodeId[]
+  monotonicMs(): number
+  wake(): void
+}
+
+/** Sends this node's beats, and wakes the resting replicas that have lost or gained a node (decision 0033). */
+export class NodeWatch {
+  readonly contacts: Contacts
+  readonly waking: Waking
+  readonly #parts: NodeWatchParts
+  #beatAtMs = 0
+
+  constructor(parts: NodeWatchParts) {
+    this.#parts = parts
+    this.waking = new Waking(parts)
+    this.contacts = new Contacts({ ...parts, silentTicks: parts.limits.electionTicksMin })
+  }
+
+  /** Takes the beat of a frame at once. Returns whether there is more in it, which needs a turn. */
+  received({ from, boot, messages }: PeerFrame): boolean {
+    const beat = messages.find((message) => message.type === 'beat')
+    if (beat !== undefined && this.contacts.heard(from, boot, beat)) this.#changed()
+    return messages.length > (beat === undefined ? 0 : 1)
+  }
+
+  disconnected(node: NodeId): void {
+    if (this.contacts.disconnected(node)) this.#changed()
+  }
+
+  #changed(): void {
+    this.waking.review()
+    this.#beatAtMs = 0
+    this.#parts.wake()
+  }
+
+  isDue(tick: number): boolean {
+    return tick % this.#parts.limits.heartbeatTicks === 0 || this.contacts.hasSilent(tick)
+  }
+
+  tick(tick: number): void {
+    // In one frame with the heartbeats of the ranges that are awake.
+    if (tick % this.#parts.limits.heartbeatTicks === 0) this.#beatAtMs = 0
+    if (this.contacts.dropSilent()) this.#changed()
+    if (tick % ROLL_CALL_TICKS === 0) this.waking.callRoll(this.contacts)
+  }
+
+  /** Call this in every turn: long turns slow the ticks down, but the other nodes expect beats in their own time. */
+  turn(): void {
+    const { limits, monotonicMs, others, outbox } = this.#parts
+    this.waking.turn()
+    const nowMs = monotonicMs()
+    if (nowMs < this.#beatAtMs) return
+    this.#beatAtMs = nowMs + 1.5 * limits.heartbeatTicks * limits.tickMs
+    const { beat } = this.contacts
+    for (const node of others()) outbox.message(node, beat)
+  }
+}

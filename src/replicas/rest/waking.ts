@@ -1,0 +1,86 @@
+import type { RangeId, Term } from '../../base/ids.js'
+import type { Limits } from '../../base/limits.js'
+import type { Replica } from '../replica.js'
+import type { Contacts } from './contacts.js'
+
+const ROLL_CALL_REPLICAS = 100
+
+export interface WakingParts {
+  readonly limits: Limits
+  readonly replicas: ReadonlyMap<RangeId, Replica>
+  tick(): number
+  touch(replica: Replica): void
+}
+
+/**
+ * Wakes the replicas that may rest no longer, at most `wakingMax` at a time. Ten thousand elections at once would never
+ * end: their messages take longer than their timeouts. All nodes go by the ids of the ranges, so they hold the same
+ * elections at the same time.
+ */
+export class Waking {
+  readonly #parts: WakingParts
+  /** The ranges that are yet to be looked at, the next one last. */
+  #unreviewed: RangeId[] = []
+  #open: { readonly replica: Replica; readonly term: Term; readonly tick: number }[] = []
+  #uncalled: RangeId[] = []
+
+  constructor(parts: WakingParts) {
+    this.#parts = parts
+  }
+
+  /** The node has started: no replica knows a leader. */
+  opened(): void {
+    const { limits, replicas } = this.#parts
+    if (replicas.size <= limits.wakingMax) return
+    for (const { raft } of replicas.values()) raft.maybePark()
+    this.review()
+  }
+
+  review(): void {
+    this.#unreviewed = [...this.#parts.replicas.keys()].sort((a, b) => b - a)
+  }
+
+  turn(): void {
+    if (this.#unreviewed.length === 0) return
+    const { limits, replicas } = this.#parts
+    const tick = this.#parts.tick()
+    this.#open = this.#open.filter((woken) => !this.#maybeClose(woken.replica, woken.term, tick - woken.tick))
+    while (this.#unreviewed.length > 0 && !limits.exceeds('wakingMax', this.#open.length + 1)) {
+      const replica = replicas.get(this.#unreviewed.pop()!)
+      if (!replica?.raft.mustWake) continue
+      this.#wake(replica)
+      this.#open.push({ replica, term: replica.raft.term, tick })
+    }
+  }
+
+  /** A range that gets no leader makes way for the others, and tries again after them. */
+  #maybeClose(replica: Replica, term: Term, ticks: number): boolean {
+    const { limits, replicas, touch } = this.#parts
+    const { raft, range } = replica
+    if (raft.isResting || (raft.term > term && raft.leader !== null)) return true
+    if (ticks < (raft.role === 'leader' ? limits.heartbeatTicks : 2 * limits.electionTicksMax)) return false
+    if (replicas.get(range) !== replica) return true
+    replica.takeTicks()
+    if (raft.maybePark()) this.#unreviewed.unshift(range)
+    touch(replica)
+    return true
+  }
+
+  /** A replica that was removed from its range while it was cut off is told so only if it speaks. So all do, by turns. */
+  callRoll(contacts: Contacts): void {
+    const { replicas } = this.#parts
+    if (this.#uncalled.length === 0) this.#uncalled = [...replicas.keys()]
+    for (const range of this.#uncalled.splice(-ROLL_CALL_REPLICAS)) {
+      const replica = replicas.get(range)
+      if (!replica?.raft.isResting || replica.raft.mustWake) continue
+      // One that can't reach its leader would not come to rest again.
+      if (replica.leads || contacts.with(replica.leaderNode) !== undefined) this.#wake(replica)
+    }
+  }
+
+  #wake(replica: Replica): void {
+    replica.takeTicks()
+    replica.raft.wake()
+    this.#parts.touch(replica)
+  }
+}

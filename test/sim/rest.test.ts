@@ -1,0 +1,62 @@
+import { describe, expect, it } from 'vitest'
+import { SimCluster } from '../../src/simulator/cluster.js'
+import { rawKey } from '../../src/simulator/workload/registers.js'
+
+const KEYS = Array.from({ length: 30 }, (_, at) => `k${10 + at}`)
+
+/** Its next roll call is seconds away. */
+async function restingCluster() {
+  const cluster = new SimCluster({ seed: 1, splitAt: KEYS.map(rawKey), limits: { wakingMax: 4 } })
+  await cluster.start()
+  await cluster.runFor(6_000 - cluster.nowMs)
+  const rafts = (...nodes: number[]) =>
+    nodes.flatMap((id) => [...cluster.node(id).store!.replicas].map(({ raft }) => raft))
+  const awake = (...nodes: number[]) => rafts(...nodes).filter(({ isResting }) => !isResting).length
+  const terms = () => rafts(2).map(({ term }) => term)
+  expect(awake(1, 2, 3)).toBe(0)
+  return { cluster, rafts, awake, terms }
+}
+
+describe('ranges at rest', () => {
+  it('send no heartbeats, serve at once, and rest again', async () => {
+    const { cluster, rafts, awake, terms } = await restingCluster()
+    const rounds = () => rafts(1, 2, 3).map(({ readRounds }) => readRounds.last)
+    const before = { rounds: rounds(), terms: terms() }
+    await cluster.runFor(2_000)
+    expect(rounds()).toEqual(before.rounds)
+    const db = cluster.client()
+    await cluster.run(() => Promise.all(KEYS.map((key, at) => (at % 2 === 0 ? db.put(key, 1) : db.get(key)))), 90)
+    await cluster.runFor(500)
+    expect([awake(1, 2, 3), terms(), cluster.violations]).toEqual([0, before.terms, []])
+  })
+
+  it.each([
+    { fault: 'kill', cure: 'restart', withinMs: 100 },
+    { fault: 'pause', cure: 'resume', withinMs: 600 },
+  ] as const)(
+    'have new leaders $withinMs ms after a $fault, in one term, and rest without the node and with it',
+    async ({ fault, cure, withinMs }) => {
+      const { cluster, rafts, awake, terms } = await restingCluster()
+      const expected = rafts(1).map(({ term, role }) => term + (role === 'leader' ? 1 : 0))
+      expect(expected).not.toEqual(terms())
+      cluster[fault](1)
+      await cluster.runFor(withinMs)
+      expect(rafts(2, 3).filter(({ role }) => role === 'leader')).toHaveLength(expected.length)
+      await cluster.runFor(1_000)
+      expect(awake(2, 3)).toBe(0)
+      cluster[cure](1)
+      await cluster.runFor(2_000)
+      expect([awake(1, 2, 3), terms(), cluster.unrest, cluster.violations]).toEqual([0, expected, null, []])
+    },
+  )
+
+  it('stay so if one node does not hear another', async () => {
+    const { cluster, awake, terms } = await restingCluster()
+    const before = terms()
+    cluster.network.block(cluster.node(1).place, cluster.node(2).place)
+    await cluster.runFor(3_000)
+    expect([awake(1, 2, 3), terms()]).toEqual([0, before])
+    await cluster.runFor(20_000)
+    expect([awake(1, 2, 3), terms()]).toEqual([0, before])
+  })
+})
