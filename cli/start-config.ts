@@ -56,6 +56,7 @@ const settings = {
   join: list,
   moved: flag,
   insecure: flag,
+  domain: list,
   'split-mib': count,
   'log-level': level,
 } as const

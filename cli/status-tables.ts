@@ -26,10 +26,20 @@ export function rangesTable(status: ClusterStatus): string {
       oneLine(showKey(range.end)),
       range.generation,
       range.leader === null ? 'none' : `node ${range.leader}`,
-      range.replicas.map((node) => (hasNoState(range, node) ? `${node} (no state)` : node)).join(' '),
+      replicasOf(range),
       range.historyHeldMs === 0 ? '-' : `${Math.ceil(range.historyHeldMs / 60_000)} min`,
     ]),
   )
+}
+
+function replicasOf(range: ClusterStatus['ranges'][number]): string {
+  const named = range.replicas.map((node, at) => {
+    if (hasNoState(range, node)) return `${node} (no state)`
+    return range.members[at]?.role === 'learner' ? `${node} (learner)` : node
+  })
+  const voters = range.members.filter(({ role }) => role !== 'learner')
+  const live = voters.filter(({ node }) => range.states.some((state) => state.node === node)).length
+  return `${named.join(' ')}${live < voters.length ? `, ${live} of ${voters.length} answer` : ''}`
 }
 
 /** Whether the node reports that its replica waits for a snapshot. */

@@ -5,7 +5,7 @@ import { errorCatalogue, HoldfastError } from '../../src/base/errors.js'
 import type { LogLevel } from '../../src/base/ports.js'
 import { endProcess } from '../../src/server/end-process.js'
 import type { RunningNode } from '../../src/server/index.js'
-import { address, addressList, addressOrOff, integer, splitAddress } from '../arguments.js'
+import { address, addressList, addressOrOff, commaList, integer, splitAddress } from '../arguments.js'
 import { compileEarly } from '../compile-early.js'
 import type { Context } from '../context.js'
 import { type ProcessLogger, processLogger } from '../logging.js'
@@ -46,6 +46,7 @@ interface StartFlags {
   readonly join?: readonly string[]
   readonly moved?: true
   readonly insecure?: true
+  readonly domain?: string[]
   readonly splitMib?: number
   readonly logLevel?: (typeof logLevels)[number]
 }
@@ -90,6 +91,11 @@ export function startCommand(context: Context): Command {
     )
     .addOption(
       new Option('--insecure', 'allow addresses outside loopback, although there is no encryption or authentication'),
+    )
+    .option(
+      '--domain <name=value,…>',
+      'failure domains, the widest first: region=eu,zone=a (default: the host)',
+      commaList,
     )
     .option(
       '--split-mib <n>',
@@ -139,6 +145,7 @@ interface NodeSettings {
   readonly join: readonly string[]
   readonly moved: boolean
   readonly insecure: boolean
+  readonly domains: readonly string[] | undefined
   readonly splitMib: number | undefined
   readonly logLevel: LogLevel
 }
@@ -158,6 +165,7 @@ async function settingsOf(flags: StartFlags, context: Context): Promise<NodeSett
     join: settings.join ?? [],
     moved: settings.moved ?? false,
     insecure: settings.insecure ?? false,
+    domains: settings.domain,
     splitMib: settings['split-mib'],
     logLevel: settings['log-level'] ?? DEFAULTS.logLevel,
   }
@@ -182,6 +190,7 @@ function settingsOfFlags(flags: StartFlags): StartSettings {
     join: flags.join === undefined ? undefined : [...flags.join],
     moved: flags.moved,
     insecure: flags.insecure,
+    domain: flags.domain,
     'split-mib': flags.splitMib,
     'log-level': flags.logLevel,
   }

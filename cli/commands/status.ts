@@ -1,12 +1,18 @@
 import { Command } from 'commander'
+import type { Holdfast } from '../../src/client/index.js'
 import { type ClusterOptions, deadlineOption, endpointOption, jsonOption } from '../arguments.js'
 import { type Context, withCluster } from '../context.js'
+import { placementReports } from '../placement-reports.js'
+import { placementText } from '../placement-tables.js'
 import { nodesTable, rangesTable, summary } from '../status-tables.js'
-import { writeJson } from '../terminal.js'
+import { type Terminal, writeJson } from '../terminal.js'
+
+const CLEAR_SCREEN = '\x1b[H\x1b[J'
 
 export function statusCommand(context: Context): Command {
   return new Command('status')
     .description('show the state of all nodes and ranges')
+    .option('--watch', 'show the nodes, and the moves between them as they happen, until Ctrl-C')
     .addOption(endpointOption())
     .addOption(deadlineOption())
     .addOption(jsonOption())
@@ -15,10 +21,12 @@ export function statusCommand(context: Context): Command {
       `
 Examples:
   holdfast status
+  holdfast status --watch
   holdfast status -e 10.0.0.1:7400,10.0.0.2:7400 --json`,
     )
-    .action(async (options: ClusterOptions) => {
+    .action(async (options: ClusterOptions & { watch?: true }) => {
       const { terminal } = context
+      if (options.watch) return withCluster(context, options, (db) => watch(db, terminal, options))
       const status = await withCluster(context, options, (db) => db.cluster.status())
       if (options.json) {
         await writeJson(terminal, status)
@@ -26,4 +34,16 @@ Examples:
         await terminal.write(`${summary(status)}\n\n${nodesTable(status)}\n${rangesTable(status)}`)
       }
     })
+}
+
+async function watch(db: Holdfast, terminal: Terminal, { json }: ClusterOptions): Promise<void> {
+  let last = ''
+  for await (const report of placementReports(db)) {
+    const isError = typeof report === 'string'
+    const text = isError ? report : json ? JSON.stringify(report) : placementText(report)
+    if (text === last) continue
+    last = text
+    if (isError) terminal.note(`${text}\n`)
+    else await terminal.write(`${terminal.outputIsTty && !json ? CLEAR_SCREEN : ''}${text}\n`)
+  }
 }

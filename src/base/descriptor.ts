@@ -51,3 +51,8 @@ export function descriptorBytes({ span, replicas }: Descriptor): number {
 export function isJoint({ replicas }: Pick<Descriptor, 'replicas'>): boolean {
   return replicas.some(({ role }) => role === 'incoming' || role === 'outgoing')
 }
+
+/** The nodes that vote once a joint configuration is left. */
+export function voterNodes({ replicas }: Pick<Descriptor, 'replicas'>): NodeId[] {
+  return replicas.filter(({ role }) => role === 'voter' || role === 'incoming').map(({ node }) => node)
+}

@@ -3,6 +3,9 @@ import { HoldfastError } from '../base/errors.js'
 import type { Key, NodeId, RangeId, Version } from '../base/ids.js'
 import type { Limits } from '../base/limits.js'
 import type { Clock } from '../base/ports.js'
+import { inHex } from '../protocol/checks.js'
+import { type ConfigureBody, configure } from '../protocol/configure.js'
+import type { PlacedBody, PlacementBody } from '../protocol/placement.js'
 import type { ServerHello } from '../protocol/requests.js'
 import type { Route } from '../protocol/routes.js'
 import type { Row } from '../protocol/rows.js'
@@ -170,6 +173,18 @@ export class ClientCore {
     )
   }
 
+  placement(asked: Omit<PlacementBody, 'kind'>, call: CallOptions = {}): Promise<PlacedBody> {
+    const take = (answer: Answer) => (answer.kind === 'placement' ? answer : null)
+    return this.#one({ kind: 'placement', ...asked }, call, take, 'placement')
+  }
+
+  async configure(changes: Partial<Omit<ConfigureBody, 'kind'>>, call: CallOptions = {}): Promise<void> {
+    const { replicas = null, deadAfterMs = null, paused = null, node = null } = changes
+    const body = { kind: 'configure', replicas, deadAfterMs, paused, node } as const
+    configure.check(body, { limits: this.#limits, show: inHex })
+    await this.#one(body, call, (answer) => (answer.kind === 'configured' ? answer : null), 'configured')
+  }
+
   /** Makes the range's voter on node `to` its leader; succeeds at once if it is. */
   async transfer({ range, to }: { range: RangeId; to: NodeId }, call: CallOptions = {}): Promise<void> {
     const { deadlineMs = this.#defaultDeadlineMs } = call
@@ -246,8 +261,12 @@ export class ClientCore {
       }
     }
     const all = [...answers.values()]
-    if (all.some(({ status }) => status !== null)) return all
-    throw new HoldfastError('UNAVAILABLE', `no node answered: ${links.describe()}`)
+    const listed = new Set(
+      all.flatMap(({ info, status }) => (status ? [info, ...status.nodes] : [])).map(({ node }) => node),
+    )
+    if (listed.size === 0) throw new HoldfastError('UNAVAILABLE', `no node answered: ${links.describe()}`)
+    for (const { info } of all) if (!listed.has(info.node)) links.forget(info)
+    return all.filter(({ info }) => listed.has(info.node))
   }
 
   /** Closes all connections. Open calls fail: writes that were sent with OUTCOME_UNKNOWN, all others with CANCELLED. */

@@ -1,8 +1,10 @@
 import { expectArgument, expectOptions, wrongArgument } from '../base/arguments.js'
 import { HoldfastError } from '../base/errors.js'
 import type { NodeId, RangeId } from '../base/ids.js'
+import type { NodeIntent, PlacementSettings } from '../base/placement.js'
 import type { Codec } from '../protocol/codecs.js'
 import type { Condition } from '../protocol/conditions.js'
+import type { PlacementReport } from '../protocol/placement.js'
 import type { Write } from '../protocol/writes.js'
 import { changeBatches } from './changes/changes.js'
 import type { CallOptions, ClientCore, Written } from './core.js'
@@ -26,6 +28,7 @@ import type {
   DeleteOptions,
   Entry,
   Holdfast,
+  PlacementOptions,
   PutOptions,
   ReadOptions,
   ScanOptions,
@@ -48,6 +51,43 @@ class ClusterClient implements ClusterCalls {
     expectOptions(what, { range: 'a whole number from 1', to: 'a whole number from 1' })
     const { range, to } = what
     await this.#core.transfer({ range: range as RangeId, to: to as NodeId }, options)
+  }
+
+  async placement(options: PlacementOptions = {}): Promise<PlacementReport> {
+    checkOptions('placement', options)
+    expectArgument('dryRun', options.dryRun, 'true or false or nothing')
+    return (await this.#core.placement({ dryRun: options.dryRun ?? false, explain: null }, options)).report
+  }
+
+  async explain(range: number, options: CallLimits = {}): Promise<readonly string[]> {
+    checkOptions('call', options)
+    expectArgument('the range', range, 'a whole number from 1')
+    return (await this.#core.placement({ dryRun: false, explain: range }, options)).explanation
+  }
+
+  async configure(settings: Partial<PlacementSettings>, options: CallLimits = {}): Promise<void> {
+    checkOptions('call', options)
+    const count = 'a whole number from 1 or nothing'
+    expectOptions(settings, { replicas: count, deadAfterMs: count, paused: 'true or false or nothing' })
+    await this.#core.configure(settings, options)
+  }
+
+  drain(node: number, options: CallLimits = {}): Promise<void> {
+    return this.#intend(node, 'draining', options)
+  }
+
+  decommission(node: number, options: CallLimits = {}): Promise<void> {
+    return this.#intend(node, 'leaving', options)
+  }
+
+  recommission(node: number, options: CallLimits = {}): Promise<void> {
+    return this.#intend(node, 'active', options)
+  }
+
+  async #intend(id: number, intent: NodeIntent, options: CallLimits): Promise<void> {
+    checkOptions('call', options)
+    expectArgument('the node', id, 'a whole number from 1')
+    await this.#core.configure({ node: { id, intent } }, options)
   }
 
   async ranges(options: CallLimits = {}): Promise<RangeInfo[]> {

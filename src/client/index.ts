@@ -1,6 +1,8 @@
 export { type ErrorCode, errorCatalogue, errorCodes, HoldfastError } from '../base/errors.js'
+export type { NodeHealth, NodeIntent, OrderKind, PlacementRule, PlacementSettings } from '../base/placement.js'
 export type { TupleElement } from '../base/tuple.js'
 export type { Codec } from '../protocol/codecs.js'
+export type { NodePlacement, PlacementOrder, PlacementReport } from '../protocol/placement.js'
 export { type ConnectOptions, connect } from './connect.js'
 export { ConditionFailed, type ConditionOptions, type FailedCheck } from './data/conditions.js'
 export type { Consistency, ConsistencyOptions } from './data/consistency.js'
@@ -22,6 +24,7 @@ export type {
   Entry,
   Given,
   Holdfast,
+  PlacementOptions,
   PutOptions,
   ReadOptions,
   ScanOptions,

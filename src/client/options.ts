@@ -9,6 +9,7 @@ import type {
   ChangesOptions,
   DefiniteOption,
   DeleteOptions,
+  PlacementOptions,
   PutOptions,
   ReadOptions,
   ScanOptions,
@@ -32,6 +33,7 @@ const known = {
     signal: 'any',
   } satisfies Names<ConnectOptions>,
   call: calls,
+  placement: { ...calls, dryRun: 'any' } satisfies Names<PlacementOptions>,
   read: reads,
   scan: { ...reads, ...spans, limit: 'definite', reverse: 'any', keysOnly: 'any' } satisfies Names<ScanOptions>,
   watch: {

@@ -1,4 +1,6 @@
+import type { PlacementSettings } from '../base/placement.js'
 import type { Codec } from '../protocol/codecs.js'
+import type { PlacementReport } from '../protocol/placement.js'
 import type { ConditionOptions } from './data/conditions.js'
 import type { ConsistencyOptions } from './data/consistency.js'
 import type { DecodedKey, KeyInput } from './data/keys.js'
@@ -182,16 +184,52 @@ export interface ClusterCalls {
   split(key: KeyInput, options?: CallLimits): Promise<{ range: number }>
   /**
    * Transfers leadership of a range to its voter on node `to`, while the range serves, and resolves once that node
-   * leads; at once if it does already. Writes to the range wait meanwhile, for half a second at most.
+   * leads; at once if it does already. Writes to the range wait meanwhile, for half a second at most. Placement leaves
+   * the lead there until the range's next election, unless the node is drained or its replica has to move.
    * @throws HoldfastError INVALID_ARGUMENT: there is no such range, or the node has no voter of it. OUTCOME_UNKNOWN:
    * the voter did not become leader within half a second, and still may; not retried. UNAVAILABLE: the voter lags too
    * far behind, or does not answer.
    */
   transfer(what: { readonly range: number; readonly to: number }, options?: CallLimits): Promise<void>
+  /**
+   * What lies on each node, and the moves that are under way. This call and the five below need a leader of the meta
+   * range, and wait up to three seconds for a new one to hear the nodes.
+   */
+  placement(options?: PlacementOptions): Promise<PlacementReport>
+  /**
+   * Sentences for people: where a range is, where it goes, and why not elsewhere.
+   * @throws HoldfastError INVALID_ARGUMENT: there is no such range.
+   */
+  explain(range: number, options?: CallLimits): Promise<readonly string[]>
+  /**
+   * Changes the given settings for the whole cluster, durably.
+   * @throws HoldfastError NOT_PERMITTED: there are fewer nodes than `replicas`.
+   */
+  configure(settings: Partial<PlacementSettings>, options?: CallLimits): Promise<void>
+  /**
+   * Moves all leads off a node, also after its restarts, until `recommission`. Resolves once that is stored; `placement`
+   * shows the progress.
+   * @throws HoldfastError NOT_PERMITTED: a range has no other voter that could lead. INVALID_ARGUMENT: there is no such node.
+   */
+  drain(node: number, options?: CallLimits): Promise<void>
+  /**
+   * Moves all replicas off a node, which may be down. Resolves once that is stored; switch the node off when `placement`
+   * shows its intent as 'left'.
+   * @throws HoldfastError NOT_PERMITTED, with the ranges and the reason: some replica has no other place.
+   * INVALID_ARGUMENT: there is no such node.
+   */
+  decommission(node: number, options?: CallLimits): Promise<void>
+  /** Cancels `drain` or `decommission`, finished or not: the node gets leads and replicas like any other. */
+  recommission(node: number, options?: CallLimits): Promise<void>
   /** All ranges in key order, as one node knows them. The first one is the meta range, which holds internal data. */
   ranges(options?: CallLimits): Promise<RangeInfo[]>
   /** Queries every node; those that do not answer are reported as down. */
   status(options?: CallLimits): Promise<ClusterStatus>
+}
+
+export interface PlacementOptions extends CallLimits {
+  /** Also works out the orders that would follow: `planned`. Default false. */
+  readonly dryRun?: boolean | undefined
 }
 
 /**

@@ -16,12 +16,15 @@ import { clusterPage, hostsPage } from './pages/cluster.js'
 import { consumersPage, repairConsumer } from './pages/consumers.js'
 import { dataPage } from './pages/data.js'
 import { entitiesPage, entityPage, unpark } from './pages/entities.js'
+import { placementPage, rangePage } from './pages/placement.js'
 import { graphFile, repairRun, runPage } from './pages/run.js'
 import { retryRuns, runsPage } from './pages/runs.js'
 import { type ConsolePorts, Visit } from './visit.js'
 
 interface Route {
   readonly section: Section
+  /** The browser loads it again every second, also after an error. */
+  readonly isLive?: true
   get(visit: Visit): Promise<Page | { type: string; text: string }>
   /** Returns what it has done, as a sentence. */
   post?(visit: Visit): Promise<string>
@@ -30,6 +33,8 @@ interface Route {
 const routes = new Map<string, Route>([
   ['/', { section: 'cluster', get: clusterPage }],
   ['/cluster', { section: 'cluster', get: clusterPage }],
+  ['/placement', { section: 'placement', get: placementPage, isLive: true }],
+  ['/range', { section: 'placement', get: rangePage }],
   ['/hosts', { section: 'hosts', get: hostsPage }],
   ['/runs', { section: 'runs', get: runsPage, post: retryRuns }],
   ['/run', { section: 'runs', get: runPage, post: repairRun }],
@@ -95,6 +100,7 @@ class Pages {
     const send = (status: number, made: Awaited<ReturnType<Route['get']>>) => {
       const { type, text } =
         'text' in made ? made : { type: 'text/html', text: documentOf(made, route?.section, notice) }
+      if (route?.isLive) response.setHeader('Refresh', 1)
       response.writeHead(status, { ...HEADERS, 'Content-Type': `${type}; charset=utf-8` }).end(text)
     }
     try {

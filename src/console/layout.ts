@@ -9,7 +9,7 @@ export interface Page {
   readonly body: Content
 }
 
-export const SECTIONS = ['cluster', 'hosts', 'runs', 'entities', 'consumers', 'data'] as const
+export const SECTIONS = ['cluster', 'placement', 'hosts', 'runs', 'entities', 'consumers', 'data'] as const
 export type Section = (typeof SECTIONS)[number]
 
 const SHORT = 90
@@ -40,9 +40,9 @@ button, summary { cursor: pointer } button.bad { border-color: #cf222e }
 
 const TONES = {
   good: ['up', 'completed', 'triggered'],
-  busy: ['running'],
-  warn: ['errored', 'failed', 'discarded', 'refused', 'reassigned'],
-  bad: ['stuck', 'sidelined', 'unserved', 'gone', 'no answer', 'no leader'],
+  busy: ['running', 'young'],
+  warn: ['errored', 'failed', 'discarded', 'refused', 'reassigned', 'quiet', 'draining', 'leaving'],
+  bad: ['stuck', 'sidelined', 'unserved', 'gone', 'no answer', 'no leader', 'dead'],
 }
 
 export function documentOf({ title, body }: Page, section: Section | undefined, notice: Content): string {

@@ -1,14 +1,22 @@
 import type { Descriptor, NodeInfo, Span } from '../base/descriptor.js'
 import type { Key, NodeId } from '../base/ids.js'
 import { KEYSPACES, storedKey } from '../base/keyspace.js'
+import type { NodeIntent, PlacementSettings } from '../base/placement.js'
 
 /**
  * The contents of the meta range: descriptors by end key (so the range of a key is the first one that ends after it),
- * nodes by id, the counters that ids are allocated from, and the ids given to joining nodes, by token. Values are JSON
+ * nodes by id, settings, the counters that ids are allocated from, and the ids given to joining nodes, by token. Values are JSON
  * in ASCII: keys are binary strings, and bytes above 126 are escaped.
  */
 export const DESCRIPTOR_SPAN: Span = { start: metaKey('d'), end: metaKey('e') }
 export const NODE_SPAN: Span = { start: metaKey('n'), end: metaKey('o') }
+export const SETTINGS_KEY = metaKey('s')
+export const SETTINGS_SPAN: Span = { start: SETTINGS_KEY, end: metaKey('t') }
+
+export interface Settings extends PlacementSettings {
+  /** By node id. Default 'active'. */
+  readonly intents: Readonly<Record<number, NodeIntent>>
+}
 
 export type Counter = 'range' | 'node'
 
@@ -33,7 +41,19 @@ export function tokenKey(counter: Counter, token: string): Key {
 }
 
 export function encodeMeta(value: Descriptor | NodeInfo | number): Uint8Array {
-  const ascii = asciiJson(value)
+  return bytesOf(asciiJson(value))
+}
+
+/** Encoded before it is proposed, so the order of fields does not matter. */
+export function encodeSettings(settings: Settings): Uint8Array {
+  return bytesOf(JSON.stringify(settings))
+}
+
+export function decodeSettings(value: Uint8Array): Settings {
+  return decode(value) as Settings
+}
+
+function bytesOf(ascii: string): Uint8Array {
   const bytes = new Uint8Array(ascii.length)
   for (let at = 0; at < ascii.length; at += 1) bytes[at] = ascii.charCodeAt(at)
   return bytes

@@ -9,13 +9,17 @@ import type { Codec } from '../protocol/codecs.js'
 import type { Condition, FailedCondition } from '../protocol/conditions.js'
 import type { Add, Result, Results, Write } from '../protocol/writes.js'
 import type { Draft, Present } from './draft.js'
+import { SETTINGS_KEY } from './meta.js'
 import type { Outcome, WriteCommand } from './types.js'
 
 /** Applies a batch: if every condition holds, all writes are applied, else none. */
 export function applyWrite(command: WriteCommand, descriptor: Descriptor, draft: Draft): Outcome {
   if (command.generation !== descriptor.generation || !liesIn(command, descriptor)) return { kind: 'rangeMoved' }
-  if (descriptor.range === META_RANGE) {
-    return { kind: 'invalid', reason: 'the meta range can only be changed by publishing and allocating' }
+  if (descriptor.range === META_RANGE && command.writes.some(({ key }) => key !== SETTINGS_KEY)) {
+    return {
+      kind: 'invalid',
+      reason: 'besides its settings, the meta range can only be changed by publishing and allocating',
+    }
   }
   if (hasDuplicate(command.writes)) return { kind: 'invalid', reason: 'a batch writes a key twice' }
   if (draft.lacks(command)) return { kind: 'lost' }

@@ -3,8 +3,10 @@ import type { ErrorCode } from '../base/errors.js'
 import type { ClusterId, Generation, NodeId, RangeId, Version } from '../base/ids.js'
 import type { ChangesBody } from './changes.js'
 import type { FailedCondition } from './conditions.js'
+import type { ConfigureBody } from './configure.js'
 import type { GetBody } from './get.js'
 import type { Answer, Asked } from './operations.js'
+import type { PlacementBody } from './placement.js'
 import type { Route, RoutesBody } from './routes.js'
 import type { ScanBody } from './scan.js'
 import type { SplitBody } from './split.js'
@@ -36,6 +38,8 @@ export interface ChangesRequest extends RangeHead, ChangesBody {}
 export interface WriteRequest extends RangeHead, WriteBody {}
 export interface SplitRequest extends RangeHead, SplitBody {}
 export interface TransferRequest extends RangeHead, TransferBody {}
+export interface PlacementRequest extends RangeHead, PlacementBody {}
+export interface ConfigureRequest extends RangeHead, ConfigureBody {}
 export interface RoutesRequest extends Head, RoutesBody {}
 export interface StatusRequest extends Head, StatusBody {}
 

@@ -1,6 +1,6 @@
 import type { Descriptor, NodeInfo } from '../base/descriptor.js'
 import type { Key, NodeId } from '../base/ids.js'
-import { checkBound, invalid } from './checks.js'
+import { checkBound } from './checks.js'
 import type { Operation } from './operation.js'
 import { readDescriptor, readNode, writeDescriptor, writeNode } from './wire/descriptors.js'
 import { type Reader, WireError } from './wire/reader.js'
@@ -12,6 +12,7 @@ import { bytes, varint, type Writer } from './wire/writer.js'
 export interface RoutesBody {
   readonly kind: 'routes'
   readonly from: Key
+  /** 0: only the nodes. */
   readonly limit: number
 }
 
@@ -37,9 +38,8 @@ export const routes: Operation<RoutesBody, RouteListBody> = {
   answers: 'routes',
   keysOf: () => [],
   bytesOf: () => 0,
-  check({ from, limit }) {
+  check({ from }) {
     checkBound('from', from)
-    if (limit < 1) invalid(`limit is ${limit}, expected 1 or more`)
   },
   writeRequest(writer, { from, limit }) {
     writer.latin1(ROUTES.from, from)

@@ -1,15 +1,16 @@
 import type { NodeId, RangeId, Version } from '../base/ids.js'
 import type { Message } from '../raft/types.js'
+import type { Arrangement } from './arranger/arrangement.js'
 import { EarlyVotes } from './early-votes.js'
 import type { KnownNodes } from './index/known-nodes.js'
 import type { MetaDuties } from './index/meta-duties.js'
 import type { Placement } from './membership/placement.js'
 import type { Replacement } from './membership/replacement.js'
-import type { AdvanceMessage, PeerMessage, RemovedMessage } from './ports.js'
+import { removalOf, type Strays } from './membership/strays.js'
+import type { AdvanceMessage, PeerMessage } from './ports.js'
 import type { Replica } from './replica.js'
 import type { SnapshotReceiver } from './snapshots/receiver.js'
 import type { SnapshotSender } from './snapshots/sender.js'
-import type { Lifecycle } from './state/lifecycle.js'
 import type { Digests } from './upkeep/digests.js'
 import type { DiskRoom } from './upkeep/disk-room.js'
 import type { EntryRepair } from './upkeep/entry-repair.js'
@@ -22,7 +23,8 @@ export interface PeerMessageParts {
   readonly duties: MetaDuties
   readonly ids: IdPool
   readonly room: DiskRoom
-  readonly lifecycle: Lifecycle
+  readonly arrangement: Arrangement
+  readonly strays: Strays
   readonly placement: Placement
   readonly replacement: Replacement
   readonly sender: SnapshotSender
@@ -74,7 +76,18 @@ export class PeerMessages {
       case 'place':
         return placement.place(from, message)
       case 'removed':
-        return this.#removed(message)
+        return this.#parts.strays.removed(message)
+      case 'doubt':
+        return this.#parts.strays.asked(from, message)
+      case 'invite':
+        return placement.invited(from, message)
+      case 'willing':
+        return replacement.willing(from, message)
+      case 'survey':
+      case 'figures':
+      case 'order':
+      case 'pin':
+        return this.#parts.arrangement.take(from, message)
       case 'snapshotOffer':
         return receiver.offered(from, message)
       case 'snapshotPull':
@@ -111,12 +124,6 @@ export class PeerMessages {
     this.#parts.advance(replica, version)
   }
 
-  /** Any replica that has applied a removal may report it, as ids are never reused. */
-  #removed({ range, replica: id }: RemovedMessage): void {
-    const replica = this.#parts.replicas.get(range)
-    if (replica?.id === id) this.#parts.lifecycle.remove(replica)
-  }
-
   #step(from: NodeId, message: Message): void {
     const replica = this.#parts.replicas.get(message.range)
     if (replica === undefined && message.type === 'vote') this.#early.keep(from, message)
@@ -128,7 +135,7 @@ export class PeerMessages {
     }
     // A removed replica can't depose the leader, but would ask for votes for ever if it were not told (thesis 4.2.3).
     if (replica.book.isRemoved(message.from) && isAsking(message)) {
-      this.#parts.send(from, { type: 'removed', range: message.range, replica: message.from })
+      this.#parts.send(from, removalOf(message.from, replica))
     }
   }
 }

@@ -1,5 +1,6 @@
 import type { Descriptor, NodeInfo } from '../base/descriptor.js'
-import type { BootId, Key, LogIndex, NodeId, RangeId, ReplicaId, Term, Version } from '../base/ids.js'
+import type { BootId, Generation, Key, LogIndex, NodeId, RangeId, ReplicaId, Term, Version } from '../base/ids.js'
+import type { OrderKind, PlacementRule } from '../base/placement.js'
 import type { Bookkeeping } from '../kv/types.js'
 import type { Entry, Message } from '../raft/types.js'
 import type { SnapshotPlace } from '../storage/types.js'
@@ -174,6 +175,8 @@ export interface AbsentMessage extends AboutReplica {
 /** The replica was removed from its range for good: an applied descriptor does not list it and has a higher `nextReplica`. */
 export interface RemovedMessage extends AboutReplica {
   readonly type: 'removed'
+  /** Entries that the sender has applied: the range's last splits, and its last entry. */
+  readonly committed: Bookkeeping['splits']
 }
 
 /**
@@ -195,6 +198,78 @@ export interface VacantMessage extends AboutReplica {
   readonly type: 'vacant'
   readonly nonce: number
 }
+
+/** From a leader to a node without a replica of the range: would it take one? */
+export interface InviteMessage {
+  readonly type: 'invite'
+  readonly descriptor: Descriptor
+}
+
+/** It would; the nonce is that of `vacant`. */
+export interface WillingMessage {
+  readonly type: 'willing'
+  readonly range: RangeId
+  readonly nonce: number
+}
+
+/** Was the sender's replica removed? Answered only if it was. */
+export interface DoubtMessage extends AboutReplica {
+  readonly type: 'doubt'
+}
+
+// ---- placement ----
+
+/** From the arranger to each node, every second. `heard`: the survey whose answer it got last; 0: none. */
+export interface SurveyMessage {
+  readonly type: 'survey'
+  readonly survey: number
+  readonly heard: number
+}
+
+export interface RangeFigures {
+  readonly range: RangeId
+  /** In which the sender leads. */
+  readonly term: Term
+  readonly bytes: number | null
+  readonly load: number
+  readonly isPinned: boolean
+}
+
+export interface FiguresMessage {
+  readonly type: 'figures'
+  readonly survey: number
+  readonly domains: readonly string[]
+  readonly capacityBytes: number | null
+  readonly busyPercent: number
+  readonly isFull: boolean
+  /** It has a replica besides that of the meta range. */
+  readonly hasData: boolean
+  /** What has changed since the answer that the arranger got last. */
+  readonly ranges: readonly RangeFigures[]
+}
+
+/** A hint, repeated until it is done. A replica with a newer descriptor than the arranger's ignores it. */
+export interface OrderMessage {
+  readonly type: 'order'
+  readonly range: RangeId
+  readonly generation: Generation
+  readonly epoch: number
+  readonly kind: OrderKind
+  readonly to: NodeId | null
+  readonly voters: readonly NodeId[]
+  readonly rule: PlacementRule
+}
+
+/** If the receiver leads the range in this term, that is an operator's wish. */
+export interface PinMessage {
+  readonly type: 'pin'
+  readonly range: RangeId
+  readonly term: Term
+}
+
+export type ArrangerMessage = SurveyMessage | FiguresMessage | OrderMessage | PinMessage
+
+export type MoveMessage = ArrangerMessage | InviteMessage | WillingMessage | DoubtMessage
 
 export type SnapshotMessage = SnapshotOfferMessage | SnapshotPullMessage | SnapshotChunkMessage | SnapshotRefusedMessage
 
@@ -218,6 +293,7 @@ export type PeerMessage =
   | FullMessage
   | ReplicaMessage
   | PlacementMessage
+  | MoveMessage
 
 /** A frame from another node. All its messages come from one boot of that node. */
 export interface PeerFrame {

@@ -325,8 +325,12 @@ export class Replica implements Persisting, Due {
    * committed (decision 0014). Whether the entries are committed may have to be learned from the snapshot.
    */
   goesOnBefore({ index, entryTerm, bookkeeping }: SnapshotPlace): boolean {
+    return this.goesOnTo([...bookkeeping.splits, { index, term: entryTerm }])
+  }
+
+  goesOnTo(committed: Bookkeeping['splits']): boolean {
     if (!this.hasState) return false
-    this.raft.learnCommitted([...bookkeeping.splits, { index, term: entryTerm }])
+    this.raft.learnCommitted(committed)
     const next = (this.applied + 1) as LogIndex
     if (!this.hasUnapplied || next === this.#damagedFrom) return false
     this.#host.touch(this)

@@ -26,6 +26,7 @@ interface ReportParts {
   duties(): MetaDuties
   requests(): Requests
   maintenance(): Maintenance
+  onLed(replica: Replica): void
   onApplied(replica: Replica, applied: AppliedEntry): void
 }
 
@@ -62,9 +63,12 @@ export function reportsOf(parts: ReportParts): Reports {
       replica.retention.readers.forget()
       duties().reportSoon()
       maintenance().lifecycle.led(replica)
+      maintenance().replacement.changed(replica)
+      parts.onLed(replica)
     },
     onReplicas(replica) {
       duties().reportSoon()
+      maintenance().replacement.changed(replica)
       if (isOut(replica, replica.descriptor)) maintenance().lifecycle.remove(replica)
     },
     onSnapshotsNeeded(replica, to) {

@@ -9,7 +9,9 @@ import { maxVersion, versionAt } from '../base/version.js'
 import { bytesOf, keysOf } from '../protocol/operations.js'
 import type {
   ChangesRequest,
+  ConfigureRequest,
   GetRequest,
+  PlacementRequest,
   RangeRequest,
   Reply,
   ReplyError,
@@ -62,6 +64,7 @@ export interface RequestParts {
   /** Includes the replica in this turn or the next. */
   touch(replica: Replica): void
   status(id: number): Reply
+  arrange(request: PlacementRequest | ConfigureRequest, sink: ReplySink): void
 }
 
 /** Checks client requests against the ranges that this node has, and queues them at the replica. */
@@ -100,6 +103,9 @@ export class Requests {
         return this.#split(request, sink)
       case 'transfer':
         return this.#transfer(request, sink)
+      case 'placement':
+      case 'configure':
+        return this.#arrange(request, sink)
       default:
         return assertNever(request)
     }
@@ -291,6 +297,10 @@ export class Requests {
       refuse: (error) => this.refuse(request, sink, error),
     })
     if (!taken) this.#overloaded(request, sink, 'as many splits wait for a range id as may')
+  }
+
+  #arrange(request: PlacementRequest | ConfigureRequest, sink: ReplySink): void {
+    if (this.#admit(request, sink) !== null) this.#parts.arrange(request, sink)
   }
 
   #transfer(request: TransferRequest, sink: ReplySink): void {

@@ -1,5 +1,5 @@
 import type { NodeInfo } from '../base/descriptor.js'
-import type { BootId, ClusterId } from '../base/ids.js'
+import type { BootId, ClusterId, NodeId } from '../base/ids.js'
 import type { Limits } from '../base/limits.js'
 import type { Buggify, Clock, Fatal, Logger, Metrics, Random } from '../base/ports.js'
 import type { AppliedEntry } from '../kv/types.js'
@@ -9,10 +9,19 @@ import type { PeerTransport } from './ports.js'
 import type { Replica } from './replica.js'
 import type { EntryCodec } from './replica-parts.js'
 
+/** Where a node stands. */
+export interface Site {
+  /** Failure domains, the widest first and the host last. */
+  readonly domains: readonly string[]
+  /** Size of its disk; null: unknown. */
+  readonly capacityBytes: number | null
+}
+
 export interface StoreOptions {
   readonly cluster: ClusterId
   /** This node's id and the addresses at which others reach it. */
   readonly self: NodeInfo
+  readonly site: Site
   readonly boot: BootId
   /** The nodes and ranges that the cluster started with. Ranges without a replica on this node are ignored. */
   readonly birth: Birth
@@ -35,6 +44,8 @@ export interface StoreOptions {
   readonly buggify?: Buggify
   /** Called for a new node, and when a node's addresses change. */
   onNode?(info: NodeInfo): void
+  /** Called for a node that was decommissioned, once it is not connected. */
+  onNodeLeft?(node: NodeId): void
   /** For checkers and tests: called for every entry that a replica of this node applies, in order. */
   onApplied?(replica: Replica, applied: AppliedEntry): void
 }

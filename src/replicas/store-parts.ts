@@ -2,6 +2,7 @@ import type { NodeId, RangeId, Version } from '../base/ids.js'
 import { NO_VERSION } from '../base/ids.js'
 import { neverBuggify } from '../base/ports.js'
 import type { NodeStatus } from '../protocol/status.js'
+import { Arrangement } from './arranger/arrangement.js'
 import { Watches } from './changes/watches.js'
 import { DueTicks } from './due-ticks.js'
 import { ReplicaFactory } from './factory.js'
@@ -70,6 +71,7 @@ export class StoreParts {
   readonly nodeWatch: NodeWatch
   readonly factory: ReplicaFactory
   readonly maintenance: Maintenance
+  readonly arrangement: Arrangement
   readonly peerMessages: PeerMessages
   readonly #options: StoreOptions
   readonly #loop: Loop
@@ -131,7 +133,8 @@ export class StoreParts {
       touch,
     })
     const { room } = this
-    this.transfers = new Transfers({ limits, routes, room, outbox, monotonicMs, touch })
+    const pin = (replica: Replica, to: NodeId) => this.arrangement.pin(replica, to)
+    this.transfers = new Transfers({ limits, pin, routes, room, outbox, monotonicMs, touch })
     this.requests = new Requests({
       limits,
       replicas,
@@ -147,6 +150,7 @@ export class StoreParts {
       versionReads: this.versionReads,
       watches: this.watches,
       transfers: this.transfers,
+      arrange: (request, sink) => this.arrangement.answer(request, (reply) => outbox.reply(sink, reply)),
       touch,
       room,
       status: (id) => ({ kind: 'status', id, version: NO_VERSION, status: this.status() }),
@@ -173,6 +177,10 @@ export class StoreParts {
       index,
       ids,
       now: () => time.now,
+      others: () => nodes.others,
+      followIndex: () => {
+        for (const node of nodes.follow(index)) options.onNodeLeft?.(node)
+      },
       tellLeader: (replica, version) => this.#advance(replica, version),
       rangeVersionKnownBy: (node) =>
         node === options.self.node ? options.codec.rangeVersion : nodes.rangeVersionKnownBy(node),
@@ -180,7 +188,9 @@ export class StoreParts {
       touch,
       refuseAll: (replica) => this.requests.refuseAll(replica, REMOVED),
     })
+    this.arrangement = this.#arrangement(send)
     this.peerMessages = new PeerMessages({
+      arrangement: this.arrangement,
       advance: (replica, to) => this.#advance(replica, to),
       ...this.maintenance.hearers,
       replicas,
@@ -191,6 +201,25 @@ export class StoreParts {
       monotonicMs,
       send,
       touch,
+    })
+  }
+
+  #arrangement(send: (to: NodeId, message: PeerMessage) => void): Arrangement {
+    const { replicas, index } = this
+    const { replacement, splitter } = this.maintenance
+    const { touch } = this.#loop
+    return new Arrangement({
+      ...this.#options,
+      ...{ replicas, index, replacement, send, touch },
+      node: this.#options.self.node,
+      bytesOf: (replica) => splitter.bytesOf(replica),
+      busyShare: () => this.busy.share,
+      isFull: () => this.room.isFullHere,
+      splitByLoad: (replica) => splitter.splitByLoad(replica),
+      handLead: (replica, to) => {
+        this.transfers.hand(replica, to)
+        touch(replica)
+      },
     })
   }
 
@@ -216,6 +245,7 @@ export class StoreParts {
         duties: () => this.duties,
         requests: () => this.requests,
         maintenance: () => this.maintenance,
+        onLed: (replica) => this.arrangement.figures.led(replica),
         onApplied: (replica, applied) => {
           this.stateSync.applied(applied.outcomes.length)
           this.watches.applied(replica, applied)
@@ -233,6 +263,7 @@ export class StoreParts {
       this.held.size > 0 ||
       this.duties.isDue(tick) ||
       this.ids.isWaiting ||
+      this.arrangement.isDue(tick) ||
       this.versionReads.isWaiting ||
       this.watches.isDue(tick) ||
       this.transfers.isWaiting ||

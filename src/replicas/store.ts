@@ -1,4 +1,4 @@
-import type { NodeInfo } from '../base/descriptor.js'
+import { type NodeInfo, voterNodes } from '../base/descriptor.js'
 import { HoldfastError } from '../base/errors.js'
 import type { NodeId, RangeId, Version } from '../base/ids.js'
 import { type Buggify, neverBuggify } from '../base/ports.js'
@@ -62,12 +62,11 @@ export class Store {
       for (const replica of replicas) {
         this.#parts.replicas.set(replica.range, replica)
         this.#touch(replica)
-        // A node can have two replicas of a range while one of them is being replaced.
-        time.needMajorityOf(new Set(replica.descriptor.replicas.map(({ node }) => node)).size)
+        time.needMajorityOf(voterNodes(replica.descriptor).length)
       }
-      // A node without replicas assigns no versions, but clients learn the time from its hello.
-      if (replicas.length === 0) time.needMajorityOf(nodes.byId.size)
-      for (const node of index.nodes) nodes.listed(node)
+      nodes.follow(index)
+      // A node without voters assigns no versions, but clients learn the time from its hello.
+      if (!replicas.some(({ id, raft }) => raft.configuration.voters.includes(id))) time.needMajorityOf(nodes.byId.size)
       this.#serving = true
       maintenance.opened(broken)
       this.#parts.nodeWatch.waking.opened()
@@ -359,6 +358,7 @@ export class Store {
     maintenance.upkeep.run(now)
     if (duties.isDue(now)) duties.report(now, this.#parts.recent.values())
     ids.tick(this.#options.clock.monotonicMs())
+    if (this.#parts.arrangement.isDue(now)) this.#parts.arrangement.look()
     versionReads.tick()
     if (watches.isDue(now)) watches.tick(now)
     transfers.tick()

@@ -6,11 +6,11 @@ import type { ClusterId, Generation, Key, NodeId, RangeId, ReplicaId } from '../
 import { META_RANGE } from '../base/ids.js'
 import { DATA_SPAN, META_SPAN } from '../base/keyspace.js'
 import { limits } from '../base/limits.js'
+import { REPLICAS_MAX } from '../base/placement.js'
 import { contains } from '../range/span.js'
 import type { NodeIdentification } from '../transport/peer-types.js'
 
 export const DEFAULT_REPLICAS = 3
-export const REPLICAS_MAX = 7
 /** Limits the initial ranges: one entry of the meta range's log must have room for all of them and the nodes. */
 const BIRTH_BYTES_MAX = limits.entryBytesMax / 2
 

@@ -111,6 +111,12 @@ export class Membership {
     await this.#becoming?.catch(() => {})
   }
 
+  /** Whether a founding member was decommissioned. */
+  #hasLeft(founder: NodeId): boolean {
+    const nodes = this.#parts.nodes()
+    return nodes.length > 0 && !nodes.some(({ node }) => node === founder)
+  }
+
   /** The addresses in --join, without this node's own. */
   get #others(): readonly string[] {
     return this.#parts.join.filter((address) => address !== this.#parts.self().peerAddress)
@@ -282,7 +288,7 @@ export class Membership {
     // Nodes that joined later have no tokens, and leave this to the founding members. A copy of a cluster was never
     // founded by itself.
     const isDone = birth === null || birth.tokens.length === 0 || fork !== null
-    const others = isDone ? [] : birth.nodes.filter((each) => each.node !== node)
+    const others = isDone ? [] : birth.nodes.filter((each) => each.node !== node && !this.#hasLeft(each.node))
     const delivered = await Promise.all(others.map((each) => this.#deliverTo(each)))
     return delivered.every((each) => each)
   }
@@ -324,7 +330,7 @@ export class Membership {
       return { kind: 'notInitialised' }
     }
     // A founding member with a different token has lost its data: it must not get a second identity.
-    const member = birth?.nodes.find((each) => each.peerAddress === peerAddress)
+    const member = birth?.nodes.find((each) => each.peerAddress === peerAddress && !this.#hasLeft(each.node))
     const isKnown = birth?.tokens.some(({ node }) => node === member?.node) ?? false
     if (!isKnown) return (await this.#parts.admit(request)) ?? { kind: 'notInitialised' }
     throw new HoldfastError(

@@ -7,6 +7,7 @@ import type { Clock, Fatal, Logger, Metrics } from '../base/ports.js'
 import { RANGE_VERSION } from '../base/range-version.js'
 import { knownState } from '../replicas/state/known-state.js'
 import { Store } from '../replicas/store.js'
+import type { Site } from '../replicas/store-options.js'
 import { replicaCodec } from '../storage/codec/replica-codec.js'
 import type { DataDirectory } from '../storage/data-directory.js'
 import type { Files } from '../storage/files.js'
@@ -25,6 +26,7 @@ export interface OpenNodeOptions {
   /** Identity of a node that belongs to a cluster. */
   readonly identity: Identity
   readonly self: NodeInfo
+  readonly site: Site
   readonly boot: BootId
   /** The last boot seen of another node. */
   readonly bootOf: (node: NodeId) => BootId | null
@@ -99,6 +101,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     stateVerdict: verdict,
     cluster,
     self,
+    site: options.site,
     boot,
     birth,
     log,
@@ -112,6 +115,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     metrics,
     fatal,
     onNode: (info) => peers.setPeer(info),
+    onNodeLeft: (node) => peers.removePeer(node),
   })
   peers.onUp = (node) => store.peerUp(node)
   peers.onDown = (node) => store.peerDown(node)

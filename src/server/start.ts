@@ -30,6 +30,7 @@ import { type OpenNode, openNode } from './node.js'
 import { NodeLogger } from './node-logger.js'
 import { ownIdentity } from './own-identity.js'
 import { killingFatal, newBootId, realClock } from './real-ports.js'
+import { checkDomains, siteOf } from './site.js'
 import { UnaryService } from './unary.js'
 import { Watch } from './watch.js'
 
@@ -62,6 +63,11 @@ export interface NodeOptions {
   readonly logSegmentBytes?: number
   /** A range that this node leads is split once it takes more mebibytes than this on disk. Default 256. */
   readonly splitMib?: number | undefined
+  /**
+   * What this node may fail together with, the widest first: `['region=eu', 'zone=a']`. The replicas of a range are spread
+   * over them. Unless the last one is `host=…`, the host of its peer address is added. Default: only that.
+   */
+  readonly domains?: readonly string[] | undefined
   readonly logger: Logger
   /** Called for fatal errors, such as a failed fsync. Default: logs the reason and kills this process. */
   readonly fatal?: Fatal
@@ -99,6 +105,7 @@ const expected = {
   insecure: 'true or false or nothing',
   logSegmentBytes: 'a whole number from 1 or nothing',
   splitMib: 'a whole number from 1 or nothing',
+  domains: 'an array of strings or nothing',
   logger: 'an object with a function log',
   fatal: 'a function or nothing',
 } satisfies Readonly<Record<keyof NodeOptions, Expected>>
@@ -123,6 +130,7 @@ interface Addresses {
  */
 export async function startNode(options: NodeOptions): Promise<RunningNode> {
   expectOptions(options, expected)
+  checkDomains(options.domains ?? [])
   const addresses = addressesOf(options)
   const metrics = new NodeMetrics()
   const open: Closing[] = []
@@ -184,6 +192,7 @@ async function startIn(
   const peerAddress = formatAddress(asked.peerAdvertise ?? asked.peerListen)
   const identity = await ownIdentity({ files, dataDirectory, join: asked.join, peerAddress })
   nodeId = identity.node
+  const site = await siteOf(options, (asked.peerAdvertise ?? asked.peerListen).host)
   const bootsSeen = await BootsSeen.open(files, { clock: realClock, logger })
   opened.push(() => bootsSeen.close())
   const shutdown = await CleanShutdown.begin(files, identity, logger)
@@ -224,7 +233,7 @@ async function startIn(
       const splitBytes = splitMib === undefined ? limits.splitBytes : splitMib * 2 ** 20
       const given = { dataDirectory, files, putAside, self, boot, limits: { ...limits, logSegmentBytes, splitBytes } }
       const bootOf = (other: NodeId) => bootsSeen.bootOf(other)
-      const parts = { ...given, bootOf, suspect, clock, logger, metrics, fatal, onRejected }
+      const parts = { ...given, site, bootOf, suspect, clock, logger, metrics, fatal, onRejected }
       nodeId = node
       open = await shutdown.opening(() => openNode({ ...parts, identity: member }))
       watch.open = open

@@ -18,7 +18,7 @@ export function birthOf({ nodes, replicas = nodes, splitAt = [] }: Initial): Bir
   return { nodes: infos, ranges: birthRanges(infos.slice(0, replicas), splitAt) }
 }
 
-function infoOf(id: number): NodeInfo {
+export function infoOf(id: number): NodeInfo {
   return { node: id as NodeId, clientAddress: `node${id}:7400`, peerAddress: `node${id}:7500`, pid: id }
 }
 

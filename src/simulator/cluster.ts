@@ -1,6 +1,6 @@
 import type { ClusterId, Key, NodeId, RangeId, Term } from '../base/ids.js'
 import { checkLimits, type LimitName, type Limits, type LimitValues, limits } from '../base/limits.js'
-import type { Logger, RarePath } from '../base/ports.js'
+import type { RarePath } from '../base/ports.js'
 import type { ClientCore } from '../client/core.js'
 import { HoldfastClient } from '../client/holdfast.js'
 import type { Holdfast } from '../client/types.js'
@@ -12,11 +12,11 @@ import { leftoverOn } from './checkers/leftovers.js'
 import { checkAllStored, checkMoment, checkRest } from './checkers/moments.js'
 import type { RecordsModel } from './checkers/records.js'
 import { remainsOf, stateBytesOf } from './checkers/remains.js'
+import type { SimClusterOptions } from './cluster-options.js'
 import { Phases } from './faults/phases.js'
 import { SimNode } from './node.js'
 import { observerOf } from './observer.js'
 import { simulatedLimits } from './plans/draw-limits.js'
-import type { RareChances } from './plans/rare-paths.js'
 import { Trace } from './trace.js'
 import { lackOf, unrestOf } from './wholeness.js'
 import type { ClientTally } from './workload/client-tally.js'
@@ -24,43 +24,16 @@ import { SimClients } from './workload/clients.js'
 import type { OnAcknowledged } from './workload/observed-core.js'
 import type { SimListener } from './world/connector.js'
 import type { DiskCopy } from './world/disk.js'
-import { calmLink, type LinkQuality, SimNetwork } from './world/network.js'
+import { calmLink, SimNetwork } from './world/network.js'
 import { PeerWires } from './world/peer-wires.js'
 import type { SimProcess } from './world/process.js'
 import { SeededRandom } from './world/random.js'
 import { Scheduler } from './world/scheduler.js'
-import type { StateGuard } from './world/state-db.js'
+
+export type { SimClusterOptions }
 
 /** Both ends close a connection on which nothing was transferred for this long. */
 const SILENCE_MS = 3_000
-
-export interface SimClusterOptions {
-  /** Seeds everything that is random. */
-  readonly seed: number | string
-  /** Default 3. */
-  readonly nodes?: number
-  /** Of each range, on the first nodes. Default: one per node. */
-  readonly replicas?: number
-  /** Stored keys at which the data is split into ranges, in order. Default: one data range. */
-  readonly splitAt?: readonly Key[]
-  /** Quality of the network links. Default: about 0.3 ms one way, no losses. */
-  readonly quality?: LinkQuality
-  /** Maximum duration of a log sync. Default 1 ms. */
-  readonly syncMsMax?: number
-  /** Offset of each node's wall clock. Default 0. */
-  readonly clockOffsetsMs?: readonly number[]
-  /** Limits of nodes and clients that differ from `simulatedLimits`. */
-  readonly limits?: Partial<LimitValues>
-  /** The probability of taking each rare code path without need. Default: 0. */
-  readonly rare?: RareChances
-  /** Protections against LevelDB's weaknesses to be switched off, to test that they are necessary. Default: none. */
-  readonly stateWithout?: readonly StateGuard[]
-  /** Freeze all messages, so that changing one throws. Default false, as it costs time. */
-  readonly freeze?: boolean
-  /** Number of events kept as text. Default 0. */
-  readonly keepEvents?: number
-  readonly logger?: Logger
-}
 
 /**
  * A whole cluster in one process, in virtual time: the real store, consensus, state machine, storage and client, with a
@@ -79,7 +52,7 @@ export class SimCluster {
   readonly #options: SimClusterOptions
   readonly #limits: Limits
   readonly #cluster: ClusterId
-  readonly #nodes: readonly SimNode[]
+  readonly #nodes: SimNode[]
   readonly #wires: PeerWires
   readonly #clients: SimClients
   readonly #checkers: ClusterCheckers
@@ -207,6 +180,17 @@ export class SimCluster {
     for (const node of this.#nodes) void node.format().then(() => node.start())
     const led = await this.runWhile(() => !this.#isLed(), 30_000)
     if (!led && this.violations.length === 0) throw new Error('the cluster did not come up')
+  }
+
+  /** Asks the leader of the meta range to admit one more node, which starts if it does. Ask again until `nodes` has it. */
+  join(): void {
+    const leader = this.leaderOf(1)
+    if (leader === null) return
+    this.node(leader).admit(this.#nodes.length + 1, (node) => {
+      if (node.id <= this.#nodes.length) return
+      this.#nodes.push(node)
+      void node.enrol().then(() => node.start())
+    })
   }
 
   crash(id: number): void {

@@ -182,6 +182,7 @@ export class NodeLife {
       limits,
       cluster,
       self: info,
+      site: { domains: [`host=node${info.node}`], capacityBytes: null },
       boot: this.#boot,
       birth,
       log: new ObservedLog(log, (items) => observer.logs(this.#node, items)),

@@ -12,6 +12,7 @@ import type { Replica } from '../replicas/replica.js'
 import type { Store } from '../replicas/store.js'
 import { type Identity, newIdentity, readIdentity, rejoined, writeIdentity } from '../storage/identity.js'
 import type { LogItem, NodeLog, StateStore } from '../storage/types.js'
+import { infoOf } from './birth.js'
 import { NodeLife } from './life.js'
 import type { SimListener } from './world/connector.js'
 import { type DiskCopy, SimDisk } from './world/disk.js'
@@ -100,6 +101,31 @@ export class SimNode {
     const node = new SimNode({ ...this.#options, random, observer })
     node.disk.putBack(copy)
     return node
+  }
+
+  /** Does what a node does for `start --join` of another. `joined` gets the new node, if this one could give it its id. */
+  admit(id: number, joined: (node: SimNode) => void): void {
+    const info = infoOf(id)
+    const { store } = this
+    this.#life?.process.enter(() =>
+      store?.join({ ...info, token: `node ${id}` }, (result) => {
+        if (result.kind !== 'joined') return
+        assert(result.node === id, 'a token gets another node id', result.node, id)
+        const birth = { nodes: store.hello().nodes, ranges: [] }
+        joined(new SimNode({ ...this.#options, info, birth, clockOffsetMs: 0 }))
+      }),
+    )
+  }
+
+  /** Like `format`, in a cluster that runs: the node can't be started meanwhile. */
+  enrol(): Promise<void> {
+    return this.#prepare(() => this.format())
+  }
+
+  /** Sends a message that its store has not made. */
+  send(to: NodeId, message: PeerMessage): void {
+    const life = this.#life
+    life?.process.enter(() => life.peers?.send(to, [message]))
   }
 
   get info(): NodeInfo {
@@ -265,7 +291,11 @@ export class SimNode {
 
   /** Does what `holdfast node rejoin` does: the node comes back with the same identity but without its replicas. */
   rejoin(): Promise<void> {
-    this.#rejoining ??= this.#rejoin().finally(() => {
+    return this.#prepare(() => this.#rejoin())
+  }
+
+  #prepare(write: () => Promise<void>): Promise<void> {
+    this.#rejoining ??= write().finally(() => {
       this.#rejoining = null
     })
     return this.#rejoining

@@ -1,6 +1,7 @@
 import { type Expected, expectArgument, expectOptions } from '../base/arguments.js'
 import { type LimitName, limits } from '../base/limits.js'
 import type { CallChecker } from './checkers/calls.js'
+import { checkSettles } from './checkers/settled.js'
 import { SimCluster, type SimClusterOptions } from './cluster.js'
 import type { CoverageTable } from './coverage.js'
 import { FaultInjector } from './faults/fault-injector.js'
@@ -98,6 +99,8 @@ const RECOVERY_MS = 10_000
 const CATCH_UP = 3
 /** All replicas must be complete within this time: ten of them may have to be replaced, two at a time. */
 const WHOLE_MS = 30_000
+/** Placement must end within this time: an order may be given up first, and its target shunned. */
+const SETTLED_MS = 120_000
 /** Data that is no longer needed must be deleted within this time. */
 const CLEANED_MS = 20_000
 /** Collection runs every 250 ticks and deletes after a state sync. */
@@ -230,6 +233,8 @@ class Simulation {
     const [last] = this.#clients(clients.length + 1, 1)
     await cluster.run(() => last!.readAll(recoveryMs), recoveryMs)
     await this.#endWatchers(watchers, CATCH_UP * recoveryMs)
+    const hasSpareNodes = cluster.nodes.length > (this.#plan.replicas ?? this.#plan.nodes)
+    if (hasSpareNodes) await checkSettles(cluster, SETTLED_MS * this.#slowness + this.#sendingMs)
     await this.#becomeWhole()
     if (this.#random.fork('stalls').chance(STALLED)) {
       await this.#writeBesideStalls(this.#clients(clients.length + 3, STALLED_CALLERS, { pace: () => HASTE }))

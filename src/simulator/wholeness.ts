@@ -1,5 +1,5 @@
-import type { Descriptor } from '../base/descriptor.js'
-import type { LogIndex, RangeId } from '../base/ids.js'
+import { type Descriptor, type ReplicaDescriptor, voterNodes } from '../base/descriptor.js'
+import { type LogIndex, META_RANGE, type RangeId } from '../base/ids.js'
 import type { SimNode } from './node.js'
 
 /** The newest descriptor of each range that a running node has applied. */
@@ -18,13 +18,24 @@ function isNewer(a: Descriptor, b: Descriptor): boolean {
   return a.generation > b.generation || (a.generation === b.generation && a.epoch > b.epoch)
 }
 
+/** Whether the replica has its role only during a change. The meta range keeps learners on the nodes without a voter. */
+export function isPassing({ node, role }: Omit<ReplicaDescriptor, 'replica'>, of: Descriptor): boolean {
+  if (role !== 'learner') return role !== 'voter'
+  return of.range !== META_RANGE || voterNodes(of).includes(node)
+}
+
 /** Why the cluster has not fully recovered: a replica is missing, is no voter, or lacks data. Null: it has. */
 export function lackOf(nodes: readonly SimNode[]): string | null {
   for (const { place, lack } of nodes) if (lack !== null) return `${place} ${lack}`
-  for (const [range, { replicas }] of descriptorsOf(nodes)) {
-    for (const { replica, node, role } of replicas) {
+  for (const [range, descriptor] of descriptorsOf(nodes)) {
+    for (const { id, store } of nodes) {
+      const isStray = store!.replica(range) !== undefined && !descriptor.replicas.some(({ node }) => node === id)
+      if (isStray) return `node ${id} keeps a replica of range ${range} that was removed`
+    }
+    for (const { replica, node, role } of descriptor.replicas) {
       const here = nodes[node - 1]!.store!.replica(range)?.id
-      if (role !== 'voter') return `replica ${replica} of range ${range} on node ${node} is ${role}`
+      if (isPassing({ node, role }, descriptor))
+        return `replica ${replica} of range ${range} on node ${node} is ${role}`
       if (here !== replica) return `node ${node} has replica ${here} of range ${range} and not ${replica}`
     }
   }

@@ -1,4 +1,4 @@
-import { chmod, mkdir, readdir, rename, stat } from 'node:fs/promises'
+import { chmod, mkdir, readdir, rename, stat, statfs } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { HoldfastError } from '../base/errors.js'
 import type { Metrics } from '../base/ports.js'
@@ -64,6 +64,13 @@ export async function openDataDirectory(
     await unlock()
     throw error
   }
+}
+
+/** Size of the file system with this directory. Null: it reports none, or exabytes, as some over a network do. */
+export async function capacityBytesOf(directory: string): Promise<number | null> {
+  const { blocks, bsize } = await statfs(directory)
+  const bytes = blocks * bsize
+  return bytes > 0 && Number.isSafeInteger(bytes) ? bytes : null
 }
 
 async function putAside(directory: string, files: Files, names: readonly string[]): Promise<string | null> {

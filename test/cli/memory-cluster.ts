@@ -23,6 +23,8 @@ type Cluster = Pick<Holdfast, 'put' | 'get' | 'getEntry' | 'delete' | 'add' | 's
 
 const NODE = { peerAddress: '127.0.0.1:7500', pid: 100, replicas: 2, leaders: 2, uptimeMs: 1 }
 
+const notInMemory = () => Promise.reject(new HoldfastError('UNAVAILABLE', 'a Map has no placement'))
+
 /** A cluster that is a Map, for tests of the commands. */
 export class MemoryCluster implements Cluster {
   readonly rows = new Map<Key, Row>()
@@ -32,6 +34,12 @@ export class MemoryCluster implements Cluster {
   leader: number | null = 1
   closed = 0
   readonly cluster = this
+  readonly placement = notInMemory
+  readonly explain = notInMemory
+  readonly configure = notInMemory
+  readonly drain = notInMemory
+  readonly decommission = notInMemory
+  readonly recommission = notInMemory
   #version = 0
 
   async put(key: KeyInput, value: unknown, options: PutOptions = {}): Promise<{ version: number }> {

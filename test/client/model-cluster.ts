@@ -118,6 +118,9 @@ export class ModelCluster extends FakeCluster {
       case 'split':
         this.cut(request.at, 1)
         return { id, kind: 'split', version: this.#next(), child: this.truth.at(-1)!.descriptor.range }
+      case 'placement':
+      case 'configure':
+        return { id, kind: 'configured', version: 0 as Version }
       case 'transfer':
         this.lead(request.range, request.to)
         return { id, kind: 'transferred', version: 0 as Version }
@@ -194,6 +197,8 @@ function keysOf(request: RangeRequest): readonly Key[] {
       return [...request.writes, ...request.conditions].map(({ key }) => key)
     case 'split':
       return [request.at]
+    case 'placement':
+    case 'configure':
     case 'transfer':
       return []
   }

@@ -78,6 +78,16 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     expect(await text()).toMatch(new RegExp(`${shop.host}.*verify-seller.*notify@1: 0 of 10`, 's'))
   })
 
+  it('follows placement by itself, and explains a range', async () => {
+    await follow('placement')
+    await cluster.db.cluster.configure({ deadAfterMs: 777_000 }, { deadlineMs: PATIENT.timeout })
+    await page.getByText('dead after 777 s').waitFor()
+    // A click could meet a reload.
+    await expect
+      .poll(() => page.goto(`${running.url}/range?id=2`).then(() => text()), PATIENT)
+      .toMatch(/range 2: .*voters/)
+  })
+
   it('finds a stuck run, shows why, and repairs it', async () => {
     await Promise.all([
       verify('s-1', 'ann'),

@@ -23,6 +23,7 @@ export const scenarios: readonly Suite[] = [
   { file: 'test/sim/long-scan' },
   { file: 'test/sim/old-copy' },
   { file: 'test/sim/one-node' },
+  { file: 'test/sim/placement' },
   { file: 'test/sim/replacement' },
   { file: 'test/sim/splits' },
   { file: 'test/sim/rest' },

@@ -207,6 +207,7 @@ export class Bench {
     })
     const { onApplied } = this.#options
     const store = new Store({
+      site: { domains: ['host=bench'], capacityBytes: null },
       limits: own,
       cluster: '0'.repeat(32) as ClusterId,
       self: this.#options.router ? infoOf(this.#birth.nodes.length + 1) : this.#birth.nodes[0]!,

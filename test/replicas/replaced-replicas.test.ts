@@ -14,7 +14,7 @@ const ONE = 1 as ReplicaId
 const FIVE = 5 as ReplicaId
 const EVERYTHING = { what: 'a test says so', storages: [1, 2, 3, 4] as StorageId[], journals: [], gaps: [] }
 
-const removed = { type: 'removed', range: DATA, replica: ONE } as const
+const removed = { type: 'removed', range: DATA, replica: ONE, committed: [] } as const
 
 function commands(index: number, list: readonly Command[]): Entry {
   const timestamp = list.at(-1)!.version

@@ -164,7 +164,7 @@ describe('the voter of a range that a skipped split has created', () => {
 
   it('is not created again after its removal, however often it is requested', async () => {
     const bench = await placed()
-    bench.receive(2, { type: 'removed', range: CHILD, replica: ONE })
+    bench.receive(2, { type: 'removed', range: CHILD, replica: ONE, committed: [] })
     await bench.runWhile(() => bench.store.replica(CHILD) !== undefined)
     for (const restarted of [false, true]) {
       if (restarted) {

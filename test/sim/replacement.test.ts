@@ -227,6 +227,7 @@ describe('a replica that has lost its state', () => {
 describe('a voter that was removed', () => {
   it("can't disturb, is told of its removal, and leaves a tombstone that late messages do not pass", async () => {
     const cluster = await started({ seed: 'removed' })
+    await cluster.run(() => cluster.client().cluster.configure({ paused: true, replicas: 2 }))
     const leader = cluster.leaderOf(DATA)!
     const out = leader === 3 ? 2 : 3
     const store = cluster.node(leader).store!
@@ -260,6 +261,7 @@ describe('a voter that was removed', () => {
 describe('a tombstone', () => {
   it("is written after a checkpoint of split ranges: a split's child outlives the log of its parent", async () => {
     const cluster = await started({ seed: 'child' })
+    await cluster.run(() => cluster.client().cluster.configure({ paused: true, replicas: 2 }))
     await fill(cluster, 'k', 20)
     const leader = cluster.leaderOf(DATA)!
     const out = leader === 3 ? 2 : 3

@@ -74,6 +74,38 @@ const write: fc.Arbitrary<Write> = fc.oneof(
   record({ kind: fc.constant('delete' as const), key: binary }),
   record({ kind: fc.constant('add' as const), key: binary, by: fc.maxSafeInteger(), codec }),
 )
+const intent = fc.constantFrom('active', 'draining', 'leaving', 'left')
+const ordered = {
+  range: branded<never>(id),
+  kind: fc.constantFrom('move', 'lead', 'split'),
+  to: sometimes(branded<never>(id)),
+  rule: fc.constantFrom('dead', 'spread', 'bytes'),
+}
+const few = <T>(item: fc.Arbitrary<T>) => fc.array(item, { maxLength: 2 })
+const orders = few(record({ ...ordered, from: sometimes(id), bytes: count, why: fc.string() }))
+const placementReport = record({
+  arranger: id,
+  settings: record({ replicas: id, deadAfterMs: count, paused: fc.boolean() }),
+  settled: fc.boolean(),
+  nodes: few(
+    record({
+      id,
+      health: fc.constantFrom('up', 'dead'),
+      intent,
+      domains: few(fc.string()),
+      replicas: count,
+      bytes: count,
+      leaders: count,
+      load: count,
+      busyPercent: count,
+    }),
+  ),
+  open: orders,
+  done: orders,
+  planned: orders,
+  problems: few(record({ range: id, why: fc.string() })),
+})
+
 const common = {
   id: count,
   range: branded<never>(count),
@@ -123,6 +155,15 @@ export const request: fc.Arbitrary<Request> = fc.oneof(
     wantValue: fc.boolean(),
   }),
   record({ kind: fc.constant('split' as const), ...common, origin, at: binary }),
+  record({ kind: fc.constant('placement' as const), ...common, dryRun: fc.boolean(), explain: sometimes(count) }),
+  record({
+    kind: fc.constant('configure' as const),
+    ...common,
+    replicas: sometimes(count),
+    deadAfterMs: sometimes(count),
+    paused: sometimes(fc.boolean()),
+    node: sometimes(record({ id, intent })),
+  }),
   record({ kind: fc.constant('transfer' as const), ...common, to: branded<never>(count) }),
   record({ kind: fc.constant('routes' as const), id: count, deadlineMs: count, from: binary, limit: count }),
   record({ kind: fc.constant('status' as const), id: count, deadlineMs: count }),
@@ -182,7 +223,13 @@ export const reply: fc.Arbitrary<Reply> = fc.oneof(
     ),
     joinedUpTo: version,
   }),
-  record({ ...head, kind: fc.constant('transferred' as const) }),
+  record({ ...head, kind: fc.constantFrom('transferred' as const, 'configured' as const) }),
+  record({
+    ...head,
+    kind: fc.constant('placement' as const),
+    report: placementReport,
+    explanation: fc.array(fc.string()),
+  }),
   record({ ...head, kind: fc.constant('routes' as const), routes: some(route), nodes: some(node) }),
   record({ ...head, kind: fc.constant('status' as const), status }),
   record({ ...head, kind: fc.constant('error' as const), error }),
@@ -320,7 +367,41 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     id: count,
     reason: fc.string({ unit: 'grapheme' }),
   }),
-  record({ type: fc.constantFrom('absent' as const, 'removed' as const), ...about }),
+  record({ type: fc.constantFrom('absent' as const, 'doubt' as const), ...about }),
+  record({
+    type: fc.constant('removed' as const),
+    ...about,
+    committed: fc.array(record({ index: branded<never>(count), term: branded<never>(count) })),
+  }),
+  record({ type: fc.constant('invite' as const), descriptor }),
+  record({ type: fc.constant('willing' as const), range: about.range, nonce: count }),
+  record({ type: fc.constant('pin' as const), range: about.range, term: branded<never>(count) }),
+  record({ type: fc.constant('survey' as const), survey: count, heard: count }),
+  record({
+    type: fc.constant('figures' as const),
+    survey: count,
+    domains: fc.array(fc.string()),
+    capacityBytes: sometimes(count),
+    busyPercent: count,
+    isFull: fc.boolean(),
+    hasData: fc.boolean(),
+    ranges: fc.array(
+      record({
+        range: about.range,
+        term: branded<never>(count),
+        bytes: sometimes(count),
+        load: count,
+        isPinned: fc.boolean(),
+      }),
+    ),
+  }),
+  record({
+    type: fc.constant('order' as const),
+    ...ordered,
+    generation: branded<never>(count),
+    epoch: count,
+    voters: fc.array(branded<never>(id)),
+  }),
   record({ type: fc.constant('place' as const), replica: branded<never>(id), descriptor, nonce: sometimes(count) }),
   record({ type: fc.constant('vacant' as const), ...about, nonce: count }),
 )

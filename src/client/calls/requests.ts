@@ -51,6 +51,8 @@ function askedOf(call: Call, body: RangeBody, range: Span, stamp: Stamp): AskedO
     case 'transfer':
       return { kind: 'transfer', to: body.to }
     case 'get':
+    case 'placement':
+    case 'configure':
       return body
     default:
       return assertNever(body)

@@ -15,11 +15,12 @@ import type { ClientCoreOptions } from '../core-options.js'
 import { errorOf } from '../errors.js'
 import type { LinkOwner, NodeLink } from './link.js'
 import { Links } from './links.js'
+import { NodeFinder } from './node-finder.js'
 import { type GetPart, restOf } from './parts.js'
 import { pickLink, pickReplica } from './picker.js'
 import { type Plan, planOf } from './plan.js'
 import { type CachedRoute, RouteCache } from './route-cache.js'
-import { RouteFinder } from './route-finder.js'
+import { RouteFinder, type RouteFinderPorts } from './route-finder.js'
 
 const PAUSE_MS_MIN = 8
 const PAUSE_MS_MAX = 100
@@ -44,6 +45,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
   readonly wheel: TimerWheel
   readonly #calls: Calls
   readonly #finder: RouteFinder
+  readonly #nodeFinder: NodeFinder
   readonly #routes = new RouteCache()
   readonly #links: Links
   #unflushed: NodeLink[] = []
@@ -69,11 +71,13 @@ export class Dispatcher implements CallOwner, LinkOwner {
       wake: (calls) => this.#wake(calls),
       onCallDue: (call, nowMs) => this.onCallDue(call, nowMs),
     })
+    const ask: RouteFinderPorts['ask'] = (body, ending) => this.start(body, { deadlineMs: this.#patienceMs }, ending)
+    this.#nodeFinder = new NodeFinder(clock, ask)
     this.#finder = new RouteFinder({
       cache: this.#routes,
       wheel: this.wheel,
       nowMs: () => clock.monotonicMs(),
-      ask: (body, ending) => this.start(body, { deadlineMs: this.#patienceMs }, ending),
+      ask,
       routed: (call) => this.#dispatch(call),
     })
     this.#links = new Links(endpoints, { limits, connector, clock, random, wheel: this.wheel }, this)
@@ -96,6 +100,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
     this.#calls.close()
     this.#links.close()
     this.wheel.close()
+    this.#nodeFinder.stop()
   }
 
   // ---- routing ----
@@ -159,7 +164,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
       this.#calls.succeed(call, { kind: 'hello', hello: this.#lastHello })
       return
     }
-    this.#links.connectEndpoints()
+    this.#links.connectAll()
     call.state = 'pausing'
     this.wheel.arm(call, Math.min(call.deadlineAtMs, this.#clock.monotonicMs() + PAUSE_MS_MAX))
   }
@@ -236,6 +241,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
     if (refusal !== null) return refusal
     this.#calls.see(hello.version)
     this.#lastHello = hello
+    this.#nodeFinder.askLater()
     this.#calls.helloCame({ kind: 'hello', hello })
     return null
   }
@@ -246,6 +252,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
     if (reply.kind === 'routes') this.#links.learn(reply.nodes)
     if (reply.kind === 'routes') this.#learnRoutes(reply.routes, link)
     if (reply.kind === 'error') this.#learnRoutes(reply.error.routes, link)
+    this.#nodeFinder.askLater()
     if (call.isDone) {
       if (call.places.length > 0) this.#calls.answered(call, reply)
       return
@@ -272,7 +279,11 @@ export class Dispatcher implements CallOwner, LinkOwner {
 
   #learnRoutes(routes: readonly Route[], teller: NodeLink): void {
     this.#routes.learn(routes, teller.node)
-    for (const { leader } of routes) if (leader !== null) this.#links.forNode(leader)?.hearOf()
+    for (const { leader } of routes) {
+      const link = leader === null ? null : this.#links.forNode(leader)
+      if (link === undefined) this.#nodeFinder.askNow()
+      else link?.hearOf()
+    }
   }
 
   onDown(link: NodeLink, ended: { lost: readonly Send[]; unsent: readonly Call[] }): void {

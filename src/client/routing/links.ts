@@ -63,6 +63,13 @@ export class Links {
     }
   }
 
+  /** The node was decommissioned. */
+  forget({ node, clientAddress }: NodeInfo): void {
+    this.#nodes.delete(node)
+    this.#byNode.delete(node)
+    this.#maybeDrop(clientAddress)
+  }
+
   get hasOpen(): boolean {
     for (const link of this.#byAddress.values()) if (link.state === 'open') return true
     return false
@@ -107,9 +114,9 @@ export class Links {
     return inOrder[turn % inOrder.length] ?? null
   }
 
-  /** Connects to every endpoint that is not connected and did not fail a moment ago. */
-  connectEndpoints(): void {
-    for (const endpoint of this.#endpoints) this.#linkAt(endpoint).maybeConnect()
+  /** Connects to every endpoint and node that is not connected and did not fail a moment ago. */
+  connectAll(): void {
+    for (const link of this.#known()) link.maybeConnect()
   }
 
   /** Describes the state of every link, with the reason if it failed, for error messages. */

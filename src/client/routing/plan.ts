@@ -1,6 +1,7 @@
 import { assertNever } from '../../base/assert.js'
 import type { HoldfastError } from '../../base/errors.js'
 import type { Key } from '../../base/ids.js'
+import { META_SPAN } from '../../base/keyspace.js'
 import type { Limits } from '../../base/limits.js'
 import { keysOf } from '../../protocol/operations.js'
 import type { WriteBody } from '../../protocol/write.js'
@@ -34,6 +35,9 @@ export function planOf(call: Call, body: RangeBody, routes: RouteCache, limits: 
       return sendOrFind(routes.find(body.at), body.at)
     case 'transfer':
       return planTransfer(body, routes)
+    case 'placement':
+    case 'configure':
+      return sendOrFind(routes.find(META_SPAN.start), META_SPAN.start)
     default:
       return assertNever(body)
   }

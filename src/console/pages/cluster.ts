@@ -2,6 +2,7 @@ import { readApps, readHosts } from '../../host/inspect/lists.js'
 import { html } from '../html.js'
 import { badge, count, lines, link, type Page, table } from '../layout.js'
 import { PAGE_ROWS, type Visit } from '../visit.js'
+import { rangeLink } from './placement.js'
 
 export async function clusterPage(visit: Visit): Promise<Page> {
   const { cluster, nodes, ranges } = await visit.db.cluster.status()
@@ -21,7 +22,7 @@ export async function clusterPage(visit: Visit): Promise<Page> {
     }
     const span = start === null ? ['the meta range', ''] : [bound(start, '-∞'), bound(end, '∞')]
     return [
-      id,
+      rangeLink(id),
       ...span,
       leader === null ? badge('no leader') : `node ${leader}`,
       replicas.map(replica).join(', '),

@@ -3,7 +3,8 @@ import type { NodeId, ReplicaId } from '../../base/ids.js'
 
 /**
  * The nodes of a range's replicas, as one replica knows them: from the applied descriptor first, then from
- * configuration entries that are in the log but not applied yet, then from messages. The last source is needed by a
+ * messages, then from configuration entries that are in the log but not applied yet. Those come last, as they may be
+ * truncated and their ids given to other nodes; a replica that sends has a committed id. Messages are needed by a
  * replica that was down during a membership change and gets messages from a leader it does not know (thesis 4.1:
  * messages are accepted from senders outside the configuration).
  */
@@ -19,8 +20,12 @@ export class AddressBook {
   }
 
   nodeOf(replica: ReplicaId): NodeId | null {
+    return this.#surelyOn(replica) ?? this.#logged.get(replica) ?? null
+  }
+
+  #surelyOn(replica: ReplicaId): NodeId | null {
     this.#applied[replica] ??= this.#descriptor().replicas.find((each) => each.replica === replica)?.node
-    return this.#applied[replica] ?? this.#logged.get(replica) ?? this.#heard.get(replica) ?? null
+    return this.#applied[replica] ?? this.#heard.get(replica) ?? null
   }
 
   /** The id was assigned once and is not in the applied descriptor: it was removed for good, since ids are never reused. */
@@ -42,7 +47,7 @@ export class AddressBook {
    * must be ignored.
    */
   hears(replica: ReplicaId, node: NodeId): boolean {
-    const known = this.nodeOf(replica)
+    const known = this.#surelyOn(replica)
     if (known !== null) return known === node
     if (this.isRemoved(replica)) return false
     this.#heard.set(replica, node)

@@ -1,13 +1,13 @@
 import type { Span } from '../../base/descriptor.js'
 import type { StorageId, Version } from '../../base/ids.js'
 import type { Limits } from '../../base/limits.js'
-import { DESCRIPTOR_SPAN, NODE_SPAN } from '../../kv/meta.js'
+import { DESCRIPTOR_SPAN, NODE_SPAN, SETTINGS_SPAN } from '../../kv/meta.js'
 import type { Row } from '../../protocol/rows.js'
 import { intersection, isValid } from '../../range/span.js'
 import type { StateStore } from '../../storage/types.js'
 
 /**
- * Reads the descriptors and nodes stored in the meta range. Null: a record is damaged. Records that are lost for good
+ * Reads the descriptors, nodes and settings stored in the meta range. Null: a record is damaged. Records that are lost for good
  * are left out.
  */
 export function readIndex(
@@ -16,7 +16,7 @@ export function readIndex(
   done: (rows: readonly Row[] | null) => void,
 ): void {
   const rows: Row[] = []
-  const spans = [DESCRIPTOR_SPAN, NODE_SPAN].flatMap((span) => intersection(span, from.span) ?? [])
+  const spans = [DESCRIPTOR_SPAN, NODE_SPAN, SETTINGS_SPAN].flatMap((span) => intersection(span, from.span) ?? [])
   const load = (span: Span): void => {
     const page = { storage: from.storage, span, at: from.at, reverse: false, keysOnly: false }
     state.scan({ ...page, limit: limits.scanRowsMax, bytesMax: limits.scanBytesMax }, (found, next) => {

@@ -1,5 +1,6 @@
 import type { NodeInfo } from '../../base/descriptor.js'
 import type { NodeId } from '../../base/ids.js'
+import type { MetaIndex } from './meta-index.js'
 
 /** The ids and addresses of the cluster's nodes, this one included. */
 export class KnownNodes {
@@ -44,6 +45,15 @@ export class KnownNodes {
    */
   listed(info: NodeInfo): void {
     if (!this.#met.has(info.node)) this.#take(info)
+  }
+
+  /** Takes over the nodes of the index, and forgets those that have left and are not connected. Returns these. */
+  follow({ nodes, settings }: Pick<MetaIndex, 'nodes' | 'settings'>): NodeId[] {
+    const hasLeft = (node: NodeId) => settings?.intents[node] === 'left'
+    for (const info of nodes) if (!hasLeft(info.node)) this.listed(info)
+    const gone = this.others.filter((node) => hasLeft(node) && !this.#met.has(node))
+    for (const node of gone) this.#nodes.delete(node)
+    return gone
   }
 
   /** The newest range version that the program on that node supports; null if it has not announced it yet. */

@@ -1,6 +1,14 @@
 import type { Descriptor, NodeInfo } from '../../base/descriptor.js'
 import type { Key, NodeId, RangeId } from '../../base/ids.js'
-import { DESCRIPTOR_SPAN, decodeDescriptor, decodeNode, NODE_SPAN } from '../../kv/meta.js'
+import {
+  DESCRIPTOR_SPAN,
+  decodeDescriptor,
+  decodeNode,
+  decodeSettings,
+  NODE_SPAN,
+  SETTINGS_KEY,
+  type Settings,
+} from '../../kv/meta.js'
 import type { StateRecord } from '../../kv/types.js'
 import { RangeMap } from '../../range/range-map.js'
 import { contains } from '../../range/span.js'
@@ -13,10 +21,16 @@ export class MetaIndex {
   #ranges = new RangeMap<Descriptor>((descriptor) => descriptor)
   readonly #byId = new Map<RangeId, Descriptor>()
   readonly #nodes = new Map<NodeId, NodeInfo>()
+  /** Null: none are stored yet. */
+  settings: Settings | null = null
+  /** Rises with every change. */
+  revision = 0
 
   /** Applies a record of the meta range; call it in log order. Returns the node if the record describes one. */
   applied(record: Pick<StateRecord, 'key' | 'value'>): NodeInfo | null {
     if (record.value === null) return null
+    this.revision++
+    if (record.key === SETTINGS_KEY) this.settings = decodeSettings(record.value)
     if (contains(DESCRIPTOR_SPAN, record.key)) {
       this.#add(decodeDescriptor(record.value))
     } else if (contains(NODE_SPAN, record.key)) {
@@ -49,6 +63,7 @@ export class MetaIndex {
     this.#ranges = new RangeMap<Descriptor>((descriptor) => descriptor)
     this.#byId.clear()
     this.#nodes.clear()
+    this.settings = null
     for (const record of records) this.applied(record)
   }
 
@@ -59,6 +74,15 @@ export class MetaIndex {
 
   get nodes(): readonly NodeInfo[] {
     return [...this.#nodes.values()]
+  }
+
+  /** In key order. There are gaps while half of a split is missing. */
+  get all(): readonly Descriptor[] {
+    return this.#ranges.overlapping({ start: '' as Key, end: null })
+  }
+
+  descriptorOf(range: RangeId): Descriptor | undefined {
+    return this.#byId.get(range)
   }
 
   /** Whether the index has this descriptor or a newer one of the same range. */

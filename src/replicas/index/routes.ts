@@ -76,6 +76,8 @@ export class Routes {
   }
 
   reply(request: RoutesRequest): Reply {
+    const reply = { kind: 'routes', id: request.id, version: NO_VERSION, nodes: [...this.#nodes.values()] } as const
+    if (request.limit === 0) return { ...reply, routes: [] }
     const limit = this.#limits.exceeds('routesMax', request.limit) ? this.#limits.routesMax : request.limit
     const routes = new Map<RangeId, Route>()
     const indexed = this.#index.from(request.from, limit)
@@ -90,13 +92,7 @@ export class Routes {
     // know: the client asks them.
     if (routes.size === 0)
       return errorReply(request.id, failure('UNAVAILABLE', 'this node has no replica and knows no range'))
-    return {
-      kind: 'routes',
-      id: request.id,
-      version: NO_VERSION,
-      routes: [...routes.values()].sort(byStart).slice(0, limit),
-      nodes: [...this.#nodes.values()],
-    }
+    return { ...reply, routes: [...routes.values()].sort(byStart).slice(0, limit) }
   }
 
   /** The node that is believed to lead the meta range. */

@@ -8,7 +8,7 @@ export interface MembershipView {
   isGone(replica: ReplicaId): boolean
   /** The replica has acknowledged something to this leader and still answers. */
   answers(replica: ReplicaId): boolean
-  /** The learner's log has everything that was committed at the previous check. */
+  /** It answers, and its log has everything that was committed a moment ago. */
   isCaughtUp(replica: ReplicaId): boolean
 }
 

@@ -2,7 +2,7 @@ import type { Descriptor } from '../../base/descriptor.js'
 import type { NodeId, RangeId, ReplicaId } from '../../base/ids.js'
 import { type Random, randomBelow } from '../../base/ports.js'
 import type { Message } from '../../raft/types.js'
-import type { PeerMessage, PlaceMessage } from '../ports.js'
+import type { InviteMessage, PeerMessage, PlaceMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
 import type { SkippedSplits } from './skipped-splits.js'
 
@@ -64,9 +64,7 @@ export class Placement {
     if (here !== undefined && isOut(here, descriptor)) this.#parts.discard(here)
     if (this.#made.get(range) === replica) return
     if (replicas.has(range) || replica < this.#parts.lowestAllowed(range)) return
-    // A replica with an overlapping span may have yet to apply the split that creates this one. The same holds if it
-    // lost its state and is to get one from before the split.
-    for (const other of replicas.values()) if (other.overlaps(descriptor.span)) return
+    if (this.#hasKeysOf(descriptor)) return
     if (this.#parts.skippedSplits.haveCreated(descriptor)) {
       this.#made.set(range, replica)
       return this.#parts.createSplitVoter(descriptor, replica)
@@ -79,6 +77,28 @@ export class Placement {
     this.#nonces.delete(range)
     this.#made.set(range, replica)
     this.#parts.create(range, replica)
+  }
+
+  /**
+   * A mere question, which names no id and creates nothing. It must not take the way of `place`: after a skipped split that
+   * makes a voter of the id that it names, and the next id may still go to another node.
+   */
+  invited(from: NodeId, { descriptor }: InviteMessage): void {
+    const { replicas, send } = this.#parts
+    const { range, nextReplica } = descriptor
+    const here = replicas.get(range)
+    if (here !== undefined) return send(from, { type: 'doubt', range, replica: here.id })
+    if (nextReplica < this.#parts.lowestAllowed(range) || this.#hasKeysOf(descriptor)) return
+    send(from, { type: 'willing', range, nonce: this.#nonceOf(range) })
+  }
+
+  /**
+   * A replica with an overlapping span may have yet to apply the split that creates this range. The same holds if it lost
+   * its state and is to get one from before the split.
+   */
+  #hasKeysOf({ span }: Descriptor): boolean {
+    for (const other of this.#parts.replicas.values()) if (other.overlaps(span)) return true
+    return false
   }
 
   #nonceOf(range: RangeId): number {

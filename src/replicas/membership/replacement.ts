@@ -1,13 +1,29 @@
-import { type LogIndex, NO_INDEX, type NodeId, type RangeId, type ReplicaId, type Term } from '../../base/ids.js'
+import { type Descriptor, isJoint, voterNodes } from '../../base/descriptor.js'
+import {
+  type LogIndex,
+  META_RANGE,
+  NO_INDEX,
+  type NodeId,
+  type RangeId,
+  type ReplicaId,
+  type Term,
+} from '../../base/ids.js'
 import type { Limits } from '../../base/limits.js'
 import type { Logger } from '../../base/ports.js'
-import type { AbsentMessage, PeerMessage, VacantMessage } from '../ports.js'
+import type { AbsentMessage, PeerMessage, VacantMessage, WillingMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
-import { nextChange } from './next-change.js'
+import { transferTargetsOf } from '../upkeep/drain.js'
+import { type MembershipView, nextChange, type ReplicasChange } from './next-change.js'
+import { type Goal, type MoveView, newcomers, nextMove } from './next-move.js'
+import { removalOf } from './strays.js'
 import { Vacancies } from './vacancies.js'
 
 /** A replica that has missed this many heartbeats may be gone. */
 const QUIET_BEATS_MAX = 3
+/** How long a range is looked at after the last reason for it, and an order holds unless it is repeated. */
+const WATCHED_LOOKS = 30
+/** A replica has caught up once it has everything that was committed up to this many looks ago. */
+const BEHIND_LOOKS_MAX = 5
 
 export interface ReplacementParts {
   readonly limits: Limits
@@ -18,35 +34,63 @@ export interface ReplacementParts {
   readonly logger: Logger
 }
 
-/** What the leader keeps about one range while it replaces replicas. The next leader needs none of it. */
+/** What the leader keeps about one range while its replicas change. The next leader needs none of it. */
 interface Led {
   readonly term: Term
   readonly vacancies: Vacancies
-  commitAtLook: number
+  /** The nonces of the nodes that have answered an invitation. */
+  readonly willing: Map<NodeId, number>
+  /** As of the last look. */
+  descriptor: Descriptor
+  mark: { readonly commit: LogIndex; readonly look: number }
+  hasOfferedLead: boolean
 }
 
 /**
- * The leader's part in replacing replicas that are gone for good, because a disk was wiped or a log may have lost
- * votes. A replica id that its node does not know is never reused, as it may have voted. The node reports `absent`, is
- * asked to accept a new replica, and answers `vacant`. Then the range adds a learner under a new id, promotes it, and
- * removes the old id.
+ * The leader's part in changing a range's replicas: on order (see `nextMove`), and by itself for those that are gone
+ * for good, because a disk was wiped or a log may have lost votes. A replica id that its node does not know is never
+ * reused, as it may have voted. The node reports `absent`, is asked to accept a new replica, and answers `vacant`. Then
+ * the range adds a learner under a new id, promotes it, and removes the old id.
  *
  * The new id is sent to the node only once the entry that assigns it is applied here. Until then another leader might
  * truncate that entry and assign the same id to another node.
  */
 export class Replacement {
   readonly #parts: ReplacementParts
-  readonly #led = new Map<RangeId, Led>()
+  readonly #led = new WeakMap<Replica, Led>()
+  /** The only ranges that are looked at, each with the last look that it gets if nothing is half done. */
+  readonly #watched = new Map<Replica, number>()
+  readonly #orders = new WeakMap<Replica, Omit<Goal, 'standbys'> & { readonly untilLook: number }>()
+  #standbys: readonly NodeId[] | null = null
+  #looks = 0
 
   constructor(parts: ReplacementParts) {
     this.#parts = parts
   }
 
-  /** Whether a range led here may need a membership change. */
   get isWaiting(): boolean {
-    if (this.#led.size > 0) return true
-    for (const replica of this.#parts.replicas.values()) if (replica.leads && !isSettled(replica)) return true
-    return false
+    return this.#watched.size > 0
+  }
+
+  /** The replica has become the leader, or has applied a change. */
+  changed(replica: Replica): void {
+    if (replica.leads && (isHalfDone(replica.descriptor) || this.#led.has(replica))) this.#watch(replica)
+  }
+
+  /** Followers keep it too: one of them may lead next. */
+  order(replica: Replica, { voters, rule }: Omit<Goal, 'standbys'>): void {
+    this.#orders.set(replica, { voters, rule, untilLook: this.#looks + WATCHED_LOOKS })
+    this.#watch(replica)
+  }
+
+  /** The nodes that are to have a replica of the meta range. Null: this node no longer decides that. */
+  standBy(nodes: readonly NodeId[] | null): void {
+    this.#standbys = nodes
+    const meta = this.#parts.replicas.get(META_RANGE)
+    if (meta === undefined || nodes === null) return
+    const { replicas } = meta.descriptor
+    const isSurplus = replicas.some(({ node, role }) => role === 'learner' && !nodes.includes(node))
+    if (isSurplus || nodes.some((node) => !replicas.some((each) => each.node === node))) this.#watch(meta)
   }
 
   /**
@@ -64,6 +108,12 @@ export class Replacement {
     const replica = this.#naming(range, id, from)
     if (replica?.leads !== true) return
     this.#ledOf(replica).vacancies.heard(id, { node: from, nonce, nowMs: this.#parts.monotonicMs() })
+    this.#watch(replica)
+  }
+
+  willing(from: NodeId, { range, nonce }: WillingMessage): void {
+    const replica = this.#parts.replicas.get(range)
+    if (replica?.leads && this.#watched.has(replica)) this.#ledOf(replica).willing.set(from, nonce)
   }
 
   /** The range's replica here, if it has applied that `id` is on `node`; else null. */
@@ -74,41 +124,101 @@ export class Replacement {
     return named ? replica : null
   }
 
+  #watch(replica: Replica): void {
+    this.#watched.set(replica, this.#looks + WATCHED_LOOKS)
+  }
+
   #ledOf(replica: Replica): Led {
-    const known = this.#led.get(replica.range)
-    if (known?.term === replica.raft.term) return known
-    const led = { term: replica.raft.term, vacancies: new Vacancies(), commitAtLook: Number.POSITIVE_INFINITY }
-    this.#led.set(replica.range, led)
+    const { descriptor, raft } = replica
+    const known = this.#led.get(replica)
+    if (known?.term === raft.term) return known
+    const mark = { commit: raft.commit, look: Number.NEGATIVE_INFINITY }
+    const led = {
+      term: raft.term,
+      vacancies: new Vacancies(),
+      willing: new Map(),
+      descriptor,
+      mark,
+      hasOfferedLead: false,
+    }
+    this.#led.set(replica, led)
     return led
   }
 
-  /** Call this about twice a second. A learner has caught up once it has everything that was committed at the previous call. */
+  /** Call this about ten times a second. */
   look(): void {
-    for (const replica of this.#parts.replicas.values()) {
-      if (replica.leads) this.#look(replica)
-      else this.#led.delete(replica.range)
+    this.#looks++
+    for (const [replica, untilLook] of this.#watched) {
+      if (replica.leads) this.#look(replica, this.#ledOf(replica))
+      if (this.#looks < untilLook || (replica.leads && isHalfDone(replica.descriptor))) continue
+      this.#watched.delete(replica)
+      this.#led.delete(replica)
+      this.#orders.delete(replica)
     }
-    for (const range of this.#led.keys()) if (!this.#parts.replicas.has(range)) this.#led.delete(range)
   }
 
-  #look(replica: Replica): void {
-    // The usual case, and cheap: no replica was reported missing, and no change is half done.
-    if (!this.#led.has(replica.range) && isSettled(replica)) return
-    const led = this.#ledOf(replica)
-    const committed = led.commitAtLook
-    led.commitAtLook = replica.raft.commit
-    if (!replica.mayChangeReplicas) return
-    const nowMs = this.#parts.monotonicMs()
-    const { progress } = replica.raft.status()
+  #look(replica: Replica, led: Led): void {
+    const { descriptor, raft } = replica
+    const { send } = this.#parts
+    for (const { replica: id, node } of led.descriptor.replicas) {
+      if (replica.book.isRemoved(id)) send(node, removalOf(id, replica))
+    }
+    led.descriptor = descriptor
+    replica.takeTicks()
+    if (replica.mayChangeReplicas) {
+      const view = this.#viewOf(replica, led)
+      if (this.#maybeOfferLead(replica, led, view)) return
+      const goal = this.#goalOf(replica)
+      const change = nextChange(view) ?? (goal && nextMove(view, goal))
+      if (change !== null) this.#propose(replica, led, change)
+      else
+        for (const node of goal === null ? [] : newcomers(descriptor, goal)) send(node, { type: 'invite', descriptor })
+    }
+    led.willing.clear()
+    if (this.#looks >= led.mark.look + BEHIND_LOOKS_MAX) led.mark = { commit: raft.commit, look: this.#looks }
+  }
+
+  #viewOf({ id: own, descriptor, raft }: Replica, { vacancies, willing, mark }: Led): MembershipView & MoveView {
     const quietTicksMax = QUIET_BEATS_MAX * this.#parts.limits.heartbeatTicks
-    const change = nextChange({
-      descriptor: replica.descriptor,
-      isGone: (id) => led.vacancies.isGone(id, nowMs),
-      answers: (id) => progress.some((each) => each.replica === id && hasAnswered(each, quietTicksMax)),
-      isCaughtUp: (id) => progress.some((each) => each.replica === id && each.match >= committed),
-    })
-    if (change === null || !replica.proposeReplicas(change)) return
-    if (change.placed !== null) led.vacancies.placed(change.placed)
+    // `match` starts at 0 in each leader's term, so it shows that the replica has acknowledged something to this leader.
+    const live = raft
+      .status()
+      .progress.filter(({ match, quietTicks }) => match > NO_INDEX && quietTicks <= quietTicksMax)
+    const level = live.filter(({ match, state }) => match >= mark.commit && state !== 'snapshot')
+    return {
+      descriptor,
+      isGone: (id) => vacancies.isGone(id, this.#parts.monotonicMs()),
+      isWilling: (node) => willing.has(node),
+      answers: (id) => id === own || live.some(({ replica }) => replica === id),
+      isCaughtUp: (id) => id === own || level.some(({ replica }) => replica === id),
+    }
+  }
+
+  #goalOf(replica: Replica): Goal | null {
+    const standbys = replica.range === META_RANGE ? this.#standbys : []
+    if (standbys === null) return null
+    const order = this.#orders.get(replica)
+    if (order !== undefined && this.#looks <= order.untilLook) return { ...order, standbys }
+    return replica.range === META_RANGE ? { voters: voterNodes(replica.descriptor), rule: 'copies', standbys } : null
+  }
+
+  /**
+   * A leader that is on its way out lets its successor end the joint change, so that no write is left without an
+   * outcome. If nobody takes over it ends the change itself, and steps down then (thesis 4.2.2).
+   */
+  #maybeOfferLead(replica: Replica, led: Led, view: MembershipView): boolean {
+    if (led.hasOfferedLead || replica.raft.configuration.voters.includes(replica.id)) return false
+    led.hasOfferedLead = true
+    const successor = transferTargetsOf(replica).find((id) => view.answers(id))
+    this.#parts.touch(replica)
+    return successor !== undefined && replica.raft.transferLead(successor)
+  }
+
+  #propose(replica: Replica, { vacancies, willing }: Led, change: ReplicasChange): void {
+    const added = change.replicas.find((each) => each.replica === replica.descriptor.nextReplica)
+    if (!replica.proposeReplicas(change)) return
+    if (change.placed !== null) vacancies.placed(change.placed)
+    else if (added !== undefined) vacancies.invited(added.replica, willing.get(added.node)!)
     this.#parts.logger.log('info', 'replicas change', {
       range: replica.range,
       replicas: change.replicas.map(({ replica: id, node, role }) => `${id} on node ${node}: ${role}`),
@@ -117,11 +227,7 @@ export class Replacement {
   }
 }
 
-/** `match` starts at 0 in each leader's term, so it shows that the replica has acknowledged something to this leader. */
-function hasAnswered({ match, quietTicks }: { match: LogIndex; quietTicks: number }, quietTicksMax: number): boolean {
-  return match > NO_INDEX && quietTicks <= quietTicksMax
-}
-
-function isSettled({ descriptor }: Replica): boolean {
-  return descriptor.replicas.every(({ role }) => role === 'voter')
+/** Whether the leader has something to finish without an order. */
+function isHalfDone(descriptor: Descriptor): boolean {
+  return isJoint(descriptor) || new Set(descriptor.replicas.map(({ node }) => node)).size < descriptor.replicas.length
 }

@@ -38,6 +38,11 @@ export class Vacancies {
     this.#vacancies.delete(gone)
   }
 
+  /** The new id is on a node that has answered an invitation with this nonce. */
+  invited(replica: ReplicaId, nonce: number): void {
+    this.#nonces.set(replica, nonce)
+  }
+
   nonceFor(replica: ReplicaId): number | null {
     return this.#nonces.get(replica) ?? null
   }

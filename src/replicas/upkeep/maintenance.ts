@@ -9,6 +9,7 @@ import type { LogWriter } from '../log/log-writer.js'
 import { Placement } from '../membership/placement.js'
 import { Replacement } from '../membership/replacement.js'
 import { SkippedSplits } from '../membership/skipped-splits.js'
+import { Strays } from '../membership/strays.js'
 import type { PeerMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
 import type { EntryCodec } from '../replica-parts.js'
@@ -50,6 +51,9 @@ export interface MaintenanceParts {
   readonly buggify?: Buggify
   readonly limits: Limits
   now(): Version
+  others(): readonly NodeId[]
+  /** Makes the known nodes those of the index. */
+  followIndex(): void
   /** Tells the range's leader that somebody reads it here at a version. */
   tellLeader(replica: Replica, version: Version): void
   /** The newest range version that the program on that node supports; null if it has not announced it yet. */
@@ -67,7 +71,9 @@ const EVERY = {
   stateRepair: 5,
   room: 10,
   drain: 2,
-  membership: 25,
+  membership: 5,
+  strays: 250,
+  nodes: 50,
   collection: 250,
   floors: 25,
   digests: 500,
@@ -87,6 +93,7 @@ export class Maintenance {
   readonly lifecycle: Lifecycle
   readonly placement: Placement
   readonly replacement: Replacement
+  readonly strays: Strays
   readonly sender: SnapshotSender
   readonly receiver: SnapshotReceiver
   readonly repair: EntryRepair
@@ -135,6 +142,7 @@ export class Maintenance {
       send,
     })
     this.replacement = new Replacement({ limits, replicas, send, monotonicMs, touch, logger })
+    this.strays = new Strays({ ...parts, remove: (replica) => lifecycle.remove(replica) })
     this.sender = new SnapshotSender({
       boot: parts.boot,
       state,
@@ -209,6 +217,8 @@ export class Maintenance {
       { everyTicks: EVERY.repair, isWaiting: () => repair.isWaiting, run: () => repair.look() },
       { everyTicks: EVERY.stateRepair, isWaiting: () => stateRepair.isWaiting, run: () => stateRepair.look() },
       { everyTicks: EVERY.membership, isWaiting: () => replacement.isWaiting, run: () => replacement.look() },
+      { everyTicks: EVERY.strays, run: () => this.strays.look() },
+      { everyTicks: EVERY.nodes, run: () => this.#parts.followIndex() },
       { everyTicks: EVERY.room, isWaiting: () => room.isWaiting, run: () => room.look() },
       { everyTicks: EVERY.drain, isWaiting: () => this.#drain !== null, run: () => this.#lookDrain() },
       { everyTicks: EVERY.floors, run: () => floors.look() },
@@ -234,8 +244,8 @@ export class Maintenance {
 
   /** The parts that handle messages of other nodes. */
   get hearers() {
-    const { lifecycle, placement, replacement, sender, receiver, repair, stateRepair, digests } = this
-    return { lifecycle, placement, replacement, sender, receiver, repair, stateRepair, digests }
+    const { strays, placement, replacement, sender, receiver, repair, stateRepair, digests } = this
+    return { strays, placement, replacement, sender, receiver, repair, stateRepair, digests }
   }
 
   /** The replicas were restored at the start; for those in `broken`, some of what their sessions are rebuilt from is missing. */

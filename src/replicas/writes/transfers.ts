@@ -27,6 +27,8 @@ export interface TransferParts {
   readonly routes: Routes
   readonly room: Pick<DiskRoom, 'isFull'>
   readonly outbox: { reply(sink: ReplySink, reply: Reply): void }
+  /** Placement is to leave the lead on that node. */
+  pin(replica: Replica, to: NodeId): void
   monotonicMs(): number
   touch(replica: Replica): void
 }
@@ -55,16 +57,17 @@ export class Transfers {
   /** `replica` must lead. Answers at once if there is nothing to wait for. */
   begin(replica: Replica, request: TransferRequest, sink: ReplySink): void {
     const { monotonicMs, outbox, touch } = this.#parts
+    this.#parts.pin(replica, request.to)
     if (replica.nodeOf(replica.id) === request.to) return outbox.reply(sink, done(request))
     const isFull = this.#parts.limits.exceeds('transfersWaitingMax', this.#waiting.length + 1)
-    const refusal = isFull ? tooMany : this.#hand(replica, request.to)
+    const refusal = isFull ? tooMany : this.hand(replica, request.to)
     if (refusal !== null) return outbox.reply(sink, errorReply(request.id, refusal))
     this.#waiting.push({ replica, request, sink, expiresAt: monotonicMs() + request.deadlineMs })
     touch(replica)
   }
 
   /** null: the transfer was started. */
-  #hand(replica: Replica, to: NodeId): ReplyError | null {
+  hand(replica: Replica, to: NodeId): ReplyError | null {
     const { range, raft } = replica
     const voters = raft.configuration.voters
     const target = voters.find((id) => replica.nodeOf(id) === to)

@@ -93,8 +93,9 @@ export class AppliedChecker {
   }
 
   /** The node starts again. The entries that it replays are compared, but it may begin at any index. */
-  restarted(node: NodeId): void {
-    for (const place of [...this.#applied.keys()]) if (place.startsWith(`${node}/`)) this.#applied.delete(place)
+  restarted(node: NodeId, only?: RangeId): void {
+    const prefix = only === undefined ? `${node}/` : `${node}/${only}/`
+    for (const place of [...this.#applied.keys()]) if (place.startsWith(prefix)) this.#applied.delete(place)
   }
 
   /** The highest applied entry of an earlier term than `term`: the leader of `term` must have it. */

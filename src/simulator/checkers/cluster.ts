@@ -12,6 +12,7 @@ import { FloorChecker, type KeptFor } from './floors.js'
 import { KeptStateChecker } from './kept-states.js'
 import { LeaderChecker } from './leaders.js'
 import { LogChecker } from './logs.js'
+import { MoveChecker } from './moves.js'
 import { QueueChecker } from './queues.js'
 import { RecordsModel } from './records.js'
 import { SessionTableChecker } from './session-tables.js'
@@ -42,6 +43,7 @@ export class ClusterCheckers {
   readonly records: RecordsModel
   readonly answers: AnswerChecker
   readonly queues: QueueChecker
+  readonly #moves: MoveChecker
   readonly #terms: TermChecker
   readonly #sessions: SessionChecker
   readonly #tables: SessionTableChecker
@@ -58,12 +60,18 @@ export class ClusterCheckers {
     this.logs = new LogChecker(
       this.violations,
       (range, index) => this.applied.termAt(range, index),
-      (node, range, lowest) => this.durability.tombstoned(node, range, lowest),
+      (node, range, lowest) => {
+        this.durability.tombstoned(node, range, lowest)
+        // The range may come back to this node.
+        this.applied.restarted(node, range)
+        this.#tables.restarted(node, range)
+      },
     )
     this.durability = new DurabilityChecker(this.violations, this.logs)
     this.records = new RecordsModel(this.violations)
     this.answers = new AnswerChecker(this.violations, this.records)
     this.queues = new QueueChecker(this.violations)
+    this.#moves = new MoveChecker(this.violations)
     this.#terms = new TermChecker(this.violations)
     this.#sessions = new SessionChecker(this.violations)
     this.#tables = new SessionTableChecker(this.violations)
@@ -94,6 +102,7 @@ export class ClusterCheckers {
   sent(node: NodeId, messages: readonly PeerMessage[]): void {
     this.leaders.sent(node, messages)
     this.#terms.sent(messages)
+    this.#moves.sent(node, messages)
   }
 
   appliedBy(node: NodeId, replica: Replica, applied: AppliedEntry): AppliedState {
@@ -119,6 +128,7 @@ export class ClusterCheckers {
   #appliedFirst(state: AppliedState, descriptor: Descriptor, applied: AppliedEntry): void {
     const { range, index, term, digest } = state
     this.durability.committed({ index, term, descriptor })
+    this.#moves.applied(descriptor, applied)
     this.#sessions.applied({ range, index }, applied.journal)
     this.#tables.applied({ range, index }, applied)
     this.#order.applied({ range, index, term }, applied.records)

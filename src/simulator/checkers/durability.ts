@@ -29,7 +29,9 @@ export class DurabilityChecker {
   /** The entry was applied for the first time; `descriptor` is the one at that time. */
   committed({ index, term, descriptor }: Committed): void {
     const { range } = descriptor
-    for (const voters of voterSets(descriptor)) {
+    // Once the joint entry is applied, the one that leaves it may be appended, and from then on only the new voters count.
+    const mayBeLeft = this.#newest.get(range)?.descriptor.epoch === descriptor.epoch
+    for (const voters of voterSets(descriptor).slice(0, mayBeLeft ? 1 : 2)) {
       const holders = voters.filter(({ node }) => this.#logs.held(node, range, { index, term }))
       this.#violations.require(
         isMajority(holders.length, voters),

@@ -52,8 +52,9 @@ export class SessionTableChecker {
   }
 
   /** The node's session tables were recreated. */
-  restarted(node: NodeId): void {
-    for (const table of [...this.#looked]) if (table.startsWith(`${node}/`)) this.#looked.delete(table)
+  restarted(node: NodeId, only?: RangeId): void {
+    const prefix = only === undefined ? `${node}/` : `${node}/${only}/`
+    for (const table of [...this.#looked]) if (table.startsWith(prefix)) this.#looked.delete(table)
   }
 
   /** Checks the session table when the replica has applied the first entry after it was created. */

@@ -17,6 +17,7 @@ import type { SeededRandom } from '../world/random.js'
 import { DiskFaults } from './disk-faults.js'
 import { NetworkFaults } from './network-faults.js'
 import type { Phase } from './phases.js'
+import { PlacementFaults } from './placement-faults.js'
 import { ProcessFaults } from './process-faults.js'
 import type { Undo } from './tools.js'
 import { WaitingFaults } from './waiting-faults.js'
@@ -34,6 +35,7 @@ export class FaultInjector {
   readonly #plan: FaultPlan
   readonly #network: NetworkFaults
   readonly #processes: ProcessFaults
+  readonly #placement: PlacementFaults
   readonly #disks: DiskFaults
   readonly #random: SeededRandom
   /** Keys at which a split was requested. */
@@ -65,6 +67,7 @@ export class FaultInjector {
     })
     this.#network = new NetworkFaults(tools)
     this.#processes = new ProcessFaults(tools)
+    this.#placement = new PlacementFaults(tools, this.#client)
     this.#disks = new DiskFaults(tools)
   }
 
@@ -163,6 +166,8 @@ export class FaultInjector {
       case 'connections':
       case 'slow reader':
         return this.#network.do(fault)
+      case 'placement':
+        return this.#placement.do(fault)
       default:
         return assertNever(fault)
     }

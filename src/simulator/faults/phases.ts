@@ -2,7 +2,7 @@ import type { Descriptor } from '../../base/descriptor.js'
 import type { LogIndex, NodeId, RangeId, Term } from '../../base/ids.js'
 import type { Replica } from '../../replicas/replica.js'
 import type { SimNode } from '../node.js'
-import { descriptorsOf } from '../wholeness.js'
+import { descriptorsOf, isPassing } from '../wholeness.js'
 
 /**
  * What a cluster can be doing while a fault occurs; several phases can apply at once.
@@ -83,13 +83,13 @@ export class Phases {
   }
 
   #changesReplicas(): boolean {
-    for (const { replicas } of descriptorsOf(this.#nodes).values()) {
-      if (replicas.some(({ role }) => role !== 'voter')) return true
+    for (const descriptor of descriptorsOf(this.#nodes).values()) {
+      if (descriptor.replicas.some((each) => isPassing(each, descriptor))) return true
     }
     return this.#running().some(({ store }) =>
-      some(store!.replicas, ({ leads, raft }) => {
+      some(store!.replicas, ({ leads, raft, descriptor }) => {
         const { outgoing, learners } = raft.configuration
-        return leads && outgoing.length + learners.length > 0
+        return leads && (outgoing.length > 0 || learners.includes(descriptor.nextReplica))
       }),
     )
   }

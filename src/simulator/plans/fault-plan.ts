@@ -2,6 +2,7 @@ import type { LimitValues } from '../../base/limits.js'
 import type { Phase } from '../faults/phases.js'
 import type { DiskPart } from '../world/disk.js'
 import type { LinkQuality } from '../world/network.js'
+import type { PlacementAct } from './placement-acts.js'
 import { expectPlan } from './plan-file.js'
 import type { RareChances } from './rare-paths.js'
 
@@ -128,6 +129,8 @@ export type FaultAction =
   | { readonly kind: 'slow reader'; readonly target: Target | 'clients'; readonly everyMs: number }
   /** All links have this quality. */
   | { readonly kind: 'links'; readonly quality: LinkQuality }
+  /** Nodes join and leave, and replicas move. What an operator asks for may be refused. */
+  | { readonly kind: 'placement'; readonly act: PlacementAct; readonly target: Target }
   /** A client requests a split at this key of the workload. It takes effect if it succeeds. */
   | { readonly kind: 'split'; readonly key: string }
 
@@ -140,7 +143,7 @@ export type Fault = When & FaultAction
  */
 export interface FaultPlan {
   readonly nodes: number
-  /** Of each range, on the first nodes; the others hold no data. Default: one per node. */
+  /** Of each range, on the first nodes at the start. Default: one per node. */
   readonly replicas?: number
   /** Number of data ranges at the start. */
   readonly ranges: number
@@ -189,6 +192,8 @@ export function nameOf(fault: FaultAction): string {
       return fault.harm
     case 'connections':
       return `connections ${fault.how}`
+    case 'placement':
+      return `placement ${fault.act}`
     default:
       return fault.kind
   }
@@ -234,6 +239,7 @@ function detailsOf(fault: FaultAction): string {
     case 'connections':
     case 'transfer':
     case 'drain':
+    case 'placement':
       return String(fault.target)
     case 'crash after':
       return `${fault.target} ${fault.operations} disk operations`

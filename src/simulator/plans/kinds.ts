@@ -3,6 +3,7 @@ import { SeededRandom } from '../world/random.js'
 import { drawWatchLimits } from './draw-limits.js'
 import { drawFaultPlan, type PlanBounds } from './draw-plan.js'
 import { type Fault, type FaultPlan, nameOf } from './fault-plan.js'
+import { withMoves } from './moving.js'
 
 /**
  * The kinds of runs, which depend on the seed.
@@ -35,6 +36,8 @@ const WATCHED = 0.25
 const WATCHERS = 2
 /** Part of the runs whose ranges split by themselves. */
 const SPLIT_BY_SIZE = 0.2
+/** Part of the runs in which nodes join and leave. */
+const MOVING = 0.2
 const SPLIT_EVERY_MS = 80
 /** There are no faults before this time. */
 const FROM_MS = 2_000
@@ -47,13 +50,18 @@ export function kindOf(seed: number): Kind {
 
 /** Creates the plan for a seed of this kind. `bounds` apply to the kind 'minute'. */
 export function drawPlanOf(kind: Kind, seed: number, bounds: Partial<PlanBounds> = {}): FaultPlan {
-  const plan = maybeSplitBySize(kind, drawUnwatched(kind, seed, bounds), new SeededRandom(seed).fork('sizes'))
+  const drawn = maybeMoving(kind, drawUnwatched(kind, seed, bounds), new SeededRandom(seed).fork('moves'))
+  const plan = maybeSplitBySize(kind, drawn, new SeededRandom(seed).fork('sizes'))
   const random = new SeededRandom(seed).fork('watchers')
   // An hour of waiting for changes would take long and show little.
   if (kind === 'hour' || !random.chance(WATCHED)) return plan
   // With small limits, catching up with many ranges or over slow links takes longer than a run waits.
   const limits = kind === 'many ranges' || kind === 'slow' ? {} : drawWatchLimits(random)
   return { ...plan, watchers: WATCHERS, limits: { ...plan.limits, ...limits } }
+}
+
+function maybeMoving(kind: Kind, plan: FaultPlan, random: SeededRandom): FaultPlan {
+  return kind !== 'hour' && kind !== 'many ranges' && random.chance(MOVING) ? withMoves(plan, random) : plan
 }
 
 function maybeSplitBySize(kind: Kind, plan: FaultPlan, random: SeededRandom): FaultPlan {
@@ -118,7 +126,7 @@ function aLargeState(plan: FaultPlan, random: SeededRandom): FaultPlan {
 
 /**
  * No faults that lose data, as there is no other copy, and no partitions from other nodes. Sometimes there are such
- * nodes, but none of them has a replica.
+ * nodes, but each range has one voter.
  */
 function alone(plan: FaultPlan, random: SeededRandom): FaultPlan {
   const isBearable = (fault: Fault): boolean => {

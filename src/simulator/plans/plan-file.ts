@@ -6,6 +6,7 @@ import { RARE_PATHS } from '../../base/ports.js'
 import { PHASES } from '../faults/phases.js'
 import { simulatedLimits } from './draw-limits.js'
 import type { Fault, FaultAction, FaultPlan, Target } from './fault-plan.js'
+import { PLACEMENT_ACTS } from './placement-acts.js'
 
 const FORMAT = 2
 
@@ -96,6 +97,7 @@ const kinds = {
   }),
   transfer: z.strictObject({ kind: z.literal('transfer'), ...when, target }),
   drain: z.strictObject({ kind: z.literal('drain'), ...when, target }),
+  placement: z.strictObject({ kind: z.literal('placement'), ...when, target, act: z.enum(PLACEMENT_ACTS) }),
   clock: z.strictObject({ kind: z.literal('clock'), ...when, target, byMs: z.number() }),
   links: z.strictObject({ kind: z.literal('links'), ...when, quality }),
   split: z.strictObject({ kind: z.literal('split'), ...when, key: z.string().min(1) }),

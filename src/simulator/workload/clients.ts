@@ -50,9 +50,10 @@ export class SimClients {
     const random = this.#parts.random.fork(name)
     const process = this.#process(place)
     // From outside, the nodes have addresses that they do not know themselves, as with published container ports or a
-    // tunnel.
+    // tunnel. Those that join later are reached at their own.
+    const known = this.#parts.nodes().length
     const addressOf: AddressOf = random.chance(OUTSIDE)
-      ? ({ info }) => `outside.${info.clientAddress}`
+      ? ({ info }) => (info.node <= known ? `outside.${info.clientAddress}` : info.clientAddress)
       : ({ info }) => info.clientAddress
     const options = {
       limits: this.#parts.limits,

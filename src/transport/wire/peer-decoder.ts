@@ -8,11 +8,13 @@ import type {
   AllocateMessage,
   BeatMessage,
   FullMessage,
+  MoveMessage,
   PeerMessage,
   PlaceMessage,
   ReportMessage,
 } from '../../replicas/ports.js'
 import { readEntry } from './entries.js'
+import { MOVE_TYPES, readMove } from './moves.js'
 import type { FrameHeader } from './peer-encoder.js'
 import {
   ALLOCATE,
@@ -111,12 +113,13 @@ function frequentMessage(body: Body, { range, from, to, boot, term }: Envelope):
   return null
 }
 
-type NodesMessage = BeatMessage | ReportMessage | AllocateMessage | AllocatedMessage | FullMessage | PlaceMessage
+type NodesMessage = MoveMessage | BeatMessage | ReportMessage | AllocateMessage | AllocatedMessage | FullMessage | PlaceMessage
 type AboutBody = Exclude<PlacementBody, PlaceMessage>
 type PlainBetween = Exclude<ReplicaBody, { type: 'snapshotOffer' }>
 
 const nodesTypes: readonly string[] = [
   'beat',
+  ...MOVE_TYPES,
   'report',
   'allocate',
   'allocated',
@@ -221,7 +224,7 @@ function readBody(reader: Reader, tag: number): Body | null {
       readNumbers(reader, [])
       return { type: 'full' }
     default: {
-      const body = readReplicaBody(reader, tag)
+      const body = readReplicaBody(reader, tag) ?? readMove(reader, tag)
       if (body === null) reader.skip()
       return body
     }

@@ -4,6 +4,7 @@ import type { Writer } from '../../protocol/wire/writer.js'
 import type { Entry, Message } from '../../raft/types.js'
 import type { PeerMessage } from '../../replicas/ports.js'
 import { writeEntry } from './entries.js'
+import { writeMove } from './moves.js'
 import {
   ALLOCATE,
   ALLOCATED,
@@ -70,6 +71,15 @@ function writeMessage(writer: Writer, message: PeerMessage): void {
     case 'full':
       writer.open(MESSAGE.full)
       writer.close()
+      break
+    case 'survey':
+    case 'figures':
+    case 'order':
+    case 'pin':
+    case 'invite':
+    case 'willing':
+    case 'doubt':
+      writeMove(writer, message)
       break
     case 'absent':
     case 'removed':

@@ -1,3 +1,4 @@
+import { REMOVED } from './moves.js'
 import type { Descriptor } from '../../base/descriptor.js'
 import type { Key, LogIndex, RangeId, ReplicaId, Term, Version } from '../../base/ids.js'
 import type { Bookkeeping, Lineage, LineagePiece, SplitPlace } from '../../kv/types.js'
@@ -73,11 +74,12 @@ export function readReplicaBody(reader: Reader, tag: number): ReplicaBody | Plac
       return readChunk(reader)
     case MESSAGE.snapshotRefused:
       return readRefused(reader)
-    case MESSAGE.absent:
-    case MESSAGE.removed: {
+    case MESSAGE.absent: {
       const [replica = 0] = readNumbers(reader, [ABOUT.replica])
-      return { type: tag === MESSAGE.absent ? 'absent' : 'removed', replica: replicaOf(replica) }
+      return { type: 'absent', replica: replicaOf(replica) }
     }
+    case MESSAGE.removed:
+      return { type: 'removed', ...REMOVED.read(reader) }
     case MESSAGE.place:
       return readPlace(reader)
     case MESSAGE.vacant: {

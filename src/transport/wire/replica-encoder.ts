@@ -1,3 +1,4 @@
+import { REMOVED } from './moves.js'
 import type { Bookkeeping } from '../../kv/types.js'
 import { writeDescriptor } from '../../protocol/wire/descriptors.js'
 import type { Writer } from '../../protocol/wire/writer.js'
@@ -128,9 +129,10 @@ function writeBookkeeping(writer: Writer, tag: number, bookkeeping: Bookkeeping)
 export function writePlacement(writer: Writer, message: PlacementMessage): void {
   if (message.type !== 'place') writer.uint(MESSAGE.range, message.range)
   switch (message.type) {
-    case 'absent':
     case 'removed':
-      writer.open(message.type === 'absent' ? MESSAGE.absent : MESSAGE.removed)
+      return REMOVED.write(writer, MESSAGE.removed, message)
+    case 'absent':
+      writer.open(MESSAGE.absent)
       writer.uint(ABOUT.replica, message.replica)
       break
     case 'place':

@@ -1,0 +1,25 @@
+import type { Command } from 'commander'
+import { mebibytes } from '../../src/base/placement.js'
+import type { Context } from '../context.js'
+import { evacuationCommand } from '../evacuation.js'
+
+export function decommissionCommand(context: Context): Command {
+  return evacuationCommand(context, {
+    name: 'decommission',
+    intent: 'leaving',
+    remainder: ({ intent, replicas, bytes }) =>
+      intent === 'left' ? null : `${replicas} replicas with ${mebibytes(bytes)} to go`,
+    success: 'has left the cluster, and can be switched off',
+  })
+    .description('move all replicas off a node, so that it can be switched off for good')
+    .addHelpText(
+      'after',
+      `
+The node may be down. If a replica has no other place, this is refused with the reason: add a node
+first.
+
+Examples:
+  holdfast decommission 1
+  holdfast decommission 1 --cancel`,
+    )
+}

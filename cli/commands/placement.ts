@@ -1,0 +1,70 @@
+import { Command, InvalidArgumentError, Option } from 'commander'
+import { REPLICAS_MAX } from '../../src/base/placement.js'
+import { type ClusterOptions, deadlineOption, endpointOption, integer, jsonOption } from '../arguments.js'
+import { type Context, withCluster } from '../context.js'
+import { ordersTable, placementText } from '../placement-tables.js'
+import { writeJson } from '../terminal.js'
+
+interface PlacementFlags extends ClusterOptions {
+  readonly dryRun?: true
+  readonly replicas?: number
+  readonly deadAfter?: number
+  readonly pause?: true
+  readonly resume?: true
+}
+
+const UNIT_MS = { s: 1_000, m: 60_000, h: 3_600_000 }
+
+export function placementCommand(context: Context): Command {
+  return new Command('placement')
+    .description('show what lies on each node and what moves, or change the settings for that')
+    .addOption(
+      new Option('--dry-run', 'also list the orders that would follow').conflicts([
+        'replicas',
+        'deadAfter',
+        'pause',
+        'resume',
+      ]),
+    )
+    .option('--replicas <n>', 'voters of each range (default: as at init)', integer({ min: 1, max: REPLICAS_MAX }))
+    .option('--dead-after <time>', 'replace a node that has been silent this long (default: 5m)', duration)
+    .addOption(new Option('--pause', 'give no more orders, not even for repairs').conflicts('resume'))
+    .option('--resume', 'give orders again')
+    .addOption(endpointOption())
+    .addOption(deadlineOption())
+    .addOption(jsonOption())
+    .addHelpText(
+      'after',
+      `
+Settings are stored in the cluster, for all nodes. To see what a change would move before it does:
+--pause, make the change, --dry-run, --resume.
+
+Examples:
+  holdfast placement --dry-run
+  holdfast placement --dead-after 30m`,
+    )
+    .action((flags: PlacementFlags) => placement(context, flags))
+}
+
+async function placement(context: Context, flags: PlacementFlags): Promise<void> {
+  const { terminal } = context
+  const { replicas, deadAfter: deadAfterMs, dryRun } = flags
+  const paused = flags.resume ? false : flags.pause
+  const changes = Object.entries({ replicas, deadAfterMs, paused }).filter(([, value]) => value !== undefined)
+  const report = await withCluster(context, flags, async (db) => {
+    if (changes.length > 0) await db.cluster.configure(Object.fromEntries(changes))
+    return db.cluster.placement({ dryRun })
+  })
+  if (flags.json) return writeJson(terminal, report)
+  await terminal.write(placementText(report))
+  if (dryRun)
+    await terminal.write(
+      `\n${report.planned.length > 0 ? ordersTable('PLANNED', report.planned) : 'nothing is planned\n'}`,
+    )
+}
+
+function duration(text: string): number {
+  const match = /^([1-9]\d{0,5})([smh])$/.exec(text)
+  if (match === null) throw new InvalidArgumentError('Expected a time such as 30s, 5m or 2h.')
+  return Number(match[1]) * UNIT_MS[match[2] as keyof typeof UNIT_MS]
+}

@@ -1,0 +1,66 @@
+import { Argument, Command } from 'commander'
+import { HoldfastError } from '../src/base/errors.js'
+import type { Holdfast, NodeIntent, NodePlacement } from '../src/client/index.js'
+import { type ClusterOptions, deadlineOption, endpointOption, integer, jsonOption } from './arguments.js'
+import { type Context, withCluster } from './context.js'
+import { placementReports } from './placement-reports.js'
+import { type Terminal, writeJson, writeLine } from './terminal.js'
+
+/** What `drain` and `decommission` differ in. */
+interface Evacuation {
+  readonly name: 'drain' | 'decommission'
+  readonly intent: NodeIntent
+  /** What the node has yet to give up; null: nothing. */
+  remainder(node: NodePlacement): string | null
+  readonly success: string
+}
+
+export function evacuationCommand(context: Context, evacuation: Evacuation): Command {
+  const { terminal } = context
+  return new Command(evacuation.name)
+    .addArgument(
+      new Argument('<node>', 'id of the node, see `holdfast nodes`').argParser(integer({ min: 1, max: 2 ** 32 - 1 })),
+    )
+    .option('--cancel', 'make it an ordinary node again')
+    .option('--no-wait', 'only start it; without this, Ctrl-C ends the waiting and nothing else')
+    .addOption(endpointOption())
+    .addOption(deadlineOption())
+    .addOption(jsonOption())
+    .action(async (node: number, options: ClusterOptions & { cancel?: true; wait: boolean }) => {
+      const waits = options.wait && !options.cancel
+      const intent = await withCluster(context, options, async (db) => {
+        await db.cluster[options.cancel ? 'recommission' : evacuation.name](node)
+        if (waits) return follow(evacuation, { db, terminal, node })
+        return options.cancel ? 'active' : evacuation.intent
+      })
+      if (options.json) await writeJson(terminal, { node, intent })
+      else await writeLine(terminal, `node ${node} ${waits ? evacuation.success : `is ${intent}`}`)
+    })
+}
+
+async function follow(
+  { name, intent, remainder }: Evacuation,
+  { db, terminal, node }: { db: Holdfast; terminal: Terminal; node: number },
+) {
+  let last = ''
+  const tell = (line: string) => {
+    if (line !== last) terminal.note(`${line}\n`)
+    last = line
+  }
+  for await (const report of placementReports(db)) {
+    if (typeof report === 'string') {
+      tell(report)
+      continue
+    }
+    const found = report.nodes.find(({ id }) => id === node)!
+    const left = remainder(found)
+    if (left === null) return found.intent
+    if (found.intent !== intent) break
+    const [problem] = report.problems
+    const hindrance = report.settings.paused
+      ? '; placement is paused'
+      : problem && `; range ${problem.range}: ${problem.why}`
+    tell(`node ${node}: ${left}, ${report.open.filter(({ from }) => from === node).length} under way${hindrance ?? ''}`)
+  }
+  throw new HoldfastError('CANCELLED', `the ${name} of node ${node} was cancelled`)
+}

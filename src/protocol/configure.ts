@@ -1,0 +1,51 @@
+import { DEAD_AFTER_MS, type NodeIntent, REPLICAS_MAX } from '../base/placement.js'
+import { checkCount, invalid } from './checks.js'
+import type { Operation } from './operation.js'
+import { INTENT } from './placement.js'
+import { flag, optional, shape, uint } from './wire/shape.js'
+import { bytes } from './wire/writer.js'
+
+interface Intended {
+  readonly id: number
+  readonly intent: NodeIntent
+}
+
+/** Asks the leader of the meta range to change settings of the cluster. Null: this one stays. */
+export interface ConfigureBody {
+  readonly kind: 'configure'
+  readonly replicas: number | null
+  readonly deadAfterMs: number | null
+  readonly paused: boolean | null
+  readonly node: Intended | null
+}
+
+export interface ConfiguredBody {
+  readonly kind: 'configured'
+}
+
+const REQUEST = shape<Omit<ConfigureBody, 'kind'>>({
+  replicas: [1, optional(uint)],
+  deadAfterMs: [2, optional(uint)],
+  paused: [3, optional(flag)],
+  node: [4, optional(shape<Intended>({ id: [1, uint], intent: [2, INTENT] }))],
+})
+
+export const configure: Operation<ConfigureBody, ConfiguredBody> = {
+  tags: { request: bytes(21), reply: bytes(21) },
+  type: 'mutation',
+  answers: 'configured',
+  keysOf: () => [],
+  bytesOf: () => 0,
+  check({ replicas, deadAfterMs, node }) {
+    if (replicas !== null) checkCount('replicas', replicas, REPLICAS_MAX)
+    if (deadAfterMs !== null && deadAfterMs < DEAD_AFTER_MS.least) {
+      invalid(`a node would count as dead after ${deadAfterMs} ms, expected ${DEAD_AFTER_MS.least} or more`)
+    }
+    if (node?.intent === 'left') invalid(`the intent for node ${node.id} is left, expected active, draining or leaving`)
+  },
+  writeRequest: REQUEST.writeFields,
+  readRequest: (reader) => ({ kind: 'configure', ...REQUEST.readFields(reader) }),
+  bytesOfReply: () => 0,
+  writeReply() {},
+  readReply: () => ({ kind: 'configured' }),
+}

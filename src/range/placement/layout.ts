@@ -1,0 +1,172 @@
+import { META_RANGE, type NodeId, type RangeId } from '../../base/ids.js'
+import { after, isLive, type NodePicture, type Order, type Picture, type RangePicture, unfitness } from './picture.js'
+
+/** What a range weighs besides its bytes, so that empty ranges are spread by their number. */
+const RANGE_BYTES = 2 ** 20
+/** No node takes a replica with which it would hold more than this part of its disk. */
+const TAKES_UP_TO = 0.75
+/** Above the number of pairs among the voters of a range. */
+const PAIRS_MAX = 64
+
+/** How many orders may be open at once. */
+export interface Bounds {
+  readonly movesIn: number
+  readonly movesOut: number
+  readonly leads: number
+}
+
+/** The nodes of one host share its cores, so leads are balanced between hosts. */
+export interface Host {
+  load: number
+  leads: number
+}
+
+export interface NodeLayout extends NodePicture {
+  readonly host: Host
+  weight: number
+  leads: number
+  movesIn: number
+  movesOut: number
+}
+
+/** An order without what follows from its range. */
+export type Wish = Pick<Order, 'kind' | 'from' | 'to' | 'rule' | 'why'>
+
+export function weightOf({ range, bytes }: RangePicture): number {
+  return range === META_RANGE ? 0 : RANGE_BYTES + (bytes ?? 0)
+}
+
+export function swapped(voters: readonly NodeId[], { from, to }: Pick<Order, 'from' | 'to'>): NodeId[] {
+  return [...voters.filter((node) => node !== from), ...(to === null ? [] : [to])]
+}
+
+/** The item with the lowest scores, of which earlier ones count first; of equal items the first. */
+export function least<T>(items: readonly T[], scoresOf: (item: T) => readonly number[]): T | undefined {
+  let best: { item: T; scores: readonly number[] } | undefined
+  for (const item of items) {
+    const scores = scoresOf(item)
+    const at = scores.findIndex((score, place) => score !== best?.scores[place])
+    if (best === undefined || (at >= 0 && scores[at]! < best.scores[at]!)) best = { item, scores }
+  }
+  return best?.item
+}
+
+/** What lies on each node and host, as if all open orders were done, and those that are given here. */
+export class Layout {
+  readonly replicas: number
+  /** By id. */
+  readonly nodes: readonly NodeLayout[]
+  /** Those that take replicas and leads. */
+  readonly fit: readonly NodeLayout[]
+  readonly orders: Order[] = []
+  /** Of the fit nodes and their hosts, if these had everything. */
+  readonly mean: { readonly weight: number; readonly load: number; readonly leads: number }
+  readonly #byId: ReadonlyMap<NodeId, NodeLayout>
+  readonly #bounds: Bounds
+  readonly #ordered = new Set<RangeId>()
+  readonly #levels: number
+  #leadOrders = 0
+
+  constructor({ replicas, nodes, ranges, open }: Picture, bounds: Bounds) {
+    this.replicas = replicas
+    this.#bounds = bounds
+    const hosts = new Map(nodes.map(({ domains }) => [domains.join(), { load: 0, leads: 0 }]))
+    this.nodes = nodes
+      .map((node) => ({ ...node, host: hosts.get(node.domains.join())!, weight: 0, leads: 0, movesIn: 0, movesOut: 0 }))
+      .sort((a, b) => a.node - b.node)
+    this.fit = this.nodes.filter((node) => unfitness(node) === null)
+    this.#byId = new Map(this.nodes.map((node) => [node.node, node]))
+    this.#levels = Math.max(...nodes.map(({ domains }) => domains.length))
+    const orders = new Map(open.map((order) => [order.range, order]))
+    for (const range of ranges) {
+      this.#count(range, 1)
+      const order = orders.get(range.range)
+      if (order !== undefined) this.#take(range, order)
+    }
+    const fitHosts = new Set(this.fit.map(({ host }) => host)).size
+    this.mean = {
+      weight: this.nodes.reduce((sum, { weight }) => sum + weight, 0) / this.fit.length,
+      load: ranges.reduce((sum, { load }) => sum + load, 0) / fitHosts,
+      leads: ranges.length / fitHosts,
+    }
+  }
+
+  node(id: NodeId): NodeLayout {
+    return this.#byId.get(id)!
+  }
+
+  liveAmong(nodes: readonly NodeId[]): number {
+    return nodes.reduce((live, node) => live + Number(isLive(this.node(node))), 0)
+  }
+
+  /** Whether an order for the range may be given, and could be carried out. */
+  isFree({ range, voters, isJoint }: RangePicture): boolean {
+    return !this.#ordered.has(range) && !isJoint && 2 * this.liveAmong(voters) > voters.length
+  }
+
+  /** The pairs of these nodes that share a failure domain. One pair in a wider domain outweighs all in narrower ones. */
+  crowding(nodes: readonly NodeId[]): number {
+    let crowding = 0
+    for (const a of nodes) {
+      for (const b of nodes) if (a < b) crowding += this.#closeness(this.node(a).domains, this.node(b).domains)
+    }
+    return crowding
+  }
+
+  #closeness(a: readonly string[], b: readonly string[]): number {
+    let closeness = 0
+    for (let level = 0; level < a.length && a[level] === b[level]; level++) {
+      closeness += PAIRS_MAX ** (this.#levels - 1 - level)
+    }
+    return closeness
+  }
+
+  /** Why the node can't get a voter of the range; null if it can. */
+  obstacle(range: RangePicture, node: NodeLayout): string | null {
+    const unfit = unfitness(node)
+    if (unfit !== null) return unfit
+    if (range.voters.includes(node.node)) return 'has a replica already'
+    if (range.shunned.includes(node.node)) return 'did not take it a moment ago'
+    const { capacityBytes, weight } = node
+    return capacityBytes !== null && weight + weightOf(range) > TAKES_UP_TO * capacityBytes ? 'has no room' : null
+  }
+
+  targets(range: RangePicture): NodeLayout[] {
+    return this.fit.filter((node) => this.obstacle(range, node) === null)
+  }
+
+  /** Gives the order if the bounds allow it. If not the range waits for it, and gets none of a later rule. */
+  order(range: RangePicture, wish: Wish): void {
+    this.#ordered.add(range.range)
+    if (!this.#hasSlot(wish)) return
+    const voters = wish.kind === 'move' ? swapped(range.voters, wish) : range.voters
+    const order = { ...wish, range: range.range, voters, bytes: range.bytes ?? 0 }
+    this.orders.push(order)
+    this.#take(range, order)
+  }
+
+  #hasSlot({ kind, from, to }: Wish): boolean {
+    const { leads, movesIn, movesOut } = this.#bounds
+    if (kind !== 'move') return this.#leadOrders < leads
+    return (to === null || this.node(to).movesIn < movesIn) && (from === null || this.node(from).movesOut < movesOut)
+  }
+
+  #take(range: RangePicture, order: Order): void {
+    const { kind, from, to } = order
+    this.#ordered.add(range.range)
+    this.#count(range, -1)
+    this.#count(after(range, order), 1)
+    if (kind !== 'move') this.#leadOrders++
+    if (kind === 'move' && from !== null) this.node(from).movesOut++
+    if (kind === 'move' && to !== null) this.node(to).movesIn++
+  }
+
+  #count(range: RangePicture, sign: 1 | -1): void {
+    for (const node of range.voters) this.node(node).weight += sign * weightOf(range)
+    if (range.leader === null) return
+    const leader = this.node(range.leader)
+    leader.leads += sign
+    leader.host.leads += sign
+    leader.host.load += sign * range.load
+  }
+}

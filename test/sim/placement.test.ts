@@ -1,0 +1,167 @@
+import { describe, expect, it } from 'vitest'
+import type { Holdfast, PlacementReport } from '../../src/client/index.js'
+import { SimCluster, type SimClusterOptions } from '../../src/simulator/cluster.js'
+import { rawKey } from '../../src/simulator/workload/registers.js'
+
+const keysOf = (count: number) => Array.from({ length: count }, (_, at) => `k${10 + at}`)
+
+class Stage {
+  readonly cluster: SimCluster
+  readonly db: Holdfast
+
+  constructor(cluster: SimCluster) {
+    this.cluster = cluster
+    this.db = cluster.client()
+  }
+
+  sleep = (ms: number) => new Promise<void>((resolve) => this.cluster.scheduler.schedule(ms, resolve, true))
+
+  until = async (holds: (report: PlacementReport) => boolean) => {
+    for (;;) {
+      await this.sleep(500)
+      const report = await this.db.cluster.placement({ deadlineMs: 20_000 })
+      if (holds(report)) return report
+    }
+  }
+
+  settled = () => this.until(({ settled }) => settled)
+  left = (node: number) => this.until(({ nodes }) => nodes[node - 1]!.intent === 'left')
+
+  join = async () => {
+    const before = this.cluster.nodes.length
+    for (; this.cluster.nodes.length === before; await this.sleep(200)) this.cluster.join()
+  }
+}
+
+async function staged(
+  { ranges, ...options }: Partial<SimClusterOptions> & { ranges: number },
+  body: (stage: Stage) => Promise<void>,
+) {
+  const cluster = new SimCluster({ seed: 1, splitAt: keysOf(ranges).slice(1).map(rawKey), ...options })
+  await cluster.start()
+  await cluster.run(() => body(new Stage(cluster)), 150_000)
+  expect(cluster.violations).toEqual([])
+}
+
+const replicasOf = ({ nodes }: PlacementReport) => nodes.map(({ replicas }) => replicas)
+
+describe('a node that joins', () => {
+  it('gets its share with the moves that a dry run has shown, and knows all ranges', () =>
+    staged({ ranges: 12 }, async ({ db, cluster, join, settled }) => {
+      await settled()
+      await db.cluster.configure({ paused: true })
+      await join()
+      const { planned, open } = await db.cluster.placement({ dryRun: true })
+      expect([open, planned.map(({ to }) => to)]).toEqual([[], Array(8).fill(4)])
+      expect((await db.cluster.explain(planned[0]!.range)).join('\n')).toMatch(/planned: move the replica .* to node 4/)
+      await db.cluster.configure({ paused: false })
+      const { done, nodes } = await settled()
+      expect([done.filter(({ kind }) => kind === 'move').length, nodes[3]!.replicas]).toEqual([8, 8])
+      expect(cluster.node(4).store!.replica(1 as never)?.hasState).toBe(true)
+    }))
+
+  it('can give a single node copies', () =>
+    staged({ ranges: 1, nodes: 1 }, async ({ db, cluster, join, until }) => {
+      await db.put('a', 1)
+      await expect(db.cluster.configure({ replicas: 3 })).rejects.toThrow('the cluster has 1')
+      await join().then(join)
+      await db.cluster.configure({ replicas: 3 })
+      await until(({ problems, open }) => problems.length + open.length === 0)
+      cluster.crash(1)
+      expect(await db.get('a')).toBe(1)
+    }))
+})
+
+describe('decommission', () => {
+  it('is refused where there is no other place', () =>
+    staged({ ranges: 1 }, async ({ db }) => {
+      await expect(db.cluster.decommission(3)).rejects.toThrow(/no other place .* ranges 1, 2.* node 1 has a replica/)
+      await expect(db.cluster.decommission(4)).rejects.toThrow('there is no node 4; expected one of 1, 2, 3')
+    }))
+
+  it('can be cancelled', () =>
+    staged({ ranges: 12, nodes: 4, replicas: 3 }, async ({ db, until, settled }) => {
+      await db.cluster.decommission(1)
+      await expect(db.cluster.decommission(2)).rejects.toThrow('node 1 is leaving')
+      await until(({ nodes }) => nodes[0]!.replicas < 7)
+      await db.cluster.recommission(1)
+      expect((await settled()).nodes[0]!.replicas).toBeGreaterThan(7)
+    }))
+
+  it.each([1, 3])('of all %i first nodes goes unnoticed by a writer, a watcher and an idle client', (nodes) =>
+    staged({ ranges: 3, nodes }, async ({ db, cluster, join, left, sleep }) => {
+      const [idle, writer, watcher] = [cluster.client(), cluster.client(), cluster.client()]
+      await idle.get('k11')
+      const seen: unknown[] = []
+      const watch = async () => {
+        for await (const { changes } of watcher.changes({ prefix: 'k', from: { snapshot: true } }))
+          seen.push(...changes)
+      }
+      const pauses: number[] = []
+      let goesOn = true
+      const write = async () => {
+        for (await sleep(500); goesOn; await sleep(50)) {
+          const startMs = cluster.nowMs
+          await writer.add('k11')
+          pauses.push(cluster.nowMs - startMs)
+        }
+      }
+      const traffic = Promise.race([watch(), write()])
+      const first = cluster.nodes.map(({ id }) => id)
+      for (const _ of first) await join()
+      for (const node of first) await db.cluster.decommission(node)
+      for (const node of first) await left(node)
+      await sleep(10_000)
+      for (const node of first) cluster.kill(node)
+      await sleep(3_000)
+      goesOn = false
+      await traffic
+      await sleep(500)
+      expect((await idle.cluster.status()).nodes.map(({ id }) => id)).toEqual(first.map((node) => node + nodes))
+      expect([await idle.get('k11'), seen.length]).toEqual([pauses.length, pauses.length])
+      expect(Math.max(...pauses)).toBeLessThan(250)
+    }),
+  )
+})
+
+it('a dead node is replaced after its time, once there is a place, and drops what it had when it returns', () =>
+  staged({ ranges: 2 }, async ({ db, cluster, join, until, sleep }) => {
+    await db.cluster.configure({ deadAfterMs: 12_000 })
+    cluster.switchOff(3)
+    const diedMs = cluster.nowMs
+    const { problems } = await until((report) => report.problems.length > 0)
+    expect(problems[0]!.why).toBe('2 of 3 voters answer, and no other node can take one')
+    await join()
+    expect(replicasOf(await until((report) => report.problems.length === 0))).toEqual([3, 3, 0, 3])
+    expect(cluster.nowMs - diedMs).toBeGreaterThan(12_000)
+    // None of the voters that it knows is left to tell it.
+    await join().then(join)
+    for (const node of [1, 2]) await db.cluster.decommission(node)
+    await until(({ nodes }) => nodes.filter(({ intent }) => intent === 'left').length === 2)
+    cluster.restart(3)
+    await sleep(8_000)
+    expect([...cluster.node(3).store!.replicas].map(({ range, hasState }) => [range, hasState])).toEqual([[1, true]])
+  }))
+
+describe('leads', () => {
+  it('leave a node that is drained, and its replicas stay', () =>
+    staged({ ranges: 3 }, async ({ db, cluster, until }) => {
+      for (const range of [1, 2, 3]) await db.cluster.transfer({ range, to: 1 })
+      await db.cluster.drain(1)
+      expect(replicasOf(await until(({ arranger, nodes }) => arranger !== 1 && nodes[0]!.leaders === 0))).toEqual([
+        4, 4, 4,
+      ])
+      expect([1, 2, 3, 4].map((range) => cluster.leaderOf(range))).not.toContain(1)
+      await db.cluster.drain(2)
+      await expect(db.cluster.drain(3)).rejects.toThrow('no other voter could lead')
+    }))
+
+  it('stay where they were placed by hand, and are spread otherwise', () =>
+    staged({ ranges: 12 }, async ({ db, cluster, settled }) => {
+      const ids = (await db.cluster.ranges()).map(({ id }) => id)
+      for (const range of ids) await db.cluster.transfer({ range, to: 2 })
+      const { range: child } = await db.cluster.split('z')
+      await settled()
+      expect([...ids, child].filter((range) => cluster.leaderOf(range) !== 2)).toEqual([child])
+    }))
+})
