@@ -9,8 +9,11 @@ import { HoldfastError } from './errors.js'
  * range's version.
  *
  * 1: the first.
+ * 2: the meta range takes writes of its settings; no leader proposes one before. Other ranges skip this version.
  */
-export const RANGE_VERSION = 1
+export const RANGE_VERSION = 2
+
+export const SETTINGS_VERSION = 2
 
 /**
  * Throws if a range's version is newer than the program supports: it would apply entries differently from the other

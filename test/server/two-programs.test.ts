@@ -26,7 +26,7 @@ const CHANGES = [
     from: 'return applyWrite(command, descriptor, draft);',
     to: `{
       const other = (write) => ({ ...write, codec: 'utf8', value: Buffer.from('another') });
-      const writes = this.#bookkeeping.rangeVersion > ${RANGE_VERSION} ? command.writes.map(other) : command.writes;
+      const writes = descriptor.range > 1 && this.#bookkeeping.rangeVersion > ${RANGE_VERSION} ? command.writes.map(other) : command.writes;
       return applyWrite({ ...command, writes }, descriptor, draft);
     }`,
   },

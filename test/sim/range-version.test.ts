@@ -28,14 +28,24 @@ describe('the range version', () => {
     await restart(cluster, 1, NEXT)
     await restart(cluster, 2, NEXT)
     await cluster.runFor(LONG_MS)
-    expect(versionsOf(cluster)).toEqual([RANGE_VERSION])
+    expect(Math.max(...versionsOf(cluster))).toBe(RANGE_VERSION)
     await restart(cluster, 1, RANGE_VERSION)
     await restart(cluster, 3, NEXT)
     await cluster.runFor(LONG_MS)
-    expect(versionsOf(cluster)).toEqual([RANGE_VERSION])
+    expect(Math.max(...versionsOf(cluster))).toBe(RANGE_VERSION)
     await restart(cluster, 1, NEXT)
     expect(await cluster.runWhile(() => `${versionsOf(cluster)}` !== `${NEXT}`, WAIT_MS)).toBe(true)
     expect(cluster.violations).toEqual([])
+  })
+
+  it('keeps placement and its settings waiting for the last node of version 1', async () => {
+    const cluster = new SimCluster({ seed: 7, nodes: 3 })
+    cluster.node(3).rangeVersion = 1
+    await cluster.start()
+    const pause = () => cluster.run(() => cluster.client().cluster.configure({ paused: true }))
+    await expect(pause()).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+    await restart(cluster, 3, RANGE_VERSION)
+    await pause()
   })
 
   it('a program that is too old for it ends, and reports which version is needed', async () => {

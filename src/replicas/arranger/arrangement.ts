@@ -1,4 +1,5 @@
 import { META_RANGE, type NodeId, type Term } from '../../base/ids.js'
+import { SETTINGS_VERSION } from '../../base/range-version.js'
 import type { ConfigureRequest, PlacementRequest, Reply } from '../../protocol/requests.js'
 import type { Replacement } from '../membership/replacement.js'
 import type { ArrangerMessage, OrderMessage, PeerMessage } from '../ports.js'
@@ -39,6 +40,8 @@ export class Arrangement {
     }
     const meta = replicas.get(META_RANGE)
     if (!meta?.leads || meta.appliedTerm !== meta.raft.term || index.isEmpty) return
+    // An older program answers no surveys, and would count as dead.
+    if (meta.machine.bookkeeping.rangeVersion < SETTINGS_VERSION) return
     this.#arranger ??= new Arranger(meta, {
       ...this.#parts,
       send: (to, message) => this.#send(to, message),
@@ -51,7 +54,13 @@ export class Arrangement {
     const arranger = this.#arranger
     if (!arranger?.isInOffice || !arranger.isReady) {
       return reply(
-        errorReply(request.id, failure('UNAVAILABLE', 'the leader of the meta range has not heard all nodes yet')),
+        errorReply(
+          request.id,
+          failure(
+            'UNAVAILABLE',
+            'the leader of the meta range has not heard all nodes yet, or some run an older program',
+          ),
+        ),
       )
     }
     if (request.kind === 'configure') configure(arranger, request, reply)

@@ -1,6 +1,7 @@
 import type { NodeId } from '../../base/ids.js'
-import { NO_VERSION } from '../../base/ids.js'
+import { META_RANGE, NO_VERSION } from '../../base/ids.js'
 import type { Logger } from '../../base/ports.js'
+import { SETTINGS_VERSION } from '../../base/range-version.js'
 import type { Replica } from '../replica.js'
 
 const COMMAND_BYTES = 64
@@ -37,7 +38,7 @@ export class RangeVersions {
   }
 
   #isBelow(replica: Replica): boolean {
-    return replica.leads && replica.hasState && replica.machine.bookkeeping.rangeVersion < this.#parts.known
+    return replica.leads && replica.hasState && gainsBy(replica, this.#parts.known)
   }
 
   look(): void {
@@ -47,7 +48,7 @@ export class RangeVersions {
   #maybeRaise(replica: Replica): void {
     const { rangeVersion } = replica.machine.bookkeeping
     const to = Math.min(...replica.descriptor.replicas.map(({ node }) => this.#parts.knownBy(node) ?? 0))
-    if (to <= rangeVersion) return
+    if (!gainsBy(replica, to)) return
     replica.proposals.offer({
       make: (version) => ({ kind: 'rangeVersion', version, to }),
       settle: (settled) => {
@@ -61,4 +62,8 @@ export class RangeVersions {
     })
     this.#parts.touch(replica)
   }
+}
+
+function gainsBy({ range, machine }: Replica, version: number): boolean {
+  return version > machine.bookkeeping.rangeVersion && (version !== SETTINGS_VERSION || range === META_RANGE)
 }
