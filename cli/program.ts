@@ -11,6 +11,7 @@ const commands: Readonly<Record<string, () => Promise<(context: Context) => Comm
   status: async () => (await import('./commands/status.js')).statusCommand,
   nodes: async () => (await import('./commands/nodes.js')).nodesCommand,
   node: async () => (await import('./commands/node-rejoin.js')).nodeCommand,
+  recover: async () => (await import('./commands/recover.js')).recoverCommand,
   fork: async () => (await import('./commands/fork.js')).forkCommand,
   ranges: async () => (await import('./commands/ranges.js')).rangesCommand,
   get: async () => (await import('./commands/get.js')).getCommand,

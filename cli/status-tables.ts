@@ -47,8 +47,18 @@ function hasNoState({ states }: ClusterStatus['ranges'][number], node: number): 
   return states.some((state) => state.node === node && !state.hasState)
 }
 
+const NO_MAJORITY =
+  '\nA range lacks a majority: start the nodes that are down. If their data is lost for good, see `holdfast recover --help`.'
+
+function lacksMajority({ leader, members, states }: ClusterStatus['ranges'][number]): boolean {
+  const voters = members.filter(({ role }) => role !== 'learner')
+  const present = voters.filter(({ node }) => states.some((state) => state.node === node))
+  return leader === null && voters.length > 0 && 2 * present.length <= voters.length
+}
+
 export function summary(status: ClusterStatus): string {
   const up = status.nodes.filter((node) => node.up).length
   const led = status.ranges.filter((range) => range.leader !== null).length
-  return `cluster ${status.cluster}: ${up} of ${status.nodes.length} nodes answer, ${led} of ${status.ranges.length} ranges have a leader`
+  const advice = status.ranges.some(lacksMajority) ? NO_MAJORITY : ''
+  return `cluster ${status.cluster}: ${up} of ${status.nodes.length} nodes answer, ${led} of ${status.ranges.length} ranges have a leader${advice}`
 }

@@ -65,6 +65,7 @@ const tasks = {
         about: 'random graphs against an oracle, and a consumer, under the same faults',
         program: 'test/sim/workflows/run.js',
       },
+      recovery: { about: 'majorities that are lost for good, and recovered', program: 'test/sim/recovery/run.js' },
       mutants: { about: 'applies known bugs, and shows which tests detect each', program: 'test/mutants/run.js' },
     },
   },

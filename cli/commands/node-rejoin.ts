@@ -30,7 +30,8 @@ Use it if the disk of a node was lost, damaged, swapped, or restored from an old
 may then have forgotten votes and acknowledged writes, and the other nodes refuse it. The node must
 not be running. The command moves its old data aside, within the data directory. Then start the node
 as before: it gets new replicas from the other nodes. Nothing is deleted: once the cluster is
-healthy, you can remove the directories aside-<n>.
+healthy, you can remove the directories aside-<n>. New replicas need a majority of the old ones: if that is lost
+for good, see "holdfast recover --help", and do not use this command on a node that has survived.
 
 Examples:
   holdfast node rejoin --data /var/lib/holdfast

@@ -70,7 +70,7 @@ export class LogClock {
 
   /** Log time is known only once the clocks of a majority of `nodes` are. */
   needMajorityOf(nodes: number): void {
-    this.#nodes = Math.max(this.#nodes, nodes)
+    this.#nodes = nodes
     this.#forgetMedians()
   }
 

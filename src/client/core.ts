@@ -20,6 +20,7 @@ import { Feed } from './changes/feed.js'
 import type { FeedAsked, FeedPorts, StoredBatch } from './changes/ports.js'
 import type { ClientCoreOptions } from './core-options.js'
 import { unexpected, unfoundRange, unknownRange } from './errors.js'
+import { Recovery } from './recovery/recovery.js'
 import { Dispatcher } from './routing/dispatcher.js'
 import { type Page, pageOf } from './scans/pages.js'
 import { SpanWalk, type WalkAsked, type WalkParts } from './scans/walk.js'
@@ -267,6 +268,17 @@ export class ClientCore {
     if (listed.size === 0) throw new HoldfastError('UNAVAILABLE', `no node answered: ${links.describe()}`)
     for (const { info } of all) if (!listed.has(info.node)) links.forget(info)
     return all.filter(({ info }) => listed.has(info.node))
+  }
+
+  /** The deadline applies to each request. */
+  recovery(call: CallOptions = {}): Recovery {
+    const take = (answer: Answer) => (answer.kind === 'recovering' ? answer.page : null)
+    return new Recovery({
+      clock: this.#clock,
+      status: () => this.status(call),
+      order: (node, order) =>
+        this.#one({ kind: 'recover', order, link: this.#dispatcher.links.forNode(node)! }, call, take, 'recovering'),
+    })
   }
 
   /** Closes all connections. Open calls fail: writes that were sent with OUTCOME_UNKNOWN, all others with CANCELLED. */

@@ -15,6 +15,7 @@ import { encodeKey, type KeyInput } from './data/keys.js'
 import { encodeValue, isCodec, unknownCodec } from './data/values.js'
 import { ConditionRefusal } from './errors.js'
 import { checkOptions } from './options.js'
+import type { RecoveryPlan, RecoveryReport } from './recovery/types.js'
 import { scanEntries } from './scans/scan.js'
 import { type ClusterStatus, type RangeInfo, rangeInfo } from './status.js'
 import type {
@@ -88,6 +89,22 @@ class ClusterClient implements ClusterCalls {
     checkOptions('call', options)
     expectArgument('the node', id, 'a whole number from 1')
     await this.#core.configure({ node: { id, intent } }, options)
+  }
+
+  async planRecovery(options: CallLimits = {}): Promise<RecoveryPlan> {
+    checkOptions('call', options)
+    return this.#core.recovery(options).plan()
+  }
+
+  async recover(what: { lost: readonly number[] }, options: CallLimits = {}): Promise<RecoveryPlan> {
+    checkOptions('call', options)
+    expectOptions(what, { lost: 'an array' })
+    return this.#core.recovery(options).apply(what.lost as readonly NodeId[])
+  }
+
+  async recoveries(options: CallLimits = {}): Promise<RecoveryReport[]> {
+    checkOptions('call', options)
+    return this.#core.recovery(options).history()
   }
 
   async ranges(options: CallLimits = {}): Promise<RangeInfo[]> {

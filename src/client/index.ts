@@ -8,6 +8,7 @@ export { ConditionFailed, type ConditionOptions, type FailedCheck } from './data
 export type { Consistency, ConsistencyOptions } from './data/consistency.js'
 export type { DecodedKey, KeyInput, Namespace, StoredKey } from './data/keys.js'
 export { type InitOptions, type InitResult, initCluster } from './init.js'
+export type { MissingWrites, RecoveryPlan, RecoveryReport, RecoverySpan } from './recovery/types.js'
 export type { SpanOptions } from './scans/spans.js'
 export type { ClusterStatus, NodeReport, RangeInfo, RangeReport, ReplicaReport } from './status.js'
 export type {

@@ -4,6 +4,7 @@ import type { PlacementReport } from '../protocol/placement.js'
 import type { ConditionOptions } from './data/conditions.js'
 import type { ConsistencyOptions } from './data/consistency.js'
 import type { DecodedKey, KeyInput } from './data/keys.js'
+import type { RecoveryPlan, RecoveryReport } from './recovery/types.js'
 import type { SpanOptions } from './scans/spans.js'
 import type { ClusterStatus, RangeInfo } from './status.js'
 
@@ -221,6 +222,23 @@ export interface ClusterCalls {
   decommission(node: number, options?: CallLimits): Promise<void>
   /** Cancels `drain` or `decommission`, finished or not: the node gets leads and replicas like any other. */
   recommission(node: number, options?: CallLimits): Promise<void>
+  /**
+   * What `recover` would do if the nodes that do not answer were lost for good. Changes nothing. The deadline applies to
+   * each request.
+   * @throws HoldfastError NOT_PERMITTED: another node hears one of them. DEADLINE: for a minute, a range that has a
+   * majority had no leader.
+   */
+  planRecovery(options?: CallLimits): Promise<RecoveryPlan>
+  /**
+   * The last resort: continues each range without a majority from its newest surviving replica, and keeps the `lost`
+   * nodes out. **Acknowledged writes may be lost**; see docs/operations.md. Resolves once every range serves. After any
+   * failure it is safe to repeat. The deadline applies to each request.
+   * @throws HoldfastError NOT_PERMITTED: no range needs it, or a lost node answers or is heard. UNAVAILABLE: a node that
+   * is not named does not answer. INVALID_ARGUMENT: there is no such node. DEADLINE: no progress for a minute.
+   */
+  recover(what: { readonly lost: readonly number[] }, options?: CallLimits): Promise<RecoveryPlan>
+  /** All recoveries of this cluster, oldest first, with what may be missing since. */
+  recoveries(options?: CallLimits): Promise<RecoveryReport[]>
   /** All ranges in key order, as one node knows them. The first one is the meta range, which holds internal data. */
   ranges(options?: CallLimits): Promise<RangeInfo[]>
   /** Queries every node; those that do not answer are reported as down. */

@@ -35,6 +35,10 @@ export function counterKey(counter: Counter): Key {
   return metaKey(`c${counter}`)
 }
 
+export function isCounterKey(key: Key): boolean {
+  return key === counterKey('range') || key === counterKey('node')
+}
+
 /** `token` may be any string; it is escaped. */
 export function tokenKey(counter: Counter, token: string): Key {
   return metaKey(`t${counter}\0${asciiJson(token)}`)

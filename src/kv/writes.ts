@@ -9,13 +9,17 @@ import type { Codec } from '../protocol/codecs.js'
 import type { Condition, FailedCondition } from '../protocol/conditions.js'
 import type { Add, Result, Results, Write } from '../protocol/writes.js'
 import type { Draft, Present } from './draft.js'
-import { SETTINGS_KEY } from './meta.js'
+import { isCounterKey, SETTINGS_KEY } from './meta.js'
 import type { Outcome, WriteCommand } from './types.js'
 
 /** Applies a batch: if every condition holds, all writes are applied, else none. */
 export function applyWrite(command: WriteCommand, descriptor: Descriptor, draft: Draft): Outcome {
   if (command.generation !== descriptor.generation || !liesIn(command, descriptor)) return { kind: 'rangeMoved' }
-  if (descriptor.range === META_RANGE && command.writes.some(({ key }) => key !== SETTINGS_KEY)) {
+  if (
+    descriptor.range === META_RANGE &&
+    command.writes.some(({ key }) => key !== SETTINGS_KEY) &&
+    !setsCounters(command)
+  ) {
     return {
       kind: 'invalid',
       reason: 'besides its settings, the meta range can only be changed by publishing and allocating',
@@ -194,4 +198,9 @@ function encodeInteger({ sum: value, codec, isBigint }: Sum): Uint8Array {
 
 function sizeOf(value: number): 1 | 2 | 4 {
   return value < 2 ** 8 ? 1 : value < 2 ** 16 ? 2 : 4
+}
+
+/** A node's own command, with which a recovered meta range begins. */
+function setsCounters({ origin, writes }: WriteCommand): boolean {
+  return origin === null && writes.every(({ key }) => isCounterKey(key))
 }

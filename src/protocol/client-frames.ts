@@ -98,7 +98,7 @@ function readRequest(reader: Reader): Request | Unreadable {
   try {
     const asked = readBody(reader, head)
     if (asked === null) return { id: head.id, reason: 'its kind is missing or not known' }
-    if (asked.kind !== 'routes' && asked.kind !== 'status') return rangeRequest(head, asked)
+    if (asked.kind !== 'routes' && asked.kind !== 'status' && asked.kind !== 'recover') return rangeRequest(head, asked)
     return { ...asked, id: head.id, deadlineMs: head.deadlineMs }
   } catch (error) {
     if (!(error instanceof WireError) || head.id === 0) throw error

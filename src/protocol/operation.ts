@@ -20,7 +20,7 @@ export interface Operation<Asked, Answer> {
   /** Fields of the messages Request and Reply in holdfast/v1/holdfast.proto. */
   readonly tags: { readonly request: number; readonly reply: number }
   /**
-   * 'read': of data. 'mutation': has effects, which a retry must not repeat. 'inquiry': of one node's own knowledge.
+   * 'read': of data. 'mutation': has effects, which a retry must not repeat. 'inquiry': to one node, safe to repeat.
    */
   readonly type: 'read' | 'mutation' | 'inquiry'
   /** The kind of its reply. */

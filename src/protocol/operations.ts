@@ -4,6 +4,7 @@ import { configure } from './configure.js'
 import { get } from './get.js'
 import type { Operation } from './operation.js'
 import { placement } from './placement.js'
+import { recover } from './recover.js'
 import { routes } from './routes.js'
 import { scan } from './scan.js'
 import { split } from './split.js'
@@ -12,7 +13,7 @@ import { transfer } from './transfer.js'
 import { write } from './write.js'
 
 /** All operations that a client can request from a node. */
-export const operations = { get, scan, changes, write, split, transfer, placement, configure, routes, status }
+export const operations = { get, scan, changes, write, split, transfer, placement, configure, routes, status, recover }
 
 export type Kind = keyof typeof operations
 export type AskedOf<K extends Kind> = (typeof operations)[K] extends Operation<infer Asked, infer _> ? Asked : never

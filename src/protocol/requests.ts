@@ -7,6 +7,7 @@ import type { ConfigureBody } from './configure.js'
 import type { GetBody } from './get.js'
 import type { Answer, Asked } from './operations.js'
 import type { PlacementBody } from './placement.js'
+import type { RecoverBody } from './recover.js'
 import type { Route, RoutesBody } from './routes.js'
 import type { ScanBody } from './scan.js'
 import type { SplitBody } from './split.js'
@@ -42,12 +43,13 @@ export interface PlacementRequest extends RangeHead, PlacementBody {}
 export interface ConfigureRequest extends RangeHead, ConfigureBody {}
 export interface RoutesRequest extends Head, RoutesBody {}
 export interface StatusRequest extends Head, StatusBody {}
+export interface RecoverRequest extends Head, RecoverBody {}
 
 /** Bodies of requests to a range: all except those that a node answers from its own knowledge. */
-export type RangeBody = Exclude<Asked, RoutesBody | StatusBody>
+export type RangeBody = Exclude<Asked, RoutesBody | StatusBody | RecoverBody>
 type ToRange<Body> = Body extends unknown ? RangeHead & Body : never
 export type RangeRequest = ToRange<RangeBody>
-export type Request = RangeRequest | RoutesRequest | StatusRequest
+export type Request = RangeRequest | RoutesRequest | StatusRequest | RecoverRequest
 
 /**
  * Builds a request to a range. The two hot kinds are spelled out: an object literal is several times cheaper than two

@@ -8,6 +8,7 @@ import type { Placement } from './membership/placement.js'
 import type { Replacement } from './membership/replacement.js'
 import { removalOf, type Strays } from './membership/strays.js'
 import type { AdvanceMessage, PeerMessage } from './ports.js'
+import type { Recovery } from './recovery/recovery.js'
 import type { Replica } from './replica.js'
 import type { SnapshotReceiver } from './snapshots/receiver.js'
 import type { SnapshotSender } from './snapshots/sender.js'
@@ -22,6 +23,7 @@ export interface PeerMessageParts {
   readonly nodes: KnownNodes
   readonly duties: MetaDuties
   readonly ids: IdPool
+  readonly recovery: Recovery
   readonly room: DiskRoom
   readonly arrangement: Arrangement
   readonly strays: Strays
@@ -65,6 +67,8 @@ export class PeerMessages {
         return duties.allocateRanges(message.count, (first) =>
           this.#parts.send(from, { type: 'allocated', request: message.request, first }),
         )
+      case 'recovered':
+        return this.#parts.recovery.keep(message.record)
       case 'allocated':
         return ids.allocated(message.request, message.first)
       case 'full':

@@ -1,6 +1,7 @@
 import type { Descriptor, NodeInfo } from '../base/descriptor.js'
 import type { BootId, Generation, Key, LogIndex, NodeId, RangeId, ReplicaId, Term, Version } from '../base/ids.js'
 import type { OrderKind, PlacementRule } from '../base/placement.js'
+import type { PeerSurvey, RecoveryRecord } from '../base/recovery.js'
 import type { Bookkeeping } from '../kv/types.js'
 import type { Entry, Message } from '../raft/types.js'
 import type { SnapshotPlace } from '../storage/types.js'
@@ -24,6 +25,12 @@ export interface AllocatedMessage {
   readonly type: 'allocated'
   readonly request: number
   readonly first: number | null
+}
+
+/** Sent to all nodes when the record is new, and at the start of every session. */
+export interface RecoveredMessage {
+  readonly type: 'recovered'
+  readonly record: RecoveryRecord
 }
 
 /** The sender's disk has no room for writes. Repeated while that lasts. */
@@ -288,6 +295,7 @@ export type PeerMessage =
   | Message
   | BeatMessage
   | ReportMessage
+  | RecoveredMessage
   | AllocateMessage
   | AllocatedMessage
   | FullMessage
@@ -302,6 +310,15 @@ export interface PeerFrame {
   /** The sender's wall clock at the time of sending. */
   readonly wallMs: number
   readonly messages: readonly PeerMessage[]
+}
+
+/** Which other nodes this one lets in, and the recoveries that have given some up. */
+export interface Roster {
+  readonly peers: readonly PeerSurvey[]
+  readonly records: readonly RecoveryRecord[]
+  readonly durableRecords: readonly RecoveryRecord[]
+  /** Keeps the record's lost nodes out from now on. Calls `done` when it is on disk, or that has failed. */
+  keep(record: RecoveryRecord, done: () => void): void
 }
 
 /** Unreliable and unordered; frames that do not fit are dropped. Called at most once per peer and turn. */

@@ -13,6 +13,7 @@ import type {
   GetRequest,
   PlacementRequest,
   RangeRequest,
+  RecoverRequest,
   Reply,
   ReplyError,
   ReplySink,
@@ -63,6 +64,7 @@ export interface RequestParts {
   readonly transfers: Pick<Transfers, 'begin' | 'takeAll'>
   /** Includes the replica in this turn or the next. */
   touch(replica: Replica): void
+  recover(request: RecoverRequest): Reply
   status(id: number): Reply
   arrange(request: PlacementRequest | ConfigureRequest, sink: ReplySink): void
 }
@@ -90,6 +92,8 @@ export class Requests {
     switch (request.kind) {
       case 'status':
         return this.#parts.outbox.reply(sink, this.#parts.status(request.id))
+      case 'recover':
+        return this.#parts.outbox.reply(sink, this.#parts.recover(request))
       case 'routes':
         return this.#routes(request, sink)
       case 'get':

@@ -5,7 +5,7 @@ import type { Buggify, Clock, Fatal, Logger, Metrics, Random } from '../base/por
 import type { AppliedEntry } from '../kv/types.js'
 import type { NodeLog, StateStore, StateVerdict } from '../storage/types.js'
 import type { Birth } from './factory.js'
-import type { PeerTransport } from './ports.js'
+import type { PeerTransport, Roster } from './ports.js'
 import type { Replica } from './replica.js'
 import type { EntryCodec } from './replica-parts.js'
 
@@ -29,6 +29,7 @@ export interface StoreOptions {
   readonly state: StateStore
   readonly codec: EntryCodec
   readonly transport: PeerTransport
+  readonly roster: Roster
   readonly clock: Clock
   /** For how long the event loop has been at work so far, in turns and between them. */
   busyMs(): number

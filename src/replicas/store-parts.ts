@@ -18,6 +18,7 @@ import { Outbox } from './outbox.js'
 import { PeerMessages } from './peer-messages.js'
 import type { PeerMessage } from './ports.js'
 import { VersionReads } from './reads/version-reads.js'
+import { Recovery } from './recovery/recovery.js'
 import type { Replica } from './replica.js'
 import type { ReplicaHost } from './replica-parts.js'
 import { failure } from './replies.js'
@@ -70,6 +71,7 @@ export class StoreParts {
   readonly requests: Requests
   readonly nodeWatch: NodeWatch
   readonly factory: ReplicaFactory
+  readonly recovery: Recovery
   readonly maintenance: Maintenance
   readonly arrangement: Arrangement
   readonly peerMessages: PeerMessages
@@ -151,6 +153,7 @@ export class StoreParts {
       watches: this.watches,
       transfers: this.transfers,
       arrange: (request, sink) => this.arrangement.answer(request, (reply) => outbox.reply(sink, reply)),
+      recover: (request) => this.recovery.reply(request),
       touch,
       room,
       status: (id) => ({ kind: 'status', id, version: NO_VERSION, status: this.status() }),
@@ -189,7 +192,13 @@ export class StoreParts {
       refuseAll: (replica) => this.requests.refuseAll(replica, REMOVED),
     })
     this.arrangement = this.#arrangement(send)
+    this.recovery = new Recovery({
+      ...options,
+      ...{ replicas, index, nodes, ids, time, writer, stateSync, factory, send, touch, wake },
+      lifecycle: this.maintenance.lifecycle,
+    })
     this.peerMessages = new PeerMessages({
+      recovery: this.recovery,
       arrangement: this.arrangement,
       advance: (replica, to) => this.#advance(replica, to),
       ...this.maintenance.hearers,

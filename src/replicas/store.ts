@@ -1,4 +1,4 @@
-import { type NodeInfo, voterNodes } from '../base/descriptor.js'
+import type { NodeInfo } from '../base/descriptor.js'
 import { HoldfastError } from '../base/errors.js'
 import type { NodeId, RangeId, Version } from '../base/ids.js'
 import { type Buggify, neverBuggify } from '../base/ports.js'
@@ -57,16 +57,14 @@ export class Store {
   /** Restores all replicas from the log and the state store, then starts serving and calls `done`. */
   start(done: () => void): void {
     const { stateVerdict = { kind: 'whole' } } = this.#options
-    const { writer, factory, index, nodes, time, maintenance, ticker } = this.#parts
+    const { writer, factory, index, nodes, recovery, maintenance, ticker } = this.#parts
     openReplicas({ ...this.#options, stateVerdict, writer, factory, index }, ({ replicas, broken }) => {
       for (const replica of replicas) {
         this.#parts.replicas.set(replica.range, replica)
         this.#touch(replica)
-        time.needMajorityOf(voterNodes(replica.descriptor).length)
       }
       nodes.follow(index)
-      // A node without voters assigns no versions, but clients learn the time from its hello.
-      if (!replicas.some(({ id, raft }) => raft.configuration.voters.includes(id))) time.needMajorityOf(nodes.byId.size)
+      recovery.countClocks()
       this.#serving = true
       maintenance.opened(broken)
       this.#parts.nodeWatch.waking.opened()
@@ -127,6 +125,7 @@ export class Store {
   /** The transport has connected to a node. */
   peerUp(node: NodeId): void {
     this.#parts.nodeWatch.contacts.connected(node)
+    this.#parts.recovery.peerUp(node)
     for (const replica of this.#parts.replicas.values()) {
       if (replica.raft.isResting) continue
       for (const peer of replica.descriptor.replicas) {

@@ -5,6 +5,7 @@ import type { BootId, NodeId } from '../base/ids.js'
 import type { Limits } from '../base/limits.js'
 import type { Clock, Fatal, Logger, Metrics } from '../base/ports.js'
 import { RANGE_VERSION } from '../base/range-version.js'
+import type { Roster } from '../replicas/ports.js'
 import { knownState } from '../replicas/state/known-state.js'
 import { Store } from '../replicas/store.js'
 import type { Site } from '../replicas/store-options.js'
@@ -30,6 +31,7 @@ export interface OpenNodeOptions {
   readonly boot: BootId
   /** The last boot seen of another node. */
   readonly bootOf: (node: NodeId) => BootId | null
+  readonly roster: Roster
   /**
    * Whether the previous process did not shut down cleanly: then all tables of the state are checked before anything is
    * read.
@@ -108,6 +110,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     state,
     codec: replicaCodec,
     transport: peers,
+    roster: options.roster,
     clock,
     busyMs: () => performance.eventLoopUtilization().active,
     random: realRandom,

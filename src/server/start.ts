@@ -4,7 +4,7 @@ import { HoldfastError } from '../base/errors.js'
 import type { NodeId } from '../base/ids.js'
 import { limits } from '../base/limits.js'
 import type { Fatal, Logger } from '../base/ports.js'
-import { BootsSeen } from '../storage/boots-seen.js'
+import { BootsSeen, givenUp } from '../storage/boots-seen.js'
 import { type DataDirectory, openDataDirectory } from '../storage/data-directory.js'
 import { isDiskFull } from '../storage/disk-full.js'
 import { writeIdentity } from '../storage/identity.js'
@@ -233,7 +233,7 @@ async function startIn(
       const splitBytes = splitMib === undefined ? limits.splitBytes : splitMib * 2 ** 20
       const given = { dataDirectory, files, putAside, self, boot, limits: { ...limits, logSegmentBytes, splitBytes } }
       const bootOf = (other: NodeId) => bootsSeen.bootOf(other)
-      const parts = { ...given, site, bootOf, suspect, clock, logger, metrics, fatal, onRejected }
+      const parts = { ...given, site, bootOf, roster: bootsSeen, suspect, clock, logger, metrics, fatal, onRejected }
       nodeId = node
       open = await shutdown.opening(() => openNode({ ...parts, identity: member }))
       watch.open = open
@@ -257,7 +257,10 @@ async function startIn(
         await addressVerifier.check({ info, boot: theirs })
         await bootsSeen.admit({ node: info.node, boot: theirs, history, rival: rival() })
       },
-      logReaches: (reached) => bootsSeen.heard(reached),
+      logReaches: (reached) => {
+        if (bootsSeen.isKeptOut(reached.node)) throw givenUp(reached.node)
+        bootsSeen.heard(reached)
+      },
       frame: (frame) => open?.store.receive(frame),
       nodeSeen: (info, rangeVersion) => {
         open?.store.nodeSeen(info, rangeVersion)

@@ -2,6 +2,7 @@ import { assert } from '../base/assert.js'
 import { HoldfastError } from '../base/errors.js'
 import type { BootId } from '../base/ids.js'
 import { type Buggify, silentLogger } from '../base/ports.js'
+import type { RecoveryRecord } from '../base/recovery.js'
 import type { Birth } from '../replicas/factory.js'
 import { knownState } from '../replicas/state/known-state.js'
 import { Store } from '../replicas/store.js'
@@ -43,6 +44,7 @@ export class NodeLife {
   #state: StateStore | null = null
   #store: Store | null = null
   #peers: PeerSessions | null = null
+  #bootsSeen: BootsSeen | null = null
   #serves = false
   #requests = 0
   #isOver = false
@@ -92,6 +94,10 @@ export class NodeLife {
     return this.#peers
   }
 
+  get recoveries(): readonly RecoveryRecord[] {
+    return this.#bootsSeen?.durableRecords ?? []
+  }
+
   /** Whether the process answers clients. */
   get serves(): boolean {
     return this.#serves
@@ -129,9 +135,10 @@ export class NodeLife {
       ...{ files, boot: this.#boot, clock, fatal, logger },
     })
     this.#log = log
+    this.#bootsSeen = bootsSeen
     observer.opened(this.#node, log)
     const peers = this.#connect(identity, bootsSeen, log)
-    const store = this.#compose(log, identity.birth ?? { nodes: [], ranges: [] }, peers)
+    const store = this.#compose(log, identity.birth ?? { nodes: [], ranges: [] }, peers, bootsSeen)
     this.#store = store
     this.process.enter(() => {
       for (const node of identity.birth?.nodes ?? []) peers.setPeer(node)
@@ -161,7 +168,7 @@ export class NodeLife {
     })
   }
 
-  #compose(log: NodeLog, birth: Birth, peers: PeerSessions): Store {
+  #compose(log: NodeLog, birth: Birth, peers: PeerSessions, roster: BootsSeen): Store {
     const { cluster, info, limits, observer, logger = silentLogger } = this.#options
     const { clock, fatal } = this.process
     const { disk, stateMarker: marker } = log.node
@@ -188,6 +195,7 @@ export class NodeLife {
       log: new ObservedLog(log, (items) => observer.logs(this.#node, items)),
       state,
       stateVerdict,
+      roster,
       codec: { ...replicaCodec, rangeVersion: this.#node.rangeVersion },
       transport: {
         send: (to, messages) => {

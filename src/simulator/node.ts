@@ -4,6 +4,7 @@ import type { BootId, ClusterId, NodeId } from '../base/ids.js'
 import type { Limits } from '../base/limits.js'
 import type { Logger, RarePath } from '../base/ports.js'
 import { RANGE_VERSION } from '../base/range-version.js'
+import type { RecoveryRecord } from '../base/recovery.js'
 import { versionMs } from '../base/version.js'
 import type { AppliedEntry } from '../kv/types.js'
 import type { Birth } from '../replicas/factory.js'
@@ -183,6 +184,11 @@ export class SimNode {
   /** The state store of that store. */
   get state(): StateStore | null {
     return this.#life?.state ?? null
+  }
+
+  /** The records of recoveries that the running process has on disk. */
+  get recoveries(): readonly RecoveryRecord[] {
+    return this.#life?.recoveries ?? []
   }
 
   get listener(): SimListener | null {

@@ -1,6 +1,7 @@
 import { HoldfastError } from '../base/errors.js'
 import type { BootId, NodeId } from '../base/ids.js'
 import type { Clock, Logger } from '../base/ports.js'
+import type { MarkedNode, PeerSurvey, RecoveryRecord } from '../base/recovery.js'
 import { parseChecked, printChecked } from './checked-json.js'
 import type { Files } from './files.js'
 
@@ -54,12 +55,17 @@ export interface BootsSeenOptions {
  * If two processes run on copies of one directory and claim to be the same node, the one that is connected stays as
  * long as it sends anything, whatever the history of the other one. Both copies have the same past, and only one may
  * act for the node.
+ *
+ * The file also has the records of recoveries from a lost majority. A node that one of them has given up is refused
+ * until it has a new rejoin mark, too: its replicas belong to groups that were replaced.
  */
 export class BootsSeen {
   readonly #files: Files
   readonly #clock: Clock
   readonly #writeEveryMs: number
   readonly #seen: Map<NodeId, Seen>
+  #records: readonly RecoveryRecord[]
+  #durableRecords: readonly RecoveryRecord[]
   #writing: Promise<void> = Promise.resolve()
   /** There are changes in memory that are not on disk. */
   #isUnwritten = false
@@ -75,11 +81,14 @@ export class BootsSeen {
     files: Files,
     { clock, writeEveryMs = WRITE_EVERY_MS }: BootsSeenOptions,
     seen: Map<NodeId, Seen>,
+    records: readonly RecoveryRecord[] = [],
   ) {
     this.#files = files
     this.#clock = clock
     this.#writeEveryMs = writeEveryMs
     this.#seen = seen
+    this.#records = records
+    this.#durableRecords = records
   }
 
   /**
@@ -99,12 +108,55 @@ export class BootsSeen {
     }
     // The checksum shows that the content is as it was written here.
     const peers = contents.peers as ({ node: NodeId } & Seen)[]
-    return new BootsSeen(files, options, new Map(peers.map(({ node, ...seen }) => [node, seen])))
+    return new BootsSeen(
+      files,
+      options,
+      new Map(peers.map(({ node, ...seen }) => [node, seen])),
+      contents.recoveries as RecoveryRecord[] | undefined,
+    )
   }
 
   /** Whether any other node has ever connected. */
   get knowsAny(): boolean {
     return this.#seen.size > 0
+  }
+
+  get records(): readonly RecoveryRecord[] {
+    return this.#records
+  }
+
+  get durableRecords(): readonly RecoveryRecord[] {
+    return this.#durableRecords
+  }
+
+  /** The nodes that have ever connected, or were given up. */
+  get peers(): readonly PeerSurvey[] {
+    const lost = this.#records.flatMap((record) => record.lost.map(({ node }) => node))
+    const sinceMs = this.#clock.monotonicMs() - SILENT_MS_MAX
+    return [...new Set([...this.#seen.keys(), ...lost])].map((node) => {
+      const rejoins = this.#seen.get(node)?.rejoins ?? []
+      const isHeard = (this.#heard.get(node)?.atMs ?? sinceMs) > sinceMs
+      return { node, rejoins, isHeard, isKeptOut: this.isKeptOut(node) }
+    })
+  }
+
+  /** Keeps the record's lost nodes out from now on. Calls `done` when it is on disk, or that has failed. */
+  keep(record: RecoveryRecord, done: () => void): void {
+    if (!this.#records.some(({ atMs }) => atMs === record.atMs)) {
+      this.#records = [...this.#records, record]
+      this.#isUnwritten = true
+    }
+    this.#written().then(done, done)
+  }
+
+  /** Whether the node was given up since it was admitted. Check this for each frame: its session may still be open. */
+  isKeptOut(node: NodeId): boolean {
+    return this.#records.length > 0 && this.#isLost({ node, rejoins: this.#seen.get(node)?.rejoins ?? [] })
+  }
+
+  #isLost({ node, rejoins }: MarkedNode): boolean {
+    const isSame = (lost: MarkedNode) => lost.node === node && rejoins.every((mark) => lost.rejoins.includes(mark))
+    return this.#records.some(({ lost }) => lost.some(isSame))
   }
 
   /** The last known boot of that node. */
@@ -117,6 +169,7 @@ export class BootsSeen {
    * UNAVAILABLE as long as another boot of it may still be running.
    */
   async admit({ node, boot, history, rival = null }: Claim): Promise<void> {
+    if (this.#isLost({ node, rejoins: history.rejoins })) throw givenUp(node)
     if (rival !== null) this.#refuseSecond({ node, boot, rival })
     const known = this.#seen.get(node)
     if (known !== undefined) refuseOlder(known, { node, boot, history })
@@ -186,8 +239,10 @@ export class BootsSeen {
     if (!this.#isUnwritten) return
     this.#isUnwritten = false
     const peers = [...this.#seen].map(([node, seen]) => ({ node, ...seen }))
+    const recoveries = this.#records
     try {
-      await this.#files.replace(FILE, printChecked({ format: FORMAT, peers }))
+      await this.#files.replace(FILE, printChecked({ format: FORMAT, peers, recoveries }))
+      this.#durableRecords = recoveries
     } catch (error) {
       this.#isUnwritten = true
       throw new HoldfastError('UNAVAILABLE', `the boot of a node can't be written down: ${String(error)}`, {
@@ -208,6 +263,14 @@ function refuseOlder(known: Seen, { node, history: { boots, batches, rejoins } }
   const next = batches[at + 1]
   if (next === undefined || next > known.batch) return
   throw rejected(node, `with a log that reached batch ${known.batch}, but its next start was recorded in batch ${next}`)
+}
+
+export function givenUp(node: NodeId): HoldfastError {
+  return new HoldfastError(
+    'NOT_PERMITTED',
+    `node ${node} was given up as lost by \`holdfast recover\`, and its ranges have continued without it. Its data ` +
+      'may have the only copy of writes that they lack. It is refused until it rejoins',
+  )
 }
 
 function rejected(node: NodeId, how: string): HoldfastError {

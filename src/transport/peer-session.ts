@@ -88,6 +88,7 @@ export class PeerSession {
       if (this.#from === null) this.#greet(bytes)
       else this.#frame(bytes, this.#from)
     } catch (error) {
+      if (error instanceof HoldfastError && error.code === 'NOT_PERMITTED') return this.#refuse(error)
       if (!(error instanceof WireError)) throw error
       this.#refuse(new HoldfastError('INVALID_ARGUMENT', `a frame is malformed: ${error.message}`))
     }

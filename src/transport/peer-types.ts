@@ -90,7 +90,7 @@ export interface PeerHandler {
   admit(claim: BootClaim): Promise<void>
   /** A frame without messages is a heartbeat: it still carries the sender's clock. */
   frame(frame: PeerFrame): void
-  /** Called before each frame: the last log batch that the sender had synced when it sent the frame. */
+  /** Called before each frame: the last log batch that the sender had synced when it sent the frame. NOT_PERMITTED ends the session. */
   logReaches(reached: { readonly node: NodeId; readonly boot: BootId; readonly batch: number }): void
   /** In the handshake a node announced its id, its addresses and the newest range version that its program supports. */
   nodeSeen(info: NodeInfo, rangeVersion: number): void

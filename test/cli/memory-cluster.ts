@@ -100,6 +100,10 @@ export class MemoryCluster implements Cluster {
     this.transfers.push(what)
   }
 
+  readonly planRecovery = async () => ({ lost: [], spans: [] })
+  readonly recover = this.planRecovery
+  readonly recoveries = async () => []
+
   async ranges(): Promise<ClusterStatus['ranges'][number][]> {
     return [...(await this.status()).ranges]
   }

@@ -69,6 +69,7 @@ export class ModelCluster extends FakeCluster {
   execute(arrival: Arrival): void {
     const { request } = arrival
     if (request.kind === 'routes') throw new Error('routes are told before anything is executed')
+    if (request.kind === 'recover') throw new Error('the model has no recovery')
     if (request.kind === 'status') {
       const replicas = this.truth.map(({ descriptor }) => replicaStatus(descriptor))
       const status = nodeStatus(arrival.node.info.node, replicas)

@@ -45,6 +45,10 @@ export interface StatusBody extends AskedOf<'status'> {
   readonly link: NodeLink
 }
 
+export interface RecoverBody extends AskedOf<'recover'> {
+  readonly link: NodeLink
+}
+
 /** Waits until any node accepts the connection. Sends nothing. */
 export interface HelloBody {
   readonly kind: 'hello'
@@ -56,7 +60,7 @@ export type RangeBody =
   | ChangesBody
   | TransferBody
   | Exclude<AskedOfRange, { kind: 'get' | 'changes' | 'transfer' }>
-export type Body = RangeBody | RoutesBody | StatusBody | HelloBody
+export type Body = RangeBody | RoutesBody | StatusBody | RecoverBody | HelloBody
 
 export type Answer = Exclude<Reply, { kind: 'error' }> | { readonly kind: 'hello'; readonly hello: ServerHello }
 

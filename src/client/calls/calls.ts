@@ -60,7 +60,13 @@ export class Calls {
     }
     const call = this.#create(body, this.#ports.clock.monotonicMs() + deadlineMs, ending)
     this.#listen(call, options.signal)
-    if (body.kind === 'routes' || body.kind === 'status' || body.kind === 'hello' || call.isLongPoll) {
+    if (
+      body.kind === 'routes' ||
+      body.kind === 'status' ||
+      body.kind === 'recover' ||
+      body.kind === 'hello' ||
+      call.isLongPoll
+    ) {
       this.#ports.go(call)
       return
     }

@@ -25,6 +25,7 @@ export function requestOf(call: Call, stamp: Stamp): Request {
   const { id, deadlineMs, seen } = stamp
   const { body, route } = call
   if (body.kind === 'routes') return { kind: 'routes', id, deadlineMs, from: body.from, limit: body.limit }
+  if (body.kind === 'recover') return { kind: 'recover', id, deadlineMs, order: body.order }
   if (body.kind === 'status') return { kind: 'status', id, deadlineMs }
   assert(route !== null && body.kind !== 'hello', 'a call to a range has a route')
   const { range, generation } = route.descriptor

@@ -114,6 +114,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
       case 'routes':
         this.#queueOrPause(call, this.#links.any(body.turn + call.tries))
         return
+      case 'recover':
       case 'status':
         if (body.link.connectNow()) this.#queue(call, body.link)
         else this.#calls.fail(call, unreachable(body.link))

@@ -18,6 +18,7 @@ import { Orders, type Present } from './orders.js'
 export const LOOK_TICKS = 10
 const SURVEY_LOOKS = 5
 const EXPIRY_LOOKS = 50
+const REPLICAS_RECOVERED = 3
 /** After a pass over the ranges the next one waits a look for every so many of them. */
 const RANGES_PER_LOOK = 500
 
@@ -69,7 +70,9 @@ export class Arranger {
   get settings(): Settings {
     const { index, birth } = this.#parts
     if (index.settings !== null) return index.settings
-    const replicas = voterNodes(birth.ranges[0] ?? this.#meta.descriptor).length
+    const first = birth.ranges[0] ?? this.#meta.descriptor
+    // Only a recovery raises the meta range's generation, and the one voter that it leaves is nobody's wish.
+    const replicas = first.generation > 1 ? REPLICAS_RECOVERED : voterNodes(first).length
     return { replicas, deadAfterMs: DEAD_AFTER_MS.usual, paused: false, intents: {} }
   }
 

@@ -93,6 +93,11 @@ export class LogWriter {
     this.after(done)
   }
 
+  /** Adds items that no replica waits for; see `after`. */
+  append(items: readonly LogItem[]): void {
+    for (const item of items) this.#collecting.items.push(item)
+  }
+
   /** Replaces a damaged entry that has the same index and term. */
   repair(range: RangeId, entry: Entry, done: () => void): void {
     this.#collecting.items.push({ kind: 'repair', range, entry })

@@ -9,7 +9,7 @@ import { type MachinePorts, RangeMachine } from '../../kv/machine.js'
 import type { SplitEffect } from '../../kv/types.js'
 import type { Row } from '../../protocol/rows.js'
 import type { Ready } from '../../raft/types.js'
-import type { Checkpoint, NodeLog, StateDamage, StatePiece, StateStore } from '../../storage/types.js'
+import type { Checkpoint, LogItem, NodeLog, StateDamage, StatePiece, StateStore } from '../../storage/types.js'
 import { configurationOf } from '../configuration.js'
 import { FRESH, NOTHING, type ReplicaFactory, unknownRange } from '../factory.js'
 import { readIndex } from '../index/index-rows.js'
@@ -188,8 +188,11 @@ export class Lifecycle {
     return true
   }
 
-  /** The replica was removed from its range. It sends nothing from now on and leaves a tombstone. */
-  remove(replica: Replica): void {
+  /**
+   * The replica was removed from its range. It sends nothing from now on and leaves a tombstone. `heirs` take over its
+   * records: their items are in the tombstone's batch, and they are opened before anything is deleted.
+   */
+  remove(replica: Replica, heirs?: { readonly items: readonly LogItem[]; open(): void }): void {
     const { range, id } = replica
     if (this.#parts.replicas.get(range) !== replica) return
     this.#parts.logger.log('info', 'replica removed', { range, replica: id })
@@ -205,8 +208,10 @@ export class Lifecycle {
     this.#parts.stateSync.start(() => {
       this.#parts.writer.tombstone({ range, lowest }, () => {
         this.#leaving.delete(range)
+        heirs?.open()
         this.#leftovers.look()
       })
+      this.#parts.writer.append(heirs?.items ?? [])
     })
   }
 

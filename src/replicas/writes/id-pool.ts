@@ -41,6 +41,10 @@ export class IdPool {
     return this.#waiting.length > 0
   }
 
+  get unused(): readonly RangeId[] {
+    return this.#ids
+  }
+
   /** False: too many requests wait, and this one was not accepted. */
   take(waiter: IdWaiter): boolean {
     if (this.#limits.exceeds('splitsWaitingMax', this.#waiting.length + 1)) return false

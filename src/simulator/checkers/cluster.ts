@@ -100,6 +100,8 @@ export class ClusterCheckers {
   }
 
   sent(node: NodeId, messages: readonly PeerMessage[]): void {
+    // The checkers' models have every committed entry, and a recovery drops some and applies others.
+    if (messages.some(({ type }) => type === 'recovered')) this.violations.waive()
     this.leaders.sent(node, messages)
     this.#terms.sent(messages)
     this.#moves.sent(node, messages)

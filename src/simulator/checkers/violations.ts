@@ -2,6 +2,7 @@
 export class Violations {
   readonly #found: string[] = []
   readonly #onFirst: () => void
+  #isWaived = false
 
   constructor(onFirst: () => void) {
     this.#onFirst = onFirst
@@ -13,8 +14,13 @@ export class Violations {
 
   /** Reports `message` unless `holds` is true. Returns `holds`. */
   require(holds: boolean, message: () => string): boolean {
-    if (!holds) this.report(message())
+    if (!holds && !this.#isWaived) this.report(message())
     return holds
+  }
+
+  /** From now on only `report` counts: nodes that fail, and what a test checks itself. */
+  waive(): void {
+    this.#isWaived = true
   }
 
   report(message: string): void {

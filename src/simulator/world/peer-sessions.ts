@@ -253,6 +253,7 @@ export class PeerSessions {
   }
 
   #frame(from: NodeId, { session, batch, frame }: Packet & { kind: 'frame' }): void {
+    if (this.#parts.bootsSeen.isKeptOut(from)) this.forget(from)
     if (this.#accepted.has(session)) {
       this.#parts.bootsSeen.heard({ node: frame.from, boot: frame.boot, batch })
       return this.#parts.frame(frame)

@@ -1,5 +1,6 @@
 import type { Descriptor, NodeInfo } from '../../base/descriptor.js'
 import type { BootId, LogIndex, NodeId, RangeId, ReplicaId, Term } from '../../base/ids.js'
+import { parseRecord } from '../../protocol/recover.js'
 import { idOf, readDescriptor, readNode, readNumbers } from '../../protocol/wire/descriptors.js'
 import { Reader, WireError } from '../../protocol/wire/reader.js'
 import type { Append, Entry, Message } from '../../raft/types.js'
@@ -11,6 +12,7 @@ import type {
   MoveMessage,
   PeerMessage,
   PlaceMessage,
+  RecoveredMessage,
   ReportMessage,
 } from '../../replicas/ports.js'
 import { readEntry } from './entries.js'
@@ -113,7 +115,15 @@ function frequentMessage(body: Body, { range, from, to, boot, term }: Envelope):
   return null
 }
 
-type NodesMessage = MoveMessage | BeatMessage | ReportMessage | AllocateMessage | AllocatedMessage | FullMessage | PlaceMessage
+type NodesMessage =
+  | MoveMessage
+  | BeatMessage
+  | ReportMessage
+  | AllocateMessage
+  | AllocatedMessage
+  | FullMessage
+  | PlaceMessage
+  | RecoveredMessage
 type AboutBody = Exclude<PlacementBody, PlaceMessage>
 type PlainBetween = Exclude<ReplicaBody, { type: 'snapshotOffer' }>
 
@@ -123,6 +133,7 @@ const nodesTypes: readonly string[] = [
   'report',
   'allocate',
   'allocated',
+  'recovered',
   'full',
   'place',
 ] satisfies NodesMessage['type'][]
@@ -218,6 +229,8 @@ function readBody(reader: Reader, tag: number): Body | null {
       const [request = 0, count = 0] = readNumbers(reader, [ALLOCATE.request, ALLOCATE.count])
       return { type: 'allocate', request, count } satisfies AllocateMessage
     }
+    case MESSAGE.recovered:
+      return { type: 'recovered', record: parseRecord(reader.utf8()) }
     case MESSAGE.allocated:
       return readAllocated(reader)
     case MESSAGE.full:

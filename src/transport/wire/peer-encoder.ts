@@ -62,6 +62,9 @@ function writeMessage(writer: Writer, message: PeerMessage): void {
       writer.uint(ALLOCATE.count, message.count)
       writer.close()
       break
+    case 'recovered':
+      writer.utf8(MESSAGE.recovered, JSON.stringify(message.record))
+      break
     case 'allocated':
       writer.open(MESSAGE.allocated)
       writer.uint(ALLOCATED.request, message.request)

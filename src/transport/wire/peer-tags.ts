@@ -57,6 +57,7 @@ export const MESSAGE = {
   doubt: bytes(42),
   timeoutNow: bytes(29),
   full: bytes(30),
+  recovered: bytes(49),
   fetchRecords: bytes(31),
   fetchedRecords: bytes(32),
   beat: bytes(33),

@@ -1,0 +1,94 @@
+import type { Descriptor, Span } from './descriptor.js'
+import type { BootId, Generation, LogIndex, NodeId, RangeId, ReplicaId, Term, Version } from './ids.js'
+
+/** What is exchanged to recover ranges that have lost their majority for good (decision 0038). */
+
+export interface LogPlace {
+  readonly index: LogIndex
+  readonly term: Term
+}
+
+export interface ReplicaSurvey {
+  readonly replica: ReplicaId
+  /** As applied. */
+  readonly descriptor: Descriptor
+  /** Of the last configuration in its log: one set, or two during a joint change. None if it has never had a state. */
+  readonly voters: readonly (readonly ReplicaId[])[]
+  /** 'repairing': damaged, and it asks other replicas for what it lacks. */
+  readonly state: 'intact' | 'repairing' | 'damaged' | 'none'
+  /** It leads, and has committed an entry of its term. */
+  readonly serves: boolean
+  readonly clock: Version
+  readonly truncated: LogIndex
+  readonly applied: LogIndex
+  /** How far it could apply its log: up to the end, a damaged entry, or its own removal. */
+  readonly reach: LogPlace
+  readonly last: LogPlace
+  readonly isLogDamaged: boolean
+}
+
+/** A node with the marks of its rejoins so far. Only a later rejoin lets a lost node in again. */
+export interface MarkedNode {
+  readonly node: NodeId
+  readonly rejoins: readonly BootId[]
+}
+
+export interface PeerSurvey extends MarkedNode {
+  /** Within the last seconds. */
+  readonly isHeard: boolean
+  readonly isKeptOut: boolean
+}
+
+export interface Ids {
+  readonly node: NodeId
+  readonly range: RangeId
+  readonly generation: Generation
+  readonly metaReplica: ReplicaId
+}
+
+export interface NodeSurvey {
+  readonly node: NodeId
+  readonly replicas: readonly ReplicaSurvey[]
+  readonly peers: readonly PeerSurvey[]
+  readonly highest: Ids
+  readonly records: readonly RecoveryRecord[]
+}
+
+/** Acknowledged writes to `span` with a version above `after` may be missing. */
+export interface Loss {
+  readonly span: Span
+  readonly after: Version
+}
+
+/** Never changed, and kept by every node for ever. */
+export interface RecoveryRecord {
+  /** Milliseconds since the epoch. Identifies the record. */
+  readonly atMs: number
+  readonly lost: readonly MarkedNode[]
+  readonly losses: readonly Loss[]
+}
+
+/** A replica as it was surveyed. If it has changed since, the step that names it is skipped. */
+export interface Surveyed {
+  readonly range: RangeId
+  readonly replica: ReplicaId
+  readonly reach: LogPlace
+}
+
+export type RecoveryStep =
+  /** Applies the log, committed or not. */
+  | { readonly kind: 'replay'; readonly source: Surveyed }
+  /** Removes a replica that has nothing which another one does not have newer. */
+  | { readonly kind: 'discard'; readonly source: Surveyed }
+  /** Replaces the source by one new range for each span. Without a source these are empty. */
+  | { readonly kind: 'refound'; readonly source: Surveyed | null; readonly spans: readonly Span[] }
+
+export type RecoveryOrder =
+  /** Asks for a page of the node's survey, as JSON. Offset 0 takes a new one; `reader` names it for the other pages. */
+  | { readonly kind: 'survey'; readonly reader: number; readonly offset: number }
+  | { readonly kind: 'record'; readonly record: RecoveryRecord }
+  /** `next`: ids above all that were in use. */
+  | { readonly kind: 'steps'; readonly steps: readonly RecoveryStep[]; readonly next: Ids }
+
+/** A shorter page is the last one. */
+export const SURVEY_PAGE_CHARACTERS = 256 * 1024

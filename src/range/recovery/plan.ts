@@ -1,0 +1,180 @@
+import type { Span } from '../../base/descriptor.js'
+import type { Generation, NodeId, RangeId, ReplicaId } from '../../base/ids.js'
+import { NO_VERSION } from '../../base/ids.js'
+import { DATA_SPAN, META_SPAN } from '../../base/keyspace.js'
+import type { Ids, Loss, NodeSurvey, RecoveryStep, ReplicaSurvey, Surveyed } from '../../base/recovery.js'
+import { compareEnds, overlaps } from '../../base/span.js'
+import { type Placed, RangeMap } from '../range-map.js'
+import { canElect, comparePlaces } from './quorum.js'
+
+/** Lost nodes may have used ids that no survivor has heard of, but clients have. */
+const ID_MARGIN = 1_000
+/** A node that joins connects to all others at once. */
+const NODE_MARGIN = 10
+
+interface Survivor extends ReplicaSurvey {
+  readonly node: NodeId
+}
+
+export interface PlannedLoss extends Loss {
+  /** The replica from which these keys continue; null: no copy is left. */
+  readonly source: Survivor | null
+}
+
+export interface NodeStep {
+  readonly node: NodeId
+  readonly step: RecoveryStep
+}
+
+export interface Plan {
+  /** The keys that have to be recovered, in order. */
+  readonly losses: readonly PlannedLoss[]
+  /** What to do next, in any order. Then the nodes are surveyed again. */
+  readonly steps: readonly NodeStep[]
+  /** Ranges with a majority that have yet to elect a leader, or to pass a split on to all their replicas. */
+  readonly awaited: readonly RangeId[]
+  readonly next: Ids
+}
+
+/** The keys for which a replica of a range without a majority has the newest state. */
+interface Claim {
+  readonly source: Survivor
+  readonly spans: readonly Span[]
+}
+
+/**
+ * Decides from the surveys of all surviving nodes (one at least) which keys have no range that can elect a leader, and
+ * from which replica each continues. It needs no past, so an interrupted recovery continues with a new plan.
+ *
+ * Ranges with a majority keep their keys. Every other key goes to the replica of the highest generation that has it,
+ * then to the one with the longest log. So a replica that lags behind a split supplies only keys of which nothing newer
+ * is left.
+ */
+export function planRecovery(surveys: readonly NodeSurvey[]): Plan {
+  const ranges = byRange(surveys)
+  const viable = new Set(ranges.filter(canElect))
+  const taken = new RangeMap<Placed>((placed) => placed)
+  const take = ({ descriptor, state }: Survivor): readonly Span[] => {
+    const spans = state === 'none' ? [] : taken.gaps(descriptor.span)
+    for (const span of spans) taken.insert({ ...descriptor, span })
+    return spans
+  }
+  for (const [newest] of viable) take(newest!)
+
+  // A replica that has yet to apply a split may yet create the voter, or the state, that the child lacks.
+  const behind = [...viable].flatMap(unsettledOf)
+  const awaited = new Set([...viable].filter((replicas) => !isServed(replicas)).map(([each]) => rangeOf(each!)))
+  const mustWait = (span: Span, generation = Number.POSITIVE_INFINITY): boolean => {
+    const parent = behind.find(
+      ({ descriptor }) => descriptor.generation < generation && overlaps(descriptor.span, span),
+    )
+    if (parent !== undefined) awaited.add(rangeOf(parent))
+    return parent !== undefined
+  }
+  const stuck = ranges.filter((replicas) => !viable.has(replicas))
+  const due = new Set(stuck.filter(([each]) => !mustWait(each!.descriptor.span, each!.descriptor.generation)).flat())
+  const claims = stuck
+    .flat()
+    .sort(newestFirst)
+    .map((source) => ({ source, spans: take(source) }))
+    .filter(({ source }) => due.has(source))
+  const gaps = [META_SPAN, DATA_SPAN].flatMap((span) => taken.gaps(span)).filter((span) => !mustWait(span))
+
+  const losses = [...claims.flatMap(lossesOf), ...gaps.map((span) => ({ span, after: NO_VERSION, source: null }))]
+  const first = Math.min(...surveys.map(({ node }) => node)) as NodeId
+  const empty = gaps.map((span): NodeStep => ({ node: first, step: { kind: 'refound', source: null, spans: [span] } }))
+  return {
+    losses: losses.sort((a, b) => compareEnds(a.span.start, b.span.start)),
+    steps: losses.length === 0 ? [] : nextSteps(claims, empty),
+    awaited: [...awaited],
+    next: nextIds(surveys),
+  }
+}
+
+/**
+ * 1. The longest log of each range is applied to its end: the lost nodes may have committed and acknowledged all of it.
+ *    That may split the range, so nothing is decided before.
+ * 2. Replicas without a claim go before the new ranges come, so that an old group can never serve beside a new one.
+ * 3. The meta range is next, as the others get their ids from it.
+ * 4. A second replica with a claim waits for the first of its range. Its log may end with entries, even splits, that a
+ *    later leader has replaced: these must not compete with the real ones.
+ */
+function nextSteps(claims: readonly Claim[], empty: readonly NodeStep[]): readonly NodeStep[] {
+  const about = (kind: 'replay' | 'discard', { source }: Claim): NodeStep => {
+    return { node: source.node, step: { kind, source: surveyed(source) } }
+  }
+  const intact = claims.filter(({ source }) => source.state === 'intact')
+  const longest = firstOfEachRange(intact.toSorted((a, b) => comparePlaces(b.source.reach, a.source.reach)))
+  const replays = longest.filter(({ source }) => source.applied < source.reach.index)
+  if (replays.length > 0) return replays.map((claim) => about('replay', claim))
+
+  const needless = claims.filter(({ spans }) => spans.length === 0)
+  if (needless.length > 0) return needless.map((claim) => about('discard', claim))
+
+  const continued = firstOfEachRange(claims).map(({ source, spans }): NodeStep => {
+    return { node: source.node, step: { kind: 'refound', source: surveyed(source), spans } }
+  })
+  const all = [...continued, ...empty]
+  const meta = all.find(({ step }) => step.kind === 'refound' && overlaps(step.spans[0]!, META_SPAN))
+  return meta === undefined ? all : [meta]
+}
+
+/** The surviving replicas of each range, newest first. */
+function byRange(surveys: readonly NodeSurvey[]): readonly (readonly Survivor[])[] {
+  const ranges = new Map<RangeId, Survivor[]>()
+  const all = surveys.flatMap(({ node, replicas }) => replicas.map((replica) => ({ ...replica, node })))
+  for (const each of all.sort(newestFirst)) ranges.set(rangeOf(each), [...(ranges.get(rangeOf(each)) ?? []), each])
+  return [...ranges.values()]
+}
+
+function newestFirst(a: Survivor, b: Survivor): number {
+  return (
+    Number(a.state === 'none') - Number(b.state === 'none') ||
+    b.descriptor.generation - a.descriptor.generation ||
+    Number(b.state === 'intact') - Number(a.state === 'intact') ||
+    comparePlaces(b.reach, a.reach) ||
+    b.applied - a.applied ||
+    a.node - b.node ||
+    rangeOf(a) - rangeOf(b)
+  )
+}
+
+/** The members of a range with a majority whose span may be about to shrink. */
+function unsettledOf(replicas: readonly Survivor[]): readonly Survivor[] {
+  const newest = replicas[0]!.descriptor
+  return replicas.filter(({ replica, descriptor, state }) => {
+    if (state === 'none' || !newest.replicas.some((each) => each.replica === replica)) return false
+    return !isServed(replicas) || descriptor.generation < newest.generation
+  })
+}
+
+function isServed(replicas: readonly Survivor[]): boolean {
+  return replicas.some(({ serves }) => serves)
+}
+
+/** The clock is what the source has applied so far, so this stays true whatever a replay adds. */
+function lossesOf({ source, spans }: Claim): readonly PlannedLoss[] {
+  return spans.map((span) => ({ span, after: source.state === 'intact' ? source.clock : NO_VERSION, source }))
+}
+
+function firstOfEachRange(claims: readonly Claim[]): readonly Claim[] {
+  return [...new Map(claims.toReversed().map((claim) => [rangeOf(claim.source), claim])).values()]
+}
+
+function nextIds(surveys: readonly NodeSurvey[]): Ids {
+  const highest = (name: keyof Ids) => Math.max(...surveys.map((survey) => survey.highest[name]))
+  return {
+    node: (highest('node') + NODE_MARGIN) as NodeId,
+    range: (highest('range') + ID_MARGIN) as RangeId,
+    generation: (highest('generation') + ID_MARGIN) as Generation,
+    metaReplica: (highest('metaReplica') + ID_MARGIN) as ReplicaId,
+  }
+}
+
+function surveyed(source: Survivor): Surveyed {
+  return { range: rangeOf(source), replica: source.replica, reach: source.reach }
+}
+
+function rangeOf({ descriptor }: Survivor): RangeId {
+  return descriptor.range
+}

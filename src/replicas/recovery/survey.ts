@@ -1,0 +1,62 @@
+import type { Generation, LogIndex, NodeId, RangeId, ReplicaId } from '../../base/ids.js'
+import { META_RANGE } from '../../base/ids.js'
+import type { Ids, LogPlace, ReplicaSurvey } from '../../base/recovery.js'
+import { isOut } from '../membership/placement.js'
+import type { Replica } from '../replica.js'
+import type { RecoveryParts } from './parts.js'
+
+export function surveyOf(replica: Replica, parts: RecoveryParts): ReplicaSurvey {
+  const { id, range, descriptor, raft, clock, truncated, applied } = replica
+  return {
+    replica: id,
+    descriptor,
+    voters: [raft.configuration.voters, raft.configuration.outgoing].filter((set) => set.length > 0),
+    state: stateOf(replica),
+    serves: replica.leads && raft.isReadyToServe(),
+    clock,
+    truncated,
+    applied,
+    reach: reachOf(replica, parts),
+    last: { index: raft.lastIndex, term: raft.termAt(raft.lastIndex) },
+    isLogDamaged: parts.log.damaged(range).some((index) => index > applied),
+  }
+}
+
+function stateOf(replica: Replica): ReplicaSurvey['state'] {
+  if (replica.hasState) return 'intact'
+  if (replica.checkpoint().storages.length === 0) return 'none'
+  return replica.isBeingRepaired ? 'repairing' : 'damaged'
+}
+
+/** A replica that applies its own removal deletes its state, which may be the last one. */
+export function reachOf(replica: Replica, { log, codec }: RecoveryParts): LogPlace {
+  const { range, raft, applied, descriptor } = replica
+  const removes = (index: LogIndex): boolean => {
+    const [entry] = log.reader(range).entries({ from: index, to: index, bytesMax: 0 })
+    const [command] = entry === undefined ? [] : codec.decodeCommands(entry.payload)
+    return command?.kind === 'replicas' && isOut(replica, { ...descriptor, ...command })
+  }
+  const damaged = log.damaged(range).find((index) => index > applied) ?? Number.POSITIVE_INFINITY
+  const end = replica.hasState ? Math.min(damaged, raft.status().persisted + 1) : applied
+  const removal = log.configurations(range).find((index) => index > applied && index < end && removes(index))
+  const index = Math.max(applied, (removal ?? end) - 1) as LogIndex
+  return { index, term: raft.termAt(index) }
+}
+
+/** The highest ids that this node has come across. */
+export function highestIds({ replicas, index, log, ids, nodes }: RecoveryParts): Ids {
+  const own = [...replicas.values()].map(({ descriptor }) => descriptor)
+  const descriptors = [...own, ...index.all]
+  const ranges = [...descriptors.map(({ range }) => range), ...log.recovered.keys(), ...log.tombstones.keys()]
+  const meta = replicas.get(META_RANGE)
+  return {
+    node: highest([...nodes.all, ...index.nodes].map(({ node }) => node)) as NodeId,
+    range: highest([...ranges, ...ids.unused]) as RangeId,
+    generation: highest(descriptors.map(({ generation }) => generation)) as Generation,
+    metaReplica: highest([meta?.id, meta?.descriptor.nextReplica, log.tombstones.get(META_RANGE)]) as ReplicaId,
+  }
+}
+
+function highest(ids: readonly (number | undefined)[]): number {
+  return ids.reduce<number>((most, id = 0) => Math.max(most, id), 0)
+}

@@ -1,0 +1,54 @@
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, it, onTestFinished } from 'vitest'
+import { connect, initCluster, type RangeReport } from '../../src/client/index.js'
+import { takeFreePorts } from '../../src/server/free-ports.js'
+import { eventually } from '../eventually.js'
+import { holdfastOnce, Spawned } from './spawned.js'
+
+it('a cluster that has lost two of three nodes is recovered, keeps them out, and grows back to three copies', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'holdfast-recover-'))
+  const { ports, release } = await takeFreePorts(10)
+  const running: Spawned[] = []
+  onTestFinished(async () => {
+    await Promise.all(running.map((each) => each.stop('SIGKILL')))
+    await release()
+    rmSync(folder, { recursive: true })
+  })
+  const client = (at: number) => `127.0.0.1:${ports[2 * at]}`
+  const peer = (at: number) => `127.0.0.1:${ports[2 * at + 1]}`
+  const start = (at: number) => {
+    const places = ['--data', join(folder, `${at}`), '--listen', client(at), '--peer-listen', peer(at), '--http', 'off']
+    running.push(new Spawned(['start', ...places, '--join', [0, 1, 2].map(peer).join(',')]))
+    return running.at(-1)!
+  }
+  const recover = (...argv: string[]) => holdfastOnce('recover', '-e', client(0), ...argv)
+
+  await Promise.all([0, 1, 2].map((at) => start(at).until(/"msg":"ready"/)))
+  await initCluster([client(0)], {})
+  const db = await connect({ endpoints: [client(0)], deadlineMs: 30_000 })
+  onTestFinished(() => db.close())
+  await running[2]!.until(/"msg":"serving"/)
+  await running[2]!.stop('SIGKILL')
+  await db.put('a', 'kept')
+  await running[1]!.stop('SIGKILL')
+  rmSync(join(folder, '2'), { recursive: true })
+
+  await eventually(async () => (await recover('--plan')).out.includes('holdfast recover --apply --lost 2,3'))
+  const applied = await recover('--apply', '--lost', '2,3')
+  expect(applied).toMatchObject({ code: 0, out: expect.stringContaining('range 2 on node 1') })
+  expect(await db.get('a')).toBe('kept')
+
+  // The second disk turns up again.
+  const found = start(1)
+  start(3)
+  start(4)
+  expect((await found.ended).code).toBe(5)
+  expect(found.out).toContain('was given up as lost')
+  const hasThreeVoters = ({ members }: RangeReport) => members.filter(({ role }) => role === 'voter').length === 3
+  await eventually(async () => (await db.cluster.status()).ranges.every(hasThreeVoters))
+  await running[0]!.stop('SIGKILL')
+  expect(await db.get('a')).toBe('kept')
+  expect((await holdfastOnce('recover', '--history', '-e', client(4))).out).toContain('lost: nodes 2, 3')
+}, 120_000)

@@ -1,0 +1,166 @@
+import { describe, expect, it } from 'vitest'
+import { META_RANGE, type RangeId } from '../../src/base/ids.js'
+import { encodeKey } from '../../src/client/data/keys.js'
+import { entity } from '../../src/entity/definition.js'
+import { SimCluster } from '../../src/simulator/cluster.js'
+import { SimHosts } from '../../src/simulator/hosts/hosts.js'
+import { expectAll, fill } from './data.js'
+import { Disaster } from './recovery/disaster.js'
+
+const DATA = 2 as RangeId
+
+/** Three nodes. The survivor leads nothing. */
+async function started(seed: string, splitAt: readonly string[] = []) {
+  const cluster = new SimCluster({ seed, splitAt: splitAt.map(encodeKey) })
+  await cluster.start()
+  const survivor = [1, 2, 3].find((id) => id !== cluster.leaderOf(DATA) && id !== cluster.leaderOf(META_RANGE))!
+  const lost = [1, 2, 3].filter((id) => id !== survivor)
+  const db = cluster.client()
+  const lose = async () => {
+    for (const id of lost) cluster.crash(id)
+    cluster.restart(survivor)
+    await cluster.runFor(3_000)
+  }
+  const recover = (named = lost) => cluster.run(() => db.cluster.recover({ lost: named }))
+  return { cluster, db, survivor, lost, lose, recover }
+}
+
+describe('a recovery from a lost majority', () => {
+  it.each([1, 2, 3])('holds in drawn disaster %i', (seed) => new Disaster(seed).run())
+
+  it('is refused without need, while a lost node answers anybody, or another one does not', async () => {
+    const { cluster, db, survivor, lost, recover } = await started('refused')
+    const [first, second] = lost as [number, number]
+    await expect(recover()).rejects.toThrow(`node ${first} is not lost: it answers`)
+    await expect(recover([9])).rejects.toThrow('the cluster has no node 9')
+    cluster.crash(first)
+    await cluster.runFor(3_000)
+    await expect(recover([first])).rejects.toThrow('there is nothing to recover')
+    for (const place of cluster.clientPlaces) cluster.network.block(place, cluster.node(second).place)
+    await expect(recover()).rejects.toThrow(`node ${second} is not lost: node ${survivor} has just heard it`)
+    cluster.crash(second)
+    await cluster.runFor(3_000)
+    await expect(recover([first])).rejects.toThrow(`node ${second} does not answer`)
+    expect((await cluster.run(() => db.cluster.planRecovery())).spans).toHaveLength(2)
+    expect(await cluster.run(() => db.cluster.recoveries())).toEqual([])
+    cluster.restart(first)
+    await expectAll(cluster, await fill(cluster, 'a', 1))
+    expect(cluster.violations).toEqual([])
+  })
+
+  it('keeps an acknowledged write that the survivor does not know to be committed', async () => {
+    const { cluster, survivor, lost, lose, recover } = await started('tail')
+    cluster.crash(lost.find((id) => id !== cluster.leaderOf(DATA))!)
+    const written = await fill(cluster, 'a', 3)
+    await lose()
+    const { applied, raft } = cluster.node(survivor).store!.replica(DATA)!
+    expect(applied).toBeLessThan(raft.lastIndex)
+    await recover()
+    await expectAll(cluster, written)
+  })
+
+  it('records what is missing, sends watchers back to a snapshot, and uses no range id twice', async () => {
+    const { cluster, db, survivor, lost, lose, recover } = await started('lagging')
+    const kept = await cluster.run(() => db.put('kept', 1))
+    await cluster.runFor(500)
+    cluster.kill(survivor)
+    const { range: missed } = await cluster.run(() => db.cluster.split('h'))
+    const gone = await cluster.run(() => db.put('gone', 1))
+    const watcher = db.changes({ prefix: 'g', from: 'now' })[Symbol.asyncIterator]()
+    await cluster.run(() => watcher.next())
+    await lose()
+    await recover()
+    expect(await cluster.run(() => db.getMany(['kept', 'gone']))).toEqual([1, undefined])
+    expect((await cluster.run(() => db.put('gone', 2))).version).toBeGreaterThan(gone.version)
+    await expect(cluster.run(() => watcher.next())).rejects.toMatchObject({ code: 'BELOW_FLOOR' })
+    const [report] = await cluster.run(() => db.cluster.recoveries())
+    expect(report).toMatchObject({ lost, missing: [{ start: null }, { end: null }] })
+    expect(report!.missing[1]!.after).toBeLessThanOrEqual(kept.version)
+    expect((await cluster.run(() => db.cluster.ranges()))[1]!.id).toBeGreaterThan(missed)
+  })
+
+  it('does not execute a write again whose reply was lost with the leader', async () => {
+    const { cluster, db, survivor, lose, recover } = await started('retry')
+    await cluster.run(() => db.add('n', 1))
+    await cluster.runFor(500)
+    for (const { place } of cluster.nodes) cluster.network.block(place, cluster.clientPlaces[0]!)
+    const added = db.add('n', 1, { deadlineMs: 60_000 }).catch((error: unknown) => error)
+    await cluster.runFor(200)
+    const operator = cluster.client()
+    await lose()
+    await cluster.run(() => operator.cluster.recover({ lost: [1, 2, 3].filter((id) => id !== survivor) }))
+    cluster.network.healAll()
+    expect(await cluster.run(() => added)).toMatchObject({ mayHaveBeenApplied: true })
+    expect(await cluster.run(() => db.add('n', 1))).toBe(3)
+    await expect(recover()).rejects.toThrow('there is nothing to recover')
+  })
+
+  it('serves what is intact of a damaged survivor, and does not report the rest as absent', async () => {
+    const { cluster, db, survivor, lose, recover } = await started('damaged')
+    const written = await fill(cluster, 'key', 9)
+    await cluster.runFor(500)
+    await cluster.run(() => new Promise<void>((resolve) => cluster.node(survivor).store!.stop(resolve)))
+    cluster.crash(survivor)
+    expect(cluster.node(survivor).disk.db.hide(cluster.random, (key) => Buffer.from(key).includes('key4'))).toBe(true)
+    await lose()
+    expect((await recover()).spans[1]).toMatchObject({ after: 0, source: { isDamaged: true } })
+    expect(await cluster.run(() => db.get('key1'))).toBe(written.get('key1'))
+    await expect(cluster.run(() => db.get('key4'))).rejects.toMatchObject({ code: 'DATA_LOST' })
+  })
+
+  it('takes more ranges than fit into one page of a survey, or into one order', async () => {
+    const cuts = Array.from({ length: 66 }, (_, at) => `${100 + at}`.padEnd(400, '\x01'))
+    const { lose, recover } = await started('many', cuts)
+    await lose()
+    expect((await recover()).spans).toHaveLength(68)
+  })
+
+  it('stops lost nodes that had only been paused', async () => {
+    const { cluster, lost, recover } = await started('paused')
+    const reasons: string[] = []
+    cluster.onRejected = (_, why) => reasons.push(why)
+    for (const id of lost) cluster.pause(id)
+    await cluster.runFor(3_000)
+    await recover()
+    for (const id of lost) cluster.resume(id)
+    await cluster.runFor(1_000)
+    expect(reasons).toEqual(lost.map(() => expect.stringContaining('was given up as lost')))
+  })
+
+  it('needs no names if the lost nodes have already rejoined with empty disks', async () => {
+    const { cluster, lost, recover } = await started('rejoined')
+    const written = await fill(cluster, 'a', 3)
+    await cluster.runFor(500)
+    for (const id of lost) cluster.wipe(id)
+    for (const id of lost) cluster.restart(id)
+    await cluster.runFor(3_000)
+    await recover([])
+    await expectAll(cluster, written)
+  })
+
+  it('makes a host that is ahead of the store load its entities again before they take a step', async () => {
+    const Counter = entity(
+      'counter',
+      { groups: 1, initial: () => ({ count: 0 }), events: { added: (state) => void state.count++ } },
+      {
+        commands: {
+          add(turn) {
+            turn.emit('added')
+            return turn.state.count
+          },
+        },
+      },
+    )
+    const { cluster, survivor, lose, recover } = await started('host')
+    const host = await cluster.run(() => new SimHosts(cluster).add('host', { app: 'test', runs: [Counter] }))
+    const add = () => cluster.run(() => host.entity(Counter, 'a').add())
+    await add()
+    await cluster.runFor(500)
+    cluster.kill(survivor)
+    expect([await add(), await add()]).toEqual([2, 3])
+    await lose()
+    await recover()
+    expect(await add()).toBe(2)
+    expect(cluster.violations).toEqual([])
+  })
+})
