@@ -57,11 +57,13 @@ export function reportsOf(parts: ReportParts): Reports {
     onLeadership(replica) {
       const { raft, leaderNode, range } = replica
       const { role, term, leader } = raft
-      logger.log('info', 'leadership', { range, role, term, leader, leaderNode })
+      // Of the steps of an election, its beginning and its end.
+      if (leader !== null || role === 'preCandidate')
+        logger.log('info', 'leadership', { range, role, term, leader, leaderNode })
       replica.load.restart()
       if (!replica.leads) return requests().leadLost(replica)
       replica.retention.readers.forget()
-      duties().reportSoon()
+      if (!index.has(replica.descriptor)) duties().reportSoon()
       maintenance().lifecycle.led(replica)
       maintenance().replacement.changed(replica)
       parts.onLed(replica)

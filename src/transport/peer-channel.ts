@@ -16,6 +16,8 @@ import { encodePeerHeartbeat, type FrameHeader } from './wire/peer-encoder.js'
 export const HEARTBEAT_EVERY_MS = 250
 /** After this many heartbeats without an answer, 2 s, a session counts as dead. The same holds for an attempt to connect. */
 const SILENT_BEATS_MAX = 8
+/** A session for large data that has nothing under way leaves out so many: they are most of what an idle node does. */
+const SKIPPED_BEATS_MAX = 7
 /** Delay before dialling again: doubles from the first value to the second, and half of it is random. */
 const BACKOFF_MIN_MS = 50
 const BACKOFF_MAX_MS = 1_000
@@ -66,6 +68,7 @@ export class PeerChannel {
   #beats = 0
   #answers = 0
   #beatsAtLastFrame = NO_FRAME
+  #skipped = SKIPPED_BEATS_MAX
 
   constructor(options: {
     kind: PeerChannelKind
@@ -200,6 +203,9 @@ export class PeerChannel {
   }
 
   #beat(line: Line): void {
+    const isIdle = this.#kind !== 'control' && this.#isUp && this.isDrained && this.#answers === this.#beats
+    if (isIdle && this.#skipped++ < SKIPPED_BEATS_MAX) return this.#beatLater(line)
+    this.#skipped = 0
     const silentBeats = this.#pulse.beat()
     if (silentBeats >= SILENT_BEATS_MAX) {
       const waited = `within ${silentBeats * HEARTBEAT_EVERY_MS} ms`

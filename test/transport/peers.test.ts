@@ -110,7 +110,7 @@ const later = {
 const envelope = { range: 1 as never, from: 1 as never, to: 2 as never, boot: 1_000 as BootId, term: 3 as never }
 
 function heartbeat(round: number): PeerMessage {
-  return { type: 'heartbeat', ...envelope, commit: 1 as never, allPersisted: 0 as never, round }
+  return { type: 'heartbeat', ...envelope, commit: 1 as never, allPersisted: 0 as never, round, rests: false }
 }
 
 function append(previous: number, payloadBytes: number, entries = 1): PeerMessage {

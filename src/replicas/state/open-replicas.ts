@@ -13,7 +13,7 @@ import type { LogWriter } from '../log/log-writer.js'
 import type { Replica } from '../replica.js'
 import type { EntryCodec } from '../replica-parts.js'
 import { isSoleIn, logDamagedState, logLostState } from './lost-state.js'
-import { restoreSessions } from './sessions-restore.js'
+import { restoreAllSessions } from './sessions-restore.js'
 
 interface OpenParts {
   readonly limits: Limits
@@ -31,9 +31,6 @@ interface OpenParts {
 
 const FORGOT =
   'the log may have lost votes or acknowledgements of a replica, so it is not started: its range replaces it'
-
-/** Each holds an iterator of LevelDB, with its buffers. */
-const RESTORES_AT_ONCE = 64
 
 interface Found {
   readonly recovered: Omit<RecoveredRange, 'checkpoint'>
@@ -114,10 +111,6 @@ function restoreAll(
   done: (opened: { replicas: readonly Replica[]; broken: readonly Replica[] }) => void,
 ): void {
   const replicas: Replica[] = []
-  const broken: Replica[] = []
-  let open = found.size
-  if (open === 0) return done({ replicas, broken })
-  const waiting: (() => void)[] = []
   for (const [range, { recovered, checkpoint }] of found) {
     const replica = parts.factory.recovered(range, recovered, checkpoint)
     replicas.push(replica)
@@ -125,24 +118,19 @@ function restoreAll(
     const what = whatWasLost(parts.stateVerdict)
     if (!replica.hasState && wasPlaced) logLostState(parts.logger, replica, { what, isMendable: replica.isMendable })
     else if (isHit(parts.stateVerdict, checkpoint)) logDamagedState(parts.logger, replica, what)
-    const lacksOutcomes = replica.hasState && isJournalHit(parts.stateVerdict, checkpoint)
-    waiting.push(() =>
-      restore(parts, replica, (whole) => {
-        if (!whole || lacksOutcomes) broken.push(replica)
-        if (--open === 0) done({ replicas, broken })
-        else goOn()
-      }),
-    )
   }
-  let isLooping = false
-  const goOn = (): void => {
-    // A replica without a journal is restored at once.
-    if (isLooping) return
-    isLooping = true
-    while (waiting.length > 0 && open - waiting.length < RESTORES_AT_ONCE) waiting.shift()!()
-    isLooping = false
-  }
-  goOn()
+  const withState = replicas.filter(({ hasState }) => hasState)
+  const machines = withState.map(({ machine }) => machine)
+  const meta = withState.find(({ range }) => range === META_RANGE)
+  restoreAllSessions(parts.state, machines, (incomplete) =>
+    restoreIndex(parts, meta, (isIndexWhole) => {
+      const isBroken = ({ machine }: Replica) =>
+        incomplete.has(machine) ||
+        isJournalHit(parts.stateVerdict, machine) ||
+        (machine === meta?.machine && !isIndexWhole)
+      done({ replicas, broken: withState.filter(isBroken) })
+    }),
+  )
 }
 
 function bornCheckpoints(parts: OpenParts): { range: RangeId; checkpoint: Checkpoint }[] {
@@ -163,18 +151,12 @@ function bornCheckpoints(parts: OpenParts): { range: RangeId; checkpoint: Checkp
   return born
 }
 
-/**
- * Rebuilds what is kept only in memory, as of the checkpoint: the session table and the meta index. `done(false)`: some
- * of the data for it is damaged.
- */
-function restore(parts: OpenParts, replica: Replica, done: (whole: boolean) => void): void {
-  if (!replica.hasState) return done(true)
-  restoreSessions(parts.state, replica.machine, (whole) => {
-    if (replica.range !== META_RANGE) return done(whole)
-    const { span } = replica.descriptor
-    readIndex(parts, { storage: replica.storageOf(span.start), at: replica.clock, span }, (rows) => {
-      for (const row of rows ?? []) parts.index.applied(row)
-      done(whole && rows !== null)
-    })
+/** Rebuilds the meta index as of the checkpoint. `done(false)`: some of the data for it is damaged. */
+function restoreIndex(parts: OpenParts, meta: Replica | undefined, done: (whole: boolean) => void): void {
+  if (meta === undefined) return done(true)
+  const { span } = meta.descriptor
+  readIndex(parts, { storage: meta.storageOf(span.start), at: meta.clock, span }, (rows) => {
+    for (const row of rows ?? []) parts.index.applied(row)
+    done(rows !== null)
   })
 }
