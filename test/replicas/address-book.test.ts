@@ -13,3 +13,10 @@ test('a replica is no longer heard once its removal is applied', () => {
   expect(book.nodeOf(voter.replica)).toBeNull()
   expect(book.hears(voter.replica, voter.node)).toBe(false)
 })
+
+test('a replica is heard on its node, though a truncated entry gave its id to another', () => {
+  const book = new AddressBook(() => unknownRange(2 as RangeId).descriptor)
+  const replica = 4 as ReplicaId
+  book.logged([{ replica, node: 5 as NodeId, role: 'learner' }])
+  expect([book.hears(replica, 6 as NodeId), book.nodeOf(replica)]).toEqual([true, 6])
+})

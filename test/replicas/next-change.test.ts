@@ -5,6 +5,7 @@ import type { Generation, NodeId, RangeId, ReplicaId } from '../../src/base/ids.
 import { replicasRefusal } from '../../src/kv/replicas.js'
 import { configurationOf } from '../../src/replicas/configuration.js'
 import { nextChange } from '../../src/replicas/membership/next-change.js'
+import { nextMove } from '../../src/replicas/membership/next-move.js'
 import { Vacancies } from '../../src/replicas/membership/vacancies.js'
 import { times } from '../property.js'
 import { k, v } from './requests.js'
@@ -146,5 +147,28 @@ describe('a replica counts as gone', () => {
     vacancies.placed({ replica: 4 as ReplicaId, for: id })
     expect(vacancies.nonceFor(4 as ReplicaId)).toBe(5)
     expect(vacancies.nonceFor(id)).toBeNull()
+  })
+})
+
+describe('the next step of a move', () => {
+  it.each([
+    ['bytes', [1, 2, 4], [1, 2, 3, 4], true],
+    ['bytes', [1, 2, 4], [1, 2, 3], false],
+    ['bytes', [1, 2, 4], [1, 3, 4], false],
+    ['leaving', [1, 2, 4], [1, 3, 4], true],
+    ['dead', [1, 2, 4], [1, 2, 4], true],
+    ['dead', [1, 2, 4], [1, 2, 3, 4], false],
+    ['dead', [1, 2, 4], [1, 4], false],
+    ['copies', [1, 2], [1, 3], false],
+  ] as const)('for %s to %j, while %j answer, changes the voters: %s', (rule, voters, live, isJoined) => {
+    const answers = (id: number) => live.some((each) => each === id)
+    const view = {
+      descriptor: descriptorOf([...three, replica(4, 4, 'learner')], 5),
+      answers,
+      isCaughtUp: answers,
+      isWilling: answers,
+    }
+    const change = nextMove(view, { rule, voters: voters.map((node) => node as NodeId), standbys: [] })
+    expect(change !== null && isJoint(change)).toBe(isJoined)
   })
 })

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import type { NodeId, RangeId } from '../../src/base/ids.js'
 import type { Holdfast, PlacementReport } from '../../src/client/index.js'
 import { SimCluster, type SimClusterOptions } from '../../src/simulator/cluster.js'
 import { rawKey } from '../../src/simulator/workload/registers.js'
@@ -26,6 +27,19 @@ class Stage {
 
   settled = () => this.until(({ settled }) => settled)
   left = (node: number) => this.until(({ nodes }) => nodes[node - 1]!.intent === 'left')
+
+  cut = (from: number, to: number) => this.cluster.network.block(`node ${from}`, `node ${to}`)
+  replica = (node: number, range: number) => this.cluster.node(node).store!.replica(range as RangeId)
+
+  /** Orders node 1, which leads the range, until it has these voters. */
+  move = async (range: number, voters: readonly number[]) => {
+    for (; ; await this.sleep(200)) {
+      const { descriptor } = this.replica(1, range)!
+      if (descriptor.replicas.map(({ node }) => node).join() === voters.join()) return
+      const order = { type: 'order', kind: 'move', rule: 'leaving', to: null, voters: voters as NodeId[] } as const
+      this.cluster.node(2).send(1 as NodeId, { ...descriptor, ...order })
+    }
+  }
 
   join = async () => {
     const before = this.cluster.nodes.length
@@ -143,7 +157,67 @@ it('a dead node is replaced after its time, once there is a place, and drops wha
     expect([...cluster.node(3).store!.replicas].map(({ range, hasState }) => [range, hasState])).toEqual([[1, true]])
   }))
 
+describe('a node that has missed a split', () => {
+  const spare = { ranges: 1, nodes: 4, replicas: 3, limits: { logKeptForSlowBytes: 0, stateSyncEveryBytes: 1_000 } }
+  const prepare = async ({ db, sleep }: Stage) => {
+    for (const range of [1, 2]) await db.cluster.transfer({ range, to: 1 })
+    await db.cluster.configure({ paused: true })
+    await db.put('z', 1)
+    await sleep(300)
+  }
+
+  it('applies it before it gives up the parent, if it has acknowledged it', () =>
+    staged(spare, async (stage) => {
+      const { db, cluster, cut, move, replica, sleep } = stage
+      await prepare(stage)
+      const { raft } = replica(3, 2)!
+      const before = raft.lastIndex
+      cut(1, 2)
+      const split = db.cluster.split('m')
+      while (raft.lastIndex === before) await sleep(0.05)
+      cluster.network.healAll()
+      for (const node of [1, 2, 4]) cut(node, 3)
+      const { range: child } = await split
+      await move(2, [1, 2, 4])
+      expect(replica(3, child)).toBeUndefined()
+      // Node 4 knows of the removal, and has nothing of the child.
+      cluster.network.unblock('node 4', 'node 3')
+      await sleep(12_000)
+      expect([replica(3, 2), replica(3, child)?.hasState]).toEqual([undefined, true])
+    }))
+
+  it('makes no replica when it is only asked whether it would take the child', () =>
+    staged(spare, async (stage) => {
+      const { db, cluster, move, replica, sleep } = stage
+      await prepare(stage)
+      cluster.crash(3)
+      const { range: child } = await db.cluster.split('m')
+      await move(child, [1, 2, 4])
+      for (const key of keysOf(20)) await db.put(key, new Uint8Array(500))
+      cluster.restart(3)
+      await sleep(3_000)
+      expect(replica(3, 2)!.vacated).not.toBeNull()
+      cluster.node(1).send(3 as NodeId, { type: 'invite', descriptor: replica(1, child)!.descriptor })
+      await sleep(200)
+      expect(replica(3, child)?.id).toBeUndefined()
+      await move(child, [1, 2, 3])
+    }))
+})
+
 describe('leads', () => {
+  it('of a busy node are shared, after a split of the range that was too heavy to move', () =>
+    staged({ ranges: 1 }, async ({ db, until, sleep }) => {
+      let goesOn = true
+      const read = async () => {
+        for (let at = 0; goesOn; await sleep(7)) await db.get(`k${(at++ * 37) % 101}`)
+      }
+      const reading = read()
+      const { done } = await until(({ nodes }) => nodes.filter(({ load }) => load > 30).length > 1)
+      goesOn = false
+      await reading
+      expect(done.at(-1)).toMatchObject({ kind: 'split', rule: 'load' })
+    }))
+
   it('leave a node that is drained, and its replicas stay', () =>
     staged({ ranges: 3 }, async ({ db, cluster, until }) => {
       for (const range of [1, 2, 3]) await db.cluster.transfer({ range, to: 1 })

@@ -32,7 +32,9 @@ export function deadlineError(call: Call, nodes: string): HoldfastError {
     return new HoldfastError('DEADLINE', 'the deadline passed before the call left this process', causeOf(lastError))
   }
   // `nodes` already includes the errors of connections, but not those that nodes returned.
-  const why = lastError === null || lastError.code === 'UNAVAILABLE' ? '' : `; last: ${lastError.message}`
+  const isForOperator = call.body.kind === 'placement' || call.body.kind === 'configure'
+  const why =
+    lastError === null || (lastError.code === 'UNAVAILABLE' && !isForOperator) ? '' : `; last: ${lastError.message}`
   const message = `no node could serve the call before its deadline: ${nodes}${why}`
   return new HoldfastError('UNAVAILABLE', message, causeOf(lastError))
 }

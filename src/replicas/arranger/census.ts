@@ -45,10 +45,16 @@ export class Census {
     asked.missed = 0
     asked.figures = figures
     for (const told of ranges) {
-      const { term = 0, bytes = null } = this.#ranges.get(told.range) ?? {}
+      const { term = 0, bytes = null, load = told.load } = this.#ranges.get(told.range) ?? {}
       if (told.term < term) continue
       const isResized = told.bytes !== null && (bytes === null || differs(bytes, told.bytes))
-      this.#ranges.set(told.range, { ...told, leader: from, bytes: isResized ? told.bytes : bytes })
+      // A new leader has hardly seen requests yet. If its node looked idle it would get more leads.
+      this.#ranges.set(told.range, {
+        ...told,
+        leader: from,
+        load: told.term > term ? load : told.load,
+        bytes: isResized ? told.bytes : bytes,
+      })
       this.revision++
     }
   }

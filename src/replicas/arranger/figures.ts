@@ -70,8 +70,10 @@ export class Figures {
       const bytes = this.#parts.bytesOf(replica)
       const load = Math.round(replica.load.perSecond)
       const figures = { range, term: replica.raft.term, bytes, load, isPinned: this.isPinned(replica) }
-      if (!isNews(figures, this.#told.get(replica))) continue
-      this.#told.set(replica, figures)
+      const told = this.#told.get(replica)
+      if (!isNews(figures, told)) continue
+      // The arranger does not believe the first load of a term, so the next one is news.
+      this.#told.set(replica, told?.term === figures.term ? figures : { ...figures, load: -1 })
       news.push(figures)
     }
     return news

@@ -29,7 +29,9 @@ const strikes = {
   /** It goes on writing, while all others take it for dead. */
   zombie: (host) => host.partition('apps'),
   /** Its batches are applied, and it does not learn that. */
-  'deaf to nodes'({ place }, { cluster: { nodes, network } }) {
+  'deaf to nodes'({ place }, { cluster }) {
+    const { network } = cluster
+    const nodes = [...cluster.nodes]
     for (const node of nodes) network.block(node.place, place)
     return () => {
       for (const node of nodes) network.unblock(node.place, place)

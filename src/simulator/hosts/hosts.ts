@@ -32,14 +32,13 @@ export class SimHosts {
   readonly wires: HostWires
   readonly onAcknowledged: OnAcknowledged | undefined
   readonly all: SimHost[] = []
-  readonly #roles: Map<Place, Role>
+  readonly #roles = new Map<Place, Role>()
   readonly #partitions = new Set<Partition>()
 
   constructor(cluster: SimCluster, onAcknowledged?: OnAcknowledged) {
     this.cluster = cluster
     this.wires = new HostWires(cluster)
     this.onAcknowledged = onAcknowledged
-    this.#roles = new Map(cluster.nodes.map(({ place }) => [place, 'node']))
   }
 
   /** Resolves once its app is open. */
@@ -106,6 +105,7 @@ export class SimHosts {
   }
 
   #extend({ place, roles, blocked }: Partition): void {
+    for (const node of this.cluster.nodes) this.#roles.set(node.place, 'node')
     for (const [other, role] of this.#roles) {
       if (other === place || !roles.includes(role) || blocked.includes(other)) continue
       blocked.push(other)

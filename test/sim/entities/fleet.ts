@@ -70,6 +70,13 @@ export class Fleet {
     }
     await Promise.all([heal(), this.#operate(db)])
     world.count('faults of nodes', injector.tookEffect)
+    world.count(
+      'replicas on nodes that joined',
+      cluster.nodes
+        .slice(plan.store.nodes)
+        .flatMap(({ store }) => [...(store?.replicas ?? [])])
+        .filter(({ range }) => range > 1).length,
+    )
   }
 
   /** Stops all hosts, and checks their rows and what they have logged. */

@@ -2,6 +2,7 @@ import type { AppLimitName } from '../../../src/entity/limits.js'
 import { HOST_FAULTS, type HostFault } from '../../../src/simulator/hosts/host-faults.js'
 import { drawFaultPlan } from '../../../src/simulator/plans/draw-plan.js'
 import type { FaultPlan } from '../../../src/simulator/plans/fault-plan.js'
+import { withMoves } from '../../../src/simulator/plans/moving.js'
 import { calmLink } from '../../../src/simulator/world/network.js'
 import { SeededRandom } from '../../../src/simulator/world/random.js'
 
@@ -57,6 +58,8 @@ export const smallLimits: Readonly<Record<Exclude<AppLimitName, WorkLimitName>, 
 /** With the values of production, little of what depends on these would happen in a run of seconds. */
 const MOSTLY_SMALL: readonly string[] = ['snapshotAfterBytes', 'idleMs', 'wakePeriodMs']
 const LONG_EVERY = 40
+/** Part of the runs in which nodes join and leave. */
+const MOVING = 0.15
 const ACTIONS = 90
 /** The store has seeds of its own; with room in its caches a run is faster. */
 const ROOMY = {
@@ -95,7 +98,9 @@ export function drawEntityPlan(seed: number): EntityPlan {
 
 function drawStore(random: SeededRandom, untilMs: number): FaultPlan {
   const nodes = random.chance(0.2) ? 3 : 1
-  const plan = drawFaultPlan(random, { nodes, ranges: 1, fromMs: 0, untilMs, tempo: 0.7 })
+  const drawn = drawFaultPlan(random, { nodes, ranges: 1, fromMs: 0, untilMs, tempo: 0.7 })
+  const moves = random.fork('moves')
+  const plan = moves.chance(MOVING) ? withMoves(drawn, moves) : drawn
   // The clock of a single node is the cluster's time, which timers have to follow wherever it goes.
   const faults = plan.faults.filter(({ kind }) => kind !== 'split' && (nodes > 1 || kind !== 'clock'))
   const quality = random.chance(0.3) ? plan.quality : { ...calmLink, jitterMs: random.pick([0.2, 5, 15]) }
