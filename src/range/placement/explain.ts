@@ -1,10 +1,10 @@
 import { META_RANGE, type NodeId, type RangeId } from '../../base/ids.js'
 import { describeOrder, mebibytes } from '../../base/placement.js'
-import { BOUNDS, settle } from './arrange.js'
-import { Layout, type NodeLayout, swapped } from './layout.js'
-import { successors } from './lead-rules.js'
+import { BOUNDS, plan, settle } from './arrange.js'
+import { Layout, type NodeLayout } from './layout.js'
+import { drain, successors } from './lead-rules.js'
 import { isLeaving, type Picture, type RangePicture } from './picture.js'
-import { worthMoving } from './replica-rules.js'
+import { repair, worthMoving } from './replica-rules.js'
 
 const NAMED_MAX = 5
 
@@ -21,6 +21,7 @@ function problemOf(range: RangePicture, layout: Layout): string | null {
   const { voters, leader } = range
   const live = layout.liveAmong(voters)
   if (2 * live <= voters.length) return `${live} of ${voters.length} voters answer, which is no majority`
+  if (live >= layout.replicas && voters.every((node) => layout.node(node).intent === 'active')) return null
   const hasPlace = layout.targets(range).length > 0
   const nowhere = ', and no other node can take one'
   if (live < layout.replicas) return `${live} of ${layout.replicas} voters answer${hasPlace ? '' : nowhere}`
@@ -33,7 +34,10 @@ function problemOf(range: RangePicture, layout: Layout): string | null {
 /** Why the node can't give up all its replicas, or all its leads; null if it can. */
 export function refusalOf(picture: Picture, node: NodeId, intent: 'draining' | 'leaving'): string | null {
   const nodes = picture.nodes.map((each) => (each.node === node ? { ...each, intent } : each))
-  const { end } = settle({ ...picture, nodes, ranges: picture.ranges.map((range) => ({ ...range, shunned: [] })) })
+  const { end } = settle(
+    { ...picture, nodes, ranges: picture.ranges.map((range) => ({ ...range, shunned: [] })) },
+    { rules: [intent === 'leaving' ? repair : drain] },
+  )
   const layout = new Layout(end, BOUNDS)
   const stuck = end.ranges.filter(({ voters, leader }) =>
     intent === 'leaving' ? voters.some((each) => isLeaving(layout.node(each))) : leader === node,
@@ -54,9 +58,7 @@ export function refusalOf(picture: Picture, node: NodeId, intent: 'draining' | '
 /** Sentences on where the range is, where it goes, and why it does not go elsewhere. */
 export function explain(picture: Picture, range: RangePicture): string[] {
   const layout = new Layout({ ...picture, open: [] }, BOUNDS)
-  const [open, planned] = [picture.open, settle(picture).orders].map((all) =>
-    all.filter((each) => each.range === range.range),
-  )
+  const [open, planned] = [picture.open, plan(picture)].map((all) => all.filter((each) => each.range === range.range))
   const size = range.bytes === null ? 'size not measured' : mebibytes(range.bytes)
   const problem = problemOf(range, layout)
   const orders = [
@@ -73,7 +75,7 @@ export function explain(picture: Picture, range: RangePicture): string[] {
       const part = range.voters.includes(node.node) ? roleOf(range, node) : other()
       return `node ${node.node} (${[...node.domains, `weighs ${mebibytes(node.weight)}`].join(', ')}) ${part}`
     }),
-    ...(orders.length > 0 ? orders : ['no rule moves it']),
+    ...(orders.length > 0 ? orders : ['no move is planned for it']),
   ]
 }
 
@@ -87,7 +89,7 @@ function whyNot(range: RangePicture, node: NodeLayout, layout: Layout): string {
   const obstacle = layout.obstacle(range, node)
   if (obstacle !== null) return obstacle
   const { voters } = range
-  const isWorse = (from: NodeId) => layout.crowding(swapped(voters, { from, to: node.node })) > layout.crowding(voters)
+  const isWorse = (from: NodeId) => layout.worsening(voters, layout.node(from), node) > 0
   if (voters.every(isWorse)) return 'would share more failure domains with the other voters'
   if (range.range === META_RANGE) return 'could take a voter'
   return `could take the voter of a node that weighs over ${mebibytes(node.weight + worthMoving(range, layout))}`

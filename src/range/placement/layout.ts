@@ -23,14 +23,21 @@ export interface Host {
 
 export interface NodeLayout extends NodePicture {
   readonly host: Host
+  /** To each node, by id: the failure domains that they share. */
+  readonly closeness: readonly number[]
   weight: number
   leads: number
   movesIn: number
   movesOut: number
 }
 
+export interface Pair {
+  readonly from: NodeLayout
+  readonly to: NodeLayout
+}
+
 /** An order without what follows from its range. */
-export type Wish = Pick<Order, 'kind' | 'from' | 'to' | 'rule' | 'why'>
+export type Wish = Pick<Order, 'kind' | 'from' | 'to' | 'rule'> & { why(): string }
 
 export function weightOf({ range, bytes }: RangePicture): number {
   return range === META_RANGE ? 0 : RANGE_BYTES + (bytes ?? 0)
@@ -42,13 +49,27 @@ export function swapped(voters: readonly NodeId[], { from, to }: Pick<Order, 'fr
 
 /** The item with the lowest scores, of which earlier ones count first; of equal items the first. */
 export function least<T>(items: readonly T[], scoresOf: (item: T) => readonly number[]): T | undefined {
-  let best: { item: T; scores: readonly number[] } | undefined
+  let best: T | undefined
+  let lowest: readonly number[] = []
   for (const item of items) {
     const scores = scoresOf(item)
-    const at = scores.findIndex((score, place) => score !== best?.scores[place])
-    if (best === undefined || (at >= 0 && scores[at]! < best.scores[at]!)) best = { item, scores }
+    if (best !== undefined && !isLower(scores, lowest)) continue
+    best = item
+    lowest = scores
   }
-  return best?.item
+  return best
+}
+
+function isLower(a: readonly number[], b: readonly number[]): boolean {
+  for (let at = 0; at < a.length; at++) if (a[at] !== b[at]) return a[at]! < b[at]!
+  return false
+}
+
+/** One pair of voters in a wider domain outweighs all pairs in narrower ones. */
+function closenessOf(a: readonly string[], b: readonly string[], levels: number): number {
+  let closeness = 0
+  for (let level = 0; level < a.length && a[level] === b[level]; level++) closeness += PAIRS_MAX ** (levels - 1 - level)
+  return closeness
 }
 
 /** What lies on each node and host, as if all open orders were done, and those that are given here. */
@@ -61,22 +82,40 @@ export class Layout {
   readonly orders: Order[] = []
   /** Of the fit nodes and their hosts, if these had everything. */
   readonly mean: { readonly weight: number; readonly load: number; readonly leads: number }
-  readonly #byId: ReadonlyMap<NodeId, NodeLayout>
+  readonly #byId: NodeLayout[] = []
   readonly #bounds: Bounds
   readonly #ordered = new Set<RangeId>()
-  readonly #levels: number
   #leadOrders = 0
 
   constructor({ replicas, nodes, ranges, open }: Picture, bounds: Bounds) {
     this.replicas = replicas
     this.#bounds = bounds
     const hosts = new Map(nodes.map(({ domains }) => [domains.join(), { load: 0, leads: 0 }]))
-    this.nodes = nodes
-      .map((node) => ({ ...node, host: hosts.get(node.domains.join())!, weight: 0, leads: 0, movesIn: 0, movesOut: 0 }))
-      .sort((a, b) => a.node - b.node)
+    const levels = Math.max(...nodes.map(({ domains }) => domains.length))
+    // By name: objects made by spreading are slower to read, and these are read for each range and rule.
+    for (const { node, domains, health, intent, capacityBytes, isFull, busyPercent } of nodes) {
+      const host = hosts.get(domains.join())!
+      const closeness: number[] = []
+      for (const other of nodes)
+        closeness[other.node] = other.node === node ? 0 : closenessOf(domains, other.domains, levels)
+      this.#byId[node] = {
+        node,
+        domains,
+        health,
+        intent,
+        capacityBytes,
+        isFull,
+        busyPercent,
+        host,
+        closeness,
+        weight: 0,
+        leads: 0,
+        movesIn: 0,
+        movesOut: 0,
+      }
+    }
+    this.nodes = Object.values(this.#byId)
     this.fit = this.nodes.filter((node) => unfitness(node) === null)
-    this.#byId = new Map(this.nodes.map((node) => [node.node, node]))
-    this.#levels = Math.max(...nodes.map(({ domains }) => domains.length))
     const orders = new Map(open.map((order) => [order.range, order]))
     for (const range of ranges) {
       this.#count(range, 1)
@@ -92,11 +131,11 @@ export class Layout {
   }
 
   node(id: NodeId): NodeLayout {
-    return this.#byId.get(id)!
+    return this.#byId[id]!
   }
 
   liveAmong(nodes: readonly NodeId[]): number {
-    return nodes.reduce((live, node) => live + Number(isLive(this.node(node))), 0)
+    return nodes.reduce((live, node) => (isLive(this.node(node)) ? live + 1 : live), 0)
   }
 
   /** Whether an order for the range may be given, and could be carried out. */
@@ -104,21 +143,16 @@ export class Layout {
     return !this.#ordered.has(range) && !isJoint && 2 * this.liveAmong(voters) > voters.length
   }
 
-  /** The pairs of these nodes that share a failure domain. One pair in a wider domain outweighs all in narrower ones. */
-  crowding(nodes: readonly NodeId[]): number {
+  /** How much the node shares with the voters, but for itself and the one that it would replace. */
+  crowding({ closeness }: NodeLayout, voters: readonly NodeId[], replaced: NodeId | null = null): number {
     let crowding = 0
-    for (const a of nodes) {
-      for (const b of nodes) if (a < b) crowding += this.#closeness(this.node(a).domains, this.node(b).domains)
-    }
+    for (const voter of voters) if (voter !== replaced) crowding += closeness[voter]!
     return crowding
   }
 
-  #closeness(a: readonly string[], b: readonly string[]): number {
-    let closeness = 0
-    for (let level = 0; level < a.length && a[level] === b[level]; level++) {
-      closeness += PAIRS_MAX ** (this.#levels - 1 - level)
-    }
-    return closeness
+  /** By how much the move would make the spread worse; negative: better. */
+  worsening(voters: readonly NodeId[], from: NodeLayout, to: NodeLayout): number {
+    return this.crowding(to, voters, from.node) - this.crowding(from, voters)
   }
 
   /** Why the node can't get a voter of the range; null if it can. */
@@ -135,12 +169,12 @@ export class Layout {
     return this.fit.filter((node) => this.obstacle(range, node) === null)
   }
 
-  /** Gives the order if the bounds allow it. If not the range waits for it, and gets none of a later rule. */
+  /** Gives the order if the bounds allow it. */
   order(range: RangePicture, wish: Wish): void {
-    this.#ordered.add(range.range)
     if (!this.#hasSlot(wish)) return
     const voters = wish.kind === 'move' ? swapped(range.voters, wish) : range.voters
-    const order = { ...wish, range: range.range, voters, bytes: range.bytes ?? 0 }
+    const { kind, from, to, rule, why } = wish
+    const order = { kind, from, to, rule, why: why(), range: range.range, voters, bytes: range.bytes ?? 0 }
     this.orders.push(order)
     this.#take(range, order)
   }

@@ -1,5 +1,5 @@
 import { META_RANGE } from '../../base/ids.js'
-import { type Layout, least, type NodeLayout, type Wish } from './layout.js'
+import { type Layout, least, type NodeLayout, type Pair, type Wish } from './layout.js'
 import { isLive, type RangePicture } from './picture.js'
 
 /** Load moves no lead from a node that is less busy: leads in one place share their fsyncs. */
@@ -24,23 +24,29 @@ export function drain(range: RangePicture, layout: Layout): Wish | null {
     range.load > 0 ? host.load : host.leads,
     -leads,
   ])
-  return to === undefined ? null : lead({ from, to }, { rule: 'drain', why: `node ${from.node} is ${from.intent}` })
+  return to === undefined
+    ? null
+    : lead({ from, to }, { rule: 'drain', why: () => `node ${from.node} is ${from.intent}` })
 }
 
 export function balanceLoad(range: RangePicture, layout: Layout): Wish | null {
   const pair = relief(range, layout)
   if (pair === null || pair.from.host.load - pair.to.host.load <= 1.5 * range.load + layout.mean.load / 10) return null
-  return lead(pair, { rule: 'load', why: loadsOf(pair) })
+  return lead(pair, { rule: 'load', why: () => loadsOf(pair) })
 }
 
 /** Never makes the loads less even, so it does not undo `balanceLoad`. */
 export function balanceCount(range: RangePicture, layout: Layout): Wish | null {
+  const slack = Math.max(COUNT_SLACK.leads, COUNT_SLACK.part * layout.mean.leads)
+  const leads = range.leader === null ? 0 : layout.node(range.leader).host.leads
+  if (range.voters.every((node) => leads - layout.node(node).host.leads <= slack)) return null
   const pair = lightest(range, layout, 'leads')
   if (pair === null) return null
   const [from, to] = [pair.from.host, pair.to.host]
-  if (from.leads - to.leads <= Math.max(COUNT_SLACK.leads, COUNT_SLACK.part * layout.mean.leads)) return null
+  if (from.leads - to.leads <= slack) return null
   if (range.load > 0 && from.load - to.load < range.load) return null
-  const why = `the host of node ${pair.from.node} leads ${from.leads} ranges, that of node ${pair.to.node} ${to.leads}`
+  const why = () =>
+    `the host of node ${pair.from.node} leads ${from.leads} ranges, that of node ${pair.to.node} ${to.leads}`
   return lead(pair, { rule: 'count', why })
 }
 
@@ -50,13 +56,8 @@ export function splitHeavy(range: RangePicture, layout: Layout): Wish | null {
   if (pair === null) return null
   const { from, to } = pair
   if (from.host.load <= 2 * to.host.load || range.load < HEAVY_PART * from.host.load) return null
-  const why = `${loadsOf(pair)}, and ${range.load} are too much to move`
+  const why = () => `${loadsOf(pair)}, and ${range.load} are too much to move`
   return { kind: 'split', from: from.node, to: null, rule: 'load', why }
-}
-
-interface Pair {
-  readonly from: NodeLayout
-  readonly to: NodeLayout
 }
 
 function relief(range: RangePicture, layout: Layout): Pair | null {

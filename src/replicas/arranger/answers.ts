@@ -2,13 +2,13 @@ import { NO_VERSION, type NodeId } from '../../base/ids.js'
 import type { Settings } from '../../kv/meta.js'
 import type { NodePlacement, PlacementOrder } from '../../protocol/placement.js'
 import type { ConfigureRequest, PlacementRequest, Reply, ReplyError } from '../../protocol/requests.js'
-import { arrange, settle } from '../../range/placement/arrange.js'
+import { arrange, plan } from '../../range/placement/arrange.js'
 import { explain, problemsOf, refusalOf } from '../../range/placement/explain.js'
 import { isLeaving, type NodePicture, type Order, type Picture } from '../../range/placement/picture.js'
 import { errorReply, failure, outcomeReply } from '../replies.js'
 import type { Arranger } from './arranger.js'
 
-const LISTED_MAX = 1_000
+const PROBLEMS_MAX = 1_000
 
 export function placementReply(arranger: Arranger, self: NodeId, request: PlacementRequest): Reply {
   const { id, dryRun } = request
@@ -31,8 +31,8 @@ export function placementReply(arranger: Arranger, self: NodeId, request: Placem
     nodes: picture.nodes.map((node) => nodeRow(node, picture)),
     open: picture.open.map(orderRow),
     done: arranger.orders.done.map(orderRow),
-    planned: dryRun ? settle(picture).orders.slice(0, LISTED_MAX).map(orderRow) : [],
-    problems: problemsOf(picture).slice(0, LISTED_MAX),
+    planned: dryRun ? plan(picture).map(orderRow) : [],
+    problems: problemsOf(picture).slice(0, PROBLEMS_MAX),
   }
   const paused = settings.paused ? ['placement is paused: no order is given'] : []
   const explanation = asked === undefined ? [] : [...explain(picture, asked), ...paused]

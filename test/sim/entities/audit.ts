@@ -100,5 +100,6 @@ function clockSlackMs({ store: { nodes, faults, clockOffsetsMs } }: EntityPlan):
   const isWrong = faults.some(({ kind }) => kind === 'clock') || clockOffsetsMs.some((ms) => Math.abs(ms) > 1_000)
   if (isWrong) return Number.POSITIVE_INFINITY
   const isUnsteady = faults.some((fault) => fault.kind === 'drift' || (fault.kind === 'pause' && fault.suspended))
-  return (nodes === 1 ? 1 : 1_000) + (isUnsteady ? 5_000 : 0)
+  const hasOneClock = nodes === 1 && !faults.some(({ kind }) => kind === 'placement')
+  return (hasOneClock ? 1 : 1_000) + (isUnsteady ? 5_000 : 0)
 }

@@ -9,6 +9,7 @@ await runSuite({
   figures: ['replies', 'commits', 'takeovers'],
   demanded: [
     ...[...HOST_FAULTS, 'pause of a minute'].map((kind) => `fault: ${kind}`),
+    'replicas on nodes that joined',
     ...['faults of nodes', 'splits', 'joins', 'leaves', 'deploys', 'takeovers', 'checks for leaks'],
     ...['replies', 'refusals', 'timers', 'messages', 'updates', 'patches', 'commits trimmed'],
     ...['COMMAND_FAILED', 'OUTCOME_UNKNOWN', 'OVERLOADED', 'PARKED', 'TOO_LARGE', 'BELOW_FLOOR'],

@@ -12,6 +12,7 @@ await runSuite({
   figures: ['started', 'completed', 'consumed'],
   demanded: [
     ...HOST_FAULTS.map((kind) => `fault: ${kind}`),
+    'replicas on nodes that joined',
     ...['faults of nodes', 'splits', 'joins', 'leaves', 'deploys', 'erased', 'consumed', 'set aside'],
     ...STEPS.split(' '),
   ],

@@ -1,0 +1,26 @@
+import { afterEach, expect, it } from 'vitest'
+import { connect } from '../../src/client/index.js'
+import { Bench } from '../server/support.js'
+import { Harness } from './harness.js'
+
+const bench = new Bench()
+afterEach(() => bench.clear())
+
+it('drains and decommissions a node of a real cluster, and refuses the next with the reason', async () => {
+  const db = await bench.connect(await bench.cluster(4))
+  const endpoints = (await db.cluster.status()).nodes.map(({ address }) => address)
+  const cli = new Harness((options) => connect({ ...options, endpoints }))
+  const holdfast = (line: string) => cli.run([...line.split(' '), '--deadline', '60000'])
+  expect((await holdfast('placement --dead-after 2h')).out).toContain('dead after 7200 s')
+  expect((await holdfast('placement --dead-after 1s')).exit).toBe(2)
+  // On a slow machine a node may count as quiet at first.
+  const outOf = (line: string) => expect.poll(async () => (await holdfast(line)).out, { timeout: 60_000 })
+  await outOf('drain 3 --no-wait').toBe('node 3 is draining\n')
+  await outOf('decommission 3').toContain('node 3 has left')
+  expect(await holdfast('decommission 1')).toMatchObject({
+    exit: 5,
+    err: expect.stringContaining("node 1 can't leave"),
+  })
+  expect((await holdfast('explain 2')).out).toMatch(/node 4 \(host=127.0.0.1.*\) (has a voter|leads)/)
+  expect((await holdfast('decommission 3 --cancel --json')).json).toEqual([{ node: 3, intent: 'active' }])
+})
