@@ -115,6 +115,24 @@ describe('a recovery from a lost majority', () => {
     expect((await recover()).spans).toHaveLength(68)
   })
 
+  it('keeps a last copy whose log ends with its own removal', async () => {
+    const cluster = new SimCluster({ seed: 'removal', nodes: 2, replicas: 1 })
+    await cluster.start()
+    const written = await fill(cluster, 'a', 3)
+    const db = cluster.client()
+    await cluster.run(() => db.cluster.decommission(1))
+    const { id, raft } = cluster.node(1).store!.replica(DATA)!
+    // The new replica refuses the lead, so the old one ends the change itself.
+    await cluster.runWhile(() => raft.configuration.outgoing.length === 0, 30_000)
+    cluster.node(2).store!.replica(DATA)!.setDraining()
+    const isMember = () => [...raft.configuration.voters, ...raft.configuration.outgoing].includes(id)
+    expect(await cluster.runWhile(isMember, 30_000)).toBe(true)
+    cluster.crash(2)
+    await cluster.runFor(3_000)
+    await cluster.run(() => db.cluster.recover({ lost: [2] }))
+    await expectAll(cluster, written)
+  })
+
   it('stops lost nodes that had only been paused', async () => {
     const { cluster, lost, recover } = await started('paused')
     const reasons: string[] = []

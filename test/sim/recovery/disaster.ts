@@ -224,7 +224,11 @@ export class Disaster {
   }
 
   #read(db: Holdfast): Promise<readonly unknown[]> {
-    return this.#cluster.run(() => db.getMany([...this.#versions.keys()], { deadlineMs: 30_000 }))
+    return this.#cluster.run(async () => {
+      const found = new Map<unknown, unknown>()
+      for await (const { key, value } of db.scan({ deadlineMs: 30_000 })) found.set(key, value)
+      return [...this.#versions.keys()].map((key) => found.get(key))
+    })
   }
 
   #reboot(id: number): void {
