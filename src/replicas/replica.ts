@@ -257,10 +257,11 @@ export class Replica implements Persisting, Due {
     // A removed replica's clock is no longer advanced, so more ticks may have passed than the core allows at once.
     if (this.#isRemoved) return
     this.takeTicks()
-    // For a follower nothing follows from durable entries but its acknowledgement, which `release` sends.
-    const hasEffects = this.raft.role !== 'follower' || written.lastEntry === null || written.restored !== null
+    const { role, commit } = this.raft
     this.raft.persisted(written)
-    if (hasEffects) this.#host.touch(this)
+    // Nothing follows from durable entries but a commit, or an acknowledgement, which `release` sends.
+    const isPlain = role !== 'candidate' && written.lastEntry !== null && written.restored === null
+    if (!isPlain || this.raft.commit > commit || this.raft.role !== role) this.#host.touch(this)
   }
 
   release(messages: readonly Message[]): void {
