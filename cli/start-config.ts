@@ -57,6 +57,7 @@ const settings = {
   moved: flag,
   insecure: flag,
   domain: list,
+  'snapshot-mib': count,
   'split-mib': count,
   'log-level': level,
 } as const

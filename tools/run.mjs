@@ -50,6 +50,7 @@ const tasks = {
       ranges: { about: 'what splits and many ranges cost', program: 'bench/ranges.js' },
       budget: { about: 'processor time of a put, by step', program: 'bench/budget.js' },
       collection: { about: 'what deleting old versions and departed ranges costs', program: 'bench/collection.js' },
+      snapshots: { about: 'what callers notice of snapshots', program: 'bench/snapshots.js' },
       overload: { about: 'memory of a node with slow clients or peers', program: 'bench/overload.js' },
       million: { about: 'memory, restart and copy of a million keys', program: 'bench/million.js' },
       reseed: { about: 'memory while a large range is sent to a node that lost its disk', program: 'bench/reseed.js' },

@@ -28,6 +28,13 @@ export class Page {
     return sum
   }
 
+  get snapshotsIn(): { readonly done: number; readonly bytes: number } {
+    return {
+      done: this.#values.get('holdfast_snapshots_total{direction="in",outcome="done"}') ?? 0,
+      bytes: this.#values.get('holdfast_snapshot_bytes_total{direction="in"}') ?? 0,
+    }
+  }
+
   /** Memory not backed by files, or all memory if the system does not provide that. */
   get memoryBytes(): number {
     const anonymous = this.value('holdfast_memory_bytes{kind="anonymous"}')

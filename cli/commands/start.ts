@@ -8,6 +8,7 @@ import type { RunningNode } from '../../src/server/index.js'
 import { address, addressList, addressOrOff, commaList, integer, splitAddress } from '../arguments.js'
 import { compileEarly } from '../compile-early.js'
 import type { Context } from '../context.js'
+import { keepHeapRoom } from '../heap-room.js'
 import { type ProcessLogger, processLogger } from '../logging.js'
 import {
   CONFIG_FILE,
@@ -47,6 +48,7 @@ interface StartFlags {
   readonly moved?: true
   readonly insecure?: true
   readonly domain?: string[]
+  readonly snapshotMib?: number
   readonly splitMib?: number
   readonly logLevel?: (typeof logLevels)[number]
 }
@@ -98,6 +100,11 @@ export function startCommand(context: Context): Command {
       commaList,
     )
     .option(
+      '--snapshot-mib <n>',
+      'send ranges to other nodes at this many MiB/s while there are callers (default: 6)',
+      integer({ min: 1, max: 1e8 }),
+    )
+    .option(
       '--split-mib <n>',
       'split a range once it takes this many MiB on disk (default: 256)',
       integer({ min: 1, max: 1e8 }),
@@ -125,6 +132,7 @@ Examples:
     )
     .action(async (flags: StartFlags) => {
       compileEarly()
+      keepHeapRoom()
       context.exitCode = await runNode(await settingsOf(flags, context))
     })
 }
@@ -146,6 +154,7 @@ interface NodeSettings {
   readonly moved: boolean
   readonly insecure: boolean
   readonly domains: readonly string[] | undefined
+  readonly snapshotMib: number | undefined
   readonly splitMib: number | undefined
   readonly logLevel: LogLevel
 }
@@ -166,6 +175,7 @@ async function settingsOf(flags: StartFlags, context: Context): Promise<NodeSett
     moved: settings.moved ?? false,
     insecure: settings.insecure ?? false,
     domains: settings.domain,
+    snapshotMib: settings['snapshot-mib'],
     splitMib: settings['split-mib'],
     logLevel: settings['log-level'] ?? DEFAULTS.logLevel,
   }
@@ -191,6 +201,7 @@ function settingsOfFlags(flags: StartFlags): StartSettings {
     moved: flags.moved,
     insecure: flags.insecure,
     domain: flags.domain,
+    'snapshot-mib': flags.snapshotMib,
     'split-mib': flags.splitMib,
     'log-level': flags.logLevel,
   }

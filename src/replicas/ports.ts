@@ -145,6 +145,8 @@ export interface SnapshotPullMessage extends BetweenReplicas {
   readonly sequence: number
   /** Only with the first pull: what the receiver already has and need not be sent. */
   readonly held: Held | null
+  /** Clients use the receiving node, so the snapshot is to be paced. */
+  readonly hasCallers: boolean
 }
 
 export interface SnapshotChunkMessage extends BetweenReplicas {

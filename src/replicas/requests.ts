@@ -37,6 +37,7 @@ import type { PendingRead } from './reads/reads.js'
 import type { VersionReads } from './reads/version-reads.js'
 import type { Replica } from './replica.js'
 import { errorReply, failed, failure, outcomeReply, overloaded, type Settled } from './replies.js'
+import type { Pace } from './snapshots/pace.js'
 import { stateless } from './state/lost-state.js'
 import type { DiskRoom } from './upkeep/disk-room.js'
 import type { IdPool } from './writes/id-pool.js'
@@ -48,6 +49,7 @@ export interface RequestParts {
   readonly replicas: ReadonlyMap<RangeId, Replica>
   readonly routes: Routes
   readonly ids: IdPool
+  readonly pace: Pick<Pace, 'called'>
   readonly state: StateStore
   readonly outbox: Outbox
   readonly buggify: Buggify
@@ -193,6 +195,7 @@ export class Requests {
   }
 
   #read(request: GetRequest | ScanRequest, sink: ReplySink): void {
+    this.#parts.pace.called(1)
     const { weak } = request
     const isForAnyReplica = weak !== undefined && weak.kind !== 'leaderLease'
     const replica = isForAnyReplica ? this.#present(request, sink) : this.#admit(request, sink)

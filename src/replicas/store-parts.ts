@@ -26,6 +26,7 @@ import { reportsOf } from './reports.js'
 import { Requests } from './requests.js'
 import { NodeWatch } from './rest/node-watch.js'
 import { RecentReplicas } from './rest/recent-replicas.js'
+import { Pace } from './snapshots/pace.js'
 import { StateSync } from './state/state-sync.js'
 import type { StoreOptions } from './store-options.js'
 import { Ticker } from './ticker.js'
@@ -60,6 +61,7 @@ export class StoreParts {
   readonly writer: LogWriter
   readonly ticker: Ticker
   readonly busy: Busy
+  readonly pace: Pace
   readonly time: LogTime
   readonly stateSync: StateSync
   readonly duties: MetaDuties
@@ -92,6 +94,7 @@ export class StoreParts {
     }
     this.#startedMs = monotonicMs()
     this.busy = new Busy({ monotonicMs, busyMs: options.busyMs })
+    this.pace = new Pace(limits, () => this.ticker.now)
     this.time = new LogTime(clock, limits)
     this.nodes = new KnownNodes(options.self, birth.nodes, (info) => options.onNode?.(info))
     // Only a turn tells the state store what is durable.
@@ -138,6 +141,7 @@ export class StoreParts {
     const pin = (replica: Replica, to: NodeId) => this.arrangement.pin(replica, to)
     this.transfers = new Transfers({ limits, pin, routes, room, outbox, monotonicMs, touch })
     this.requests = new Requests({
+      pace: this.pace,
       limits,
       replicas,
       routes,
@@ -176,6 +180,7 @@ export class StoreParts {
       factory,
       writer,
       stateSync,
+      pace: this.pace,
       room,
       index,
       ids,
@@ -257,6 +262,7 @@ export class StoreParts {
         onLed: (replica) => this.arrangement.figures.led(replica),
         onApplied: (replica, applied) => {
           this.stateSync.applied(applied.outcomes.length)
+          this.pace.called(applied.outcomes.length)
           this.watches.applied(replica, applied)
           this.#options.onApplied?.(replica, applied)
         },

@@ -68,6 +68,8 @@ export interface NodeOptions {
    * over them. Unless the last one is `host=…`, the host of its peer address is added. Default: only that.
    */
   readonly domains?: readonly string[] | undefined
+  /** Mebibytes a second at which this node sends ranges to others while clients use either. Default 6; it never sends above 64. */
+  readonly snapshotMib?: number | undefined
   readonly logger: Logger
   /** Called for fatal errors, such as a failed fsync. Default: logs the reason and kills this process. */
   readonly fatal?: Fatal
@@ -106,6 +108,7 @@ const expected = {
   logSegmentBytes: 'a whole number from 1 or nothing',
   splitMib: 'a whole number from 1 or nothing',
   domains: 'an array of strings or nothing',
+  snapshotMib: 'a whole number from 1 or nothing',
   logger: 'an object with a function log',
   fatal: 'a function or nothing',
 } satisfies Readonly<Record<keyof NodeOptions, Expected>>
@@ -229,9 +232,7 @@ async function startIn(
       const onRejected = (error: HoldfastError) => ending.rejected(error)
       const { clock } = watch
       const { isSuspect: suspect } = shutdown
-      const { logSegmentBytes = limits.logSegmentBytes, splitMib } = options
-      const splitBytes = splitMib === undefined ? limits.splitBytes : splitMib * 2 ** 20
-      const given = { dataDirectory, files, putAside, self, boot, limits: { ...limits, logSegmentBytes, splitBytes } }
+      const given = { dataDirectory, files, putAside, self, boot, limits: limitsOf(options) }
       const bootOf = (other: NodeId) => bootsSeen.bootOf(other)
       const parts = { ...given, site, bootOf, roster: bootsSeen, suspect, clock, logger, metrics, fatal, onRejected }
       nodeId = node
@@ -338,4 +339,10 @@ function admit({ store, peers }: OpenNode, request: JoinRequest): Promise<JoinAn
       resolve({ kind: 'redirect', peerAddress: leader.peerAddress })
     })
   })
+}
+
+function limitsOf({ logSegmentBytes = limits.logSegmentBytes, splitMib, snapshotMib }: NodeOptions): typeof limits {
+  const splitBytes = splitMib === undefined ? limits.splitBytes : splitMib * 2 ** 20
+  const paced = snapshotMib === undefined ? limits.snapshotPacedBytesPerSecond : snapshotMib * 2 ** 20
+  return { ...limits, logSegmentBytes, splitBytes, snapshotPacedBytesPerSecond: paced }
 }

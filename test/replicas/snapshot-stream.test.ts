@@ -6,6 +6,7 @@ import { neverBuggify, silentLogger } from '../../src/base/ports.js'
 import type { JournalRecord, StateRecord } from '../../src/kv/types.js'
 import type { Held, PeerMessage, SnapshotChunkMessage, SnapshotOfferMessage } from '../../src/replicas/ports.js'
 import type { Replica } from '../../src/replicas/replica.js'
+import { Pace } from '../../src/replicas/snapshots/pace.js'
 import { NOTHING_HELD } from '../../src/replicas/snapshots/plan.js'
 import { SnapshotReceiver } from '../../src/replicas/snapshots/receiver.js'
 import { SnapshotSender } from '../../src/replicas/snapshots/sender.js'
@@ -110,6 +111,7 @@ function sending({ bytesPerSecond = 1e9, boot = 0 } = {}) {
     },
   } as unknown as Replica
   const sender = new SnapshotSender({
+    pace: new Pace(limits, () => 0),
     boot: boot as BootId,
     state: state as unknown as StateStore,
     encodeChunk: (chunk) => Uint8Array.from(Buffer.from(JSON.stringify(chunk.records.map(({ key }) => key)))),
@@ -121,7 +123,7 @@ function sending({ bytesPerSecond = 1e9, boot = 0 } = {}) {
     limits: { ...limits, snapshotChunkBytes: 1_000, snapshotBytesPerSecond: bytesPerSecond },
   })
   const pull = (sequence: number, id = 1, held: Held | null = null) =>
-    sender.pulled(to, { type: 'snapshotPull', range, from: learner, to: leader, id, sequence, held })
+    sender.pulled(to, { type: 'snapshotPull', range, from: learner, to: leader, id, sequence, held, hasCallers: false })
   const chunks = () => sent.filter((message): message is SnapshotChunkMessage => message.type === 'snapshotChunk')
   const pass = (ms: number) => {
     nowMs += ms
@@ -424,6 +426,7 @@ function receiving() {
   const replicas = new Map([[range, replica]])
   const diverged: Replica[] = []
   const receiver = new SnapshotReceiver({
+    pace: { hasCallers: false },
     limits,
     replicas,
     state: {

@@ -3,6 +3,7 @@ import type { NodeId, RangeId } from '../../src/base/ids.js'
 import type { LimitValues } from '../../src/base/limits.js'
 import { SimCluster } from '../../src/simulator/cluster.js'
 import { storageOf } from '../../src/storage/state/keys.js'
+import { Client, get, put } from '../replicas/requests.js'
 import { expectAll, fill } from './data.js'
 
 const DATA = 2 as RangeId
@@ -136,5 +137,49 @@ describe('a node with an empty disk', () => {
     cluster.crash(other)
     await expectAll(cluster, written)
     expect(cluster.violations).toEqual([])
+  })
+})
+
+describe('a snapshot of 100 kB, with a pace of 10 kB/s', () => {
+  type Situation = { readonly readsAt?: 'sender' | 'receiver'; readonly hasKeys?: true; readonly isAwaited?: true }
+
+  async function isThereSoon({ readsAt, hasKeys, isAwaited }: Situation): Promise<boolean> {
+    const limits = { snapshotPacedBytesPerSecond: 10_000, logKeptForSlowBytes: 0, stateSyncEveryBytes: 20_000 }
+    const cluster = await started('pace', limits)
+    const [[away, other], leader] = [followersOf(cluster), cluster.leaderOf(DATA)!]
+    await fill(cluster, 'a', 1, 1)
+    await cluster.runFor(1_000)
+    cluster.crash(away)
+    await fill(cluster, 'a', 100, 1_000)
+    if (!hasKeys) cluster.node(away).disk.db.wipe()
+    await cluster.runFor(3_000)
+    const { applied } = stateOn(cluster, leader)!
+    cluster.restart(away)
+    for (let ms = 0; ms < 5_000; ms += 10) {
+      const reads = Array.from({ length: ms < 300 ? 50 : 1 }, () => get(['a']))
+      if (readsAt) cluster.node(readsAt === 'sender' ? leader : away).store?.submit(reads, new Client())
+      if (isAwaited && ms === 1_000) {
+        cluster.crash(other)
+        cluster.node(leader).store!.submit([put('b', '')], new Client())
+      }
+      await cluster.runFor(10)
+    }
+    const isThere = () => stateOn(cluster, away)!.hasState && stateOn(cluster, away)!.applied >= applied
+    const wasThere = isThere()
+    expect(await cluster.runWhile(() => !isThere(), 4_000)).toBe(true)
+    expect(cluster.violations).toEqual([])
+    return wasThere
+  }
+
+  it.each(['sender', 'receiver'] as const)('is slow as long as the %s has callers', async (readsAt) => {
+    expect(await isThereSoon({ readsAt })).toBe(false)
+  })
+
+  it.each<[string, Situation]>([
+    ['nobody calls', {}],
+    ['it brings only changes', { readsAt: 'sender', hasKeys: true }],
+    ['the range can commit nothing without it', { readsAt: 'sender', isAwaited: true }],
+  ])('is not paced if %s', async (_, situation) => {
+    expect(await isThereSoon(situation)).toBe(true)
   })
 })

@@ -350,7 +350,14 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     timestamp: version,
     bookkeeping,
   }),
-  record({ type: fc.constant('snapshotPull' as const), ...between, id: count, sequence: id, held: sometimes(held) }),
+  record({
+    type: fc.constant('snapshotPull' as const),
+    ...between,
+    id: count,
+    sequence: id,
+    held: sometimes(held),
+    hasCallers: fc.boolean(),
+  }),
   record({
     type: fc.constant('snapshotChunk' as const),
     ...between,

@@ -43,15 +43,14 @@ export class SnapshotReader {
   readonly #storages: Checkpoint['storages']
   readonly #pieces: readonly StatePiece[]
   readonly #upTo: Version
-  readonly #bytesMax: number
-  readonly #journalBytesMax: number
+  readonly #bytesMax: () => number
   /** What the receiver had at the start. */
   readonly since: Held
   readonly start: Cursor
 
   constructor(
     state: Pick<StateStore, 'readSnapshot' | 'readJournal' | 'readNamed'>,
-    what: { bookkeeping: Bookkeeping; storages: Checkpoint['storages']; held: Held; bytesMax: number },
+    what: { bookkeeping: Bookkeeping; storages: Checkpoint['storages']; held: Held; bytesMax(): number },
   ) {
     const { bookkeeping, storages, held } = what
     this.#state = state
@@ -59,7 +58,6 @@ export class SnapshotReader {
     this.#pieces = piecesOf(bookkeeping, storages, held)
     this.#upTo = bookkeeping.clock
     this.#bytesMax = what.bytesMax
-    this.#journalBytesMax = holdsKeys(held) ? Math.ceil(what.bytesMax * NAMES_SHARE) : what.bytesMax
     this.since = held
     this.start = { piece: 0, after: held.after, afterJournal: null, taken: 0 }
   }
@@ -70,6 +68,11 @@ export class SnapshotReader {
     if (piece === undefined) return done({ chunk: { records: [], journals: [] }, next: cursor, last: true })
     if (piece.kind === 'records') this.#records(piece, cursor, done)
     else this.#journal(piece, cursor, done)
+  }
+
+  /** Whether the cursor is among the later writes to keys that the receiver has. */
+  isInChanges({ piece }: Cursor): boolean {
+    return holdsKeys(this.since) && this.#pieces[piece]?.kind === 'journal'
   }
 
   /** What a receiver has once it has everything before the cursor. */
@@ -84,7 +87,7 @@ export class SnapshotReader {
     const isPast = after !== null && !isBefore(after.key, span.end)
     if (isPast) return this.#go({ chunk: { records: [], journals: [] }, more: false, within: cursor }, done)
     const behind = after !== null && contains(span, after.key) ? after : null
-    const page = { storage, span, after: behind, upTo: this.#upTo, bytesMax: this.#bytesMax }
+    const page = { storage, span, after: behind, upTo: this.#upTo, bytesMax: this.#bytesMax() }
     this.#state.readSnapshot(page, (records, more) => {
       if (records === null) return done(null)
       const end = records.at(-1)
@@ -98,7 +101,8 @@ export class SnapshotReader {
    * the last of its records.
    */
   #journal({ range, from, to }: JournalPiece, cursor: Cursor, done: Done): void {
-    const page = { range, from: cursor.afterJournal ?? from, to, bytesMax: this.#journalBytesMax }
+    const bytesMax = Math.ceil(this.#bytesMax() * (holdsKeys(this.since) ? NAMES_SHARE : 1))
+    const page = { range, from: cursor.afterJournal ?? from, to, bytesMax }
     this.#state.readJournal(page, (found, more) => {
       if (found === null) return done(null)
       const names = found.map((record) => this.#namedBy(record, cursor.after))
@@ -114,7 +118,7 @@ export class SnapshotReader {
         this.#go({ chunk: { records, journals }, more: more || whole < found.length, within }, done)
       }
       if (wanted.length === 0) take([])
-      else this.#state.readNamed(wanted, { bytesMax: this.#bytesMax }, take)
+      else this.#state.readNamed(wanted, { bytesMax: this.#bytesMax() }, take)
     })
   }
 

@@ -8,6 +8,7 @@ import type { Bookkeeping, StateRecord } from '../../kv/types.js'
 import type { JournalSpan, StateBatch, StateChunk, StateStore } from '../../storage/types.js'
 import type { Held, PeerMessage, SnapshotChunkMessage, SnapshotOfferMessage, SnapshotRefusedMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
+import type { Pace } from './pace.js'
 import { pastHere } from './past-here.js'
 import { isSame, journalFrom, leadsTo, NOTHING_HELD } from './plan.js'
 import { type SnapshotTarget, type Taken, takenWith, Unfinished } from './unfinished.js'
@@ -17,6 +18,7 @@ const PULL_AGAIN_MS = 1_000
 
 export interface ReceiverParts {
   readonly limits: Limits
+  readonly pace: Pick<Pace, 'hasCallers'>
   readonly replicas: ReadonlyMap<RangeId, Replica>
   readonly state: Pick<StateStore, 'ingest' | 'dropStorage' | 'lacksJournal'>
   /** Null: damaged on the way, or not a chunk. */
@@ -222,7 +224,8 @@ export class SnapshotReceiver {
     const { range, id, from, to } = incoming.offer
     const { sequence, taken } = incoming
     const held = sequence === 1 && taken !== null ? taken.held : null
-    this.#parts.send(incoming.node, { type: 'snapshotPull', range, from: to, to: from, id, sequence, held })
+    const { hasCallers } = this.#parts.pace
+    this.#parts.send(incoming.node, { type: 'snapshotPull', range, from: to, to: from, id, sequence, held, hasCallers })
     this.#parts.touch(incoming.replica)
   }
 

@@ -13,6 +13,7 @@ import type {
   SnapshotRefusedMessage,
 } from '../ports.js'
 import type { Replica } from '../replica.js'
+import type { Pace } from './pace.js'
 import { isSame, leadsTo, NOTHING_HELD } from './plan.js'
 import { type Cursor, SnapshotReader } from './reader.js'
 import { TokenBucket } from './token-bucket.js'
@@ -30,6 +31,8 @@ const CATCH_UP_MS = 10_000
  * usual timeout.
  */
 const LAST_CHUNK_PATIENCE = 6
+/** A range that has not committed its open entries for this long may be waiting for the receiver. */
+const STALLED_MS = 1_000
 
 export interface SenderParts {
   /** Identifies this start of the node. */
@@ -42,6 +45,7 @@ export interface SenderParts {
   readonly logger: Logger
   readonly metrics: Pick<Metrics, 'count'>
   readonly limits: Limits
+  readonly pace: Pace
 }
 
 /** A snapshot that is being sent. The receiver pulls it: each chunk is read when it is requested, and only one is in memory. */
@@ -65,6 +69,9 @@ interface Outgoing {
   next: Cursor | null
   /** Sequence of a pull that waits for the rate limit. */
   wanted: number | null
+  receiverHasCallers: boolean
+  /** When the range was last seen to commit, or to have nothing open. */
+  committed: { readonly index: LogIndex; readonly atMs: number }
 }
 
 /** A replica that has installed a snapshot and is fetching the log after it. */
@@ -103,7 +110,11 @@ export class SnapshotSender {
   constructor(parts: SenderParts) {
     this.#parts = parts
     this.#nextId = (parts.boot % 2 ** 32) * 2 ** 16 + 1
-    this.#bucket = new TokenBucket(parts.limits.snapshotBytesPerSecond, parts.monotonicMs())
+    this.#bucket = new TokenBucket({
+      perSecond: parts.limits.snapshotBytesPerSecond,
+      burstMs: 1_000,
+      nowMs: parts.monotonicMs(),
+    })
   }
 
   get open(): number {
@@ -112,6 +123,17 @@ export class SnapshotSender {
 
   get isWaiting(): boolean {
     return this.#outgoing.size + this.#catchingUp.length > 0
+  }
+
+  /** A pull waits for a rate limit. */
+  get isHeldBack(): boolean {
+    for (const { wanted } of this.#outgoing.values()) if (wanted !== null) return true
+    return false
+  }
+
+  /** Call this at every tick while `isHeldBack`, so that chunks leave evenly. */
+  goOn(): void {
+    for (const outgoing of this.#outgoing.values()) this.#maybeSendNext(outgoing)
   }
 
   /** The storages that are being read. They must be kept even if their replicas are gone. */
@@ -172,6 +194,8 @@ export class SnapshotSender {
       chunk: null,
       next: null,
       wanted: null,
+      receiverHasCallers: false,
+      committed: { index: replica.applied, atMs: nowMs },
     })
     this.#parts.send(node, offer)
   }
@@ -203,6 +227,7 @@ export class SnapshotSender {
     if (sequence === 0 || sequence < last || sequence > last + 1) return
     if (sequence === 1 && !this.#maybeBegin(outgoing, message)) return
     outgoing.wanted = sequence
+    outgoing.receiverHasCallers = message.hasCallers
     this.#maybeSendNext(outgoing)
   }
 
@@ -219,7 +244,8 @@ export class SnapshotSender {
       this.#end(offer.id, 'failed')
       return false
     }
-    const bytesMax = this.#parts.limits.snapshotChunkBytes
+    const { pace, limits } = this.#parts
+    const bytesMax = () => (this.#isPaced(outgoing) ? pace.chunkBytes : limits.snapshotChunkBytes)
     outgoing.reader ??= new SnapshotReader(this.#parts.state, { bookkeeping, storages, held, bytesMax })
     return true
   }
@@ -243,7 +269,10 @@ export class SnapshotSender {
   #maybeSendNext(outgoing: Outgoing): void {
     const { wanted, chunk, reader } = outgoing
     if (wanted === null || reader === null || this.#reading.has(outgoing)) return
-    if (!this.#bucket.hasSome(this.#parts.monotonicMs())) return this.#parts.limits.met('snapshotBytesPerSecond')
+    const { pace, limits, monotonicMs } = this.#parts
+    if (!this.#bucket.hasSome(monotonicMs())) return limits.met('snapshotBytesPerSecond')
+    const isPaced = this.#isPaced(outgoing)
+    if (isPaced && !pace.allows(monotonicMs())) return limits.met('snapshotPacedBytesPerSecond')
     outgoing.wanted = null
     if (chunk !== null && wanted === chunk.sequence) return this.#send(outgoing, chunk)
     // A pull that was repeated may arrive when the following chunk has been read already.
@@ -256,6 +285,7 @@ export class SnapshotSender {
       if (read === null) return this.#end(outgoing.offer.id, 'failed')
       const { range, from, to, id } = outgoing.offer
       const bytes = this.#parts.encodeChunk(read.chunk)
+      if (isPaced) pace.sent(read.chunk, bytes.length)
       outgoing.next = read.next
       if (!read.last) this.#parts.limits.met('snapshotChunkBytes')
       const places = { since: reader.since, held: reader.heldAt(read.next) }
@@ -274,6 +304,13 @@ export class SnapshotSender {
     })
   }
 
+  /** Changes are never paced: they must be sent faster than they are written, or the receiver would never catch up. */
+  #isPaced({ reader, next, receiverHasCallers, committed }: Outgoing): boolean {
+    const { pace, monotonicMs } = this.#parts
+    if (reader?.isInChanges(next ?? reader.start) || monotonicMs() - committed.atMs > STALLED_MS) return false
+    return pace.hasCallers || receiverHasCallers
+  }
+
   #send(outgoing: Outgoing, chunk: SnapshotChunkMessage): void {
     this.#bucket.take(chunk.bytes.length)
     this.#parts.metrics.count('snapshot_bytes_total', chunk.bytes.length, 'out')
@@ -287,6 +324,8 @@ export class SnapshotSender {
     const { limits } = this.#parts
     if (this.#catchingUp.length > 0) this.#catchingUp = this.#catchingUp.filter((each) => isCatchingUp(each, nowMs))
     for (const [id, outgoing] of this.#outgoing) {
+      const { commit, lastIndex } = outgoing.replica.raft
+      if (commit === lastIndex || commit > outgoing.committed.index) outgoing.committed = { index: commit, atMs: nowMs }
       const idleMs = (nowMs - outgoing.touchedMs) / (isAllRead(outgoing) ? LAST_CHUNK_PATIENCE : 1)
       if (isAllRead(outgoing) && isThere(outgoing)) this.#end(id, 'done')
       else if (limits.exceeds('snapshotIdleMs', idleMs)) this.#end(id, 'failed')

@@ -14,6 +14,7 @@ import type { PeerMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
 import type { EntryCodec } from '../replica-parts.js'
 import type { RecentReplicas } from '../rest/recent-replicas.js'
+import type { Pace } from '../snapshots/pace.js'
 import { SnapshotReceiver } from '../snapshots/receiver.js'
 import { SnapshotSender } from '../snapshots/sender.js'
 import { Lifecycle } from '../state/lifecycle.js'
@@ -40,6 +41,7 @@ export interface MaintenanceParts {
   readonly writer: LogWriter
   readonly stateSync: StateSync
   readonly room: DiskRoom
+  readonly pace: Pace
   readonly index: MetaIndex
   readonly ids: IdPool
   readonly codec: EntryCodec
@@ -66,6 +68,7 @@ export interface MaintenanceParts {
 
 /** Intervals in ticks of 20 ms. */
 const EVERY = {
+  chunks: 1,
   snapshots: 5,
   repair: 10,
   stateRepair: 5,
@@ -144,6 +147,7 @@ export class Maintenance {
     this.replacement = new Replacement({ limits, replicas, send, monotonicMs, touch, logger })
     this.strays = new Strays({ ...parts, remove: (replica) => lifecycle.remove(replica) })
     this.sender = new SnapshotSender({
+      pace: parts.pace,
       boot: parts.boot,
       state,
       encodeChunk: (chunk) => codec.encodeChunk(chunk),
@@ -156,6 +160,7 @@ export class Maintenance {
     })
     const onDivergence = (replica: Replica, what: string) => lifecycle.quarantine(replica, what)
     this.receiver = new SnapshotReceiver({
+      pace: parts.pace,
       limits,
       replicas,
       state,
@@ -212,6 +217,7 @@ export class Maintenance {
     const { now, recent, room, codec, touch, logger, stateSync, rangeVersionKnownBy: knownBy } = this.#parts
     const versions = new RangeVersions({ replicas: recent, known: codec.rangeVersion, knownBy, touch, logger })
     return new Upkeep([
+      { everyTicks: EVERY.chunks, isWaiting: () => sender.isHeldBack, run: () => sender.goOn() },
       { everyTicks: EVERY.snapshots, isWaiting: () => sender.isWaiting, run: () => sender.look() },
       { everyTicks: EVERY.snapshots, isWaiting: () => receiver.isWaiting, run: () => receiver.look() },
       { everyTicks: EVERY.repair, isWaiting: () => repair.isWaiting, run: () => repair.look() },

@@ -107,6 +107,7 @@ export function drawLimits(random: SeededRandom): Partial<LimitValues> {
     ...drawElections(random),
     ...drawFrom(smallReads, random.fork('reads')),
     ...repairs,
+    ...drawFrom({ snapshotPacedBytesPerSecond: [512 * KiB] }, random.fork('pace')),
     ...drawFrom(smallMemories, random.fork('memories')),
     ...drawFrom({ promptDeferralsMax: [0, 1] }, random.fork('deferrals')),
     ...drawFrom({ wakingMax: [4] }, random.fork('rest')),

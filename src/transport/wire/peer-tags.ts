@@ -117,7 +117,7 @@ export const SNAPSHOT_OFFER = {
   timestamp: fixed64(4),
   bookkeeping: bytes(5),
 }
-export const SNAPSHOT_PULL = { id: varint(1), sequence: varint(2), held: bytes(3) }
+export const SNAPSHOT_PULL = { id: varint(1), sequence: varint(2), held: bytes(3), hasCallers: varint(4) }
 export const SNAPSHOT_CHUNK = {
   id: varint(1),
   sequence: varint(2),

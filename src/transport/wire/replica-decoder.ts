@@ -253,15 +253,17 @@ function readPull(reader: Reader): ReplicaBody {
   const outer = reader.enter()
   let id = 0
   let sequence = 0
+  let hasCallers = false
   let held: Held | null = null
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
     if (tag === SNAPSHOT_PULL.id) id = reader.uint()
     else if (tag === SNAPSHOT_PULL.sequence) sequence = reader.uint()
     else if (tag === SNAPSHOT_PULL.held) held = readHeld(reader)
+    else if (tag === SNAPSHOT_PULL.hasCallers) hasCallers = reader.flag()
     else reader.skip()
   }
   reader.leave(outer)
-  return { type: 'snapshotPull', id, sequence: sequenceOf(sequence), held }
+  return { type: 'snapshotPull', id, sequence: sequenceOf(sequence), held, hasCallers }
 }
 
 function readChunk(reader: Reader): ReplicaBody {

@@ -68,6 +68,7 @@ export function writeReplicaKind(writer: Writer, message: ReplicaMessage): void 
       writer.uint(SNAPSHOT_PULL.id, message.id)
       writer.uint(SNAPSHOT_PULL.sequence, message.sequence)
       if (message.held !== null) writeHeld(writer, SNAPSHOT_PULL.held, message.held)
+      writer.flag(SNAPSHOT_PULL.hasCallers, message.hasCallers)
       break
     case 'snapshotChunk':
       writer.open(MESSAGE.snapshotChunk, message.bytes.length + 32)

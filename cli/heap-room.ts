@@ -1,0 +1,18 @@
+import { getHeapStatistics, setFlagsFromString } from 'node:v8'
+
+const SMALL_HEAP_BYTES = 96 * 1024 * 1024
+const GROWTH_PERCENT = 200
+const LOOK_EVERY_MS = 5_000
+
+/**
+ * Lets a small heap grow further between two full garbage collections. With V8's own choice, the buffers of a snapshot
+ * cause up to two of them a second (decision 0037). A large heap has room enough: 0 leaves it to V8.
+ */
+export function keepHeapRoom(): void {
+  const look = (): void => {
+    const isSmall = getHeapStatistics().used_heap_size < SMALL_HEAP_BYTES
+    setFlagsFromString(`--heap-growing-percent=${isSmall ? GROWTH_PERCENT : 0}`)
+  }
+  look()
+  setInterval(look, LOOK_EVERY_MS).unref()
+}

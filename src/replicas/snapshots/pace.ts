@@ -1,0 +1,56 @@
+import type { Limits } from '../../base/limits.js'
+import type { StateChunk } from '../../storage/types.js'
+import { TokenBucket } from './token-bucket.js'
+
+/** With fewer calls a second, few of them meet a chunk. */
+const CALLS_PER_SECOND_MIN = 50
+const WINDOW_MS = 1_000
+/** A record costs both nodes about as much as this many bytes more. */
+const RECORD_BYTES = 512
+const CHUNKS_PER_SECOND = 100
+
+/** Slows the snapshots of a node down while callers would notice them (decision 0037). */
+export class Pace {
+  readonly #limits: Limits
+  readonly #tick: () => number
+  readonly #bucket: TokenBucket
+  #calls = 0
+  #countedSinceMs = 0
+  #hasCallersUntilMs = 0
+
+  constructor(limits: Limits, tick: () => number) {
+    this.#limits = limits
+    this.#tick = tick
+    const perSecond = limits.snapshotPacedBytesPerSecond
+    this.#bucket = new TokenBucket({ perSecond, burstMs: limits.tickMs, nowMs: 0 })
+  }
+
+  /** Counts reads, and commands that are applied here. How busy the node is would include the snapshots themselves. */
+  called(calls: number): void {
+    const nowMs = this.#tick() * this.#limits.tickMs
+    if (nowMs - this.#countedSinceMs >= WINDOW_MS) {
+      this.#countedSinceMs = nowMs
+      this.#calls = 0
+    }
+    this.#calls += calls
+    if (this.#calls >= CALLS_PER_SECOND_MIN) this.#hasCallersUntilMs = nowMs + 2 * WINDOW_MS
+  }
+
+  get hasCallers(): boolean {
+    return this.#tick() * this.#limits.tickMs < this.#hasCallersUntilMs
+  }
+
+  /** Small, as a call may have to wait for a whole chunk at either end. */
+  get chunkBytes(): number {
+    const { snapshotChunkBytes, snapshotPacedBytesPerSecond } = this.#limits
+    return Math.min(snapshotChunkBytes, Math.ceil(snapshotPacedBytesPerSecond / CHUNKS_PER_SECOND))
+  }
+
+  allows(nowMs: number): boolean {
+    return this.#bucket.hasSome(nowMs)
+  }
+
+  sent({ records, journals }: StateChunk, bytes: number): void {
+    this.#bucket.take(bytes + RECORD_BYTES * (records.length + journals.length))
+  }
+}
