@@ -1,25 +1,21 @@
 // npm run bench -- million [--keys N]
 // A data set that is larger than a node's caches: how much memory it needs, how long a restart takes, and whether an
 // export that is imported elsewhere gives the same data.
-import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { createWriteStream } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { Transform } from 'node:stream'
-import { pipeline } from 'node:stream/promises'
-import { fileURLToPath } from 'node:url'
 import { runCommand, type Scope, Skip } from '../jepsen-like-tests/command.js'
 import { eventually, ProcessCluster, runCli } from '../jepsen-like-tests/processes.js'
 import { wholeAgain } from '../jepsen-like-tests/whole.js'
+import { endpoints, exportInto, hashOfExport } from './lib/exports.js'
 import { MemoryWatch, processorSeconds } from './lib/memory.js'
 
 const VALUE_BYTES = 256
 const MiB = 1024 * 1024
 const RANGES = 8
-const holdfast = fileURLToPath(new URL('../holdfast/main.js', import.meta.url))
 
 await runCommand(
   {
@@ -74,7 +70,7 @@ await runCommand(
     remember('at its highest over the restarts')
 
     const second = await startCluster(scope)
-    const copied = await exportInto(first, second)
+    const copied = await exportInto(RANGES, first, second)
     remember('at its highest during the export')
     const again = await hashOfExport(second)
     const isEqual = copied.sha256 === again.sha256 && copied.rows === keys && again.rows === keys
@@ -91,10 +87,6 @@ async function startCluster(scope: Scope): Promise<ProcessCluster> {
   // Written at the start to check that the cluster serves; not part of the data.
   await runCli(['del', 'ready', ...endpoints(cluster)])
   return cluster
-}
-
-function endpoints(cluster: ProcessCluster): string[] {
-  return ['--endpoint', cluster.endpoints.join(',')]
 }
 
 /** In random order, like real data. */
@@ -128,48 +120,4 @@ async function restart(
   const seconds = (performance.now() - begin) / 1_000
   await db.close()
   return { seconds, processor: Math.max(...nodes.map(({ pid }) => processorSeconds(pid))) }
-}
-
-interface Exported {
-  readonly rows: number
-  readonly sha256: string
-}
-
-async function exportInto(from: ProcessCluster, to: ProcessCluster): Promise<Exported> {
-  const reader = spawn(process.execPath, [holdfast, 'export', ...endpoints(from)], {
-    stdio: ['ignore', 'pipe', 'inherit'],
-  })
-  const writer = spawn(process.execPath, [holdfast, 'import', '--presplit', String(RANGES), ...endpoints(to)], {
-    stdio: ['pipe', 'inherit', 'inherit'],
-  })
-  const ends = [once(reader, 'close'), once(writer, 'close')] as const
-  const { through, result } = hashing()
-  await pipeline(reader.stdout, through, writer.stdin)
-  for (const end of ends) if ((await end)[0] !== 0) throw new Error('export | import failed')
-  return result()
-}
-
-async function hashOfExport(from: ProcessCluster): Promise<Exported> {
-  const reader = spawn(process.execPath, [holdfast, 'export', ...endpoints(from)], {
-    stdio: ['ignore', 'pipe', 'inherit'],
-  })
-  const end = once(reader, 'close')
-  const { through, result } = hashing()
-  await pipeline(reader.stdout, through.resume())
-  if ((await end)[0] !== 0) throw new Error('export failed')
-  return result()
-}
-
-/** Passes everything through, and counts the lines and computes the hash. */
-function hashing() {
-  const hash = createHash('sha256')
-  let rows = 0
-  const through = new Transform({
-    transform(chunk: Buffer, _encoding, done) {
-      hash.update(chunk)
-      for (let at = chunk.indexOf(10); at !== -1; at = chunk.indexOf(10, at + 1)) rows++
-      done(null, chunk)
-    },
-  })
-  return { through, result: (): Exported => ({ rows, sha256: hash.digest('hex') }) }
 }

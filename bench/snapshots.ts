@@ -1,11 +1,11 @@
 // npm run bench -- snapshots [--pairs N] [--mib N] [--rate N] [--snapshot-mib N]
 import { setTimeout as sleep } from 'node:timers/promises'
 import { runCommand } from '../jepsen-like-tests/command.js'
-import { eventually, ProcessCluster, runCli } from '../jepsen-like-tests/processes.js'
+import { eventually, type ProcessCluster, runCli } from '../jepsen-like-tests/processes.js'
 import { wholeAgain } from '../jepsen-like-tests/whole.js'
 import type { Holdfast } from '../src/client/index.js'
 import { Page } from './lib/node-metrics.js'
-import { Rows, SteadyLoad } from './lib/steady.js'
+import { Rows, SteadyLoad, startFilled } from './lib/steady.js'
 
 const RANGES = 8
 const BAR = 1.5
@@ -26,14 +26,7 @@ await runCommand(
   },
   async ({ pairs, mib, rate, 'snapshot-mib': pace }, scope) => {
     const rows = new Rows(mib)
-    const cluster = await ProcessCluster.start({
-      splitAt: rows.cuts(RANGES),
-      flags: pace === '' ? [] : ['--snapshot-mib', pace],
-      onMade: (made) => scope.defer('processes', () => made.stop()),
-    })
-    const db = await cluster.connect()
-    scope.defer('client', () => db.close())
-    await rows.fill(db)
+    const { cluster, db } = await startFilled(scope, { rows, ranges: RANGES, pace })
     const load = new SteadyLoad(rate, () => rows.call(db))
     scope.defer('load', () => load.stop())
     await sleep(WARM_UP_MS)

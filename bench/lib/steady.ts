@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto'
 import { build, type Histogram } from 'hdr-histogram-js'
-import { messageOf } from '../../jepsen-like-tests/command.js'
+import { messageOf, type Scope } from '../../jepsen-like-tests/command.js'
+import { ProcessCluster } from '../../jepsen-like-tests/processes.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { forEachNumber } from './load.js'
 
@@ -48,6 +49,17 @@ export class Rows {
   }
 }
 
+/** `pace`: the value of --snapshot-mib, or empty. */
+export async function startFilled(scope: Scope, { rows, ranges, pace }: { rows: Rows; ranges: number; pace: string }) {
+  const flags = pace === '' ? [] : ['--snapshot-mib', pace]
+  const onMade = (made: ProcessCluster) => scope.defer('processes', () => made.stop())
+  const cluster = await ProcessCluster.start({ splitAt: rows.cuts(ranges), flags, onMade })
+  const db = await cluster.connect()
+  scope.defer('client', () => db.close())
+  await rows.fill(db)
+  return { cluster, flags, db }
+}
+
 function keyOf(row: number): string {
   return `row ${String(row).padStart(9, '0')}`
 }
@@ -61,6 +73,10 @@ export class Latencies {
 
   add(ms: number): void {
     this.#microseconds.recordValue(Math.ceil(1_000 * ms))
+  }
+
+  addAll(other: Latencies): void {
+    this.#microseconds.add(other.#microseconds)
   }
 
   /** In milliseconds. */
@@ -90,13 +106,14 @@ export class SteadyLoad {
     }, 5)
   }
 
-  /** Adds the calls that begin during the action. */
-  async during(action: () => Promise<unknown>, into = new Latencies()): Promise<Latencies> {
-    this.#phase = into
+  /** Measures the calls that begin during the action. */
+  async during(action: () => Promise<unknown>): Promise<Latencies> {
+    const phase = new Latencies()
+    this.#phase = phase
     await action()
     this.#phase = null
     await Promise.all(this.#open)
-    return into
+    return phase
   }
 
   /** Returns what has gone wrong. */
