@@ -52,6 +52,7 @@ export function reportsOf(parts: ReportParts): Reports {
     },
     onSplit(parent, effect, storages) {
       parent.load.restart()
+      maintenance().splitter.measureSoon(parent)
       if (maintenance().lifecycle.split(parent, effect, storages)) duties().reportSoon()
     },
     onLeadership(replica) {
@@ -66,6 +67,7 @@ export function reportsOf(parts: ReportParts): Reports {
       if (!index.has(replica.descriptor)) duties().reportSoon()
       maintenance().lifecycle.led(replica)
       maintenance().replacement.changed(replica)
+      maintenance().splitter.measureSoon(replica)
       parts.onLed(replica)
     },
     onReplicas(replica) {

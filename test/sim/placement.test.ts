@@ -2,7 +2,9 @@ import { describe, expect, it } from 'vitest'
 import type { NodeId, RangeId } from '../../src/base/ids.js'
 import type { Holdfast, PlacementReport } from '../../src/client/index.js'
 import { SimCluster, type SimClusterOptions } from '../../src/simulator/cluster.js'
+import { JOURNAL, storageOf } from '../../src/simulator/faults/state-damage.js'
 import { rawKey } from '../../src/simulator/workload/registers.js'
+import { rangeOfJournal } from '../../src/storage/state/keys.js'
 
 const keysOf = (count: number) => Array.from({ length: count }, (_, at) => `k${10 + at}`)
 
@@ -86,7 +88,30 @@ describe('a node that joins', () => {
     }))
 })
 
+it('a cluster is settled again within two seconds of a split', () =>
+  staged({ ranges: 1 }, async ({ db, settled, sleep }) => {
+    await settled()
+    for (const key of keysOf(3)) {
+      await db.cluster.split(key)
+      await sleep(2_000)
+      expect((await db.cluster.placement()).settled).toBe(true)
+    }
+  }))
+
 describe('decommission', () => {
+  it('leaves none of the 100 journal records of a range on the node', () =>
+    staged({ ranges: 1, nodes: 4, replicas: 3 }, async ({ db, cluster, left, sleep }) => {
+      const journal = () =>
+        [...cluster.node(1).disk.db.keys()].filter((key) => storageOf(key) === JOURNAL && rangeOfJournal(key) === 2)
+      for (const key of keysOf(100)) await db.put(key, 1)
+      await sleep(500)
+      expect(journal()).toHaveLength(100)
+      await db.cluster.decommission(1)
+      await left(1)
+      await sleep(6_000)
+      expect(journal()).toHaveLength(0)
+    }))
+
   it('is refused where there is no other place', () =>
     staged({ ranges: 1 }, async ({ db }) => {
       await expect(db.cluster.decommission(3)).rejects.toThrow(/no other place .* ranges 1, 2.* node 1 has a replica/)

@@ -35,6 +35,8 @@ export class Splitter {
   /** `settledAt`: the entry at which it was found to need no split. */
   readonly #measured = new WeakMap<Replica, { readonly bytes: number; readonly settledAt: LogIndex | null }>()
   readonly #reportedBytes = new WeakMap<Replica, number>()
+  /** Measured one at a time, beside the rounds. */
+  readonly #changed = new Set<Replica>()
   #rounds = 0
   /** The rest of this round, measured one at a time. */
   #round: Replica[] | null = null
@@ -46,6 +48,27 @@ export class Splitter {
   /** The size on disk when it was last measured, which only a leader does. Null: it never was. */
   bytesOf(replica: Replica): number | null {
     return this.#measured.get(replica)?.bytes ?? null
+  }
+
+  /** Its leader or its span has changed. Placement waits for its size; a split can wait for the next round. */
+  measureSoon(replica: Replica): void {
+    const isIdle = this.#changed.size === 0
+    this.#changed.add(replica)
+    if (isIdle) this.#measureChanged()
+  }
+
+  #measureChanged(): void {
+    for (const replica of this.#changed) {
+      if (!replica.leads) {
+        this.#changed.delete(replica)
+        continue
+      }
+      return this.#parts.state.halve({ ...replica.storages[0]!, aboveBytes: Number.POSITIVE_INFINITY }, (halving) => {
+        if (halving !== null) this.#measured.set(replica, { bytes: halving.bytes, settledAt: null })
+        this.#changed.delete(replica)
+        this.#measureChanged()
+      })
+    }
   }
 
   /** Call this again and again while the split is wanted: the search for a key takes `loadSampleMs` and more. */
