@@ -101,6 +101,7 @@ class Bench {
   }
 
   crash(): void {
+    this.steps.crash()
     this.db.crash()
     this.store = this.#open()
   }

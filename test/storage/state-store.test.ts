@@ -256,6 +256,7 @@ class Twin {
   #crash(): void {
     this.#life++
     this.#open = 0
+    this.#steps.crash()
     this.#db.crash()
     this.model.batches = this.model.batches.filter(({ needsLogBatch }) => needsLogBatch <= this.#durable)
     // D is written to the log too, after the entries that it covers, so it is lost with them.

@@ -4,6 +4,7 @@
  */
 export class Steps {
   #nowMs = 0
+  #life = 0
   #waiting: { readonly atMs: number; readonly action: () => void }[] = []
 
   readonly schedule = (latencyMs: number, action: () => void): void => {
@@ -16,13 +17,19 @@ export class Steps {
     monotonicMs: (): number => this.#nowMs,
     setTimer: (delayMs: number, action: () => void): (() => void) => {
       let cancelled = false
+      const life = this.#life
       this.schedule(delayMs, () => {
-        if (!cancelled) action()
+        if (!cancelled && life === this.#life) action()
       })
       return () => {
         cancelled = true
       }
     },
+  }
+
+  /** Cancels all timers of `clock`: with them, a store that has crashed would go on writing. */
+  crash(): void {
+    this.#life++
   }
 
   /** Runs one action. False: there is none. */
