@@ -287,6 +287,8 @@ export class Core {
     if (this.state.role === 'follower' && this.state.leader !== null) {
       assert(this.state.leader === leader, 'two leaders in one term', this.#term, this.state.leader, leader)
       this.waited = 0
+      // `hurry` or `campaignSoon` has cut the timeout short: it would vote for itself within the lease that it confirms now.
+      if (this.#patience < this.config.electionTicksMin) this.restartWait()
     } else {
       this.becomeFollower({ term: this.#term, leader })
     }

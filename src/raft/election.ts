@@ -71,6 +71,7 @@ export function becomePreCandidate(core: Core): void {
     'only a waiting voter campaigns',
     core.state.role,
   )
+  assert(!core.isBound, 'campaigns within a lease', core.waited)
   const state: PreCandidate = { role: 'preCandidate', votes: new Map() }
   core.state = state
   core.restartWait()
