@@ -170,7 +170,8 @@ export class Raft {
   maybePark(): boolean {
     const core = this.#core
     if (core.leader !== null || core.state.role === 'candidate') return false
-    core.becomeFollower({ term: core.term, leader: null })
+    // A follower keeps the time that it has waited: one that campaigns late may be parked before its timeout, every time.
+    if (core.state.role !== 'follower') core.becomeFollower({ term: core.term, leader: null })
     core.isResting = true
     return true
   }

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { META_RANGE } from '../../src/base/ids.js'
 import { SimCluster } from '../../src/simulator/cluster.js'
 import { rawKey } from '../../src/simulator/workload/registers.js'
 
@@ -49,6 +50,18 @@ describe('ranges at rest', () => {
       expect([awake(1, 2, 3), terms(), cluster.unrest, cluster.violations]).toEqual([0, expected, null, []])
     },
   )
+
+  it('get leaders after a power cut, even if full disks make them campaign late', async () => {
+    const { cluster, rafts } = await restingCluster()
+    for (const { id } of cluster.nodes) cluster.kill(id)
+    for (const node of cluster.nodes.slice(1)) {
+      cluster.restart(node.id)
+      await cluster.runWhile(() => !node.store?.replica(META_RANGE), 1_000)
+      for (const replica of node.store!.replicas) replica.isFull = true
+    }
+    await cluster.runFor(30_000)
+    expect([rafts(2, 3).filter(({ leader }) => leader === null).length, cluster.violations]).toEqual([0, []])
+  })
 
   it('stay so if one node does not hear another', async () => {
     const { cluster, awake, terms } = await restingCluster()
