@@ -3,7 +3,7 @@ import type { NodeId, RangeId } from '../../src/base/ids.js'
 import type { LimitValues } from '../../src/base/limits.js'
 import { SimCluster } from '../../src/simulator/cluster.js'
 import { storageOf } from '../../src/storage/state/keys.js'
-import { Client, get, put } from '../replicas/requests.js'
+import { Client, get, k, origin, put, v } from '../replicas/requests.js'
 import { expectAll, fill } from './data.js'
 
 const DATA = 2 as RangeId
@@ -182,4 +182,21 @@ describe('a snapshot of 100 kB, with a pace of 10 kB/s', () => {
   ])('is not paced if %s', async (_, situation) => {
     expect(await isThereSoon(situation)).toBe(true)
   })
+})
+
+it('a paced snapshot ends although the journal grows faster than the pace', async () => {
+  const cluster = await started('journal', { snapshotPacedBytesPerSecond: 2_000, snapshotMsMax: 3_000 })
+  const [[away], leader] = [followersOf(cluster), cluster.leaderOf(DATA)!]
+  cluster.wipe(away)
+  for (let ms = 0; ms < 30_000 && !stateOn(cluster, away)?.hasState; ms += 100) {
+    if (ms === 2_000) cluster.restart(away)
+    // Its outcome is in the journal, and there are no records to send.
+    const refused = put('a', '', {
+      origin: origin('s', 1 + ms),
+      conditions: [{ kind: 'version', key: k('a'), version: v(1) }],
+    })
+    cluster.node(leader).store!.submit([refused, ...Array.from({ length: 6 }, () => get(['a']))], new Client())
+    await cluster.runFor(100)
+  }
+  expect([stateOn(cluster, away)?.hasState, cluster.violations]).toEqual([true, []])
 })

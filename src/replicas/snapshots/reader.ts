@@ -3,7 +3,7 @@ import { contains, isBefore } from '../../base/span.js'
 import type { Bookkeeping, JournalRecord } from '../../kv/types.js'
 import type { Checkpoint, RecordName, SnapshotPlace, StateChunk, StatePiece, StateStore } from '../../storage/types.js'
 import type { Held } from '../ports.js'
-import { holdsKeys, type JournalPiece, piecesOf } from './plan.js'
+import { holdsKeys, isSame, type JournalPiece, NOTHING_HELD, piecesOf } from './plan.js'
 
 /** A position in a snapshot: a piece, and the last record or journal record that was read. */
 export interface Cursor {
@@ -70,9 +70,9 @@ export class SnapshotReader {
     else this.#journal(piece, cursor, done)
   }
 
-  /** Whether the cursor is among the later writes to keys that the receiver has. */
+  /** Whether the cursor is in the journal behind what the receiver has of an earlier state or snapshot. */
   isInChanges({ piece }: Cursor): boolean {
-    return holdsKeys(this.since) && this.#pieces[piece]?.kind === 'journal'
+    return !isSame(this.since, NOTHING_HELD) && this.#pieces[piece]?.kind === 'journal'
   }
 
   /** What a receiver has once it has everything before the cursor. */
