@@ -13,7 +13,7 @@ import type { IdPool } from '../writes/id-pool.js'
 
 export interface RecoveryParts
   extends Pick<StoreOptions, 'self' | 'log' | 'state' | 'codec' | 'clock' | 'logger' | 'roster'> {
-  readonly replicas: Map<RangeId, Replica>
+  readonly replicas: ReadonlyMap<RangeId, Replica>
   readonly index: MetaIndex
   readonly nodes: KnownNodes
   readonly ids: IdPool

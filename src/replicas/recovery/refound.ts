@@ -27,7 +27,7 @@ export function refound(
   { source, heirs, next }: { source: Replica | null; heirs: readonly Heir[]; next: Ids },
   done: () => void,
 ): void {
-  const { writer, state, replicas, factory, index, logger } = parts
+  const { writer, state, factory, index, logger } = parts
   const storages =
     source?.checkpoint().storages ?? heirs.map(({ span }) => ({ span, storage: writer.allocateStorage() }))
   const founded = heirs.map((heir) => {
@@ -45,7 +45,7 @@ export function refound(
     if (source?.range === META_RANGE && heirs.length === 0) index.replace([])
     for (const { range, checkpoint, found } of founded) {
       const replica = factory.recovered(range, found, checkpoint)
-      replicas.set(range, replica)
+      parts.lifecycle.add(replica)
       logger.log('warn', 'range recovered', { range, from: source?.range ?? null, keptUpTo: source?.clock ?? null })
       parts.touch(replica)
     }

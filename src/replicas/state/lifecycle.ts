@@ -136,7 +136,7 @@ export class Lifecycle {
     this.#parts.writer.tombstone({ range, lowest: id }, () => {
       if (this.#parts.replicas.has(range) || this.lowestAllowed(range) !== id) return
       const replica = this.#parts.factory.empty(range, id)
-      this.#add(replica)
+      this.add(replica)
       this.#parts.logger.log('info', 'replica placed', { range, replica: id })
       this.#parts.touch(replica)
     })
@@ -162,7 +162,7 @@ export class Lifecycle {
     writer.checkpoints([{ range, checkpoint }], () => {
       if (replicas.has(range) || this.lowestAllowed(range) !== id) return
       const replica = factory.recovered(range, FRESH, checkpoint)
-      this.#add(replica)
+      this.add(replica)
       logger.log('info', 'voter created for a skipped split', { range, replica: id })
       touch(replica)
     })
@@ -177,7 +177,7 @@ export class Lifecycle {
     child.retention.inherit(parent.retention)
     const { generation } = parent.descriptor
     this.#parts.logger.log('info', 'split', { range: parent.range, child: range, generation })
-    this.#add(child)
+    this.add(child)
     // If a start replays the split, our log may already have entries of the child, and some may be damaged.
     this.#parts.onChild(child)
     this.#parts.stateSync.wantForChild()
@@ -405,7 +405,7 @@ export class Lifecycle {
     return this.#arrivals
   }
 
-  #add(replica: Replica): void {
+  add(replica: Replica): void {
     this.#parts.replicas.set(replica.range, replica)
     this.#arrivals++
   }
