@@ -33,7 +33,7 @@ type Done = (result: { readonly passes: number; readonly isLeft: boolean; readon
 /**
  * Collects a range's records up to a floor. Only a later write of its key makes a record garbage, so it is enough to
  * visit the keys that the journal names between the last floor and this one. The journal only says where to look: what
- * is deleted depends on the records alone.
+ * is deleted depends on the records alone (decision 0039).
  */
 export function sweep(parts: SweepParts, work: Sweep, done: Done): void {
   if (work.last === null) return visit(parts, { ...work, keys: null }, done)
