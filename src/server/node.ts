@@ -59,7 +59,8 @@ export interface OpenNode {
  */
 export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
   const { self, boot, bootOf, limits, clock, logger, metrics, fatal, onRejected } = options
-  const { log, identity } = await openOwnLog({ ...options, clock: realClock, newToken })
+  const hasPeers = options.roster.peers.length > 0
+  const { log, identity } = await openOwnLog({ ...options, hasPeers, clock: realClock, newToken })
   const known = knownState(log)
   const { db, verdict } = await openStateDb(join(options.dataDirectory, 'state'), {
     disk: log.node.disk,

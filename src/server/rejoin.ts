@@ -2,10 +2,12 @@ import { expectOptions } from '../base/arguments.js'
 import type { NodeInfo } from '../base/descriptor.js'
 import { HoldfastError } from '../base/errors.js'
 import type { ClusterId, NodeId } from '../base/ids.js'
+import { silentLogger } from '../base/ports.js'
+import { BootsSeen } from '../storage/boots-seen.js'
 import { openDataDirectory } from '../storage/data-directory.js'
 import { type Identity, isSoleHolder, newIdentity, readIdentity, rejoined, writeIdentity } from '../storage/identity.js'
 import { callIdentify } from '../transport/peer-calls.js'
-import { newBootId, newToken } from './real-ports.js'
+import { newBootId, newToken, realClock } from './real-ports.js'
 
 export interface RejoinOptions {
   readonly dataDirectory: string
@@ -51,7 +53,8 @@ export async function rejoinNode(options: RejoinOptions): Promise<Rejoined> {
     // The directory may be a copy of a node that still runs.
     if (found !== null && identity.address !== null)
       await refuseLive({ node: node!, peerAddress: identity.address }, cluster!)
-    if (isSoleHolder(identity)) throw holdsOnlyReplicas(identity, { dataDirectory, isFormatNew })
+    const { knowsAny: hasPeers } = await BootsSeen.open(files, { clock: realClock, logger: silentLogger })
+    if (isSoleHolder({ identity, hasPeers })) throw holdsOnlyReplicas(identity, { dataDirectory, isFormatNew })
     // The mark is written last: with the mark, but still with the old log, the node would be accepted although it may
     // have forgotten votes.
     const aside = await directory.putAside(['log', 'state', ...(found === null ? ['node.json'] : [])])

@@ -128,6 +128,7 @@ export class NodeLife {
     const { log, identity } = await openOwnLog({
       dataDirectory: this.#node.place,
       identity: found,
+      hasPeers: bootsSeen.knowsAny,
       putAside: (names) => this.#putAside(names),
       newToken: () => this.#random.id().toString(16),
       limits: this.#options.limits,

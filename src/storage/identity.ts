@@ -127,10 +127,12 @@ export function rejoined(identity: Identity, { token, mark }: { token: string; m
 }
 
 /**
- * Whether all ranges that existed at the start of the cluster have replicas only on this node. Then this also holds for
- * the ranges split from them, and no other node could restore what this one loses.
+ * Whether no other node could restore what this one loses: all ranges began only here, and it has never seen a node to
+ * which they could have been copied.
  */
-export function isSoleHolder({ birth, node }: Identity): boolean {
+export function isSoleHolder({ identity, hasPeers }: { identity: Identity; hasPeers: boolean }): boolean {
+  const { birth, node } = identity
+  if (hasPeers) return false
   const ranges = birth?.ranges ?? []
   return ranges.length > 0 && ranges.every(({ replicas }) => replicas.every((replica) => replica.node === node))
 }

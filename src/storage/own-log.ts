@@ -14,6 +14,8 @@ export interface OwnLogParts {
   readonly files: Files
   readonly putAside: DataDirectory['putAside']
   readonly identity: Identity
+  /** Whether any other node has ever connected. */
+  readonly hasPeers: boolean
   readonly boot: BootId
   readonly limits: Limits
   readonly clock: Clock
@@ -38,7 +40,7 @@ export interface OwnLogParts {
  */
 export async function openOwnLog(parts: OwnLogParts): Promise<{ log: NodeLog; identity: Identity }> {
   const found = await openWhole(parts)
-  if (typeof found === 'string' && isSoleHolder(parts.identity)) throw nowhereElse(parts, found)
+  if (typeof found === 'string' && isSoleHolder(parts)) throw nowhereElse(parts, found)
   const { log, identity } = typeof found === 'string' ? await beginAnew(parts, found) : { ...parts, log: found }
   try {
     const node = { ...log.node, disk: identity.token, boot: nextBootCounter(identity) }
@@ -75,9 +77,9 @@ async function openLog(parts: OwnLogParts): Promise<NodeLog | string> {
 }
 
 /** Ranges for which the log has lost data get new replica ids, but not if there is no other copy of them. */
-function rangesForgotten({ recovered }: NodeLog, { identity }: OwnLogParts): string | null {
+function rangesForgotten({ recovered }: NodeLog, parts: OwnLogParts): string | null {
   const ranges = [...recovered].flatMap(([range, { forgot }]) => (forgot ? [range] : []))
-  if (ranges.length === 0 || !isSoleHolder(identity)) return null
+  if (ranges.length === 0 || !isSoleHolder(parts)) return null
   return `what it held of range ${ranges.join(', ')} is damaged`
 }
 
@@ -85,37 +87,28 @@ function rangesForgotten({ recovered }: NodeLog, { identity }: OwnLogParts): str
  * null: the log belongs to this directory and is up to date. A string: it may have lost data. An error: the operator
  * must decide.
  */
-function verdictOn(
-  { disk, boot }: NodeRecord,
-  { identity, dataDirectory }: OwnLogParts,
-): string | HoldfastError | null {
+function verdictOn({ disk, boot }: NodeRecord, parts: OwnLogParts): string | HoldfastError | null {
+  const { identity } = parts
   const last = nextBootCounter(identity) - 1
   if (disk === '') return identity.hasLog ? 'log/ is empty, but it was not' : null
   if (disk !== identity.token) {
-    return misplaced(
-      identity,
-      dataDirectory,
-      'log/ belongs to another data directory than node.json, or was moved aside before',
-    )
+    return misplaced(parts, 'log/ belongs to another data directory than node.json, or was moved aside before')
   }
   if (boot > last + 1) {
-    return misplaced(
-      identity,
-      dataDirectory,
-      `node.json is older than log/: it contains ${last} starts, the log ${boot}`,
-    )
+    return misplaced(parts, `node.json is older than log/: it contains ${last} starts, the log ${boot}`)
   }
   return boot < last ? `log/ is an older copy: it contains ${boot} starts, node.json ${last}` : null
 }
 
-function misplaced(identity: Identity, dataDirectory: string, what: string): HoldfastError {
+function misplaced(parts: OwnLogParts, what: string): HoldfastError {
+  const { dataDirectory } = parts
   const command =
     `, or run \`holdfast node rejoin --data ${dataDirectory}\`: its data is moved aside, and it gets new ` +
     'replicas from the other nodes'
   return new HoldfastError(
     'NOT_PERMITTED',
     `the data directory ${dataDirectory} has inconsistent contents: ${what}. Restore the original files` +
-      (isSoleHolder(identity) ? '. No other node has a copy of its data' : command),
+      (isSoleHolder(parts) ? '. No other node has a copy of its data' : command),
   )
 }
 

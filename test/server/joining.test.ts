@@ -1,6 +1,7 @@
-import { rm } from 'node:fs/promises'
+import { readdir, rm } from 'node:fs/promises'
 import { afterEach, describe, expect, test } from 'vitest'
 import { initCluster } from '../../src/client/index.js'
+import { rejoinNode } from '../../src/server/index.js'
 import { callIdentify, callJoin } from '../../src/transport/peer-calls.js'
 import { foreign } from './foreign.js'
 import { Bench, eventually, ifNobodyAnswers, refusal, serving } from './support.js'
@@ -41,6 +42,14 @@ describe('a node that joins after init', () => {
       entry: { value: Buffer.from('v') },
     })
     expect((await call('Admin', 'Status', {})).reply).toMatchObject({ status: { node: { node: String(joiner.id) } } })
+  })
+
+  test('may have copies, so the only founder can rejoin', async () => {
+    const [founder] = await bench.cluster(1)
+    await (await bench.node([founder!.peer])).start()
+    await eventually(async () => ((await readdir(founder!.directory)).includes('peers.json') ? true : null))
+    await founder!.stop()
+    expect(await rejoinNode({ dataDirectory: founder!.directory })).toMatchObject({ node: 1 })
   })
 
   test('is the same node after a restart, even at another address', async () => {
