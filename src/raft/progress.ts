@@ -40,6 +40,8 @@ export class Progress {
   confirmedRound = 0
   /** The round in which it agreed to rest; 0: it is awake. */
   restRound = 0
+  /** As it has last reported. */
+  needsSnapshot = false
   /** The leader's tick when this replica last answered. */
   heardTick: number
 
@@ -109,6 +111,7 @@ export class Progress {
 
   /** The replica reports whether its state is missing. Appends continue, as its log may be intact. */
   wantsSnapshot(isWanted: boolean): void {
+    this.needsSnapshot = isWanted
     if (this.#state === 'snapshot' || this.#stream === 'running') return
     this.#stream = isWanted ? 'wanted' : 'none'
   }

@@ -445,8 +445,8 @@ export class Raft {
       configuration: core.configuration,
       isTransferring: this.isTransferring,
       progress: peers.map((peer) => {
-        const { replica, match, next, state, forgotten } = peer
-        return { replica, match, next, state, forgotten, quietTicks: quietTicksOf(core, peer) }
+        const { replica, match, next, state, forgotten, needsSnapshot } = peer
+        return { replica, match, next, state, forgotten, needsSnapshot, quietTicks: quietTicksOf(core, peer) }
       }),
     }
   }

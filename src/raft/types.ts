@@ -304,6 +304,8 @@ export interface RaftStatus extends Leadership {
     readonly state: 'probe' | 'replicate' | 'snapshot'
     /** Its log ends before what it has acknowledged, so it no longer counts towards majorities in this term. */
     readonly forgotten: boolean
+    /** It has no state, by its last answer to a heartbeat. Its log may be complete. */
+    readonly needsSnapshot: boolean
     /** Ticks since it last answered. */
     readonly quietTicks: number
   }[]

@@ -67,11 +67,12 @@ describe('a node without the requested replica', () => {
     expect(sent).toEqual(new Array(2).fill({ type: 'absent', range, replica: 1 }))
   })
 
-  it('reports and creates nothing below its tombstone', () => {
-    const { append, place, sent, created } = node(5)
+  it('creates nothing below its tombstone, but reports it: the range may still count on that id', () => {
+    const { append, place, nonce, sent, created } = node(5)
     append(4)
     place(4, null)
-    expect([sent, created]).toEqual([[], []])
+    place(4, nonce())
+    expect([sent.map(({ type }) => type), created]).toEqual([['absent', 'vacant', 'vacant'], []])
   })
 
   it('creates one for the nonce that it sent, once: a late or repeated message has no effect', () => {

@@ -8,7 +8,7 @@ export interface MembershipView {
   isGone(replica: ReplicaId): boolean
   /** The replica has acknowledged something to this leader and still answers. */
   answers(replica: ReplicaId): boolean
-  /** It answers, and its log has everything that was committed a moment ago. */
+  /** It answers, has a state, and its log has everything that was committed a moment ago. */
   isCaughtUp(replica: ReplicaId): boolean
 }
 

@@ -64,9 +64,9 @@ function isSafe(
   rule: PlacementRule,
   { voters, next, outgoing }: Readonly<Record<'voters' | 'next' | 'outgoing', readonly ReplicaDescriptor[]>>,
 ): boolean {
-  const live = (among: readonly ReplicaDescriptor[]) => among.filter(({ replica }) => view.answers(replica)).length
+  const live = (among: readonly ReplicaDescriptor[]) => among.filter(({ replica }) => view.isCaughtUp(replica)).length
   if (!isRepair(rule)) return [...voters, ...next].every(({ replica }) => view.isCaughtUp(replica))
-  if (rule === 'dead' && live(outgoing) > 0) return false
+  if (rule === 'dead' && outgoing.some(({ replica }) => view.answers(replica))) return false
   const hasMajorities = [voters, next].every((among) => 2 * live(among) > among.length)
   return hasMajorities && live(next) >= Math.min(live(voters), next.length)
 }

@@ -52,7 +52,6 @@ export class Placement {
     // The higher id replaces this replica if it has no state. One with a state is removed only when a descriptor shows
     // that.
     if (here?.hasState === false) this.#parts.discard(here)
-    if (to < this.#parts.lowestAllowed(range)) return
     this.#parts.send(from, { type: 'absent', range, replica: to })
   }
 
@@ -62,15 +61,16 @@ export class Placement {
     const here = replicas.get(range)
     // Nobody else reports its removal to a learner, as it never asks for votes.
     if (here !== undefined && isOut(here, descriptor)) this.#parts.discard(here)
-    if (this.#made.get(range) === replica) return
-    if (replicas.has(range) || replica < this.#parts.lowestAllowed(range)) return
-    if (this.#hasKeysOf(descriptor)) return
+    // An id below the tombstone is vacant too: the range still counts on it if the learner that buried it was dropped.
+    const isBuried = replica < this.#parts.lowestAllowed(range)
+    if (this.#made.get(range) === replica && !isBuried) return
+    if (replicas.has(range) || this.#hasKeysOf(descriptor)) return
     if (this.#parts.skippedSplits.haveCreated(descriptor)) {
       this.#made.set(range, replica)
       return this.#parts.createSplitVoter(descriptor, replica)
     }
     const own = this.#nonceOf(range)
-    if (nonce !== own) {
+    if (nonce !== own || isBuried) {
       this.#parts.send(from, { type: 'vacant', range, replica, nonce: own })
       return
     }

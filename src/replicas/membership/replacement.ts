@@ -24,6 +24,8 @@ const QUIET_BEATS_MAX = 3
 const WATCHED_LOOKS = 30
 /** A replica has caught up once it has everything that was committed up to this many looks ago. */
 const BEHIND_LOOKS_MAX = 5
+/** Between two offers of the lead: one that is not taken holds writes up for an election timeout. */
+const OFFER_LOOKS = 30
 
 export interface ReplacementParts {
   readonly limits: Limits
@@ -43,7 +45,7 @@ interface Led {
   /** As of the last look. */
   descriptor: Descriptor
   mark: { readonly commit: LogIndex; readonly look: number }
-  hasOfferedLead: boolean
+  offers: { readonly count: number; readonly nextLook: number }
 }
 
 /**
@@ -139,7 +141,7 @@ export class Replacement {
       willing: new Map(),
       descriptor,
       mark,
-      hasOfferedLead: false,
+      offers: { count: 0, nextLook: 0 },
     }
     this.#led.set(replica, led)
     return led
@@ -165,9 +167,9 @@ export class Replacement {
     }
     led.descriptor = descriptor
     replica.takeTicks()
-    if (replica.mayChangeReplicas) {
+    if (replica.mayChangeReplicas && !raft.configuration.voters.includes(replica.id)) this.#offerLead(replica, led)
+    else if (replica.mayChangeReplicas) {
       const view = this.#viewOf(replica, led)
-      if (this.#maybeOfferLead(replica, led, view)) return
       const goal = this.#goalOf(replica)
       const change = nextChange(view) ?? (goal && nextMove(view, goal))
       if (change !== null) this.#propose(replica, led, change)
@@ -181,10 +183,13 @@ export class Replacement {
   #viewOf({ id: own, descriptor, raft }: Replica, { vacancies, willing, mark }: Led): MembershipView & MoveView {
     const quietTicksMax = QUIET_BEATS_MAX * this.#parts.limits.heartbeatTicks
     // `match` starts at 0 in each leader's term, so it shows that the replica has acknowledged something to this leader.
+    // After a rest `quietTicks` are those of its node, which may be back without it: then it is still being probed.
     const live = raft
       .status()
-      .progress.filter(({ match, quietTicks }) => match > NO_INDEX && quietTicks <= quietTicksMax)
-    const level = live.filter(({ match, state }) => match >= mark.commit && state !== 'snapshot')
+      .progress.filter(
+        ({ match, state, quietTicks }) => match > NO_INDEX && state !== 'probe' && quietTicks <= quietTicksMax,
+      )
+    const level = live.filter((each) => each.match >= mark.commit && each.state !== 'snapshot' && !each.needsSnapshot)
     return {
       descriptor,
       isGone: (id) => vacancies.isGone(id, this.#parts.monotonicMs()),
@@ -203,15 +208,16 @@ export class Replacement {
   }
 
   /**
-   * A leader that is on its way out lets its successor end the joint change, so that no write is left without an
-   * outcome. If nobody takes over it ends the change itself, and steps down then (thesis 4.2.2).
+   * A leader that is on its way out never ends the joint change. So whoever does stays, and has a state: the others may
+   * have lost theirs, and still acknowledge entries. Nor is a write left without an outcome.
    */
-  #maybeOfferLead(replica: Replica, led: Led, view: MembershipView): boolean {
-    if (led.hasOfferedLead || replica.raft.configuration.voters.includes(replica.id)) return false
-    led.hasOfferedLead = true
-    const successor = transferTargetsOf(replica).find((id) => view.answers(id))
+  #offerLead(replica: Replica, led: Led): void {
+    const { count, nextLook } = led.offers
+    const successors = transferTargetsOf(replica).filter(this.#viewOf(replica, led).isCaughtUp)
+    if (this.#looks < nextLook || successors.length === 0) return
+    led.offers = { count: count + 1, nextLook: this.#looks + OFFER_LOOKS }
+    replica.raft.transferLead(successors[count % successors.length]!)
     this.#parts.touch(replica)
-    return successor !== undefined && replica.raft.transferLead(successor)
   }
 
   #propose(replica: Replica, { vacancies, willing }: Led, change: ReplicasChange): void {
