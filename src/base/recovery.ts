@@ -21,7 +21,7 @@ export interface ReplicaSurvey {
   readonly clock: Version
   readonly truncated: LogIndex
   readonly applied: LogIndex
-  /** How far it could apply its log: up to the end, a damaged entry, or its own removal. */
+  /** How far it could apply its log: up to the end, or a damaged entry. */
   readonly reach: LogPlace
   readonly last: LogPlace
   readonly isLogDamaged: boolean

@@ -11,9 +11,11 @@ export function recordOf(
 ): RecoveryRecord {
   const peers = surveys.flatMap((survey) => survey.peers)
   const rejoinsOf = (node: NodeId) => new Set(peers.flatMap((peer) => (peer.node === node ? peer.rejoins : [])))
+  // Also those that were decommissioned while they were down: nobody could tell them of a replaced range any more.
+  const absent = peers.map(({ node }) => node).filter((node) => !surveys.some((survey) => survey.node === node))
   return {
     atMs: Math.max(Math.floor(nowMs), ...recordsIn(surveys).map(({ atMs }) => atMs + 1)),
-    lost: lost.map((node) => ({ node, rejoins: [...rejoinsOf(node)] })),
+    lost: [...new Set([...lost, ...absent])].map((node) => ({ node, rejoins: [...rejoinsOf(node)] })),
     losses: shortened(losses.map(({ span, after }) => ({ span, after }))),
   }
 }

@@ -27,7 +27,7 @@ export function refound(
   { source, heirs, next }: { source: Replica | null; heirs: readonly Heir[]; next: Ids },
   done: () => void,
 ): void {
-  const { writer, state, factory, index, logger } = parts
+  const { writer, state, factory, logger } = parts
   const storages =
     source?.checkpoint().storages ?? heirs.map(({ span }) => ({ span, storage: writer.allocateStorage() }))
   const founded = heirs.map((heir) => {
@@ -42,7 +42,6 @@ export function refound(
   const open = (): void => {
     // The new clock uncovers committed records from an unfinished snapshot, or from before a crash.
     assert(state.maybeRenew(storages), 'a removed replica has written after a state sync', source?.range)
-    if (source?.range === META_RANGE && heirs.length === 0) index.replace([])
     for (const { range, checkpoint, found } of founded) {
       const replica = factory.recovered(range, found, checkpoint)
       parts.lifecycle.add(replica)

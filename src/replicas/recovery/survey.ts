@@ -1,7 +1,6 @@
 import type { Generation, LogIndex, NodeId, RangeId, ReplicaId } from '../../base/ids.js'
 import { META_RANGE } from '../../base/ids.js'
 import type { Ids, LogPlace, ReplicaSurvey } from '../../base/recovery.js'
-import { isOut } from '../membership/placement.js'
 import type { Replica } from '../replica.js'
 import type { RecoveryParts } from './parts.js'
 
@@ -28,18 +27,11 @@ function stateOf(replica: Replica): ReplicaSurvey['state'] {
   return replica.isBeingRepaired ? 'repairing' : 'damaged'
 }
 
-/** A replica that applies its own removal deletes its state, which may be the last one. */
-export function reachOf(replica: Replica, { log, codec }: RecoveryParts): LogPlace {
-  const { range, raft, applied, descriptor } = replica
-  const removes = (index: LogIndex): boolean => {
-    const [entry] = log.reader(range).entries({ from: index, to: index, bytesMax: 0 })
-    const [command] = entry === undefined ? [] : codec.decodeCommands(entry.payload)
-    return command?.kind === 'replicas' && isOut(replica, { ...descriptor, ...command })
-  }
+export function reachOf(replica: Replica, { log }: RecoveryParts): LogPlace {
+  const { range, raft, applied } = replica
   const damaged = log.damaged(range).find((index) => index > applied) ?? Number.POSITIVE_INFINITY
   const end = replica.hasState ? Math.min(damaged, raft.status().persisted + 1) : applied
-  const removal = log.configurations(range).find((index) => index > applied && index < end && removes(index))
-  const index = Math.max(applied, (removal ?? end) - 1) as LogIndex
+  const index = Math.max(applied, end - 1) as LogIndex
   return { index, term: raft.termAt(index) }
 }
 

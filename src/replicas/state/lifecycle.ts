@@ -198,7 +198,7 @@ export class Lifecycle {
     this.#parts.logger.log('info', 'replica removed', { range, replica: id })
     this.#parts.replicas.delete(range)
     replica.remove()
-    if (range === META_RANGE) this.#parts.index.replace([])
+    if (range === META_RANGE && !heirs?.items.length) this.#parts.index.replace([])
     this.#parts.onStateGone(replica)
     this.#switches.get(replica)?.done(false)
     this.#switches.delete(replica)
