@@ -26,6 +26,7 @@ interface ReportParts {
   duties(): MetaDuties
   requests(): Requests
   maintenance(): Maintenance
+  /** It has begun to lead, or to lead another span. */
   onLed(replica: Replica): void
   onApplied(replica: Replica, applied: AppliedEntry): void
 }
@@ -53,6 +54,7 @@ export function reportsOf(parts: ReportParts): Reports {
     onSplit(parent, effect, storages) {
       parent.load.restart()
       maintenance().splitter.measureSoon(parent)
+      if (parent.leads) parts.onLed(parent)
       if (maintenance().lifecycle.split(parent, effect, storages)) duties().reportSoon()
     },
     onLeadership(replica) {

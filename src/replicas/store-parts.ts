@@ -188,6 +188,7 @@ export class StoreParts {
       others: () => nodes.others,
       followIndex: () => {
         for (const node of nodes.follow(index)) options.onNodeLeft?.(node)
+        this.recovery.maybeCountClocks()
       },
       tellLeader: (replica, version) => this.#advance(replica, version),
       rangeVersionKnownBy: (node) =>
@@ -226,6 +227,7 @@ export class StoreParts {
       ...this.#options,
       ...{ replicas, index, replacement, send, touch },
       node: this.#options.self.node,
+      others: () => this.nodes.others,
       bytesOf: (replica) => splitter.bytesOf(replica),
       busyShare: () => this.busy.share,
       isFull: () => this.room.isFullHere,

@@ -10,6 +10,7 @@ import {
   type Order,
   type Picture,
   type RangePicture,
+  unfitness,
 } from '../../src/range/placement/picture.js'
 import { times } from '../property.js'
 
@@ -102,11 +103,16 @@ function sharing(voters: readonly NodeId[], { nodes }: Picture): number {
 }
 
 describe('arrange', () => {
-  it('ends within its bounds, never goes below the policy, and spreads no worse unless it repairs', () =>
+  it('ends within its bounds, never goes below the policy, and spreads no worse unless a repair has no choice', () =>
     forAllRuns((order, range, picture) => {
       const { nodes, replicas, open } = picture
       const live = (voters: readonly NodeId[]) => new Set(voters.filter((node) => isLive(nodes[node - 1]!))).size
       const target = order.to === null ? null : nodes[order.to - 1]!
+      const kept = order.voters.filter((node) => node !== order.to)
+      const choices = nodes
+        .filter((each) => unfitness(each) === null && each.capacityBytes === null && !range.voters.includes(each.node))
+        .map(({ node }) => [...kept, node])
+      const rivals = isRepair(order.rule) && target !== null ? choices : [range.voters]
       const broken = Object.entries({
         'one order a range': open.filter((each) => each.range === order.range).length === 1,
         bounds:
@@ -115,7 +121,7 @@ describe('arrange', () => {
         voters: order.voters.length >= Math.min(replicas, range.voters.length),
         'live voters': live(order.voters) >= Math.min(replicas, live(range.voters)),
         majorities: [order, range].every(({ voters }) => 2 * live(voters) > voters.length),
-        spread: isRepair(order.rule) || sharing(order.voters, picture) <= sharing(range.voters, picture),
+        spread: rivals.every((voters) => sharing(order.voters, picture) <= sharing(voters, picture)),
       }).find(([, holds]) => !holds)
       if (broken !== undefined) throw new Error(`${broken[0]}: ${JSON.stringify(order)}`)
     }))
@@ -139,6 +145,15 @@ describe('arrange', () => {
     expect(
       arrange({ ...end, ranges: end.ranges.map((range, at) => ({ ...range, bytes: (61 + (at % 5)) * MiB })) }),
     ).toEqual([])
+  })
+
+  it('does not take a node for empty whose ranges are not measured yet', () => {
+    const ranges = [...many(4, { voters: ids(1) }), ...many(4, { voters: ids(2), bytes: null })]
+    expect(arrange(pictureOf(many(2, {}), ranges, 1))).toEqual([])
+  })
+
+  it('lets no node leave that a range needs for the copies it has yet to get', () => {
+    expect(refusalOf(pictureOf(many(3, {}), [{ voters: ids(1, 2) }]), 1 as NodeId, 'leaving')).toMatch('is to have 3')
   })
 
   it('spreads over zones before hosts', () => {

@@ -36,8 +36,8 @@ class Stage {
   /** Orders node 1, which leads the range, until it has these voters. */
   move = async (range: number, voters: readonly number[]) => {
     for (; ; await this.sleep(200)) {
-      const { descriptor } = this.replica(1, range)!
-      if (descriptor.replicas.map(({ node }) => node).join() === voters.join()) return
+      const descriptor = this.replica(1, range)?.descriptor
+      if (descriptor === undefined || descriptor.replicas.map(({ node }) => node).join() === voters.join()) return
       const order = { type: 'order', kind: 'move', rule: 'leaving', to: null, voters: voters as NodeId[] } as const
       this.cluster.node(2).send(1 as NodeId, { ...descriptor, ...order })
     }
@@ -88,6 +88,14 @@ describe('a node that joins', () => {
     }))
 })
 
+it('a range that has split does not count with its old size beside its child', () =>
+  staged({ ranges: 1 }, async ({ db, settled, until }) => {
+    for (const key of keysOf(10)) await db.put(key, new Uint8Array(10_000))
+    await until(({ nodes }) => nodes[0]!.bytes > 100_000)
+    await db.cluster.split('a')
+    expect((await settled()).nodes[0]!.bytes).toBeLessThan(150_000)
+  }))
+
 it('a cluster is settled again within two seconds of a split', () =>
   staged({ ranges: 1 }, async ({ db, settled, sleep }) => {
     await settled()
@@ -98,7 +106,64 @@ it('a cluster is settled again within two seconds of a split', () =>
     }
   }))
 
+it.each([false, true])(
+  'the last state is not given up for a voter that loses its own; in the joint change: %s',
+  (isLate) =>
+    staged(
+      { ranges: 1, limits: { snapshotBytesPerSecond: 4_096, snapshotChunkBytes: 1_024 } },
+      async ({ db, move, replica, sleep }) => {
+        await db.cluster.transfer({ range: 2, to: 1 })
+        for (const key of keysOf(20)) await db.put(key, new Uint8Array(1_000))
+        const { raft } = replica(1, 2)!
+        const lose = () => replica(3, 2)!.giveUpState({ isMendable: false })
+        if (!isLate) lose()
+        await db.cluster.configure({ replicas: 1, paused: true })
+        await sleep(300)
+        const moved = move(2, [3])
+        while (raft.configuration.outgoing.length === 0) await sleep(5)
+        expect(replica(3, 2)!.hasState).toBe(true)
+        if (isLate) lose()
+        await moved
+        expect(await db.get('k10')).toHaveLength(1_000)
+      },
+    ),
+)
+
+it('a lost replica is replaced though its node falls again, and the range rests meanwhile', () =>
+  staged({ ranges: 1 }, async ({ db, cluster, sleep }) => {
+    await db.cluster.transfer({ range: 2, to: 1 })
+    await sleep(500)
+    cluster.wipe(3)
+    cluster.restart(3)
+    while (cluster.node(3).store?.replica(2 as RangeId) === undefined) await sleep(5)
+    cluster.crash(3)
+    await sleep(2_000)
+    cluster.restart(3)
+    await sleep(4_000)
+    expect(cluster.lack).toBeNull()
+  }))
+
 describe('decommission', () => {
+  it('is not over while a move to the node may still arrive', () =>
+    staged({ ranges: 1, nodes: 2, replicas: 1 }, async ({ db, left, move, replica, settled }) => {
+      await settled()
+      await db.cluster.decommission(2)
+      const moved = move(2, [2])
+      await left(2)
+      await moved
+      expect(replica(2, 2)?.id).toBeUndefined()
+    }))
+
+  it('begins again if a node that has left turns out to have a voter', () =>
+    staged({ ranges: 1, nodes: 2, replicas: 1 }, async ({ db, left, move, until }) => {
+      await db.cluster.decommission(2)
+      await left(2)
+      await db.cluster.configure({ paused: true })
+      await move(2, [2])
+      await db.cluster.configure({ paused: false })
+      await until(({ nodes }) => nodes[1]!.replicas === 0 && nodes[1]!.intent === 'left')
+    }))
+
   it('leaves none of the 100 journal records of a range on the node', () =>
     staged({ ranges: 1, nodes: 4, replicas: 3 }, async ({ db, cluster, left, sleep }) => {
       const journal = () =>
@@ -159,6 +224,14 @@ describe('decommission', () => {
       expect((await idle.cluster.status()).nodes.map(({ id }) => id)).toEqual(first.map((node) => node + nodes))
       expect([await idle.get('k11'), seen.length]).toEqual([pauses.length, pauses.length])
       expect(Math.max(...pauses)).toBeLessThan(250)
+      // After a gap in its clock a node must hear a majority again, of the nodes that there are now.
+      cluster.pause(2 * nodes, { suspended: true })
+      await sleep(2_000)
+      cluster.resume(2 * nodes)
+      await sleep(500)
+      const { now } = cluster.node(2 * nodes).store!
+      await sleep(500)
+      expect(cluster.node(2 * nodes).store!.now).toBeGreaterThan(now)
     }),
   )
 })

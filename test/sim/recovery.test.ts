@@ -9,6 +9,9 @@ import { Disaster } from './recovery/disaster.js'
 
 const DATA = 2 as RangeId
 
+const stop = (cluster: SimCluster, id: number) =>
+  cluster.run(() => new Promise<void>((resolve) => cluster.node(id).store!.stop(resolve)))
+
 /** Three nodes. The survivor leads nothing. */
 async function started(seed: string, splitAt: readonly string[] = []) {
   const cluster = new SimCluster({ seed, splitAt: splitAt.map(encodeKey) })
@@ -76,7 +79,7 @@ describe('a recovery from a lost majority', () => {
     const [report] = await cluster.run(() => db.cluster.recoveries())
     expect(report).toMatchObject({ lost, missing: [{ start: null }, { end: null }] })
     expect(report!.missing[1]!.after).toBeLessThanOrEqual(kept.version)
-    expect((await cluster.run(() => db.cluster.ranges()))[1]!.id).toBeGreaterThan(missed)
+    expect((await cluster.run(() => db.cluster.status())).ranges[1]!.id).toBeGreaterThan(missed)
   })
 
   it('does not execute a write again whose reply was lost with the leader', async () => {
@@ -99,7 +102,7 @@ describe('a recovery from a lost majority', () => {
     const { cluster, db, survivor, lose, recover } = await started('damaged')
     const written = await fill(cluster, 'key', 9)
     await cluster.runFor(500)
-    await cluster.run(() => new Promise<void>((resolve) => cluster.node(survivor).store!.stop(resolve)))
+    await stop(cluster, survivor)
     cluster.crash(survivor)
     expect(cluster.node(survivor).disk.db.hide(cluster.random, (key) => Buffer.from(key).includes('key4'))).toBe(true)
     await lose()
@@ -115,22 +118,69 @@ describe('a recovery from a lost majority', () => {
     expect((await recover()).spans).toHaveLength(68)
   })
 
-  it('keeps a last copy whose log ends with its own removal', async () => {
+  it('keeps a last copy that is on its way out', async () => {
     const cluster = new SimCluster({ seed: 'removal', nodes: 2, replicas: 1 })
     await cluster.start()
     const written = await fill(cluster, 'a', 3)
     const db = cluster.client()
     await cluster.run(() => db.cluster.decommission(1))
-    const { id, raft } = cluster.node(1).store!.replica(DATA)!
-    // The new replica refuses the lead, so the old one ends the change itself.
+    const { raft } = cluster.node(1).store!.replica(DATA)!
     await cluster.runWhile(() => raft.configuration.outgoing.length === 0, 30_000)
     cluster.node(2).store!.replica(DATA)!.setDraining()
-    const isMember = () => [...raft.configuration.voters, ...raft.configuration.outgoing].includes(id)
-    expect(await cluster.runWhile(isMember, 30_000)).toBe(true)
+    await cluster.runFor(2_000)
     cluster.crash(2)
     await cluster.runFor(3_000)
     await cluster.run(() => db.cluster.recover({ lost: [2] }))
     await expectAll(cluster, written)
+  })
+
+  it.each([false, true])(
+    'keeps three copies of a cluster that began with one; settings lost too: %s',
+    async (areLost) => {
+      const cluster = new SimCluster({ seed: 'grown', replicas: 1 })
+      await cluster.start()
+      const db = cluster.client()
+      await cluster.run(() => db.cluster.configure({ replicas: 3, deadAfterMs: 7_000 }))
+      await cluster.runFor(5_000)
+      await stop(cluster, 1)
+      for (const id of [1, 2, 3]) cluster.crash(id)
+      if (areLost) cluster.node(1).loseState()
+      cluster.restart(1)
+      await cluster.runFor(3_000)
+      await cluster.run(() => db.cluster.recover({ lost: [2, 3] }))
+      const { settings } = await cluster.run(() => db.cluster.placement({ deadlineMs: 20_000 }))
+      expect(settings).toMatchObject({ replicas: 3, deadAfterMs: areLost ? 300_000 : 7_000 })
+    },
+  )
+
+  it('gives intact ranges their copies, though damaged ones can never be sent', async () => {
+    const { cluster, db, survivor, lost, lose, recover } = await started('unsendable', ['b', 'c'])
+    for (const prefix of ['akey', 'bkey', 'ckey']) await fill(cluster, prefix, 9)
+    await cluster.runFor(500)
+    await stop(cluster, survivor)
+    cluster.crash(survivor)
+    for (const name of ['akey4', 'bkey4'])
+      cluster.node(survivor).disk.db.hide(cluster.random, (key) => Buffer.from(key).includes(name))
+    await lose()
+    await recover()
+    await cluster.run(() => cluster.rejoin(lost[0]!))
+    await cluster.runFor(40_000)
+    const { ranges } = await cluster.run(() => db.cluster.status())
+    expect(ranges.map(({ states }) => states.filter(({ hasState }) => hasState).length)).toEqual([2, 1, 1, 2])
+  })
+
+  it('keeps a node out that was decommissioned while it was down', async () => {
+    const cluster = new SimCluster({ seed: 'left', nodes: 4, replicas: 3 })
+    await cluster.start()
+    const db = cluster.client()
+    await cluster.runFor(2_000)
+    cluster.crash(3)
+    await cluster.run(() => db.cluster.decommission(3, { deadlineMs: 20_000 }))
+    await cluster.runFor(8_000)
+    for (const id of [2, 4]) cluster.crash(id)
+    await cluster.runFor(3_000)
+    await cluster.run(() => db.cluster.recover({ lost: [2, 4] }))
+    expect(await cluster.run(() => db.cluster.recoveries())).toMatchObject([{ lost: [2, 4, 3] }])
   })
 
   it('stops lost nodes that had only been paused', async () => {

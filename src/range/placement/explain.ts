@@ -39,9 +39,11 @@ export function refusalOf(picture: Picture, node: NodeId, intent: 'draining' | '
     { rules: [intent === 'leaving' ? repair : drain] },
   )
   const layout = new Layout(end, BOUNDS)
-  const stuck = end.ranges.filter(({ voters, leader }) =>
-    intent === 'leaving' ? voters.some((each) => isLeaving(layout.node(each))) : leader === node,
-  )
+  const stuck = end.ranges.filter(({ voters, leader }, at) => {
+    if (intent === 'draining') return leader === node
+    const isShort = voters.length < end.replicas && picture.ranges[at]!.voters.includes(node)
+    return isShort || voters.some((each) => isLeaving(layout.node(each)))
+  })
   const [first] = stuck
   if (first === undefined) return null
   const more = stuck.length > NAMED_MAX ? ` and ${stuck.length - NAMED_MAX} more` : ''
@@ -92,5 +94,5 @@ function whyNot(range: RangePicture, node: NodeLayout, layout: Layout): string {
   const isWorse = (from: NodeId) => layout.worsening(voters, layout.node(from), node) > 0
   if (voters.every(isWorse)) return 'would share more failure domains with the other voters'
   if (range.range === META_RANGE) return 'could take a voter'
-  return `could take the voter of a node that weighs over ${mebibytes(node.weight + worthMoving(range, layout))}`
+  return `could take the voter of a node that weighs over ${mebibytes(node.weight + node.doubt + worthMoving(range, layout))}`
 }

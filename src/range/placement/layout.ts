@@ -26,6 +26,8 @@ export interface NodeLayout extends NodePicture {
   /** To each node, by id: the failure domains that they share. */
   readonly closeness: readonly number[]
   weight: number
+  /** What it may weigh more, if its ranges that are not measured are as large as the largest. */
+  doubt: number
   leads: number
   movesIn: number
   movesOut: number
@@ -84,12 +86,14 @@ export class Layout {
   readonly mean: { readonly weight: number; readonly load: number; readonly leads: number }
   readonly #byId: NodeLayout[] = []
   readonly #bounds: Bounds
+  readonly #largestBytes: number
   readonly #ordered = new Set<RangeId>()
   #leadOrders = 0
 
   constructor({ replicas, nodes, ranges, open }: Picture, bounds: Bounds) {
     this.replicas = replicas
     this.#bounds = bounds
+    this.#largestBytes = ranges.reduce((most, { bytes }) => Math.max(most, bytes ?? 0), 0)
     const hosts = new Map(nodes.map(({ domains }) => [domains.join(), { load: 0, leads: 0 }]))
     const levels = Math.max(...nodes.map(({ domains }) => domains.length))
     // By name: objects made by spreading are slower to read, and these are read for each range and rule.
@@ -109,6 +113,7 @@ export class Layout {
         host,
         closeness,
         weight: 0,
+        doubt: 0,
         leads: 0,
         movesIn: 0,
         movesOut: 0,
@@ -190,6 +195,7 @@ export class Layout {
     this.#ordered.add(range.range)
     this.#count(range, -1)
     this.#count(after(range, order), 1)
+    if (order.isLate) return
     if (kind !== 'move') this.#leadOrders++
     if (kind === 'move' && from !== null) this.node(from).movesOut++
     if (kind === 'move' && to !== null) this.node(to).movesIn++
@@ -197,6 +203,7 @@ export class Layout {
 
   #count(range: RangePicture, sign: 1 | -1): void {
     for (const node of range.voters) this.node(node).weight += sign * weightOf(range)
+    if (range.bytes === null) for (const node of range.voters) this.node(node).doubt += sign * this.#largestBytes
     if (range.leader === null) return
     const leader = this.node(range.leader)
     leader.leads += sign

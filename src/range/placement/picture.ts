@@ -46,6 +46,8 @@ export interface Order {
   readonly rule: PlacementRule
   /** For people: the numbers by which the rule applies. */
   readonly why: string
+  /** It may never end, as when the only copy is damaged. It goes on, but takes no slot from other moves. */
+  readonly isLate?: boolean
 }
 
 /** All that placement depends on. Every node that a range names is among `nodes`. */

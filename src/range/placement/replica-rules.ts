@@ -73,7 +73,8 @@ export function worthMoving(range: RangePicture, layout: Layout): number {
 export function balanceBytes(range: RangePicture, layout: Layout): Wish | null {
   if (range.bytes === null || weightOf(range) === 0) return null
   const worth = worthMoving(range, layout)
-  const swap = bestSwap(range, layout, (from, to) => from.weight - to.weight > worth && !range.held.includes(from.node))
+  const isWorth = (from: NodeLayout, to: NodeLayout) => from.weight - to.weight - to.doubt > worth
+  const swap = bestSwap(range, layout, (from, to) => isWorth(from, to) && !range.held.includes(from.node))
   return swap && move(swap, 'bytes', () => `${weighs(swap.from)}, ${weighs(swap.to)}`)
 }
 

@@ -39,8 +39,8 @@ export function placementReply(arranger: Arranger, self: NodeId, request: Placem
   return { kind: 'placement', id, version: NO_VERSION, report, explanation }
 }
 
-function orderRow({ voters: _, ...row }: Order): PlacementOrder {
-  return row
+function orderRow({ range, kind, from, to, bytes, rule, why }: Order): PlacementOrder {
+  return { range, kind, from, to, bytes, rule, why }
 }
 
 function nodeRow({ node: id, health, intent, domains, busyPercent }: NodePicture, { ranges }: Picture): NodePlacement {

@@ -18,6 +18,8 @@ import { Orders, type Present } from './orders.js'
 export const LOOK_TICKS = 10
 const SURVEY_LOOKS = 5
 const EXPIRY_LOOKS = 50
+/** Leaders keep an order for three seconds, even a withdrawn one, and a survey later its target has told of the replica. */
+const LEAVING_LOOKS_MIN = 25
 const REPLICAS_RECOVERED = 3
 /** After a pass over the ranges the next one waits a look for every so many of them. */
 const RANGES_PER_LOOK = 500
@@ -27,6 +29,7 @@ export interface ArrangerParts {
   readonly birth: Birth
   readonly index: MetaIndex
   readonly logger: Logger
+  others(): readonly NodeId[]
   /** Also to this node. */
   send(to: NodeId, message: SurveyMessage | OrderMessage): void
   standBy(nodes: readonly NodeId[]): void
@@ -43,6 +46,8 @@ export class Arranger {
   readonly #parts: ArrangerParts
   readonly #meta: Replica
   readonly #term: Term
+  /** For each node, the last look at which it could be the target of an order. */
+  readonly #activeAt = new Map<NodeId, number>()
   #looks = 0
   #lastPass = { fingerprint: '', nextLook: 0 }
   #isStoring = false
@@ -68,11 +73,12 @@ export class Arranger {
   }
 
   get settings(): Settings {
-    const { index, birth } = this.#parts
+    const { index, birth, others } = this.#parts
     if (index.settings !== null) return index.settings
-    const first = birth.ranges[0] ?? this.#meta.descriptor
-    // Only a recovery raises the meta range's generation, and the one voter that it leaves is nobody's wish.
-    const replicas = first.generation > 1 ? REPLICAS_RECOVERED : voterNodes(first).length
+    const { descriptor } = this.#meta
+    // Only a recovery raises the meta range's generation. The settings that it has lost may have asked for more copies.
+    const least = descriptor.generation > 1 && others().length > 0 ? REPLICAS_RECOVERED : 1
+    const replicas = Math.max(least, voterNodes(birth.ranges[0] ?? descriptor).length)
     return { replicas, deadAfterMs: DEAD_AFTER_MS.usual, paused: false, intents: {} }
   }
 
@@ -107,6 +113,7 @@ export class Arranger {
   /** Call this every LOOK_TICKS. */
   look(): void {
     if (this.#looks % EXPIRY_LOOKS === 0) this.orders.expireMarks()
+    for (const { node, intent } of this.#nodes) if (intent === 'active') this.#activeAt.set(node, this.#looks)
     this.orders.review((range) => this.#present(range))
     if (this.#looks++ % SURVEY_LOOKS === 0) this.#survey()
     if (!this.isReady || this.#looks < this.#lastPass.nextLook) return
@@ -114,7 +121,7 @@ export class Arranger {
     const nodes = this.#nodes.map((node) => ({
       ...node,
       busyPercent: node.busyPercent > BUSY_PERCENT,
-      hasData: this.census.hasData(node.node),
+      isEmptied: this.#isEmptied(node),
     }))
     const fingerprint = JSON.stringify([nodes, index.revision, this.census.revision, this.orders.revision])
     if (fingerprint === this.#lastPass.fingerprint) return
@@ -152,16 +159,27 @@ export class Arranger {
     }
   }
 
-  /** The first settings, since nodes that join do not know the birth; and that a node has left. */
-  #settingsDue({ nodes, open }: Picture): Settings | null {
-    const { index } = this.#parts
+  /** The first settings, since nodes that join do not know the birth; that a node has left, or has not after all. */
+  #settingsDue({ nodes, ranges, open }: Picture): Settings | null {
     const { settings } = this
-    if (index.settings === null) return settings
-    const gone = nodes.find((each) => {
-      if (each.intent !== 'leaving' || open.some(({ from, to }) => from === each.node || to === each.node)) return false
-      return !(isLive(each) && this.census.hasData(each.node)) && isUnneeded(each.node, this.#descriptors)
+    if (this.#parts.index.settings === null) return settings
+    const changed = nodes.find((each) => {
+      const { node, intent } = each
+      // By a recovery, or by an order that came very late.
+      if (intent === 'left') return ranges.some(({ voters }) => voters.includes(node))
+      if (!this.#isEmptied(each) || open.some(({ from, to }) => from === node || to === node)) return false
+      return isUnneeded(node, this.#descriptors)
     })
-    return gone === undefined ? null : { ...settings, intents: { ...settings.intents, [gone.node]: 'left' } }
+    if (changed === undefined) return null
+    const intent = changed.intent === 'left' ? 'leaving' : 'left'
+    return { ...settings, intents: { ...settings.intents, [changed.node]: intent } }
+  }
+
+  /** Whether the node is leaving, tells of no data, and can't get any by an earlier order, even of another arranger. */
+  #isEmptied(picture: NodePicture): boolean {
+    const { node, intent } = picture
+    if (intent !== 'leaving' || this.#looks < (this.#activeAt.get(node) ?? 0) + LEAVING_LOOKS_MIN) return false
+    return !(isLive(picture) && this.census.hasData(node))
   }
 
   picture(): Picture {

@@ -10,8 +10,10 @@ import {
   unfitness,
 } from '../../range/placement/picture.js'
 
-/** How long an order may show no effect. A move whose learner is there takes as long as its snapshot does. */
+/** How long an order may show no effect. */
 const PATIENCE_MS = { move: 30_000, lead: 10_000, split: 60_000 }
+/** A move whose learner is there is late after as much more as a slow snapshot takes, and given up after so many times that. */
+const BEGUN = { bytesPerMs: 1_000, times: 20 }
 const HELD_MS = 600_000
 const SHUNNED_MS = 30_000
 const DONE_KEPT = 50
@@ -46,7 +48,7 @@ export class Orders {
   readonly #marks = new Map<RangeId, readonly Mark[]>()
   /** The latest first. */
   done: readonly Order[] = []
-  /** Rises when an order or a mark ends. */
+  /** Rises when an order is late or ends, or a mark does. */
   revision = 0
 
   constructor(logger: Logger, nowMs: () => number) {
@@ -75,7 +77,7 @@ export class Orders {
       const present = presentOf(range)
       if (isDone(open, present)) this.#completed(open.order)
       else if (!isStillWanted(open, present)) this.#end('order withdrawn', open.order)
-      else if (this.#isOverdue(open, present)) this.#givenUp(open.order)
+      else this.#checkAge(open, present)
     }
   }
 
@@ -89,9 +91,17 @@ export class Orders {
     }
   }
 
-  #isOverdue({ order: { kind, to }, sinceMs }: Open, { range }: Present): boolean {
-    const hasBegun = range.isJoint || (to !== null && range.learners.includes(to))
-    return !hasBegun && this.#nowMs() - sinceMs > PATIENCE_MS[kind]
+  #checkAge(open: Open, { range }: Present): void {
+    const { kind, to, bytes, why, isLate } = open.order
+    const ageMs = this.#nowMs() - open.sinceMs
+    const hasBegun = kind === 'move' && (range.isJoint || (to !== null && range.learners.includes(to)))
+    const lateMs = PATIENCE_MS[kind] + bytes / BEGUN.bytesPerMs
+    if (ageMs > (hasBegun ? BEGUN.times * lateMs : PATIENCE_MS[kind])) return this.#givenUp(open.order)
+    if (isLate || ageMs <= lateMs) return
+    const order = { ...open.order, isLate: true, why: `${why}; late: see the logs of its leader and its target` }
+    this.#open.set(order.range, { ...open, order })
+    this.revision++
+    this.#log('order late', order)
   }
 
   #completed(order: Order): void {

@@ -20,6 +20,7 @@ export class Recovery {
   #isBusy = false
   /** The survey whose pages are being read. */
   #open: { readonly reader: number; readonly text: string } | null = null
+  #countedRevision = 0
 
   constructor(parts: RecoveryParts) {
     this.#parts = parts
@@ -46,6 +47,13 @@ export class Recovery {
     logger.log('warn', 'a lost majority is recovered: acknowledged writes may be missing', { atMs: record.atMs, lost })
     for (const node of nodes.others) send(node, { type: 'recovered', record })
     this.countClocks()
+  }
+
+  /** Moves change how many clocks are needed. The index shows when there were any, as counting goes through all replicas. */
+  maybeCountClocks(): void {
+    const { index, time } = this.#parts
+    if (index.revision !== this.#countedRevision || time.clusterMs === null) this.countClocks()
+    this.#countedRevision = index.revision
   }
 
   /** Tells log time of how many nodes it needs a majority, which a recovery lowers. */

@@ -282,8 +282,19 @@ export class SnapshotSender {
       this.#reading.delete(outgoing)
       // The snapshot has ended meanwhile: its storage may be being deleted, so the chunk may be incomplete.
       if (!this.#outgoing.has(outgoing.offer.id)) return
-      if (read === null) return this.#end(outgoing.offer.id, 'failed')
       const { range, from, to, id } = outgoing.offer
+      if (read === null) {
+        // An only copy is offered again and again, and would keep its slot at the receiver for ever.
+        this.#parts.send(outgoing.node, {
+          type: 'snapshotRefused',
+          range,
+          from,
+          to,
+          id,
+          reason: 'its state is damaged',
+        })
+        return this.#end(id, 'failed')
+      }
       const bytes = this.#parts.encodeChunk(read.chunk)
       if (isPaced) pace.sent(read.chunk, bytes.length)
       outgoing.next = read.next

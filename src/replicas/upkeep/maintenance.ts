@@ -54,7 +54,7 @@ export interface MaintenanceParts {
   readonly limits: Limits
   now(): Version
   others(): readonly NodeId[]
-  /** Makes the known nodes those of the index. */
+  /** Makes the known nodes those of the index, and counts their clocks. */
   followIndex(): void
   /** Tells the range's leader that somebody reads it here at a version. */
   tellLeader(replica: Replica, version: Version): void
