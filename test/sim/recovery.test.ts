@@ -79,7 +79,9 @@ describe('a recovery from a lost majority', () => {
     const [report] = await cluster.run(() => db.cluster.recoveries())
     expect(report).toMatchObject({ lost, missing: [{ start: null }, { end: null }] })
     expect(report!.missing[1]!.after).toBeLessThanOrEqual(kept.version)
-    expect((await cluster.run(() => db.cluster.status())).ranges[1]!.id).toBeGreaterThan(missed)
+    // The index follows with the next tick.
+    await cluster.runFor(100)
+    expect((await cluster.run(() => db.cluster.ranges()))[1]!.id).toBeGreaterThan(missed)
   })
 
   it('does not execute a write again whose reply was lost with the leader', async () => {

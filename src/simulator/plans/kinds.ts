@@ -61,7 +61,12 @@ export function drawPlanOf(kind: Kind, seed: number, bounds: Partial<PlanBounds>
 }
 
 function maybeMoving(kind: Kind, plan: FaultPlan, random: SeededRandom): FaultPlan {
-  return kind !== 'hour' && kind !== 'many ranges' && random.chance(MOVING) ? withMoves(plan, random) : plan
+  const isMoving = kind !== 'hour' && kind !== 'many ranges' && random.chance(MOVING)
+  const { nodes, replicas = nodes, faults } = plan
+  // A range with one voter believes that node's clock, and other nodes refuse versions from the future.
+  const needsClocks = replicas === 1 && (isMoving || nodes > 1)
+  const bearable = needsClocks ? { ...plan, faults: faults.filter((fault) => fault.kind !== 'clock') } : plan
+  return isMoving ? withMoves(bearable, random) : bearable
 }
 
 function maybeSplitBySize(kind: Kind, plan: FaultPlan, random: SeededRandom): FaultPlan {
