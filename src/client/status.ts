@@ -120,6 +120,8 @@ export function mergeStatus(cluster: string, answers: readonly StatusAnswer[]): 
     }
   }
   const ranges = [...seenRanges.values()]
+    // Only replicas that wait for their first snapshot have answered, so not even the keys are known.
+    .filter(({ descriptor: { span } }) => span.start !== span.end)
     .sort((a, b) => (a.descriptor.span.start < b.descriptor.span.start ? -1 : 1))
     .map(({ descriptor, leader, historyHeldMs, states }) => ({
       ...rangeInfo({ descriptor, leader }),

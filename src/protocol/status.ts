@@ -1,7 +1,14 @@
 import type { Descriptor, NodeInfo } from '../base/descriptor.js'
 import type { ClusterId, LogIndex, NodeId, ReplicaId, Term } from '../base/ids.js'
 import type { Operation } from './operation.js'
-import { clusterOf, idOf, readDescriptor, readNode, writeDescriptor, writeNode } from './wire/descriptors.js'
+import {
+  clusterOf,
+  idOf,
+  readDescriptorOrPlaceholder,
+  readNode,
+  writeDescriptor,
+  writeNode,
+} from './wire/descriptors.js'
 import { type Reader, WireError } from './wire/reader.js'
 import { bytes, varint, type Writer } from './wire/writer.js'
 
@@ -140,7 +147,7 @@ function readReplica(reader: Reader): ReplicaStatus {
   let historyHeldMs = 0
   const numbers = { replica: 0, role: 0, term: 0, leader: 0, applied: 0, commit: 0, lastIndex: 0, digest: 0 }
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
-    if (tag === REPLICA_STATUS.descriptor) descriptor = readDescriptor(reader)
+    if (tag === REPLICA_STATUS.descriptor) descriptor = readDescriptorOrPlaceholder(reader)
     else if (tag === REPLICA_STATUS.replica) numbers.replica = reader.uint()
     else if (tag === REPLICA_STATUS.role) numbers.role = reader.uint()
     else if (tag === REPLICA_STATUS.term) numbers.term = reader.uint()

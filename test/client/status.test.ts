@@ -2,7 +2,10 @@ import { describe, expect, it } from 'vitest'
 import type { Key, LogIndex, RangeId, Term } from '../../src/base/ids.js'
 import type { StatusAnswer } from '../../src/client/status.js'
 import { heldOf, mergeStatus } from '../../src/client/status.js'
-import type { ReplicaStatus } from '../../src/protocol/status.js'
+import { type ReplicaStatus, status, writeStatus } from '../../src/protocol/status.js'
+import { Reader } from '../../src/protocol/wire/reader.js'
+import { Writer } from '../../src/protocol/wire/writer.js'
+import { unknownRange } from '../../src/replicas/factory.js'
 import {
   addressOf,
   CLUSTER,
@@ -74,6 +77,16 @@ describe('the combined status', () => {
         },
       ],
     })
+  })
+
+  it('includes a node on which a replica waits for its first snapshot', () => {
+    const waiting = { ...replicaStatus(unknownRange(2 as RangeId).descriptor), hasState: false }
+    const writer = new Writer()
+    writeStatus(writer, nodeStatus(2, [waiting]))
+    const received = answer(2, status.readReply(new Reader(writer.take())).status.replicas)
+    const { ranges } = mergeStatus(CLUSTER, [received, answer(1, [replica({ range: 2 }, 'leader', 1)])])
+    expect(ranges).toMatchObject([{ generation: 1, states: [{ hasState: true }, { hasState: false }] }])
+    expect(mergeStatus(CLUSTER, [received]).ranges).toEqual([])
   })
 
   it('a range is led by the node that claims so in the highest term', () => {

@@ -92,6 +92,23 @@ export function writeDescriptor(writer: Writer, tag: number, descriptor: Descrip
 }
 
 export function readDescriptor(reader: Reader): Descriptor {
+  return checked(readFields(reader))
+}
+
+/** A replica that waits for its first snapshot has a placeholder of generation 0, without replicas and perhaps keys. */
+export function readDescriptorOrPlaceholder(reader: Reader): Descriptor {
+  const descriptor = readFields(reader)
+  return descriptor.generation === 0 ? descriptor : checked(descriptor)
+}
+
+function checked(descriptor: Descriptor): Descriptor {
+  const { start, end } = descriptor.span
+  if (end !== null && start >= end) throw new WireError(`the span of range ${descriptor.range} is reversed or empty`)
+  idOf(descriptor.nextReplica, 'next replica id')
+  return descriptor
+}
+
+function readFields(reader: Reader): Descriptor {
   const outer = reader.enter()
   let range = 0
   let start = ''
@@ -111,14 +128,13 @@ export function readDescriptor(reader: Reader): Descriptor {
     else reader.skip()
   }
   reader.leave(outer)
-  if (end !== null && start >= end) throw new WireError(`the span of range ${range} is reversed or empty`)
   return {
     range: idOf<RangeId>(range, 'range id'),
     span: { start: start as Key, end: end as Key | null },
     generation: generation as Generation,
     epoch,
     replicas,
-    nextReplica: idOf<ReplicaId>(nextReplica, 'next replica id'),
+    nextReplica: nextReplica as ReplicaId,
   }
 }
 
