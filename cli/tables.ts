@@ -1,35 +1,18 @@
-import Table from 'cli-table3'
-
-const NO_BORDERS = {
-  top: '',
-  'top-mid': '',
-  'top-left': '',
-  'top-right': '',
-  bottom: '',
-  'bottom-mid': '',
-  'bottom-left': '',
-  'bottom-right': '',
-  left: '',
-  'left-mid': '',
-  mid: '',
-  'mid-mid': '',
-  right: '',
-  'right-mid': '',
-  middle: '  ',
-}
+import stringWidth from 'string-width'
 
 export type Cell = string | number
 
 /** Columns with headings, without borders, so that awk and grep can process the output. */
 export function table(headings: readonly string[], rows: readonly (readonly Cell[])[]): string {
-  const made = new Table({
-    head: [...headings],
-    chars: NO_BORDERS,
-    style: { head: [], border: [], 'padding-left': 0, 'padding-right': 0 },
-  })
-  for (const row of rows) made.push(row.map(String))
-  const lines = made.toString().split('\n')
-  return `${lines.map((line) => line.trimEnd()).join('\n')}\n`
+  const lines = [headings, ...rows].map((row) => row.map(String))
+  const widths = headings.map((_, at) => lines.reduce((most, line) => Math.max(most, widthOf(line[at] ?? '')), 0))
+  const padded = (cell: string, at: number) => cell + ' '.repeat(widths[at]! - widthOf(cell))
+  return lines.map((line) => `${line.map(padded).join('  ').trimEnd()}\n`).join('')
+}
+
+/** In columns of a terminal. `stringWidth` is slow, and most cells are ASCII. */
+function widthOf(text: string): number {
+  return /^[ -~]*$/.test(text) ? text.length : stringWidth(text)
 }
 
 const CELL_WIDTH_MAX = 200
