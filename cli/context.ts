@@ -1,3 +1,4 @@
+import { HoldfastError } from '../src/base/errors.js'
 import type { ConnectOptions, Holdfast, InitOptions, InitResult } from '../src/client/index.js'
 import { type ClusterOptions, endpointsOf } from './arguments.js'
 import type { Terminal } from './terminal.js'
@@ -25,5 +26,15 @@ export async function withCluster<T>(
     return await action(db)
   } finally {
     await db.close()
+  }
+}
+
+/** Returns null if the cluster does not answer: for commands that an outage must not end. */
+export async function ignoreUnavailable<T>(action: () => Promise<T>): Promise<T | null> {
+  try {
+    return await action()
+  } catch (error) {
+    if (error instanceof HoldfastError) return null
+    throw error
   }
 }

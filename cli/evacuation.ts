@@ -56,11 +56,12 @@ async function follow(
     const left = remainder(found)
     if (left === null) return found.intent
     if (found.intent !== intent) break
-    const [problem] = report.problems
+    const [problem] = found.replicas > 0 ? report.problems : []
     const hindrance = report.settings.paused
-      ? '; placement is paused'
+      ? '; placement is paused, until `holdfast placement --resume`'
       : problem && `; range ${problem.range}: ${problem.why}`
-    tell(`node ${node}: ${left}, ${report.open.filter(({ from }) => from === node).length} under way${hindrance ?? ''}`)
+    const moving = report.open.filter(({ from }) => from === node).length
+    tell(`node ${node}: ${left}${moving > 0 ? `, ${moving} under way` : (hindrance ?? '')}`)
   }
   throw new HoldfastError('CANCELLED', `the ${name} of node ${node} was cancelled`)
 }

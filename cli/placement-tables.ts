@@ -1,4 +1,4 @@
-import { describeOrder, describePlacement, mebibytes } from '../src/base/placement.js'
+import { describeBusy, describeOrder, describePlacement, describeSize, mebibytes } from '../src/base/placement.js'
 import type { PlacementOrder, PlacementReport } from '../src/client/index.js'
 import { table } from './tables.js'
 
@@ -15,7 +15,7 @@ export function placementText(report: PlacementReport): string {
     mebibytes(node.bytes),
     node.leaders,
     node.load,
-    `${node.busyPercent} %`,
+    describeBusy(node),
   ])
   return [
     `${describePlacement(report)}\n`,
@@ -24,7 +24,7 @@ export function placementText(report: PlacementReport): string {
       table(
         ['RANGE', 'PROBLEM'],
         problems.slice(0, ROWS_MAX).map(({ range, why }) => [range, why]),
-      ),
+      ) + (problems.length > ROWS_MAX ? '… and more, see --json\n' : ''),
     open.length > 0 && ordersTable('UNDER WAY', open),
     done.length > 0 && ordersTable('DONE', done.slice(0, ROWS_MAX)),
   ]
@@ -33,6 +33,6 @@ export function placementText(report: PlacementReport): string {
 }
 
 export function ordersTable(heading: string, orders: readonly PlacementOrder[]): string {
-  const rows = orders.map((order) => [order.range, describeOrder(order), mebibytes(order.bytes), order.rule, order.why])
+  const rows = orders.map((order) => [order.range, describeOrder(order), describeSize(order), order.rule, order.why])
   return table(['RANGE', heading, 'SIZE', 'RULE', 'WHY'], rows)
 }

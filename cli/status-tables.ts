@@ -1,8 +1,13 @@
-import type { ClusterStatus } from '../src/client/index.js'
+import { describePlacement } from '../src/base/placement.js'
+import type { ClusterStatus, PlacementReport } from '../src/client/index.js'
 import { showKey } from './keys.js'
 import { oneLine, table } from './tables.js'
 
-export function nodesTable(status: ClusterStatus): string {
+export function nodesTable(status: ClusterStatus, placement: PlacementReport | null = null): string {
+  const intentOf = (node: number) => {
+    const intent = placement?.nodes.find(({ id }) => id === node)?.intent ?? 'active'
+    return intent === 'active' ? '' : `, ${intent}`
+  }
   return table(
     ['NODE', 'ADDRESS', 'PEER ADDRESS', 'PID', 'STATE', 'REPLICAS', 'LEADERS'],
     status.nodes.map((node) => [
@@ -10,7 +15,7 @@ export function nodesTable(status: ClusterStatus): string {
       node.address,
       node.peerAddress,
       node.pid ?? '-',
-      node.up ? 'up' : 'no answer',
+      (node.up ? 'up' : 'no answer') + intentOf(node.id),
       node.replicas,
       node.leaders,
     ]),
@@ -56,9 +61,14 @@ function lacksMajority({ leader, members, states }: ClusterStatus['ranges'][numb
   return leader === null && voters.length > 0 && 2 * present.length <= voters.length
 }
 
-export function summary(status: ClusterStatus): string {
+function placementNote(report: PlacementReport | null): string {
+  const isNotable = report !== null && (report.settings.paused || report.open.length + report.problems.length > 0)
+  return isNotable ? `\nSee \`holdfast placement\`: ${describePlacement(report)}` : ''
+}
+
+export function summary(status: ClusterStatus, placement: PlacementReport | null): string {
   const up = status.nodes.filter((node) => node.up).length
   const led = status.ranges.filter((range) => range.leader !== null).length
-  const advice = status.ranges.some(lacksMajority) ? NO_MAJORITY : ''
+  const advice = status.ranges.some(lacksMajority) ? NO_MAJORITY : placementNote(placement)
   return `cluster ${status.cluster}: ${up} of ${status.nodes.length} nodes answer, ${led} of ${status.ranges.length} ranges have a leader${advice}`
 }

@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { mebibytes } from '../../src/base/placement.js'
+import { counted, mebibytes } from '../../src/base/placement.js'
 import type { Context } from '../context.js'
 import { evacuationCommand } from '../evacuation.js'
 
@@ -7,8 +7,12 @@ export function decommissionCommand(context: Context): Command {
   return evacuationCommand(context, {
     name: 'decommission',
     intent: 'leaving',
-    remainder: ({ intent, replicas, bytes }) =>
-      intent === 'left' ? null : `${replicas} replicas with ${mebibytes(bytes)} to go`,
+    remainder: ({ intent, replicas, bytes }) => {
+      if (intent === 'left') return null
+      return replicas === 0
+        ? 'no voter is left, finishing'
+        : `${counted(replicas, 'replica')} with ${mebibytes(bytes)} to go`
+    },
     success: 'has left the cluster, and can be switched off',
   })
     .description('move all replicas off a node, so that it can be switched off for good')

@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { counted } from '../../src/base/placement.js'
 import type { Context } from '../context.js'
 import { evacuationCommand } from '../evacuation.js'
 
@@ -6,7 +7,7 @@ export function drainCommand(context: Context): Command {
   return evacuationCommand(context, {
     name: 'drain',
     intent: 'draining',
-    remainder: ({ leaders }) => (leaders === 0 ? null : `${leaders} leads to go`),
+    remainder: ({ leaders }) => (leaders === 0 ? null : `${counted(leaders, 'lead')} to go`),
     success: 'leads no range',
   })
     .description('move all leads off a node, which keeps its replicas')

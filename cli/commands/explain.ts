@@ -11,7 +11,15 @@ export function explainCommand(context: Context): Command {
     .addOption(endpointOption())
     .addOption(deadlineOption())
     .addOption(jsonOption())
-    .addHelpText('after', '\nExamples:\n  holdfast explain 2')
+    .addHelpText(
+      'after',
+      `
+A voter is a replica that counts for the majority. A node weighs the size of its ranges plus 1 MiB for
+each. "Placement" in docs/operations.md has the rules.
+
+Examples:
+  holdfast explain 2`,
+    )
     .action(async (range: number, options: ClusterOptions) => {
       const lines = await withCluster(context, options, (db) => db.cluster.explain(range))
       if (options.json) await writeJson(context.terminal, lines)

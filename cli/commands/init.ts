@@ -1,11 +1,15 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import { Command, Option } from 'commander'
-import type { InitResult } from '../../src/client/index.js'
+import { REPLICAS_MAX } from '../../src/base/placement.js'
+import type { Holdfast, InitResult } from '../../src/client/index.js'
 import { type ClusterOptions, deadlineOption, endpointOption, endpointsOf, integer, jsonOption } from '../arguments.js'
-import type { Context } from '../context.js'
+import { type Context, ignoreUnavailable, withCluster } from '../context.js'
+import { isServing } from '../dev/watch.js'
 import { parseKey, splitKeyList } from '../keys.js'
 import { writeJson, writeLine } from '../terminal.js'
 
-const REPLICAS_MAX = 7
+const SERVING_MS_MAX = 5_000
+const POLL_MS = 100
 const INIT_DEADLINE_MS = 30_000
 
 interface InitCommandOptions extends ClusterOptions {
@@ -47,11 +51,19 @@ Examples:
         ...(options.splitAt === undefined ? {} : { splitAt: options.splitAt.map((key) => parseKey(key)) }),
         deadlineMs: options.deadline,
       })
+      const briefly = { ...options, deadline: Math.min(options.deadline, SERVING_MS_MAX) }
+      if (born.made) await ignoreUnavailable(() => withCluster(context, briefly, (db) => serving(db, briefly.deadline)))
       if (options.json) await writeJson(context.terminal, born)
       else await writeLine(context.terminal, `cluster ${born.cluster} with ${born.nodes.length} nodes`)
       const note = noteOn(born, options)
       if (note !== null) context.terminal.note(`${note}\n`)
     })
+}
+
+/** The nodes need a moment to open their replicas, in which `status` would report a lost majority. */
+async function serving(db: Holdfast, withinMs: number): Promise<void> {
+  const untilMs = performance.now() + withinMs
+  while (!isServing(await db.cluster.status(), 1) && performance.now() < untilMs) await sleep(POLL_MS)
 }
 
 /** A note about results that the user may not expect. */

@@ -1,6 +1,7 @@
 import { Command } from 'commander'
 import { type ClusterOptions, deadlineOption, endpointOption, jsonOption } from '../arguments.js'
 import { type Context, withCluster } from '../context.js'
+import { placementBeside } from '../placement-reports.js'
 import { nodesTable } from '../status-tables.js'
 import { writeJson } from '../terminal.js'
 
@@ -19,11 +20,10 @@ Examples:
     )
     .action(async (options: ClusterOptions) => {
       const { terminal } = context
-      const status = await withCluster(context, options, (db) => db.cluster.status())
-      if (options.json) {
-        await writeJson(terminal, status.nodes)
-      } else {
-        await terminal.write(nodesTable(status))
-      }
+      await withCluster(context, options, async (db) => {
+        const status = await db.cluster.status()
+        if (options.json) await writeJson(terminal, status.nodes)
+        else await terminal.write(nodesTable(status, await placementBeside(db, status)))
+      })
     })
 }

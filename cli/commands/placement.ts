@@ -27,7 +27,7 @@ export function placementCommand(context: Context): Command {
       ]),
     )
     .option('--replicas <n>', 'voters of each range (default: as at init)', integer({ min: 1, max: REPLICAS_MAX }))
-    .option('--dead-after <time>', 'replace a node that has been silent this long (default: 5m)', duration)
+    .option('--dead-after <time>', 'replace a node that has been silent this long (from 5s; default: 5m)', duration)
     .addOption(new Option('--pause', 'give no more orders, not even for repairs').conflicts('resume'))
     .option('--resume', 'give orders again')
     .addOption(endpointOption())
@@ -36,6 +36,12 @@ export function placementCommand(context: Context): Command {
     .addHelpText(
       'after',
       `
+HEALTH   up; young: back for under a minute; quiet: does not answer; dead: quiet for --dead-after
+INTENT   active; draining; leaving, then left: decommissioned
+SIZE     of its ranges on their leaders' disks, without the latest writes (up to 32 MiB a node)
+LOAD     requests a second to the ranges that it leads; 4 KiB count as one more
+BUSY     how much of the time its main loop works
+
 Settings are stored in the cluster, for all nodes. To see what a change would move before it does:
 --pause, make the change, --dry-run, --resume.
 

@@ -75,7 +75,8 @@ function planned({ lost, spans }: RecoveryPlan): string {
 function applied({ spans }: RecoveryPlan): string {
   return `${spansTable(spans)}
 Recovered: every range serves. These keys have one copy until other nodes have taken more, so add nodes now.
-Restart the hosts of apps. \`holdfast recover --history\` shows again what may be missing.`
+Check the settings with \`holdfast placement\`, and restart the hosts of apps.
+\`holdfast recover --history\` shows again what may be missing.`
 }
 
 function history(reports: readonly RecoveryReport[]): string {

@@ -1,8 +1,8 @@
 import { Command } from 'commander'
-import type { Holdfast } from '../../src/client/index.js'
+import type { Holdfast, PlacementReport } from '../../src/client/index.js'
 import { type ClusterOptions, deadlineOption, endpointOption, jsonOption } from '../arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { placementReports } from '../placement-reports.js'
+import { placementBeside, placementReports } from '../placement-reports.js'
 import { placementText } from '../placement-tables.js'
 import { nodesTable, rangesTable, summary } from '../status-tables.js'
 import { type Terminal, writeJson } from '../terminal.js'
@@ -12,7 +12,7 @@ const CLEAR_SCREEN = '\x1b[H\x1b[J'
 export function statusCommand(context: Context): Command {
   return new Command('status')
     .description('show the state of all nodes and ranges')
-    .option('--watch', 'show the nodes, and the moves between them as they happen, until Ctrl-C')
+    .option('--watch', 'show moves as they happen, in the form of `holdfast placement`, until Ctrl-C')
     .addOption(endpointOption())
     .addOption(deadlineOption())
     .addOption(jsonOption())
@@ -27,12 +27,14 @@ Examples:
     .action(async (options: ClusterOptions & { watch?: true }) => {
       const { terminal } = context
       if (options.watch) return withCluster(context, options, (db) => watch(db, terminal, options))
-      const status = await withCluster(context, options, (db) => db.cluster.status())
-      if (options.json) {
-        await writeJson(terminal, status)
-      } else {
-        await terminal.write(`${summary(status)}\n\n${nodesTable(status)}\n${rangesTable(status)}`)
-      }
+      await withCluster(context, options, async (db) => {
+        const status = await db.cluster.status()
+        if (options.json) return writeJson(terminal, status)
+        const placement = await placementBeside(db, status)
+        await terminal.write(
+          `${summary(status, placement)}\n\n${nodesTable(status, placement)}\n${rangesTable(status)}`,
+        )
+      })
     })
 }
 
@@ -41,9 +43,15 @@ async function watch(db: Holdfast, terminal: Terminal, { json }: ClusterOptions)
   for await (const report of placementReports(db)) {
     const isError = typeof report === 'string'
     const text = isError ? report : json ? JSON.stringify(report) : placementText(report)
-    if (text === last) continue
-    last = text
+    const news = isError || json || terminal.outputIsTty ? text : placementText(withoutLoad(report))
+    if (news === last) continue
+    last = news
     if (isError) terminal.note(`${text}\n`)
     else await terminal.write(`${terminal.outputIsTty && !json ? CLEAR_SCREEN : ''}${text}\n`)
   }
+}
+
+/** Load differs every second, and would bury the moves in a file. */
+function withoutLoad(report: PlacementReport): PlacementReport {
+  return { ...report, nodes: report.nodes.map((node) => ({ ...node, load: 0, busyPercent: 0 })) }
 }

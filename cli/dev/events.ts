@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { HoldfastError } from '../../src/base/errors.js'
 import type { ClusterStatus, Holdfast } from '../../src/client/index.js'
+import { ignoreUnavailable } from '../context.js'
 import { splitByData } from './auto-split.js'
 import type { Supervisor } from './supervisor.js'
 import { rangeChanges, remembered } from './watch.js'
@@ -31,16 +31,6 @@ export async function followEvents(first: ClusterStatus, options: EventOptions, 
     for (const line of rangeChanges(before, after)) say(line)
     before = remembered(before, after)
     if (wantsSplit && poll % SPLIT_POLLS === 0) wantsSplit = !(await splitOnce(options))
-  }
-}
-
-/** Returns null if the cluster does not answer: `dev` observes outages, so they must not end it. */
-export async function ignoreUnavailable<T>(action: () => Promise<T>): Promise<T | null> {
-  try {
-    return await action()
-  } catch (error) {
-    if (error instanceof HoldfastError) return null
-    throw error
   }
 }
 

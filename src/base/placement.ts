@@ -37,6 +37,8 @@ export interface PlacementSettings {
 }
 
 export const REPLICAS_MAX = 7
+/** A report lists no more. */
+export const PROBLEMS_MAX = 1_000
 export const DEAD_AFTER_MS = { least: 5_000, usual: 300_000 } as const
 
 /** Repairs go on while a minority of the voters is silent; all other moves wait for it. */
@@ -52,6 +54,21 @@ export function describeOrder({ kind, from, to }: { kind: OrderKind; from: numbe
   return `move the ${kind === 'lead' ? 'lead' : 'replica'} from node ${from} to node ${to}`
 }
 
+/** The data that an order copies. */
+export function describeSize({ kind, to, bytes }: { kind: OrderKind; to: number | null; bytes: number }): string {
+  return kind === 'move' && to !== null ? mebibytes(bytes) : '-'
+}
+
+/** "1 range", "2 ranges". */
+export function counted(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`
+}
+
+/** What a node last reported is not shown once it is silent. */
+export function describeBusy({ health, busyPercent }: { health: NodeHealth; busyPercent: number }): string {
+  return health === 'quiet' || health === 'dead' ? '-' : `${busyPercent} %`
+}
+
 export function mebibytes(bytes: number): string {
   return `${Math.round(bytes / 2 ** 20)} MiB`
 }
@@ -64,8 +81,9 @@ export function describePlacement(report: {
   problems: readonly unknown[]
 }): string {
   const { settings, settled, open, problems } = report
-  const idle = settled ? 'settled' : 'waiting for figures'
-  const state = settings.paused ? 'paused' : open.length > 0 ? `${open.length} under way` : idle
-  const trouble = problems.length > 0 ? `, ${problems.length} ranges with problems` : ''
-  return `${state}${trouble}; ${settings.replicas} replicas of each range, a node is dead after ${settings.deadAfterMs / 1_000} s`
+  const idle = !settled ? 'not settled yet' : problems.length > 0 ? 'no move is possible now' : 'settled'
+  const state = settings.paused ? 'paused' : open.length > 0 ? `${counted(open.length, 'move')} under way` : idle
+  const ranges = `${counted(problems.length, 'range')}${problems.length < PROBLEMS_MAX ? '' : ' or more'}`
+  const trouble = problems.length > 0 ? `${ranges} with problems, ` : ''
+  return `${trouble}${state}; ${counted(settings.replicas, 'replica')} of each range, a node is dead after ${settings.deadAfterMs / 1_000} s`
 }

@@ -9,6 +9,8 @@ export function checkDomains(domains: readonly string[]): void {
   const wrong = domains.find((domain) => !/^[\w-]{1,32}=[\w.:-]{1,100}$/.test(domain))
   if (wrong !== undefined) throw wrongArgument('a domain', wrong, 'name=value, such as zone=a')
   if (domains.length > DOMAINS_MAX) throw wrongArgument('domains', domains, `at most ${DOMAINS_MAX}`)
+  const names = new Set(domains.map((domain) => domain.split('=')[0]))
+  if (names.size < domains.length) throw wrongArgument('domains', domains, 'each name once')
   if (domains.slice(0, -1).some(isHost)) throw wrongArgument('domains', domains, 'the widest first, and the host last')
 }
 

@@ -309,6 +309,13 @@ describe('the cluster', () => {
     cli.born = { ...born, nodes: born.nodes.slice(0, 1) }
     expect((await cli.run(['init'])).err).toContain('does not replicate anything')
   })
+
+  it('returns once the ranges have leaders', async () => {
+    const served = await cli.cluster.status()
+    const answers = [{ ...served, ranges: served.ranges.map((range) => ({ ...range, leader: null })) }, served]
+    cli.cluster.status = async () => answers.shift()!
+    expect([(await cli.run(['init'])).exit, answers]).toEqual([0, []])
+  })
 })
 
 describe('bench', () => {

@@ -16,6 +16,7 @@ it('drains and decommissions a node of a real cluster, and refuses the next with
   // On a slow machine a node may count as quiet at first.
   const outOf = (line: string) => expect.poll(async () => (await holdfast(line)).out, { timeout: 60_000 })
   await outOf('drain 3 --no-wait').toBe('node 3 is draining\n')
+  await outOf('nodes').toMatch(/^3 .* up, draining /m)
   await outOf('decommission 3').toContain('node 3 has left')
   expect(await holdfast('decommission 1')).toMatchObject({
     exit: 5,
@@ -23,4 +24,6 @@ it('drains and decommissions a node of a real cluster, and refuses the next with
   })
   expect((await holdfast('explain 2')).out).toMatch(/node 4 \(host=127.0.0.1.*\) (has a voter|leads)/)
   expect((await holdfast('decommission 3 --cancel --json')).json).toEqual([{ node: 3, intent: 'active' }])
+  await holdfast('placement --pause')
+  await outOf('status').toMatch(/holdfast placement`: .*paused/)
 })

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { rangesTable } from '../../cli/status-tables.js'
+import { describePlacement } from '../../src/base/placement.js'
 import type { ClusterStatus } from '../../src/client/index.js'
 
 test('a replica without a state is marked, and so is history that is kept for readers', () => {
@@ -21,4 +22,11 @@ test('a replica without a state is marked, and so is history that is kept for re
   const status: ClusterStatus = { cluster: 'c', nodes: [], ranges: [{ ...range, states }] }
   // Node 2 does not answer, so nothing is known of it.
   expect(rangesTable(status)).toMatch(/1 2 3 \(no state\) +2 min/)
+})
+
+test('a cluster with problems is not called settled, and a list that was cut is not taken for all', () => {
+  const settings = { replicas: 3, deadAfterMs: 5_000, paused: false }
+  const line = (length: number) => describePlacement({ settings, settled: true, open: [], problems: Array(length) })
+  expect(line(1)).toMatch(/^1 range with problems, no move is possible now;/)
+  expect(line(1_000)).toMatch(/^1000 ranges or more/)
 })

@@ -4,6 +4,7 @@ import { HoldfastError } from '../../src/base/errors.js'
 import { HoldfastClient } from '../../src/client/holdfast.js'
 import * as client from '../../src/client/index.js'
 import * as server from '../../src/server/index.js'
+import { checkDomains } from '../../src/server/site.js'
 import * as testing from '../../src/testing/index.js'
 import { ModelCluster } from '../client/model-cluster.js'
 import { List } from '../host/fixtures.js'
@@ -243,6 +244,7 @@ describe('invalid arguments always cause a HoldfastError, even without a compile
     expect(await told(server.startNode, { dataDir: NOWHERE })).toMatch(
       /^there is no option "dataDir"; expected dataDir/,
     )
+    expect(() => checkDomains(['zone=a', 'zone=b'])).toThrow('expected each name once')
     expect(await told(testing.simulate, { seed: 1, faults: { ...plan, nodes: 'x' } })).toMatch(
       /^this is no plan: nodes: .*expected number.*, found "x"/,
     )

@@ -1,4 +1,4 @@
-import { describeOrder, describePlacement, mebibytes } from '../../base/placement.js'
+import { describeBusy, describeOrder, describePlacement, describeSize, mebibytes } from '../../base/placement.js'
 import type { PlacementOrder } from '../../client/index.js'
 import { html } from '../html.js'
 import { badge, count, lines, link, type Page, table } from '../layout.js'
@@ -23,12 +23,12 @@ export async function placementPage({ db }: Visit): Promise<Page> {
       mebibytes(bytes),
       count(leaders),
       count(load),
-      `${busyPercent} %`,
+      describeBusy({ health, busyPercent }),
     ]
   })
   const problemRows = problems.slice(0, PAGE_ROWS).map(({ range, why }) => [rangeLink(range), why])
   const body = html`<p>${describePlacement(report)}</p>
-${table(['Node', 'State', 'Failure domains', 'Replicas', 'Size', 'Leaders', 'Requests a second', 'Busy'], rows)}
+${table(['Node', 'State', 'Failure domains', 'Replicas', 'Size', 'Leaders', 'Load', 'Busy'], rows)}
 ${problems.length > 0 && html`<h2>Problems</h2>${table(['Range', 'Problem'], problemRows)}`}
 <h2>Under way</h2>${ordersTable(open)}
 <h2>Done lately</h2>${ordersTable(done.slice(0, DONE_ROWS))}`
@@ -45,6 +45,12 @@ export function rangeLink(id: number) {
 }
 
 function ordersTable(orders: readonly PlacementOrder[]) {
-  const rows = orders.map((order) => [rangeLink(order.range), describeOrder(order), mebibytes(order.bytes), order.why])
-  return table(['Range', 'Order', 'Size', 'Why'], rows, 'Nothing.')
+  const rows = orders.map((order) => [
+    rangeLink(order.range),
+    describeOrder(order),
+    describeSize(order),
+    order.rule,
+    order.why,
+  ])
+  return table(['Range', 'Order', 'Size', 'Rule', 'Why'], rows, 'Nothing.')
 }

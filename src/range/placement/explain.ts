@@ -94,5 +94,6 @@ function whyNot(range: RangePicture, node: NodeLayout, layout: Layout): string {
   const isWorse = (from: NodeId) => layout.worsening(voters, layout.node(from), node) > 0
   if (voters.every(isWorse)) return 'would share more failure domains with the other voters'
   if (range.range === META_RANGE) return 'could take a voter'
-  return `could take the voter of a node that weighs over ${mebibytes(node.weight + node.doubt + worthMoving(range, layout))}`
+  const least = mebibytes(node.weight + node.doubt + worthMoving(range, layout))
+  return `has no voter; for balance it would take one from a node that weighs over ${least}`
 }

@@ -46,7 +46,7 @@ export function balanceCount(range: RangePicture, layout: Layout): Wish | null {
   if (from.leads - to.leads <= slack) return null
   if (range.load > 0 && from.load - to.load < range.load) return null
   const why = () =>
-    `the host of node ${pair.from.node} leads ${from.leads} ranges, that of node ${pair.to.node} ${to.leads}`
+    `the host of node ${pair.from.node} leads ${from.leads} ranges, that of node ${pair.to.node} leads ${to.leads}`
   return lead(pair, { rule: 'count', why })
 }
 
@@ -77,7 +77,7 @@ function lightest(range: RangePicture, layout: Layout, by: 'load' | 'leads'): Pa
 
 function loadsOf({ from, to }: Pair): string {
   const busy = `node ${from.node} is ${from.busyPercent} % busy`
-  return `${busy}, its host has a load of ${from.host.load} a second, that of node ${to.node} ${to.host.load}`
+  return `${busy}, its host has a load of ${from.host.load} a second, that of node ${to.node} has ${to.host.load}`
 }
 
 function lead({ from, to }: Pair, reason: Pick<Wish, 'rule' | 'why'>): Wish {

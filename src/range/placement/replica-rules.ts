@@ -45,9 +45,7 @@ export function spread(range: RangePicture, layout: Layout): Wish | null {
   const { voters } = range
   if (voters.every((node) => layout.crowding(layout.node(node), voters) === 0)) return null
   const swap = bestSwap(range, layout, (from, to) => from.host !== to.host && layout.worsening(voters, from, to) < 0)
-  return (
-    swap && move(swap, 'spread', () => `${swap.to.domains} shares less with its other voters than ${swap.from.domains}`)
-  )
+  return swap && move(swap, 'spread', () => `node ${swap.to.node} shares fewer failure domains with the other voters`)
 }
 
 /** Goes by the ranges placed on a node, not by its disk, which lags behind deletions. */

@@ -1,4 +1,5 @@
 import { NO_VERSION, type NodeId } from '../../base/ids.js'
+import { PROBLEMS_MAX } from '../../base/placement.js'
 import type { Settings } from '../../kv/meta.js'
 import type { NodePlacement, PlacementOrder } from '../../protocol/placement.js'
 import type { ConfigureRequest, PlacementRequest, Reply, ReplyError } from '../../protocol/requests.js'
@@ -8,8 +9,6 @@ import { isLeaving, type NodePicture, type Order, type Picture } from '../../ran
 import { errorReply, failure, outcomeReply } from '../replies.js'
 import type { Arranger } from './arranger.js'
 
-const PROBLEMS_MAX = 1_000
-
 export function placementReply(arranger: Arranger, self: NodeId, request: PlacementRequest): Reply {
   const { id, dryRun } = request
   const picture = arranger.picture()
@@ -17,7 +16,7 @@ export function placementReply(arranger: Arranger, self: NodeId, request: Placem
   if (request.explain !== null && asked === undefined) {
     return errorReply(
       id,
-      failure('INVALID_ARGUMENT', `the index has no range ${request.explain}; \`holdfast ranges\` lists them`),
+      failure('INVALID_ARGUMENT', `placement knows no range ${request.explain}; \`holdfast ranges\` lists them`),
     )
   }
   const { intents: _, ...settings } = arranger.settings

@@ -159,7 +159,7 @@ export class SnapshotReceiver {
     if (open !== undefined && open.phase === 'installing') return 'another one is being installed'
     // Also if it would end another one: that is to continue at once.
     if (open === undefined && this.#parts.limits.exceeds('snapshotsInMax', this.#incoming.size + 1))
-      return 'as many are taken in as may be'
+      return 'the node is busy with other snapshots'
     if (this.#overlapped(offer).some((each) => !isEarlier(each, offer)))
       return 'part of it is arriving with another range'
     const taken = open?.taken ?? this.#unfinished.of(offer.range)
