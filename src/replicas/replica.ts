@@ -77,10 +77,7 @@ export class Replica implements Persisting, Due {
     return this.#state.machine
   }
 
-  /**
-   * False: the replica was just created, or its state was lost. It may still vote, but applies nothing and waits for a
-   * snapshot.
-   */
+  /** False: it is new, or its state was lost. It may still vote, but applies nothing and waits for a snapshot. */
   get hasState(): boolean {
     return this.storages.length > 0
   }

@@ -37,11 +37,12 @@ interface FakeParts {
   readonly span?: Span
   /** What it needs of journals begins here. */
   readonly floor?: number
+  readonly clock?: number
 }
 
-function bookkeepingOf({ range = 2, cutFrom, floor = 10 }: FakeParts) {
+function bookkeepingOf({ range = 2, cutFrom, floor = 10, clock = 50 }: FakeParts) {
   const lineage = cutFrom === undefined ? null : { range: cutFrom, to: v(30), before: null }
-  return { descriptor: { range }, clock: v(50), sessionFloor: v(floor), collectionFloor: v(floor), lineage }
+  return { descriptor: { range }, clock: v(clock), sessionFloor: v(floor), collectionFloor: v(floor), lineage }
 }
 
 function replicaOf(parts: FakeParts = {}) {
@@ -286,6 +287,20 @@ describe('a damaged state', () => {
     life.switched(parent as unknown as Replica, { index: offer.index, term: offer.entryTerm })
     durable()
     expect(gaps).toEqual([{ from: at(15), to: at(20), upTo: v(60) }])
+  })
+
+  it('does not lack the journal of what it applies while its snapshot becomes durable', () => {
+    const parts = { clock: 50 }
+    const replica = replicaOf(parts)
+    const { life, gaps, synced, durable } = lifecycle(replica)
+    gaps.push({ from: journalKey(range, 15), to: journalKey(range, 70), upTo: v(70) })
+    life.quarantine(replica as unknown as Replica, 'its journal is damaged')
+    life.install(replica as unknown as Replica, offer, staged, () => {})
+    synced()
+    life.switched(replica as unknown as Replica, { index: offer.index, term: offer.entryTerm })
+    parts.clock = 60
+    durable()
+    expect(gaps).toEqual([])
   })
 
   it('is not given up if a snapshot has replaced it meanwhile', () => {

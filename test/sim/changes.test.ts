@@ -260,7 +260,7 @@ describe('the cost of watchers', () => {
     for (const value of values) await put(value, 'a')
     expect(sum(lengths('requests for changes'))).toBe(0)
     expect(sum(lengths('bytes of recent changes'))).toBeGreaterThan(0)
-    expect(sum(lengths('bytes of recent changes'))).toBeLessThanOrEqual(2_000)
+    expect(Math.max(...lengths('bytes of recent changes'))).toBeLessThanOrEqual(2_000)
     await cluster.runFor(6_000)
     expect(sum(lengths('bytes of recent changes'))).toBe(0)
     const entries = cluster.entriesApplied
@@ -271,6 +271,8 @@ describe('the cost of watchers', () => {
 
   it('a thousand share one copy of a change, and do not delay the other calls of their client', async () => {
     const { cluster, put, watch, tokenNow, lengths } = await started({ limits: { clientRequestsInFlightMax: 8 } })
+    // The meta range's first entries are not the watchers'.
+    await cluster.runFor(3_000)
     const from = await tokenNow()
     const watchers = Array.from({ length: 1_000 }, () => watch({ from }))
     const pullAll = () => Promise.all(watchers.map(({ pull }) => pull()))

@@ -5,10 +5,11 @@ import { rawKey } from '../../src/simulator/workload/registers.js'
 
 const KEYS = Array.from({ length: 30 }, (_, at) => `k${10 + at}`)
 
-/** Its next roll call is seconds away. */
+/** Its next roll call is seconds away, and only elections move its leads. */
 async function restingCluster() {
   const cluster = new SimCluster({ seed: 1, splitAt: KEYS.map(rawKey), limits: { wakingMax: 4 } })
   await cluster.start()
+  await cluster.run(() => cluster.client().cluster.configure({ paused: true }))
   await cluster.runFor(6_000 - cluster.nowMs)
   const rafts = (...nodes: number[]) =>
     nodes.flatMap((id) => [...cluster.node(id).store!.replicas].map(({ raft }) => raft))

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { CELLS } from '../../src/simulator/plans/directed.js'
 import { FAULT_NAMES } from '../../src/simulator/plans/fault-groups.js'
 import { type FaultPlan, nameOf } from '../../src/simulator/plans/fault-plan.js'
+import { PLACEMENT_ACTS } from '../../src/simulator/plans/placement-acts.js'
 import { formatPlanFile, parsePlanFile } from '../../src/simulator/plans/plan-file.js'
 import { planOf } from '../../src/simulator/simulation.js'
 
@@ -20,7 +21,7 @@ describe('a plan file', () => {
       })
       for (const fault of plan.faults) seen.add(nameOf(fault))
     }
-    expect([...seen].sort()).toEqual([...FAULT_NAMES].sort())
+    expect([...seen].sort()).toEqual([...FAULT_NAMES, ...PLACEMENT_ACTS.map((act) => `placement ${act}`)].sort())
   })
 
   it('is refused with the position, the value found and the expected one', () => {

@@ -211,7 +211,7 @@ export class Lifecycle {
         heirs?.open()
         this.#leftovers.look()
       })
-      this.#parts.writer.append(heirs?.items ?? [])
+      if (heirs !== undefined) this.#parts.writer.append(heirs.items)
     })
   }
 
@@ -380,7 +380,8 @@ export class Lifecycle {
     this.#parts.writer.checkpoints([{ range: replica.range, checkpoint }], () => {
       replica.checkpointWritten(checkpoint)
       // It brought the journals down to its own floors; ranges split from this one may need more.
-      if (replica.hasState) this.filled(replica, piecesOf(checkpoint.bookkeeping, [], NOTHING_HELD))
+      const { bookkeeping } = checkpoint
+      if (replica.hasState) this.filled(replica, piecesOf(bookkeeping, [], NOTHING_HELD), bookkeeping.clock)
       this.#leftovers.look()
       done(true)
     })
@@ -388,14 +389,15 @@ export class Lifecycle {
 
   /**
    * These parts of the replica's state were lost and written again, and that is durable. What no replica here needs does
-   * not count as missing any more either.
+   * not count as missing any more either. `clock`: of that state; the replica may have applied more since.
    */
-  filled(replica: Replica, pieces: readonly StatePiece[]): void {
+  filled(replica: Replica, pieces: readonly StatePiece[], clock = replica.clock): void {
     const { state, inUse } = this.#parts
     if (state.gaps.isEmpty) return
     const read = inUse().map((piece) => ({ kind: 'records' as const, ...piece }))
-    const needed = [...neededBy(this.all), ...read]
-    state.gaps.filled([...pieces, replayedJournal(replica, needed)], needed)
+    const byOthers = neededBy(this.all.filter((each) => each !== replica))
+    const replayed = replayedJournal(replica.range, clock, byOthers)
+    state.gaps.filled([...pieces, replayed], [...byOthers, ...neededBy([replica]), ...read])
   }
 
   // ---- what is needed ----

@@ -1,4 +1,4 @@
-import type { RangeId } from '../../base/ids.js'
+import type { RangeId, Version } from '../../base/ids.js'
 import { LAST_VERSION, maxVersion } from '../../base/version.js'
 import type { StatePiece } from '../../storage/types.js'
 import type { Replica } from '../replica.js'
@@ -35,10 +35,10 @@ function withPart(parts: readonly JournalPiece[], piece: JournalPiece): readonly
 }
 
 /**
- * The part of the replica's journal that it writes again, as it applies its log from its clock on. Ranges that were split
+ * The part of a range's journal that it writes again, as it applies its log from `clock` on. Ranges that were split
  * from it later need some of that at once, and fetch it themselves.
  */
-export function replayedJournal({ range, clock }: Replica, needed: readonly StatePiece[]): StatePiece {
+export function replayedJournal(range: RangeId, clock: Version, needed: readonly StatePiece[]): StatePiece {
   const ends = needed.flatMap((piece) => (piece.kind === 'journal' && piece.range === range ? [piece.to] : []))
   return { kind: 'journal', range, from: ends.reduce(maxVersion, clock), to: LAST_VERSION }
 }

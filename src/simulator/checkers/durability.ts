@@ -30,7 +30,8 @@ export class DurabilityChecker {
   committed({ index, term, descriptor }: Committed): void {
     const { range } = descriptor
     // Once the joint entry is applied, the one that leaves it may be appended, and from then on only the new voters count.
-    const mayBeLeft = this.#newest.get(range)?.descriptor.epoch === descriptor.epoch
+    const last = this.#newest.get(range)
+    const mayBeLeft = last !== undefined && last.descriptor.epoch === descriptor.epoch
     for (const voters of voterSets(descriptor).slice(0, mayBeLeft ? 1 : 2)) {
       const holders = voters.filter(({ node }) => this.#logs.held(node, range, { index, term }))
       this.#violations.require(
