@@ -106,7 +106,7 @@ export function startCommand(context: Context): Command {
     )
     .option(
       '--split-mib <n>',
-      'split a range once it takes this many MiB on disk (default: 256)',
+      'split a range once it takes this many MiB on disk (default: 64)',
       integer({ min: 1, max: 1e8 }),
     )
     .addOption(

@@ -40,7 +40,7 @@ const defaults = {
   /** Reads that wait for the state database: their keys, plus 256 bytes each. */
   coldReadKeyBytesMax: 32 * MiB,
   /** A leader splits its range above this size on disk: compressed, with the versions that are kept. Met by splits by load too. */
-  splitBytes: 256 * MiB,
+  splitBytes: 64 * MiB,
   /** For how long a leader watches the keys of its requests before it splits its range by load. */
   loadSampleMs: 10_000,
   splitsWaitingMax: 1_000,
@@ -164,7 +164,7 @@ const defaults = {
   /** Ranges in one reply to a lookup of routes. */
   routesMax: 500,
 
-  /** Replicas that look for a leader at the same time, after a start or when a node is lost. */
+  /** Replicas that look for a leader at the same time; four times as many of those whose leader was lost at rest. */
   wakingMax: 500,
 
   tickMs: 20,

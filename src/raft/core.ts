@@ -348,12 +348,9 @@ export class Core {
     return this.#ports.nextTimestamp(this.log.lastTimestamp)
   }
 
-  /** The fields common to all messages. `term` is the current one, except in pre-votes and their grants. */
-  envelope(
-    to: ReplicaId,
-    term = this.#term,
-  ): { range: RangeId; from: ReplicaId; to: ReplicaId; boot: BootId; term: Term } {
-    return { range: this.config.range, from: this.self, to, boot: this.config.boot, term }
+  /** The fields common to all messages. */
+  envelope(to: ReplicaId): { range: RangeId; from: ReplicaId; to: ReplicaId; boot: BootId; term: Term } {
+    return { range: this.config.range, from: this.self, to, boot: this.config.boot, term: this.#term }
   }
 
   /** Sends at once if the current term and vote are on disk, else after the write that makes them durable. */

@@ -114,7 +114,8 @@ export function onPreVote(core: Core, message: PreVote): void {
   const granted = mayVote && isUpToDate(core, message)
   if (mayVote && !granted) core.hurry(message.from)
   const term = granted ? message.term : core.term
-  core.send({ type: 'preVoteReply', ...core.envelope(message.from, term), granted })
+  const { range, from, to, boot } = core.envelope(message.from)
+  core.send({ type: 'preVoteReply', range, from, to, boot, term, granted })
 }
 
 export function onVote(core: Core, message: Vote): void {
@@ -125,7 +126,8 @@ export function onVote(core: Core, message: Vote): void {
     core.voteFor(from)
     core.restartWait()
   }
-  core.send({ type: 'voteReply', ...core.envelope(from), granted })
+  const { range, to, boot, term } = core.envelope(from)
+  core.send({ type: 'voteReply', range, from: core.self, to, boot, term, granted })
 }
 
 export function onPreVoteReply(core: Core, message: PreVoteReply): void {
@@ -150,14 +152,14 @@ export function onTimeoutNow(core: Core, message: TimeoutNow): void {
  * or come too early. From a follower, the pre-vote only says that this replica waits for a leader (see leaderless.ts).
  */
 function askForVotes(core: Core, state: NotLeading, voters = allVoters(core.configuration)): void {
-  const { log } = core
-  const position = { lastIndex: log.lastIndex, lastTerm: log.lastTerm }
+  const { lastIndex, lastTerm } = core.log
   for (const to of voters) {
     if (to === core.self || (state.role !== 'follower' && state.votes.has(to))) continue
+    const { range, from, boot, term } = core.envelope(to)
     if (state.role !== 'candidate') {
-      core.send({ type: 'preVote', ...core.envelope(to, (core.term + 1) as Term), ...position })
+      core.send({ type: 'preVote', range, from, to, boot, term: (term + 1) as Term, lastIndex, lastTerm })
     } else {
-      core.send({ type: 'vote', ...core.envelope(to), ...position, transfer: state.transfer })
+      core.send({ type: 'vote', range, from, to, boot, term, lastIndex, lastTerm, transfer: state.transfer })
     }
   }
 }

@@ -10,7 +10,7 @@ export function isVoter(configuration: Configuration, replica: ReplicaId): boole
 
 /** The voters of both sets, without duplicates. */
 export function allVoters({ voters, outgoing }: Configuration): readonly ReplicaId[] {
-  return [...new Set([...voters, ...outgoing])]
+  return outgoing.length === 0 ? voters : [...new Set([...voters, ...outgoing])]
 }
 
 /** The voters of both sets and the learners. */

@@ -28,7 +28,7 @@ export interface StoreFigures {
   readonly logBytes: number
   /** Log entries that are not known to be committed. */
   readonly uncommitted: Lag
-  /** Committed entries that are not applied. */
+  /** Committed entries that are not applied, of replicas that are awake. */
   readonly unapplied: Lag
   /** How far this node's wall clock is ahead of the cluster's time, which is taken from all nodes' clocks. Negative: behind. */
   readonly clockAheadMs: number
@@ -74,15 +74,22 @@ function sumsOf(replicas: Iterable<Replica>) {
     lag.sum += entries
     lag.max = Math.max(lag.max, entries)
   }
-  for (const { range, raft, leads, applied, proposals, reads, historyHeldMs } of replicas) {
+  for (const replica of replicas) {
+    const { raft } = replica
     sums.replicas++
-    if (raft.isResting) sums.resting++
-    if (leads) sums.leaders++
-    if (raft.leader === null) leaderless.push(range)
+    if (replica.leads) {
+      sums.leaders++
+      sums.historyHeldMs = Math.max(sums.historyHeldMs, replica.historyHeldMs)
+    }
+    if (raft.leader === null) leaderless.push(replica.range)
+    if (raft.isResting) {
+      sums.resting++
+      continue
+    }
+    const { proposals, reads, applied } = replica
     sums.proposals += proposals.count
     sums.proposalBytes += proposals.bytes
     sums.reads += reads.waiting
-    sums.historyHeldMs = Math.max(sums.historyHeldMs, historyHeldMs)
     add(uncommitted, raft.lastIndex - raft.commit)
     add(unapplied, raft.commit - applied)
   }

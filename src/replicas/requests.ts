@@ -124,6 +124,7 @@ export class Requests {
   /** The replica lost leadership. Waiting commands were never proposed, but those in flight may still be applied. */
   leadLost(replica: Replica): void {
     const { range, proposals } = replica
+    if (proposals.isEmpty) return
     const routes = this.#parts.routes.of(replica)
     proposals.leadLost(
       failed(failure('NOT_LEADER', `range ${range} has another leader`, { routes })),

@@ -61,7 +61,7 @@ export interface NodeOptions {
   readonly insecure?: boolean
   /** Size of log files; two are created at the first start. Larger batches get larger files. Default 32 MiB. */
   readonly logSegmentBytes?: number
-  /** A range that this node leads is split once it takes more mebibytes than this on disk. Default 256. */
+  /** A range that this node leads is split once it takes more mebibytes than this on disk. Default 64. */
   readonly splitMib?: number | undefined
   /**
    * What this node may fail together with, the widest first: `['region=eu', 'zone=a']`. The replicas of a range are spread

@@ -2,6 +2,7 @@ import { META_RANGE, type NodeId, type RangeId, type Term } from '../../base/ids
 import type { FiguresMessage, RangeFigures, SurveyMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
 import type { Site } from '../store-options.js'
+import { stretchFor } from '../upkeep/jobs.js'
 
 const RANGES_PER_MESSAGE = 2_000
 const WALK_EVERY_SURVEYS = 5
@@ -52,7 +53,7 @@ export class Figures {
     const hasMissed = this.#last?.to !== to || this.#last.survey !== heard
     this.#last = { to, survey }
     if (hasMissed) this.#told = new WeakMap()
-    if (hasMissed || survey % WALK_EVERY_SURVEYS === 0) {
+    if (hasMissed || survey % (WALK_EVERY_SURVEYS * stretchFor(replicas)) === 0) {
       for (const replica of replicas.values()) if (replica.leads) this.led(replica)
     }
     const node = { ...site, busyPercent: Math.round(100 * busyShare()), isFull: isFull() }

@@ -4,6 +4,8 @@ import type { Replica } from '../replica.js'
 import type { Contacts } from './contacts.js'
 
 const ROLL_CALL_REPLICAS = 100
+/** The followers of a lost leader agree on who campaigns, so their elections need few messages. */
+const ORDERLY_WEIGHT = 1 / 4
 
 export interface WakingParts {
   readonly limits: Limits
@@ -21,7 +23,7 @@ export class Waking {
   readonly #parts: WakingParts
   /** The ranges that are yet to be looked at, the next one last. */
   #unreviewed: RangeId[] = []
-  #open: { readonly replica: Replica; readonly term: Term; readonly tick: number }[] = []
+  #open: { readonly replica: Replica; readonly term: Term; readonly tick: number; readonly weight: number }[] = []
   #uncalled: RangeId[] = []
 
   constructor(parts: WakingParts) {
@@ -45,11 +47,14 @@ export class Waking {
     const { limits, replicas } = this.#parts
     const tick = this.#parts.tick()
     this.#open = this.#open.filter((woken) => !this.#maybeClose(woken.replica, woken.term, tick - woken.tick))
-    while (this.#unreviewed.length > 0 && !limits.exceeds('wakingMax', this.#open.length + 1)) {
+    let weights = this.#open.reduce((sum, { weight }) => sum + weight, 0)
+    while (this.#unreviewed.length > 0 && !limits.exceeds('wakingMax', weights + 1)) {
       const replica = replicas.get(this.#unreviewed.pop()!)
       if (!replica?.raft.mustWake) continue
       this.#wake(replica)
-      this.#open.push({ replica, term: replica.raft.term, tick })
+      const weight = replica.leads || replica.raft.leader === null ? 1 : ORDERLY_WEIGHT
+      weights += weight
+      this.#open.push({ replica, term: replica.raft.term, tick, weight })
     }
   }
 

@@ -1,8 +1,15 @@
+const REPLICAS_PER_WALK = 1_000
+
+/** By how much the time between two walks over all replicas is stretched, so that many cost no more per second than few. */
+export function stretchFor(replicas: { readonly size: number }): number {
+  return Math.max(1, Math.ceil(replicas.size / REPLICAS_PER_WALK))
+}
+
 /** A periodic task. */
 export interface Job {
   readonly everyTicks: number
   /** Whether there is something to do; checked before a turn is run for it. Default: always. */
-  isWaiting?(): boolean
+  isWaiting?(tick: number): boolean
   run(): void
 }
 
@@ -24,5 +31,5 @@ export class Upkeep {
 }
 
 function isDue({ everyTicks, isWaiting }: Job, tick: number): boolean {
-  return tick % everyTicks === 0 && (isWaiting === undefined || isWaiting())
+  return tick % everyTicks === 0 && (isWaiting === undefined || isWaiting(tick))
 }

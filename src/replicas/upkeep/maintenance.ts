@@ -27,7 +27,7 @@ import type { DiskRoom } from './disk-room.js'
 import { Drain } from './drain.js'
 import { EntryRepair } from './entry-repair.js'
 import { Floors, isBehindItsFloors } from './floors.js'
-import { Upkeep } from './jobs.js'
+import { type Job, stretchFor, Upkeep } from './jobs.js'
 import { RangeVersions } from './range-versions.js'
 import { Splitter } from './splitter.js'
 import { StateRepair } from './state-repair.js'
@@ -85,9 +85,6 @@ const EVERY = {
   replay: 25,
 } as const
 
-/** Looking for garbage goes through all replicas. A node with n times as many as this looks only every nth time. */
-const RANGES_PER_COLLECTION = 1_000
-
 /**
  * Everything that a node does for its replicas besides serving clients: membership changes, snapshots, repairs,
  * collection, splits, draining.
@@ -106,7 +103,6 @@ export class Maintenance {
   readonly upkeep: Upkeep
   readonly #parts: MaintenanceParts
   #drain: Drain | null = null
-  #collectionsDue = 0
 
   constructor(parts: MaintenanceParts) {
     this.#parts = parts
@@ -216,6 +212,11 @@ export class Maintenance {
     const { sender, receiver, repair, stateRepair, replacement, digests } = this
     const { now, recent, room, codec, touch, logger, stateSync, rangeVersionKnownBy: knownBy } = this.#parts
     const versions = new RangeVersions({ replicas: recent, known: codec.rangeVersion, knownBy, touch, logger })
+    const walk = (everyTicks: number, run: () => void): Job => ({
+      everyTicks,
+      isWaiting: (tick) => tick % (everyTicks * stretchFor(this.#parts.replicas)) === 0,
+      run,
+    })
     return new Upkeep([
       { everyTicks: EVERY.chunks, isWaiting: () => sender.isHeldBack, run: () => sender.goOn() },
       { everyTicks: EVERY.snapshots, isWaiting: () => sender.isWaiting, run: () => sender.look() },
@@ -223,13 +224,13 @@ export class Maintenance {
       { everyTicks: EVERY.repair, isWaiting: () => repair.isWaiting, run: () => repair.look() },
       { everyTicks: EVERY.stateRepair, isWaiting: () => stateRepair.isWaiting, run: () => stateRepair.look() },
       { everyTicks: EVERY.membership, isWaiting: () => replacement.isWaiting, run: () => replacement.look() },
-      { everyTicks: EVERY.strays, run: () => this.strays.look() },
+      walk(EVERY.strays, () => this.strays.look()),
       { everyTicks: EVERY.nodes, run: () => this.#parts.followIndex() },
       { everyTicks: EVERY.room, isWaiting: () => room.isWaiting, run: () => room.look() },
       { everyTicks: EVERY.drain, isWaiting: () => this.#drain !== null, run: () => this.#lookDrain() },
       { everyTicks: EVERY.floors, run: () => floors.look() },
-      { everyTicks: EVERY.collection, run: () => this.#lookForCollection(collector) },
-      { everyTicks: EVERY.digests, run: () => digests.look(now()) },
+      walk(EVERY.collection, () => this.#lookForCollection(collector)),
+      walk(EVERY.digests, () => digests.look(now())),
       { everyTicks: EVERY.sizes, run: () => this.splitter.look() },
       { everyTicks: EVERY.replay, isWaiting: () => stateSync.isReplayLong, run: () => stateSync.want() },
       { everyTicks: EVERY.rangeVersions, isWaiting: () => versions.isWaiting, run: () => versions.look() },
@@ -241,8 +242,6 @@ export class Maintenance {
    * when they rise.
    */
   #lookForCollection(collector: Collector): void {
-    if (++this.#collectionsDue * RANGES_PER_COLLECTION < this.#parts.replicas.size) return
-    this.#collectionsDue = 0
     this.lifecycle.look()
     if ([...this.#parts.replicas.values()].some(isBehindItsFloors)) this.#parts.stateSync.want()
     collector.look()

@@ -90,10 +90,9 @@ export class Retention {
 
   /** By how many milliseconds of log time readers extend the history that is kept. */
   get historyHeldMs(): number {
-    const { historyFrom } = this
     const { lowest } = this.readers
-    if (lowest === null || lowest === NO_VERSION || lowest >= historyFrom) return 0
-    return Math.round((historyFrom - lowest) / VERSION_TICKS_PER_MS)
+    if (lowest === null || lowest === NO_VERSION) return 0
+    return Math.max(0, Math.round((this.historyFrom - lowest) / VERSION_TICKS_PER_MS))
   }
 }
 

@@ -53,6 +53,10 @@ export class Proposals {
     return count
   }
 
+  get isEmpty(): boolean {
+    return this.#waiting.length === 0 && this.#inFlight.size === 0
+  }
+
   get bytes(): number {
     return this.#bytes
   }

@@ -94,7 +94,7 @@ function readMessage(reader: Reader, boot: BootId): PeerMessage | null {
 
 type Envelope = Pick<Message, 'range' | 'from' | 'to' | 'boot' | 'term'>
 
-/** The messages of every entry and heartbeat, built by name (docs/performance.md, "Code that runs per entry"). Null for others. */
+/** The messages of every entry, heartbeat and election, built by name (docs/performance.md, "Code that runs per entry"). Null for others. */
 function frequentMessage(body: Body, { range, from, to, boot, term }: Envelope): Message | null {
   if (body.type === 'append') {
     const { type, previousIndex, previousTerm, entries, commit, allPersisted } = body
@@ -111,6 +111,15 @@ function frequentMessage(body: Body, { range, from, to, boot, term }: Envelope):
   if (body.type === 'heartbeatReply') {
     const { type, round, lastIndex, needsSnapshot, rests = false } = body
     return { type, range, from, to, boot, term, round, lastIndex, needsSnapshot, rests }
+  }
+  if (body.type === 'preVote' || body.type === 'vote') {
+    const { lastIndex, lastTerm } = body
+    if (body.type === 'preVote') return { type: 'preVote', range, from, to, boot, term, lastIndex, lastTerm }
+    return { type: 'vote', range, from, to, boot, term, lastIndex, lastTerm, transfer: body.transfer }
+  }
+  if (body.type === 'preVoteReply' || body.type === 'voteReply') {
+    const { type, granted } = body
+    return { type, range, from, to, boot, term, granted }
   }
   return null
 }
