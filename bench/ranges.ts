@@ -42,6 +42,7 @@ await runCommand(
         ...(await measure(cluster, db)),
         ...(await killOne(cluster, db)),
       }
+      console.log(`${count} ranges are measured`)
       for (const [name, figure] of Object.entries(figures)) rows[name] = { ...rows[name], [count]: figure }
     }
     console.table(rows)

@@ -58,7 +58,7 @@ export interface AppliableEntry {
  * keys have left the range since. Then follow generation and span, the conditions, and the writes.
  */
 export class RangeMachine {
-  readonly #sessions: SessionTable
+  #sessions: SessionTable
   readonly #ports: MachinePorts
   #bookkeeping: Bookkeeping
 
@@ -96,6 +96,13 @@ export class RangeMachine {
   restore(journal: JournalRecord): void {
     assert(journal.timestamp <= this.#bookkeeping.clock, 'a journal record from the future', journal.timestamp)
     for (const { origin, outcome } of journal.outcomes) this.#sessions.remember(origin, outcome)
+  }
+
+  /** The same from a table that was given these records, whose floor is not above this one's. It is copied. */
+  restoreFrom(sessions: SessionTable): void {
+    assert(sessions.floor <= this.#bookkeeping.sessionFloor, 'sessions of a higher floor', sessions.floor)
+    this.#sessions = sessions.clone()
+    this.#sessions.raiseFloor(this.#bookkeeping.sessionFloor)
   }
 
   apply(entry: AppliableEntry, reader: Reader): AppliedEntry {

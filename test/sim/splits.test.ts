@@ -1,5 +1,6 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import type { Holdfast, KeyInput } from '../../src/client/index.js'
+import { SessionTable } from '../../src/kv/sessions.js'
 import { SimCluster } from '../../src/simulator/cluster.js'
 
 const numbers = (count: number) => Array.from({ length: count }, (_, at) => at)
@@ -69,3 +70,21 @@ it('outcomes expire in the last range, though it is split more often than they d
     },
     { sessionKeptMs: 6_000 },
   ))
+
+it('a start goes through the outcomes of a range once, however many were split from it', async () => {
+  const cluster = new SimCluster({ seed: 1, nodes: 1 })
+  await cluster.start()
+  const db = cluster.client()
+  await cluster.run(() => Promise.all(Array.from({ length: 200 }, (_, at) => db.put(`k${at}`, at))))
+  for (const key of 'mfscjpw') await cluster.run(() => db.cluster.split(key))
+  const images = () => [...cluster.node(1).store!.replicas].map(({ machine }) => machine.sessions.image())
+  const before = images()
+  await cluster.run(() => new Promise<void>((resolve) => cluster.node(1).store!.stop(resolve)))
+  cluster.kill(1)
+  const remember = vi.spyOn(SessionTable.prototype, 'remember')
+  cluster.restart(1)
+  await cluster.runFor(500)
+  const { length } = remember.mock.calls
+  remember.mockRestore()
+  expect([length, images()]).toEqual([207, before])
+})

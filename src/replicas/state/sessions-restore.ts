@@ -1,6 +1,6 @@
-import { NO_VERSION, type RangeId, type Version } from '../../base/ids.js'
-import { maxVersion } from '../../base/version.js'
+import type { RangeId, Version } from '../../base/ids.js'
 import type { RangeMachine } from '../../kv/machine.js'
+import type { SessionTable } from '../../kv/sessions.js'
 import type { JournalRecord } from '../../kv/types.js'
 import type { JournalSpan, StateStore } from '../../storage/types.js'
 import { sessionJournal } from '../snapshots/plan.js'
@@ -41,15 +41,19 @@ export function restoreAllSessions(
   const incomplete = new Set<RangeMachine>()
   const ready: Reader[][] = []
   let [unfinished, reading] = [all.length, 0]
+  // Damage may concern only some of them.
+  const separate = (readers: readonly Reader[]): void => void ready.push(...readers.map((reader) => [reader]))
   const arrive = (reader: Reader): void => {
     const journal = reader.pieces[0] && journals.get(reader.pieces[0].range)
     if (journal === undefined) unfinished--
-    else if (journal.arrived.push(reader) === journal.wantedBy) ready.push(journal.arrived)
+    else if (journal.arrived.push(reader) === journal.wantedBy) {
+      if (journal.arrived.some(({ machine }) => incomplete.has(machine))) separate(journal.arrived)
+      else ready.push(journal.arrived)
+    }
   }
   const ended = (readers: readonly Reader[], whole: boolean): void => {
     reading--
-    // The damage may concern only some of them.
-    if (!whole && readers.length > 1) return void ready.push(...readers.map((reader) => [reader]))
+    if (!whole && readers.length > 1) return separate(readers)
     for (const reader of readers) {
       if (!whole) incomplete.add(reader.machine)
       reader.pieces.shift()
@@ -61,31 +65,35 @@ export function restoreAllSessions(
     while (reading < READS_AT_ONCE && ready.length > 0) {
       const readers = ready.pop()!
       reading++
-      readFirstPieces(state, readers, (whole) => {
+      const onRead = (whole: boolean): void => {
         ended(readers, whole)
         goOn()
-      })
+      }
+      const { machine, pieces } = readers[0]!
+      if (readers.length > 1) readTogether(state, readers, onRead)
+      else state.journal(pieces[0]!, (record) => machine.restore(record), onRead)
     }
   }
   for (const reader of all) arrive(reader)
   goOn()
 }
 
-/** They are of one journal. After damage each piece is what is left of it. */
-function readFirstPieces(state: Journals, readers: readonly Reader[], done: (whole: boolean) => void): void {
-  const span = readers
-    .map(({ pieces }) => pieces[0]!)
-    .reduce((a, b) => ({ range: a.range, from: Math.min(a.from, b.from) as Version, to: maxVersion(a.to, b.to) }))
-  let reached = NO_VERSION
-  const each = (record: JournalRecord): void => {
-    reached = record.timestamp
-    for (const { machine, pieces } of readers)
-      if (reached > pieces[0]!.from && reached <= pieces[0]!.to) machine.restore(record)
+/**
+ * Their first pieces are of one journal, so they have one past, of which the table with the lowest floor has all. One
+ * table takes the records, and each reader gets a copy where its piece ends, as it did at its split. Nothing changes if
+ * the journal is damaged.
+ */
+function readTogether(state: Journals, readers: readonly Reader[], done: (whole: boolean) => void): void {
+  const oldest = readers.reduce((a, b) => (b.machine.sessions.floor < a.machine.sessions.floor ? b : a))
+  const table = oldest.machine.sessions.clone()
+  const ends = [...new Set(readers.map(({ pieces }) => pieces[0]!.to))].sort((a, b) => b - a)
+  const copies = new Map<Version, SessionTable>()
+  const each = ({ timestamp, outcomes }: JournalRecord): void => {
+    while (ends.at(-1)! < timestamp) copies.set(ends.pop()!, table.clone())
+    for (const { origin, outcome } of outcomes) table.remember(origin, outcome)
   }
-  state.journal(span, each, (whole) => {
-    if (!whole)
-      for (const { pieces } of readers)
-        pieces[0] = { ...pieces[0]!, from: Math.min(pieces[0]!.to, maxVersion(pieces[0]!.from, reached)) as Version }
+  state.journal({ ...oldest.pieces[0]!, to: ends[0]! }, each, (whole) => {
+    if (whole) for (const { machine, pieces } of readers) machine.restoreFrom(copies.get(pieces[0]!.to) ?? table)
     done(whole)
   })
 }

@@ -50,7 +50,10 @@ const shapes: { readonly [Each in MoveMessage as Each['type']]: Field<Omit<Each,
 }
 
 /** Its range is in the envelope. */
-export const REMOVED = shape<Omit<RemovedMessage, 'type' | 'range'>>({ replica: [1, replica], committed: [2, repeated(place)] })
+export const REMOVED = shape<Omit<RemovedMessage, 'type' | 'range'>>({
+  replica: [1, replica],
+  committed: [2, repeated(place)],
+})
 
 export const MOVE_TYPES = Object.keys(shapes) as Type[]
 

@@ -1,4 +1,3 @@
-import { REMOVED } from './moves.js'
 import type { Descriptor } from '../../base/descriptor.js'
 import type { Key, LogIndex, RangeId, ReplicaId, Term, Version } from '../../base/ids.js'
 import type { Bookkeeping, Lineage, LineagePiece, SplitPlace } from '../../kv/types.js'
@@ -14,6 +13,7 @@ import type {
 } from '../../replicas/ports.js'
 import { readEntry } from './entries.js'
 import { readHeld, readSnapshotPlace, type SnapshotPlace } from './held.js'
+import { REMOVED } from './moves.js'
 import {
   ABOUT,
   ADVANCE,

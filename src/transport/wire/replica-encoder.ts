@@ -1,10 +1,10 @@
-import { REMOVED } from './moves.js'
 import type { Bookkeeping } from '../../kv/types.js'
 import { writeDescriptor } from '../../protocol/wire/descriptors.js'
 import type { Writer } from '../../protocol/wire/writer.js'
 import type { FoundRecords, PlacementMessage, ReplicaMessage, SnapshotOfferMessage } from '../../replicas/ports.js'
 import { writeEntry } from './entries.js'
 import { writeHeld, writeSnapshotPlace } from './held.js'
+import { REMOVED } from './moves.js'
 import {
   ABOUT,
   ADVANCE,
