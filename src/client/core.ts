@@ -55,7 +55,7 @@ export class ClientCore {
   readonly #dispatcher: Dispatcher
   readonly #limits: Limits
   readonly #clock: Clock
-  /** The routes that a transfer has last fetched. A range keeps its first key, by which it is found. */
+  /** The last list of all routes, for transfers. A range keeps its first key, by which it is found. */
   #listed = new Map<RangeId, Route>()
   readonly #defaultDeadlineMs: number
 
@@ -204,8 +204,7 @@ export class ClientCore {
     const listed = this.#listed.get(range)
     if (listed !== undefined) return listed
     for (let turn = 0; ; turn++) {
-      const { nodes, routes } = await this.#allRoutes(turn, this.#until(untilMs, call))
-      this.#listed = new Map(routes.map((route) => [route.descriptor.range, route]))
+      const { nodes } = await this.#allRoutes(turn, this.#until(untilMs, call))
       const found = this.#listed.get(range)
       if (found !== undefined) return found
       if ((turn + 1) % Math.max(1, nodes.length) !== 0) continue
@@ -240,6 +239,7 @@ export class ClientCore {
       // A gap in the node's knowledge ends the list, because asking again would return the same.
       from = page.length < limit ? null : page.at(-1)!.descriptor.span.end
     }
+    this.#listed = new Map(routes.map((route) => [route.descriptor.range, route]))
     return { routes, nodes: this.#dispatcher.links.nodes }
   }
 

@@ -1,4 +1,4 @@
-import type { NodeId, RangeId, Version } from '../base/ids.js'
+import type { NodeId, Version } from '../base/ids.js'
 import { NO_VERSION } from '../base/ids.js'
 import { neverBuggify } from '../base/ports.js'
 import type { NodeStatus } from '../protocol/status.js'
@@ -10,6 +10,7 @@ import { statusOf } from './figures.js'
 import { KnownNodes } from './index/known-nodes.js'
 import { MetaDuties } from './index/meta-duties.js'
 import { MetaIndex } from './index/meta-index.js'
+import { ReplicaMap } from './index/replica-map.js'
 import { Routes } from './index/routes.js'
 import { Busy } from './load/busy.js'
 import { LogTime } from './log/log-time.js'
@@ -49,7 +50,7 @@ interface Loop {
 
 /** Creates the parts of a node's store and connects them, in the order of their dependencies. */
 export class StoreParts {
-  readonly replicas = new Map<RangeId, Replica>()
+  readonly replicas = new ReplicaMap()
   readonly recent = new RecentReplicas(this.replicas)
   readonly index = new MetaIndex()
   readonly outbox = new Outbox()

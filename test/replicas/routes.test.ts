@@ -4,6 +4,7 @@ import type { Generation, NodeId, RangeId } from '../../src/base/ids.js'
 import { limits } from '../../src/base/limits.js'
 import type { Reply } from '../../src/protocol/requests.js'
 import type { MetaIndex } from '../../src/replicas/index/meta-index.js'
+import { ReplicaMap } from '../../src/replicas/index/replica-map.js'
 import { Routes } from '../../src/replicas/index/routes.js'
 import type { Replica } from '../../src/replicas/replica.js'
 import { k } from './requests.js'
@@ -16,7 +17,7 @@ const leaderNode = 2 as NodeId
 function routesWith(replica: { hasState: boolean; descriptor: Partial<Descriptor>; voters?: number[] }): Routes {
   const { voters = [1, 2, 3], ...rest } = replica
   const raft = { configuration: { voters, outgoing: [] } }
-  const replicas = new Map([[range, { range, id: 1, leaderNode, raft, ...rest } as unknown as Replica]])
+  const replicas = new ReplicaMap().set(range, { range, id: 1, leaderNode, raft, ...rest } as unknown as Replica)
   const index = { from: () => [indexed] } as unknown as MetaIndex
   return new Routes({ replicas, index, nodes: new Map(), limits })
 }
@@ -59,4 +60,18 @@ describe('the routes from a node', () => {
       [route],
     ])
   })
+})
+
+it('replicas are found by key without a look at the others, also after a removal or a snapshot', () => {
+  const replicas = new ReplicaMap()
+  const spanOf = (from: number, to: number) => ({ start: k(`${from}`), end: k(`${to}`) })
+  const set = (id: number, from: number, to: number) =>
+    replicas.set(id as RangeId, { range: id, descriptor: { span: spanOf(from, to) } } as Replica)
+  for (let id = 900; id >= 100; id -= 10) set(id, id, id + 10)
+  replicas.delete(510 as RangeId)
+  set(100, 515, 520)
+  set(1, 502, 600)
+  const seen = new Set<number>()
+  const found = replicas.within(spanOf(505, 800), 3, (each) => seen.add(each.range) && each.range !== 1)
+  expect([found.map((each) => each.range), seen.size]).toEqual([[500, 100, 520], 4])
 })

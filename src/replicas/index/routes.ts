@@ -4,24 +4,24 @@ import { META_RANGE, NO_VERSION } from '../../base/ids.js'
 import type { Limits } from '../../base/limits.js'
 import type { Reply, ReplyError, RoutesRequest } from '../../protocol/requests.js'
 import type { Route } from '../../protocol/routes.js'
-import { contains, overlaps } from '../../range/span.js'
 import type { Replica } from '../replica.js'
 import { errorReply, failure } from '../replies.js'
 import { isSole } from '../state/lost-state.js'
 import type { MetaIndex } from './meta-index.js'
+import type { ReplicaMap } from './replica-map.js'
 
 /**
  * What this node knows about which node serves which range: from its own replicas first, then from the meta index.
  * These are hints; the replicas themselves decide.
  */
 export class Routes {
-  readonly #replicas: ReadonlyMap<RangeId, Replica>
+  readonly #replicas: ReplicaMap
   readonly #index: MetaIndex
   readonly #nodes: ReadonlyMap<NodeId, NodeInfo>
   readonly #limits: Limits
 
   constructor(parts: {
-    replicas: ReadonlyMap<RangeId, Replica>
+    replicas: ReplicaMap
     index: MetaIndex
     nodes: ReadonlyMap<NodeId, NodeInfo>
     limits: Limits
@@ -60,11 +60,9 @@ export class Routes {
   }
 
   #forKey(key: Key): Route | null {
-    const holds = (replica: Replica) => knowsItsRange(replica) && contains(replica.descriptor.span, key)
+    const [own] = this.#replicas.within({ start: key, end: `${key}\0` as Key }, 1, knowsItsRange)
+    if (own !== undefined) return ownRoute(own)
     const indexed = this.#index.from(key, 1)[0]
-    const expected = indexed && this.#replicas.get(indexed.range)
-    if (expected !== undefined && holds(expected)) return ownRoute(expected)
-    for (const replica of this.#replicas.values()) if (holds(replica)) return ownRoute(replica)
     return indexed === undefined ? null : this.#route(indexed)
   }
 
@@ -84,10 +82,8 @@ export class Routes {
     for (const descriptor of indexed) routes.set(descriptor.range, this.#route(descriptor))
     // The index may not show a split yet that this node has applied. What begins behind a full page is not needed.
     const page = { start: request.from, end: indexed[limit - 1]?.span.end ?? null }
-    for (const replica of this.#replicas.values()) {
-      if (overlaps(replica.descriptor.span, page) && knowsItsRange(replica))
-        routes.set(replica.range, ownRoute(replica))
-    }
+    for (const replica of this.#replicas.within(page, limit, knowsItsRange))
+      routes.set(replica.range, ownRoute(replica))
     // The last range has no end, so a node that knows any later range finds one here. If nothing is found, other nodes
     // know: the client asks them.
     if (routes.size === 0)

@@ -336,7 +336,7 @@ export class Lifecycle {
     replica.install({ machine, storages, applied: { index, term } })
     // In the same step as the installation, as entries applied from now on build on it.
     if (replica.range === META_RANGE) this.#parts.index.replace(staged.indexRows)
-    this.#arrivals++
+    this.add(replica)
     this.#switches.set(replica, { checkpoint: replica.checkpoint(), done })
     this.#parts.touch(replica)
   }

@@ -1,0 +1,50 @@
+import type { Span } from '../../base/descriptor.js'
+import type { Key, RangeId } from '../../base/ids.js'
+import { isBefore, overlaps } from '../../range/span.js'
+import type { Replica } from '../replica.js'
+
+/** A node's replicas by range, and in the order of their first keys. Only a snapshot changes that key: `set` it again then. */
+export class ReplicaMap extends Map<RangeId, Replica> {
+  readonly #sorted: { readonly start: Key; readonly range: RangeId }[] = []
+
+  override set(range: RangeId, replica: Replica): this {
+    this.#unsort(range)
+    const { start } = replica.descriptor.span
+    this.#sorted.splice(this.#countUpTo(start), 0, { start, range })
+    return super.set(range, replica)
+  }
+
+  override delete(range: RangeId): boolean {
+    this.#unsort(range)
+    return super.delete(range)
+  }
+
+  /** The first `limit` of those that count and share a key with the span. Those that count must not overlap each other. */
+  within(span: Span, limit: number, counts: (replica: Replica) => boolean): Replica[] {
+    const replicaAt = (at: number) => this.get(this.#sorted[at]!.range)!
+    let at = Math.max(0, this.#countUpTo(span.start) - 1)
+    while (at > 0 && !counts(replicaAt(at))) at--
+    const found: Replica[] = []
+    for (; at < this.size && found.length < limit && isBefore(this.#sorted[at]!.start, span.end); at++) {
+      const replica = replicaAt(at)
+      if (counts(replica) && overlaps(replica.descriptor.span, span)) found.push(replica)
+    }
+    return found
+  }
+
+  #unsort(range: RangeId): void {
+    if (!this.has(range)) return
+    const at = this.#sorted.findIndex((each) => each.range === range)
+    this.#sorted.splice(at, 1)
+  }
+
+  #countUpTo(key: Key): number {
+    let [low, high] = [0, this.#sorted.length]
+    while (low < high) {
+      const middle = (low + high) >>> 1
+      if (this.#sorted[middle]!.start <= key) low = middle + 1
+      else high = middle
+    }
+    return low
+  }
+}
