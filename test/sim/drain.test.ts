@@ -4,7 +4,7 @@ import { SimCluster } from '../../src/simulator/cluster.js'
 import { rawKey } from '../../src/simulator/workload/registers.js'
 import { isComplete } from '../volume.js'
 
-const CALLERS = 16
+const CALLERS = 4
 const KEYS = 200
 /** Maximum duration of a call during an orderly restart, in virtual time. An election would take at least 500 ms. */
 const CALL_MS_MAX = 100

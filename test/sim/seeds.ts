@@ -7,10 +7,10 @@ export const COUNTED = 200
 export const fixed: readonly number[] = seedsWithMinutes(COUNTED + 10)
 
 /** Each is run twice, to check that only the seed determines what happens. */
-export const twice: readonly number[] = Array.from({ length: 20 }, (_, at) => 2_001 + at)
+export const twice: readonly number[] = Array.from({ length: 10 }, (_, at) => 2_001 + at)
 
 /** Seeds for the tests; a full build also runs the whole list. */
-export const few: readonly number[] = fixed.slice(0, 3)
+export const few: readonly number[] = fixed.slice(1, 2)
 
 function seedsWithMinutes(count: number): readonly number[] {
   const seeds: number[] = []

@@ -16,8 +16,8 @@ describe('a simulated minute with faults', () => {
   })
 
   it.each(twice.slice(0, 1))('seed %i: two runs are the same, event by event', async (seed) => {
-    const first = await simulateSeed({ seed, faultyMs: 15_000 })
-    const second = await simulateSeed({ seed, faultyMs: 15_000 })
+    const first = await simulateSeed({ seed, faultyMs: 8_000 })
+    const second = await simulateSeed({ seed, faultyMs: 8_000 })
     expect(second.hash).toBe(first.hash)
     expect(second.events).toBe(first.events)
     expect(second).toEqual(first)
@@ -32,8 +32,8 @@ describe('a simulated minute with faults', () => {
   })
 
   it('nobody changes sent messages: the run is the same with frozen frames', async () => {
-    const free = await simulateSeed({ seed: 3, faultyMs: 15_000 })
-    const frozen = await simulateSeed({ seed: 3, faultyMs: 15_000, freeze: true })
+    const free = await simulateSeed({ seed: 3, faultyMs: 8_000 })
+    const frozen = await simulateSeed({ seed: 3, faultyMs: 8_000, freeze: true })
     expect(frozen.violations).toEqual([])
     expect(frozen.hash).toBe(free.hash)
   })

@@ -2,6 +2,7 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { checkLinearizability, type Operation } from '../../src/simulator/histories/linearizability.js'
 import { condenseClusters } from '../../src/simulator/histories/linearizability-clusters.js'
+import { isComplete } from '../volume.js'
 import { isExplainable } from './brute-force.js'
 import { corpus } from './corpus.js'
 
@@ -188,8 +189,8 @@ describe('limited work', () => {
     expect(checkLinearizability(illegal, { stepsMax: 20_000 }).kind).toBe('illegal')
   })
 
-  it('is enough for fifty thousand operations of five clients on one key, some of unknown outcome', () => {
-    const history = longRun(50_000)
+  it('is enough for many thousand operations of five clients on one key, some of unknown outcome', () => {
+    const history = longRun(isComplete ? 50_000 : 10_000)
     expect(checkLinearizability(history).kind).toBe('legal')
     const stale = history.findLast((operation) => operation.op === 'get' && operation.status === 'ok')!
     const mutated = history.map((operation) =>

@@ -13,7 +13,7 @@ import type { Violations } from './violations.js'
 export class MoveChecker {
   readonly #violations: Violations
   readonly #descriptors = new Map<RangeId, Descriptor>()
-  readonly #writers = new Map<Key, Descriptor>()
+  readonly #writers = new Map<Key, { readonly range: RangeId; readonly generation: number }>()
   /** By range and replica id. */
   readonly #senders: { node: NodeId; hasAcknowledged: boolean }[][] = []
   #replicasMin = Number.POSITIVE_INFINITY
@@ -46,12 +46,15 @@ export class MoveChecker {
   }
 
   /** An entry was applied for the first time, and has led to this descriptor. */
-  applied(descriptor: Descriptor, { records, replicas }: AppliedEntry): void {
-    const { range, generation } = descriptor
+  applied(descriptor: Descriptor, { records, replicas, split }: AppliedEntry): void {
+    const { range } = descriptor
+    // The writes of an entry come before its split.
+    const generation = descriptor.generation - (split === null ? 0 : 1)
+    const writer = { range, generation }
     for (const { key, value } of records) {
       if (key === SETTINGS_KEY) this.#replicasMin = Math.min(this.#replicasMin, decodeSettings(value!).replicas)
-      const last = this.#writers.get(key) ?? descriptor
-      this.#writers.set(key, descriptor)
+      const last = this.#writers.get(key) ?? writer
+      this.#writers.set(key, writer)
       if (last.range === range || last.generation < generation) continue
       this.#violations.report(`range ${range} writes ${JSON.stringify(key)}, which has gone to range ${last.range}`)
     }

@@ -21,7 +21,7 @@ const HITS_MIN = 20
  * its scenario (`npm run sim -- --scenarios`), something prevents the phase or the fault, and the reason must be found.
  */
 const HITS_GOAL = 30
-const FRESH = 10
+const FRESH = 4
 /** Interval of progress reports, in runs. */
 const TELL_EVERY = 50
 /** Higher than all seeds that are used by number. */

@@ -13,7 +13,7 @@ import {
 import type { Job, Outcome } from './jobs.js'
 
 /** Seeds that a scenario tries, from its own on. */
-export const SCENARIO_SEEDS = 6
+export const SCENARIO_SEEDS = 30
 const EVENTS_SHOWN = 60
 /** Maximum time for reducing the plan of a failed run. */
 const SHRINK_MS_MAX = 90_000
