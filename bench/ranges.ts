@@ -8,7 +8,8 @@ import { anonymousBytes, processorSeconds } from './lib/memory.js'
 import { Page } from './lib/node-metrics.js'
 
 const AT_ONCE = 8
-const IDLE_SECONDS = 10
+const SETTLE_SECONDS = 25
+const IDLE_SECONDS = 15
 /** A look costs a node a walk over its replicas. */
 const LOOK_EVERY_MS = 150
 const PROBES = 10
@@ -83,18 +84,25 @@ async function split(db: Holdfast, { from, to }: { from: number; to: number }) {
   }
 }
 
+async function busiestPercent(nodes: ProcessCluster['nodes'], seconds: number): Promise<number> {
+  const before = nodes.map(({ pid }) => processorSeconds(pid))
+  await sleep(1_000 * seconds)
+  return (
+    Math.round((1_000 * Math.max(...nodes.map(({ pid }, at) => processorSeconds(pid) - before[at]!))) / seconds) / 10
+  )
+}
+
 async function measure({ nodes }: ProcessCluster, db: Holdfast) {
   const call = (n: number) => db.put(keyAt(n), VALUE)
   const [many, alone] = [await measureLoad({ callers: 64, call }, 2), await measureLoad({ callers: 1, call }, 2)]
-  // What the puts leave to be done.
-  await sleep(2_000)
-  const before = nodes.map(({ pid }) => processorSeconds(pid))
-  await sleep(1_000 * IDLE_SECONDS)
-  const idleSeconds = Math.max(...nodes.map(({ pid }, at) => processorSeconds(pid) - before[at]!))
+  // Writes leave work behind: sizes, digests, checkpoints, and code that V8 compiles.
+  const afterwards = await busiestPercent(nodes, SETTLE_SECONDS)
+  const idle = await busiestPercent(nodes, IDLE_SECONDS)
   const scrapes: number[] = []
   for (let probe = 0; probe < PROBES; probe++) await timed(scrapes, () => Page.of(nodes[0]!.httpAddress))
   return {
-    'busiest node when idle, % of a core': Math.round((1_000 * idleSeconds) / IDLE_SECONDS) / 10,
+    'busiest node when idle, % of a core': idle,
+    [`the same in the first ${SETTLE_SECONDS} s after puts`]: afterwards,
     'largest node, MB': Math.round(Math.max(...nodes.map(({ pid }) => anonymousBytes(pid))) / 1e6),
     'put, one caller, p50 ms': alone.p50Ms,
     'put, one caller, p99 ms': alone.p99Ms,

@@ -69,7 +69,7 @@ export function reportsOf(parts: ReportParts): Reports {
       if (!index.has(replica.descriptor)) duties().reportSoon()
       maintenance().lifecycle.led(replica)
       maintenance().replacement.changed(replica)
-      maintenance().splitter.measureSoon(replica)
+      maintenance().splitter.led(replica)
       parts.onLed(replica)
     },
     onReplicas(replica) {

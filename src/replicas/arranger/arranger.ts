@@ -125,6 +125,11 @@ export class Arranger {
     }))
     const fingerprint = JSON.stringify([nodes, index.revision, this.census.revision, this.orders.revision])
     if (fingerprint === this.#lastPass.fingerprint) return
+    if (this.#lastPass.fingerprint !== '' && index.size > RANGES_PER_LOOK) {
+      // What ends a calm may be the death of a node: a long pass would hold up its elections, and be outdated at once.
+      this.#lastPass = { fingerprint: '', nextLook: this.#looks + index.size / RANGES_PER_LOOK }
+      return
+    }
     const picture = this.picture()
     const orders = this.settings.paused ? [] : arrange(picture)
     const settings = this.#settingsDue(picture)

@@ -72,6 +72,11 @@ export class MetaIndex {
     return this.#byId.size === 0
   }
 
+  /** Number of ranges. */
+  get size(): number {
+    return this.#ranges.size
+  }
+
   get nodes(): readonly NodeInfo[] {
     return [...this.#nodes.values()]
   }

@@ -6,6 +6,7 @@ import type { Halving, StateStore } from '../../storage/types.js'
 import type { Replica } from '../replica.js'
 import type { IdPool } from '../writes/id-pool.js'
 import type { DiskRoom } from './disk-room.js'
+import { stretchFor } from './jobs.js'
 
 const COMMAND_BYTES = 64
 const PATIENCE_MS = 5_000
@@ -48,6 +49,11 @@ export class Splitter {
   /** The size on disk when it was last measured, which only a leader does. Null: it never was. */
   bytesOf(replica: Replica): number | null {
     return this.#measured.get(replica)?.bytes ?? null
+  }
+
+  /** Among thousands of replicas it waits for the next round, as their elections go first. */
+  led(replica: Replica): void {
+    if (stretchFor(this.#parts.replicas) === 1) this.measureSoon(replica)
   }
 
   /** Its leader or its span has changed. Placement waits for its size; a split can wait for the next round. */
