@@ -9,6 +9,7 @@ import type { Reply, ReplyError, ReplySink, Request, ServerHello } from '../prot
 import { encodeHello, encodePong, encodeReplies } from '../protocol/server-frames.js'
 import { WireError } from '../protocol/wire/reader.js'
 import type { ClientLoad } from './client-load.js'
+import { FrameWriter } from './frame-writer.js'
 import { maybeWiden } from './receive-window.js'
 import { statusOf } from './statuses.js'
 
@@ -34,6 +35,7 @@ export interface SessionHandler {
 export class ClientSession implements ReplySink {
   readonly peer: string
   readonly #call: grpc.ServerDuplexStream<Buffer, Buffer>
+  readonly #writer: FrameWriter
   readonly #handler: SessionHandler
   readonly #logger: Logger
   readonly #cut: (peer: string) => void
@@ -65,6 +67,7 @@ export class ClientSession implements ReplySink {
     metrics: Metrics
   }) {
     this.#call = options.call
+    this.#writer = new FrameWriter(this.#call, (bytes) => this.#left(bytes))
     this.peer = options.call.getPeer()
     this.#handler = options.handler
     this.#logger = options.logger
@@ -207,15 +210,15 @@ export class ClientSession implements ReplySink {
         `${waiting} bytes of replies wait to be read, expected at most ${REPLY_BYTES_SOFT}`,
       )
     }
-    for (const frame of encodeReplies(replies, refuseRead)) this.#write(frame)
+    for (const frame of encodeReplies(replies, refuseRead)) this.#write(frame, 'write')
   }
 
-  #write(frame: Buffer): void {
+  #write(frame: Buffer, how: 'write' | 'writeAlone' = 'writeAlone'): void {
     if (this.#isClosed) return
     if (this.#waitingBytes + frame.length > REPLY_BYTES_MAX) return this.cutOff()
     this.#waitingBytes += frame.length
     this.#load.replyBytes += frame.length
-    this.#call.write(frame, () => this.#left(frame.length))
+    this.#writer[how](frame)
     if (this.#load.replyBytes > limits.nodeReplyBytesMax) this.#onOverfull()
   }
 
@@ -241,6 +244,7 @@ export class ClientSession implements ReplySink {
   #close(last?: () => void): void {
     if (this.#isClosed) return
     this.#isClosed = true
+    this.#writer.flush()
     this.#load.closed(this.#open.size, this.#openBytes)
     this.#open.clear()
     this.#openPolls = 0

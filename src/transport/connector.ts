@@ -6,6 +6,7 @@ import { encodeCancelled, encodePing, encodeRequests } from '../protocol/client-
 import type { Request } from '../protocol/requests.js'
 import { decodeServerFrame, type ServerFrame } from '../protocol/server-frames.js'
 import { WireError } from '../protocol/wire/reader.js'
+import { FrameWriter } from './frame-writer.js'
 import { newClient, streamMethods } from './methods.js'
 import { Pulse } from './pulse.js'
 import { errorFromStatus } from './statuses.js'
@@ -55,6 +56,7 @@ class GrpcConnection implements ClientConnection {
   readonly #timers: Timers
   #client: grpc.Client | null = null
   #call: grpc.ClientDuplexStream<Buffer, Buffer> | null = null
+  #writer: FrameWriter | null = null
   #cancelBeat: () => void
   #isOpen = false
   #isClosed = false
@@ -76,11 +78,11 @@ class GrpcConnection implements ClientConnection {
 
   send(requests: readonly Request[]): void {
     if (this.#isClosed || !this.#isOpen) return
-    for (const frame of encodeRequests(requests)) this.#call?.write(frame, () => this.#pulse.progress())
+    for (const frame of encodeRequests(requests)) this.#writer?.write(frame)
   }
 
   cancel(ids: readonly number[]): void {
-    if (!this.#isClosed && this.#isOpen) this.#call?.write(encodeCancelled(ids), () => this.#pulse.progress())
+    if (!this.#isClosed && this.#isOpen) this.#writer?.writeAlone(encodeCancelled(ids))
   }
 
   close(): void {
@@ -96,6 +98,7 @@ class GrpcConnection implements ClientConnection {
     const { path, requestSerialize, responseDeserialize } = streamMethods.connect
     const call = this.#client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize)
     this.#call = call
+    this.#writer = new FrameWriter(call, () => this.#pulse.progress())
     call.on('data', (frame: Buffer) => this.#take(frame))
     call.on('error', (error: grpc.ServiceError) => this.#fail(errorFromStatus(this.#address, error)))
     call.on('end', () => this.#fail(new HoldfastError('UNAVAILABLE', `${this.#address}: the node ended the stream`)))
@@ -126,7 +129,8 @@ class GrpcConnection implements ClientConnection {
       const message = this.#isOpen ? `nothing came ${waited}` : `no answer to the connection attempt ${waited}`
       return this.#fail(new HoldfastError('UNAVAILABLE', `${this.#address}: ${message}`))
     }
-    if (this.#isOpen && this.#pulse.wantsPing) this.#call?.write(encodePing(++this.#pings), this.#pulse.pinging())
+    if (this.#isOpen && this.#pulse.wantsPing)
+      this.#writer?.writeAlone(encodePing(++this.#pings), this.#pulse.pinging())
     this.#cancelBeat = this.#timers.setTimer(PING_EVERY_MS, () => this.#beat())
   }
 

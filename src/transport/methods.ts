@@ -72,9 +72,8 @@ export const channelOptions: grpc.ChannelOptions = {
   // Otherwise channels to the same address share one connection.
   'grpc.use_local_subchannel_pool': 1,
   'grpc.enable_retries': 0,
-  // Above this size, the callback of a write comes when the bytes were sent, not at once. The counting of unsent bytes
-  // depends on it.
-  'grpc.per_rpc_retry_buffer_size': 16 * 1024,
+  // The callback of a write then comes when the bytes were sent, not at once. Counting and merging what is unsent depend on it.
+  'grpc.per_rpc_retry_buffer_size': 0,
   // Nodes are dialled by address: proxy settings in the environment and gRPC service configurations in DNS do not
   // apply.
   'grpc.enable_http_proxy': 0,

@@ -4,6 +4,7 @@ import type { HoldfastError } from '../base/errors.js'
 import type { BootId } from '../base/ids.js'
 import { type Clock, type Random, randomBelow } from '../base/ports.js'
 import { WireError } from '../protocol/wire/reader.js'
+import { FrameWriter } from './frame-writer.js'
 import { helloOf, refusalOf } from './handshake-check.js'
 import { newClient, peerMethods } from './methods.js'
 import type { PeerIdentity } from './peer-types.js'
@@ -40,6 +41,7 @@ export interface ChannelEvents {
 interface Line {
   readonly client: grpc.Client
   readonly call: grpc.ClientDuplexStream<Buffer, Buffer>
+  readonly writer: FrameWriter
 }
 
 /**
@@ -115,7 +117,7 @@ export class PeerChannel {
   maybeSend(frames: readonly Buffer[]): boolean {
     const line = this.#line
     if (line === null || !this.#isUp || this.#unsentBytes >= this.#unsentBytesMax) return false
-    for (const frame of frames) this.#write(line, frame)
+    for (const frame of frames) line.writer.write(this.#counted(frame))
     this.#beatsAtLastFrame = this.#beats
     return true
   }
@@ -140,7 +142,12 @@ export class PeerChannel {
     const client = newClient(this.#peer.peerAddress)
     const { path, requestSerialize, responseDeserialize } = peerMethods.session
     const call = client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize)
-    const line = { client, call }
+    const writer = new FrameWriter(call, (bytes) => {
+      if (this.#line?.call !== call) return
+      this.#pulse.progress()
+      this.#unsentBytes -= bytes
+    })
+    const line = { client, call, writer }
     this.#line = line
     call.on('data', (answer: Buffer) => this.#take(line, answer))
     call.on('error', (error: grpc.ServiceError) => this.#refused(line, error))
@@ -152,18 +159,13 @@ export class PeerChannel {
     this.#beatsAtLastFrame = NO_FRAME
     const wallMs = this.#clock.wallMs()
     const to = { node: this.#peer.node, channel: this.#kind, wallMs, isDialled: true, known: this.#known() }
-    this.#write(line, encodePeerHello(helloOf(this.#identity, to)))
+    writer.writeAlone(this.#counted(encodePeerHello(helloOf(this.#identity, to))))
     this.#beatLater(line)
   }
 
-  #write(line: Line, frame: Buffer, done?: () => void): void {
+  #counted(frame: Buffer): Buffer {
     this.#unsentBytes += frame.length
-    const pulse = this.#pulse
-    line.call.write(frame, () => {
-      pulse.progress()
-      done?.()
-      if (this.#line === line) this.#unsentBytes -= frame.length
-    })
+    return frame
   }
 
   #take(line: Line, bytes: Buffer): void {
@@ -214,7 +216,7 @@ export class PeerChannel {
     }
     if (this.#isUp && this.#pulse.wantsPing) {
       this.#beats++
-      this.#write(line, encodePeerHeartbeat(this.#header()), this.#pulse.pinging())
+      line.writer.writeAlone(this.#counted(encodePeerHeartbeat(this.#header())), this.#pulse.pinging())
     }
     this.#beatLater(line)
   }

@@ -159,6 +159,22 @@ describe('two nodes', () => {
     expect(frame).toEqual({ from: 1, boot: 1_000, wallMs: clock.wallMs(), messages })
   })
 
+  test('frames that wait for the stream travel as one, in order', async () => {
+    const node = await listen(2)
+    const { peers } = dialler(identity(1, 9))
+    peers.setPeer(identity(2, node.port).info)
+    await connected(node, peers)
+    const sent = Array.from({ length: 100 }, (_, round) => heartbeat(round))
+    for (const message of sent) {
+      peers.send(TWO, [message])
+      await new Promise((resolve) => process.nextTick(resolve))
+    }
+    const received = () => node.frames.items.flatMap(({ messages }) => messages)
+    await node.frames.find(() => received().length === sent.length)
+    expect(received()).toEqual(sent)
+    expect(node.frames.items.length).toBeLessThanOrEqual(2)
+  })
+
   test('heartbeats carry the clock of the sender', async () => {
     const node = await listen(2)
     const { peers, clock } = dialler(identity(1, 9))
