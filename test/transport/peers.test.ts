@@ -172,7 +172,7 @@ describe('two nodes', () => {
     const received = () => node.frames.items.flatMap(({ messages }) => messages)
     await node.frames.find(() => received().length === sent.length)
     expect(received()).toEqual(sent)
-    expect(node.frames.items.length).toBeLessThanOrEqual(2)
+    expect(node.frames.items.filter(withMessages)).toHaveLength(2)
   })
 
   test('heartbeats carry the clock of the sender', async () => {
