@@ -5,8 +5,8 @@ import type { KeyValue } from './load.js'
 interface Call {
   id: number
   key: Buffer
-  value?: Uint8Array
-  read?: boolean
+  value: Uint8Array | undefined
+  read: boolean
 }
 
 /** All calls of one turn of the event loop are sent as one message. */
@@ -27,19 +27,19 @@ export function connectLimit(port: number): KeyValue & { close(): void } {
     }
   })
   stream.on('error', () => {})
-  const call = (what: Omit<Call, 'id'>): Promise<Buffer> =>
+  const call = (key: string, value?: Uint8Array): Promise<Buffer> =>
     new Promise((resolve) => {
       const id = ++lastId
       open.set(id, resolve)
-      if (gathered.push({ ...what, id }) > 1) return
+      if (gathered.push({ id, key: Buffer.from(key), value, read: value === undefined }) > 1) return
       setImmediate(() => {
         stream.write({ calls: gathered })
         gathered = []
       })
     })
   return {
-    put: (key, value) => call({ key: Buffer.from(key), value }),
-    get: (key) => call({ key: Buffer.from(key), read: true }),
+    put: call,
+    get: (key) => call(key),
     close: () => service.close(),
   }
 }

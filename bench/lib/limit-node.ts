@@ -60,13 +60,22 @@ const db = new ClassicLevel<Buffer, Buffer>(join(directory!, 'state'), {
   writeBufferSize: 64 * 1024 * 1024,
 })
 await db.open()
+/** What was read since the last write. Holdfast answers from memory too. */
+const cache = new Map<string, Buffer | undefined>()
 const apply = grouped<{ records: Buffer[]; applied: () => void }>((items, done) => {
   const puts = items.flatMap(({ records }) => records).map(toPut)
   void db.batch(puts).then(() => {
+    if (cache.size > 0) cache.clear()
     for (const { applied } of items) applied()
     done()
   })
 })
+
+function read(key: Buffer): Buffer | undefined {
+  const name = key.toString('latin1')
+  if (!cache.has(name)) cache.set(name, db.getSync(key))
+  return cache.get(name)
+}
 
 function toRecord({ key, value }: Call): Buffer {
   const record = Buffer.allocUnsafe(2 + key.length + value.length)
@@ -147,7 +156,7 @@ function lead(): (stream: ClientStream) => void {
   return (stream) => {
     stream.on('data', ({ calls }: { calls: Call[] }) => {
       const reads = calls.filter((call) => call.read)
-      if (reads.length > 0) stream.write({ answers: reads.map(({ id, key }) => ({ id, value: db.getSync(key) })) })
+      if (reads.length > 0) stream.write({ answers: reads.map(({ id, key }) => ({ id, value: read(key) })) })
       for (const call of calls) if (!call.read && gathered.push({ call, from: stream }) === 1) setImmediate(flush)
     })
     stream.on('error', () => {})
