@@ -1,4 +1,6 @@
 // npm run bench -- snapshots [--pairs N] [--mib N] [--rate N] [--snapshot-mib N]
+// Replicas are made anew in a new process, which compiles its code on the cores that all share. So the other run of a pair
+// restarts the node too, but with its data. The ratio to an undisturbed cluster is printed beside it.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { runCommand } from '../jepsen-like-tests/command.js'
 import { eventually, type ProcessCluster, runCli } from '../jepsen-like-tests/processes.js'
@@ -10,15 +12,16 @@ import { Rows, SteadyLoad, startFilled } from './lib/steady.js'
 const RANGES = 8
 const BAR = 1.5
 const WARM_UP_MS = 5_000
+const CALM_MS = 10_000
 const PATIENCE_MS = 120_000
 
 await runCommand(
   {
     name: 'bench -- snapshots',
-    about: "The latency of steady puts and gets while one node's replicas are made anew, and for as long without that.",
+    about: "The latency of steady puts and gets while one node's replicas are made anew, after a plain restart, and undisturbed.",
     settings: {
       pairs: { value: 5, min: 1, max: 25, about: 'pairs of runs' },
-      mib: { value: 16, min: 8, max: 4_096, about: `data in all ${RANGES} ranges, in MiB` },
+      mib: { value: 60, min: 8, max: 4_096, about: `data in all ${RANGES} ranges, in MiB` },
       rate: { value: 400, min: 100, max: 20_000, about: 'calls per second' },
       'snapshot-mib': { value: '', about: 'this flag of the nodes; at 1000 nothing is paced' },
     },
@@ -30,17 +33,19 @@ await runCommand(
     const load = new SteadyLoad(rate, () => rows.call(db))
     scope.defer('load', () => load.stop())
     await sleep(WARM_UP_MS)
-    const ratios: number[] = []
-    while (ratios.length < pairs) ratios.push(await measurePair(cluster, db, load))
-    const median = ratios.sort((a, b) => a - b)[pairs >> 1]!
-    const verdict = `snapshots make p99 ${median.toFixed(2)} times as high, as the median of ${pairs} pairs (bar ${BAR})`
-    console.log(verdict)
-    return [...(await load.stop()), ...(median > BAR ? [verdict] : [])]
+    const all: Ratios[] = []
+    while (all.length < pairs) all.push(await measurePair(cluster, db, load))
+    const median = (to: keyof Ratios) => all.map((ratios) => ratios[to]).sort((a, b) => a - b)[pairs >> 1]!
+    const verdict = `p99 with snapshots is ${median('restarted').toFixed(2)} times that after a plain restart (bar ${BAR})`
+    console.log(`medians of ${pairs}: ${verdict}, and ${median('calm').toFixed(2)} times that of an undisturbed cluster`)
+    return [...(await load.stop()), ...(median('restarted') > BAR ? [verdict] : [])]
   },
 )
 
-/** Returns the ratio of p99. */
-async function measurePair(cluster: ProcessCluster, db: Holdfast, load: SteadyLoad): Promise<number> {
+/** Of p99 during snapshots to that of the other runs. */
+type Ratios = Record<'restarted' | 'calm', number>
+
+async function measurePair(cluster: ProcessCluster, db: Holdfast, load: SteadyLoad): Promise<Ratios> {
   const node = cluster.nodes.at(-1)!
   const received = async () => (await Page.of(node.httpAddress)).snapshotsIn
   const watch = (goesOn: (snapshots: number) => boolean) =>
@@ -51,14 +56,20 @@ async function measurePair(cluster: ProcessCluster, db: Holdfast, load: SteadyLo
   await node.end('SIGTERM')
   await runCli(['node', 'rejoin', '--data', node.directory])
   node.start()
+  const startedMs = performance.now()
   await eventually('the first chunk', PATIENCE_MS, async () => (await received()).bytes || null)
   const beganMs = performance.now()
   const wiped = await watch((snapshots) => snapshots < RANGES + 1)
   const tookMs = performance.now() - beganMs
   await wholeAgain(cluster, db, PATIENCE_MS)
-  await sleep(1_000)
-  const untilMs = performance.now() + tookMs
-  const calm = await watch(() => performance.now() < untilMs)
-  console.log(`${(tookMs / 1_000).toFixed(1)} s of snapshots: ${wiped}; without: ${calm}`)
-  return wiped.at(99) / calm.at(99)
+  const watchUntil = (untilMs: number) => watch(() => performance.now() < untilMs)
+
+  await node.end('SIGTERM')
+  node.start()
+  await sleep(beganMs - startedMs)
+  await eventually('the restart', PATIENCE_MS, received)
+  const restarted = await watchUntil(performance.now() + tookMs)
+  const calm = await watchUntil(performance.now() + CALM_MS)
+  console.log(`${(tookMs / 1_000).toFixed(1)} s of snapshots: ${wiped}; restarted: ${restarted}; undisturbed: ${calm}`)
+  return { restarted: wiped.at(99) / restarted.at(99), calm: wiped.at(99) / calm.at(99) }
 }
