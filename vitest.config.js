@@ -2,6 +2,7 @@ import { defineConfig } from 'vitest/config'
 
 /** Folders whose tests run on virtual time, and leave nothing behind in their process. */
 const virtual = [
+  'access',
   'base',
   'client',
   'entity',

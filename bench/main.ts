@@ -1,4 +1,4 @@
-// npm run bench -- [--compare] [--json] [--rounds N] [--seconds N] [--systems holdfast,etcd3,limit]
+// npm run bench -- [--compare] [--json] [--rounds N] [--seconds N] [--systems holdfast,holdfast-tls,etcd3,limit]
 // Three processes per system, keys of 16 B, values of 256 B, every write synced on a majority, linearizable reads
 // without leases, and all callers in this process. In each round the systems take turns, and each starts fresh; a row
 // is the median of its rounds. "first puts" are calls 101 to 1,100 of a new cluster.
@@ -22,7 +22,7 @@ await runCommand(
     name: 'bench',
     about: 'Puts and gets per second, and their latency, for one, 64 and 512 callers.',
     settings: {
-      compare: 'compare with etcd, and with the minimal cost of a replicated write on these libraries',
+      compare: 'compare with TLS, with etcd, and with the minimal cost of a replicated write on these libraries',
       systems: { value: '', about: `compare only these: ${systems.map(({ name }) => name).join(',')}` },
       rounds: { value: 3, min: 1, max: 20, about: 'rounds; each row is their median' },
       seconds: { value: 3, min: 1, max: 60, about: 'seconds per row and round' },

@@ -1,8 +1,12 @@
 // The cost of a request in the protocol: encoding and decoding by hand compared with protobufjs, and a complete request
 // over a loopback stream within one process, which includes the work of both ends.
 // Usage: node dist/bench/wire.js [--json]
+
+import { Audit } from '../src/access/audit.js'
+import { ANYBODY, Principal } from '../src/access/principal.js'
 import type { Generation, Key, RangeId, SessionId, Version } from '../src/base/ids.js'
 import { silentLogger } from '../src/base/ports.js'
+import { realClock } from '../src/client/real-ports.js'
 import { decodeClientFrame, encodeRequests } from '../src/protocol/client-frames.js'
 import type { Reply, Request } from '../src/protocol/requests.js'
 import { decodeServerFrame, encodeReplies } from '../src/protocol/server-frames.js'
@@ -143,6 +147,8 @@ async function streamRow(batch: number, kind: 'put' | 'get'): Promise<Row> {
     submit: (requests, sink) => sink.replies(requests.length === batch ? answer : answer.slice(0, requests.length)),
     closed: () => {},
     init: refuses,
+    access: {} as ClientHandler['access'],
+    authenticate: async (credentials) => new Principal(ANYBODY, credentials, new Audit(silentLogger, realClock)),
     unary: {
       get: refuses,
       getMany: refuses,

@@ -3,6 +3,7 @@ import { type App, open } from '../src/app/index.js'
 import { wrongArgument } from '../src/base/arguments.js'
 import { HoldfastError } from '../src/base/errors.js'
 import type { Holdfast } from '../src/client/index.js'
+import type { ConsoleSecurity } from '../src/console/console.js'
 import type { KindType } from '../src/entity/definition.js'
 import { decode } from '../src/entity/values.js'
 import { readApps, readKinds } from '../src/host/inspect/lists.js'
@@ -77,9 +78,9 @@ export async function withApp<T>(
   }
 }
 
-export async function serveConsole(db: Holdfast, listen: string) {
+export async function serveConsole(db: Holdfast, listen: string, security?: ConsoleSecurity) {
   const { startConsole } = await import('../src/console/console.js')
-  return startConsole({ db, open: (app) => open(db, { app }) }, listen)
+  return startConsole({ db, open: (app, as) => open(as, { app }) }, listen, security)
 }
 
 export function parseValue(what: string, text: string): unknown {

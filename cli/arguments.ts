@@ -2,7 +2,7 @@ import { InvalidArgumentError, Option } from 'commander'
 import { HoldfastError } from '../src/base/errors.js'
 import { limits } from '../src/base/limits.js'
 import { consistencies } from '../src/client/data/consistency.js'
-import type { Consistency, ConsistencyOptions } from '../src/client/index.js'
+import type { Consistency, ConsistencyOptions, CredentialOptions } from '../src/client/index.js'
 
 export const DEFAULT_ENDPOINT = '127.0.0.1:7400'
 
@@ -70,6 +70,23 @@ export function endpointsOf(
   }
 }
 
+export const certsOption = () =>
+  new Option('--certs <folder>', 'use TLS, with a folder from `holdfast cert` (default: HOLDFAST_CERTS)')
+
+/** Secrets are in no flag, as everybody on a machine sees those. */
+export function credentialsOf(
+  { certs }: { certs?: string },
+  env: Readonly<Record<string, string | undefined>>,
+): CredentialOptions {
+  const variable = (name: string) => env[`HOLDFAST_${name}`] || undefined
+  return {
+    certs: certs ?? variable('CERTS'),
+    user: variable('USER'),
+    secret: variable('SECRET'),
+    token: variable('TOKEN'),
+  }
+}
+
 export const deadlineOption = (defaultMs: number = limits.defaultDeadlineMs) =>
   new Option('--deadline <ms>', 'fail a call after this many milliseconds')
     .argParser(integer({ min: 1, max: limits.deadlineMsMax }))
@@ -100,6 +117,7 @@ export const rawOption = () => new Option('--raw', 'treat keys as plain strings,
 
 export interface ClusterOptions {
   readonly endpoint?: readonly string[]
+  readonly certs?: string
   readonly deadline: number
   readonly json?: true
 }

@@ -1,6 +1,6 @@
 import { HoldfastError } from '../src/base/errors.js'
 import type { ConnectOptions, Holdfast, InitOptions, InitResult } from '../src/client/index.js'
-import { type ClusterOptions, endpointsOf } from './arguments.js'
+import { type ClusterOptions, credentialsOf, endpointsOf } from './arguments.js'
 import type { Terminal } from './terminal.js'
 
 /** The environment of a command. Tests pass their own. */
@@ -21,6 +21,8 @@ export async function withCluster<T>(
   const db = await context.connect({
     endpoints: endpointsOf(options, context.terminal.env),
     deadlineMs: options.deadline,
+    ...credentialsOf(options, context.terminal.env),
+    byHand: true,
   })
   try {
     return await action(db)

@@ -1,4 +1,5 @@
 import pino from 'pino'
+import { AUDIT } from '../src/access/audit.js'
 import type { Logger, LogLevel } from '../src/base/ports.js'
 import { type Dropped, LogOutput } from './log-output.js'
 
@@ -24,9 +25,10 @@ export function processLogger(level: LogLevel): ProcessLogger {
   const logger = pino(options, output)
   // Errors are written synchronously, because the process may be killed right after them.
   const urgent = pino(options, { write: (line) => output.writeNow(line) })
+  const audit = logger.child({}, { level: 'info' })
   return {
     log(at, message, fields) {
-      const to = at === 'error' ? urgent : logger
+      const to = at === 'error' ? urgent : message === AUDIT ? audit : logger
       to[at](fields ?? {}, message)
     },
     flush: () => output.flush(),

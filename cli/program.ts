@@ -1,4 +1,5 @@
 import { Command } from 'commander'
+import { certsOption } from './arguments.js'
 import type { Context } from './context.js'
 import { reportFailure } from './failure.js'
 import { packageVersion } from './package-version.js'
@@ -13,6 +14,11 @@ const commands: Readonly<Record<string, () => Promise<(context: Context) => Comm
   node: async () => (await import('./commands/node-rejoin.js')).nodeCommand,
   recover: async () => (await import('./commands/recover.js')).recoverCommand,
   fork: async () => (await import('./commands/fork.js')).forkCommand,
+  cert: async () => (await import('./commands/cert.js')).certCommand,
+  user: async () => (await import('./commands/user.js')).userCommand,
+  role: async () => (await import('./commands/role.js')).roleCommand,
+  login: async () => (await import('./commands/login.js')).loginCommand,
+  whoami: async () => (await import('./commands/whoami.js')).whoamiCommand,
   ranges: async () => (await import('./commands/ranges.js')).rangesCommand,
   get: async () => (await import('./commands/get.js')).getCommand,
   put: async () => (await import('./commands/put.js')).putCommand,
@@ -71,6 +77,8 @@ async function createProgram(named: string | undefined, context: Context): Promi
 Keys: an argument is a string key, unless it begins with [: then it is a tuple key in JSON, as in
 '["user",7]'.
 
+With TLS: --certs or HOLDFAST_CERTS; to be known by a secret also HOLDFAST_USER and HOLDFAST_SECRET, or HOLDFAST_TOKEN.
+
 Exit codes: 0 success, 1 not found or a condition failed, 2 wrong usage, 3 unavailable or deadline exceeded,
 4 outcome unknown, 5 refused.`,
     )
@@ -78,7 +86,7 @@ Exit codes: 0 success, 1 not found or a condition failed, 2 wrong usage, 3 unava
   const isNamed = named !== undefined && Object.hasOwn(commands, named)
   for (const load of isNamed ? [commands[named]!] : Object.values(commands)) {
     const create = await load()
-    program.addCommand(create(context).copyInheritedSettings(program))
+    program.addCommand(fitted(create(context), program))
   }
   if (isNamed) return program
   const { default: tab } = await import('@bomb.sh/tab/commander')
@@ -94,4 +102,12 @@ Examples:
   holdfast completion fish | source       # in ~/.config/fish/config.fish`,
     )
   return program
+}
+
+/** Whatever connects to a cluster can do so with TLS. */
+function fitted(command: Command, parent: Command): Command {
+  command.copyInheritedSettings(parent)
+  if (command.options.some(({ long }) => long === '--endpoint')) command.addOption(certsOption())
+  for (const each of command.commands) fitted(each, command)
+  return command
 }

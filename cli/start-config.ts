@@ -55,6 +55,7 @@ const settings = {
   'peer-advertise': text,
   join: list,
   moved: flag,
+  certs: text,
   insecure: flag,
   domain: list,
   'snapshot-mib': count,
@@ -75,7 +76,14 @@ export function variableOf(setting: string): string {
 }
 
 /** Variables with the same prefix that are not settings of a node. */
-const OTHER_VARIABLES = ['HOLDFAST_CI', 'HOLDFAST_ENDPOINTS', 'HOLDFAST_PYTHON']
+const OTHER_VARIABLES = [
+  'HOLDFAST_CI',
+  'HOLDFAST_ENDPOINTS',
+  'HOLDFAST_PYTHON',
+  'HOLDFAST_USER',
+  'HOLDFAST_SECRET',
+  'HOLDFAST_TOKEN',
+]
 /** Kubernetes sets these variables in every container if there is a service named holdfast. */
 const SERVICE_VARIABLE =
   /^HOLDFAST(_[A-Z0-9_]+)?_(SERVICE_HOST|SERVICE_PORT(_[A-Z0-9_]+)?|PORT(_\d+_(TCP|UDP)(_[A-Z]+)?)?)$/

@@ -3,6 +3,10 @@ import type { ClusterStatus, PlacementReport } from '../src/client/index.js'
 import { showKey } from './keys.js'
 import { oneLine, table } from './tables.js'
 
+const SECURITY_NOTES = { loopback: '', tls: ', TLS', insecure: ', INSECURE' }
+const INSECURE =
+  '\nNodes run with --insecure: whoever reaches one can read and change everything. See docs/security.md.'
+
 export function nodesTable(status: ClusterStatus, placement: PlacementReport | null = null): string {
   const intentOf = (node: number) => {
     const intent = placement?.nodes.find(({ id }) => id === node)?.intent ?? 'active'
@@ -15,7 +19,7 @@ export function nodesTable(status: ClusterStatus, placement: PlacementReport | n
       node.address,
       node.peerAddress,
       node.pid ?? '-',
-      (node.up ? 'up' : 'no answer') + intentOf(node.id),
+      (node.up ? 'up' : 'no answer') + SECURITY_NOTES[node.security ?? 'loopback'] + intentOf(node.id),
       node.replicas,
       node.leaders,
     ]),
@@ -69,6 +73,7 @@ function placementNote(report: PlacementReport | null): string {
 export function summary(status: ClusterStatus, placement: PlacementReport | null): string {
   const up = status.nodes.filter((node) => node.up).length
   const led = status.ranges.filter((range) => range.leader !== null).length
+  const warning = status.nodes.some(({ security }) => security === 'insecure') ? INSECURE : ''
   const advice = status.ranges.some(lacksMajority) ? NO_MAJORITY : placementNote(placement)
-  return `cluster ${status.cluster}: ${up} of ${status.nodes.length} nodes answer, ${led} of ${status.ranges.length} ranges have a leader${advice}`
+  return `cluster ${status.cluster}: ${up} of ${status.nodes.length} nodes answer, ${led} of ${status.ranges.length} ranges have a leader${advice}${warning}`
 }

@@ -5,7 +5,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { connect, type Holdfast } from '../src/client/index.js'
+import { type ConnectOptions, connect, type Holdfast } from '../src/client/index.js'
 import { type Ended, type OwnEnd, ownEnd } from './ends.js'
 import { freePorts } from './free-ports.js'
 
@@ -190,12 +190,16 @@ export interface ClusterOptions {
   readonly advertise?: (listen: string) => Promise<string>
   /** Additional flags of `holdfast start`. */
   readonly flags?: readonly string[]
+  /** With certificates. Clients are root. */
+  readonly hasTls?: boolean
   /** Called before the first process starts, so that the caller can stop the cluster if it is interrupted. */
   readonly onMade?: (cluster: ProcessCluster) => void
 }
 
 export class ProcessCluster {
   readonly nodes: readonly NodeProcess[]
+  /** The folder of `holdfast cert`, if there is TLS. */
+  certs: string | undefined
 
   constructor(nodes: readonly NodeProcess[]) {
     this.nodes = nodes
@@ -204,7 +208,11 @@ export class ProcessCluster {
   /** Starts a new cluster of real processes in a temporary directory, and initialises it. */
   static async start(options: ClusterOptions = {}): Promise<ProcessCluster> {
     const directory = await mkdtemp(join(tmpdir(), 'holdfast-'))
-    const cluster = new TemporaryCluster(directory, await makeNodes(directory, options))
+    const certs = options.hasTls ? join(directory, 'certs') : undefined
+    if (certs) await runCli(['cert', certs, '--node', 'all=127.0.0.1'])
+    const flags = [...(options.flags ?? []), ...flag('--certs', certs && join(certs, 'node-all'))]
+    const cluster = new TemporaryCluster(directory, await makeNodes(directory, { ...options, flags }))
+    cluster.certs = certs
     options.onMade?.(cluster)
     try {
       await cluster.begin(options.splitAt ?? [])
@@ -220,11 +228,22 @@ export class ProcessCluster {
     for (const node of this.nodes) node.start()
     const splits = splitAt.flatMap((key) => ['--split-at', key])
     const replicas = ['--replicas', String(this.nodes.length)]
-    const init = ['init', '--endpoint', this.nodes[0]!.listenAddress, ...replicas, ...splits]
+    const init = [
+      'init',
+      '--endpoint',
+      this.nodes[0]!.listenAddress,
+      ...replicas,
+      ...splits,
+      ...flag('--certs', this.#root),
+    ]
     await eventually('init', START_WITHIN_MS, () => runCli(init))
     const db = await this.connect()
     await eventually('first write', START_WITHIN_MS, () => db.put('ready', true))
     await db.close()
+  }
+
+  get #root(): string | undefined {
+    return this.certs && join(this.certs, 'user-root')
   }
 
   get endpoints(): string[] {
@@ -232,8 +251,8 @@ export class ProcessCluster {
   }
 
   /** `deadlineMs`: for calls without their own deadline. Default: 20,000. */
-  connect({ deadlineMs = 20_000 }: { deadlineMs?: number } = {}): Promise<Holdfast> {
-    return connect({ endpoints: this.endpoints, deadlineMs })
+  connect(options: ConnectOptions = {}): Promise<Holdfast> {
+    return connect({ endpoints: this.endpoints, certs: this.#root, deadlineMs: 20_000, ...options })
   }
 
   /** The node that leads the most ranges now. */

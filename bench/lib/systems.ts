@@ -1,4 +1,5 @@
 import { type ChildProcess, fork, spawn, spawnSync } from 'node:child_process'
+import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -8,6 +9,7 @@ import { Etcd3 } from 'etcd3'
 import { Usage } from '../../jepsen-like-tests/command.js'
 import { freePorts } from '../../jepsen-like-tests/free-ports.js'
 import { eventually, ProcessCluster } from '../../jepsen-like-tests/processes.js'
+import type { Holdfast } from '../../src/client/index.js'
 import { connectLimit } from './limit-client.js'
 import { KEY_COUNT, type KeyValue, keyAt } from './load.js'
 
@@ -17,7 +19,7 @@ export interface RunningSystem {
 }
 
 export interface System {
-  readonly name: 'holdfast' | 'etcd3' | 'limit'
+  readonly name: 'holdfast' | 'holdfast-tls' | 'etcd3' | 'limit'
   /** Numbers of callers with which the system is measured. */
   readonly callers: readonly number[]
   readonly hasRanges?: true
@@ -35,14 +37,32 @@ const holdfast: System = {
     const cluster = await ProcessCluster.start()
     const db = await cluster.connect()
     for (let at = 1; at < ranges; at++) await db.cluster.split(keyAt(Math.floor((at * KEY_COUNT) / ranges)))
-    return {
-      client: { put: (key, value) => db.put(key, value, { codec: 'bytes' }), get: (key) => db.get(key) },
-      async stop() {
-        await db.close()
-        await cluster.stop()
-      },
-    }
+    return running(cluster, db)
   },
+}
+
+/** With TLS on all connections, and a user whose rights are checked. */
+const holdfastTls: System = {
+  name: 'holdfast-tls',
+  callers: CALLERS,
+  async start() {
+    const cluster = await ProcessCluster.start({ hasTls: true })
+    const [root, secret] = [await cluster.connect(), randomUUID()]
+    await root.access.putRole('data', ['read:*', 'write:*'])
+    await root.access.putUser('bench', { roles: ['data'], secret })
+    await root.close()
+    return running(cluster, await cluster.connect({ user: 'bench', secret }))
+  },
+}
+
+function running(cluster: ProcessCluster, db: Holdfast): RunningSystem {
+  return {
+    client: { put: (key, value) => db.put(key, value, { codec: 'bytes' }), get: (key) => db.get(key) },
+    async stop() {
+      await db.close()
+      await cluster.stop()
+    },
+  }
 }
 
 const etcd: System = {
@@ -115,4 +135,4 @@ async function endAll(processes: readonly ChildProcess[]): Promise<void> {
   )
 }
 
-export const systems: readonly System[] = [holdfast, etcd, limit]
+export const systems: readonly System[] = [holdfast, holdfastTls, etcd, limit]

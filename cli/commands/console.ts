@@ -1,15 +1,22 @@
 import { once } from 'node:events'
 import { Command, Option } from 'commander'
+import { Audit } from '../../src/access/audit.js'
+import { connectionOf } from '../../src/client/connections.js'
+import type { Holdfast } from '../../src/client/index.js'
+import { realClock } from '../../src/client/real-ports.js'
+import type { ConsoleSecurity } from '../../src/console/console.js'
+import { NodeLogger } from '../../src/server/node-logger.js'
 import { serveConsole } from '../apps.js'
 import { address, type ClusterOptions, deadlineOption, endpointOption } from '../arguments.js'
 import { type Context, withCluster } from '../context.js'
+import { processLogger } from '../logging.js'
 import { writeLine } from '../terminal.js'
 
 export function consoleCommand(context: Context): Command {
   return new Command('console')
     .description('serve pages that show the cluster, its hosts, runs, entities and data')
     .addOption(
-      new Option('--listen <host:port>', 'on loopback; port 0: any free one')
+      new Option('--listen <host:port>', 'outside loopback only with the certificate of a host; port 0: any free one')
         .argParser(address)
         .default('127.0.0.1:7700'),
     )
@@ -19,6 +26,7 @@ export function consoleCommand(context: Context): Command {
       'after',
       `
 Runs until Ctrl-C. \`holdfast dev\` serves the same pages by itself.
+With --certs each visitor logs in with a user and a secret, and has the rights of that user.
 
 Examples:
   holdfast console
@@ -26,11 +34,23 @@ Examples:
     )
     .action((options: ClusterOptions & { listen: string }) =>
       withCluster(context, options, async (db) => {
-        const { url, close } = await serveConsole(db, options.listen)
+        const { url, close } = await serveConsole(db, options.listen, securityOf(db, context))
         const stopped = Promise.race([once(process, 'SIGINT'), once(process, 'SIGTERM')])
         await writeLine(context.terminal, `The console is at ${url}`)
         await stopped
         close()
       }),
     )
+}
+
+function securityOf(db: Holdfast, context: Context): ConsoleSecurity | undefined {
+  const { dialing, addresses } = connectionOf(db)
+  const { certificates } = dialing
+  if (!certificates) return undefined
+  const audit = new Audit(new NodeLogger(processLogger('warn'), () => null, realClock), realClock)
+  const { kind = 'user' } = certificates.current.own ?? {}
+  return {
+    tls: kind === 'user' ? null : { certificates, takesPlain: false, audit },
+    connect: (login) => context.connect({ endpoints: addresses(), certs: certificates.folder, ...login, byHand: true }),
+  }
 }

@@ -2,7 +2,15 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Command, Option } from 'commander'
 import { REPLICAS_MAX } from '../../src/base/placement.js'
 import type { Holdfast, InitResult } from '../../src/client/index.js'
-import { type ClusterOptions, deadlineOption, endpointOption, endpointsOf, integer, jsonOption } from '../arguments.js'
+import {
+  type ClusterOptions,
+  credentialsOf,
+  deadlineOption,
+  endpointOption,
+  endpointsOf,
+  integer,
+  jsonOption,
+} from '../arguments.js'
 import { type Context, ignoreUnavailable, withCluster } from '../context.js'
 import { isServing } from '../dev/watch.js'
 import { parseKey, splitKeyList } from '../keys.js'
@@ -50,6 +58,7 @@ Examples:
         ...(options.replicas === undefined ? {} : { replicas: options.replicas }),
         ...(options.splitAt === undefined ? {} : { splitAt: options.splitAt.map((key) => parseKey(key)) }),
         deadlineMs: options.deadline,
+        ...credentialsOf(options, context.terminal.env),
       })
       const briefly = { ...options, deadline: Math.min(options.deadline, SERVING_MS_MAX) }
       if (born.made) await ignoreUnavailable(() => withCluster(context, briefly, (db) => serving(db, briefly.deadline)))

@@ -8,6 +8,7 @@ interface RejoinFlags {
   readonly data: string
   readonly node?: number
   readonly join?: string
+  readonly certs?: string
   readonly json?: true
 }
 
@@ -22,6 +23,7 @@ export function nodeCommand(context: Context): Command {
       ),
     )
     .addOption(new Option('--join <host:port>', 'with --node: the peer address of a running node').argParser(address))
+    .addOption(new Option('--certs <folder>', 'as for `holdfast start`').env('HOLDFAST_CERTS'))
     .addOption(jsonOption())
     .addHelpText(
       'after',
@@ -39,14 +41,18 @@ Examples:
     )
     .action(async (_what: string, flags: RejoinFlags) => {
       const { rejoinNode } = await import('../../src/server/index.js')
-      const { node, cluster, aside } = await rejoinNode({ dataDirectory: flags.data, ...fromOf(flags) })
+      const { node, cluster, aside } = await rejoinNode({
+        dataDirectory: flags.data,
+        certs: flags.certs,
+        ...fromOf(flags),
+      })
       if (flags.json) return writeJson(context.terminal, { node, cluster, aside })
       const held = aside === null ? 'it had no data' : `its old data was moved to ${aside} in the data directory`
       await writeLine(context.terminal, `node ${node} of cluster ${cluster} can be started again; ${held}`)
     })
 }
 
-function fromOf({ node, join }: RejoinFlags): { from?: { node: number; join: string } } {
+function fromOf({ node, join }: RejoinFlags) {
   if (node !== undefined && join !== undefined) return { from: { node, join } }
   if (node === undefined && join === undefined) return {}
   throw new HoldfastError('INVALID_ARGUMENT', '--node and --join must be given together')

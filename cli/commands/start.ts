@@ -46,6 +46,7 @@ interface StartFlags {
   readonly peerAdvertise?: string
   readonly join?: readonly string[]
   readonly moved?: true
+  readonly certs?: string
   readonly insecure?: true
   readonly domain?: string[]
   readonly snapshotMib?: number
@@ -91,8 +92,10 @@ export function startCommand(context: Context): Command {
     .addOption(
       new Option('--moved', 'confirm that the node was moved here from another peer address, and no longer runs there'),
     )
-    .addOption(
-      new Option('--insecure', 'allow addresses outside loopback, although there is no encryption or authentication'),
+    .option('--certs <folder>', 'require TLS and rights, with the certificate of a node from `holdfast cert`')
+    .option(
+      '--insecure',
+      'let anybody read and change everything without TLS, also outside loopback and in spite of --certs',
     )
     .option(
       '--domain <name=value,…>',
@@ -152,6 +155,7 @@ interface NodeSettings {
   readonly peerAdvertise: string | undefined
   readonly join: readonly string[]
   readonly moved: boolean
+  readonly certs: string | undefined
   readonly insecure: boolean
   readonly domains: readonly string[] | undefined
   readonly snapshotMib: number | undefined
@@ -173,6 +177,7 @@ async function settingsOf(flags: StartFlags, context: Context): Promise<NodeSett
     peerAdvertise: settings['peer-advertise'],
     join: settings.join ?? [],
     moved: settings.moved ?? false,
+    certs: settings.certs,
     insecure: settings.insecure ?? false,
     domains: settings.domain,
     snapshotMib: settings['snapshot-mib'],
@@ -199,6 +204,7 @@ function settingsOfFlags(flags: StartFlags): StartSettings {
     'peer-advertise': flags.peerAdvertise,
     join: flags.join === undefined ? undefined : [...flags.join],
     moved: flags.moved,
+    certs: flags.certs,
     insecure: flags.insecure,
     domain: flags.domain,
     'snapshot-mib': flags.snapshotMib,

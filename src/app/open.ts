@@ -1,21 +1,25 @@
 import { randomInt } from 'node:crypto'
 import inspector from 'node:inspector'
+import { AUDIT } from '../access/audit.js'
 import { type Expected, expectOptions, wrongArgument } from '../base/arguments.js'
 import { HoldfastError } from '../base/errors.js'
 import type { Logger, Random } from '../base/ports.js'
+import { connectionOf } from '../client/connections.js'
 import { realClock } from '../client/real-ports.js'
 import type { Holdfast } from '../client/types.js'
 import { definitionsIn } from '../entity/definition.js'
 import { appLimits } from '../entity/limits.js'
 import { Front, frontAddress, type HttpOptions } from '../front/front.js'
+import { FrontGuard } from '../front/guard.js'
 import { frontLimits } from '../front/limits.js'
-import { DEADLINE_MS, openApp } from '../host/app.js'
+import { openApp } from '../host/app.js'
 import { noWatchdog } from '../host/ports.js'
-import { persist } from '../host/timing.js'
 import type { App, AppOptions } from '../host/types.js'
 import { formatAddress, isLoopback, isUnnamed, parseAddress, parseDialled } from '../server/addresses.js'
+import { NodeLogger } from '../server/node-logger.js'
 import { GrpcHostNetwork } from '../transport/host-network.js'
 import { collectSooner } from './heap.js'
+import { openSecurity } from './security.js'
 import { closeOnSigterm } from './sigterm.js'
 import { WatchdogThread } from './watchdog.js'
 
@@ -24,14 +28,17 @@ export interface OpenOptions extends AppOptions, HttpOptions {
   readonly listen?: string | undefined
   /** host:port under which others reach `listen`. Default: the same. */
   readonly advertise?: string | undefined
-  /** Permits `listen` outside loopback, where anyone who reaches it can call any entity. Default false. */
+  /**
+   * Lets anybody call any entity without TLS, also outside loopback. Default false: with `certs` in `connect`, callers
+   * need TLS and rights; without, only loopback is allowed.
+   */
   readonly insecure?: boolean | undefined
   /**
    * If a command, reducer or view runs for this many milliseconds, its entity is parked and the process is killed.
    * 0: never. Default 2,000, but 0 if the process was started for a debugger.
    */
   readonly watchdogMs?: number | undefined
-  /** Gets the failures of commands, with `error` among the fields. Default: warnings and errors go to the console. */
+  /** Gets the failures of commands, with `error` among the fields. Default: warnings, errors and the audit go to the console. */
   readonly logger?: Logger | undefined
 }
 
@@ -60,7 +67,10 @@ const WATCHDOG_MS = 2_000
 const random: Random = { next: () => randomInt(2 ** 32) / 2 ** 32 }
 
 const consoleLogger: Logger = {
-  log(level, message, { error } = {}) {
+  log(level, message, fields = {}) {
+    const { error, from, why } = fields
+    if (message === AUDIT) return console.error(JSON.stringify({ level, time: new Date(), ...fields, msg: message }))
+    if (typeof why === 'string') return console.error(`holdfast: ${message} ${String(from)}: ${why}`)
     const stack = error instanceof Error && !(error instanceof HoldfastError) ? `\n${error.stack}` : ''
     if (level === 'warn' || level === 'error') console.error(`holdfast: ${message}${stack}`)
   },
@@ -73,12 +83,22 @@ const consoleLogger: Logger = {
  * an address outside loopback; UNAVAILABLE.
  */
 export async function open(db: Holdfast, options: OpenOptions): Promise<OpenedApp> {
-  if (typeof db?.batch !== 'function') throw wrongArgument('db', db, 'what connect() resolves to')
+  const hasTls = connectionOf(db).credentials.certs !== undefined
   expectOptions(options, expected)
   const { runs, deadlineMs, logger = consoleLogger } = options
-  const network = networkOf(options, logger)
-  const httpAddress = frontAddress(options)
-  const watchdog = await startWatchdog(db, options, logger)
+  const { dialledAs, ...listening } = listeningOf(options, hasTls)
+  const httpAddress = frontAddress(options, hasTls)
+  const hosts = runs?.length ? [dialledAs] : httpAddress && []
+  // Anybody who reaches a port can cause a refusal.
+  const thinned = new NodeLogger(logger, () => null, realClock)
+  const security = await openSecurity(db, {
+    app: options.app,
+    hosts,
+    insecure: options.insecure ?? false,
+    logger: thinned,
+  })
+  const network = new GrpcHostNetwork({ ...listening, ...security, logger })
+  const watchdog = startWatchdog(db, options, logger)
   const ports = {
     db,
     clock: realClock,
@@ -93,7 +113,8 @@ export async function open(db: Holdfast, options: OpenOptions): Promise<OpenedAp
     await watchdog?.close()
     throw error
   })
-  const front = httpAddress && new Front({ app, clock: realClock, logger, limits: frontLimits }, options)
+  const guard = security.tls && httpAddress && new FrontGuard({ ...security, tls: security.tls }, options, httpAddress)
+  const front = httpAddress && new Front({ app, guard, clock: realClock, logger, limits: frontLimits }, options)
   const closeApp = app.close.bind(app)
   const close = async () => {
     await front?.close()
@@ -109,27 +130,30 @@ export async function open(db: Holdfast, options: OpenOptions): Promise<OpenedAp
   return Object.assign(app, { close, url: url ?? null })
 }
 
-function networkOf({ listen = '127.0.0.1:0', advertise, insecure }: OpenOptions, logger: Logger): GrpcHostNetwork {
+function listeningOf({ listen = '127.0.0.1:0', advertise, insecure }: OpenOptions, hasTls: boolean) {
   const { host, port } = parseAddress('listen', listen)
-  if (!isLoopback(host) && insecure !== true) {
+  if (!isLoopback(host) && !hasTls && insecure !== true) {
     const problem = `listen ${listen} is outside loopback, and anyone who reaches it can call any entity under any name`
-    throw new HoldfastError('NOT_PERMITTED', `${problem}; say insecure: true if you trust the network`)
+    throw new HoldfastError(
+      'NOT_PERMITTED',
+      `${problem}; connect with certs, or say insecure: true if you trust the network`,
+    )
   }
-  if (isUnnamed(advertise === undefined ? host : parseDialled('advertise', advertise).host)) {
+  const dialledAs = advertise === undefined ? host : parseDialled('advertise', advertise).host
+  if (isUnnamed(dialledAs)) {
     throw wrongArgument('advertise', advertise, `the host:port under which others reach ${listen}`)
   }
   const addressOf = (bound: number) => advertise ?? formatAddress({ host, port: bound })
-  return new GrpcHostNetwork({ host, port, addressOf, logger })
+  return { host, port, addressOf, dialledAs }
 }
 
-async function startWatchdog(db: Holdfast, options: OpenOptions, logger: Logger): Promise<WatchdogThread | null> {
+function startWatchdog(db: Holdfast, options: OpenOptions, logger: Logger): WatchdogThread | null {
   const { app, runs = [], watchdogMs = inspector.url() === undefined ? WATCHDOG_MS : 0 } = options
   const kinds = [...definitionsIn(runs).keys()]
   if (kinds.length === 0 || watchdogMs === 0) return null
-  // Unlike other calls, this one gives up on nodes that are silent for half a second.
-  const untilMs = realClock.monotonicMs() + (options.deadlineMs ?? DEADLINE_MS)
-  const isWanted = () => realClock.monotonicMs() < untilMs
-  const { nodes } = await persist({ clock: realClock }, isWanted, () => db.cluster.status())
-  const endpoints = nodes.map(({ address }) => address)
-  return new WatchdogThread({ app, kinds, endpoints, limitMs: watchdogMs }, logger)
+  const { credentials, addresses } = connectionOf(db)
+  return new WatchdogThread(
+    { app, kinds, cluster: { ...credentials, endpoints: addresses() }, limitMs: watchdogMs },
+    logger,
+  )
 }

@@ -7,7 +7,7 @@ import { endProcess } from '../server/end-process.js'
 import type { WatchdogData } from './watchdog.js'
 
 const BEAT_MS = 50
-const { app, kinds, endpoints, limitMs, running } = workerData as WatchdogData
+const { app, kinds, cluster, limitMs, running } = workerData as WatchdogData
 const reason = `its code did not return within ${limitMs} ms, so its host was ended`
 const suspicion: Parked = { reason: 'only for a few seconds, while its code held up a host', forMs: limitMs + 10_000 }
 
@@ -31,7 +31,7 @@ async function attend(turn: number): Promise<void> {
   const id = String.fromCharCode(...running.subarray(4, 4 + running[3]!))
   const entity: EntityKey = { group: [app, kinds[running[1]!]!, running[2]!], id }
   const connected = import('../client/connect.js')
-    .then(({ connect }) => connect({ endpoints, deadlineMs: 15_000 }))
+    .then(({ connect }) => connect({ ...cluster, deadlineMs: 15_000 }))
     .catch(() => null)
   if (await lasts(turn, limitMs / 5)) {
     const marked = connected.then((db) => mark(db, entity, suspicion))

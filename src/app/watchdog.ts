@@ -2,13 +2,14 @@ import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { Worker } from 'node:worker_threads'
 import type { Logger } from '../base/ports.js'
+import type { ConnectOptions } from '../client/connect.js'
 import type { EntityKey } from '../entity/rows.js'
 import type { Watchdog } from '../host/ports.js'
 
 export interface WatchdogData {
   readonly app: string
   readonly kinds: readonly string[]
-  readonly endpoints: readonly string[]
+  readonly cluster: ConnectOptions
   /** After this time in one handler the process is ended. */
   readonly limitMs: number
   /** Shared: a count of entries and exits, which is odd inside; the position of the kind; group; length of the id; id. */

@@ -126,6 +126,13 @@ export const errorCatalogue = {
     exit: 5,
     text: 'this is not allowed',
   },
+  UNAUTHENTICATED: {
+    grpc: 'UNAUTHENTICATED',
+    mayHaveBeenApplied: 'no',
+    retry: 'never',
+    exit: 5,
+    text: 'the credentials are missing, wrong or expired',
+  },
   CANCELLED: {
     grpc: 'CANCELLED',
     mayHaveBeenApplied: 'no',

@@ -10,10 +10,12 @@ import { HoldfastError } from './errors.js'
  *
  * 1: the first.
  * 2: the meta range takes writes of its settings; no leader proposes one before. Other ranges skip this version.
+ * 3: the same for its users and roles. A cluster that was made by 0.1.0 gets it only when an operator says so.
  */
-export const RANGE_VERSION = 2
+export const RANGE_VERSION = 3
 
 export const SETTINGS_VERSION = 2
+export const POLICY_VERSION = 3
 
 /**
  * Throws if a range's version is newer than the program supports: it would apply entries differently from the other

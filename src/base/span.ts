@@ -58,3 +58,12 @@ function cutOut(span: Span, other: Span): readonly Span[] {
 export function isBefore(key: Key, end: Key | null): boolean {
   return end === null || key < end
 }
+
+/** The lowest key after all keys with `prefix`. It always exists, because the keyspace bytes in front are not 0xff. */
+export function behindAll(prefix: Key): Key | null {
+  for (let length = prefix.length; length > 0; length--) {
+    const last = prefix.charCodeAt(length - 1)
+    if (last < 0xff) return (prefix.slice(0, length - 1) + String.fromCharCode(last + 1)) as Key
+  }
+  return null
+}

@@ -2,8 +2,12 @@ import { expectArgument } from '../base/arguments.js'
 import { HoldfastError } from '../base/errors.js'
 import { limits } from '../base/limits.js'
 import type { Codec } from '../protocol/codecs.js'
+import { AccessConnection } from '../transport/access-connection.js'
 import { GrpcConnector } from '../transport/connector.js'
+import { Dialer } from '../transport/dialer.js'
+import { connections } from './connections.js'
 import { ClientCore } from './core.js'
+import { type CredentialOptions, credentialsFrom, dialingAs, withTlsHint } from './credentials.js'
 import { isCodec, unknownCodec } from './data/values.js'
 import { HoldfastClient } from './holdfast.js'
 import { checkOptions } from './options.js'
@@ -13,7 +17,7 @@ import type { Holdfast } from './types.js'
 /** Client address of the first node of a local cluster (`holdfast dev`). */
 const DEFAULT_ENDPOINT = '127.0.0.1:7400'
 
-export interface ConnectOptions {
+export interface ConnectOptions extends CredentialOptions {
   /**
    * host:port of one or more nodes, as an array or separated by commas; the client learns the addresses of the others
    * from them. Default: the environment variable HOLDFAST_ENDPOINTS, else 127.0.0.1:7400.
@@ -37,15 +41,18 @@ export interface ConnectOptions {
  * ```
  *
  * @throws HoldfastError UNAVAILABLE, if no endpoint answered by the deadline: the message names each one with the
- * reason.
+ * reason. UNAUTHENTICATED, if the cluster does not accept the credentials.
  */
 export async function connect(options: ConnectOptions = {}): Promise<Holdfast> {
   checkOptions('connect', options)
   const { codec = 'msgpack', deadlineMs = limits.defaultDeadlineMs, signal } = options
   if (!isCodec(codec)) throw unknownCodec(codec)
   const endpoints = options.endpoints === undefined ? defaultEndpoints() : endpointsOf(options.endpoints)
+  const credentials = credentialsFrom(options)
+  const dialing = await dialingAs(credentials)
+  const dialer = new Dialer(dialing)
   const core = new ClientCore({
-    connector: new GrpcConnector(),
+    connector: new GrpcConnector({ dialer }),
     endpoints,
     limits,
     clock: realClock,
@@ -57,9 +64,13 @@ export async function connect(options: ConnectOptions = {}): Promise<Holdfast> {
     await core.ready({ deadlineMs, signal })
   } catch (error) {
     core.close()
-    throw withNextStep(error, endpoints)
+    throw withNextStep(credentials.certs === undefined ? withTlsHint(error) : error, endpoints)
   }
-  return new HoldfastClient(core, codec)
+  const addresses = () => core.addresses
+  const access = new AccessConnection(dialer, addresses)
+  const db = new HoldfastClient(core, codec, access)
+  connections.set(db.access, { credentials, dialing, access, addresses })
+  return db
 }
 
 /** If nothing listens at the default endpoint, most likely no cluster was started: the error then says how. */

@@ -31,6 +31,8 @@ export type { ClientCoreOptions } from './core-options.js'
 
 /** A node that has not returned its status after this time is reported as down. */
 const STATUS_DEADLINE_MS = 2_000
+/** Errors that do not mean that a node is down. */
+const NOT_THE_NODE = ['CANCELLED', 'NOT_PERMITTED', 'UNAUTHENTICATED']
 const ASK_AGAIN_MS = 50
 
 /**
@@ -57,18 +59,23 @@ export class ClientCore {
   readonly #clock: Clock
   /** The last list of all routes, for transfers. A range keeps its first key, by which it is found. */
   #listed = new Map<RangeId, Route>()
-  readonly #defaultDeadlineMs: number
+  readonly defaultDeadlineMs: number
 
   constructor(options: ClientCoreOptions) {
     this.#dispatcher = new Dispatcher(options)
     this.#limits = options.limits
     this.#clock = options.clock
-    this.#defaultDeadlineMs = options.defaultDeadlineMs
+    this.defaultDeadlineMs = options.defaultDeadlineMs
   }
 
   /** The largest `limit` of a page. */
   get pageRowsMax(): number {
     return this.#limits.scanRowsMax
+  }
+
+  /** Of the endpoints and of all known nodes, those that answer first. */
+  get addresses(): readonly string[] {
+    return this.#dispatcher.links.addresses
   }
 
   /** The highest version in any reply: at or above everything that this client wrote or read. */
@@ -180,15 +187,15 @@ export class ClientCore {
   }
 
   async configure(changes: Partial<Omit<ConfigureBody, 'kind'>>, call: CallOptions = {}): Promise<void> {
-    const { replicas = null, deadAfterMs = null, paused = null, node = null } = changes
-    const body = { kind: 'configure', replicas, deadAfterMs, paused, node } as const
+    const { replicas = null, deadAfterMs = null, paused = null, node = null, noWayBack = null } = changes
+    const body = { kind: 'configure', replicas, deadAfterMs, paused, node, noWayBack } as const
     configure.check(body, { limits: this.#limits, show: inHex })
     await this.#one(body, call, (answer) => (answer.kind === 'configured' ? answer : null), 'configured')
   }
 
   /** Makes the range's voter on node `to` its leader; succeeds at once if it is. */
   async transfer({ range, to }: { range: RangeId; to: NodeId }, call: CallOptions = {}): Promise<void> {
-    const { deadlineMs = this.#defaultDeadlineMs } = call
+    const { deadlineMs = this.defaultDeadlineMs } = call
     const untilMs = this.#clock.monotonicMs() + deadlineMs
     const found = await this.#routeOf(range, call, untilMs)
     const body = { kind: 'transfer', found, to } as const
@@ -293,7 +300,7 @@ export class ClientCore {
     return new Promise((resolve, reject) => {
       const ending: Ending = {
         resolve: (answer) => resolve({ info, status: answer.kind === 'status' ? answer.status : null }),
-        reject: (error) => (error.code === 'CANCELLED' ? reject(error) : resolve({ info, status: null })),
+        reject: (error) => (NOT_THE_NODE.includes(error.code) ? reject(error) : resolve({ info, status: null })),
       }
       this.#dispatcher.start({ kind: 'status', link }, { ...call, deadlineMs }, ending)
     })

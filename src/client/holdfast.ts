@@ -6,6 +6,7 @@ import type { Codec } from '../protocol/codecs.js'
 import type { Condition } from '../protocol/conditions.js'
 import type { PlacementReport } from '../protocol/placement.js'
 import type { Write } from '../protocol/writes.js'
+import { type AccessCalls, AccessClient } from './access.js'
 import { changeBatches } from './changes/changes.js'
 import type { CallOptions, ClientCore, Written } from './core.js'
 import { ConditionFailed, conditionsOf } from './data/conditions.js'
@@ -15,6 +16,7 @@ import { encodeKey, type KeyInput } from './data/keys.js'
 import { encodeValue, isCodec, unknownCodec } from './data/values.js'
 import { ConditionRefusal } from './errors.js'
 import { checkOptions } from './options.js'
+import type { AccessPort } from './ports.js'
 import type { RecoveryPlan, RecoveryReport } from './recovery/types.js'
 import { scanEntries } from './scans/scan.js'
 import { type ClusterStatus, type RangeInfo, rangeInfo } from './status.js'
@@ -122,15 +124,19 @@ class ClusterClient implements ClusterCalls {
 /** Implements the SDK's interface on a ClientCore: converts keys and values. */
 export class HoldfastClient implements Holdfast {
   readonly cluster: ClusterCalls
+  readonly access: AccessCalls
+  readonly #accessPort: AccessPort | null
   readonly #core: ClientCore
   readonly #codec: Codec
 
   /** `codec`: the default for calls without one. */
-  constructor(core: ClientCore, codec: Codec) {
+  constructor(core: ClientCore, codec: Codec, accessPort: AccessPort | null = null) {
     if (!isCodec(codec)) throw unknownCodec(codec)
     this.#core = core
     this.#codec = codec
     this.cluster = new ClusterClient(core)
+    this.#accessPort = accessPort
+    this.access = new AccessClient(core, accessPort)
   }
 
   put(key: KeyInput, value: unknown, options: PutOptions = {}): Promise<{ version: number }> {
@@ -220,6 +226,7 @@ export class HoldfastClient implements Holdfast {
 
   async close(): Promise<void> {
     this.#core.close()
+    this.#accessPort?.close()
   }
 
   #write(

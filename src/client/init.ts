@@ -1,9 +1,11 @@
 import { expectOptions } from '../base/arguments.js'
 import { init } from '../transport/connector.js'
+import { Dialer } from '../transport/dialer.js'
 import { endpointsOf } from './connect.js'
+import { type CredentialOptions, credentialsFrom, dialingAs, expectedCredentials, withTlsHint } from './credentials.js'
 import { encodeKey, type KeyInput } from './data/keys.js'
 
-export interface InitOptions {
+export interface InitOptions extends CredentialOptions {
   /** Replicas of every range. Default: 3, or the number of nodes if there are fewer. */
   readonly replicas?: number
   /** Keys at which the initial ranges are separated. */
@@ -33,7 +35,13 @@ export async function initCluster(address: string | readonly string[], options: 
     replicas: 'a whole number from 1 or nothing',
     splitAt: 'an array or nothing',
     deadlineMs: 'a whole number from 1 or nothing',
+    ...expectedCredentials,
   })
   const { splitAt, ...rest } = options
-  return init(addresses, splitAt === undefined ? rest : { ...rest, splitAt: splitAt.map(encodeKey) })
+  const dialing = await dialingAs(credentialsFrom(options))
+  return init(addresses, { ...rest, splitAt: splitAt?.map(encodeKey) ?? [] }, new Dialer(dialing)).catch(
+    (error: unknown) => {
+      throw dialing.certificates ? error : withTlsHint(error)
+    },
+  )
 }

@@ -28,6 +28,11 @@ const spans = { start: 'definite', end: 'definite', prefix: 'definite', namespac
 const known = {
   connect: {
     endpoints: 'definite',
+    certs: 'any',
+    user: 'any',
+    secret: 'any',
+    token: 'any',
+    byHand: 'any',
     deadlineMs: 'definite',
     codec: 'any',
     signal: 'any',

@@ -1,3 +1,4 @@
+import type { AccessAsked, AccessCall, AccessResult } from '../protocol/access.js'
 import type { Reply, Request, ServerHello } from '../protocol/requests.js'
 
 /** One long-lived stream to one node. */
@@ -22,4 +23,10 @@ export interface ConnectionEvents {
 export interface Connector {
   /** Starts connecting at once. `address` is host:port. */
   connect(address: string, events: ConnectionEvents): ClientConnection
+}
+
+/** The service Access of any node. */
+export interface AccessPort {
+  call<Name extends AccessCall>(name: Name, asked: AccessAsked<Name>, deadlineMs: number): Promise<AccessResult<Name>>
+  close(): void
 }

@@ -1,7 +1,7 @@
 import type { Descriptor, NodeInfo, ReplicaDescriptor } from '../base/descriptor.js'
 import type { NodeId, RangeId } from '../base/ids.js'
 import type { Route } from '../protocol/routes.js'
-import type { NodeStatus, ReplicaStatus } from '../protocol/status.js'
+import type { NodeSecurity, NodeStatus, ReplicaStatus } from '../protocol/status.js'
 import { boundToJson, type JsonKey } from './data/key-json.js'
 
 /** A node in the status of a cluster. */
@@ -13,6 +13,8 @@ export interface NodeReport {
   readonly pid: number
   /** Whether the node answered. */
   readonly up: boolean
+  /** Undefined: it did not answer, or runs 0.1.0. */
+  readonly security?: NodeSecurity | undefined
   /** Number of ranges with a replica on the node. */
   readonly replicas: number
   /** Number of ranges led by the node. */
@@ -185,6 +187,7 @@ function nodeReport({ info, status }: StatusAnswer, ranges: readonly RangeInfo[]
     peerAddress,
     pid,
     up: status !== null,
+    security: status?.security,
     replicas: ranges.filter((range) => range.replicas.includes(node)).length,
     leaders: ranges.filter((range) => range.leader === node).length,
     uptimeMs: status?.uptimeMs ?? null,

@@ -1,6 +1,7 @@
 import type { PlacementSettings } from '../base/placement.js'
 import type { Codec } from '../protocol/codecs.js'
 import type { PlacementReport } from '../protocol/placement.js'
+import type { AccessCalls } from './access.js'
 import type { ConditionOptions } from './data/conditions.js'
 import type { ConsistencyOptions } from './data/consistency.js'
 import type { DecodedKey, KeyInput } from './data/keys.js'
@@ -334,6 +335,8 @@ export interface Holdfast {
    */
   batch(operations: readonly BatchOperation[], options?: BatchOptions): Promise<{ version: number; sums: number[] }>
   readonly cluster: ClusterCalls
+  /** Users and roles. */
+  readonly access: AccessCalls
   /** Closes all connections. Open calls fail: writes that were sent with OUTCOME_UNKNOWN, all others with CANCELLED. */
   close(): Promise<void>
 }

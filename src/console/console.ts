@@ -1,14 +1,19 @@
 /** The console: pages that are rendered here, with forms and without scripts. */
+
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { text as readText } from 'node:stream/consumers'
 import { HoldfastError } from '../base/errors.js'
+import type { Holdfast } from '../client/types.js'
 import { messageOf, Refused } from '../entity/outcome.js'
 import { frontLimits } from '../front/limits.js'
 import { HttpError, problemOf } from '../front/problems.js'
 import { refuseForeign } from '../front/request.js'
+import type { ListenerTls } from '../security/acceptor.js'
+import type { Login } from '../security/credentials.js'
+import { CHALLENGE, withTls } from '../security/http.js'
 import { formatAddress, isLoopback, parseAddress } from '../server/addresses.js'
 import type { Html } from './html.js'
 import { documentOf, note, type Page, type Section } from './layout.js'
@@ -20,6 +25,7 @@ import { placementPage, rangePage } from './pages/placement.js'
 import { graphFile, repairRun, runPage } from './pages/run.js'
 import { retryRuns, runsPage } from './pages/runs.js'
 import { type ConsolePorts, Visit } from './visit.js'
+import { Visitors } from './visitors.js'
 
 interface Route {
   readonly section: Section
@@ -30,7 +36,7 @@ interface Route {
   post?(visit: Visit): Promise<string>
 }
 
-const routes = new Map<string, Route>([
+export const routes = new Map<string, Route>([
   ['/', { section: 'cluster', get: clusterPage }],
   ['/cluster', { section: 'cluster', get: clusterPage }],
   ['/placement', { section: 'placement', get: placementPage, isLive: true }],
@@ -59,25 +65,45 @@ export interface RunningConsole {
   close(): void
 }
 
-/** @throws HoldfastError NOT_PERMITTED, for an address outside loopback; UNAVAILABLE, if it is in use. */
-export async function startConsole(ports: ConsolePorts, listen: string): Promise<RunningConsole> {
+/** For a cluster with TLS. */
+export interface ConsoleSecurity {
+  /** Null: plain HTTP, on loopback. */
+  readonly tls: ListenerTls | null
+  connect(login: Login): Promise<Holdfast>
+}
+
+/** @throws HoldfastError NOT_PERMITTED, for an address outside loopback without TLS; UNAVAILABLE, if it is in use. */
+export async function startConsole(
+  ports: ConsolePorts,
+  listen: string,
+  security?: ConsoleSecurity,
+): Promise<RunningConsole> {
   const { host, port } = parseAddress('the address of the console', listen)
-  if (!isLoopback(host)) {
+  if (!isLoopback(host) && !security?.tls) {
     const problem = `${listen} is outside loopback, and whoever reaches the console can read all data and change runs`
-    throw new HoldfastError('NOT_PERMITTED', `${problem}; use 127.0.0.1, and an SSH tunnel from elsewhere`)
+    throw new HoldfastError(
+      'NOT_PERMITTED',
+      `${problem}; use 127.0.0.1, and an SSH tunnel from elsewhere, or --certs with the certificate of a host`,
+    )
   }
-  const pages = new Pages(ports)
+  const visitors = security && new Visitors(security.connect)
+  const pages = new Pages(ports, visitors)
   const server = createServer(
     { requestTimeout: frontLimits.stallMs },
     (request, response) => void pages.attend(request, response),
   )
+  const secured = withTls(server, security?.tls)
   server.maxConnections = CONNECTIONS_MAX
   await once(server.listen(port, host), 'listening').catch((cause: unknown) => {
     throw new HoldfastError('UNAVAILABLE', `the console: ${messageOf(cause)}; choose another address`, { cause })
   })
   return {
-    url: `http://${formatAddress({ host, port: (server.address() as AddressInfo).port })}`,
-    close: () => server.close().closeAllConnections(),
+    url: `${secured ? 'https' : 'http'}://${formatAddress({ host, port: (server.address() as AddressInfo).port })}`,
+    close() {
+      server.close().closeAllConnections()
+      secured?.close()
+      visitors?.close()
+    },
   }
 }
 
@@ -85,9 +111,11 @@ class Pages {
   readonly #ports: ConsolePorts
   /** How the last actions ended, until the pages after them are fetched. Not in the URL, which anybody can make up. */
   readonly #notices = new Map<string, Html>()
+  readonly #visitors: Visitors | undefined
   #open = 0
 
-  constructor(ports: ConsolePorts) {
+  constructor(ports: ConsolePorts, visitors: Visitors | undefined) {
+    this.#visitors = visitors
     this.#ports = ports
   }
 
@@ -108,24 +136,31 @@ class Pages {
       refuseForeign(request)
       if (route === undefined) throw new HttpError(404, 'INVALID_ARGUMENT', 'there is no such page')
       if (request.method === 'GET' || request.method === 'HEAD')
-        return send(200, await route.get(new Visit(this.#ports, params)))
+        return send(200, await this.#asVisitor(request, (ports) => route.get(new Visit(ports, params))))
       if (request.method !== 'POST' || route.post === undefined)
         throw new HttpError(405, 'INVALID_ARGUMENT', 'expected GET')
-      params.set('notice', await this.#act(route.post, new URLSearchParams([...params, ...(await readForm(request))])))
+      const act = async (ports: ConsolePorts) =>
+        this.#act(route.post!, new Visit(ports, new URLSearchParams([...params, ...(await readForm(request))])))
+      params.set('notice', await this.#asVisitor(request, act))
       // So that loading the page again does not repeat the action.
       response.writeHead(303, { Location: `${path}?${params}` }).end()
     } catch (error) {
       const status = error instanceof Refused ? 404 : error instanceof HoldfastError ? problemOf(error).status : 500
+      if (status === 401) response.setHeader(...CHALLENGE)
       send(status, { title: "This can't be shown", body: noteOf(error) })
     } finally {
       this.#open--
     }
   }
 
+  #asVisitor<T>({ headers }: IncomingMessage, action: (ports: ConsolePorts) => Promise<T>): Promise<T> {
+    return this.#visitors?.as(headers.authorization, (db) => action({ ...this.#ports, db })) ?? action(this.#ports)
+  }
+
   /** Returns the key of its notice. */
-  async #act(post: NonNullable<Route['post']>, params: URLSearchParams): Promise<string> {
+  async #act(post: NonNullable<Route['post']>, visit: Visit): Promise<string> {
     const key = randomUUID()
-    this.#notices.set(key, await post(new Visit(this.#ports, params)).then((done) => note('good', done), noteOf))
+    this.#notices.set(key, await post(visit).then((done) => note('good', done), noteOf))
     if (this.#notices.size > REQUESTS_MAX) this.#notices.delete(this.#notices.keys().next().value!)
     return key
   }

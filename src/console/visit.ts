@@ -12,7 +12,7 @@ export const PAGE_ROWS = 50
 export interface ConsolePorts {
   readonly db: Holdfast
   /** Opens an app as a caller. */
-  open(app: string): Promise<App>
+  open(app: string, db: Holdfast): Promise<App>
 }
 
 /** One request: its parameters, from the URL and the form. Wrong ones throw INVALID_ARGUMENT. */
@@ -75,7 +75,7 @@ export class Visit {
   }
 
   async withApp<T>(action: (app: App) => Promise<T>): Promise<T> {
-    const app = await this.#ports.open(this.text('app'))
+    const app = await this.#ports.open(this.text('app'), this.db)
     try {
       return await action(app)
     } finally {

@@ -1,6 +1,8 @@
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { ANONYMOUS } from '../access/policy.js'
+import type { Principal } from '../access/principal.js'
 import { shown, wrongArgument } from '../base/arguments.js'
 import { HoldfastError } from '../base/errors.js'
 import type { Clock, Logger } from '../base/ports.js'
@@ -8,22 +10,26 @@ import { valueToJson } from '../client/data/value-json.js'
 import { expectCaller, RESERVED_NAMES } from '../entity/definition.js'
 import { messageOf, Refused } from '../entity/outcome.js'
 import type { App } from '../host/types.js'
+import type { TlsAcceptor } from '../security/acceptor.js'
+import { CHALLENGE, withTls } from '../security/http.js'
 import { formatAddress, type HostPort, isLoopback, parseAddress } from '../server/addresses.js'
 import { failStream, sendStream } from './event-stream.js'
 import { Exchange, type Shared } from './exchange.js'
+import type { FrontGuard } from './guard.js'
 import type { FrontLimits } from './limits.js'
 import { HttpError, isPrivate, problemOf } from './problems.js'
 import { argumentsIn, lastEventId, type Route, refuseForeign, routeOf, wantsStream } from './request.js'
 
 export interface HttpOptions {
   /**
-   * host:port on loopback at which all commands and views of the app are served, as `POST /kind/id/command` and
-   * `GET /kind/id/view`. Port 0: a free one. Default: no HTTP.
+   * host:port at which all commands and views of the app are served, as `POST /kind/id/command` and
+   * `GET /kind/id/view`. Port 0: a free one. Default: no HTTP. With `certs` in `connect` it is HTTPS, and requests need
+   * rights (docs/security.md); without, it must be on loopback.
    */
   readonly http?: string | undefined
   /**
    * Who makes a request, by its headers or URL: `turn.caller` of commands, and the first argument of views. A name
-   * without "/", or null for nobody. To answer 403, throw `Refused`. Default: always nobody.
+   * without "/", or null for nobody. To answer 403, throw `Refused`. Default: the user of the cluster, if there is one.
    */
   readonly caller?: ((request: IncomingMessage) => string | null | Promise<string | null>) | undefined
   /** Answers the requests for all other paths, such as your pages. An Express app will do. Default: 404. */
@@ -32,21 +38,23 @@ export interface HttpOptions {
 
 export interface FrontPorts {
   readonly app: App
+  /** Default: the cluster has no TLS, and anybody may call. */
+  readonly guard?: FrontGuard | null
   readonly clock: Clock
   readonly logger: Logger
   readonly limits: FrontLimits
 }
 
 /** Where to listen; null: nowhere. */
-export function frontAddress({ http, caller, fallback }: HttpOptions): HostPort | null {
+export function frontAddress({ http, caller, fallback }: HttpOptions, hasTls = false): HostPort | null {
   if (http === undefined) {
     if (caller === undefined && fallback === undefined) return null
     throw wrongArgument('http', http, 'host:port, without which caller and fallback have no effect')
   }
   const address = parseAddress('http', http)
-  if (isLoopback(address.host)) return address
+  if (hasTls || isLoopback(address.host)) return address
   const problem = `http ${http} is outside loopback, and connections are neither encrypted nor authenticated`
-  throw new HoldfastError('NOT_PERMITTED', `${problem}; use 127.0.0.1`)
+  throw new HoldfastError('NOT_PERMITTED', `${problem}; use 127.0.0.1, or connect with certs`)
 }
 
 /** The commands and views of an app over HTTP. */
@@ -55,6 +63,7 @@ export class Front {
   readonly #options: HttpOptions
   readonly #shared: Shared
   readonly #server: Server
+  readonly #secured: TlsAcceptor | null
   readonly #open = new Set<Exchange>()
 
   constructor(ports: FrontPorts, options: HttpOptions) {
@@ -66,6 +75,7 @@ export class Front {
     this.#server = createServer(timeouts, (request, response) => {
       void this.#attend(new Exchange(this.#shared, request, response))
     })
+    this.#secured = withTls(this.#server, ports.guard?.tls)
     this.#server.maxConnections = limits.connectionsMax
   }
 
@@ -75,7 +85,7 @@ export class Front {
       throw new HoldfastError('UNAVAILABLE', `http: ${messageOf(cause)}; choose another address`, { cause })
     })
     this.#server.on('error', (error) => this.#log(error))
-    return `http://${formatAddress({ host, port: (this.#server.address() as AddressInfo).port })}`
+    return `${this.#secured ? 'https' : 'http'}://${formatAddress({ host, port: (this.#server.address() as AddressInfo).port })}`
   }
 
   /** Ends streams, and waits up to `stallMs` for the answers to open requests. */
@@ -83,6 +93,7 @@ export class Front {
     const server = this.#server
     const cancel = this.#ports.clock.setTimer(this.#ports.limits.stallMs, () => server.closeAllConnections())
     server.close()
+    this.#secured?.close()
     for (const exchange of this.#open) exchange.interrupt()
     for (const exchange of this.#open) await exchange.closed
     cancel()
@@ -129,8 +140,11 @@ export class Front {
     if (RESERVED_NAMES.includes(name)) {
       throw new HoldfastError('INVALID_ARGUMENT', `no entity has a command ${shown(name)}`)
     }
+    // Before the body, which costs memory, and after it, as it may be held back.
+    const admit = () => this.#ports.guard?.admit(exchange.request, kind)
+    if (this.#ports.guard) await admit()
     const args = argumentsIn('the body', await exchange.readBody())
-    const caller = await this.#callerOf(exchange)
+    const caller = await this.#callerOf(exchange, await admit())
     const idempotencyKey = exchange.request.headers['idempotency-key'] as string | undefined
     const handle = this.#ports.app.entity(kind, id).with({ idempotencyKey })
     const reply = await (caller === null ? handle : handle.as(caller))[name]!(...args)
@@ -139,9 +153,15 @@ export class Front {
 
   async #view(exchange: Exchange, { kind, id, name, query }: Route): Promise<void> {
     const { request, signal } = exchange
+    const { guard } = this.#ports
+    const principal = await guard?.admit(request, kind)
     const as = query.get('as') ?? 'absolutes'
     if (as !== 'absolutes' && as !== 'deltas') throw wrongArgument('as', as, 'absolutes or deltas')
-    const view = [name, await this.#callerOf(exchange), ...argumentsIn('args', query.get('args') ?? '')] as const
+    const view = [
+      name,
+      await this.#callerOf(exchange, principal),
+      ...argumentsIn('args', query.get('args') ?? ''),
+    ] as const
     const handle = this.#ports.app.entity(kind, id)
     if (!wantsStream(request)) {
       const value = await handle.look(...view)
@@ -151,13 +171,14 @@ export class Front {
     // For the status: a watcher that resumes hears nothing until the view changes.
     await handle.look(...view)
     const updates = handle.watch({ view, from: lastEventId(request), signal })
-    await sendStream(this.#shared, exchange, { updates, as })
+    await sendStream(this.#shared, exchange, { updates: guard?.watch(principal!, kind, updates) ?? updates, as })
   }
 
-  async #callerOf({ request }: Exchange): Promise<string | null> {
+  async #callerOf({ request }: Exchange, { user = ANONYMOUS }: Partial<Principal> = {}): Promise<string | null> {
+    if (this.#options.caller === undefined) return user === ANONYMOUS ? null : user
     let caller: string | null
     try {
-      caller = (await this.#options.caller?.(request)) ?? null
+      caller = (await this.#options.caller(request)) ?? null
     } catch (error) {
       if (error instanceof Refused) throw new HoldfastError('NOT_PERMITTED', error.code)
       this.#log(error)
@@ -174,6 +195,7 @@ export class Front {
     const problem = problemOf(isKnown ? error : new HoldfastError('INTERNAL', messageOf(error)))
     // An EventSource gives up for good on any status but 200, which is right only if the request is to blame.
     const isStream = exchange.response.headersSent || (wantsStream(exchange.request) && problem.status >= 500)
+    if (!isStream && problem.status === 401) exchange.response.setHeader(...CHALLENGE)
     return isStream ? failStream(exchange, problem) : exchange.answer(problem.status, problem.body)
   }
 

@@ -19,6 +19,7 @@ export interface Problem {
 
 const statuses: Partial<Record<ErrorCode, number>> = {
   INVALID_ARGUMENT: 400,
+  UNAUTHENTICATED: 401,
   NOT_PERMITTED: 403,
   TOO_LARGE: 413,
   OUTCOME_UNKNOWN: 504,

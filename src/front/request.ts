@@ -20,14 +20,15 @@ export interface Route {
 
 /**
  * Any page in a browser can send requests to loopback: under its own Origin, or under its own Host, if its name is
- * made to resolve to this machine (DNS rebinding).
+ * made to resolve to this machine (DNS rebinding). With TLS the certificate rules out the latter.
  */
-export function refuseForeign({ headers: { host = '', origin } }: IncomingMessage): void {
+export function refuseForeign({ headers: { host = '', origin }, socket }: IncomingMessage): void {
+  const scheme = 'encrypted' in socket ? 'https' : 'http'
   const name = host.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1')
-  if (!isLoopback(name.toLowerCase())) {
+  if (scheme === 'http' && !isLoopback(name.toLowerCase())) {
     throw new HoldfastError('NOT_PERMITTED', `the Host ${shown(host)} is foreign; use 127.0.0.1 or localhost`)
   }
-  if (origin !== undefined && origin !== `http://${host}`) {
+  if (origin !== undefined && origin !== `${scheme}://${host}`) {
     throw new HoldfastError('NOT_PERMITTED', `the Origin ${shown(origin)} is foreign; serve the page from ${host}`)
   }
 }

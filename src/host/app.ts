@@ -103,7 +103,7 @@ class OpenApp implements App {
       const owner = new Owner(ports, router, { name, definitions, worker, onReleased })
       const inbound: Inbound = new Inbound(ports, owner, router)
       const listener = await ports.network
-        .listen((connection) => inbound.accept(connection))
+        .listen((connection, principal) => inbound.accept(connection, principal))
         .catch(async (error) => {
           await owner.close(0)
           throw error

@@ -1,3 +1,4 @@
+import type { Principal } from '../access/principal.js'
 import type { Clock, Logger, Random } from '../base/ports.js'
 import type { Holdfast } from '../client/types.js'
 import type { AppLimits } from '../entity/limits.js'
@@ -26,7 +27,8 @@ export interface HostListener {
 
 /** Streams between callers and hosts. Pings and batching are done above it. */
 export interface HostNetwork {
-  listen(accept: (connection: HostConnection) => HostConnectionEvents): Promise<HostListener>
+  /** Without a `principal` nothing is checked. */
+  listen(accept: (connection: HostConnection, principal?: Principal) => HostConnectionEvents): Promise<HostListener>
   connect(address: string, events: HostConnectionEvents): HostConnection
 }
 

@@ -4,6 +4,7 @@ import type { Descriptor } from '../base/descriptor.js'
 import type { Key } from '../base/ids.js'
 import { META_RANGE, NO_VERSION } from '../base/ids.js'
 import { nameOfKey } from '../base/key-name.js'
+import { POLICY_KEY } from '../base/keyspace.js'
 import { contains } from '../base/span.js'
 import type { Codec } from '../protocol/codecs.js'
 import type { Condition, FailedCondition } from '../protocol/conditions.js'
@@ -17,7 +18,7 @@ export function applyWrite(command: WriteCommand, descriptor: Descriptor, draft:
   if (command.generation !== descriptor.generation || !liesIn(command, descriptor)) return { kind: 'rangeMoved' }
   if (
     descriptor.range === META_RANGE &&
-    command.writes.some(({ key }) => key !== SETTINGS_KEY) &&
+    command.writes.some(({ key }) => key !== SETTINGS_KEY && key !== POLICY_KEY) &&
     !setsCounters(command)
   ) {
     return {

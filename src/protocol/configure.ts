@@ -17,6 +17,8 @@ export interface ConfigureBody {
   readonly deadAfterMs: number | null
   readonly paused: boolean | null
   readonly node: Intended | null
+  /** See `AccessCalls.closeWayBack`. Only by itself. */
+  readonly noWayBack: boolean | null
 }
 
 export interface ConfiguredBody {
@@ -28,6 +30,7 @@ const REQUEST = shape<Omit<ConfigureBody, 'kind'>>({
   deadAfterMs: [2, optional(uint)],
   paused: [3, optional(flag)],
   node: [4, optional(shape<Intended>({ id: [1, uint], intent: [2, INTENT] }))],
+  noWayBack: [5, optional(flag)],
 })
 
 export const configure: Operation<ConfigureBody, ConfiguredBody> = {
@@ -36,7 +39,9 @@ export const configure: Operation<ConfigureBody, ConfiguredBody> = {
   answers: 'configured',
   keysOf: () => [],
   bytesOf: () => 0,
-  check({ replicas, deadAfterMs, node }) {
+  check({ replicas, deadAfterMs, paused, node, noWayBack }) {
+    if (noWayBack && (replicas ?? deadAfterMs ?? paused ?? node) !== null)
+      invalid('noWayBack comes with settings, expected it alone')
     if (replicas !== null) checkCount('replicas', replicas, REPLICAS_MAX)
     if (deadAfterMs !== null && deadAfterMs < DEAD_AFTER_MS.least) {
       invalid(`a node would count as dead after ${deadAfterMs} ms, expected ${DEAD_AFTER_MS.least} or more`)

@@ -42,7 +42,14 @@ export interface ReplicaStatus {
   readonly historyHeldMs: number
 }
 
+const securities = ['loopback', 'tls', 'insecure'] as const
+
+/** 'loopback': no TLS, and no listener for other machines. 'insecure': anybody who reaches the node may do anything. */
+export type NodeSecurity = 'loopback' | 'tls' | 'insecure'
+
 export interface NodeStatus {
+  /** Release 0.1.0 does not tell. */
+  readonly security?: NodeSecurity | undefined
   readonly cluster: ClusterId
   readonly node: NodeInfo
   readonly nodes: readonly NodeInfo[]
@@ -54,6 +61,7 @@ export interface NodeStatus {
 }
 
 const STATUS = {
+  security: varint(12),
   cluster: bytes(1),
   node: bytes(2),
   nodes: bytes(3),
@@ -93,6 +101,7 @@ export const status: Operation<StatusBody, NodeStatusBody> = {
 const roles: readonly ReplicaStatus['role'][] = ['follower', 'preCandidate', 'candidate', 'leader']
 
 export function writeStatus(writer: Writer, status: NodeStatus): void {
+  if (status.security !== undefined) writer.uint(STATUS.security, securities.indexOf(status.security) + 1)
   writer.utf8(STATUS.cluster, status.cluster)
   writeNode(writer, STATUS.node, status.node)
   for (const node of status.nodes) writeNode(writer, STATUS.nodes, node)
@@ -120,6 +129,7 @@ function writeReplica(writer: Writer, status: ReplicaStatus): void {
 
 function readStatus(reader: Reader): NodeStatus {
   let cluster = ''
+  let security: NodeSecurity | undefined
   let node: NodeInfo | null = null
   const nodes: NodeInfo[] = []
   const replicas: ReplicaStatus[] = []
@@ -128,6 +138,7 @@ function readStatus(reader: Reader): NodeStatus {
   let logBytes = 0
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
     if (tag === STATUS.cluster) cluster = reader.utf8()
+    else if (tag === STATUS.security) security = securities[reader.uint() - 1]
     else if (tag === STATUS.node) node = readNode(reader)
     else if (tag === STATUS.nodes) nodes.push(readNode(reader))
     else if (tag === STATUS.replicas) replicas.push(readReplica(reader))
@@ -137,7 +148,7 @@ function readStatus(reader: Reader): NodeStatus {
     else reader.skip()
   }
   if (node === null) throw new WireError('a status names no node')
-  return { cluster: clusterOf(cluster), node, nodes, replicas, uptimeMs, overlayBytes, logBytes }
+  return { cluster: clusterOf(cluster), security, node, nodes, replicas, uptimeMs, overlayBytes, logBytes }
 }
 
 function readReplica(reader: Reader): ReplicaStatus {

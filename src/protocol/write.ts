@@ -1,4 +1,5 @@
 import type { Key } from '../base/ids.js'
+import { POLICY_KEY } from '../base/keyspace.js'
 import { limits as constants } from '../base/limits.js'
 import { checkKey, checkWritable, invalid, tooLarge } from './checks.js'
 import {
@@ -185,7 +186,7 @@ export function checkOperations(asked: Pick<WriteBody, 'conditions' | 'writes'>,
     checkCondition(condition, how)
   }
   for (const each of writes) {
-    checkWritable(each.key)
+    if (each.key !== POLICY_KEY) checkWritable(each.key)
     writeKind(each).check(each, how)
   }
   // Without `order`, which the SDK does not know yet: so whatever passes here in the SDK passes in the node.

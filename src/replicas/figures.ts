@@ -99,6 +99,7 @@ function sumsOf(replicas: Iterable<Replica>) {
 /** The status of a node, as `holdfast status` shows it. */
 export function statusOf(parts: {
   readonly cluster: ClusterId
+  readonly security?: NodeStatus['security']
   readonly self: NodeInfo
   readonly nodes: NodeInfo[]
   readonly replicas: Iterable<Replica>
@@ -109,6 +110,7 @@ export function statusOf(parts: {
   const { cluster, self: node, nodes, replicas, uptimeMs, state, log } = parts
   return {
     cluster,
+    security: parts.security,
     node,
     nodes,
     replicas: [...replicas].map((replica) => replica.status()),

@@ -2,7 +2,7 @@ import { assertNever } from '../base/assert.js'
 import { isJoint } from '../base/descriptor.js'
 import { splitPoint } from '../base/group.js'
 import type { RangeId, Version } from '../base/ids.js'
-import { NO_VERSION } from '../base/ids.js'
+import { META_RANGE, NO_VERSION } from '../base/ids.js'
 import type { Limits } from '../base/limits.js'
 import type { Buggify } from '../base/ports.js'
 import { maxVersion, versionAt } from '../base/version.js'
@@ -40,6 +40,7 @@ import { errorReply, failed, failure, outcomeReply, overloaded, type Settled } f
 import type { Pace } from './snapshots/pace.js'
 import { stateless } from './state/lost-state.js'
 import type { DiskRoom } from './upkeep/disk-room.js'
+import { refusalOfPolicy } from './upkeep/range-versions.js'
 import type { IdPool } from './writes/id-pool.js'
 import type { Proposal } from './writes/proposals.js'
 import type { Transfers } from './writes/transfers.js'
@@ -248,6 +249,8 @@ export class Requests {
     const replica = this.#admitWrite(request, sink)
     if (replica === null) return
     if (this.#isRefusedForSpace(replica, request, sink)) return
+    const refusal = replica.range === META_RANGE && request.writes.length > 0 ? refusalOfPolicy(replica) : null
+    if (refusal !== null) return this.refuse(request, sink, refusal)
     const { origin, order, generation, conditions, writes, wantValue } = request
     const bytes = bytesOf(request)
     replica.load.add(request, bytes)

@@ -3,6 +3,7 @@ import type { BootId, ClusterId, NodeId } from '../base/ids.js'
 import type { Limits } from '../base/limits.js'
 import type { Buggify, Clock, Fatal, Logger, Metrics, Random } from '../base/ports.js'
 import type { AppliedEntry } from '../kv/types.js'
+import type { NodeSecurity } from '../protocol/status.js'
 import type { NodeLog, StateStore, StateVerdict } from '../storage/types.js'
 import type { Birth } from './factory.js'
 import type { PeerTransport, Roster } from './ports.js'
@@ -22,6 +23,8 @@ export interface StoreOptions {
   /** This node's id and the addresses at which others reach it. */
   readonly self: NodeInfo
   readonly site: Site
+  /** Only for the status. */
+  readonly security?: NodeSecurity
   readonly boot: BootId
   /** The nodes and ranges that the cluster started with. Ranges without a replica on this node are ignored. */
   readonly birth: Birth

@@ -233,6 +233,7 @@ export class StoreParts {
       busyShare: () => this.busy.share,
       isFull: () => this.room.isFullHere,
       splitByLoad: (replica) => splitter.splitByLoad(replica),
+      closeWayBack: (meta, done) => this.maintenance.versions.closeWayBack(meta, done),
       handLead: (replica, to) => {
         this.transfers.hand(replica, to)
         touch(replica)

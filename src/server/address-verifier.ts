@@ -1,5 +1,6 @@
 import { HoldfastError } from '../base/errors.js'
 import type { BootId, NodeId } from '../base/ids.js'
+import type { Dialer } from '../transport/dialer.js'
 import { callIdentify } from '../transport/peer-calls.js'
 import type { BootClaim } from '../transport/peer-types.js'
 
@@ -15,10 +16,10 @@ export class AddressVerifier {
   readonly #found = new Map<NodeId, { readonly boot: BootId; readonly isThere: Promise<void> }>()
 
   /** Checks each boot once. Rejects with UNAVAILABLE if another process answers at the address, or none. */
-  check({ info, boot }: Pick<BootClaim, 'info' | 'boot'>): Promise<void> {
+  check({ info, boot }: Pick<BootClaim, 'info' | 'boot'>, dialer: Dialer): Promise<void> {
     const known = this.#found.get(info.node)
     if (known?.boot === boot) return known.isThere
-    const found = { boot, isThere: verify(info.peerAddress, boot) }
+    const found = { boot, isThere: verify(info.peerAddress, boot, dialer) }
     this.#found.set(info.node, found)
     found.isThere.catch(() => {
       if (this.#found.get(info.node) === found) this.#found.delete(info.node)
@@ -27,8 +28,8 @@ export class AddressVerifier {
   }
 }
 
-async function verify(peerAddress: string, boot: BootId): Promise<void> {
-  const there = await callIdentify(peerAddress, { deadlineMs: ANSWER_MS_MAX }).catch((error: Error) => error)
+async function verify(peerAddress: string, boot: BootId, dialer: Dialer): Promise<void> {
+  const there = await callIdentify(peerAddress, { deadlineMs: ANSWER_MS_MAX, dialer }).catch((error: Error) => error)
   if (there instanceof Error) {
     throw new HoldfastError(
       'UNAVAILABLE',

@@ -57,11 +57,11 @@ export function formatAddress({ host, port }: HostPort): string {
 }
 
 /** Without TLS, anyone who reaches a port can read and write everything, so only loopback is allowed by default. */
-export function refuseOpenListener(name: string, { host, port }: HostPort, insecure: boolean): void {
-  if (isLoopback(host) || insecure) return
+export function refuseOpenListener(name: string, { host, port }: HostPort, isAllowed: boolean): void {
+  if (isLoopback(host) || isAllowed) return
   throw new HoldfastError(
     'NOT_PERMITTED',
     `${name} ${formatAddress({ host, port })} is outside loopback: connections are neither encrypted nor authenticated, ` +
-      'so anyone who reaches it can read and change everything. Use --insecure if you trust the network.',
+      'so anyone who reaches it can read and change everything. Use --certs (see `holdfast cert --help`), or --insecure if you trust the network.',
   )
 }

@@ -2,11 +2,14 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { Socket } from 'node:net'
 import { HoldfastError } from '../base/errors.js'
 import type { Logger } from '../base/ports.js'
+import type { ListenerTls } from '../security/acceptor.js'
+import type { Authenticate } from '../security/credentials.js'
+import { CHALLENGE, credentialsOf, withTls } from '../security/http.js'
 import { firstSilent } from '../transport/listener.js'
 import { formatAddress, type HostPort } from './addresses.js'
 import type { Readiness } from './health.js'
 
-/** Enough for monitoring. Above it a connection that never sent data is closed, or else the new one. */
+/** Enough for monitoring. Above it a connection that never sent data is closed, or else the oldest. */
 const CONNECTIONS_MAX = 128
 const REQUEST_MS_MAX = 5_000
 const HEADER_BYTES_MAX = 8 * 1024
@@ -26,22 +29,37 @@ export interface HttpServer {
   close(): Promise<void>
 }
 
+/** The right that each path needs. Probes show no credentials. */
+export const MONITORING_RIGHTS = { '/livez': null, '/readyz': null, '/metrics': 'monitor' } as const
+
+interface Parts {
+  readonly logger: Logger
+  readonly tls: ListenerTls | null
+  readonly authenticate: Authenticate
+}
+
 /** Starts the HTTP server for monitoring: /livez, /readyz, /metrics. Rejects with the error of `listen`. */
-export async function startHttp(asked: HostPort, pages: HttpPages, logger: Logger): Promise<HttpServer> {
+export async function startHttp(
+  asked: HostPort,
+  pages: HttpPages,
+  { logger, tls, authenticate }: Parts,
+): Promise<HttpServer> {
   const server = createServer(
     { maxHeaderSize: HEADER_BYTES_MAX, requestTimeout: REQUEST_MS_MAX },
     (request, answer) => {
-      serve(request, answer, pages).catch((error: unknown) => {
+      serve(request, answer, pages, authenticate).catch((error: unknown) => {
+        if (error instanceof HoldfastError) return refuse(answer, error)
         logger.log('error', `http: ${request.url} failed`, { error: String(error) })
         send(answer, 500, 'text/plain', 'internal error\n')
       })
     },
   )
+  const secured = withTls(server, tls)
   const open = new Set<Socket>()
   server.on('connection', (socket) => {
     open.add(socket)
     socket.once('close', () => open.delete(socket))
-    if (open.size > CONNECTIONS_MAX) (firstSilent(open) ?? socket).destroy()
+    if (open.size > CONNECTIONS_MAX) (firstSilent(open) ?? open.values().next().value!).destroy()
   })
   server.headersTimeout = REQUEST_MS_MAX
   await new Promise<void>((resolve, reject) => {
@@ -50,6 +68,9 @@ export async function startHttp(asked: HostPort, pages: HttpPages, logger: Logge
       server.off('error', reject)
       resolve()
     })
+  }).catch((error: unknown) => {
+    secured?.close()
+    throw error
   })
   server.on('error', (error) => logger.log('error', `http listener failed: ${error.message}`))
   const bound = server.address()
@@ -58,13 +79,19 @@ export async function startHttp(asked: HostPort, pages: HttpPages, logger: Logge
     address: formatAddress({ host: asked.host, port }),
     close() {
       const closed = new Promise<void>((resolve) => server.close(() => resolve()))
+      secured?.close()
       server.closeAllConnections()
       return closed
     },
   }
 }
 
-async function serve(request: IncomingMessage, answer: ServerResponse, pages: HttpPages): Promise<void> {
+async function serve(
+  request: IncomingMessage,
+  answer: ServerResponse,
+  pages: HttpPages,
+  authenticate: Authenticate,
+): Promise<void> {
   const path = (request.url ?? '').split('?')[0]
   if (request.method !== 'GET' && request.method !== 'HEAD') {
     answer.setHeader('allow', 'GET, HEAD')
@@ -79,11 +106,19 @@ async function serve(request: IncomingMessage, answer: ServerResponse, pages: Ht
       const readiness = pages.ready()
       return sendJson(answer, readiness.ready, shortened(readiness))
     }
-    case '/metrics':
+    case '/metrics': {
+      const principal = await authenticate(credentialsOf(request))
+      principal.demand([MONITORING_RIGHTS[path]])
       return send(answer, 200, pages.metricsType, await pages.metrics())
+    }
     default:
       return send(answer, 404, 'text/plain', 'available: /livez, /readyz, /metrics\n')
   }
+}
+
+function refuse(answer: ServerResponse, { code, message }: HoldfastError): void {
+  if (code === 'UNAUTHENTICATED') answer.setHeader(...CHALLENGE)
+  send(answer, code === 'UNAUTHENTICATED' ? 401 : code === 'NOT_PERMITTED' ? 403 : 503, 'text/plain', `${message}\n`)
 }
 
 function shortened(readiness: Readiness): object {

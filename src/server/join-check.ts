@@ -1,6 +1,7 @@
 import { HoldfastError } from '../base/errors.js'
 import type { BootId } from '../base/ids.js'
 import type { Identity } from '../storage/identity.js'
+import type { Dialer } from '../transport/dialer.js'
 import { callIdentify } from '../transport/peer-calls.js'
 
 /** Timeout per --join address. The check is only a precaution, so an address that does not answer is ignored. */
@@ -13,10 +14,16 @@ const ANSWER_MS_MAX = 1_000
  *
  * @throws HoldfastError WRONG_CLUSTER, naming both clusters.
  */
-export async function refuseForeignCluster({ birth, cluster }: Identity, join: readonly string[]): Promise<void> {
+export async function refuseForeignCluster(
+  { birth, cluster }: Identity,
+  join: readonly string[],
+  dialer: Dialer,
+): Promise<void> {
   const own = new Set(birth?.nodes.map(({ peerAddress }) => peerAddress))
   const asked = join.filter((address) => !own.has(address))
-  const answers = await Promise.allSettled(asked.map((address) => callIdentify(address, { deadlineMs: ANSWER_MS_MAX })))
+  const answers = await Promise.allSettled(
+    asked.map((address) => callIdentify(address, { deadlineMs: ANSWER_MS_MAX, dialer })),
+  )
   for (const [at, answer] of answers.entries()) {
     if (answer.status === 'rejected' || answer.value.cluster === null || answer.value.cluster === cluster) continue
     throw new HoldfastError(
@@ -44,7 +51,11 @@ export interface AddressCheck {
  *
  * @throws HoldfastError NOT_PERMITTED without that confirmation, or if the node still answers at its old address.
  */
-export async function refuseCopy({ address, cluster, node }: Identity, check: AddressCheck): Promise<void> {
+export async function refuseCopy(
+  { address, cluster, node }: Identity,
+  check: AddressCheck,
+  dialer: Dialer,
+): Promise<void> {
   const { dataDirectory, peerAddress, boot, hasMoved } = check
   if (address === null || address === peerAddress) return
   const what = `the data directory ${dataDirectory} belongs to node ${node} at ${address}, but was started at ${peerAddress}`
@@ -56,7 +67,7 @@ export async function refuseCopy({ address, cluster, node }: Identity, check: Ad
         'there, start it with --moved',
     )
   }
-  const there = await callIdentify(address, { deadlineMs: ANSWER_MS_MAX }).catch(() => null)
+  const there = await callIdentify(address, { deadlineMs: ANSWER_MS_MAX, dialer }).catch(() => null)
   if (there?.node !== node || there.cluster !== cluster || there.boot === boot) return
   throw new HoldfastError(
     'NOT_PERMITTED',

@@ -5,6 +5,7 @@ import type { BootId, ClusterId, NodeId } from '../base/ids.js'
 import type { Fatal, Logger } from '../base/ports.js'
 import type { Identity } from '../storage/identity.js'
 import type { CreatedCluster } from '../transport/client-server.js'
+import type { Dialer } from '../transport/dialer.js'
 import { callAccept, callBirth, callIdentify, callJoin, callPromise } from '../transport/peer-calls.js'
 import type {
   AcceptRequest,
@@ -20,7 +21,6 @@ import { refuseCopy, refuseForeignCluster } from './join-check.js'
 import { newClusterId, realClock, realRandom } from './real-ports.js'
 
 const RETRY_MS = 300
-const IDENTIFY_DEADLINE_MS = 5_000
 /** Also the interval at which a disconnected node is dialled at its last known address. */
 const LOOK_EVERY_MS = 1_000
 /** Pause between the attempts of competing nodes to found a cluster; an attempt syncs a few small files. */
@@ -42,6 +42,7 @@ export interface MembershipParts {
   readonly self: () => { clientAddress: string; peerAddress: string }
   /** Peer addresses named by --join. */
   readonly join: readonly string[]
+  readonly dialer: Dialer
   readonly logger: Logger
   readonly fatal: Fatal
   /** Writes the identity to disk, durably. */
@@ -63,6 +64,7 @@ export interface MembershipParts {
  */
 export class Membership {
   readonly #parts: MembershipParts
+  readonly #calling: { readonly dialer: Dialer }
   readonly #problems: ProblemLog
   #identity: Identity
   #becoming: Promise<void> | null = null
@@ -77,6 +79,7 @@ export class Membership {
 
   constructor(parts: MembershipParts) {
     this.#parts = parts
+    this.#calling = { dialer: parts.dialer }
     this.#problems = new ProblemLog(parts.logger)
     this.#identity = parts.identity
   }
@@ -93,8 +96,9 @@ export class Membership {
     }
     const { dataDirectory, boot, hasMoved, isKnownToOthers } = this.#parts
     const { peerAddress: address } = this.#parts.self()
-    if (isKnownToOthers) await refuseCopy(this.#identity, { dataDirectory, peerAddress: address, boot, hasMoved })
-    await refuseForeignCluster(this.#identity, this.#others)
+    if (isKnownToOthers)
+      await refuseCopy(this.#identity, { dataDirectory, peerAddress: address, boot, hasMoved }, this.#parts.dialer)
+    await refuseForeignCluster(this.#identity, this.#others, this.#parts.dialer)
     // The new address is written to disk along with this boot.
     await this.#become({ ...this.#identity, address })
     // Hardly ever needed, so it is delayed: when all nodes start at once they have more urgent work.
@@ -166,12 +170,14 @@ export class Membership {
     const { peerAddress: from } = this.identify()
     const document = await found<NodeIdentification>({
       self: () => this.identify(),
-      identify: (address) => callIdentify(address, { deadlineMs: IDENTIFY_DEADLINE_MS }),
+      identify: (address) => callIdentify(address, this.#calling),
       promise: (to, ballot) =>
-        to.token === token ? this.promise({ ballot, from }) : callPromise(to.peerAddress, { ballot, from }),
+        to.token === token
+          ? this.promise({ ballot, from })
+          : callPromise(to.peerAddress, { ballot, from }, this.#calling),
       accept: (to, ballot, given) => {
         const request = { ballot, document: given }
-        return to.token === token ? this.accept(request) : callAccept(to.peerAddress, request)
+        return to.token === token ? this.accept(request) : callAccept(to.peerAddress, request, this.#calling)
       },
       claim: async (address) => void (await this.#joinThrough(address)),
       accepted: () => this.#identity.acceptor.accepted?.document ?? null,
@@ -299,10 +305,10 @@ export class Membership {
     if (cluster === null || birth === null || birth.ranges.length === 0) return true
     const document: BirthDocument = { cluster, ...birth }
     try {
-      const there = await callIdentify(peerAddress, { deadlineMs: IDENTIFY_DEADLINE_MS })
+      const there = await callIdentify(peerAddress, this.#calling)
       if (there.cluster === document.cluster) return true
       const problem = notDeliverable(there, document, node)
-      if (problem === null) await callBirth(peerAddress, document, { deadlineMs: IDENTIFY_DEADLINE_MS })
+      if (problem === null) await callBirth(peerAddress, document, this.#calling)
       else this.#problems.maybeLog(`node ${node} at ${peerAddress}`, problem)
       return true
     } catch (error) {
@@ -360,9 +366,9 @@ export class Membership {
     const { clientAddress, peerAddress } = this.#parts.self()
     const request: JoinRequest = { token: this.#identity.token, clientAddress, peerAddress, pid: process.pid }
     try {
-      let answer = await callJoin(address, request, { deadlineMs: IDENTIFY_DEADLINE_MS })
+      let answer = await callJoin(address, request, this.#calling)
       if (answer.kind === 'redirect') {
-        answer = await callJoin(answer.peerAddress, request, { deadlineMs: IDENTIFY_DEADLINE_MS })
+        answer = await callJoin(answer.peerAddress, request, this.#calling)
       }
       if (this.#identity.cluster !== null) return null
       if (answer.kind !== 'joined') return 'there is no cluster yet: waiting for `holdfast init`'
@@ -398,7 +404,7 @@ export class Membership {
    * long as there is no connection this is repeated, so that an outdated row of the index does not win.
    */
   async #askWhoIsAt(address: string): Promise<void> {
-    const there = await callIdentify(address, { deadlineMs: IDENTIFY_DEADLINE_MS }).catch(() => null)
+    const there = await callIdentify(address, this.#calling).catch(() => null)
     const { cluster, node: own } = this.#identity
     if (this.#stopped || there === null || there.cluster !== cluster) return
     const { node, clientAddress, peerAddress, pid } = there

@@ -24,6 +24,7 @@ const counters: Readonly<Record<Counted, { readonly help: string; readonly label
     help: 'Answered requests, by kind, and by error code or OK',
     labels: ['kind', 'code'],
   },
+  refusals_total: { help: 'Connections and calls that were refused for their credentials or rights', labels: [] },
   snapshots_total: {
     help: 'Snapshots received and sent, by direction (in, out) and outcome (done, refused, failed)',
     labels: ['direction', 'outcome'],

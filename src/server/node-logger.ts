@@ -1,3 +1,4 @@
+import { AUDIT } from '../access/audit.js'
 import type { NodeId } from '../base/ids.js'
 import type { Clock, Logger, LogLevel } from '../base/ports.js'
 
@@ -32,6 +33,7 @@ export class NodeLogger implements Logger {
   }
 
   log(level: LogLevel, message: string, fields?: Fields): void {
+    if (message === AUDIT) return this.#write(level, message, fields)
     const nowMs = this.#clock.monotonicMs()
     this.#tellSuppressed(nowMs)
     const kind = this.#kindOf(level, message, nowMs)

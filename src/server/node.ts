@@ -5,6 +5,7 @@ import type { BootId, NodeId } from '../base/ids.js'
 import type { Limits } from '../base/limits.js'
 import type { Clock, Fatal, Logger, Metrics } from '../base/ports.js'
 import { RANGE_VERSION } from '../base/range-version.js'
+import type { NodeSecurity } from '../protocol/status.js'
 import type { Roster } from '../replicas/ports.js'
 import { knownState } from '../replicas/state/known-state.js'
 import { Store } from '../replicas/store.js'
@@ -16,6 +17,7 @@ import { historyOf, type Identity } from '../storage/identity.js'
 import { openStateDb } from '../storage/leveldb/open.js'
 import { openOwnLog } from '../storage/own-log.js'
 import { openStateStore } from '../storage/state/state-store.js'
+import type { Dialer } from '../transport/dialer.js'
 import { GrpcPeers } from '../transport/peers.js'
 import { newToken, realClock, realRandom } from './real-ports.js'
 
@@ -28,9 +30,11 @@ export interface OpenNodeOptions {
   readonly identity: Identity
   readonly self: NodeInfo
   readonly site: Site
+  readonly security: NodeSecurity
   readonly boot: BootId
   /** The last boot seen of another node. */
   readonly bootOf: (node: NodeId) => BootId | null
+  readonly dialer: Dialer
   readonly roster: Roster
   /**
    * Whether the previous process did not shut down cleanly: then all tables of the state are checked before anything is
@@ -93,6 +97,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     identity: own,
     lastBatch,
     bootOf,
+    dialer: options.dialer,
     clock: realClock,
     logger,
     random: realRandom,
@@ -105,6 +110,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     cluster,
     self,
     site: options.site,
+    security: options.security,
     boot,
     birth,
     log,

@@ -1,10 +1,12 @@
 import type { Files } from '../storage/files.js'
 import { type Identity, IdentityDamaged, newIdentity, readIdentity, writeIdentity } from '../storage/identity.js'
+import type { Dialer } from '../transport/dialer.js'
 import { callIdentify } from '../transport/peer-calls.js'
 import { newToken } from './real-ports.js'
 
 export interface OwnIdentityParts {
   readonly files: Files
+  readonly dialer: Dialer
   readonly dataDirectory: string
   /** Peer addresses in --join. */
   readonly join: readonly string[]
@@ -33,9 +35,9 @@ export async function ownIdentity(parts: OwnIdentityParts): Promise<Identity> {
   return begun
 }
 
-async function rejoinOptions({ dataDirectory, join, peerAddress }: OwnIdentityParts): Promise<string> {
+async function rejoinOptions({ dataDirectory, join, peerAddress, dialer }: OwnIdentityParts): Promise<string> {
   for (const address of join.filter((each) => each !== peerAddress)) {
-    const there = await callIdentify(address, { deadlineMs: ANSWER_MS_MAX }).catch(() => null)
+    const there = await callIdentify(address, { deadlineMs: ANSWER_MS_MAX, dialer }).catch(() => null)
     const node = there?.nodes.find((each) => each.peerAddress === peerAddress)?.node
     if (node !== undefined) return `${dataDirectory} --node ${node} --join ${address}`
   }

@@ -3,9 +3,11 @@ import type { NodeInfo } from '../base/descriptor.js'
 import { HoldfastError } from '../base/errors.js'
 import type { ClusterId, NodeId } from '../base/ids.js'
 import { silentLogger } from '../base/ports.js'
+import { Certificates } from '../security/certificates.js'
 import { BootsSeen } from '../storage/boots-seen.js'
 import { openDataDirectory } from '../storage/data-directory.js'
 import { type Identity, isSoleHolder, newIdentity, readIdentity, rejoined, writeIdentity } from '../storage/identity.js'
+import { Dialer } from '../transport/dialer.js'
 import { callIdentify } from '../transport/peer-calls.js'
 import { newBootId, newToken, realClock } from './real-ports.js'
 
@@ -16,6 +18,8 @@ export interface RejoinOptions {
    * any more.
    */
   readonly from?: { readonly node: number; readonly join: string }
+  /** As for `startNode`. */
+  readonly certs?: string | undefined
 }
 
 export interface Rejoined {
@@ -38,9 +42,11 @@ const ANSWER_MS_MAX = 2_000
  * answers at `join`.
  */
 export async function rejoinNode(options: RejoinOptions): Promise<Rejoined> {
-  expectOptions(options, { dataDirectory: 'a string', from: 'an object or nothing' })
-  const { dataDirectory, from } = options
+  expectOptions(options, { dataDirectory: 'a string', from: 'an object or nothing', certs: 'a string or nothing' })
+  const { dataDirectory, from, certs } = options
   if (from !== undefined) expectOptions(from, { node: 'a whole number from 1', join: 'a string' })
+  const certificates = certs === undefined ? null : await Certificates.open(certs, { kinds: ['node'], hosts: [] })
+  const dialer = new Dialer({ certificates })
   const directory = await openDataDirectory(dataDirectory, { mendFormat: true })
   try {
     const { files, isFormatNew } = directory
@@ -48,11 +54,11 @@ export async function rejoinNode(options: RejoinOptions): Promise<Rejoined> {
       if (from === undefined) throw error
       return null
     })
-    const identity = await identityOf(found, { dataDirectory, ...(from === undefined ? {} : { from }) })
+    const identity = await identityOf(found, options, dialer)
     const { cluster, node } = identity
     // The directory may be a copy of a node that still runs.
     if (found !== null && identity.address !== null)
-      await refuseLive({ node: node!, peerAddress: identity.address }, cluster!)
+      await refuseLive({ node: node!, peerAddress: identity.address }, cluster!, dialer)
     const { knowsAny: hasPeers } = await BootsSeen.open(files, { clock: realClock, logger: silentLogger })
     if (isSoleHolder({ identity, hasPeers })) throw holdsOnlyReplicas(identity, { dataDirectory, isFormatNew })
     // The mark is written last: with the mark, but still with the old log, the node would be accepted although it may
@@ -65,7 +71,11 @@ export async function rejoinNode(options: RejoinOptions): Promise<Rejoined> {
   }
 }
 
-async function identityOf(found: Identity | null, { dataDirectory, from }: RejoinOptions): Promise<Identity> {
+async function identityOf(
+  found: Identity | null,
+  { dataDirectory, from }: RejoinOptions,
+  dialer: Dialer,
+): Promise<Identity> {
   if (found !== null && found.cluster !== null) {
     if (from === undefined || from.node === found.node) return found
     throw new HoldfastError(
@@ -74,7 +84,7 @@ async function identityOf(found: Identity | null, { dataDirectory, from }: Rejoi
         'or use another directory',
     )
   }
-  if (from !== undefined) return identityFromPeers(from)
+  if (from !== undefined) return identityFromPeers(from, dialer)
   throw new HoldfastError(
     'INVALID_ARGUMENT',
     `the data directory ${dataDirectory} belongs to no cluster. For a node whose disk was lost, use --node with its id, and ` +
@@ -83,8 +93,8 @@ async function identityOf(found: Identity | null, { dataDirectory, from }: Rejoi
 }
 
 /** Gets the identity of a lost node from another node. */
-async function identityFromPeers({ node, join }: { node: number; join: string }): Promise<Identity> {
-  const there = await callIdentify(join)
+async function identityFromPeers({ node, join }: { node: number; join: string }, dialer: Dialer): Promise<Identity> {
+  const there = await callIdentify(join, { dialer })
   const { cluster, nodes } = there
   if (cluster === null) throw new HoldfastError('UNAVAILABLE', `${join} belongs to no cluster`)
   const lost = nodes.find((each) => each.node === node)
@@ -93,7 +103,7 @@ async function identityFromPeers({ node, join }: { node: number; join: string })
     throw new HoldfastError('INVALID_ARGUMENT', `cluster ${cluster} has no node ${node}, only ${known.join(', ')}`)
   }
   if (there.node === node) throw stillRuns(node, join)
-  await refuseLive(lost, cluster)
+  await refuseLive(lost, cluster, dialer)
   const birth = { nodes, ranges: [], tokens: [] }
   return { ...newIdentity(newToken()), cluster, node: lost.node, birth }
 }
@@ -102,8 +112,9 @@ async function identityFromPeers({ node, join }: { node: number; join: string })
 async function refuseLive(
   { node, peerAddress }: Pick<NodeInfo, 'node' | 'peerAddress'>,
   cluster: ClusterId,
+  dialer: Dialer,
 ): Promise<void> {
-  const there = await callIdentify(peerAddress, { deadlineMs: ANSWER_MS_MAX }).catch(() => null)
+  const there = await callIdentify(peerAddress, { deadlineMs: ANSWER_MS_MAX, dialer }).catch(() => null)
   if (there?.node === node && there.cluster === cluster) throw stillRuns(node, peerAddress)
 }
 

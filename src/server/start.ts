@@ -11,6 +11,7 @@ import { writeIdentity } from '../storage/identity.js'
 import { startClientServer } from '../transport/client-server.js'
 import { startPeerServer } from '../transport/peer-server.js'
 import type { JoinAnswer, JoinRequest } from '../transport/peer-types.js'
+import { accessHandler } from './access.js'
 import { AddressVerifier } from './address-verifier.js'
 import {
   addressHere,
@@ -30,6 +31,7 @@ import { type OpenNode, openNode } from './node.js'
 import { NodeLogger } from './node-logger.js'
 import { ownIdentity } from './own-identity.js'
 import { killingFatal, newBootId, realClock } from './real-ports.js'
+import { openSecurity } from './security.js'
 import { checkDomains, siteOf } from './site.js'
 import { UnaryService } from './unary.js'
 import { Watch } from './watch.js'
@@ -57,7 +59,12 @@ export interface NodeOptions {
    * new address is refused, because the directory could be a copy, which would lock the original out. Default false.
    */
   readonly moved?: boolean
-  /** Allows listeners outside loopback, although there is no encryption or authentication. Default false. */
+  /**
+   * Turns on TLS and rights at all listeners: a folder with ca.crt, tls.crt and tls.key, from `holdfast cert --node`. Its
+   * files may be replaced at any time. Default: none, and only loopback is allowed.
+   */
+  readonly certs?: string | undefined
+  /** Lets anybody do anything without TLS, also outside loopback and in spite of `certs`. Default false. */
   readonly insecure?: boolean
   /** Size of log files; two are created at the first start. Larger batches get larger files. Default 32 MiB. */
   readonly logSegmentBytes?: number
@@ -104,6 +111,7 @@ const expected = {
   peerAdvertise: 'a string or nothing',
   join: 'an array of strings',
   moved: 'true or false or nothing',
+  certs: 'a string or nothing',
   insecure: 'true or false or nothing',
   logSegmentBytes: 'a whole number from 1 or nothing',
   splitMib: 'a whole number from 1 or nothing',
@@ -163,9 +171,10 @@ function addressesOf(options: NodeOptions): Addresses {
     peerAdvertise: peerAdvertise === undefined ? null : parseDialled('peer-advertise', peerAdvertise),
     join: options.join.map((address) => formatAddress(parseDialled('join', address))),
   }
-  refuseOpenListener('listen', addresses.listen, options.insecure ?? false)
-  refuseOpenListener('peer-listen', addresses.peerListen, options.insecure ?? false)
-  if (addresses.http !== null) refuseOpenListener('http', addresses.http, options.insecure ?? false)
+  const mayBeOpen = options.insecure === true || options.certs !== undefined
+  refuseOpenListener('listen', addresses.listen, mayBeOpen)
+  refuseOpenListener('peer-listen', addresses.peerListen, mayBeOpen)
+  if (addresses.http !== null) refuseOpenListener('http', addresses.http, mayBeOpen)
   refuseSharedPort(addresses.http, { listen: addresses.listen, 'peer-listen': addresses.peerListen })
   if (addresses.advertise === null) refuseUnnamed('listen', addresses.listen)
   if (addresses.peerAdvertise === null) refuseUnnamed('peer-listen', addresses.peerListen)
@@ -193,7 +202,16 @@ async function startIn(
   const boot = newBootId()
   const { dataDirectory } = options
   const peerAddress = formatAddress(asked.peerAdvertise ?? asked.peerListen)
-  const identity = await ownIdentity({ files, dataDirectory, join: asked.join, peerAddress })
+  let clientAddressHere = ''
+  const security = await openSecurity({
+    ...{ certs: options.certs, insecure: options.insecure ?? false, logger, metrics },
+    hosts: [asked.advertise ?? asked.listen, asked.peerAdvertise ?? asked.peerListen].map(({ host }) => host),
+    core: () => unary.client,
+    isOwn: (address) => address === clientAddressHere,
+  })
+  const { dialer, tls } = security
+  opened.push(async () => security.audit.flush())
+  const identity = await ownIdentity({ files, dialer, dataDirectory, join: asked.join, peerAddress })
   nodeId = identity.node
   const site = await siteOf(options, (asked.peerAdvertise ?? asked.peerListen).host)
   const bootsSeen = await BootsSeen.open(files, { clock: realClock, logger })
@@ -213,7 +231,6 @@ async function startIn(
   const ending = new Ending({ dataDirectory, logger }, stop)
   let open: OpenNode | null = null
   const addresses = { clientAddress: '', peerAddress: '' }
-  let clientAddressHere = ''
 
   const membership = new Membership({
     identity,
@@ -223,6 +240,7 @@ async function startIn(
     isKnownToOthers: bootsSeen.knowsAny,
     self: () => addresses,
     join: asked.join,
+    dialer,
     logger,
     fatal,
     save: (next) => writeIdentity(files, next),
@@ -232,7 +250,16 @@ async function startIn(
       const onRejected = (error: HoldfastError) => ending.rejected(error)
       const { clock } = watch
       const { isSuspect: suspect } = shutdown
-      const given = { dataDirectory, files, putAside, self, boot, limits: limitsOf(options) }
+      const given = {
+        dataDirectory,
+        files,
+        putAside,
+        self,
+        boot,
+        dialer,
+        security: security.mode,
+        limits: limitsOf(options),
+      }
       const bootOf = (other: NodeId) => bootsSeen.bootOf(other)
       const parts = { ...given, site, bootOf, roster: bootsSeen, suspect, clock, logger, metrics, fatal, onRejected }
       nodeId = node
@@ -246,16 +273,20 @@ async function startIn(
     admit: (request) => (open === null ? null : admit(open, request)),
   })
 
-  const http = asked.http === null ? null : await startHttp(asked.http, watch, logger)
+  const http =
+    asked.http === null
+      ? null
+      : await startHttp(asked.http, watch, { logger, tls, authenticate: security.authenticateMonitor })
   if (http !== null) opened.push(() => http.close())
   const addressVerifier = new AddressVerifier()
   const peerServer = await startPeerServer({
     ...asked.peerListen,
+    tls,
     logger,
     handler: {
       identity: () => open?.peers.identity ?? null,
       admit: async ({ info, boot: theirs, history, rival }) => {
-        await addressVerifier.check({ info, boot: theirs })
+        await addressVerifier.check({ info, boot: theirs }, dialer)
         await bootsSeen.admit({ node: info.node, boot: theirs, history, rival: rival() })
       },
       logReaches: (reached) => {
@@ -280,12 +311,14 @@ async function startIn(
     if (open !== null) await shutdown.closing(() => open!.close())
   })
   const notYet = () => (membership.identity.cluster === null ? null : 'starting')
-  const unary = new UnaryService({
+  const unary: UnaryService = new UnaryService({
+    dialer,
     endpoint: () => clientAddressHere,
     status: () => open?.store.status() ?? notYet(),
   })
   const clientServer = await startClientServer({
     ...asked.listen,
+    tls,
     logger,
     metrics,
     handler: {
@@ -294,6 +327,8 @@ async function startIn(
       closed: () => {},
       init: (request) => membership.init(request),
       unary,
+      access: accessHandler(security.users),
+      authenticate: security.authenticate,
     },
   })
   watch.clients = clientServer

@@ -1,3 +1,4 @@
+import type { Principal } from '../access/principal.js'
 import { assertNever } from '../base/assert.js'
 import { HoldfastError } from '../base/errors.js'
 import type { Key, SessionId, Version } from '../base/ids.js'
@@ -10,10 +11,12 @@ import type { Row } from '../protocol/rows.js'
 import type { NodeStatus } from '../protocol/status.js'
 import type { Write } from '../protocol/writes.js'
 import { GrpcConnector } from '../transport/connector.js'
+import type { Dialer } from '../transport/dialer.js'
 import type { TransferAsked } from '../transport/unary/admin.js'
 import type { UnaryHandler } from '../transport/unary/calls.js'
 import type { ChangesAsked, ChangesResult } from '../transport/unary/changes.js'
 import type { CallContext, Entry, If, KeyAsked, Namespace } from '../transport/unary/common.js'
+import { audited } from '../transport/unary/common.js'
 import type { GetAsked, GetManyAsked } from '../transport/unary/get.js'
 import type { ScanAsked } from '../transport/unary/scan.js'
 import type { AddAsked, AddResult, BatchAsked, BatchResult, DeleteAsked, PutAsked } from '../transport/unary/writes.js'
@@ -25,27 +28,31 @@ const CHANGES_BATCH = { changesMax: 1_000, bytesMax: 64 * 1024, lingerMs: 0 }
 
 /**
  * Implements the unary services. A call may go to any node, which forwards it to the leader using the SDK's core: so
- * routing, retries and at-most-once semantics are the same. All unary writes of a node belong to one session.
+ * routing, retries and at-most-once semantics are the same. All unary writes of a node belong to one session. The
+ * node has all rights, so those of the caller are checked here.
  */
 export class UnaryService implements UnaryHandler {
   /** Address at which this process reaches its own node; the advertised address may not work from here. */
   readonly #endpoint: () => string
   readonly #status: () => NodeStatus | 'starting' | null
+  readonly #dialer: Dialer
   #core: ClientCore | null = null
+  #isClosed = false
 
-  constructor(options: { endpoint: () => string; status: () => NodeStatus | 'starting' | null }) {
+  constructor(options: { endpoint: () => string; status: () => NodeStatus | 'starting' | null; dialer: Dialer }) {
+    this.#dialer = options.dialer
     this.#endpoint = options.endpoint
     this.#status = options.status
   }
 
   async get({ namespace, key, weak }: GetAsked, call: CallContext): Promise<Entry | null> {
-    const [row] = await this.#client.get([stored(namespace, key)], { ...call, weak })
-    return row === null || row === undefined ? null : entry(row)
+    return (await this.getMany({ namespace, keys: [key], weak }, call))[0] ?? null
   }
 
   async getMany(request: GetManyAsked, call: CallContext): Promise<readonly (Entry | null)[]> {
     const keys = request.keys.map((key) => stored(request.namespace, key))
-    return (await this.#client.get(keys, { ...call, weak: request.weak })).map((row) =>
+    call.principal.demandKeys('read', keys)
+    return (await this.client.get(keys, { ...call, weak: request.weak })).map((row) =>
       row === null ? null : entry(row),
     )
   }
@@ -96,28 +103,40 @@ export class UnaryService implements UnaryHandler {
     const start = stored(namespace, request.start)
     const end = request.end === null ? whole.end : stored(namespace, request.end)
     if (start >= end!) return { entries: [], next: null }
-    const page = await this.#client.scanPage({ start, end, reverse, limit, keysOnly, at: null }, { ...call, weak })
+    call.principal.demandSpan({ start, end })
+    const page = await this.client.scanPage({ start, end, reverse, limit, keysOnly, at: null }, { ...call, weak })
     return { entries: page.rows.map(entry), next: page.resume === null ? null : userBytes(page.resume) }
   }
 
-  async *changes(request: ChangesAsked, signal: AbortSignal): AsyncIterable<ChangesResult> {
+  async *changes(request: ChangesAsked, signal: AbortSignal, principal: Principal): AsyncIterable<ChangesResult> {
     const { namespace, from, keysOnly } = request
     const start = stored(namespace, request.start)
     const end = request.end === null ? keyspaceSpan(KEYSPACES[namespace]).end! : stored(namespace, request.end)
+    principal.demandSpan({ start, end })
     // The usual deadline: if this node is cut off, the caller should soon continue at another one.
     const call = { signal, deadlineMs: limits.defaultDeadlineMs }
-    for await (const batch of this.#client.changes({ start, end, from, keysOnly, ...CHANGES_BATCH }, call)) {
+    for await (const batch of this.client.changes({ start, end, from, keysOnly, ...CHANGES_BATCH }, call)) {
+      await principal.identity.renew?.()
+      principal.demandSpan({ start, end })
+      // The token comes from the caller, and names keys too.
+      principal.demandKeys(
+        'read',
+        batch.changes.map(({ key }) => key),
+      )
       const changes = batch.changes.map((change) => ({ ...change, key: splitStoredKey(change.key).bytes as Key }))
       yield { ...batch, changes }
     }
   }
 
   async split({ namespace, key }: KeyAsked, call: CallContext) {
-    return { range: await this.#client.split(stored(namespace, key), call) }
+    const split = this.client.split(stored(namespace, key), call)
+    return { range: await audited(split, (outcome) => call.principal.changed('split', outcome)) }
   }
 
   transfer(request: TransferAsked, call: CallContext): Promise<void> {
-    return this.#client.transfer(request, call)
+    return audited(this.client.transfer(request, call), (outcome) =>
+      call.principal.changed('transfer', outcome, { ...request }),
+    )
   }
 
   async status(): Promise<NodeStatus> {
@@ -126,13 +145,17 @@ export class UnaryService implements UnaryHandler {
 
   close(): void {
     this.#core?.close()
-    this.#core = null
+    this.#isClosed = true
   }
 
   /** Async, so that errors of the checks are rejections, too. */
   async #write(conditions: readonly Condition[], writes: readonly Write[], call: CallContext) {
+    const { principal } = call
+    principal.demandBatch({ conditions, writes })
     refuseUnreadable(writes)
-    return this.#client.write({ conditions, writes, wantValue: false }, call)
+    const { isWatched } = principal
+    const written = this.client.write({ conditions, writes, wantValue: false }, call)
+    return isWatched ? audited(written, (outcome) => principal.wrote(writes.length, outcome)) : written
   }
 
   /** @throws HoldfastError UNAVAILABLE while the node is starting or belongs to no cluster yet. */
@@ -143,12 +166,13 @@ export class UnaryService implements UnaryHandler {
     throw new HoldfastError('UNAVAILABLE', 'this node belongs to no cluster yet: run `holdfast init`')
   }
 
-  /** Created at the first call, because most nodes have no unary callers. */
-  get #client(): ClientCore {
+  /** Created at the first call, because most nodes have neither users nor unary callers. */
+  get client(): ClientCore {
+    if (this.#isClosed) throw new HoldfastError('UNAVAILABLE', 'the node is stopping')
     if (this.#core !== null) return this.#core
     this.#statusOfMember()
     this.#core = new ClientCore({
-      connector: new GrpcConnector(),
+      connector: new GrpcConnector({ dialer: this.#dialer }),
       endpoints: [this.#endpoint()],
       limits,
       clock: realClock,

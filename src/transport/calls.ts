@@ -1,19 +1,31 @@
+import type grpc from '@grpc/grpc-js'
 import { HoldfastError } from '../base/errors.js'
 import { WireError } from '../protocol/wire/reader.js'
-import { type Method, newClient } from './methods.js'
+import { type Dialer, plainDialer } from './dialer.js'
+import type { Method } from './methods.js'
 import { errorFromStatus } from './statuses.js'
 
+interface Call<Result> {
+  readonly method: Method
+  readonly request: Buffer
+  readonly decode: (bytes: Buffer) => Result
+  readonly deadlineMs: number
+}
+
 /** Makes one unary call on a connection of its own. Rejects with a HoldfastError that names the address. */
-export function callOnce<Result>(
+export async function callOnce<Result>(
   address: string,
-  call: { method: Method; request: Buffer; decode: (bytes: Buffer) => Result; deadlineMs: number },
+  call: Call<Result> & { readonly dialer?: Dialer | undefined },
 ): Promise<Result> {
+  const client = (call.dialer ?? plainDialer).client(address)
+  return callOn(client, address, call).finally(() => client.close())
+}
+
+export function callOn<Result>(client: grpc.Client, address: string, call: Call<Result>): Promise<Result> {
   const { path, requestSerialize, responseDeserialize } = call.method
   const deadline = Date.now() + call.deadlineMs
   return new Promise<Result>((resolve, reject) => {
-    const client = newClient(address)
     client.makeUnaryRequest(path, requestSerialize, responseDeserialize, call.request, { deadline }, (error, bytes) => {
-      client.close()
       if (error !== null) return reject(errorFromStatus(address, error))
       try {
         resolve(call.decode(bytes ?? Buffer.alloc(0)))

@@ -2,13 +2,17 @@ import type grpc from '@grpc/grpc-js'
 import { HoldfastError } from '../base/errors.js'
 import { type Logger, type Metrics, silentMetrics } from '../base/ports.js'
 import type { ReplySink, Request, ServerHello } from '../protocol/requests.js'
+import type { ListenerTls } from '../security/acceptor.js'
+import type { Authenticate } from '../security/credentials.js'
 import { ClientLoad } from './client-load.js'
 import { ClientSession } from './client-session.js'
+import { verbsFor } from './declared-rights.js'
 import { Health } from './health.js'
 import { listen } from './listener.js'
 import { streamMethods } from './methods.js'
 import { Reflection } from './reflection.js'
 import { statusOf } from './statuses.js'
+import type { AccessHandler } from './unary/access.js'
 import type { UnaryHandler } from './unary/calls.js'
 import type { CreatedCluster, InitAsked } from './unary/init.js'
 import { UnaryService } from './unary/service.js'
@@ -29,6 +33,8 @@ export interface ClientHandler {
   closed(sink: ReplySink): void
   init(request: InitAsked): Promise<CreatedCluster>
   readonly unary: UnaryHandler
+  readonly access: AccessHandler
+  readonly authenticate: Authenticate
 }
 
 export interface ClientServer {
@@ -57,6 +63,7 @@ export async function startClientServer(options: {
   handler: ClientHandler
   logger: Logger
   metrics?: Metrics
+  tls?: ListenerTls | null
 }): Promise<ClientServer> {
   const { handler, logger, metrics = silentMetrics } = options
   const sessions = new Set<ClientSession>()
@@ -83,9 +90,14 @@ export async function startClientServer(options: {
 
   const listener = await listen({
     ...options,
+    async admit(credentials, path) {
+      const principal = await handler.authenticate(credentials)
+      if (principal.identity.kind === 'user') principal.demand(verbsFor(path))
+      return principal
+    },
     addServices(server) {
       server.addService(streamMethods, { connect })
-      unary.addTo(server, handler.unary, (request) => handler.init(request))
+      unary.addTo(server, handler, (request) => handler.init(request))
       health.addTo(server)
       new Reflection().addTo(server)
     },

@@ -10,8 +10,10 @@ import { encodeHello, encodePong, encodeReplies } from '../protocol/server-frame
 import { WireError } from '../protocol/wire/reader.js'
 import type { ClientLoad } from './client-load.js'
 import { FrameWriter } from './frame-writer.js'
+import { principalOf } from './gate.js'
 import { maybeWiden } from './receive-window.js'
 import { statusOf } from './statuses.js'
+import { StreamGuard } from './stream-guard.js'
 
 /**
  * Limit for replies that wait for a slow client. Above it, results of reads are replaced by OVERLOADED, as a read can
@@ -36,6 +38,7 @@ export class ClientSession implements ReplySink {
   readonly peer: string
   readonly #call: grpc.ServerDuplexStream<Buffer, Buffer>
   readonly #writer: FrameWriter
+  readonly #guard: StreamGuard
   readonly #handler: SessionHandler
   readonly #logger: Logger
   readonly #cut: (peer: string) => void
@@ -51,7 +54,8 @@ export class ClientSession implements ReplySink {
   #waitingBytes = 0
   #silentTicks = 0
   #isClosed = false
-  #isStopping = false
+  /** Why the stream ends; null: it does not. */
+  #ending: HoldfastError | null = null
 
   constructor(options: {
     call: grpc.ServerDuplexStream<Buffer, Buffer>
@@ -69,6 +73,7 @@ export class ClientSession implements ReplySink {
     this.#call = options.call
     this.#writer = new FrameWriter(this.#call, (bytes) => this.#left(bytes))
     this.peer = options.call.getPeer()
+    this.#guard = new StreamGuard(principalOf(options.call))
     this.#handler = options.handler
     this.#logger = options.logger
     this.#cut = options.cut
@@ -96,9 +101,14 @@ export class ClientSession implements ReplySink {
 
   replies(replies: readonly Reply[]): void {
     if (this.#isClosed) return
-    const due = replies.filter((reply) => this.#settle(reply))
+    const due = replies.map((reply) => this.#checked(reply)).filter((reply) => this.#settle(reply))
     this.#send(due)
-    if (this.#isStopping && this.#open.size === 0) this.#leave()
+    if (this.#ending !== null && this.#open.size === 0) this.#leave()
+  }
+
+  #checked(reply: Reply): Reply {
+    const refusal = this.#guard.refusalOf(reply)
+    return refusal === null ? reply : errorReply(reply.id, refusal.code, refusal.message)
   }
 
   isAwaited(id: number): boolean {
@@ -114,16 +124,18 @@ export class ClientSession implements ReplySink {
   }
 
   /** Refuses new requests, and ends the stream once all open ones are answered. */
-  stop(): void {
-    this.#isStopping = true
+  stop(why = 'the node is stopping'): void {
+    this.#ending ??= new HoldfastError('UNAVAILABLE', why)
     if (this.#open.size === 0) this.#leave()
   }
 
   #leave(): void {
-    this.#close(() => this.#call.emit('error', statusOf(new HoldfastError('UNAVAILABLE', 'the node is stopping'))))
+    this.#close(() => this.#call.emit('error', statusOf(this.#ending!)))
   }
 
   #take(bytes: Buffer): void {
+    // The client dials again, and is told more then.
+    if (!this.#guard.principal.isValid()) this.stop('the credentials of this connection no longer hold')
     if (this.#isClosed) return
     this.#silentTicks = 0
     let frame: ClientFrame
@@ -144,10 +156,12 @@ export class ClientSession implements ReplySink {
       if (this.#open.has(request.id)) {
         return this.#fail('INVALID_ARGUMENT', `request id ${request.id} is in use, expected one that is not open`)
       }
-      const refusal = this.#admit(request, frame.sizes[i] ?? 0)
-      if (refusal === null) admitted.push(request)
-      else refused.push(errorReply(request.id, refusal.code, refusal.message))
-      if (refusal !== null) this.#metrics.count('requests_total', 1, `${request.kind} ${refusal.code}`)
+      const taken = this.#admit(request, frame.sizes[i] ?? 0)
+      if ('kind' in taken) admitted.push(taken)
+      else {
+        refused.push(errorReply(request.id, taken.code, taken.message))
+        this.#metrics.count('requests_total', 1, `${request.kind} ${taken.code}`)
+      }
     }
     this.#send(refused)
     if (admitted.length > 0 && !this.#isClosed) this.#handler.submit(admitted, this)
@@ -163,17 +177,19 @@ export class ClientSession implements ReplySink {
     this.replies(reads.map((id) => errorReply(id, 'CANCELLED', 'the client gave the read up')))
   }
 
-  #admit(request: Request, bytes: number): { readonly code: ErrorCode; readonly message: string } | null {
-    if (this.#isStopping) return { code: 'UNAVAILABLE', message: 'the node is stopping' }
+  #admit(request: Request, bytes: number): { readonly code: ErrorCode; readonly message: string } | Request {
+    if (this.#ending !== null) return this.#ending
     const bad = refusalOf(request)
     if (bad !== null) return bad
     const overload = this.#overload(request, bytes)
     if (overload !== null) return { code: 'OVERLOADED', message: overload }
+    const admitted = this.#guard.admit(request)
+    if (admitted instanceof HoldfastError) return admitted
     this.#open.set(request.id, { bytes, kind: request.kind })
     if (request.kind === 'changes') this.#openPolls++
     this.#openBytes += bytes
     this.#load.opened(bytes)
-    return null
+    return admitted
   }
 
   #overload({ kind }: Request, bytes: number): string | null {
@@ -194,7 +210,9 @@ export class ClientSession implements ReplySink {
     if (open.kind === 'changes') this.#openPolls--
     this.#openBytes -= open.bytes
     this.#load.closed(1, open.bytes)
-    this.#metrics.count('requests_total', 1, `${open.kind} ${reply.kind === 'error' ? reply.error.code : 'OK'}`)
+    const outcome = reply.kind === 'error' ? reply.error.code : 'OK'
+    this.#guard.answered(reply.id, outcome)
+    this.#metrics.count('requests_total', 1, `${open.kind} ${outcome}`)
     return true
   }
 
@@ -245,6 +263,7 @@ export class ClientSession implements ReplySink {
     if (this.#isClosed) return
     this.#isClosed = true
     this.#writer.flush()
+    this.#guard.closed()
     this.#load.closed(this.#open.size, this.#openBytes)
     this.#open.clear()
     this.#openPolls = 0

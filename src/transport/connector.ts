@@ -6,8 +6,9 @@ import { encodeCancelled, encodePing, encodeRequests } from '../protocol/client-
 import type { Request } from '../protocol/requests.js'
 import { decodeServerFrame, type ServerFrame } from '../protocol/server-frames.js'
 import { WireError } from '../protocol/wire/reader.js'
+import { type Dialer, plainDialer } from './dialer.js'
 import { FrameWriter } from './frame-writer.js'
-import { newClient, streamMethods } from './methods.js'
+import { streamMethods } from './methods.js'
 import { Pulse } from './pulse.js'
 import { errorFromStatus } from './statuses.js'
 
@@ -34,9 +35,11 @@ const realTimers: Timers = {
 /** Connects the SDK to nodes over gRPC: each call of `connect` opens an HTTP/2 connection with one stream. */
 export class GrpcConnector implements Connector {
   readonly #timers: Timers
+  readonly #dialer: Dialer
 
   /** `clock` provides the timers for pings; default: the timers of the process. */
-  constructor(options: { clock?: Timers } = {}) {
+  constructor(options: { clock?: Timers; dialer?: Dialer } = {}) {
+    this.#dialer = options.dialer ?? plainDialer
     this.#timers = options.clock ?? realTimers
   }
 
@@ -46,7 +49,7 @@ export class GrpcConnector implements Connector {
    * After `close()` there are no events.
    */
   connect(address: string, events: ConnectionEvents): ClientConnection {
-    return new GrpcConnection(address, events, this.#timers)
+    return new GrpcConnection(address, events, this.#timers, this.#dialer)
   }
 }
 
@@ -63,13 +66,13 @@ class GrpcConnection implements ClientConnection {
   readonly #pulse = new Pulse()
   #pings = 0
 
-  constructor(address: string, events: ConnectionEvents, timers: Timers) {
+  constructor(address: string, events: ConnectionEvents, timers: Timers, dialer: Dialer) {
     this.#address = address
     this.#events = events
     this.#timers = timers
     this.#cancelBeat = timers.setTimer(PING_EVERY_MS, () => this.#beat())
     try {
-      this.#dial()
+      this.#dial(dialer)
     } catch (error) {
       const message = `${address}: ${error instanceof Error ? error.message : String(error)}, expected host:port`
       queueMicrotask(() => this.#fail(new HoldfastError('INVALID_ARGUMENT', message, { cause: error })))
@@ -93,10 +96,10 @@ class GrpcConnection implements ClientConnection {
     this.#client?.close()
   }
 
-  #dial(): void {
-    this.#client = newClient(this.#address)
+  #dial(dialer: Dialer): void {
+    this.#client = dialer.client(this.#address)
     const { path, requestSerialize, responseDeserialize } = streamMethods.connect
-    const call = this.#client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize)
+    const call = this.#client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, dialer.metadata())
     this.#call = call
     this.#writer = new FrameWriter(call, () => this.#pulse.progress())
     call.on('data', (frame: Buffer) => this.#take(frame))

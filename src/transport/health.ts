@@ -2,7 +2,7 @@ import { createRequire } from 'node:module'
 import type grpc from '@grpc/grpc-js'
 import type { HealthImplementation, ServingStatus } from 'grpc-health-check'
 
-const SERVICES = ['', 'holdfast.v1.KeyValue', 'holdfast.v1.Admin', 'holdfast.v1.Stream']
+const SERVICES = ['', 'holdfast.v1.KeyValue', 'holdfast.v1.Admin', 'holdfast.v1.Access', 'holdfast.v1.Stream']
 
 const METHODS = { Check: 'unary', Watch: 'serverStream', List: 'unary' } as const
 

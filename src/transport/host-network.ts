@@ -4,8 +4,12 @@ import type { Logger } from '../base/ports.js'
 import type { HostConnection, HostConnectionEvents, HostListener, HostNetwork } from '../host/ports.js'
 import { Reader } from '../protocol/wire/reader.js'
 import { bytes, Writer } from '../protocol/wire/writer.js'
+import type { ListenerTls } from '../security/acceptor.js'
+import type { Authenticate } from '../security/credentials.js'
+import type { Dialer } from './dialer.js'
+import { principalOf } from './gate.js'
 import { listen } from './listener.js'
-import { hostMethods, newClient } from './methods.js'
+import { hostMethods } from './methods.js'
 import { plain } from './statuses.js'
 
 const ENVELOPES = bytes(1)
@@ -23,6 +27,9 @@ interface Options {
   /** The address for others, from the port that was bound. */
   addressOf(port: number): string
   readonly logger: Logger
+  readonly dialer: Dialer
+  readonly tls: ListenerTls | null
+  readonly admit: Authenticate
 }
 
 /** Connections between callers and hosts: each is one gRPC stream on an HTTP/2 connection of its own. */
@@ -33,11 +40,11 @@ export class GrpcHostNetwork implements HostNetwork {
     this.#options = options
   }
 
-  async listen(accept: (connection: HostConnection) => HostConnectionEvents): Promise<HostListener> {
+  async listen(accept: Parameters<HostNetwork['listen']>[0]): Promise<HostListener> {
     const connect = (call: grpc.ServerDuplexStream<Buffer, Buffer>) => {
       const peer = call.getPeer()
       const stream = new FrameStream(call, () => listener.cut(peer))
-      stream.start(accept(stream))
+      stream.start(accept(stream, principalOf(call)))
     }
     const addServices = (server: grpc.Server) => server.addService(hostMethods, { connect })
     const listener = await listen({ ...this.#options, addServices })
@@ -45,9 +52,10 @@ export class GrpcHostNetwork implements HostNetwork {
   }
 
   connect(address: string, events: HostConnectionEvents): HostConnection {
-    const client = newClient(address)
+    const { dialer } = this.#options
+    const client = dialer.client(address)
     const { path, requestSerialize, responseDeserialize } = hostMethods.connect
-    const call = client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize)
+    const call = client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, dialer.metadata())
     call.on('status', () => client.close())
     const stream = new FrameStream(call, () => call.cancel())
     stream.start(events)

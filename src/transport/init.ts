@@ -1,6 +1,7 @@
 import { HoldfastError } from '../base/errors.js'
 import type { Key } from '../base/ids.js'
 import { callOnce } from './calls.js'
+import type { Dialer } from './dialer.js'
 import { adminMethods } from './methods.js'
 import { whoFailed } from './statuses.js'
 import { type CreatedCluster, decodeInitResult, encodeInit } from './unary/init.js'
@@ -11,6 +12,7 @@ const INIT_DEADLINE_MS = 30_000
 export async function init(
   address: string | readonly string[],
   options: { readonly replicas?: number; readonly splitAt?: readonly Key[]; readonly deadlineMs?: number } = {},
+  dialer?: Dialer,
 ): Promise<CreatedCluster> {
   const unreached: string[] = []
   for (const each of typeof address === 'string' ? [address] : address) {
@@ -18,6 +20,7 @@ export async function init(
       return await callOnce(each, {
         method: adminMethods.init,
         request: encodeInit({ replicas: options.replicas ?? null, splitAt: options.splitAt ?? [] }),
+        dialer,
         decode: decodeInitResult,
         deadlineMs: options.deadlineMs ?? INIT_DEADLINE_MS,
       })

@@ -1,16 +1,19 @@
 import net from 'node:net'
 import grpc from '@grpc/grpc-js'
 import type { Logger } from '../base/ports.js'
+import { addressOf, cut, type ListenerTls, TlsAcceptor } from '../security/acceptor.js'
+import { type Admit, gate } from './gate.js'
 import { serverOptions } from './methods.js'
 
 const CONNECTIONS_MAX = 4_096
+const STRANGERS_MAX = 1_024
 
 /** A listening gRPC server. */
 export interface Listener {
   readonly port: number
   /** Number of open connections. */
   readonly connections: number
-  /** Ends the connection of `peer` (host:port, as grpc names it) at once and drops what still waits for it. */
+  /** Ends the connection of `peer` (host:port, as grpc names it) and drops what still waits for it. */
   cut(peer: string): void
   /** Accepts no more connections, asks the present ones to end, and cuts the remaining ones after `graceMs`. */
   close(graceMs: number): Promise<void>
@@ -25,16 +28,28 @@ export async function listen(options: {
   port: number
   logger: Logger
   addServices: (server: grpc.Server) => void
+  /** Default: no TLS. */
+  tls?: ListenerTls | null | undefined
+  /** Default: every call of a connection is served. */
+  admit?: Admit
   /** Limit for open connections. Default 4,096. */
   connectionsMax?: number
 }): Promise<Listener> {
-  const { connectionsMax = CONNECTIONS_MAX, logger } = options
-  const server = new grpc.Server(serverOptions)
+  const { connectionsMax = CONNECTIONS_MAX, logger, tls, admit } = options
+  /** With TLS: the connections of which no call was admitted yet, the oldest first. */
+  const strangers = new Set<string>()
+  const admitted: Admit = async (credentials, path) => {
+    const principal = await admit!(credentials, path)
+    strangers.delete(credentials.from)
+    return principal
+  }
+  const server = new grpc.Server({ ...serverOptions, interceptors: admit === undefined ? [] : [gate(admitted)] })
   options.addServices(server)
   const injector = server.createConnectionInjector(grpc.ServerCredentials.createInsecure())
   const sockets = new Map<string, net.Socket>()
+  const secured = tls && new TlsAcceptor(tls, 'h2', (socket) => injector.injectConnection(socket))
   const acceptor = net.createServer({ noDelay: true }, (socket) => {
-    const name = `${socket.remoteAddress}:${socket.remotePort}`
+    const name = addressOf(socket)
     if (sockets.size >= connectionsMax) {
       const silent = firstSilent(sockets.values())
       const who = silent === undefined ? name : 'one that has never sent data'
@@ -48,7 +63,13 @@ export async function listen(options: {
     sockets.set(name, socket)
     socket.on('close', () => sockets.delete(name))
     socket.on('error', (error) => logger.log('debug', `connection of ${name} failed: ${error.message}`))
-    injector.injectConnection(socket)
+    if (!secured) return injector.injectConnection(socket)
+    secured.take(socket)
+    socket.on('close', () => strangers.delete(name))
+    if (admit === undefined || strangers.add(name).size <= STRANGERS_MAX) return
+    const [oldest] = strangers
+    strangers.delete(oldest!)
+    sockets.get(oldest!)?.destroy()
   })
   await new Promise<void>((resolve, reject) => {
     acceptor.once('error', reject)
@@ -56,6 +77,9 @@ export async function listen(options: {
       acceptor.off('error', reject)
       resolve()
     })
+  }).catch((error: unknown) => {
+    secured?.close()
+    throw error
   })
   acceptor.on('error', (error) => logger.log('error', `listener failed: ${error.message}`))
   const address = acceptor.address()
@@ -64,9 +88,10 @@ export async function listen(options: {
     get connections() {
       return sockets.size
     },
-    cut: (peer) => sockets.get(peer)?.destroy(),
+    cut: (peer) => cut(sockets.get(peer)),
     async close(graceMs) {
       const closed = new Promise<void>((resolve) => acceptor.close(() => resolve()))
+      secured?.close()
       injector.drain(graceMs)
       const force = setTimeout(() => {
         for (const socket of sockets.values()) socket.destroy()

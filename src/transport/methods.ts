@@ -1,5 +1,6 @@
-import grpc from '@grpc/grpc-js'
+import type grpc from '@grpc/grpc-js'
 import { limits } from '../base/limits.js'
+import { accessShapes } from '../protocol/access.js'
 import { adminCalls, keyValueCalls } from './unary/calls.js'
 
 /**
@@ -33,6 +34,7 @@ export const keyValueMethods = {
   changes: { ...unary('/holdfast.v1.KeyValue/Changes'), responseStream: true },
 }
 export const adminMethods = methodsOf('holdfast.v1.Admin', adminCalls)
+export const accessMethods = methodsOf('holdfast.v1.Access', accessShapes)
 
 function methodsOf<Calls extends object>(service: string, calls: Calls): Readonly<Record<keyof Calls, Method>> {
   const named = Object.keys(calls).map((name) => [name, unary(`/${service}/${name[0]!.toUpperCase()}${name.slice(1)}`)])
@@ -79,8 +81,4 @@ export const channelOptions: grpc.ChannelOptions = {
   'grpc.enable_http_proxy': 0,
   'grpc.service_config_disable_resolution': 1,
   'grpc-node.flow_control_window': 4 * 1024 * 1024,
-}
-
-export function newClient(address: string): grpc.Client {
-  return new grpc.Client(address, grpc.credentials.createInsecure(), channelOptions)
 }

@@ -1,5 +1,6 @@
 import type { AcceptorState, BirthDocument } from '../base/acceptor.js'
 import { callOnce } from './calls.js'
+import type { Dialer } from './dialer.js'
 import { peerMethods } from './methods.js'
 import type { AcceptRequest, JoinAnswer, JoinRequest, NodeIdentification, PromiseRequest } from './peer-types.js'
 import { decodeAcceptorState, encodeAccept, encodePromise } from './wire/founding.js'
@@ -10,6 +11,8 @@ import { decodeIdentification, decodeJoinAnswer, encodeBirth, encodeJoin } from 
 interface CallOptions {
   /** Default 5 s. */
   readonly deadlineMs?: number
+  /** Default: without TLS. */
+  readonly dialer?: Dialer
 }
 
 const DEADLINE_MS = 5_000
@@ -19,7 +22,8 @@ export function callJoin(address: string, request: JoinRequest, options: CallOpt
     method: peerMethods.join,
     request: encodeJoin(request),
     decode: decodeJoinAnswer,
-    deadlineMs: options.deadlineMs ?? DEADLINE_MS,
+    deadlineMs: DEADLINE_MS,
+    ...options,
   })
 }
 
@@ -32,7 +36,8 @@ export function callPromise(
     method: peerMethods.promise,
     request: encodePromise(request),
     decode: decodeAcceptorState,
-    deadlineMs: options.deadlineMs ?? DEADLINE_MS,
+    deadlineMs: DEADLINE_MS,
+    ...options,
   })
 }
 
@@ -41,7 +46,8 @@ export function callAccept(address: string, request: AcceptRequest, options: Cal
     method: peerMethods.accept,
     request: encodeAccept(request),
     decode: decodeAcceptorState,
-    deadlineMs: options.deadlineMs ?? DEADLINE_MS,
+    deadlineMs: DEADLINE_MS,
+    ...options,
   })
 }
 
@@ -50,7 +56,8 @@ export function callBirth(address: string, document: BirthDocument, options: Cal
     method: peerMethods.birth,
     request: encodeBirth(document),
     decode: () => undefined,
-    deadlineMs: options.deadlineMs ?? DEADLINE_MS,
+    deadlineMs: DEADLINE_MS,
+    ...options,
   })
 }
 
@@ -59,6 +66,7 @@ export function callIdentify(address: string, options: CallOptions = {}): Promis
     method: peerMethods.identify,
     request: Buffer.alloc(0),
     decode: decodeIdentification,
-    deadlineMs: options.deadlineMs ?? DEADLINE_MS,
+    deadlineMs: DEADLINE_MS,
+    ...options,
   })
 }

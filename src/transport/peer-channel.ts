@@ -4,9 +4,10 @@ import type { HoldfastError } from '../base/errors.js'
 import type { BootId } from '../base/ids.js'
 import { type Clock, type Random, randomBelow } from '../base/ports.js'
 import { WireError } from '../protocol/wire/reader.js'
+import type { Dialer } from './dialer.js'
 import { FrameWriter } from './frame-writer.js'
 import { helloOf, refusalOf } from './handshake-check.js'
-import { newClient, peerMethods } from './methods.js'
+import { peerMethods } from './methods.js'
 import type { PeerIdentity } from './peer-types.js'
 import { Pulse } from './pulse.js'
 import { errorFromStatus } from './statuses.js'
@@ -55,6 +56,7 @@ export class PeerChannel {
   readonly #peer: NodeInfo
   readonly #known: () => BootId | null
   readonly #header: () => FrameHeader
+  readonly #dialer: Dialer
   readonly #clock: Clock
   readonly #random: Random
   readonly #events: ChannelEvents
@@ -79,6 +81,7 @@ export class PeerChannel {
     /** The peer's last known boot. */
     known: () => BootId | null
     header: () => FrameHeader
+    dialer: Dialer
     clock: Clock
     random: Random
     unsentBytesMax: number
@@ -91,6 +94,7 @@ export class PeerChannel {
     this.#peer = options.peer
     this.#known = options.known
     this.#header = options.header
+    this.#dialer = options.dialer
     this.#clock = options.clock
     this.#random = options.random
     this.#events = options.events
@@ -139,7 +143,7 @@ export class PeerChannel {
   }
 
   #dial(): void {
-    const client = newClient(this.#peer.peerAddress)
+    const client = this.#dialer.client(this.#peer.peerAddress)
     const { path, requestSerialize, responseDeserialize } = peerMethods.session
     const call = client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize)
     const writer = new FrameWriter(call, (bytes) => {

@@ -1,6 +1,7 @@
 import type grpc from '@grpc/grpc-js'
 import type { BootId } from '../base/ids.js'
 import type { Logger } from '../base/ports.js'
+import type { ListenerTls } from '../security/acceptor.js'
 import { listen } from './listener.js'
 import { type Method, peerMethods } from './methods.js'
 import { type PeerBoot, PeerSession } from './peer-session.js'
@@ -29,6 +30,7 @@ export async function startPeerServer(options: {
   port: number
   handler: PeerHandler
   logger: Logger
+  tls?: ListenerTls | null
 }): Promise<PeerServer> {
   const { handler, logger } = options
   const problems = new ProblemLog(logger)
@@ -56,6 +58,7 @@ export async function startPeerServer(options: {
 
   const listener = await listen({
     ...options,
+    tls: options.tls && { ...options.tls, isForNodes: true },
     addServices(server) {
       const services: Record<keyof typeof peerMethods, Method> = peerMethods
       server.addService(services, {

@@ -4,6 +4,7 @@ import type { HoldfastError } from '../base/errors.js'
 import type { BootId } from '../base/ids.js'
 import type { Clock, Random } from '../base/ports.js'
 import type { PeerMessage, SnapshotMessage } from '../replicas/ports.js'
+import type { Dialer } from './dialer.js'
 import { PeerChannel } from './peer-channel.js'
 import type { PeerIdentity } from './peer-types.js'
 import type { ProblemLog } from './problem-log.js'
@@ -40,6 +41,7 @@ export class Peer {
     /** The node's last known boot. */
     known: () => BootId | null
     lastBatch: () => number
+    dialer: Dialer
     clock: Clock
     random: Random
     problems: ProblemLog
@@ -74,6 +76,7 @@ export class Peer {
         peer: info,
         known,
         header: this.#header,
+        dialer: options.dialer,
         clock,
         random,
         unsentBytesMax,

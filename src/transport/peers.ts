@@ -3,6 +3,7 @@ import type { HoldfastError } from '../base/errors.js'
 import type { BootId, NodeId } from '../base/ids.js'
 import type { Clock, Logger, Random } from '../base/ports.js'
 import type { PeerMessage, PeerTransport } from '../replicas/ports.js'
+import { type Dialer, plainDialer } from './dialer.js'
 import { Peer } from './peer.js'
 import type { PeerIdentity } from './peer-types.js'
 import { ProblemLog } from './problem-log.js'
@@ -26,6 +27,7 @@ export class GrpcPeers implements PeerTransport {
   readonly #lastBatch: () => number
   /** A node's last known boot. */
   readonly #bootOf: (node: NodeId) => BootId | null
+  readonly #dialer: Dialer
   readonly #clock: Clock
   readonly #random: Random
   readonly #problems: ProblemLog
@@ -36,6 +38,7 @@ export class GrpcPeers implements PeerTransport {
     identity: PeerIdentity
     lastBatch: () => number
     bootOf?: (node: NodeId) => BootId | null
+    dialer?: Dialer
     clock: Clock
     logger: Logger
     random: Random
@@ -47,6 +50,7 @@ export class GrpcPeers implements PeerTransport {
     this.#onRejected = options.onRejected ?? (() => {})
     this.#lastBatch = options.lastBatch
     this.#bootOf = options.bootOf ?? (() => null)
+    this.#dialer = options.dialer ?? plainDialer
     this.#clock = options.clock
     this.#random = options.random
     this.#problems = new ProblemLog(options.logger)
@@ -65,6 +69,7 @@ export class GrpcPeers implements PeerTransport {
       identity: this.identity,
       known: () => this.#bootOf(info.node),
       lastBatch: this.#lastBatch,
+      dialer: this.#dialer,
       clock: this.#clock,
       random: this.#random,
       problems: this.#problems,

@@ -74,6 +74,16 @@ function codeOf(status: grpc.status): ErrorCode {
 export function plain(details: string): string {
   return details
     .replace(/^No connection established\. Last error: (?!null)(Error: )?/, '')
+    .replace(/^Getting metadata from plugin failed with error: /, '')
+    .replace(/^.*SSL routines.*(wrong version number|packet length too long).*/s, 'it does not speak TLS')
+    .replace(
+      /^(self-signed certificate in|unable to verify the first|unable to get local issuer) .*/,
+      'its certificate is signed by no authority in ca.crt',
+    )
+    .replace(
+      /^The server does not implement the method .holdfast.v1.Access.*/,
+      'this node runs a release without users',
+    )
     .replace(/^The server does not implement the method .*/, 'a node answers here, but this is its port for others')
     .replace(/\. Resolution note: $/, '')
     .replace(/ \(\d{4}-\d\d-\d\dT[\d:.]+Z\)/g, '')

@@ -31,6 +31,7 @@ const afterRefusals: Record<ErrorCode, Ending> = {
   BELOW_FLOOR: definite('BELOW_FLOOR'),
   WRONG_CLUSTER: definite('WRONG_CLUSTER'),
   VERSION_TOO_FAR: definite('VERSION_TOO_FAR'),
+  UNAUTHENTICATED: definite('UNAUTHENTICATED'),
   NOT_PERMITTED: definite('NOT_PERMITTED'),
   COMMAND_FAILED: definite('COMMAND_FAILED'),
   PARKED: definite('PARKED'),

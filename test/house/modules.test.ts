@@ -20,12 +20,16 @@ const COMPOSITION: Module = {
     'src/transport',
     'src/replicas',
     'src/client',
+    'src/access',
+    'src/security',
   ],
 }
 
 const modules: Readonly<Record<string, Module>> = {
   'src/base': { imports: [] },
   'src/protocol': { imports: ['src/base'] },
+  'src/access': { imports: ['src/base'], types: ['src/protocol'] },
+  'src/security': { imports: ['src/base', 'src/access'], types: ['src/protocol', 'src/client/core.ts'] },
   'src/raft': { imports: ['src/base'] },
   'src/kv': { imports: ['src/base', 'src/protocol'] },
   'src/range': { imports: ['src/base'] },
@@ -35,7 +39,7 @@ const modules: Readonly<Record<string, Module>> = {
     files: ['src/kv/types.ts', 'src/raft/types.ts'],
   },
   'src/transport': {
-    imports: ['src/base', 'src/protocol'],
+    imports: ['src/base', 'src/access', 'src/security', 'src/protocol'],
     types: ['src/raft', 'src/kv', 'src/replicas/ports.ts', 'src/client/ports.ts', 'src/host/ports.ts'],
     files: ['src/kv/types.ts', 'src/raft/types.ts'],
   },
@@ -44,13 +48,25 @@ const modules: Readonly<Record<string, Module>> = {
     types: ['src/storage', 'src/transport'],
   },
   'src/client': {
-    imports: ['src/base', 'src/protocol', 'src/range'],
-    files: ['src/transport/connector.ts'],
+    imports: ['src/base', 'src/access', 'src/security', 'src/protocol', 'src/range'],
+    files: ['src/transport/connector.ts', 'src/transport/dialer.ts', 'src/transport/access-connection.ts'],
   },
   'src/app': {
-    imports: ['src/base', 'src/client', 'src/entity', 'src/flow', 'src/consumer', 'src/front', 'src/host'],
+    imports: [
+      'src/base',
+      'src/access',
+      'src/security',
+      'src/client',
+      'src/entity',
+      'src/flow',
+      'src/consumer',
+      'src/front',
+      'src/host',
+    ],
     files: [
       'src/console/drawing.ts',
+      'src/transport/dialer.ts',
+      'src/server/node-logger.ts',
       'src/transport/host-network.ts',
       'src/server/addresses.ts',
       'src/server/end-process.ts',
@@ -58,26 +74,49 @@ const modules: Readonly<Record<string, Module>> = {
   },
   'src/entity': { imports: ['src/base'], files: ['src/client/data/values.ts'] },
   'src/front': {
-    imports: ['src/base', 'src/entity', 'src/host'],
+    imports: ['src/base', 'src/access', 'src/security', 'src/entity', 'src/host'],
     files: ['src/client/data/json-text.ts', 'src/client/data/value-json.ts', 'src/server/addresses.ts'],
   },
   'src/flow': { imports: ['src/base', 'src/entity'] },
   'src/consumer': { imports: ['src/base', 'src/entity'] },
   'src/console': {
-    imports: ['src/base', 'src/client', 'src/entity', 'src/flow', 'src/front', 'src/host'],
+    imports: [
+      'src/base',
+      'src/access',
+      'src/security',
+      'src/client',
+      'src/entity',
+      'src/flow',
+      'src/front',
+      'src/host',
+    ],
     files: ['src/server/addresses.ts'],
   },
   'src/host': {
     imports: ['src/base', 'src/entity', 'src/flow', 'src/consumer'],
-    types: ['src/client'],
+    types: ['src/client', 'src/access'],
     files: ['src/client/calls/wheel.ts'],
   },
   'src/server': COMPOSITION,
   'src/simulator': { imports: [...COMPOSITION.imports, 'src/entity', 'src/host'] },
   'src/testing': { imports: ['src/base', 'src/client', 'src/protocol', 'src/simulator', 'src/entity', 'src/host'] },
   cli: {
-    imports: ['src/base', 'src/client', 'src/app', 'src/console', 'src/entity', 'src/host/inspect'],
-    files: ['src/server/end-process.ts', 'src/host/log.ts', 'src/host/routing/directory.ts'],
+    imports: [
+      'src/base',
+      'src/access',
+      'src/security',
+      'src/client',
+      'src/app',
+      'src/console',
+      'src/entity',
+      'src/host/inspect',
+    ],
+    files: [
+      'src/server/end-process.ts',
+      'src/server/node-logger.ts',
+      'src/host/log.ts',
+      'src/host/routing/directory.ts',
+    ],
   },
 }
 
@@ -151,7 +190,13 @@ const packageHomes: readonly {
   { pattern: /^(classic-level|abstract-level)/, homes: ['src/storage/'], instead: 'go through the StateDb port' },
   {
     pattern: /^node:fs/,
-    homes: ['src/storage/', 'cli/', 'src/app/watchdog-worker.ts'],
+    homes: [
+      'src/storage/',
+      'cli/',
+      'src/app/watchdog-worker.ts',
+      'src/security/certificates.ts',
+      'src/transport/declared-rights.ts',
+    ],
     instead: 'use the Files port of src/storage/types.ts',
   },
   {
@@ -204,7 +249,7 @@ describe('a real and a simulated node differ only in their ports', () => {
 
   it('only the server uses the real ports', () => {
     const onlyServer = [...server].filter((path) => !testing.has(path))
-    const real = ['src/server/', 'src/transport/', 'src/storage/leveldb/']
+    const real = ['src/server/', 'src/access/', 'src/security/', 'src/transport/', 'src/storage/leveldb/']
     const others = onlyServer.filter((path) => !real.some((place) => path.startsWith(place)))
     expect(others.sort()).toEqual(SERVER_PORTS)
   })
@@ -241,9 +286,12 @@ describe('a real and a simulated node differ only in their ports', () => {
  */
 const SERVER_PORTS: readonly string[] = [
   'src/client/connect.ts',
+  'src/client/connections.ts',
+  'src/client/credentials.ts',
   'src/client/index.ts',
   'src/client/init.ts',
   'src/client/real-ports.ts',
+  'src/protocol/access.ts',
   'src/protocol/client-frames.ts',
   'src/protocol/server-frames.ts',
   'src/storage/clean-mark.ts',

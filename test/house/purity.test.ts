@@ -2,7 +2,16 @@ import ts from 'typescript'
 import { describe, expect, it } from 'vitest'
 import { lineOf, parseSource, readSources, type SourceFile, visit } from './project.js'
 
-const PURE_MODULES = ['src/base', 'src/raft', 'src/kv', 'src/range', 'src/entity', 'src/flow', 'src/consumer']
+const PURE_MODULES = [
+  'src/base',
+  'src/access',
+  'src/raft',
+  'src/kv',
+  'src/range',
+  'src/entity',
+  'src/flow',
+  'src/consumer',
+]
 /** Deterministic except for their ports, but they may use await and Buffers. */
 const PORT_MODULES = ['src/replicas', 'src/client', 'src/host', 'src/front', 'src/simulator', 'src/testing']
 

@@ -9,6 +9,7 @@ import { newClusterId } from '../../src/server/real-ports.js'
 import { openDataDirectory } from '../../src/storage/data-directory.js'
 import { newIdentity, readIdentity, writeIdentity } from '../../src/storage/identity.js'
 import { init } from '../../src/transport/connector.js'
+import { plainDialer } from '../../src/transport/dialer.js'
 import { callIdentify } from '../../src/transport/peer-calls.js'
 import { Spawned } from '../cli/spawned.js'
 import { Bench, refusal, serving, type TestNode } from './support.js'
@@ -24,6 +25,7 @@ function membershipOf(over: Partial<MembershipParts> = {}): Membership {
   return new Membership({
     identity: newIdentity('f'.repeat(32)),
     dataDirectory: 'here',
+    dialer: plainDialer,
     boot: 1 as BootId,
     hasMoved: false,
     isKnownToOthers: false,

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { POLICY_KEY } from '../../src/base/keyspace.js'
 import { RANGE_VERSION } from '../../src/base/range-version.js'
 import { SimCluster } from '../../src/simulator/cluster.js'
 
@@ -46,6 +47,25 @@ describe('the range version', () => {
     await expect(pause()).rejects.toMatchObject({ code: 'UNAVAILABLE' })
     await restart(cluster, 3, RANGE_VERSION)
     await pause()
+  })
+
+  it('of a cluster made by 0.1.0 rises only when an operator says so, and no user is stored before', async () => {
+    const cluster = new SimCluster({ seed: 8, nodes: 3 })
+    for (const node of cluster.nodes) node.rangeVersion = 2
+    await cluster.start()
+    await cluster.runFor(LONG_MS)
+    const close = () => cluster.run(() => cluster.client().access.closeWayBack())
+    const writes = [{ kind: 'delete', key: POLICY_KEY }] as const
+    const store = () => cluster.run(() => cluster.clientCore().core.write({ conditions: [], writes, wantValue: false }))
+    for (const id of [1, 2]) await restart(cluster, id, 3)
+    await expect(close()).rejects.toThrow('node 3 runs an older release')
+    await restart(cluster, 3, 3)
+    await cluster.runFor(LONG_MS)
+    await expect(store()).rejects.toThrow("can't go back to release 0.1.0")
+    expect(Math.max(...versionsOf(cluster))).toBe(2)
+    await close()
+    await store()
+    expect(Math.max(...versionsOf(cluster))).toBe(3)
   })
 
   it('a program that is too old for it ends, and reports which version is needed', async () => {

@@ -162,6 +162,7 @@ export const request: fc.Arbitrary<Request> = fc.oneof(
     replicas: sometimes(count),
     deadAfterMs: sometimes(count),
     paused: sometimes(fc.boolean()),
+    noWayBack: sometimes(fc.boolean()),
     node: sometimes(record({ id, intent })),
   }),
   record({ kind: fc.constant('transfer' as const), ...common, to: branded<never>(count) }),

@@ -1,8 +1,11 @@
 import http2 from 'node:http2'
 import grpc from '@grpc/grpc-js'
+import { Audit } from '../../src/access/audit.js'
+import { ANYBODY, Principal } from '../../src/access/principal.js'
 import type { ClusterId, NodeId, RangeId, Version } from '../../src/base/ids.js'
 import { type Clock, type Logger, silentLogger } from '../../src/base/ports.js'
 import type { ConnectionEvents } from '../../src/client/ports.js'
+import { realClock } from '../../src/client/real-ports.js'
 import type { Reply, ReplySink, Request, ServerHello } from '../../src/protocol/requests.js'
 import { type ClientHandler, startClientServer } from '../../src/transport/client-server.js'
 import { GrpcConnector } from '../../src/transport/connector.js'
@@ -95,6 +98,8 @@ export function handlerOf(options: {
     },
     closed: (sink) => closed.put(sink),
     init: options.init ?? refuses,
+    access: {} as ClientHandler['access'],
+    authenticate: async (credentials) => new Principal(ANYBODY, credentials, new Audit(silentLogger, realClock)),
     unary: { ...noUnary, ...options.unary },
   }
   return { handler, batches, closed, sinks }

@@ -1,5 +1,6 @@
 import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { join, relative } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { runOrExit } from './processes.mjs'
 
 const OUTPUT_ENDINGS = ['.d.ts', '.js.map', '.js']
@@ -10,6 +11,9 @@ export async function build(root) {
   // The native compiler takes a tenth of the time; eslint still needs the other one.
   const tsc = join(root, 'node_modules', 'typescript-native', 'bin', 'tsc')
   await runOrExit(process.execPath, [tsc, '-p', root], { cwd: root })
+  // Throws if a call in proto/ names no right.
+  const { declaredRights } = await import(pathToFileURL(join(root, 'dist/src/transport/declared-rights.js')))
+  declaredRights()
   // It lists its output files on standard output.
   const rolldown = join(root, 'node_modules', 'rolldown', 'bin', 'cli.mjs')
   await runOrExit(process.execPath, [rolldown, '-c'], { cwd: root, stdio: ['ignore', 'ignore', 'inherit'] })

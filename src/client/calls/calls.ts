@@ -138,7 +138,11 @@ export class Calls {
 
   close(): void {
     this.#isClosed = true
-    for (const call of [...this.#open]) this.fail(call, new HoldfastError('CANCELLED', 'the client was closed'))
+    this.failAll(new HoldfastError('CANCELLED', 'the client was closed'))
+  }
+
+  failAll(error: HoldfastError): void {
+    for (const call of [...this.#open]) this.fail(call, error)
   }
 
   #refusalOf(deadlineMs: number, signal: AbortSignal | undefined): HoldfastError | null {

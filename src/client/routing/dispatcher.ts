@@ -289,6 +289,8 @@ export class Dispatcher implements CallOwner, LinkOwner {
 
   onDown(link: NodeLink, ended: { lost: readonly Send[]; unsent: readonly Call[] }): void {
     for (const send of ended.lost) removeOpen(send)
+    // All nodes would say the same.
+    if (link.lastError?.code === 'UNAUTHENTICATED') this.#calls.failAll(link.lastError)
     this.onSilent(link, { open: ended.lost, unsent: ended.unsent })
   }
 

@@ -70,6 +70,13 @@ export class Links {
     this.#maybeDrop(clientAddress)
   }
 
+  get addresses(): readonly string[] {
+    const rank = ({ state, isSilent }: NodeLink) => (state === 'open' && !isSilent ? 0 : 1)
+    return this.#known()
+      .sort((a, b) => rank(a) - rank(b))
+      .map(({ address }) => address)
+  }
+
   get hasOpen(): boolean {
     for (const link of this.#byAddress.values()) if (link.state === 'open') return true
     return false

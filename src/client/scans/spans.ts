@@ -2,6 +2,7 @@ import { shown, wrongArgument } from '../../base/arguments.js'
 import { HoldfastError } from '../../base/errors.js'
 import type { Key } from '../../base/ids.js'
 import { KEYSPACES, keyspaceSpan, storedKey } from '../../base/keyspace.js'
+import { behindAll } from '../../base/span.js'
 import { tuplePrefixSpan } from '../../base/tuple.js'
 import { encodeBound, type KeyInput, type Namespace, namespaceOf } from '../data/keys.js'
 
@@ -64,13 +65,4 @@ function prefixSpan(prefix: KeyInput, wholeEnd: Key): { start: Key; end: Key } {
   const start = encodeBound(prefix)
   if (Array.isArray(prefix)) return { start, end: storedKey(KEYSPACES.tuple, tuplePrefixSpan(prefix).end) }
   return { start, end: behindAll(start) ?? wholeEnd }
-}
-
-/** The lowest key after all keys with `prefix`. It always exists, because the keyspace bytes in front are not 0xff. */
-function behindAll(prefix: Key): Key | null {
-  for (let length = prefix.length; length > 0; length--) {
-    const last = prefix.charCodeAt(length - 1)
-    if (last < 0xff) return (prefix.slice(0, length - 1) + String.fromCharCode(last + 1)) as Key
-  }
-  return null
 }

@@ -8,9 +8,9 @@ export async function clusterPage(visit: Visit): Promise<Page> {
   const { cluster, nodes, ranges } = await visit.db.cluster.status()
   const from = visit.number('from') ?? 0
   const to = from + PAGE_ROWS
-  const nodeRows = nodes.map(({ id, address, up, replicas, leaders, uptimeMs }) => {
+  const nodeRows = nodes.map(({ id, address, up, security, replicas, leaders, uptimeMs }) => {
     const uptime = uptimeMs !== null && `${count(Math.floor(uptimeMs / 60_000))} min`
-    return [id, address, badge(up ? 'up' : 'no answer'), count(replicas), count(leaders), uptime]
+    return [id, address, badge(up ? 'up' : 'no answer'), count(replicas), count(leaders), uptime, security]
   })
   const bound = (key: unknown, open: string) => (key === null ? open : html`<code>${JSON.stringify(key)}</code>`)
   const rangeRows = ranges.slice(from, to).map(({ id, start, end, leader, replicas, states }) => {
@@ -31,7 +31,7 @@ export async function clusterPage(visit: Visit): Promise<Page> {
   })
   const led = ranges.filter(({ leader }) => leader !== null).length
   const body = html`<p>${nodes.filter(({ up }) => up).length} of ${nodes.length} nodes answer, ${count(led)} of ${count(ranges.length)} ranges have a leader. <span class="dim">Cluster ${cluster}</span></p>
-<h2>Nodes</h2>${table(['Node', 'Address', 'State', 'Replicas', 'Leaders', 'Up for'], nodeRows)}
+<h2>Nodes</h2>${table(['Node', 'Address', 'State', 'Replicas', 'Leaders', 'Up for', 'Security'], nodeRows)}
 <h2>Ranges</h2>${table(['Range', 'Start', 'End', 'Leader', 'Replicas on nodes', 'Entries'], rangeRows)}
 <p>${to < ranges.length && link('/cluster', { from: to }, 'More ranges')}</p>`
   return { title: 'Cluster', body }

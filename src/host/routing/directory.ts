@@ -66,7 +66,7 @@ export class Directory {
 
   /** For a process that writes no row: those of hosts tell the time only while one of them runs. */
   async askTime(): Promise<void> {
-    const { version } = await this.#ports.db.batch([{ delete: keys.hosts(this.app, '') }])
+    const { version } = await this.#ports.db.batch([{ check: keys.hosts(this.app, ''), ifAbsent: true }])
     this.#sampleTime(versionMs(version as Version))
   }
 

@@ -1,6 +1,8 @@
+import type { Principal } from '../../access/principal.js'
 import { shown } from '../../base/arguments.js'
 import { DONE, type Envelope, isRequest, PROTOCOL, type Respond, replyBytes } from '../messages.js'
 import type { AppPorts, HostConnection, HostConnectionEvents } from '../ports.js'
+import { CallerGuard, type Serve } from './caller-guard.js'
 import { Channel } from './channel.js'
 import type { LocalHost, Router } from './router.js'
 
@@ -22,9 +24,10 @@ export class Inbound {
     this.#router = router
   }
 
-  accept(connection: HostConnection): HostConnectionEvents {
+  accept(connection: HostConnection, principal?: Principal): HostConnectionEvents {
+    const guard = principal && new CallerGuard(principal, this.#router.directory, this.#ports.limits)
     const channel: Channel = new Channel(this.#ports, connection, {
-      onEnvelope: (envelope) => this.#take(channel, envelope),
+      onEnvelope: (envelope) => this.#take(channel, envelope, guard),
       onClose: () => {
         this.#channels.delete(channel)
         this.#host.worker.forget(channel)
@@ -47,7 +50,13 @@ export class Inbound {
     for (const channel of this.#channels.keys()) channel.close('stopped')
   }
 
-  #take(channel: Channel, envelope: Envelope): void {
+  readonly #serve: Serve = (request, needs, respond) => {
+    if (needs === 'owned') this.#host.serveOwned(request, respond)
+    else this.#router.receive(request, needs, respond)
+  }
+
+  #take(channel: Channel, envelope: Envelope, guard?: CallerGuard): void {
+    guard?.check(envelope)
     if (envelope[0] === 'hello') {
       const [, protocol, to, from] = envelope
       if (protocol !== PROTOCOL) throw new Error(`its protocol is ${shown(protocol)}; expected ${PROTOCOL}`)
@@ -61,8 +70,8 @@ export class Inbound {
       const [, number, request, needs] = envelope
       if (!isRequest(request)) throw new Error('it has a malformed request')
       const respond: Respond = (reply) => channel.send(['reply', number, reply], replyBytes(reply))
-      if (needs === 'owned') this.#host.serveOwned(request, respond)
-      else this.#router.receive(request, needs, respond)
+      if (guard === undefined) this.#serve(request, needs, respond)
+      else guard.pass(request, needs, respond, this.#serve)
     } else if (envelope[0] === 'order') {
       const [, number, order] = envelope
       this.#host.worker.serve(channel, order, (reply) => channel.send(['reply', number, reply], replyBytes(reply)))

@@ -6,7 +6,7 @@ import type { ConfigureRequest, PlacementRequest, Reply, ReplyError } from '../.
 import { arrange, plan } from '../../range/placement/arrange.js'
 import { explain, problemsOf, refusalOf } from '../../range/placement/explain.js'
 import { isLeaving, type NodePicture, type Order, type Picture } from '../../range/placement/picture.js'
-import { errorReply, failure, outcomeReply } from '../replies.js'
+import { errorReply, failure, outcomeReply, type Settled } from '../replies.js'
 import type { Arranger } from './arranger.js'
 
 export function placementReply(arranger: Arranger, self: NodeId, request: PlacementRequest): Reply {
@@ -55,13 +55,12 @@ export function configure(arranger: Arranger, request: ConfigureRequest, reply: 
   const settings = changed(arranger.settings, request)
   const refusal = refusalOfChange({ ...arranger.picture(), replicas: settings.replicas }, request)
   if (refusal !== null) return reply(errorReply(id, refusal))
-  arranger.store(settings, (settled) =>
-    reply(
-      settled.kind === 'written'
-        ? { kind: 'configured', id, version: NO_VERSION }
-        : outcomeReply(id, settled, () => []),
-    ),
-  )
+  arranger.store(settings, (settled) => reply(configuredReply(id, settled)))
+}
+
+export function configuredReply(id: number, settled: Settled): Reply {
+  const isDone = settled.kind === 'written' || settled.kind === 'done'
+  return isDone ? { kind: 'configured', id, version: NO_VERSION } : outcomeReply(id, settled, () => [])
 }
 
 function changed(settings: Settings, { replicas, deadAfterMs, paused, node }: ConfigureRequest): Settings {

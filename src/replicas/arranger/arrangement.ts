@@ -4,8 +4,8 @@ import type { ConfigureRequest, PlacementRequest, Reply } from '../../protocol/r
 import type { Replacement } from '../membership/replacement.js'
 import type { ArrangerMessage, OrderMessage, PeerMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
-import { errorReply, failure } from '../replies.js'
-import { configure, placementReply } from './answers.js'
+import { errorReply, failure, type Settled } from '../replies.js'
+import { configure, configuredReply, placementReply } from './answers.js'
 import { Arranger, type ArrangerParts, LOOK_TICKS } from './arranger.js'
 import { Figures, type FiguresParts } from './figures.js'
 
@@ -15,6 +15,7 @@ export interface ArrangementParts extends FiguresParts, Omit<ArrangerParts, 'sta
   send(to: NodeId, message: PeerMessage): void
   handLead(replica: Replica, to: NodeId): void
   splitByLoad(replica: Replica): void
+  closeWayBack(meta: Replica, done: (settled: Settled) => void): void
 }
 
 /** A node's part in placement: it tells its figures, carries out orders, and is the arranger while it leads the meta range. */
@@ -63,8 +64,11 @@ export class Arrangement {
         ),
       )
     }
-    if (request.kind === 'configure') configure(arranger, request, reply)
-    else reply(placementReply(arranger, this.#parts.node, request))
+    if (request.kind === 'placement') return reply(placementReply(arranger, this.#parts.node, request))
+    if (!request.noWayBack) return configure(arranger, request, reply)
+    this.#parts.closeWayBack(this.#parts.replicas.get(META_RANGE)!, (settled) =>
+      reply(configuredReply(request.id, settled)),
+    )
   }
 
   /** An operator hands the lead to this node, or finds it there. It stays until the election after that. */

@@ -100,6 +100,7 @@ export class Maintenance {
   readonly stateRepair: StateRepair
   readonly digests: Digests
   readonly splitter: Splitter
+  readonly versions: RangeVersions
   readonly upkeep: Upkeep
   readonly #parts: MaintenanceParts
   #drain: Drain | null = null
@@ -128,6 +129,8 @@ export class Maintenance {
       onMendable: (replica) => this.stateRepair.watch(replica),
       inUse,
     })
+    const knownBy = parts.rangeVersionKnownBy
+    this.versions = new RangeVersions({ replicas: parts.recent, known: codec.rangeVersion, knownBy, touch, logger })
     const { lifecycle } = this
     const lowestAllowed = (range: RangeId) => lifecycle.lowestAllowed(range)
     this.placement = new Placement({
@@ -209,9 +212,8 @@ export class Maintenance {
   }
 
   #jobs(collector: Collector, floors: Floors): Upkeep {
-    const { sender, receiver, repair, stateRepair, replacement, digests } = this
-    const { now, recent, room, codec, touch, logger, stateSync, rangeVersionKnownBy: knownBy } = this.#parts
-    const versions = new RangeVersions({ replicas: recent, known: codec.rangeVersion, knownBy, touch, logger })
+    const { sender, receiver, repair, stateRepair, replacement, digests, versions } = this
+    const { now, room, stateSync } = this.#parts
     const walk = (everyTicks: number, run: () => void): Job => ({
       everyTicks,
       isWaiting: (tick) => tick % (everyTicks * stretchFor(this.#parts.replicas)) === 0,

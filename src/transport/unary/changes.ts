@@ -1,4 +1,5 @@
 import type grpc from '@grpc/grpc-js'
+import type { Principal } from '../../access/principal.js'
 import { HoldfastError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 import type { Logger } from '../../base/ports.js'
@@ -6,6 +7,7 @@ import { type StoredChange, writeChange } from '../../protocol/changes.js'
 import { encode } from '../../protocol/wire/frames.js'
 import { Reader } from '../../protocol/wire/reader.js'
 import { bytes, varint } from '../../protocol/wire/writer.js'
+import { principalOf } from '../gate.js'
 import { holdfastErrorOf, statusOf } from '../statuses.js'
 import { checkSize, EMPTY, namespaceOf, USER_KEY_BYTES_MAX } from './common.js'
 import { overloaded } from './load.js'
@@ -24,7 +26,7 @@ export interface ChangesResult {
 
 export interface ChangesHandler {
   /** Ends only by throwing, at the latest when `signal` is aborted. */
-  changes(asked: ChangesAsked, signal: AbortSignal): AsyncIterable<ChangesResult>
+  changes(asked: ChangesAsked, signal: AbortSignal, principal: Principal): AsyncIterable<ChangesResult>
 }
 
 type Call = grpc.ServerWritableStream<Buffer, Buffer>
@@ -63,7 +65,8 @@ export class ChangeStreams {
       if (this.#open.size > STREAMS_MAX) throw overloaded(`${STREAMS_MAX} calls of Changes are open, the maximum`)
       let asked = decode(call.request)
       while (!call.cancelled) {
-        const { token, sent } = await this.#sendUntilStalled(call, handler.changes(asked, abort.signal), abort.signal)
+        const results = handler.changes(asked, abort.signal, principalOf(call))
+        const { token, sent } = await this.#sendUntilStalled(call, results, abort.signal)
         await sent
         asked = { ...asked, from: { token } }
       }

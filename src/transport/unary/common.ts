@@ -1,3 +1,4 @@
+import type { Principal } from '../../access/principal.js'
 import { HoldfastError } from '../../base/errors.js'
 import type { Version } from '../../base/ids.js'
 import { limits } from '../../base/limits.js'
@@ -10,6 +11,7 @@ import { bytes, fixed64, varint, type Writer } from '../../protocol/wire/writer.
 export type Namespace = 'raw' | 'tuple'
 
 export interface CallContext {
+  readonly principal: Principal
   /** Remaining time in milliseconds; limits.defaultDeadlineMs if the caller has set no deadline. */
   readonly deadlineMs: number
   /** Aborted when the caller has disconnected. */
@@ -20,6 +22,15 @@ export interface CallContext {
    * @throws HoldfastError TOO_LARGE if the result fits into no message, OVERLOADED if the node has no room for it.
    */
   hold(bytes: number): void
+}
+
+/** Tells how a change has ended: OK, or an error code. */
+export function audited<Result>(change: Promise<Result>, tell: (outcome: string) => void): Promise<Result> {
+  change.then(
+    () => tell('OK'),
+    (error: unknown) => tell(error instanceof HoldfastError ? error.code : 'INTERNAL'),
+  )
+  return change
 }
 
 /** The encoding of a unary call, and the checks before it is passed to the node. */

@@ -2,11 +2,14 @@ import type grpc from '@grpc/grpc-js'
 import { limits } from '../../base/limits.js'
 import type { Logger } from '../../base/ports.js'
 import { encode } from '../../protocol/wire/frames.js'
-import { adminMethods, keyValueMethods } from '../methods.js'
+import { verbsFor } from '../declared-rights.js'
+import { principalOf } from '../gate.js'
+import { accessMethods, adminMethods, keyValueMethods } from '../methods.js'
 import { holdfastErrorOf, statusOf } from '../statuses.js'
+import { type AccessHandler, accessCalls } from './access.js'
 import { adminCalls, keyValueCalls, type UnaryHandler } from './calls.js'
 import { ChangeStreams } from './changes.js'
-import type { CallContext, UnaryCall } from './common.js'
+import { audited, type CallContext, type UnaryCall } from './common.js'
 import type { CreatedCluster, InitAsked } from './init.js'
 import { refuseLarge, UnaryLoad } from './load.js'
 
@@ -32,14 +35,24 @@ export class UnaryService {
     return this.#load
   }
 
-  addTo(server: grpc.Server, handler: UnaryHandler, init: (asked: InitAsked) => Promise<CreatedCluster>): void {
+  addTo(
+    server: grpc.Server,
+    { unary: handler, access }: { unary: UnaryHandler; access: AccessHandler },
+    init: (asked: InitAsked) => Promise<CreatedCluster>,
+  ): void {
     const run = (name: string): Run => {
-      if (name === 'init') return (asked) => init(asked as InitAsked)
+      if (name === 'init')
+        return (asked, { principal }) =>
+          audited(init(asked as InitAsked), (outcome) => principal.changed('init', outcome))
       return (asked, context) => (handler[name as keyof UnaryHandler] as Run).call(handler, asked, context)
     }
     const changes: grpc.handleServerStreamingCall<Buffer, Buffer> = (call) => void this.#streams.serve(call, handler)
     server.addService(keyValueMethods, { ...this.#handles(keyValueCalls, run), changes })
     server.addService(adminMethods, this.#handles(adminCalls, run))
+    server.addService(
+      accessMethods,
+      this.#handles(accessCalls, (name) => access[name as keyof AccessHandler] as Run),
+    )
   }
 
   /** Ends the calls that would never end by themselves. */
@@ -54,6 +67,9 @@ export class UnaryService {
 
   #handle({ decode, check, write }: UnaryCall<unknown, unknown>, run: Run): Handle {
     const serve = async (call: grpc.ServerUnaryCall<Buffer, Buffer>, hold: CallContext['hold']): Promise<Buffer> => {
+      // Again, as the caller may have held its message back since the gate.
+      await principalOf(call).identity.renew?.()
+      principalOf(call).demand(verbsFor(call.getPath()))
       const asked = decode(call.request)
       check?.(asked)
       const result = await run(asked, contextOf(call, hold))
@@ -87,5 +103,5 @@ function contextOf(call: grpc.ServerUnaryCall<Buffer, Buffer>, hold: CallContext
   const deadlineMs = Number.isFinite(left)
     ? Math.min(Math.max(left, 0), limits.deadlineMsMax)
     : limits.defaultDeadlineMs
-  return { deadlineMs, signal: abort.signal, hold }
+  return { deadlineMs, signal: abort.signal, hold, principal: principalOf(call) }
 }

@@ -1,0 +1,56 @@
+import { Audit } from '../access/audit.js'
+import { Rights } from '../access/rights.js'
+import { HoldfastError } from '../base/errors.js'
+import type { Logger } from '../base/ports.js'
+import { connectionOf } from '../client/connections.js'
+import { realClock } from '../client/real-ports.js'
+import type { Holdfast } from '../client/types.js'
+import { Callers } from '../security/callers.js'
+import { Certificates } from '../security/certificates.js'
+import { authenticator, authorizationOf } from '../security/credentials.js'
+import { LEASE_MS } from '../security/leased.js'
+import { Dialer } from '../transport/dialer.js'
+
+const SERVERS = ['host', 'node'] as const
+
+interface Parts {
+  readonly app: string
+  /** The names or addresses under which others dial this process; null: it listens nowhere. */
+  readonly hosts: readonly string[] | null
+  readonly insecure: boolean
+  readonly logger: Logger
+}
+
+/**
+ * An app has TLS and rights if its client of the store has.
+ * @throws HoldfastError INVALID_ARGUMENT or NOT_PERMITTED, if it is to listen without the certificate or right of a host.
+ */
+export async function openSecurity(db: Holdfast, { app, hosts, insecure, logger }: Parts) {
+  const { credentials, dialing, access } = connectionOf(db)
+  const { certs } = credentials
+  const certificates =
+    certs === undefined || hosts === null ? null : await Certificates.open(certs, { kinds: SERVERS, hosts }, logger)
+  if (certs !== undefined) await demandRight(db, app, hosts !== null)
+  const audit = new Audit(logger, realClock)
+  const callers = new Callers(realClock, (claim) => access.call('identify', { app, ...claim }, LEASE_MS))
+  // A host never sees a secret of its callers, only a token that is worthless elsewhere.
+  const authorization = dialing.authorization ? async () => authorizationOf(await db.access.login({ app })) : null
+  return {
+    dialer: new Dialer({ ...dialing, authorization, expects: SERVERS, mayBePlain: insecure }),
+    tls: certificates && { certificates, takesPlain: insecure, audit },
+    admit: authenticator({
+      takesAnybody: insecure,
+      audit,
+      identify: certificates && ((claim) => callers.identify(claim)),
+    }),
+  }
+}
+
+/** The store would refuse it too, but name a key instead of the right. */
+async function demandRight(db: Holdfast, app: string, isHost: boolean): Promise<void> {
+  const { user, rights } = await db.access.whoAmI()
+  const own = new Rights(rights)
+  if (isHost ? own.overKind('host', app, '*') : own.overApp(app).length > 0) return
+  const lacked = isHost ? `the right host:${app}, which runs and http need` : `a right such as call:${app}/*`
+  throw new HoldfastError('NOT_PERMITTED', `the user ${user} lacks ${lacked}`)
+}

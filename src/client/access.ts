@@ -1,0 +1,117 @@
+import type { Role } from '../access/policy.js'
+import { expectArgument, expectOptions, wrongArgument } from '../base/arguments.js'
+import { HoldfastError } from '../base/errors.js'
+import type { AccessAsked, AccessCall, AccessResult } from '../protocol/access.js'
+import type { ClientCore } from './core.js'
+import type { AccessPort } from './ports.js'
+
+/** A change waits for a second, until it is in force everywhere. */
+const DEADLINE_MS_MIN = 5_000
+
+export interface UserInfo {
+  readonly name: string
+  readonly roles: readonly string[]
+  readonly hasSecret: boolean
+}
+
+export interface UserSettings {
+  /** Default: as before; none for a new user. */
+  readonly roles?: readonly string[] | undefined
+  /** 12 to 256 characters; null: none. Either ends the user's tokens. Default: as before. */
+  readonly secret?: string | null | undefined
+}
+
+/**
+ * Users and roles (docs/security.md). Changes need the right `admin`, and resolve once they are in force everywhere,
+ * with whether anything has changed. They throw INVALID_ARGUMENT, NOT_PERMITTED, UNAVAILABLE or OUTCOME_UNKNOWN.
+ */
+export interface AccessCalls {
+  /** The user of this client; "-" without TLS. */
+  whoAmI(): Promise<{ user: string; rights: readonly string[] }>
+  /** A token that stands for this user for 15 minutes; with `app` only at the hosts and HTTP fronts of that app. */
+  login(options?: { readonly app?: string | undefined }): Promise<{ token: string; validMs: number }>
+  list(): Promise<{ users: readonly UserInfo[]; roles: readonly Role[] }>
+  putUser(name: string, settings?: UserSettings): Promise<{ changed: boolean }>
+  deleteUser(name: string): Promise<{ changed: boolean }>
+  /** Creates the role, or replaces its rights. */
+  putRole(name: string, rights: readonly string[]): Promise<{ changed: boolean }>
+  /** Refused while a user has it. */
+  deleteRole(name: string): Promise<{ changed: boolean }>
+  /** All users and roles as JSON, with the hashes of their secrets. Needs the right `backup`. */
+  dump(): Promise<Uint8Array>
+  /** Replaces all users and roles by those of a dump. */
+  load(dump: Uint8Array): Promise<{ changed: boolean }>
+  /** Lets a cluster that was made by 0.1.0 store users. From then on its nodes can't go back to that release. */
+  closeWayBack(): Promise<void>
+}
+
+export class AccessClient implements AccessCalls {
+  readonly #core: ClientCore
+  readonly #port: AccessPort | null
+
+  constructor(core: ClientCore, port: AccessPort | null) {
+    this.#core = core
+    this.#port = port
+  }
+
+  whoAmI() {
+    return this.#call('whoAmI', {})
+  }
+
+  async login(options: { readonly app?: string | undefined } = {}) {
+    expectOptions(options, { app: 'a string or nothing' })
+    return this.#call('login', { app: options.app ?? null })
+  }
+
+  list() {
+    return this.#call('list', {})
+  }
+
+  async putUser(name: string, settings: UserSettings = {}) {
+    expectArgument('the settings', settings, 'an object')
+    const { roles, secret } = settings
+    expectOptions(
+      { ...settings, secret: secret ?? undefined },
+      { roles: 'an array of strings or nothing', secret: 'a string or nothing' },
+    )
+    if (secret === '') throw wrongArgument('the secret', secret, '12 to 256 characters, or null for none')
+    return this.#call('putUser', {
+      name,
+      roles: roles ?? [],
+      keepRoles: roles === undefined,
+      secret: secret === null ? '' : (secret ?? null),
+    })
+  }
+
+  deleteUser(name: string) {
+    return this.#call('deleteUser', { name })
+  }
+
+  async putRole(name: string, rights: readonly string[]) {
+    expectArgument('the rights', rights, 'an array of strings')
+    return this.#call('putRole', { name, rights })
+  }
+
+  deleteRole(name: string) {
+    return this.#call('deleteRole', { name })
+  }
+
+  async dump() {
+    return new TextEncoder().encode((await this.#call('dump', {})).json)
+  }
+
+  async load(dump: Uint8Array) {
+    if (!(dump instanceof Uint8Array)) throw wrongArgument('the dump', typeof dump, 'the bytes that dump() returns')
+    return this.#call('load', { json: new TextDecoder().decode(dump) })
+  }
+
+  closeWayBack(): Promise<void> {
+    return this.#core.configure({ noWayBack: true })
+  }
+
+  async #call<Name extends AccessCall>(name: Name, asked: AccessAsked<Name> & object): Promise<AccessResult<Name>> {
+    if ('name' in asked) expectArgument('the name', asked.name, 'a string')
+    if (this.#port === null) throw new HoldfastError('NOT_PERMITTED', 'a simulated cluster has no users')
+    return this.#port.call(name, asked, Math.max(DEADLINE_MS_MIN, this.#core.defaultDeadlineMs))
+  }
+}

@@ -1,0 +1,23 @@
+import { wrongArgument } from '../base/arguments.js'
+import type { DialerOptions } from '../transport/dialer.js'
+import type { CredentialOptions } from './credentials.js'
+import type { AccessPort } from './ports.js'
+import type { Holdfast } from './types.js'
+
+/** How a client reaches its cluster. Apps and the console reach hosts, and check their callers, in the same way. */
+export interface Connection {
+  readonly credentials: CredentialOptions
+  readonly dialing: DialerOptions
+  readonly access: AccessPort
+  addresses(): readonly string[]
+}
+
+/** Beside the clients, so that printing one shows no secret. */
+export const connections = new WeakMap<Holdfast['access'], Connection>()
+
+/** @throws HoldfastError INVALID_ARGUMENT: a host that knew nothing of its client's TLS would let anybody in. */
+export function connectionOf(db: Holdfast): Connection {
+  const connection = connections.get(db?.access)
+  if (connection === undefined) throw wrongArgument('db', db, 'what connect() resolves to')
+  return connection
+}

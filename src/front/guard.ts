@@ -1,0 +1,56 @@
+import type { IncomingMessage } from 'node:http'
+import { ANONYMOUS } from '../access/policy.js'
+import type { Principal } from '../access/principal.js'
+import type { HoldfastError } from '../base/errors.js'
+import type { ListenerTls } from '../security/acceptor.js'
+import { type Authenticate, NO_CREDENTIALS, unauthenticated } from '../security/credentials.js'
+import { credentialsOf } from '../security/http.js'
+import { type HostPort, isLoopback } from '../server/addresses.js'
+
+/** The right that each method needs over the kind in its path. */
+export const FRONT_RIGHTS = { GET: 'view', HEAD: 'view', POST: 'call' } as const
+
+/** Who may use the front of a cluster with TLS. */
+export class FrontGuard {
+  readonly tls: ListenerTls
+  readonly #admit: Authenticate
+  readonly #app: string
+  /** The app has logins of its own, to which the header Authorization belongs. */
+  readonly #hasOwnLogins: boolean
+
+  constructor(
+    security: { tls: ListenerTls; admit: Authenticate },
+    options: { app: string; caller?: unknown },
+    { host }: HostPort,
+  ) {
+    // For a proxy on the same machine, whose certificate browsers trust.
+    this.tls = { ...security.tls, takesPlain: isLoopback(host) }
+    this.#admit = security.admit
+    this.#app = options.app
+    this.#hasOwnLogins = options.caller !== undefined
+  }
+
+  /** @throws HoldfastError UNAUTHENTICATED, NOT_PERMITTED, UNAVAILABLE */
+  async admit(request: IncomingMessage, kind: string): Promise<Principal> {
+    const principal = await this.#identify(request)
+    principal.demandKind(FRONT_RIGHTS[request.method as keyof typeof FRONT_RIGHTS], this.#app, kind)
+    return principal
+  }
+
+  /** Ends a stream as soon as an update is no longer allowed. */
+  async *watch<Update>(principal: Principal, kind: string, updates: AsyncIterable<Update>): AsyncIterable<Update> {
+    for await (const update of updates) {
+      await principal.identity.renew?.()
+      principal.demandKind('view', this.#app, kind)
+      yield update
+    }
+  }
+
+  #identify(request: IncomingMessage): Promise<Principal> {
+    const shown = { ...credentialsOf(request), ...(this.#hasOwnLogins && { authorization: null }) }
+    if (shown.holder !== null || shown.authorization !== null) return this.#admit(shown)
+    return this.#admit({ ...shown, holder: { kind: 'user', name: ANONYMOUS } }).catch((error: HoldfastError) => {
+      throw error.code === 'UNAUTHENTICATED' ? unauthenticated(NO_CREDENTIALS) : error
+    })
+  }
+}

@@ -1,0 +1,55 @@
+import { Audit } from '../access/audit.js'
+import type { Logger } from '../base/ports.js'
+import type { ClientCore } from '../client/core.js'
+import type { NodeSecurity } from '../protocol/status.js'
+import { Certificates } from '../security/certificates.js'
+import { authenticator } from '../security/credentials.js'
+import { Users } from '../security/users.js'
+import { Dialer } from '../transport/dialer.js'
+import type { NodeMetrics } from './metrics.js'
+import { realClock } from './real-ports.js'
+
+const GIVEN_UP =
+  '--insecure: connections need neither TLS nor a user, so whoever reaches this node can read and change all data and users, ' +
+  'or join as a node, and whoever sees the network sees the data'
+
+interface Parts {
+  readonly certs: string | undefined
+  readonly insecure: boolean
+  /** The names or addresses under which this node is dialled. */
+  readonly hosts: readonly string[]
+  readonly logger: Logger
+  readonly metrics: NodeMetrics
+  /** The node's own client of the cluster, and whether an address is the one at which that reaches this node. */
+  core(): ClientCore
+  isOwn(address: string): boolean
+}
+
+/** What the listeners and connections of a node share. @throws HoldfastError INVALID_ARGUMENT for unfit certificates. */
+export async function openSecurity({ certs, insecure, hosts, logger, metrics, core, isOwn }: Parts) {
+  const certificates = certs === undefined ? null : await Certificates.open(certs, { kinds: ['node'], hosts }, logger)
+  const audit = new Audit(logger, realClock, () => metrics.count('refusals_total', 1))
+  const users = new Users(core, realClock)
+  const checking = (how: { mayBeOld: boolean }) =>
+    authenticator({
+      takesAnybody: insecure,
+      audit,
+      identify: certificates && ((claim, from) => users.identify(claim, from, how)),
+    })
+  const mode: NodeSecurity = insecure ? 'insecure' : certificates === null ? 'loopback' : 'tls'
+  if (insecure) logger.log('warn', GIVEN_UP)
+  metrics.count('refusals_total', 0)
+  const sample = () => Math.floor(((certificates?.expiresMs ?? Number.POSITIVE_INFINITY) - Date.now()) / 1_000)
+  const help = "Time until this node's certificate or authority expires; +Inf without TLS"
+  metrics.addGauges({ certificate_expiry_seconds: { help, sample } })
+  return {
+    mode,
+    audit,
+    users,
+    dialer: new Dialer({ certificates, mayBePlain: insecure, isOwn }),
+    tls: certificates && { certificates, takesPlain: insecure, audit },
+    authenticate: checking({ mayBeOld: false }),
+    /** Metrics matter most when the meta range can't be reached. */
+    authenticateMonitor: checking({ mayBeOld: true }),
+  }
+}

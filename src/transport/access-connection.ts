@@ -1,0 +1,77 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import type grpc from '@grpc/grpc-js'
+import { errorCatalogue, HoldfastError } from '../base/errors.js'
+import type { AccessPort } from '../client/ports.js'
+import { type AccessAsked, type AccessCall, type AccessResult, changesPolicy, shapesOf } from '../protocol/access.js'
+import { encode } from '../protocol/wire/frames.js'
+import { Reader } from '../protocol/wire/reader.js'
+import { callOn } from './calls.js'
+import type { Dialer } from './dialer.js'
+import { accessMethods } from './methods.js'
+import { whoFailed } from './statuses.js'
+
+const PAUSE_MS = 50
+
+/** Calls the service Access over one standing connection, and turns to another node when that fails. */
+export class AccessConnection implements AccessPort {
+  readonly #dialer: Dialer
+  readonly #addresses: () => readonly string[]
+  #open: { readonly address: string; readonly client: grpc.Client } | null = null
+  #turn = 0
+  #isClosed = false
+
+  constructor(dialer: Dialer, addresses: () => readonly string[]) {
+    this.#dialer = dialer
+    this.#addresses = addresses
+  }
+
+  async call<Name extends AccessCall>(
+    name: Name,
+    asked: AccessAsked<Name>,
+    deadlineMs: number,
+  ): Promise<AccessResult<Name>> {
+    const [askedShape, resultShape] = shapesOf(name)
+    const call = {
+      method: accessMethods[name],
+      request: encode((writer) => askedShape.writeFields(writer, asked)),
+      decode: (bytes: Buffer) => resultShape.readFields(new Reader(bytes)),
+    }
+    for (const untilMs = performance.now() + deadlineMs; !this.#isClosed; await sleep(PAUSE_MS)) {
+      const open = this.#connection()
+      try {
+        return await callOn(open.client, open.address, { ...call, deadlineMs: untilMs - performance.now() })
+      } catch (thrown) {
+        const error = thrown as HoldfastError
+        const who = whoFailed(error)
+        if (who === 'node' && errorCatalogue[error.code].retry !== 'sdk') throw error
+        if (this.#open === open && error.code !== 'OVERLOADED') this.#hangUp()
+        // A second attempt could overtake this one, which would then undo a later change.
+        if (who === 'call' && changesPolicy(name)) {
+          throw new HoldfastError('OUTCOME_UNKNOWN', `may have been applied: ${error.message}`, { cause: error })
+        }
+        if (performance.now() + 2 * PAUSE_MS >= untilMs) throw error
+      }
+    }
+    throw new HoldfastError('CANCELLED', 'the client is closed')
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#hangUp()
+  }
+
+  #connection(): { readonly address: string; readonly client: grpc.Client } {
+    if (this.#open !== null) return this.#open
+    const addresses = this.#addresses()
+    const address = addresses[this.#turn++ % addresses.length]!
+    this.#open = { address, client: this.#dialer.client(address) }
+    return this.#open
+  }
+
+  #hangUp(): void {
+    const { client } = this.#open ?? {}
+    this.#open = null
+    // After the other calls have failed for their own reason, which tells whether they were sent.
+    setImmediate(() => client?.close())
+  }
+}

@@ -1,0 +1,54 @@
+import { readdirSync, readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { dirname, join } from 'node:path'
+import { isOneOf, VERBS, type Verb } from '../access/rights.js'
+
+/** The folder of the .proto files in the package. */
+export const protoFolder = join(dirname(createRequire(import.meta.url).resolve('holdfast/package.json')), 'proto')
+
+/** One of these verbs; none: any user. 'node': the certificate of a node, which the handshake checks. */
+export type Declared = readonly Verb[] | 'node'
+
+let all: ReadonlyMap<string, Declared> | undefined
+
+/** The right of each call by its path, and of each kind of request of the SDK's stream by its name. The build runs this. */
+export function declaredRights(): ReadonlyMap<string, Declared> {
+  all ??= new Map(
+    readdirSync(protoFolder, { recursive: true, encoding: 'utf8' })
+      .filter((name) => name.endsWith('.proto'))
+      .sort()
+      .flatMap((name) => rightsIn(readFileSync(join(protoFolder, name), 'utf8'))),
+  )
+  return all
+}
+
+/** They are comments, not options, so that the files compile without descriptor.proto. Throws if a call has none. */
+export function rightsIn(proto: string): [string, Declared][] {
+  const text = proto.replace(/\/\/(?! right: ).*/g, '')
+  const [, name] = /^package (.+);/m.exec(text) ?? []
+  const [, requests = ''] = /^message Request \{.*?oneof kind \{(.*?)\}/ms.exec(text) ?? []
+  const calls = text
+    .split(/\bservice\s+(?=\w+\s*\{)/)
+    .flatMap((service) =>
+      [...service.matchAll(/\brpc\s+(\w+)[^;{]*.(.*)/g)].map(([, call, rest]) =>
+        declared(`/${name}.${/^\w+/.exec(service)}/${call}`, rest!),
+      ),
+    )
+  return [...calls, ...[...requests.matchAll(/(\w+)\s*=[^;]*;(.*)/g)].map(([, kind, rest]) => declared(kind!, rest!))]
+}
+
+function declared(call: string, rest: string): [string, Declared] {
+  const [, right = ''] = /^ +\/\/ right: (.+)$/.exec(rest) ?? []
+  if (right === 'node') return [call, right]
+  const verbs = right === 'user' ? [] : right.split(', ')
+  if (verbs.every((verb) => isOneOf(VERBS, verb))) return [call, verbs]
+  throw new Error(
+    `${call} in proto/ names no right: end its line with "// right: " and user, node, or some of ${VERBS.join(', ')}`,
+  )
+}
+
+/** For the client port. What is not in proto/, health and reflection, is for any user. */
+export function verbsFor(call: string): readonly Verb[] {
+  const right = declaredRights().get(call) ?? (call.startsWith('/grpc.') ? [] : 'node')
+  return right === 'node' ? ['admin'] : right
+}

@@ -1,0 +1,87 @@
+import { X509Certificate } from 'node:crypto'
+import { isIP } from 'node:net'
+import type { PeerCertificate } from 'node:tls'
+import grpc from '@grpc/grpc-js'
+import { type Certificates, type Holder, misnamed } from '../security/certificates.js'
+import { channelOptions } from './methods.js'
+
+export const BY_HAND_KEY = 'holdfast-by-hand'
+const PLAIN_ADDRESSES_MAX = 1_024
+
+export interface DialerOptions {
+  /** Default: no TLS. */
+  readonly certificates?: Certificates | null
+  /** Whose certificate the other end must show. Default: a node's. */
+  readonly expects?: readonly Holder['kind'][]
+  /** Dials without TLS where it has failed with it, and back: for the time in which a cluster turns TLS on. */
+  readonly mayBePlain?: boolean
+  /** The header of each call. It is sent only over TLS. */
+  readonly authorization?: (() => Promise<string>) | null
+  readonly isByHand?: boolean
+  /** Whether this is the process's own listener, which its certificate need not name. */
+  isOwn?(address: string): boolean
+}
+
+/** Opens connections, each with the certificates of its time. */
+export class Dialer {
+  readonly #options: DialerOptions
+  readonly #plain = new Set<string>()
+
+  constructor(options: DialerOptions = {}) {
+    this.#options = options
+  }
+
+  client(address: string): grpc.Client {
+    const { certificates, mayBePlain, authorization } = this.#options
+    const interceptors = certificates && mayBePlain ? [this.#fallback(address)] : []
+    const options = { ...channelOptions, interceptors }
+    if (!certificates || this.#plain.has(address))
+      return new grpc.Client(address, grpc.credentials.createInsecure(), options)
+    const host = address.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1')
+    const checkServerIdentity = (_: string, shown: PeerCertificate) => {
+      const wrong = this.#options.isOwn?.(address) ? null : misnamed(new X509Certificate(shown.raw), host)
+      const why =
+        certificates.objection(shown, this.#options.expects ?? ['node']) ?? (wrong && `its certificate ${wrong}`)
+      return why === null ? undefined : new Error(why)
+    }
+    const tls = grpc.credentials.createFromSecureContext(certificates.current.context, {
+      checkServerIdentity,
+      rejectUnauthorized: true,
+    })
+    // The server name of a handshake must not be an address (RFC 6066, 3).
+    const named = isIP(host) === 0 ? {} : { 'grpc.ssl_target_name_override': 'holdfast' }
+    return new grpc.Client(address, authorization ? tls.compose(headerFrom(authorization)) : tls, {
+      ...options,
+      ...named,
+    })
+  }
+
+  metadata(): grpc.Metadata {
+    const metadata = new grpc.Metadata()
+    if (this.#options.isByHand) metadata.set(BY_HAND_KEY, 'true')
+    return metadata
+  }
+
+  #fallback(address: string): grpc.Interceptor {
+    const wasPlain = this.#plain.has(address)
+    const onReceiveStatus = (status: grpc.StatusObject, next: (status: grpc.StatusObject) => void): void => {
+      if (/^No connection established(?!.*ECONNREFUSED)/s.test(status.details)) {
+        if (this.#plain.size >= PLAIN_ADDRESSES_MAX) this.#plain.clear()
+        this.#plain[wasPlain ? 'delete' : 'add'](address)
+      }
+      next(status)
+    }
+    return (options, nextCall) =>
+      new grpc.InterceptingCall(nextCall(options), {
+        start: (metadata, _, next) => next(metadata, { onReceiveStatus }),
+      })
+  }
+}
+
+export const plainDialer = new Dialer()
+
+function headerFrom(authorization: () => Promise<string>): grpc.CallCredentials {
+  return grpc.credentials.createFromMetadataGenerator((_, done) => {
+    authorization().then((value) => done(null, grpc.Metadata.fromHttp2Headers({ authorization: value })), done)
+  })
+}

@@ -1,0 +1,98 @@
+import { describe, expect, it } from 'vitest'
+import type { Policy } from '../../src/access/policy.js'
+import type { Identity } from '../../src/access/principal.js'
+import type { HoldfastError } from '../../src/base/errors.js'
+import { every } from '../../src/host/timing.js'
+import { Callers } from '../../src/security/callers.js'
+import { TOKEN_MS } from '../../src/security/tokens.js'
+import { Users } from '../../src/security/users.js'
+import { SimCluster } from '../../src/simulator/cluster.js'
+
+const CALL = { deadlineMs: 60_000 }
+const ANN = { user: 'ann', authorization: null }
+
+/** The number of the change stands in ann's only right. */
+const numbered =
+  (n: number, stamp = 's') =>
+  (): Policy => ({
+    users: [{ name: 'ann', roles: ['r'], hash: null, stamp }],
+    roles: [{ name: 'r', rights: [`host:${n}`] }],
+  })
+
+async function start(seed: number) {
+  const cluster = new SimCluster({ seed, nodes: 3 })
+  await cluster.start()
+  const node = () => {
+    const { core, process } = cluster.clientCore()
+    const state = { isCutOff: false, aheadMs: 0 }
+    const clock = { ...process.clock, wallMs: () => cluster.nowMs + state.aheadMs }
+    return { state, clock, users: new Users(() => (state.isCutOff ? expect.unreachable() : core), clock) }
+  }
+  const admin = node().users
+  const change = (edit: (policy: Policy) => Policy) => cluster.run(() => admin.change(edit, CALL))
+  await change(numbered(0))
+  return { cluster, node, change }
+}
+
+function numberOf(identity: Identity): number | null {
+  try {
+    return Number(identity.rights().texts[0]!.slice('host:'.length))
+  } catch (error) {
+    expect((error as HoldfastError).code).toBe('UNAVAILABLE')
+    return null
+  }
+}
+
+describe('users and roles', () => {
+  it.each([1, 2, 3])('no node or host goes by rights from before a change that has returned, seed %i', async (seed) => {
+    const { cluster, node, change } = await start(seed)
+    const { users, clock, state } = node()
+    const callers = new Callers(clock, async (claim) => {
+      const { user, rights } = await users.identify(claim, '', { app: 'a' })
+      const answer = { user, rights: rights().texts, refusal: null, validMs: users.leftMs }
+      await new Promise<void>((resolve) => clock.setTimer(100 * seed, resolve))
+      return answer
+    })
+    const both = await cluster.run(() => Promise.all([users.identify(ANN, ''), callers.identify(ANN)]))
+    every(clock, 50, () => both.map(numberOf))
+    for (let n = 1; n <= 9; n++) {
+      const leader = cluster.leaderOf(1)!
+      state.isCutOff = n % 3 === 1
+      if (n % 3 === 2) cluster.crash(leader)
+      await change(numbered(n))
+      for (const identity of both) expect([n, null]).toContain(numberOf(identity))
+      if (state.isCutOff) expect(both.map(numberOf)).toEqual([null, null])
+      state.isCutOff = false
+      if (n % 3 === 2) cluster.restart(leader)
+      await cluster.runFor(2_000 + 37 * n)
+      expect(both.map(numberOf)).toEqual([n, n])
+    }
+    expect(cluster.violations).toEqual([])
+  })
+
+  it('changes at several nodes at once are all kept', async () => {
+    const { cluster, node } = await start(4)
+    const add = (name: string) =>
+      node().users.change((policy) => ({ ...policy, roles: [...policy.roles, { name, rights: [] }] }), CALL)
+    await cluster.run(() => Promise.all(['a', 'b', 'c'].map(add)))
+    const { roles } = await cluster.run(() => node().users.policy(CALL))
+    expect(roles.map(({ name }) => name).sort()).toEqual(['a', 'b', 'c', 'r'])
+  })
+
+  it("a token holds at any node, until it expires or the secret changes, and can't be traded for a longer one", async () => {
+    const { cluster, node, change } = await start(5)
+    const [first, second] = [node(), node()]
+    const show = (token: string) =>
+      cluster.run(() => second.users.identify({ user: null, authorization: `Bearer ${token}` }, ''))
+    const { token } = first.users.token(await cluster.run(() => first.users.identify(ANN, '')), null)
+    second.state.aheadMs = TOKEN_MS - 5_000
+    const open = await show(token)
+    const traded = second.users.token(open, null).token
+    second.state.aheadMs = TOKEN_MS
+    expect(open.rights).toThrow('has expired')
+    await expect(show(traded)).rejects.toThrow('has expired')
+    second.state.aheadMs = 0
+    await change(numbered(0, 'another'))
+    await expect(show(token)).rejects.toThrow('the secret of ann has changed')
+  })
+})
