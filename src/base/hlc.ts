@@ -58,6 +58,9 @@ export class LogClock {
   /** Since when log time has lagged the median; null: it does not. */
   #behindSinceMs: number | null = null
 
+  /** When another clock last seemed to go back. */
+  #setBackMs = Number.NEGATIVE_INFINITY
+
   /** Memo of the medians for the last reading: a turn asks for them three times. */
   #computed: (ClockReading & { readonly lowerMs: number; readonly upperMs: number }) | null = null
 
@@ -88,6 +91,7 @@ export class LogClock {
       before.atMs = monotonicMs
       return
     }
+    if (before !== undefined && before.offsetMs - offsetMs > BEHIND_MS) this.#setBackMs = monotonicMs
     this.#heard.set(node, { offsetMs, atMs: monotonicMs })
     this.#forgetMedians()
   }
@@ -117,6 +121,11 @@ export class LogClock {
   /** Whether log time started so recently that it may rest on clocks that are wrong. */
   isYoung({ monotonicMs }: ClockReading): boolean {
     return this.#begunMs === null || monotonicMs - this.#begunMs < BELIEVED_AFTER_MS
+  }
+
+  /** Whether `versionMax` may be too low. After a pause of this node, frames that have waited tell the time of before it. */
+  isInDoubt(own: ClockReading): boolean {
+    return this.isYoung(own) || own.monotonicMs - this.#setBackMs < BELIEVED_AFTER_MS
   }
 
   #isLeftBehind(own: ClockReading, behindMs: number): boolean {

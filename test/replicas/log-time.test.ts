@@ -34,3 +34,16 @@ it('log time is uncertain after a suspension until other clocks are heard again'
   time.read()
   expect(time.isSure).toBe(false)
 })
+
+it('log time is uncertain when frames that waited during a pause tell an old time', () => {
+  let passedMs = 0
+  const time = new LogTime({ wallMs: () => NOW_MS + passedMs, monotonicMs: () => passedMs }, limits)
+  const hear = (sentMs: number, arrivedMs: number) => {
+    passedMs = arrivedMs
+    time.heard(2 as NodeId, { wallMs: NOW_MS + sentMs, monotonicMs: passedMs })
+    time.read()
+    return time.isSure
+  }
+  hear(0, 0)
+  expect([hear(20_000, 20_000), hear(20_100, 120_000), hear(130_000, 130_000)]).toEqual([true, false, true])
+})

@@ -51,7 +51,7 @@ export class LogTime {
     this.#clusterMs = this.#logClock.upperMedianMs(own)
     this.#now = versionAt(this.#logClock.logTimeMs(own))
     this.#versionMax = this.#logClock.versionMax(own)
-    this.#isSure = !this.#logClock.isYoung(own)
+    this.#isSure = !this.#logClock.isInDoubt(own)
   }
 
   /** The lowest version for a command proposed now. */
