@@ -13,8 +13,10 @@ export async function checkSettles(cluster: SimCluster, withinMs: number): Promi
   const { tickMs } = cluster.limits
   const untilMs = cluster.nowMs + withinMs
   const layout = () => [...descriptorsOf(cluster.nodes).values()].map(({ range, epoch }) => `${range}:${epoch}`).sort()
+  const ask = () => cluster.run(() => db.cluster.placement().catch(String))
   while (cluster.violations.length === 0) {
-    const work = (await cluster.run(() => db.cluster.placement().then(workOf, String))) ?? cluster.lack
+    const report = await ask()
+    const work = (typeof report === 'string' ? report : workOf(report)) ?? cluster.lack
     if (work !== null && cluster.nowMs > untilMs) cluster.report(`${withinMs} ms after the last fault ${work}`)
     // The meta range's learners follow the settings with the next survey.
     await cluster.runFor(2 * ASK_EVERY_TICKS * tickMs)
@@ -22,10 +24,10 @@ export async function checkSettles(cluster: SimCluster, withinMs: number): Promi
     const before = layout()
     await cluster.runFor(WATCHED_TICKS * tickMs)
     const after = layout()
-    // A split by size is a reason for moves.
-    if (after.length > before.length) continue
-    if (after.join() !== before.join()) cluster.report(`a settled cluster has moved: epochs ${before} became ${after}`)
-    break
+    if (after.join() === before.join()) break
+    // A split by size is a reason for moves. So is a new size, when history has been collected.
+    if (after.length > before.length || (cluster.nowMs < untilMs && bytesOf(await ask()) !== bytesOf(report))) continue
+    cluster.report(`a settled cluster has moved: epochs ${before} became ${after}`)
   }
   await db.close()
 }
@@ -38,4 +40,8 @@ function workOf({ settled, open, nodes, problems }: PlacementReport): string | n
   if (nodes.some(({ intent }) => intent === 'draining') && problems.length > 0) return null
   const leaving = nodes.find(({ intent }) => intent === 'leaving')
   return problems[0]?.why ?? (leaving === undefined ? null : `node ${leaving.id} is still leaving`)
+}
+
+function bytesOf(report: PlacementReport | string): number {
+  return typeof report === 'string' ? 0 : report.nodes.reduce((sum, { bytes }) => sum + bytes, 0)
 }
