@@ -1,4 +1,5 @@
 import type { Lag, StoreFigures } from '../replicas/figures.js'
+import type { Certificates } from '../security/certificates.js'
 import type { ClientFigures, ClientServer } from '../transport/client-server.js'
 import type { PeerServer } from '../transport/peer-server.js'
 import type { Readiness } from './health.js'
@@ -10,6 +11,7 @@ export interface Watched {
   readonly open: OpenNode | null
   readonly clients: ClientServer | null
   readonly peerServer: PeerServer | null
+  readonly certificates: Certificates | null
   ready(figures: StoreFigures): Readiness
 }
 
@@ -44,6 +46,10 @@ export function nodeGauges(watched: Watched): Readonly<Record<string, SampledGau
     },
   })
   return {
+    certificate_expiry_seconds: {
+      help: "Time until this node's certificate or authority expires; +Inf without TLS",
+      sample: () => Math.floor(((watched.certificates?.expiresMs ?? Number.POSITIVE_INFINITY) - Date.now()) / 1_000),
+    },
     ready: store('1: /readyz says yes', (now) => (watched.ready(now).ready ? 1 : 0)),
     replicas: store('Replicas on this node', ({ replicas }) => replicas),
     replicas_resting: store('Replicas that are idle, and need no heartbeats', ({ resting }) => resting),

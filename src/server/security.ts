@@ -1,12 +1,11 @@
 import { Audit } from '../access/audit.js'
-import type { Logger } from '../base/ports.js'
+import type { Logger, Metrics } from '../base/ports.js'
 import type { ClientCore } from '../client/core.js'
 import type { NodeSecurity } from '../protocol/status.js'
 import { Certificates } from '../security/certificates.js'
 import { authenticator } from '../security/credentials.js'
 import { Users } from '../security/users.js'
 import { Dialer } from '../transport/dialer.js'
-import type { NodeMetrics } from './metrics.js'
 import { realClock } from './real-ports.js'
 
 const GIVEN_UP =
@@ -19,7 +18,7 @@ interface Parts {
   /** The names or addresses under which this node is dialled. */
   readonly hosts: readonly string[]
   readonly logger: Logger
-  readonly metrics: NodeMetrics
+  readonly metrics: Metrics
   /** The node's own client of the cluster, and whether an address is the one at which that reaches this node. */
   core(): ClientCore
   isOwn(address: string): boolean
@@ -39,9 +38,6 @@ export async function openSecurity({ certs, insecure, hosts, logger, metrics, co
   const mode: NodeSecurity = insecure ? 'insecure' : certificates === null ? 'loopback' : 'tls'
   if (insecure) logger.log('warn', GIVEN_UP)
   metrics.count('refusals_total', 0)
-  const sample = () => Math.floor(((certificates?.expiresMs ?? Number.POSITIVE_INFINITY) - Date.now()) / 1_000)
-  const help = "Time until this node's certificate or authority expires; +Inf without TLS"
-  metrics.addGauges({ certificate_expiry_seconds: { help, sample } })
   return {
     mode,
     audit,

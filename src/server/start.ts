@@ -219,6 +219,7 @@ async function startIn(
   const shutdown = await CleanShutdown.begin(files, identity, logger)
   opened.push(() => shutdown.mark())
   const watch = new Watch({ metrics, isMember: () => membership.identity.node !== null })
+  watch.certificates = tls?.certificates ?? null
   opened.push(async () => watch.close())
   let stopped: Promise<void> | null = null
   let handsOver = true

@@ -1,4 +1,5 @@
 import type { Clock } from '../base/ports.js'
+import type { Certificates } from '../security/certificates.js'
 import type { ClientServer } from '../transport/client-server.js'
 import type { PeerServer } from '../transport/peer-server.js'
 import { nodeGauges } from './gauges.js'
@@ -18,6 +19,7 @@ export class Watch implements HttpPages {
   open: OpenNode | null = null
   clients: ClientServer | null = null
   peerServer: PeerServer | null = null
+  certificates: Certificates | null = null
   readonly #metrics: NodeMetrics
   readonly #isMember: () => boolean
   readonly #loop: LoopWatch
