@@ -1,6 +1,6 @@
 // npm run bench -- snapshots [--pairs N] [--mib N] [--rate N] [--snapshot-mib N]
-// Replicas are made anew in a new process, which compiles its code on the cores that all share. So the other run of a pair
-// restarts the node too, but with its data. The ratio to an undisturbed cluster is printed beside it.
+// Replicas are made anew in a new process, which compiles its code on the cores that all share. To show what that alone
+// costs, each pair of runs has a third one: a restart of the node with its data.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { runCommand } from '../jepsen-like-tests/command.js'
 import { eventually, type ProcessCluster, runCli } from '../jepsen-like-tests/processes.js'
@@ -18,7 +18,8 @@ const PATIENCE_MS = 120_000
 await runCommand(
   {
     name: 'bench -- snapshots',
-    about: "The latency of steady puts and gets while one node's replicas are made anew, after a plain restart, and undisturbed.",
+    about:
+      "The latency of steady puts and gets while one node's replicas are made anew, after a plain restart, and undisturbed.",
     settings: {
       pairs: { value: 5, min: 1, max: 25, about: 'pairs of runs' },
       mib: { value: 60, min: 8, max: 4_096, about: `data in all ${RANGES} ranges, in MiB` },
@@ -36,9 +37,9 @@ await runCommand(
     const all: Ratios[] = []
     while (all.length < pairs) all.push(await measurePair(cluster, db, load))
     const median = (to: keyof Ratios) => all.map((ratios) => ratios[to]).sort((a, b) => a - b)[pairs >> 1]!
-    const verdict = `p99 with snapshots is ${median('restarted').toFixed(2)} times that after a plain restart (bar ${BAR})`
-    console.log(`medians of ${pairs}: ${verdict}, and ${median('calm').toFixed(2)} times that of an undisturbed cluster`)
-    return [...(await load.stop()), ...(median('restarted') > BAR ? [verdict] : [])]
+    const verdict = `snapshots make p99 ${median('calm').toFixed(2)} times as high, as the median of ${pairs} pairs (bar ${BAR})`
+    console.log(`${verdict}; ${median('restarted').toFixed(2)} times that after a plain restart`)
+    return [...(await load.stop()), ...(median('calm') > BAR ? [verdict] : [])]
   },
 )
 

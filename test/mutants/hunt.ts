@@ -35,8 +35,8 @@ export interface HuntOptions {
   readonly seeds: number | null
   /** Runs the seeds of this simulation, and nothing else. */
   readonly simulation: SuiteName | undefined
-  /** Whether scenarios, properties and exhaustive tests are run, too. */
-  readonly withSuites: boolean
+  /** The scenarios, properties and exhaustive tests with one of these in their paths are run, too. */
+  readonly tests: readonly string[]
   /** Arguments of the runs with real processes, which follow one after another. */
   readonly soak: readonly (readonly string[])[]
 }
@@ -58,7 +58,7 @@ export async function hunt(options: HuntOptions): Promise<Hunt> {
   }
   const first = await runSeeds(options, { from: 0, to: FIRST_SEEDS })
   let { count } = first
-  let caught = first.caught ?? (options.withSuites ? await runSuites(options.folder) : null)
+  let caught = first.caught ?? (await runSuites(options))
   if (caught === null) {
     const others = await runSeeds(options, { from: FIRST_SEEDS, to: Number.POSITIVE_INFINITY })
     count += others.count
@@ -86,10 +86,10 @@ async function runSeeds(
   return { count, caught: { by: 'seed', where: `seed ${failed.seed}`, said: firstLine(failed.violation) } }
 }
 
-async function runSuites(folder: string): Promise<Caught | null> {
+async function runSuites({ folder, tests }: HuntOptions): Promise<Caught | null> {
   const parts = { scenario: scenarios, property: properties, exhaustive } as const
   for (const by of ['scenario', 'property', 'exhaustive'] as const) {
-    for (const suite of parts[by]) {
+    for (const suite of parts[by].filter(({ file }) => tests.some((part) => file.includes(part)))) {
       const failure = await runSuite(folder, suite)
       if (failure !== null) return { by, ...failure }
     }

@@ -16,6 +16,7 @@ const usage = `usage: npm run sim -- mutants [--only NAME,…] [--seeds N] [--se
   --only NAME,…  only these bugs
   --seeds N      only the first N seeds of the list that every build runs (default: all)
   --seeds-only   no other tests: shows what random simulation finds by itself
+  --tests PART,… only the tests with one of these in their paths
   --jobs N       number of processes that run seeds (default: one per core)
   --soak         tests with real processes, too, if nothing else detects a bug
   --save FILE    stores the results in FILE; those that it already has for the same patch and sources are not repeated
@@ -27,6 +28,7 @@ const { values } = parseArgs({
     only: { type: 'string' },
     seeds: { type: 'string' },
     'seeds-only': { type: 'boolean', default: false },
+    tests: { type: 'string', default: '' },
     jobs: { type: 'string' },
     soak: { type: 'boolean', default: false },
     save: { type: 'string' },
@@ -63,7 +65,7 @@ async function main(): Promise<number> {
 }
 
 function volume(): string {
-  return `${values.seeds ?? 'all'} seeds${values['seeds-only'] ? ' only' : ''}${values.soak ? ', soak' : ''}`
+  return `${values.seeds ?? 'all'} seeds${values['seeds-only'] ? ' only' : values.tests}${values.soak ? ', soak' : ''}`
 }
 
 async function rowOf(copy: WorkingCopy, mutant: Mutant): Promise<Row> {
@@ -72,7 +74,7 @@ async function rowOf(copy: WorkingCopy, mutant: Mutant): Promise<Row> {
   const jobs = values.jobs === undefined ? availableParallelism() : wholeNumber('jobs', values.jobs)
   const seeds = values.seeds === undefined ? null : wholeNumber('seeds', values.seeds)
   const soak = values.soak ? blackBox : []
-  const options = { folder: copy.folder, jobs, seeds, withSuites: !values['seeds-only'], soak }
+  const options = { folder: copy.folder, jobs, seeds, tests: values['seeds-only'] ? [] : values.tests.split(','), soak }
   return { mutant, hunt: await hunt({ ...options, simulation: mutant.simulation }) }
 }
 
