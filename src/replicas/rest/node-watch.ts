@@ -27,11 +27,14 @@ export class NodeWatch {
     this.contacts = new Contacts({ ...parts, silentTicks: parts.limits.electionTicksMin })
   }
 
-  /** Takes the beat of a frame at once. Returns whether there is more in it, which needs a turn. */
+  /** Takes the beats of a frame at once; a merged one has several. Returns whether there is more, which needs a turn. */
   received({ from, boot, messages }: PeerFrame): boolean {
-    const beat = messages.find((message) => message.type === 'beat')
-    if (beat !== undefined && this.contacts.heard(from, boot, beat)) this.#changed()
-    return messages.length > (beat === undefined ? 0 : 1)
+    let hasMore = false
+    for (const message of messages) {
+      if (message.type !== 'beat') hasMore = true
+      else if (this.contacts.heard(from, boot, message)) this.#changed()
+    }
+    return hasMore
   }
 
   disconnected(node: NodeId): void {
