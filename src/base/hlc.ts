@@ -27,6 +27,14 @@ interface Heard {
   readonly offsetMs: number
   /** Our monotonic clock when it arrived. */
   atMs: number
+  /** Made before a gap in our own clocks: right if our wall clock was set, too early if the machine was suspended. */
+  isDoubtful?: true
+}
+
+interface Others {
+  readonly offsetsMs: readonly number[]
+  readonly untilMs: number
+  readonly isDoubtful: boolean
 }
 
 /**
@@ -65,7 +73,7 @@ export class LogClock {
   #computed: (ClockReading & { readonly lowerMs: number; readonly upperMs: number }) | null = null
 
   /** The others' offsets in order, and until when none of them has been silent for too long; null: to be computed. */
-  #others: { readonly offsetsMs: readonly number[]; readonly untilMs: number } | null = null
+  #others: Others | null = null
 
   constructor({ versionAheadMsMax }: Pick<Limits, 'versionAheadMsMax'>) {
     this.#versionAheadMsMax = versionAheadMsMax
@@ -74,6 +82,7 @@ export class LogClock {
   /** Log time is known only once the clocks of a majority of `nodes` are. */
   needMajorityOf(nodes: number): void {
     this.#nodes = nodes
+    if (nodes > 1) for (const [node, { isDoubtful }] of this.#heard) if (isDoubtful) this.#heard.delete(node)
     this.#forgetMedians()
   }
 
@@ -87,7 +96,8 @@ export class LogClock {
     const offsetMs = wallMs - monotonicMs
     const before = this.#heard.get(node)
     // Frames come by the thousand, each with a slightly different delay: not every one is worth another median.
-    if (before !== undefined && isPresent(before, monotonicMs) && Math.abs(offsetMs - before.offsetMs) < 1) {
+    const isCurrent = before !== undefined && !before.isDoubtful && isPresent(before, monotonicMs)
+    if (isCurrent && Math.abs(offsetMs - before.offsetMs) < 1) {
       before.atMs = monotonicMs
       return
     }
@@ -98,10 +108,12 @@ export class LogClock {
 
   /**
    * For when this node's own two clocks contradict each other: earlier readings are worthless then, and the next ones
-   * may have been queued since before. Log time counts as just started again.
+   * may have been queued since before. Log time counts as just started again. A node that is a majority by itself waits
+   * for no new ones, so it keeps them: its own clock alone must not set log time forward.
    */
-  forgetAll(): void {
-    this.#heard.clear()
+  distrustAll(): void {
+    if (this.#nodes > 1) this.#heard.clear()
+    for (const heard of this.#heard.values()) heard.isDoubtful = true
     this.#begunMs = null
     this.#behindSinceMs = null
     this.#forgetMedians()
@@ -177,7 +189,7 @@ export class LogClock {
     if (known !== null && known.wallMs === own.wallMs && known.monotonicMs === own.monotonicMs) return known
     const { monotonicMs } = own
     if (this.#others === null || monotonicMs >= this.#others.untilMs) this.#others = this.#present(own)
-    const { offsetsMs } = this.#others
+    const { offsetsMs, isDoubtful } = this.#others
     let before = 0
     while (before < offsetsMs.length && offsetsMs[before]! + monotonicMs < own.wallMs) before++
     // The walls in order are those of the others with this node's own at `before`.
@@ -186,7 +198,8 @@ export class LogClock {
       return offsetsMs[at < before ? at : at - 1]! + monotonicMs
     }
     const lowerMs = wallMs(offsetsMs.length >>> 1)
-    const upperMs = wallMs((offsetsMs.length + 1) >>> 1)
+    const medianMs = wallMs((offsetsMs.length + 1) >>> 1)
+    const upperMs = isDoubtful ? Math.max(medianMs, own.wallMs) : medianMs
     this.#computed = { wallMs: own.wallMs, monotonicMs, lowerMs, upperMs }
     return this.#computed
   }
@@ -195,13 +208,14 @@ export class LogClock {
    * Nodes gone for long are ignored, except as many as it takes to fill up a range's nodes: an old reading is better
    * than too few.
    */
-  #present({ monotonicMs }: ClockReading): { offsetsMs: readonly number[]; untilMs: number } {
+  #present({ monotonicMs }: ClockReading): Others {
     const newestFirst = [...this.#heard.values()].sort((a, b) => b.atMs - a.atMs)
     const present = newestFirst.filter((heard, at) => isPresent(heard, monotonicMs) || at + 1 < this.#nodes)
     const gone = newestFirst.map(({ atMs }) => atMs + GONE_AFTER_MS).filter((atMs) => atMs > monotonicMs)
     return {
       offsetsMs: present.map(({ offsetMs }) => offsetMs).sort((a, b) => a - b),
       untilMs: Math.min(...gone, Number.POSITIVE_INFINITY),
+      isDoubtful: present.some(({ isDoubtful }) => isDoubtful),
     }
   }
 }

@@ -82,7 +82,8 @@ class Forgets implements Command {
   check = () => true
   run(world: World, clock: LogClock): void {
     world.others.clear()
-    clock.forgetAll()
+    clock.needMajorityOf(2)
+    clock.distrustAll()
   }
   toString = () => 'everybody is forgotten'
 }

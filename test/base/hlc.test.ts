@@ -115,7 +115,7 @@ describe('log time', () => {
     expect(clock.isKnown).toBe(false)
     clock.heard({ node: c, ...at(0, HOUR) })
     expect(clock.isKnown).toBe(true)
-    clock.forgetAll()
+    clock.distrustAll()
     expect(clock.isKnown).toBe(false)
     expect(clock.logTimeMs(at(0))).toBe(START)
   })

@@ -47,3 +47,18 @@ it('log time is uncertain when frames that waited during a pause tell an old tim
   hear(0, 0)
   expect([hear(20_000, 20_000), hear(20_100, 120_000), hear(130_000, 130_000)]).toEqual([true, false, true])
 })
+
+it('a node that needs no other clock follows its own over a gap only once another one agrees', () => {
+  let wallMs = NOW_MS
+  const time = new LogTime({ wallMs: () => wallMs, monotonicMs: () => 0 }, limits)
+  const read = () => {
+    time.read()
+    return [versionMs(time.now), time.clusterMs]
+  }
+  for (const node of [2, 3]) time.heard(node as NodeId, { wallMs, monotonicMs: 0 })
+  read()
+  wallMs += DAY_MS
+  expect(read()).toEqual([NOW_MS, wallMs])
+  time.heard(2 as NodeId, { wallMs, monotonicMs: 0 })
+  expect(read()).toEqual([wallMs, wallMs])
+})

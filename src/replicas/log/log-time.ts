@@ -101,6 +101,6 @@ export class LogTime {
     this.#last = own
     if (last === null) return
     const gapMs = own.wallMs - last.wallMs - (own.monotonicMs - last.monotonicMs)
-    if (Math.abs(gapMs) > CLOCK_GAP_MS) this.#logClock.forgetAll()
+    if (Math.abs(gapMs) > CLOCK_GAP_MS) this.#logClock.distrustAll()
   }
 }

@@ -62,11 +62,10 @@ export function drawPlanOf(kind: Kind, seed: number, bounds: Partial<PlanBounds>
 
 function maybeMoving(kind: Kind, plan: FaultPlan, random: SeededRandom): FaultPlan {
   const isMoving = kind !== 'hour' && kind !== 'many ranges' && random.chance(MOVING)
-  const { nodes, replicas = nodes, faults } = plan
-  // A range with one voter believes that node's clock, and other nodes refuse versions from the future.
-  const needsClocks = replicas === 1 && (isMoving || nodes > 1)
-  const bearable = needsClocks ? { ...plan, faults: faults.filter((fault) => fault.kind !== 'clock') } : plan
-  return isMoving ? withMoves(bearable, random) : bearable
+  if (!isMoving) return plan
+  // The clock of a single node is the cluster's time. Nodes that join later refuse versions from the future.
+  const faults = plan.faults.filter(({ kind }) => plan.nodes > 1 || kind !== 'clock')
+  return withMoves({ ...plan, faults }, random)
 }
 
 function maybeSplitBySize(kind: Kind, plan: FaultPlan, random: SeededRandom): FaultPlan {
