@@ -16,6 +16,8 @@ export const SETTINGS_SPAN: Span = { start: SETTINGS_KEY, end: metaKey('t') }
 export interface Settings extends PlacementSettings {
   /** By node id. Default 'active'. */
   readonly intents: Readonly<Record<number, NodeIntent>>
+  /** By node id, as each has last told an arranger. Release 0.1.0 stores none. */
+  readonly domains?: Readonly<Record<number, readonly string[]>>
 }
 
 export type Counter = 'range' | 'node'
@@ -50,7 +52,7 @@ export function encodeMeta(value: Descriptor | NodeInfo | number): Uint8Array {
 
 /** Encoded before it is proposed, so the order of fields does not matter. */
 export function encodeSettings(settings: Settings): Uint8Array {
-  return bytesOf(JSON.stringify(settings))
+  return bytesOf(escaped(JSON.stringify(settings)))
 }
 
 export function decodeSettings(value: Uint8Array): Settings {
@@ -85,7 +87,10 @@ function metaKey(bytes: string): Key {
  * their objects were built.
  */
 function asciiJson(value: Descriptor | NodeInfo | number | string): string {
-  const json = JSON.stringify(typeof value === 'object' ? ordered(value) : value)
+  return escaped(JSON.stringify(typeof value === 'object' ? ordered(value) : value))
+}
+
+function escaped(json: string): string {
   return json.replace(/[^\x20-\x7e]/g, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`)
 }
 

@@ -9,7 +9,7 @@ export interface NodePlacement {
   readonly id: number
   readonly health: NodeHealth
   readonly intent: NodeIntent
-  /** Its failure domains, the widest first; none if this arranger has never heard it. */
+  /** Its failure domains, the widest first; none if no arranger has heard it. */
   readonly domains: readonly string[]
   /** Number of ranges with a voter on it. */
   readonly replicas: number

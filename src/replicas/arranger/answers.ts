@@ -19,7 +19,7 @@ export function placementReply(arranger: Arranger, self: NodeId, request: Placem
       failure('INVALID_ARGUMENT', `placement knows no range ${request.explain}; \`holdfast ranges\` lists them`),
     )
   }
-  const { intents: _, ...settings } = arranger.settings
+  const { intents: _, domains: __, ...settings } = arranger.settings
   const isSteady =
     picture.open.length === 0 &&
     picture.ranges.every(({ bytes, isJoint, leader }) => bytes !== null && leader !== null && !isJoint)
@@ -67,6 +67,7 @@ function changed(settings: Settings, { replicas, deadAfterMs, paused, node }: Co
   const { intents } = settings
   const stays = node === null || (node.intent === 'leaving' && intents[node.id] === 'left')
   return {
+    ...settings,
     replicas: replicas ?? settings.replicas,
     deadAfterMs: deadAfterMs ?? settings.deadAfterMs,
     paused: paused ?? settings.paused,

@@ -164,10 +164,16 @@ export class Arranger {
     }
   }
 
-  /** The first settings, since nodes that join do not know the birth; that a node has left, or has not after all. */
+  /**
+   * The first settings, since nodes that join do not know the birth; failure domains, which a node that is down can't
+   * tell the next arranger; that a node has left, or has not after all.
+   */
   #settingsDue({ nodes, ranges, open }: Picture): Settings | null {
     const { settings } = this
-    if (this.#parts.index.settings === null) return settings
+    const members = nodes.filter(({ intent }) => intent !== 'left')
+    const isNews = ({ node, domains }: NodePicture) => domains.join() !== (settings.domains?.[node] ?? []).join()
+    if (this.#parts.index.settings === null || members.some(isNews))
+      return { ...settings, domains: Object.fromEntries(members.map(({ node, domains }) => [node, domains])) }
     const changed = nodes.find((each) => {
       const { node, intent } = each
       // By a recovery, or by an order that came very late.
@@ -208,9 +214,11 @@ export class Arranger {
   }
 
   #node(node: NodeId): NodePicture {
-    const { deadAfterMs, intents } = this.settings
+    const { deadAfterMs, intents, domains: stored } = this.settings
     const intent = intents[node] ?? 'active'
-    return { ...this.census.node(node, deadAfterMs), intent, ...(intent === 'left' ? { health: 'dead' } : {}) }
+    const told = this.census.node(node, deadAfterMs)
+    const domains = told.domains.length > 0 ? told.domains : (stored?.[node] ?? [])
+    return { ...told, domains, intent, ...(intent === 'left' ? { health: 'dead' } : {}) }
   }
 
   #present(range: RangeId): Present {
