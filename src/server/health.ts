@@ -9,7 +9,13 @@ export type Readiness =
   | { readonly ready: true }
   | {
       readonly ready: false
-      readonly reason: 'starting' | 'draining' | 'no cluster' | 'disk full' | 'ranges without a known leader'
+      readonly reason:
+        | 'starting'
+        | 'draining'
+        | 'no cluster'
+        | 'no replicas'
+        | 'disk full'
+        | 'ranges without a known leader'
       readonly ranges?: readonly RangeId[]
     }
 
@@ -22,7 +28,9 @@ export function readinessOf(node: {
   if (node.phase === 'draining') return { ready: false, reason: 'draining' }
   if (node.phase === 'running' && !node.isMember) return { ready: false, reason: 'no cluster' }
   if (node.phase === 'starting' || node.figures === null) return { ready: false, reason: 'starting' }
-  const { diskFull, leaderless } = node.figures
+  const { replicas, diskFull, leaderless } = node.figures
+  // Every member gets one of the meta range. Without any, a node knows no routes.
+  if (replicas === 0) return { ready: false, reason: 'no replicas' }
   if (diskFull) return { ready: false, reason: 'disk full' }
   if (leaderless.length > 0) return { ready: false, reason: 'ranges without a known leader', ranges: leaderless }
   return { ready: true }

@@ -3,9 +3,10 @@ import { readFileSync } from 'node:fs'
 import { request } from 'node:http'
 import net from 'node:net'
 import { join } from 'node:path'
-import { afterEach, describe, expect, test } from 'vitest'
+import { afterEach, describe, expect, test, vi } from 'vitest'
 import { initCluster } from '../../src/client/index.js'
-import type { StoreFigures } from '../../src/replicas/figures.js'
+import { figuresOf, type StoreFigures } from '../../src/replicas/figures.js'
+import { nodeGauges } from '../../src/server/gauges.js'
 import { readinessOf } from '../../src/server/health.js'
 import { startNode } from '../../src/server/index.js'
 import { NodeMetrics } from '../../src/server/metrics.js'
@@ -123,6 +124,7 @@ test('a node with a full disk is not ready, and reports that before other proble
   expect(readiness({})).toEqual({ ready: false, reason: 'disk full' })
   expect(readiness({ phase: 'draining' })).toEqual({ ready: false, reason: 'draining' })
   expect(readiness({ phase: 'starting' })).toEqual({ ready: false, reason: 'starting' })
+  expect(readiness({ figures: { ...figures, replicas: 0 } })).toEqual({ ready: false, reason: 'no replicas' })
   expect(readiness({ figures: null })).toEqual({ ready: false, reason: 'starting' })
 })
 
@@ -157,6 +159,23 @@ describe('the metrics of a node', () => {
       const { body: now } = await ask(http, '/metrics')
       return queues.every((queue) => sampleOf(now, `holdfast_${queue}`) === 0)
     })
+  })
+
+  test('take one walk over the replicas for each scrape', async () => {
+    const figures = vi.fn(() => figuresOf({ replicas: [], state: {}, log: {}, snapshots: {} } as never))
+    const open = { store: { figures }, peers: { figures: () => ({}) } } as never
+    const gauges = nodeGauges({
+      open,
+      clients: null,
+      peerServer: null,
+      certificates: null,
+      ready: () => ({ ready: true }),
+    })
+    for (const scrapes of [1, 2]) {
+      for (const { sample } of Object.values(gauges)) sample()
+      expect(figures).toHaveBeenCalledTimes(scrapes)
+      await new Promise(setImmediate)
+    }
   })
 
   test('of two nodes in one process are in separate registries', async () => {
