@@ -1,5 +1,8 @@
-import { afterEach, expect, it } from 'vitest'
+import { spawn } from 'node:child_process'
+import { join } from 'node:path'
+import { afterEach, expect, it, onTestFinished } from 'vitest'
 import { connect } from '../../src/client/index.js'
+import { root } from '../house/project.js'
 import { Bench } from '../server/support.js'
 import { Harness } from './harness.js'
 
@@ -17,7 +20,21 @@ it('drains and decommissions a node of a real cluster, and refuses the next with
   const outOf = (line: string) => expect.poll(async () => (await holdfast(line)).out, { timeout: 60_000 })
   await outOf('drain 3 --no-wait').toBe('node 3 is draining\n')
   await outOf('nodes').toMatch(/^3 .* up, draining /m)
+  const watch = spawn(process.execPath, [join(root, 'dist/holdfast/main.js'), 'status', '--watch'], {
+    env: { ...process.env, HOLDFAST_ENDPOINTS: endpoints.join() },
+  })
+  onTestFinished(() => void watch.kill())
+  let watched = ''
+  watch.stdout.on('data', (text) => {
+    watched += text
+  })
+  await expect.poll(() => watched, { timeout: 60_000 }).toContain('draining')
+  await holdfast('placement --pause')
+  await outOf('decommission 3 --no-wait').toContain('node 3 is leaving')
+  await outOf('placement --dry-run').toMatch(/from node 3 to node 4/)
+  await holdfast('placement --resume')
   await outOf('decommission 3').toContain('node 3 has left')
+  await expect.poll(() => watched, { timeout: 60_000 }).toMatch(/from node 3 to node 4/)
   expect(await holdfast('decommission 1')).toMatchObject({
     exit: 5,
     err: expect.stringContaining("node 1 can't leave"),

@@ -304,6 +304,22 @@ describe('ranges', () => {
     expect(cluster.truth.map(({ leader }) => leader)).toEqual([1, 1])
   })
 
+  it('many transfers list the routes once', async () => {
+    const { cluster, db, run } = setUp()
+    let listings = 0
+    for (const node of [1, 2, 3].map((id) => cluster.node(id))) {
+      const { answer } = node
+      node.answer = (arrival) => {
+        if (arrival.request.kind === 'routes') listings++
+        return answer(arrival)
+      }
+    }
+    await run(db.cluster.transfer({ range: 2, to: 2 }))
+    const first = listings
+    for (const to of [1, 2, 1]) await run(db.cluster.transfer({ range: 2, to }))
+    expect([first > 0, listings]).toEqual([true, first])
+  })
+
   it('transfer of an unknown range is refused with its id', async () => {
     const { cluster, db, run } = setUp()
     await expect(run(db.cluster.transfer({ range: 9, to: 1 }))).rejects.toMatchObject({

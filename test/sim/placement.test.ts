@@ -1,6 +1,8 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import type { NodeId, RangeId } from '../../src/base/ids.js'
 import type { Holdfast, PlacementReport } from '../../src/client/index.js'
+import { MetaDuties } from '../../src/replicas/index/meta-duties.js'
+import { readinessOf } from '../../src/server/health.js'
 import { SimCluster, type SimClusterOptions } from '../../src/simulator/cluster.js'
 import { JOURNAL, storageOf } from '../../src/simulator/faults/state-damage.js'
 import { rawKey } from '../../src/simulator/workload/registers.js'
@@ -74,6 +76,23 @@ describe('a node that joins', () => {
       const { done, nodes } = await settled()
       expect([done.filter(({ kind }) => kind === 'move').length, nodes[3]!.replicas]).toEqual([8, 8])
       expect(cluster.node(4).store!.replica(1 as never)?.hasState).toBe(true)
+    }))
+
+  it('stops reporting the ranges that it leads once the index has them', () =>
+    staged({ ranges: 1 }, async ({ db, join, left, sleep }) => {
+      await join()
+      await db.cluster.decommission(3)
+      await left(3)
+      await db.cluster.transfer({ range: 2, to: 4 })
+      const reported = vi.spyOn(MetaDuties.prototype, 'reported')
+      await db.cluster.split('m')
+      await sleep(1_000)
+      const count = () => reported.mock.calls.flatMap(([descriptors]) => descriptors).length
+      const first = count()
+      await sleep(10_000)
+      const later = count() - first
+      reported.mockRestore()
+      expect([first > 0, later]).toEqual([true, 0])
     }))
 
   it('can give a single node copies', () =>
@@ -177,6 +196,22 @@ describe('decommission', () => {
       expect(journal()).toHaveLength(0)
     }))
 
+  it('leaves a node that is not ready, also after a restart, until it is taken back', () =>
+    staged({ ranges: 1, nodes: 4, replicas: 3 }, async ({ db, cluster, left, sleep }) => {
+      const readiness = async () => {
+        await sleep(15_000)
+        return readinessOf({ phase: 'running', isMember: true, figures: cluster.node(1).store!.figures() })
+      }
+      await db.cluster.decommission(1)
+      await left(1)
+      expect(await readiness()).toEqual({ ready: false, reason: 'no replicas' })
+      cluster.kill(1)
+      cluster.restart(1)
+      expect(await readiness()).toEqual({ ready: false, reason: 'no replicas' })
+      await db.cluster.recommission(1)
+      expect(await readiness()).toEqual({ ready: true })
+    }))
+
   it('is refused where there is no other place', () =>
     staged({ ranges: 1 }, async ({ db }) => {
       await expect(db.cluster.decommission(3)).rejects.toThrow(/no other place .* ranges 1, 2.* node 1 has a replica/)
@@ -253,6 +288,27 @@ it('a dead node is replaced after its time, once there is a place, and drops wha
     cluster.restart(3)
     await sleep(8_000)
     expect([...cluster.node(3).store!.replicas].map(({ range, hasState }) => [range, hasState])).toEqual([[1, true]])
+  }))
+
+it('a new arranger knows the failure domains of a node that it has never heard', () =>
+  staged({ ranges: 1 }, async ({ db, cluster, settled, sleep, until }) => {
+    const { arranger } = await settled()
+    await sleep(1_000)
+    await db.cluster.configure({ paused: true })
+    cluster.switchOff(arranger)
+    const { nodes } = await until((report) => report.arranger !== arranger)
+    expect(nodes.map(({ domains }) => domains)).toEqual([['host=node1'], ['host=node2'], ['host=node3']])
+  }))
+
+it('with single copies, a jump of one clock makes no versions that the other nodes refuse', () =>
+  staged({ ranges: 2, replicas: 1 }, async ({ db, cluster, move, settled, sleep }) => {
+    await settled()
+    await db.cluster.configure({ paused: true })
+    await move(3, [2])
+    await sleep(12_000)
+    cluster.node(1).jumpClock(86_400_000)
+    for (const key of ['k10', 'k11', 'k10', 'k11']) await db.put(key, 1)
+    expect([cluster.leaderOf(2), cluster.leaderOf(3)]).toEqual([1, 2])
   }))
 
 describe('a node that has missed a split', () => {
