@@ -80,7 +80,7 @@ const consoleLogger: Logger = {
  * Opens an app, to call its entities. With `runs` this process also becomes one of their hosts. On SIGTERM a host hands
  * its groups on and ends; if the program has a handler of its own, that has to call `close`.
  * @throws HoldfastError INVALID_ARGUMENT, also if a kind is stored with another number of groups; NOT_PERMITTED for
- * an address outside loopback; UNAVAILABLE.
+ * an address outside loopback, or for a host of an app that was restored and not resumed; UNAVAILABLE.
  */
 export async function open(db: Holdfast, options: OpenOptions): Promise<OpenedApp> {
   const hasTls = connectionOf(db).credentials.certs !== undefined
@@ -101,6 +101,7 @@ export async function open(db: Holdfast, options: OpenOptions): Promise<OpenedAp
   const watchdog = startWatchdog(db, options, logger)
   const ports = {
     db,
+    versions: connectionOf(db).core,
     clock: realClock,
     random,
     network,

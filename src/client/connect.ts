@@ -69,7 +69,7 @@ export async function connect(options: ConnectOptions = {}): Promise<Holdfast> {
   const addresses = () => core.addresses
   const access = new AccessConnection(dialer, addresses)
   const db = new HoldfastClient(core, codec, access)
-  connections.set(db.access, { credentials, dialing, access, addresses })
+  connections.set(db.access, { credentials, dialing, core, access, addresses })
   return db
 }
 

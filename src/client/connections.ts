@@ -1,5 +1,6 @@
 import { wrongArgument } from '../base/arguments.js'
 import type { DialerOptions } from '../transport/dialer.js'
+import type { ClientCore } from './core.js'
 import type { CredentialOptions } from './credentials.js'
 import type { AccessPort } from './ports.js'
 import type { Holdfast } from './types.js'
@@ -8,6 +9,7 @@ import type { Holdfast } from './types.js'
 export interface Connection {
   readonly credentials: CredentialOptions
   readonly dialing: DialerOptions
+  readonly core: ClientCore
   readonly access: AccessPort
   addresses(): readonly string[]
 }

@@ -83,6 +83,11 @@ export class ClientCore {
     return this.#dispatcher.seen
   }
 
+  /** Later writes get higher versions than this one, which another client of the cluster has seen. */
+  see(version: Version): void {
+    this.#dispatcher.see(version)
+  }
+
   /**
    * Resolves once a node has accepted the connection. Fails with UNAVAILABLE at the deadline, naming each endpoint and
    * the reason.
@@ -144,12 +149,13 @@ export class ClientCore {
       clock: this.#clock,
       ready: (options) => this.ready(options),
       scanPage: (page, options) => this.scanPage(page, options),
-      changesPage: (body, options) => this.#changesPage(body, options),
+      changesPage: (body, options) => this.changesPage(body, options),
     }
     return new Feed(ports, asked, call).batches()
   }
 
-  #changesPage(body: ChangesBody, call: CallOptions): ReturnType<FeedPorts['changesPage']> {
+  /** See `FeedPorts.changesPage`. */
+  changesPage(body: ChangesBody, call: CallOptions): ReturnType<FeedPorts['changesPage']> {
     return new Promise((resolve, reject) => {
       this.#dispatcher.start(body, call, {
         reject,

@@ -1,6 +1,7 @@
 /** What callers and hosts say to each other. A frame is an array of `Envelope`s in msgpack. */
 import { assertNever } from '../base/assert.js'
 import { type ErrorCode, HoldfastError } from '../base/errors.js'
+import type { Version } from '../base/ids.js'
 import type { Call } from '../entity/machine.js'
 import { messageOf } from '../entity/outcome.js'
 import type { Attempt } from '../flow/jobs.js'
@@ -114,6 +115,8 @@ export type Envelope =
   | readonly ['release', number: number, kind: string, group: number]
   | readonly ['order', number: number, order: Order]
   | readonly ['reply', number: number, reply: Reply]
+  /** From a host: the highest version that it has seen. See `Channel.sendInOrder`. */
+  | readonly ['seen', version: Version]
   /** 'released': the host has handed groups on. 'leaving': it takes no more groups. */
   | readonly ['ping' | 'pong' | 'released' | 'leaving']
 

@@ -1,5 +1,6 @@
 import type { Principal } from '../access/principal.js'
 import type { Clock, Logger, Random } from '../base/ports.js'
+import type { ClientCore } from '../client/core.js'
 import type { Holdfast } from '../client/types.js'
 import type { AppLimits } from '../entity/limits.js'
 import type { EntityKey } from '../entity/rows.js'
@@ -43,6 +44,8 @@ export const noWatchdog: Watchdog = { enter() {}, leave() {} }
 /** The outside world of a host or caller. The wall clock decides nothing. */
 export interface AppPorts {
   readonly db: Holdfast
+  /** Of the same client. */
+  readonly versions: Pick<ClientCore, 'seen' | 'see'>
   readonly clock: Clock
   /** Also the source of the names of hosts and the ids of calls: no two processes may get the same numbers. */
   readonly random: Random

@@ -92,6 +92,10 @@ export class Dispatcher implements CallOwner, LinkOwner {
     return this.#calls.seen
   }
 
+  see(version: Version): void {
+    this.#calls.see(version)
+  }
+
   start(body: Body, options: CallOptions, ending: Ending): void {
     this.#calls.start(body, options, ending)
   }

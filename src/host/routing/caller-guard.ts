@@ -35,7 +35,7 @@ export class CallerGuard {
   check(envelope: Envelope): void {
     const [name] = envelope
     if (!this.#principal.isValid()) throw new Error('its credentials no longer hold')
-    const isOfHosts = name === 'order' || name === 'release' || (name === 'hello' && envelope[3] !== null)
+    const isOfHosts = ['order', 'release', 'seen'].includes(name) || (name === 'hello' && envelope[3] !== null)
     if (isOfHosts) this.#principal.demandKind('host', this.#directory.app)
   }
 

@@ -21,6 +21,7 @@ export class Channel implements HostConnectionEvents {
   readonly #connection: HostConnection
   #unsent: Envelope[] = []
   #unsentBytes = 0
+  #told = 0
   #isClosed = false
 
   /** `to`: an address, or a connection that was accepted. */
@@ -35,6 +36,17 @@ export class Channel implements HostConnectionEvents {
     if (this.#ports.limits.exceeds('messageBytesTarget', this.#unsentBytes + bytes)) this.#flush()
     if (this.#unsent.push(envelope) === 1) this.#ports.clock.defer(() => this.#flush())
     this.#unsentBytes += bytes
+  }
+
+  /**
+   * For hosts: whatever the other end writes after this envelope gets a higher version than all that this end has seen,
+   * whatever the clocks of the nodes say. So no backup has a message delivered but not sent, or settled but not delivered.
+   */
+  sendInOrder(envelope: Envelope, bytes: number): void {
+    const { seen } = this.#ports.versions
+    if (seen > this.#told) this.send(['seen', seen])
+    this.#told = seen
+    this.send(envelope, bytes)
   }
 
   close(reason: string): void {

@@ -66,15 +66,18 @@ export class Inbound {
       channel.send(['pong'])
     } else if (this.#channels.get(channel) !== true) throw new Error('it did not begin with hello')
     else if (envelope[0] === 'ping') channel.send(['pong'])
+    else if (envelope[0] === 'seen') this.#ports.versions.see(envelope[1])
     else if (envelope[0] === 'request') {
       const [, number, request, needs] = envelope
       if (!isRequest(request)) throw new Error('it has a malformed request')
-      const respond: Respond = (reply) => channel.send(['reply', number, reply], replyBytes(reply))
+      const respond: Respond = (reply) => channel.sendInOrder(['reply', number, reply], replyBytes(reply))
       if (guard === undefined) this.#serve(request, needs, respond)
       else guard.pass(request, needs, respond, this.#serve)
     } else if (envelope[0] === 'order') {
       const [, number, order] = envelope
-      this.#host.worker.serve(channel, order, (reply) => channel.send(['reply', number, reply], replyBytes(reply)))
+      this.#host.worker.serve(channel, order, (reply) =>
+        channel.sendInOrder(['reply', number, reply], replyBytes(reply)),
+      )
     } else if (envelope[0] === 'release') {
       const [, number, kind, group] = envelope
       this.#host.release(kind, group, () => channel.send(['reply', number, DONE]))

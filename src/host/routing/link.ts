@@ -79,8 +79,13 @@ export class Link {
 
   #ask(envelope: Envelope, bytes: number, respond: Respond): void {
     this.#open.set(this.#requests, respond)
-    if (this.state === 'new') this.#unsent.push(() => this.#channel?.send(envelope, bytes))
-    else this.#channel?.send(envelope, bytes)
+    if (this.state === 'new') this.#unsent.push(() => this.#send(envelope, bytes))
+    else this.#send(envelope, bytes)
+  }
+
+  #send(envelope: Envelope, bytes: number): void {
+    if (this.#ends.from === null) this.#channel?.send(envelope, bytes)
+    else this.#channel?.sendInOrder(envelope, bytes)
   }
 
   #dial(): void {
@@ -110,6 +115,7 @@ export class Link {
       this.#isLeaving = true
       this.#goDown('it is stopping')
     } else if (envelope[0] === 'released') this.#onChange()
+    else if (envelope[0] === 'seen') this.#ports.versions.see(envelope[1])
   }
 
   #fail(reason: string): void {

@@ -123,6 +123,7 @@ export class SimHost implements SimulatedHost {
     this.#become('starting')
     return {
       db: this.db,
+      versions: core,
       clock: process.clock,
       random: cluster.random.fork(`${this.place} ${++this.#starts}`),
       network: wires.of(this.place, process),
