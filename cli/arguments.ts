@@ -15,6 +15,15 @@ export function integer({ min, max }: { min: number; max: number }): (text: stri
   }
 }
 
+const UNIT_MS = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 }
+
+/** In milliseconds. */
+export function duration(text: string): number {
+  const match = /^([1-9]\d{0,5})([smhd])$/.exec(text)
+  if (match === null) throw new InvalidArgumentError('Expected a time such as 30s, 5m, 2h or 7d.')
+  return Number(match[1]) * UNIT_MS[match[2] as keyof typeof UNIT_MS]
+}
+
 /** Parses a comma-separated list and appends it to the values of earlier uses of the option. */
 export function commaList(text: string, previous: readonly string[] = []): string[] {
   const items = text.split(',').map((item) => item.trim())

@@ -52,6 +52,7 @@ const tasks = {
       collection: { about: 'what deleting old versions and departed ranges costs', program: 'bench/collection.js' },
       snapshots: { about: 'what callers notice of snapshots', program: 'bench/snapshots.js' },
       elastic: { about: 'all nodes are replaced under load', program: 'bench/elastic.js' },
+      restore: { about: 'a backup under load while leaders are killed, and its restore', program: 'bench/restore.js' },
       overload: { about: 'memory of a node with slow clients or peers', program: 'bench/overload.js' },
       million: { about: 'memory, restart and copy of a million keys', program: 'bench/million.js' },
       reseed: { about: 'memory while a large range is sent to a node that lost its disk', program: 'bench/reseed.js' },

@@ -7,7 +7,7 @@ import { forEachNumber } from './load.js'
 
 export const MiB = 1024 * 1024
 const VALUE_BYTES = 1024
-const ROWS_PER_BATCH = 16
+export const ROWS_PER_BATCH = 16
 
 /** Rows of a kibibyte that can't be compressed. Calls write them again as they are, so their export never changes. */
 export class Rows {
@@ -60,11 +60,11 @@ export async function startFilled(scope: Scope, { rows, ranges, pace }: { rows: 
   return { cluster, flags, db }
 }
 
-function keyOf(row: number): string {
+export function keyOf(row: number): string {
   return `row ${String(row).padStart(9, '0')}`
 }
 
-function contentOf(row: number): Uint8Array {
+export function contentOf(row: number): Uint8Array {
   return createHash('shake128', { outputLength: VALUE_BYTES }).update(String(row)).digest()
 }
 

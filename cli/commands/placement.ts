@@ -1,6 +1,6 @@
-import { Command, InvalidArgumentError, Option } from 'commander'
+import { Command, Option } from 'commander'
 import { REPLICAS_MAX } from '../../src/base/placement.js'
-import { type ClusterOptions, deadlineOption, endpointOption, integer, jsonOption } from '../arguments.js'
+import { type ClusterOptions, deadlineOption, duration, endpointOption, integer, jsonOption } from '../arguments.js'
 import { type Context, withCluster } from '../context.js'
 import { ordersTable, placementText } from '../placement-tables.js'
 import { writeJson } from '../terminal.js'
@@ -12,8 +12,6 @@ interface PlacementFlags extends ClusterOptions {
   readonly pause?: true
   readonly resume?: true
 }
-
-const UNIT_MS = { s: 1_000, m: 60_000, h: 3_600_000 }
 
 export function placementCommand(context: Context): Command {
   return new Command('placement')
@@ -67,10 +65,4 @@ async function placement(context: Context, flags: PlacementFlags): Promise<void>
     await terminal.write(
       `\n${report.planned.length > 0 ? ordersTable('PLANNED', report.planned) : 'nothing is planned\n'}`,
     )
-}
-
-function duration(text: string): number {
-  const match = /^([1-9]\d{0,5})([smh])$/.exec(text)
-  if (match === null) throw new InvalidArgumentError('Expected a time such as 30s, 5m or 2h.')
-  return Number(match[1]) * UNIT_MS[match[2] as keyof typeof UNIT_MS]
 }

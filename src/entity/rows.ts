@@ -17,6 +17,7 @@
  * | `[[app], 'epoch']` | null: rewritten by every claim |
  * | `[[app], 'hosts', name]` | `HostRow` |
  * | `[[app], 'kinds', kind]` | `KindRow` |
+ * | `[[app], 'restored']` | `RestoredRow`, from a restore until `holdfast resume` |
  * | `[['$apps'], app]` | null: index |
  */
 import { utf8FromText } from '../base/text.js'
@@ -144,6 +145,13 @@ export interface KindRow {
   readonly parts: readonly string[]
 }
 
+/** While it exists no host opens the app. */
+export interface RestoredRow {
+  /** The cluster whose backup this is, and the moment. */
+  readonly cluster: string
+  readonly atMs: number
+}
+
 /** A row to put, with its encoded value, or to delete (null). */
 export interface RowWrite {
   readonly key: RowKey
@@ -163,6 +171,7 @@ export const keys = {
   index: (group: GroupKey, index: Index, ...rest: RowKey): RowKey => [group, [index], ...rest],
   apps: (...app: [string] | []): RowKey => [['$apps'], ...app],
   epoch: (app: string): RowKey => [[app], 'epoch'],
+  restored: (app: string): RowKey => [[app], 'restored'],
   hosts: (app: string, ...name: [string] | []): RowKey => [[app], 'hosts', ...name],
   kinds: (app: string, ...kind: [string] | []): RowKey => [[app], 'kinds', ...kind],
   /** Written before the `KindRow`, which a definition with another source or other parts may still get. */

@@ -14,7 +14,7 @@ import { RunSet } from './caller/runs.js'
 import type { Target } from './messages.js'
 import { Owner } from './owner/owner.js'
 import type { AppPorts, HostListener } from './ports.js'
-import { registerKind } from './register.js'
+import { refuseRestored, registerKind } from './register.js'
 import { HEARTBEAT_MS } from './routing/directory.js'
 import { Inbound } from './routing/inbound.js'
 import { BEAT_MS } from './routing/link.js'
@@ -95,6 +95,7 @@ class OpenApp implements App {
     const ports = this.#ports
     const router = this.#router
     if (definitions.size + tasks.size > 0) {
+      await refuseRestored(ports, router.directory.app)
       await Promise.all([...definitions.values()].map((each) => registerKind(ports, router.directory.app, each)))
       await ports.db.put(keys.apps(router.directory.app), null, { codec: 'msgpack' })
       const name = `h-${randomName(ports.random, 12)}`

@@ -1,7 +1,7 @@
 import { HoldfastError } from '../base/errors.js'
 import { isConsumer } from '../consumer/consumer.js'
 import type { Definition } from '../entity/definition.js'
-import { type KindRow, keys } from '../entity/rows.js'
+import { type KindRow, keys, type RestoredRow } from '../entity/rows.js'
 import { writeOrigins } from './consumers/source.js'
 import type { AppPorts } from './ports.js'
 
@@ -40,6 +40,15 @@ export async function registerKind(ports: AppPorts, app: string, definition: Def
     if (!(error instanceof HoldfastError) || error.code !== 'CONDITION_FAILED') throw error
     await registerKind(ports, app, definition)
   }
+}
+
+/** @throws HoldfastError NOT_PERMITTED, if the app comes from a backup and nobody has said that it may go on here. */
+export async function refuseRestored({ db }: AppPorts, app: string): Promise<void> {
+  const restored = await db.get<RestoredRow>(keys.restored(app))
+  if (restored === undefined) return
+  const what = `the app ${app} was restored from cluster ${restored.cluster} as of ${new Date(restored.atMs).toISOString()}`
+  const why = 'a host would run its timers, messages, tasks and consumers, which that cluster may run too'
+  throw new HoldfastError('NOT_PERMITTED', `${what}, and ${why}. If that is meant: \`holdfast resume ${app}\``)
 }
 
 function partsOf({ initial, events, timers }: Definition): string[] {

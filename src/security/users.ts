@@ -107,7 +107,11 @@ export class Users {
   }
 
   /** False: another change came first. */
-  async #replace({ version, key: tokenKey }: Stored, policy: Policy, call: CallOptions): Promise<boolean> {
+  async #replace(
+    { version, key: tokenKey }: Pick<Stored, 'version' | 'key'>,
+    policy: Policy,
+    call: CallOptions,
+  ): Promise<boolean> {
     const key = POLICY_KEY
     const same: Condition = version === NO_VERSION ? { kind: 'absent', key } : { kind: 'version', key, version }
     const value = Buffer.from(JSON.stringify({ ...policy, key: tokenKey }))
@@ -129,8 +133,12 @@ export class Users {
     if (last !== null && last.version === rows[0]?.version) return last
     const [row] = await this.#core().get([POLICY_KEY], call)
     const { key, ...policy } = parse(row?.value)
+    const version = row?.version ?? NO_VERSION
+    // After a restore: whoever has the backup must not be able to sign tokens.
+    if (key === undefined)
+      return this.#replace({ version, key: randomText() }, policy, call).then(() => this.#read(call))
     return {
-      version: row?.version ?? NO_VERSION,
+      version,
       policy,
       key,
       byName: new Map(policy.users.map((user) => [user.name, { user }])),
@@ -161,7 +169,7 @@ export class Users {
   }
 }
 
-function parse(value: Uint8Array | undefined): Policy & { key: string } {
+function parse(value: Uint8Array | undefined): Policy & { key?: string } {
   if (value === undefined) return { users: [], roles: [], key: randomText() }
-  return JSON.parse(Buffer.from(value).toString()) as Policy & { key: string }
+  return JSON.parse(Buffer.from(value).toString()) as Policy & { key?: string }
 }

@@ -12,7 +12,7 @@ import type { NodeIdentification } from '../transport/peer-types.js'
 
 export const DEFAULT_REPLICAS = 3
 /** Limits the initial ranges: one entry of the meta range's log must have room for all of them and the nodes. */
-const BIRTH_BYTES_MAX = limits.entryBytesMax / 2
+export const BIRTH_BYTES_MAX = limits.entryBytesMax / 2
 
 export interface BirthOptions {
   /** Replicas of every range; null: 3, or the number of nodes if there are fewer. */

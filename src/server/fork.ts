@@ -36,10 +36,7 @@ const NAME_CHARACTERS_MAX = 100
 export async function forkNode(options: ForkOptions): Promise<Forked> {
   expectOptions(options, { dataDirectory: 'a string', name: 'a string' })
   const { dataDirectory, name } = options
-  if (name.trim() === '' || name.length > NAME_CHARACTERS_MAX) {
-    const expected = `expected 1 to ${NAME_CHARACTERS_MAX} characters, not only spaces`
-    throw new HoldfastError('INVALID_ARGUMENT', `name: ${expected}, got ${JSON.stringify(name.slice(0, 200))}`)
-  }
+  checkClusterName(name)
   const directory = await openDataDirectory(dataDirectory)
   try {
     const identity = await readIdentity(directory.files)
@@ -63,4 +60,10 @@ export async function forkNode(options: ForkOptions): Promise<Forked> {
   } finally {
     await directory.release()
   }
+}
+
+export function checkClusterName(name: string): void {
+  if (name.trim() !== '' && name.length <= NAME_CHARACTERS_MAX) return
+  const expected = `expected 1 to ${NAME_CHARACTERS_MAX} characters, not only spaces`
+  throw new HoldfastError('INVALID_ARGUMENT', `name: ${expected}, got ${JSON.stringify(name.slice(0, 200))}`)
 }

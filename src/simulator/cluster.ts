@@ -14,14 +14,13 @@ import type { RecordsModel } from './checkers/records.js'
 import { remainsOf, stateBytesOf } from './checkers/remains.js'
 import type { SimClusterOptions } from './cluster-options.js'
 import { Phases } from './faults/phases.js'
-import { SimNode } from './node.js'
+import { type Restore, SimNode } from './node.js'
 import { observerOf } from './observer.js'
 import { simulatedLimits } from './plans/draw-limits.js'
 import { Trace } from './trace.js'
 import { lackOf, unrestOf } from './wholeness.js'
 import type { ClientTally } from './workload/client-tally.js'
 import { SimClients } from './workload/clients.js'
-import type { OnAcknowledged } from './workload/observed-core.js'
 import type { SimListener } from './world/connector.js'
 import type { DiskCopy } from './world/disk.js'
 import { calmLink, SimNetwork } from './world/network.js'
@@ -176,8 +175,9 @@ export class SimCluster {
   // ---- life of the nodes ----
 
   /** Starts all nodes and runs until each range has a leader. Throws after 30 seconds of virtual time. */
-  async start(): Promise<void> {
-    for (const node of this.#nodes) void node.format().then(() => node.start())
+  async start(restore?: Restore): Promise<void> {
+    const failed = (error: Error) => this.report(`a node was not restored: ${error.stack}`)
+    for (const node of this.#nodes) node.format(restore).then(() => node.start(), failed)
     const led = await this.runWhile(() => !this.#isLed(), 30_000)
     if (!led && this.violations.length === 0) throw new Error('the cluster did not come up')
   }
@@ -339,8 +339,8 @@ export class SimCluster {
   }
 
   /** The core of the SDK in a new process, by default at a new place. `onAcknowledged` gets each acknowledged write. */
-  clientCore(onAcknowledged?: OnAcknowledged, place?: string): { core: ClientCore; process: SimProcess } {
-    return this.#clients.make(onAcknowledged, place)
+  clientCore(...options: Parameters<SimClients['make']>): { core: ClientCore; process: SimProcess } {
+    return this.#clients.make(...options)
   }
 
   // ---- time ----

@@ -1,8 +1,9 @@
+import type { RestoreTarget } from '../backup/restore.js'
 import { assert } from '../base/assert.js'
 import type { NodeInfo } from '../base/descriptor.js'
 import type { BootId, ClusterId, NodeId } from '../base/ids.js'
 import type { Limits } from '../base/limits.js'
-import type { Logger, RarePath } from '../base/ports.js'
+import { type Logger, type RarePath, silentLogger } from '../base/ports.js'
 import { RANGE_VERSION } from '../base/range-version.js'
 import type { RecoveryRecord } from '../base/recovery.js'
 import { versionMs } from '../base/version.js'
@@ -10,22 +11,27 @@ import type { AppliedEntry } from '../kv/types.js'
 import type { Birth } from '../replicas/factory.js'
 import type { PeerMessage } from '../replicas/ports.js'
 import type { Replica } from '../replicas/replica.js'
+import { knownState } from '../replicas/state/known-state.js'
 import type { Store } from '../replicas/store.js'
 import { type Identity, newIdentity, readIdentity, rejoined, writeIdentity } from '../storage/identity.js'
+import { openNodeLog } from '../storage/log/log.js'
 import type { LogItem, NodeLog, StateStore } from '../storage/types.js'
 import { infoOf } from './birth.js'
 import { NodeLife } from './life.js'
+import { ObservedLog } from './observed-log.js'
 import type { SimListener } from './world/connector.js'
 import { type DiskCopy, SimDisk } from './world/disk.js'
 import type { Place } from './world/network.js'
 import type { Packet, PeerWire } from './world/peer-sessions.js'
-import { EPOCH_MS } from './world/process.js'
+import { EPOCH_MS, SimProcess } from './world/process.js'
 import type { SeededRandom } from './world/random.js'
 import type { Scheduler } from './world/scheduler.js'
 import type { StateGuard } from './world/state-db.js'
 
 /** Applies when most clocks are right. */
 const LOG_TIME_BEHIND_MS_MAX = 3_000
+
+export type Restore = (target: RestoreTarget) => Promise<unknown>
 
 /** Is informed of what a node does. All calls are made during the node's turn. */
 export interface NodeObserver {
@@ -195,9 +201,26 @@ export class SimNode {
     return this.#life?.listener ?? null
   }
 
-  /** Writes the node's identity and the initial state of the cluster to its empty disk. */
-  async format(): Promise<void> {
-    await writeIdentity(this.disk.files, this.#born())
+  /** Writes the node's identity and the initial state of the cluster to its empty disk; `restore` fills its replicas. */
+  async format(restore?: Restore): Promise<void> {
+    const { files, db } = this.disk
+    const identity = { ...this.#born(), hasLog: restore !== undefined }
+    if (restore !== undefined) {
+      const { birth, limits, observer, scheduler } = this.#options
+      const failed = (reason: string) => observer.failed(this, reason)
+      const { clock, fatal } = new SimProcess({
+        scheduler,
+        settles: true,
+        onFatal: failed,
+        onBug: (bug) => failed(String(bug)),
+      })
+      const opened = await openNodeLog({ files, limits, clock, fatal, logger: silentLogger })
+      const log = new ObservedLog(opened, (items) => observer.logs(this, items))
+      db.open({ disk: identity.token, marker: 0, written: knownState(log) })
+      await restore({ node: this.id, ranges: birth.ranges, disk: identity.token, log, db, limits })
+      await log.close()
+    }
+    await writeIdentity(files, identity)
   }
 
   /** Starts a process with the current content of the disk. It serves when `observer.serves` was called. */

@@ -10,7 +10,9 @@ import { LogTally } from './log-tally.js'
 import { describePlan, type FaultPlan } from './plans/fault-plan.js'
 import { drawPlanOf, kindOf } from './plans/kinds.js'
 import { expectPlan } from './plans/plan-file.js'
+import { checkRestores } from './restore.js'
 import { descriptorsOf } from './wholeness.js'
+import { Backups } from './workload/backups.js'
 import { History } from './workload/history.js'
 import { type Keys, keysOf, namesOf, REGISTERS, rawKey, registerAt } from './workload/registers.js'
 import { Watcher } from './workload/watcher.js'
@@ -219,7 +221,10 @@ class Simulation {
     ).flat()
     const loops = Promise.all([...clients.map((client) => client.run()), ...readers.map((reader) => reader.watch())])
     const watchers = Array.from({ length: this.#plan.watchers ?? 0 }, (_, at) => this.#startWatcher(at))
+    const backups = this.#plan.backups ? new Backups(cluster, this.#random.fork('backups')) : null
+    const backedUp = backups?.run().catch((error: Error) => cluster.report(`a backup failed: ${error.stack}`))
     await this.#runChecked(this.#plan.healedMs)
+    backups?.stop()
     for (const watcher of watchers) watcher.hurry()
     const recoveryMs = this.#recoveryMs() + this.#sendingMs
     const [server] = this.#clients(clients.length + 2, 1)
@@ -233,6 +238,10 @@ class Simulation {
     const [last] = this.#clients(clients.length + 1, 1)
     await cluster.run(() => last!.readAll(recoveryMs), recoveryMs)
     await this.#endWatchers(watchers, CATCH_UP * recoveryMs)
+    if (backups !== null) {
+      await cluster.run(() => backedUp!.then(() => backups.backup().picture()), CATCH_UP * recoveryMs)
+      await checkRestores(cluster, backups, this.#random.fork('restores'))
+    }
     const hasSpareNodes = cluster.nodes.length > (this.#plan.replicas ?? this.#plan.nodes)
     if (hasSpareNodes) await checkSettles(cluster, SETTLED_MS * this.#slowness + this.#sendingMs)
     await this.#becomeWhole()

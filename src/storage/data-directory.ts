@@ -1,4 +1,4 @@
-import { chmod, mkdir, readdir, rename, stat, statfs } from 'node:fs/promises'
+import { chmod, mkdir, readdir, rename, rm, stat, statfs } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { HoldfastError } from '../base/errors.js'
 import type { Metrics } from '../base/ports.js'
@@ -11,10 +11,17 @@ import { takeLock } from './lock.js'
 export const DIRECTORY_FORMAT = 1
 
 const FORMAT_FILE = 'FORMAT'
+/** Exists from before a restore writes anything until all of it is durable. */
+const RESTORING_FILE = 'RESTORING'
 /** Files that may be in a directory before its first use as a data directory. */
 const HARMLESS = /^(LOCK.*|lock\.db|FORMAT\.tmp|node\.log|lost\+found|\..*)$/
 /** Files and directories that a node creates in its data directory. */
 const OURS = /^(CLEAN|node\.json|peers\.json|log|state|state\.damaged|state\.lost(-\d+)?|snapshots|aside-\d+)$/
+
+interface OpenOptions {
+  readonly mendFormat?: boolean
+  readonly metrics?: Metrics
+}
 
 export interface DataDirectory {
   readonly files: Files
@@ -38,10 +45,35 @@ export interface DataDirectory {
  * Throws INVALID_ARGUMENT if `path` is not a directory, contains something else, or has a newer format; NOT_PERMITTED
  * if a running process holds the lock or the system refuses access.
  */
-export async function openDataDirectory(
-  path: string,
-  options: { mendFormat?: boolean; metrics?: Metrics } = {},
-): Promise<DataDirectory> {
+export async function openDataDirectory(path: string, options: OpenOptions = {}): Promise<DataDirectory> {
+  const directory = await openLocked(path, options)
+  if ((await directory.files.read(RESTORING_FILE)) === null) return directory
+  await directory.release()
+  throw invalid(resolve(path), 'a restore into it has not ended: repeat `holdfast restore`')
+}
+
+/**
+ * Lets `fill` write to an empty data directory, which no node starts on unless that has succeeded. What an earlier attempt
+ * has left is deleted.
+ */
+export async function fillDataDirectory<T>(path: string, fill: (files: Files) => Promise<T>): Promise<T> {
+  const { files, release } = await openLocked(path, {})
+  try {
+    const names = (await files.list('.')).filter((name) => OURS.test(name))
+    if (names.length > 0 && (await files.read(RESTORING_FILE)) === null)
+      throw invalid(resolve(path), `it has ${names.join(', ')} of a node; expected an empty or a new directory`)
+    await files.replace(RESTORING_FILE, new Uint8Array())
+    for (const name of names) await rm(join(path, name), { recursive: true })
+    const result = await fill(files)
+    await files.remove(RESTORING_FILE)
+    await files.syncDirectory('.')
+    return result
+  } finally {
+    await release()
+  }
+}
+
+async function openLocked(path: string, options: OpenOptions): Promise<DataDirectory> {
   const directory = resolve(path)
   const mend = options.mendFormat ?? false
   const files = await openUnlocked(directory, mend, options.metrics)

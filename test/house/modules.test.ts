@@ -22,6 +22,7 @@ const COMPOSITION: Module = {
     'src/client',
     'src/access',
     'src/security',
+    'src/backup',
   ],
 }
 
@@ -97,6 +98,11 @@ const modules: Readonly<Record<string, Module>> = {
     types: ['src/client', 'src/access'],
     files: ['src/client/calls/wheel.ts'],
   },
+  'src/backup': {
+    imports: ['src/base', 'src/protocol', 'src/range', 'src/storage', 'src/client'],
+    types: ['src/kv'],
+    files: ['src/replicas/factory.ts', 'src/entity/rows.ts', 'src/entity/values.ts'],
+  },
   'src/server': COMPOSITION,
   'src/simulator': { imports: [...COMPOSITION.imports, 'src/entity', 'src/host'] },
   'src/testing': { imports: ['src/base', 'src/client', 'src/protocol', 'src/simulator', 'src/entity', 'src/host'] },
@@ -107,6 +113,7 @@ const modules: Readonly<Record<string, Module>> = {
       'src/security',
       'src/client',
       'src/app',
+      'src/backup',
       'src/console',
       'src/entity',
       'src/host/inspect',
@@ -126,6 +133,7 @@ const SERVER_DOORS = [
   'cli/commands/dev.ts',
   'cli/commands/node-rejoin.ts',
   'cli/commands/fork.ts',
+  'cli/commands/restore.ts',
 ]
 
 /**
@@ -194,6 +202,7 @@ const packageHomes: readonly {
       'src/storage/',
       'cli/',
       'src/app/watchdog-worker.ts',
+      'src/backup/stores/open.ts',
       'src/security/certificates.ts',
       'src/transport/declared-rights.ts',
     ],
@@ -209,6 +218,7 @@ const packageHomes: readonly {
     homes: ['cli/', 'src/storage/', 'src/simulator/plans/plan-file.ts'],
     instead: 'check by hand where every request passes',
   },
+  { pattern: /^@aws-sdk/, homes: ['src/backup/stores/s3.ts'], instead: 'go through the BackupStore port' },
   { pattern: /^typescript$/, homes: [], instead: 'nothing at run time needs the compiler' },
 ]
 
@@ -256,9 +266,9 @@ describe('a real and a simulated node differ only in their ports', () => {
 
   it('only the simulator uses the simulated ones', () => {
     const onlyTesting = [...testing].filter((path) => !server.has(path))
-    expect(onlyTesting.filter((path) => !/^src\/(testing|simulator|entity|flow|consumer|host)\//.test(path))).toEqual(
-      [],
-    )
+    expect(
+      onlyTesting.filter((path) => !/^src\/(testing|simulator|backup|entity|flow|consumer|host)\//.test(path)),
+    ).toEqual([])
   })
 
   it('both run the same log, state, consensus, store and client', () => {
@@ -285,6 +295,8 @@ describe('a real and a simulated node differ only in their ports', () => {
  * entry points of the SDK.
  */
 const SERVER_PORTS: readonly string[] = [
+  'src/backup/stores/files.ts',
+  'src/backup/stores/open.ts',
   'src/client/connect.ts',
   'src/client/connections.ts',
   'src/client/credentials.ts',

@@ -13,7 +13,15 @@ const PURE_MODULES = [
   'src/consumer',
 ]
 /** Deterministic except for their ports, but they may use await and Buffers. */
-const PORT_MODULES = ['src/replicas', 'src/client', 'src/host', 'src/front', 'src/simulator', 'src/testing']
+const PORT_MODULES = [
+  'src/replicas',
+  'src/client',
+  'src/host',
+  'src/front',
+  'src/backup',
+  'src/simulator',
+  'src/testing',
+]
 
 const CLOCK = 'use the injected Clock'
 const bannedEverywhere: Readonly<Record<string, string>> = {

@@ -11,6 +11,7 @@ export interface Suite {
 
 /** Tests that drive a simulated cluster into a certain situation. */
 export const scenarios: readonly Suite[] = [
+  { file: 'test/sim/backup' },
   { file: 'test/sim/changes' },
   { file: 'test/sim/cluster' },
   { file: 'test/sim/collection' },

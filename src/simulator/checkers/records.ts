@@ -48,6 +48,11 @@ export class RecordsModel {
     if (!this.#digests.has(child)) this.#digests.set(child, expected)
   }
 
+  /** Records that the cluster is born with. */
+  restored(records: readonly StateRecord[]): void {
+    for (const record of records) this.#add(0 as RangeId, record)
+  }
+
   /** The record of the key at this version; undefined if there is none. */
   at(key: Key, version: Version): StateRecord | undefined {
     return this.#keys.get(key)?.get(version)

@@ -154,6 +154,8 @@ export interface FaultPlan {
   readonly readers?: number
   /** Number of additional clients that follow changes. Default 0. */
   readonly watchers?: number
+  /** Whether backups are made all the time, and restored at the end. Default false. */
+  readonly backups?: boolean
   /** Maximum pause of a client between two calls, in milliseconds. */
   readonly thinkMsMax: number
   /** Number of keys that are written individually; some more are written in pairs. Default 16. */
@@ -205,7 +207,7 @@ export function describePlan(plan: FaultPlan): string {
   const { nodes, replicas = nodes, ranges, clients, callers = 1, readers = 0, watchers = 0 } = plan
   const { thinkMsMax, faults, clockOffsetsMs, syncMsMax } = plan
   const calls = `${clients} clients with ${callers} calls at once that pause up to ${Math.round(thinkMsMax)} ms`
-  const size = `${nodes} nodes, ${ranges} data ranges with ${replicas} replicas, ${calls}${readers === 0 ? '' : `, ${readers} that only read`}${watchers === 0 ? '' : `, ${watchers} that watch`}`
+  const size = `${nodes} nodes, ${ranges} data ranges with ${replicas} replicas, ${calls}${readers === 0 ? '' : `, ${readers} that only read`}${watchers === 0 ? '' : `, ${watchers} that watch`}${plan.backups ? ', backups' : ''}`
   const rest = `clocks off by ${clockOffsetsMs.join(', ')} ms, syncs up to ${syncMsMax} ms`
   const limits = Object.entries(plan.limits ?? {}).map(([name, value]) => `${name} ${value}`)
   return [

@@ -34,6 +34,8 @@ const READERS = 3
 /** Part of the runs that have watchers, and their number. */
 const WATCHED = 0.25
 const WATCHERS = 2
+/** Part of the runs with backups. */
+const BACKED_UP = 0.12
 /** Part of the runs whose ranges split by themselves. */
 const SPLIT_BY_SIZE = 0.2
 /** Part of the runs in which nodes join and leave. */
@@ -51,7 +53,10 @@ export function kindOf(seed: number): Kind {
 /** Creates the plan for a seed of this kind. `bounds` apply to the kind 'minute'. */
 export function drawPlanOf(kind: Kind, seed: number, bounds: Partial<PlanBounds> = {}): FaultPlan {
   const drawn = maybeMoving(kind, drawUnwatched(kind, seed, bounds), new SeededRandom(seed).fork('moves'))
-  const plan = maybeSplitBySize(kind, drawn, new SeededRandom(seed).fork('sizes'))
+  const sized = maybeSplitBySize(kind, drawn, new SeededRandom(seed).fork('sizes'))
+  const isBackedUp =
+    !['hour', 'many ranges', 'slow'].includes(kind) && new SeededRandom(seed).fork('backups').chance(BACKED_UP)
+  const plan = isBackedUp ? { ...sized, backups: true } : sized
   const random = new SeededRandom(seed).fork('watchers')
   // An hour of waiting for changes would take long and show little.
   if (kind === 'hour' || !random.chance(WATCHED)) return plan

@@ -118,6 +118,7 @@ const planSchema: z.ZodType<FaultPlan> = z
     callers: count.exactOptional(),
     readers: whole.exactOptional(),
     watchers: whole.exactOptional(),
+    backups: z.boolean().exactOptional(),
     thinkMsMax: ms,
     registers: count.exactOptional(),
     fillBytesMax: whole.exactOptional(),

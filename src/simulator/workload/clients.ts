@@ -1,5 +1,5 @@
 import type { SessionId } from '../../base/ids.js'
-import type { Limits } from '../../base/limits.js'
+import type { Limits, LimitValues } from '../../base/limits.js'
 import { ClientCore } from '../../client/core.js'
 import type { SimNode } from '../node.js'
 import { type ConnectorOptions, SimConnector, type SimListener } from '../world/connector.js'
@@ -43,7 +43,11 @@ export class SimClients {
   }
 
   /** Creates a client process that knows all nodes. `onAcknowledged`: called with each acknowledged write. */
-  make(onAcknowledged?: OnAcknowledged, at?: Place): { core: ClientCore; process: SimProcess } {
+  make(
+    onAcknowledged?: OnAcknowledged,
+    at?: Place,
+    limits: Partial<LimitValues> = {},
+  ): { core: ClientCore; process: SimProcess } {
     const name = `client ${this.#connectors.length + 1}`
     const place = at ?? name
     if (!this.#places.includes(place)) this.#places.push(place)
@@ -56,7 +60,7 @@ export class SimClients {
       ? ({ info }) => (info.node <= known ? `outside.${info.clientAddress}` : info.clientAddress)
       : ({ info }) => info.clientAddress
     const options = {
-      limits: this.#parts.limits,
+      limits: { ...this.#parts.limits, ...limits },
       connector: this.#connector(place, process, addressOf),
       endpoints: this.#parts.nodes().map(addressOf),
       clock: process.clock,

@@ -9,7 +9,7 @@ import { behind, endOfStorage, journalKey, recordKey, startOfKey } from './keys.
 import { readJournalRecord, readRecord } from './read-record.js'
 
 interface Source {
-  readonly db: StateDb
+  readonly db: Pick<StateDb, 'range'>
   readonly limits: Limits
 }
 

@@ -1,0 +1,115 @@
+import { Command, Option } from 'commander'
+import { Backup, type Written } from '../../src/backup/backup.js'
+import { timeOf } from '../../src/backup/layers.js'
+import { addTo, emptyTally } from '../../src/backup/parts.js'
+import type { Source } from '../../src/backup/source.js'
+import { withRepository } from '../../src/backup/stores/open.js'
+import { wrongArgument } from '../../src/base/arguments.js'
+import { limits } from '../../src/base/limits.js'
+import { counted } from '../../src/base/placement.js'
+import { connectionOf } from '../../src/client/connections.js'
+import type { Holdfast } from '../../src/client/index.js'
+import { realClock, realRandom } from '../../src/client/real-ports.js'
+import { type ClusterOptions, deadlineOption, duration, endpointOption, jsonOption } from '../arguments.js'
+import { locationArgument, sizeText } from '../backups.js'
+import { type Context, withCluster } from '../context.js'
+import { writeLine } from '../terminal.js'
+
+const BACKUP_DEADLINE_MS = 60_000
+const PAUSE_MS = 10_000
+const SIGNALS = ['SIGINT', 'SIGTERM'] as const
+
+interface BackupFlags extends ClusterOptions {
+  readonly full?: true
+  readonly follow?: true
+  readonly every?: number
+}
+
+export function backupCommand(context: Context): Command {
+  return new Command('backup')
+    .description('write a picture of the cluster at one version, while it serves')
+    .addArgument(locationArgument())
+    .addOption(new Option('--full', 'write all rows, not only those that differ from the last backup'))
+    .addOption(
+      new Option('--follow', 'keep writing all changes, so that every moment can be restored').conflicts('full'),
+    )
+    .addOption(
+      new Option('--every <time>', 'the pause of --follow, from 1s to 5m (default: 10s)')
+        .argParser(duration)
+        .implies({ follow: true })
+        .conflicts('full'),
+    )
+    .addOption(endpointOption())
+    .addOption(deadlineOption(BACKUP_DEADLINE_MS))
+    .addOption(jsonOption())
+    .addHelpText(
+      'after',
+      `
+It has every write that was acknowledged before the command began, and the users and roles. All after
+the first are incremental. One that fails or is killed leaves the others as they are. With TLS it
+needs the right "backup". S3 is reached with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION,
+and AWS_ENDPOINT_URL for other stores. See also "backups", "restore", and docs/backup.md.
+
+Examples:
+  holdfast backup /mnt/backups/shop
+  holdfast backup s3://backups/shop --follow`,
+    )
+    .action((location: string, flags: BackupFlags) => run(context, location, flags))
+}
+
+async function run(context: Context, location: string, flags: BackupFlags): Promise<void> {
+  const { terminal } = context
+  const { every: pauseMs = PAUSE_MS } = flags
+  if (pauseMs > limits.historyKeptMs / 2)
+    throw wrongArgument('--every', `${pauseMs / 1_000}s`, 'at most 5m, as the cluster keeps its changes for 10m')
+  const stop = new AbortController()
+  const onSignal = () => stop.abort()
+  const print = (written: Written) =>
+    writeLine(terminal, flags.json ? JSON.stringify(summaryOf(written)) : lineOf(written))
+  await withRepository(location, (repository) =>
+    withCluster(context, flags, async (db) => {
+      const source = sourceOf(db, { deadlineMs: flags.deadline, signal: stop.signal })
+      const backup = new Backup({ source, repository, random: realRandom, note: (text) => terminal.note(`${text}\n`) })
+      for (const signal of SIGNALS) process.once(signal, onSignal)
+      try {
+        if (flags.follow) await backup.follow(pauseMs, (written) => void print(written))
+        else await print(await backup.picture({ isFull: flags.full ?? false }))
+      } finally {
+        for (const signal of SIGNALS) process.off(signal, onSignal)
+      }
+    }),
+  )
+}
+
+function sourceOf(db: Holdfast, call: Source['call']): Source {
+  const { core, access } = connectionOf(db)
+  const dump = async (deadlineMs: number) => (await access.call('dump', {}, deadlineMs)).json
+  // Nodes of 0.1.0 would be asked again until the deadline.
+  const policy = () =>
+    dump(1_000).catch((error: Error) =>
+      error.message.includes('a release without users') ? '{"users":[],"roles":[]}' : dump(call.deadlineMs!),
+    )
+  return { core, call, clock: realClock, limits, policy }
+}
+
+function summaryOf({ layer, manifest: { parts, ranges } }: Written) {
+  const { rows, digest } = ranges.reduce(addTo, emptyTally())
+  return {
+    kind: layer.kind,
+    version: layer.to,
+    time: timeOf(layer.to),
+    records: parts.reduce((sum, part) => sum + part.records, 0),
+    bytes: parts.reduce((sum, part) => sum + part.bytes, 0),
+    ...(layer.kind !== 'changes' && { rows, digest }),
+  }
+}
+
+function lineOf(written: Written): string {
+  const { kind, version, time, records, bytes, rows } = summaryOf(written)
+  const what = {
+    full: `full backup of ${counted(records, 'row')}`,
+    incremental: `incremental backup of ${counted(rows ?? 0, 'row')}, ${records} written or deleted`,
+    changes: counted(records, 'change'),
+  }
+  return `${time} (version ${version}): ${what[kind]}, ${sizeText(bytes)}`
+}

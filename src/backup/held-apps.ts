@@ -1,0 +1,43 @@
+import type { Key } from '../base/ids.js'
+import { contains } from '../base/span.js'
+import { decodeKey, encodeKey } from '../client/data/keys.js'
+import { storedSpan } from '../client/scans/spans.js'
+import { keys, type RestoredRow, type RowKey } from '../entity/rows.js'
+import { encode } from '../entity/values.js'
+import type { StateRecord } from '../kv/types.js'
+
+export const APPS_SPAN = storedSpan({ prefix: keys.apps() })
+
+/**
+ * The only rows in which a restored cluster differs from its backup. The original may still run: so each app gets a row
+ * that keeps hosts from doing what it owes, and loses the rows that would lead callers to the original's hosts.
+ */
+export class HeldApps {
+  readonly #apps = new Set<string>()
+  /** Keys of the form of a host's. A user may have such keys too, outside of any app. */
+  readonly #hosts = new Map<Key, string>()
+
+  see(records: readonly StateRecord[]): void {
+    for (const { key } of records) {
+      const isApp = contains(APPS_SPAN, key)
+      if (!isApp && !key.includes('hosts')) continue
+      const decoded = decodeKey(key)
+      if (!Array.isArray(decoded)) continue
+      const [group, second, third] = decoded as RowKey
+      if (isApp && typeof second === 'string') this.#apps.add(second)
+      const [app] = Array.isArray(group) ? (group as RowKey) : []
+      if (typeof app === 'string' && typeof third === 'string' && key === encodeKey(keys.hosts(app, third)))
+        this.#hosts.set(key, app)
+    }
+  }
+
+  rows(restored: RestoredRow): Omit<StateRecord, 'version'>[] {
+    const hosts = [...this.#hosts].filter(([, app]) => this.#apps.has(app))
+    return [
+      ...hosts.map(([key]) => ({ key, codec: 'bytes', value: null }) as const),
+      ...[...this.#apps].map(
+        (app) => ({ key: encodeKey(keys.restored(app)), codec: 'msgpack', value: encode(restored) }) as const,
+      ),
+    ]
+  }
+}

@@ -1,0 +1,159 @@
+import { randomBytes } from 'node:crypto'
+import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, it, onTestFinished } from 'vitest'
+import { fillDisk } from '../../jepsen-like-tests/faults/disk-full.js'
+import { LoopDisk } from '../../jepsen-like-tests/faults/loop-disk.js'
+import { freePorts } from '../../jepsen-like-tests/free-ports.js'
+import { NodeProcess, ProcessCluster } from '../../jepsen-like-tests/processes.js'
+import { connect, type Holdfast } from '../../src/client/index.js'
+import { eventually } from '../eventually.js'
+import { isComplete } from '../volume.js'
+import { holdfastOnce, Spawned } from './spawned.js'
+
+async function stage(options: Parameters<typeof ProcessCluster.start>[0]) {
+  const folder = mkdtempSync(join(tmpdir(), 'holdfast-backup-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const cluster = await ProcessCluster.start({
+    nodes: 1,
+    ...options,
+    onMade: (made) => onTestFinished(() => made.stop()),
+  })
+  const db = await cluster.connect({ deadlineMs: 60_000 })
+  onTestFinished(() => db.close())
+  return { folder, cluster, db }
+}
+
+async function all(db: Holdfast) {
+  const entries = []
+  for await (const entry of db.scan()) entries.push(entry)
+  return entries
+}
+
+async function succeeds(...argv: string[]): Promise<string> {
+  const { code, out, err } = await holdfastOnce(...argv)
+  expect({ code, err }).toMatchObject({ code: 0 })
+  return out
+}
+
+it('a cluster with TLS comes back on other nodes as of a moment, with its users, and its app waits', async () => {
+  const { folder, cluster, db } = await stage({ hasTls: true, splitAt: ['h', 'q'] })
+  const [location, certs] = [join(folder, 'backups'), cluster.certs!]
+  const asRoot = ['--certs', join(certs, 'user-root'), '--deadline', '60000']
+  const ann = { certs: join(certs, 'client'), user: 'ann', secret: 'a secret of ann' }
+  await db.access.putRole('saver', ['backup'])
+  await db.access.putUser('ann', { roles: ['saver'], secret: ann.secret })
+  await db.put([['$apps'], 'shop'], null)
+  await db.put('a', 1)
+  const env = { ...process.env, HOLDFAST_CERTS: ann.certs, HOLDFAST_USER: ann.user, HOLDFAST_SECRET: ann.secret }
+  const follower = new Spawned(['backup', location, '--every', '1s', '-e', cluster.endpoints.join()], { env })
+  onTestFinished(async () => void (await follower.stop('SIGKILL')))
+  await follower.until(/full backup of 3 rows/)
+  await db.put('k', 2)
+  const { version } = await db.put('z', 3)
+  const expected = await all(db)
+  const { version: accident } = await db.delete('a')
+  await eventually(() => [...follower.out.matchAll(/version (\d+)/g)].some(([, to]) => Number(to) >= accident))
+  expect(await follower.stop('SIGTERM')).toBe(0)
+  expect(await succeeds('backups', location, '--verify')).toMatch(/full, changes\nverified/)
+
+  const addresses = (await freePorts(6)).map((port) => `127.0.0.1:${port}`)
+  const peers = addresses.slice(0, 3)
+  const nodes = peers.map((peerListen, at) => {
+    const directory = join(folder, `node-${at}`)
+    const place = { peerListen, listen: addresses[3 + at]!, http: 'off' }
+    return new NodeProcess({
+      place,
+      directory,
+      logFile: `${directory}.log`,
+      join: peers,
+      flags: ['--certs', join(certs, 'node-all')],
+    })
+  })
+  const second = new ProcessCluster(nodes)
+  second.certs = certs
+  onTestFinished(() => second.stop())
+  const restore = (at: number) => [
+    ...['restore', location, '--data', nodes[at]!.directory, '--node', `${at + 1}`, '--at', `${version}`],
+    ...['--peers', peers.join(), '--name', 'second', '--replicas', '2'],
+  ]
+  await Promise.all(nodes.map((_, at) => succeeds(...restore(at))))
+  expect(await holdfastOnce(...restore(0))).toMatchObject({
+    code: 2,
+    err: expect.stringContaining('expected an empty'),
+  })
+  for (const node of nodes) node.start()
+  const [there, asAnn] = [
+    await second.connect({ deadlineMs: 120_000 }),
+    await second.connect({ ...ann, deadlineMs: 120_000 }),
+  ]
+  onTestFinished(async () => void (await Promise.all([there.close(), asAnn.close()])))
+  expect(await all(asAnn)).toEqual(expected)
+  expect((await there.put('a', 'new', { ifVersion: expected[0]!.version })).version).toBeGreaterThan(accident)
+  const { token } = await asAnn.access.login()
+  const withToken = connect({ endpoints: cluster.endpoints, certs: ann.certs, token, deadlineMs: 60_000 })
+  await expect(withToken).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
+  const at = ['-e', second.endpoints.join(), ...asRoot]
+  expect(await holdfastOnce('backup', location, ...at)).toMatchObject({
+    code: 5,
+    err: expect.stringContaining('WRONG_CLUSTER'),
+  })
+  expect(await succeeds('resume', ...at)).toMatch(/^shop /m)
+  await succeeds('resume', 'shop', ...at)
+  expect(await succeeds('resume', ...at)).toBe('no app waits\n')
+})
+
+// It needs root, for a file system of its own.
+if (isComplete) {
+  it('a power cut, a full disk or a kill leave a whole backup or none, and no half node', async () => {
+    const { folder, cluster, db } = await stage({})
+    const disk = await LoopDisk.make({ directory: folder, name: 'disk', mebibytes: 256 })
+    onTestFinished(() => disk.remove())
+    const [location, data] = [join(disk.mountPoint, 'backups'), join(disk.mountPoint, 'data')]
+    const backup = ['backup', location, '--full', '-e', cluster.endpoints.join()]
+    const restore = ['restore', location, '--data', data]
+    const parts = () => readdirSync(join(location, 'parts')).length
+    const cutPower = async (argv: string[], isDue: () => boolean) => {
+      await disk.arm()
+      const process = new Spawned(argv)
+      await eventually(() => isDue() || process.child.exitCode !== null)
+      await process.stop('SIGKILL')
+      await disk.cutPower()
+    }
+    for (let n = 0; n < 20; n++) await db.put(`row ${n}`, randomBytes(1_000_000))
+    await cutPower(backup, () => false)
+    expect(await succeeds('backups', location, '--verify')).toContain('verified 1 backup')
+    for (const more of [1, 3, 6]) {
+      const before = parts()
+      await cutPower(backup, () => parts() >= before + more)
+      await succeeds('backups', location, '--verify')
+    }
+    const [before, free] = [parts(), await fillDisk(disk.mountPoint)]
+    for (const argv of [backup, restore]) expect((await holdfastOnce(...argv)).err).toMatch(/no space/i)
+    expect(parts()).toBe(before)
+    await free()
+
+    await cutPower(restore, () => existsSync(join(data, 'state')))
+    if (existsSync(join(data, 'RESTORING'))) {
+      expect((await holdfastOnce('start', '--data', data)).err).toContain('repeat `holdfast restore`')
+      await cutPower(restore, () => false)
+    }
+    const [listen, peerListen] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`)
+    const node = new Spawned([
+      'start',
+      '--data',
+      data,
+      '--listen',
+      listen!,
+      '--peer-listen',
+      peerListen!,
+      '--http',
+      'off',
+    ])
+    onTestFinished(async () => void (await node.stop('SIGKILL')))
+    const there = await connect({ endpoints: listen!, deadlineMs: 120_000 })
+    onTestFinished(() => there.close())
+    expect(await all(there)).toEqual(await all(db))
+  })
+}

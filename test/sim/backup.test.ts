@@ -1,0 +1,244 @@
+import { describe, expect, it } from 'vitest'
+import { consumer, task, workflow } from '../../src/app/index.js'
+import { planRestore } from '../../src/backup/restore.js'
+import type { Version } from '../../src/base/ids.js'
+import { versionAt, versionMs } from '../../src/base/version.js'
+import { encodeKey } from '../../src/client/data/keys.js'
+import { groupNumber, keys } from '../../src/entity/rows.js'
+import { readRoster } from '../../src/host/routing/directory.js'
+import { SimCluster, type SimClusterOptions } from '../../src/simulator/cluster.js'
+import { SimHosts } from '../../src/simulator/hosts/hosts.js'
+import { checkRestores, restoredCluster } from '../../src/simulator/restore.js'
+import { Backups } from '../../src/simulator/workload/backups.js'
+import { rawKey } from '../../src/simulator/workload/registers.js'
+import { EPOCH_MS } from '../../src/simulator/world/process.js'
+import { SeededRandom } from '../../src/simulator/world/random.js'
+import { errorOf, List, upTo } from '../host/fixtures.js'
+
+async function started(options: Partial<SimClusterOptions> = {}) {
+  const cluster = new SimCluster({ seed: 'backup', splitAt: [rawKey('m')], ...options })
+  await cluster.start()
+  const db = cluster.client()
+  const backups = new Backups(cluster, new SeededRandom(1))
+  const put = (value: unknown, ...names: string[]) =>
+    cluster.run(() => Promise.all(names.map((name) => db.put(name, value))))
+  const picture = (isFull = false) => cluster.run(() => backups.backup().picture({ isFull }), 600_000)
+  const check = async () => {
+    await checkRestores(cluster, backups, new SeededRandom(2))
+    expect(cluster.violations).toEqual([])
+  }
+  /** Writes one layer of changes, or what follows if that can't be done. */
+  const follow = () => {
+    const stop = new AbortController()
+    return cluster.run(() => backups.backup(stop.signal).follow(1, () => stop.abort()))
+  }
+  const kinds = async () => (await backups.store.frozen().catalog()).layers.map(({ kind }) => kind)
+  return { cluster, db, backups, put, picture, follow, kinds, check }
+}
+
+const GROUPS = 4
+const many = (prefix: string, count: number) => upTo(count).map((n) => `${prefix}${n}`)
+
+describe('a backup', () => {
+  it('after the first has only what was written or deleted since, also if the history is gone', async () => {
+    const { cluster, db, put, picture, follow, kinds, check } = await started({ limits: { historyKeptMs: 1_000 } })
+    await put(1, ...many('a', 20), ...many('z', 20))
+    await picture()
+    await put(2, 'a3', 'new')
+    await cluster.run(() => Promise.all([...many('z', 12).map((key) => db.delete(key)), db.cluster.split('a5')]))
+    await cluster.runFor(20_000)
+    const { parts } = (await picture()).manifest
+    expect(parts.reduce((sum, { records }) => sum + records, 0)).toBe(14)
+    await put(3, 'z1', 'a1')
+    await follow()
+    await put(4, 'z1', 'a1')
+    await cluster.runFor(20_000)
+    await follow()
+    expect(await kinds()).toEqual(['full', 'incremental', 'changes', 'incremental'])
+    await check()
+  })
+
+  it('has the writes of a range whose clock is ahead, and no range writes at its version afterwards', async () => {
+    const { cluster, db, put, picture, check } = await started()
+    const { core } = cluster.clientCore()
+    await put(1, 'a')
+    core.see(versionAt(versionMs((await cluster.run(() => db.put('z', 0))).version as Version) + 1_500))
+    const writes = [{ kind: 'put', key: rawKey('z'), codec: 'bytes', value: new Uint8Array(1) } as const]
+    const ahead = await cluster.run(() => core.write({ conditions: [], writes, wantValue: false }))
+    const { layer } = await picture()
+    const [after] = await put(2, 'a')
+    expect([ahead.version <= layer.to, layer.to < after!.version]).toEqual([true, true])
+    await check()
+  })
+
+  it('keeps the history that it needs for longer than the cluster would', async () => {
+    const { cluster, db, backups, put, picture, check } = await started({
+      limits: { historyKeptMs: 2_000, readHeldMs: 1_000 },
+    })
+    await put(1, 'a', 'z')
+    await picture()
+    const read = backups.store.read.bind(backups.store)
+    backups.store.read = async (folder, name) => {
+      for (const n of folder === 'layers' ? upTo(500) : []) await db.put('z', n).then(() => sleep(cluster, 50))
+      return read(folder, name)
+    }
+    expect((await picture()).layer.kind).toBe('incremental')
+    await check()
+  })
+
+  it('that is stopped at any operation of the store is whole or not there, and so are those that are pruned', async () => {
+    const { cluster, backups, put, picture, kinds, check } = await started()
+    await put(0, 'a', 'z')
+    await picture()
+    const failures = { backup: 0, prune: 0 }
+    const stopAtEach = async (what: keyof typeof failures, action: () => Promise<unknown>) => {
+      for (let isDone = false; !isDone; failures[what]++) {
+        await put(failures[what], 'a', 'z')
+        backups.store.operationsLeft = failures[what]
+        isDone = (await errorOf(action())) === 'no error'
+        expect((await backups.store.frozen().verify()).problems).toEqual([])
+      }
+      backups.store.operationsLeft = Number.POSITIVE_INFINITY
+    }
+    await stopAtEach('backup', picture)
+    await check()
+    await picture(true)
+    await stopAtEach('prune', () => cluster.run(() => backups.repository.prune(0)))
+    expect([await kinds(), failures.backup > 8, failures.prune > 1]).toEqual([['full'], true, true])
+    await check()
+  })
+
+  it('with any file damaged or missing is reported and not restored, and a full one follows if it needs that file', async () => {
+    const { cluster, backups, put, picture } = await started()
+    await put(1, 'a', 'z')
+    await picture()
+    await put(2, 'a')
+    const { to: version } = (await picture()).layer
+    const { files } = backups.store
+    for (const [path, bytes] of [...files]) {
+      for (const damaged of [bytes.map((byte, at) => (at === bytes.length >> 1 ? byte ^ 1 : byte)), null]) {
+        // Without its manifest the newest backup was never made.
+        if (damaged === null && path.startsWith(`layers/${version}`)) continue
+        if (damaged === null) files.delete(path)
+        else files.set(path, damaged)
+        expect((await backups.store.frozen().verify()).problems, path).toHaveLength(1)
+        const restoring = restoredCluster(cluster, backups, { version, seed: 1 })
+        expect(await restoring.then(({ violations }) => violations.join(), String), path).toMatch(/is damaged|missing/)
+        files.set(path, bytes)
+      }
+    }
+    files.delete([...files.keys()].find((path) => path.endsWith('.keys'))!)
+    expect((await picture()).layer.kind).toBe('full')
+  })
+
+  it('whose layers do not add up to what the cluster held is not restored', async () => {
+    const { cluster, backups, put, picture } = await started()
+    await put(1, 'a')
+    await picture()
+    await put(2, 'a')
+    const { layer, manifest } = await picture()
+    await cluster.run(() => backups.repository.commit(layer, { ...manifest, parts: [] }))
+    const { violations } = await restoredCluster(cluster, backups, { version: null, seed: 1 })
+    expect(violations[0]).toMatch(/range 2 is restored as of .* with 1 records with digest \d+; expected 1 records/)
+  })
+
+  it('names the nearest moments if one is not covered, and takes no layer of another cluster', async () => {
+    const { cluster, backups, picture } = await started()
+    const first = versionMs((await picture()).layer.to)
+    await cluster.runFor(1_000)
+    const { to } = (await picture()).layer
+    const repository = backups.store.frozen()
+    expect((await planRestore(repository, { ms: versionMs(to) })).version).toBe(to)
+    const times = [first, versionMs(to)].map((ms) => new Date(ms).toISOString())
+    await expect(planRestore(repository, { ms: first + 5 })).rejects.toThrow(`next to it: ${times.join(' and ')}`)
+    await expect(repository.catalog('0'.repeat(32))).rejects.toMatchObject({ code: 'WRONG_CLUSTER' })
+  })
+})
+
+function sleep({ scheduler }: SimCluster, ms: number): Promise<void> {
+  return new Promise((resolve) => scheduler.schedule(ms, resolve, true))
+}
+
+describe('an app', () => {
+  it('comes back with its timers, tasks and consumers, but not before somebody says so', async () => {
+    const done: unknown[] = []
+    let isRestored = false
+    const slow = task('slow', {}, () => (isRestored ? done.push('task') : new Promise<number>(() => {})))
+    const flow = workflow('flow', {}, (w) => w.run(slow))
+    const notes = consumer(
+      'notes',
+      { parallel: 1, of: List },
+      (batch) => void done.push(...batch.map(({ events }) => events[0]![1])),
+    )
+    const { cluster, db, backups, picture } = await started()
+    const hosts = new SimHosts(cluster)
+    await cluster.run(async () => {
+      const app = await hosts.add('host', { app: 'test', runs: [List, flow, slow] })
+      const reader = await hosts.add('host', { app: 'test', runs: [notes] })
+      await app.entity(List, 'a').add('consumed')
+      await sleep(cluster, 2_000)
+      reader.crash()
+      await Promise.all([app.entity(List, 'a').add('owed'), app.entity(List, 'b').ring('bell', 9_000)])
+      await Promise.all([app.start(flow, { id: 'r' }, undefined), db.put(keys.hosts('no app', 'mine'), 1)])
+    })
+    await picture()
+    expect(done.splice(0)).toEqual(['consumed'])
+
+    isRestored = true
+    const second = await restoredCluster(cluster, backups, { version: null, seed: 2 })
+    const [others, there] = [new SimHosts(second), second.client()]
+    const open = () => others.add('host', { app: 'test', runs: [List, flow, slow, notes] })
+    await second.run(async () => {
+      expect([(await readRoster(there, 'test')).hosts.size, await there.get(keys.hosts('no app', 'mine'))]).toEqual([
+        0, 1,
+      ])
+      expect(await errorOf(open())).toMatch(/^NOT_PERMITTED: .*holdfast resume test/)
+      await there.delete(keys.restored('test'))
+      const app = await open()
+      await app.run(flow, 'r').result()
+      await sleep(second, 15_000)
+      expect(done.map(String).sort()).toEqual([
+        ...(await app.entity(List, 'b').look('items')).map(String),
+        'owed',
+        'task',
+      ])
+      await others.check(there)
+    })
+    expect([done.length, second.violations]).toEqual([3, []])
+  })
+
+  it('has a message sent before it is delivered, and that before it is settled, whatever the clocks of the ranges', async () => {
+    const groups = upTo(GROUPS).map((n) => encodeKey(keys.head(['test', 'list', n - 1])))
+    const { cluster } = await started({ splitAt: groups })
+    const hosts = new SimHosts(cluster)
+    const { core } = cluster.clientCore()
+    const ids = groups.map(
+      (_, group) =>
+        upTo(99)
+          .map(String)
+          .find((id) => groupNumber(id, GROUPS) === group)!,
+    )
+    const commitOf = (id: string, back: number) => {
+      const key = encodeKey(keys.entity({ group: ['test', 'list', groupNumber(id, GROUPS)], id }))
+      const versions = cluster.records
+        .keysWith(key)
+        .flatMap((each) => cluster.records.recordsOf(each).map(({ version }) => version))
+      return [...new Set(versions)].sort().at(-back)!
+    }
+    await cluster.run(async () => {
+      for (const _ of upTo(3)) await hosts.add('host', { app: 'test', runs: [List] })
+      const app = await hosts.add('caller', { app: 'test' })
+      for (const [from, to] of ids.flatMap((a) => ids.flatMap((b) => (a === b ? [] : [[a, b] as const])))) {
+        for (const ahead of [from, to]) {
+          await sleep(cluster, 2_000)
+          core.see(versionAt(EPOCH_MS + Math.floor(cluster.nowMs) + 1_000))
+          await core.get([groups[ids.indexOf(ahead)]!], { weak: { kind: 'follower' } })
+          await app.entity(List, from).tell(to, 'add', [1])
+          await sleep(cluster, 500)
+          const order = [commitOf(from, 2), commitOf(to, 1), commitOf(from, 1)]
+          expect(order).toEqual(order.toSorted())
+        }
+      }
+    }, 600_000)
+  })
+})
