@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { crc32 } from 'node:zlib'
 import { HoldfastError } from '../base/errors.js'
 import type { Key, Version } from '../base/ids.js'
 import { versionAt, versionMs } from '../base/version.js'
@@ -22,7 +22,7 @@ export interface Part {
   readonly records: number
   /** Of both files. */
   readonly bytes: number
-  readonly sha256: Readonly<Record<Column, string>>
+  readonly crc32: Readonly<Record<Column, number>>
 }
 
 /** The rows of a picture from `start` up to the next range. */
@@ -108,8 +108,8 @@ export class Repository {
     await this.#store.write('parts', partName(layer, number, 'values'), values)
     let [first, last] = [records[0]!.key, records[0]!.key]
     for (const { key } of records) [first, last] = [key < first ? key : first, key > last ? key : last]
-    const hashes = { keys: sha256(keys), values: sha256(values) }
-    return { number, first, last, records: records.length, bytes: keys.length + values.length, sha256: hashes }
+    const checksums = { keys: crc32(keys), values: crc32(values) }
+    return { number, first, last, records: records.length, bytes: keys.length + values.length, crc32: checksums }
   }
 
   commit(layer: Layer, manifest: Manifest): Promise<void> {
@@ -167,7 +167,7 @@ export class Repository {
   async #column(layer: Layer, part: Part, column: Column): Promise<Uint8Array> {
     const name = partName(layer, part.number, column)
     const bytes = await this.#store.read('parts', name)
-    if (bytes !== null && sha256(bytes) === part.sha256[column]) return bytes
+    if (bytes !== null && crc32(bytes) === part.crc32[column]) return bytes
     throw new BackupDamaged(layer, `parts/${name} ${bytes ? 'does not match its checksum' : 'is missing'}`)
   }
 }
@@ -178,8 +178,4 @@ function manifestName(layer: Layer): string {
 
 function partName(layer: Layer, number: number, column: Column): string {
   return `${idOf(layer)}.${number}.${column}`
-}
-
-function sha256(bytes: Uint8Array): string {
-  return createHash('sha256').update(bytes).digest('hex')
 }

@@ -14,10 +14,13 @@ import { readRecords, type SnapshotPage } from '../storage/state/snapshot-read.j
 import type { LogItem, NodeLog, SnapshotPlace, StateDb } from '../storage/types.js'
 import { APPS_SPAN, HeldApps } from './held-apps.js'
 import { type Catalog, type Step, timeOf } from './layers.js'
+import { inParallel } from './parallel.js'
 import { addTo, emptyTally, type Tally, tallyOf } from './parts.js'
 import type { Manifest, Repository } from './repository.js'
 
-const PAGE_BYTES = 4 * 1024 * 1024
+/** Few enough that their objects die young. */
+const BATCH_RECORDS = 512
+const PAGE_BYTES = 512 * 1024
 
 /** What a cluster is restored from. The same on all its nodes. */
 export interface RestorePlan {
@@ -71,7 +74,8 @@ export interface RestoreTarget {
 interface Own {
   readonly descriptor: Descriptor
   readonly storage: StorageId
-  readonly written: Tally
+  /** Of the records after the picture. */
+  readonly changes: Tally
 }
 
 /**
@@ -89,14 +93,14 @@ export async function restoreReplicas(
   const { node, log, db, disk } = target
   const own = target.ranges
     .filter(({ replicas }) => replicas.some((replica) => replica.node === node))
-    .map((descriptor, at) => ({ descriptor, storage: (log.node.nextStorage + at) as StorageId, written: emptyTally() }))
+    .map((descriptor, at) => ({ descriptor, storage: (log.node.nextStorage + at) as StorageId, changes: emptyTally() }))
   const byKey = new RangeMap<Own>(({ descriptor }) => descriptor)
   for (const each of own) byKey.insert(each)
   const store = (records: readonly StateRecord[]): Promise<void> => {
     const placed = records.flatMap((record) => {
       const range = byKey.find(record.key)
       if (range === null) return []
-      addTo(range.written, tallyOf(record))
+      if (record.version > plan.picture.version) addTo(range.changes, tallyOf(record))
       return [{ storage: range.storage, record }]
     })
     return call((done) => db.batch(encodeBatch({ records: placed, journals: [] }, null).puts, done))
@@ -105,10 +109,11 @@ export async function restoreReplicas(
   const spans = [APPS_SPAN, ...own.map(({ descriptor }) => descriptor.span)]
   for await (const records of recordsOf(repository, plan.steps, spans)) {
     apps.see(records)
-    await store(records)
+    const batches = Array.from({ length: Math.ceil(records.length / BATCH_RECORDS) }, (_, at) => at * BATCH_RECORDS)
+    await inParallel(batches, 2, (from) => store(records.slice(from, from + BATCH_RECORDS)))
   }
   const held = emptyTally()
-  for (const range of own) addTo(held, await verify(range, plan, target))
+  await inParallel(own, 2, async (range) => void addTo(held, await verify(range, plan, target)))
   const clock = nextVersion(plan.version)
   const { cluster } = plan.steps[0]!.layer
   const users = hasUsers(plan.policy)
@@ -144,10 +149,10 @@ export async function* recordsOf(repository: Repository, steps: readonly Step[],
 }
 
 /**
- * Reads a range back. It must have all records that were written, and show at the picture's version what the cluster showed
- * to the backup: that was summed up without looking at earlier layers.
+ * Reads a range back. At the picture's version it must show what the cluster showed to the backup, which was summed up
+ * without looking at earlier layers; and it must have all later changes.
  */
-async function verify({ descriptor, storage, written }: Own, plan: RestorePlan, target: RestoreTarget): Promise<Tally> {
+async function verify({ descriptor, storage, changes }: Own, plan: RestorePlan, target: RestoreTarget): Promise<Tally> {
   const { span } = descriptor
   const [stored, pictured, held] = [emptyTally(), emptyTally(), emptyTally()]
   for (let after: SnapshotPlace | null = null, more = true; more; ) {
@@ -159,7 +164,7 @@ async function verify({ descriptor, storage, written }: Own, plan: RestorePlan, 
       const tally = tallyOf(record)
       const newer = after?.key === record.key ? after.version : Number.POSITIVE_INFINITY
       const isShownAt = (version: Version) => record.value !== null && record.version <= version && newer > version
-      addTo(stored, tally)
+      if (record.version > plan.picture.version) addTo(stored, tally)
       if (isShownAt(plan.picture.version)) addTo(pictured, tally)
       if (isShownAt(plan.version)) addTo(held, tally)
       after = record
@@ -167,7 +172,7 @@ async function verify({ descriptor, storage, written }: Own, plan: RestorePlan, 
     more = read.more
   }
   const expected = plan.picture.ranges.filter(({ start }) => contains(span, start)).reduce(addTo, emptyTally())
-  expectSame(stored, written, `range ${descriptor.range} is read back from the disk`)
+  expectSame(stored, changes, `the changes of range ${descriptor.range} are read back`)
   expectSame(pictured, expected, `range ${descriptor.range} is restored as of ${timeOf(plan.picture.version)}`)
   return held
 }

@@ -173,6 +173,7 @@ async function fill({
     disk,
     marker: 0,
     suspect: false,
+    isBulk: true,
     nextStorage: log.node.nextStorage,
   }).catch(async (error: unknown) => {
     await log.close()

@@ -66,6 +66,8 @@ export interface LevelDbParts {
   readonly highest: number
   /** The number of the last sync in our log. Later numbers are higher, even in a new database. */
   readonly marker: number
+  /** See `OpenStateDbOptions`. */
+  readonly isBulk: boolean
 }
 
 export class LevelDb implements StateDb {
@@ -221,7 +223,8 @@ export class LevelDb implements StateDb {
     const last = puts.at(-1)
     // A copy: the original may be in reused memory, or keep much more memory alive.
     const lastKey = last === undefined ? this.#lastDone : Uint8Array.from(last.key)
-    await this.#commit(bytes > LARGE_PUT_BYTES * puts.length ? this.#array(puts) : this.#chained(puts))
+    const savesMemory = !this.#parts.isBulk && bytes > LARGE_PUT_BYTES * puts.length
+    await this.#commit(savesMemory ? this.#array(puts) : this.#chained(puts))
     this.#lastDone = lastKey
     this.#isLastGone = false
   }

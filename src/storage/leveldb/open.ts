@@ -37,6 +37,8 @@ export interface OpenStateDbOptions {
   /** Every replica has an undamaged state, so databases that were moved aside are no longer needed. Default false. */
   readonly isComplete?: boolean
   readonly logger?: Logger
+  /** The process only loads data, so its garbage is collected often, and speed matters most. Default false. */
+  readonly isBulk?: boolean
   /** Default 16 MiB. */
   readonly writeBufferBytes?: number
   /** For tests. */
@@ -119,6 +121,7 @@ class Opening {
       damageFile,
       walked: inspection.walked,
       highest: written.highest,
+      isBulk: this.#options.isBulk ?? false,
       marker,
     })
     if (refusal !== null) return { db, verdict: { kind: 'lost', what: refusal.what } }
