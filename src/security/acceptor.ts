@@ -1,6 +1,6 @@
 import { constants } from 'node:crypto'
 import type { Socket } from 'node:net'
-import { createServer, type DetailedPeerCertificate, type Server, type TLSSocket } from 'node:tls'
+import { createServer, type PeerCertificate, type Server, type TLSSocket } from 'node:tls'
 import type { Audit } from '../access/audit.js'
 import { type Certificates, HOLDER_KINDS, type Loaded } from './certificates.js'
 
@@ -31,7 +31,6 @@ export class TlsAcceptor {
   readonly #protocol: string
   readonly #accept: (socket: Socket) => void
   readonly #handshakes = new Map<string, Handshake>()
-  readonly #certified = new Map<TLSSocket, { readonly untilMs: number; readonly authority: string }>()
   readonly #servers = new WeakMap<Loaded, Server>()
   readonly #timer = setInterval(() => this.#sweep(), SWEEP_MS).unref()
 
@@ -95,19 +94,16 @@ export class TlsAcceptor {
 
   #secured(socket: TLSSocket): void {
     socket.on('error', () => socket.destroy())
-    const certificate: Partial<DetailedPeerCertificate> = socket.getPeerCertificate(true) ?? {}
-    const shown = certificate.raw === undefined ? null : (certificate as DetailedPeerCertificate)
+    const certificate: Partial<PeerCertificate> = socket.getPeerCertificate() ?? {}
+    const shown = certificate.raw === undefined ? null : (certificate as PeerCertificate)
     const objection = this.#objection(socket, shown)
     if (objection !== null) this.#refuse(nameOf(socket), objection)
     if (!this.#handshakes.delete(nameOf(socket))) return cut(socket)
-    if (shown !== null) {
-      this.#certified.set(socket, { untilMs: Date.parse(shown.valid_to), authority: rootOf(shown).fingerprint256 })
-      socket.once('close', () => this.#certified.delete(socket))
-    }
+    if (shown !== null) this.#tls.certificates.sockets.add(socket)
     this.#accept(socket)
   }
 
-  #objection(socket: TLSSocket, certificate: DetailedPeerCertificate | null): string | null {
+  #objection(socket: TLSSocket, certificate: PeerCertificate | null): string | null {
     const { certificates, isForNodes } = this.#tls
     if (this.#protocol === 'h2' && socket.alpnProtocol !== 'h2') return 'it does not speak HTTP/2'
     if (certificate === null) return isForNodes ? 'it has no certificate' : null
@@ -123,14 +119,9 @@ export class TlsAcceptor {
     cut(handshake.socket)
   }
 
-  /** A connection lasts no longer than its certificate would be accepted. Who has a new one dials again. */
   #sweep(): void {
     for (const [name, { sinceMs }] of this.#handshakes) {
       if (performance.now() - sinceMs > HANDSHAKE_MS_MAX) this.#refuse(name, 'the TLS handshake took too long')
-    }
-    const trusted = this.#tls.certificates.current.authorities.map(({ fingerprint256 }) => fingerprint256)
-    for (const [socket, { untilMs, authority }] of this.#certified) {
-      if (untilMs < Date.now() || !trusted.includes(authority)) socket.destroy()
     }
   }
 }
@@ -147,9 +138,4 @@ export function addressOf({ remoteAddress, remotePort }: Socket): string {
 /** The same for a socket and the TLS socket around it. */
 function nameOf(socket: Socket): string {
   return `${addressOf(socket)} ${socket.localAddress}`
-}
-
-function rootOf(certificate: DetailedPeerCertificate): DetailedPeerCertificate {
-  const { issuerCertificate: issuer = certificate } = certificate
-  return issuer === certificate ? certificate : rootOf(issuer)
 }

@@ -6,6 +6,7 @@ import { createSecureContext, type PeerCertificate, type SecureContext, type Sec
 import { isOneOf } from '../access/rights.js'
 import { HoldfastError } from '../base/errors.js'
 import { type Logger, silentLogger } from '../base/ports.js'
+import { CertifiedSockets, endOf } from './certified.js'
 
 /** The names in a Kubernetes secret of type tls. */
 export const FILES = { ca: 'ca.crt', cert: 'tls.crt', key: 'tls.key' } as const
@@ -38,6 +39,7 @@ export interface Serving {
 /** A folder of certificates. It is read again while it is used; what can't be used never replaces what can. */
 export class Certificates {
   readonly folder: string
+  readonly sockets = new CertifiedSockets(() => this.current.authorities)
   #loaded: Loaded
   #readMs = performance.now()
   #problem = ''
@@ -158,10 +160,6 @@ function parseAll(pem = ''): X509Certificate[] {
   return (pem.match(/-----BEGIN CERTIFICATE-----[^-]*(-----END CERTIFICATE-----)?/g) ?? []).map(
     (each) => new X509Certificate(each),
   )
-}
-
-function endOf({ validTo }: X509Certificate): number {
-  return Date.parse(validTo)
 }
 
 export function readIfThere(path: string): Promise<string | undefined> {

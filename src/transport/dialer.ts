@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
-import type { PeerCertificate } from 'node:tls'
+import type { PeerCertificate, TLSSocket } from 'node:tls'
 import grpc from '@grpc/grpc-js'
 import { type Certificates, type Holder, misnamed } from '../security/certificates.js'
 import { channelOptions } from './methods.js'
@@ -44,10 +44,7 @@ export class Dialer {
         certificates.objection(shown, this.#options.expects ?? ['node']) ?? (wrong && `its certificate ${wrong}`)
       return why === null ? undefined : new Error(why)
     }
-    const tls = grpc.credentials.createFromSecureContext(certificates.current.context, {
-      checkServerIdentity,
-      rejectUnauthorized: true,
-    })
+    const tls = new RenewedCredentials(certificates, { checkServerIdentity, rejectUnauthorized: true })
     // The server name of a handshake must not be an address (RFC 6066, 3).
     const named = isIP(host) === 0 ? {} : { 'grpc.ssl_target_name_override': 'holdfast' }
     return new grpc.Client(address, authorization ? tls.compose(headerFrom(authorization)) : tls, {
@@ -79,6 +76,46 @@ export class Dialer {
 }
 
 export const plainDialer = new Dialer()
+
+/** Each connection is made with the certificates of its time, also if grpc dials again, and lasts no longer than they allow. */
+class RenewedCredentials extends grpc.ChannelCredentials {
+  readonly #certificates: Certificates
+  readonly #checks: grpc.VerifyOptions
+
+  constructor(certificates: Certificates, checks: grpc.VerifyOptions) {
+    super()
+    this.#certificates = certificates
+    this.#checks = checks
+  }
+
+  _isSecure(): boolean {
+    return true
+  }
+
+  _equals(other: grpc.ChannelCredentials): boolean {
+    return other === this
+  }
+
+  _createSecureConnector(
+    ...given: Parameters<grpc.ChannelCredentials['_createSecureConnector']>
+  ): grpc.experimental.SecureConnector {
+    const certificates = this.#certificates
+    const present = () =>
+      grpc.credentials
+        .createFromSecureContext(certificates.current.context, this.#checks)
+        ._createSecureConnector(...given)
+    return {
+      async connect(socket) {
+        const connected = await present().connect(socket)
+        certificates.sockets.add(connected.socket as TLSSocket)
+        return connected
+      },
+      waitForReady: async () => {},
+      getCallCredentials: () => given[2] ?? grpc.credentials.createEmpty(),
+      destroy() {},
+    }
+  }
+}
 
 function headerFrom(authorization: () => Promise<string>): grpc.CallCredentials {
   return grpc.credentials.createFromMetadataGenerator((_, done) => {
