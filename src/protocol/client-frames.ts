@@ -14,6 +14,9 @@ import { bytes, fixed64, varint, type Writer } from './wire/writer.js'
 const FRAME = { requests: bytes(1), ping: varint(2), cancelled: varint(3) }
 const REQUEST = { id: varint(1), range: varint(2), generation: varint(3), deadlineMs: varint(4), seen: fixed64(5) }
 
+/** Each costs a reply. The smallest request that a client can have so often, for changes, takes more than 32 bytes. */
+const REQUESTS_MAX = limits.frameBytesMax / 32
+
 const byTag = new Map(
   Object.values(operations).map((each) => [each.tags.request, each as unknown as Operation<Asked, Answer>]),
 )
@@ -76,6 +79,8 @@ export function decodeClientFrame(frame: Uint8Array): ClientFrame {
   let ping: number | null = null
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
     if (tag === FRAME.requests) {
+      if (requests.length + unreadable.length === REQUESTS_MAX)
+        throw new WireError(`it has more than ${REQUESTS_MAX} requests`)
       const outer = reader.enter()
       const size = reader.left
       const read = readRequest(reader)

@@ -107,6 +107,8 @@ async function serve(
       return sendJson(answer, readiness.ready, shortened(readiness))
     }
     case '/metrics': {
+      // Else a stranger could pile them up behind a secret that waits to be checked.
+      if (answer.socket === null) throw new HoldfastError('OVERLOADED', 'the answer to the last request is not out yet')
       const principal = await authenticate(credentialsOf(request))
       principal.demand([MONITORING_RIGHTS[path]])
       return send(answer, 200, pages.metricsType, await pages.metrics())

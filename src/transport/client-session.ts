@@ -52,6 +52,8 @@ export class ClientSession implements ReplySink {
   #openPolls = 0
   #openBytes = 0
   #waitingBytes = 0
+  /** The highest id of a cancelled read. The store may still answer it, which must not count for another request. */
+  #cancelledId = -1
   #silentTicks = 0
   #isClosed = false
   /** Why the stream ends; null: it does not. */
@@ -174,10 +176,12 @@ export class ClientSession implements ReplySink {
       const open = this.#open.get(id)
       return open !== undefined && operationOf(open).type === 'read'
     })
+    for (const id of reads) this.#cancelledId = Math.max(this.#cancelledId, id)
     this.replies(reads.map((id) => errorReply(id, 'CANCELLED', 'the client gave the read up')))
   }
 
   #admit(request: Request, bytes: number): { readonly code: ErrorCode; readonly message: string } | Request {
+    if (request.id <= this.#cancelledId) this.stop(`request id ${request.id} is not above that of a cancelled read`)
     if (this.#ending !== null) return this.#ending
     const bad = refusalOf(request)
     if (bad !== null) return bad

@@ -1,3 +1,4 @@
+import type { Http2Stream } from 'node:http2'
 import type grpc from '@grpc/grpc-js'
 import type { Principal } from '../access/principal.js'
 import { assert } from '../base/assert.js'
@@ -44,13 +45,19 @@ export function gate(admit: Admit): grpc.ServerInterceptor {
               principals.set(metadata, principal)
               if (!isCancelled) listener.onReceiveMetadata(metadata)
             },
-            (error: unknown) => call.sendStatus(statusOf(holdfastErrorOf(error))),
+            (error: unknown) => refuse(call, error),
           )
         },
       })
     }
     return call as grpc.ServerInterceptingCall
   }
+}
+
+/** grpc-js would keep the stream, which is not in its types, until the caller ends it: 1,024 on each connection. */
+function refuse(call: grpc.ServerInterceptingCallInterface, error: unknown): void {
+  call.sendStatus(statusOf(holdfastErrorOf(error)))
+  setImmediate(() => (call as { stream?: Http2Stream }).stream?.close())
 }
 
 export function principalOf({ metadata }: { readonly metadata: grpc.Metadata }): Principal {
