@@ -93,9 +93,13 @@ export class Principal implements Actor {
     if (writes > 0) this.#audit.wrote(this, writes, outcome)
   }
 
+  refused(why: string): void {
+    this.#audit.refused(this.from, why)
+  }
+
   #refuse(right: string): never {
     const why = `the user ${this.user} lacks the right ${right}`
-    this.#audit.refused(this.from, why)
+    this.refused(why)
     throw new HoldfastError('NOT_PERMITTED', why)
   }
 }

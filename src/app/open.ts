@@ -97,7 +97,7 @@ export async function open(db: Holdfast, options: OpenOptions): Promise<OpenedAp
     insecure: options.insecure ?? false,
     logger: thinned,
   })
-  const network = new GrpcHostNetwork({ ...listening, ...security, logger })
+  const network = new GrpcHostNetwork({ ...listening, ...security, logger: thinned })
   const watchdog = startWatchdog(db, options, logger)
   const ports = {
     db,

@@ -2,6 +2,7 @@
  * A part of a consumer reads a slice of its source's groups. It is the only entity of a group of its own, with its offset
  * as its state. So offset, rows and messages are one fenced commit.
  */
+import { expectArgument } from '../base/arguments.js'
 import { builtIn, type Definition } from '../entity/definition.js'
 import { Refused } from '../entity/outcome.js'
 import { compareIds, groupNumber } from '../entity/rows.js'
@@ -75,6 +76,7 @@ export function partDefinition(name: string, parts: number): Definition {
     /** The driver tries again after any call. */
     retry() {},
     skip(t: PartTurn, id: string, n: number) {
+      expectArgument('the number of the commit', n, 'a whole number')
       if (!t.state.held.some((each) => each.id === id)) throw new Refused('NOT_FOUND', `nothing of ${id} is set aside`)
       t.emit('skipped', { id, n })
     },

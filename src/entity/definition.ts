@@ -179,8 +179,12 @@ export function expectName(what: string, name: unknown): void {
   throw wrongArgument(what, name, '1 to 64 letters, digits, "_", "." or "-"')
 }
 
+export function isId(id: unknown): boolean {
+  return typeof id === 'string' && id.length > 0 && id.length <= ID_LENGTH_MAX && id.isWellFormed()
+}
+
 export function expectId(what: string, id: unknown): void {
-  if (typeof id === 'string' && id.length > 0 && id.length <= ID_LENGTH_MAX && id.isWellFormed()) return
+  if (isId(id)) return
   throw wrongArgument(what, id, `a string of 1 to ${ID_LENGTH_MAX} characters`)
 }
 

@@ -11,7 +11,7 @@ const defaults = {
   commitRowsMax: 990,
   /** Calls and queries that wait in one group; above it new ones are refused with OVERLOADED. */
   groupCallsMax: 10_000,
-  /** Over all groups of a host, each: waiting arguments and rows; waiting answers to queries; steps kept for watchers. */
+  /** Over all groups of a host, each: waiting arguments and rows; answers to queries; watchers' steps; their arguments. */
   hostBytesMax: 128 * MiB,
   /** Open calls and queries of one caller; above it they fail with OVERLOADED. */
   callerCallsMax: 131_072,

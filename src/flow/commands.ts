@@ -1,4 +1,7 @@
-/** What people and programs can do to a run. The details of each refusal are a sentence. */
+/**
+ * What people and programs can do to a run. The details of each refusal are a sentence. It quotes no stored value, which
+ * the caller may have no right to see.
+ */
 import { expectArgument, shown } from '../base/arguments.js'
 import { HoldfastError } from '../base/errors.js'
 import { expectId } from '../entity/definition.js'
@@ -31,7 +34,7 @@ const TIME_MS_MAX = 32e12
 export function start(t: RunTurn, input: unknown, key: string, build: () => Graph): void {
   if (t.state.run !== undefined) {
     if (isEqual(t.state.run.input, input)) return
-    const problem = `${t.id} was started with ${shown(t.state.run.input)}, not ${shown(input)}`
+    const problem = `${t.id} was started with another input than ${shown(input)}`
     throw refusal('ALREADY_STARTED', `${problem}; use another id`)
   }
   if (key !== '') expectId('fairnessKey', key)
@@ -47,7 +50,7 @@ export const commands = {
     const { run, node, about } = find(t, name, ['event'])
     if (node.bytes > 0 && node.is !== 'cancelled' && isEqual(node.value, value)) return
     expectOpen(t, run, `${name} = ${shown(value)} comes too late`)
-    if (node.bytes > 0) throw refusal('ALREADY_POSTED', `${name} is ${shown(node.value)}; to change it, use amend`)
+    if (node.bytes > 0) throw refusal('ALREADY_POSTED', `${name} has another value; to change it, use amend`)
     const dueMs = atMs !== undefined && atMs > t.nowMs ? atMs : null
     if (node.is === 'cancelled' || (dueMs !== null && dueMs > (node.dueMs ?? TIME_MS_MAX))) {
       throw refusal('EXPIRED', `${name} = ${shown(value)} comes after the time for it is over`)

@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { ANONYMOUS } from '../access/policy.js'
-import type { Principal } from '../access/principal.js'
+import { ANYBODY, type Principal } from '../access/principal.js'
 import { shown, wrongArgument } from '../base/arguments.js'
 import { HoldfastError } from '../base/errors.js'
 import type { Clock, Logger } from '../base/ports.js'
@@ -135,19 +135,22 @@ export class Front {
     }
   }
 
-  async #call(exchange: Exchange, { kind, id, name }: Route): Promise<void> {
+  async #call(exchange: Exchange, route: Route): Promise<void> {
+    const { kind, id, name } = route
+    const { guard } = this.#ports
     // These are methods of the handle: `at` would give away the whole state.
     if (RESERVED_NAMES.includes(name)) {
       throw new HoldfastError('INVALID_ARGUMENT', `no entity has a command ${shown(name)}`)
     }
     // Before the body, which costs memory, and after it, as it may be held back.
-    const admit = () => this.#ports.guard?.admit(exchange.request, kind)
-    if (this.#ports.guard) await admit()
+    if (guard) await guard.admit(exchange.request, kind)
     const args = argumentsIn('the body', await exchange.readBody())
-    const caller = await this.#callerOf(exchange, await admit())
+    const principal = await guard?.admit(exchange.request, kind)
+    const caller = await this.#callerOf(exchange, principal)
     const idempotencyKey = exchange.request.headers['idempotency-key'] as string | undefined
     const handle = this.#ports.app.entity(kind, id).with({ idempotencyKey })
-    const reply = await (caller === null ? handle : handle.as(caller))[name]!(...args)
+    const call = () => (caller === null ? handle : handle.as(caller))[name]!(...args)
+    const reply = await (guard?.audited(principal!, route, call) ?? call())
     await exchange.answer(200, valueToJson(reply ?? null))
   }
 
@@ -175,7 +178,7 @@ export class Front {
   }
 
   async #callerOf({ request }: Exchange, { user = ANONYMOUS }: Partial<Principal> = {}): Promise<string | null> {
-    if (this.#options.caller === undefined) return user === ANONYMOUS ? null : user
+    if (this.#options.caller === undefined) return user === ANONYMOUS || user === ANYBODY.user ? null : user
     let caller: string | null
     try {
       caller = (await this.#options.caller(request)) ?? null

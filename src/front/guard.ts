@@ -2,10 +2,13 @@ import type { IncomingMessage } from 'node:http'
 import { ANONYMOUS } from '../access/policy.js'
 import type { Principal } from '../access/principal.js'
 import type { HoldfastError } from '../base/errors.js'
+import { Refused } from '../entity/outcome.js'
+import { hash } from '../entity/rows.js'
 import type { ListenerTls } from '../security/acceptor.js'
 import { type Authenticate, NO_CREDENTIALS, unauthenticated } from '../security/credentials.js'
 import { credentialsOf } from '../security/http.js'
 import { type HostPort, isLoopback } from '../server/addresses.js'
+import type { Route } from './request.js'
 
 /** The right that each method needs over the kind in its path. */
 export const FRONT_RIGHTS = { GET: 'view', HEAD: 'view', POST: 'call' } as const
@@ -17,6 +20,7 @@ export class FrontGuard {
   readonly #app: string
   /** The app has logins of its own, to which the header Authorization belongs. */
   readonly #hasOwnLogins: boolean
+  readonly #isInsecure: boolean
 
   constructor(
     security: { tls: ListenerTls; admit: Authenticate },
@@ -26,6 +30,7 @@ export class FrontGuard {
     // For a proxy on the same machine, whose certificate browsers trust.
     this.tls = { ...security.tls, takesPlain: isLoopback(host) }
     this.#admit = security.admit
+    this.#isInsecure = security.tls.takesPlain
     this.#app = options.app
     this.#hasOwnLogins = options.caller !== undefined
   }
@@ -35,6 +40,19 @@ export class FrontGuard {
     const principal = await this.#identify(request)
     principal.demandKind(FRONT_RIGHTS[request.method as keyof typeof FRONT_RIGHTS], this.#app, kind)
     return principal
+  }
+
+  /** The front calls as its host, so the owner of the entity does not learn who it is. */
+  async audited<Reply>(principal: Principal, { kind, id, name }: Route, call: () => Promise<Reply>): Promise<Reply> {
+    if (!principal.isWatched) return call()
+    const tell = (outcome: string) =>
+      principal.changed('call', outcome, { app: this.#app, kind, idHash: hash(id), command: name })
+    const reply = await call().catch((error: unknown) => {
+      tell(error instanceof Refused ? 'REFUSED' : (error as HoldfastError).code)
+      throw error
+    })
+    tell('OK')
+    return reply
   }
 
   /** Ends a stream as soon as an update is no longer allowed. */
@@ -48,7 +66,7 @@ export class FrontGuard {
 
   #identify(request: IncomingMessage): Promise<Principal> {
     const shown = { ...credentialsOf(request), ...(this.#hasOwnLogins && { authorization: null }) }
-    if (shown.holder !== null || shown.authorization !== null) return this.#admit(shown)
+    if (this.#isInsecure || shown.holder !== null || shown.authorization !== null) return this.#admit(shown)
     return this.#admit({ ...shown, holder: { kind: 'user', name: ANONYMOUS } }).catch((error: HoldfastError) => {
       throw error.code === 'UNAUTHENTICATED' ? unauthenticated(NO_CREDENTIALS) : error
     })

@@ -177,27 +177,3 @@ export function replyBytes(reply: Reply): number {
       return assertNever(reply)
   }
 }
-
-/** Whether something from the network has the form of a request. */
-export function isRequest(request: Request): boolean {
-  const isText = (text: unknown) => typeof text === 'string' && text.length <= 1_024 && text.isWellFormed()
-  const isNumber = (n: number | null) => n === null || (Number.isSafeInteger(n) && n >= 0)
-  const isCall = ({ id, since, name, caller, args }: Call) => {
-    return isText(id) && isText(name) && isText(caller ?? '') && isNumber(since) && args instanceof Uint8Array
-  }
-  if (!isText(request.kind) || !isText(request.id)) return false
-  switch (request.op) {
-    case 'calls':
-      return request.calls.every(isCall)
-    case 'look':
-      return isText(request.view) && request.args instanceof Uint8Array
-    case 'poll':
-      return isText(request.view ?? '') && request.args instanceof Uint8Array && isNumber(request.after)
-    case 'state':
-      return isNumber(request.n)
-    case 'report':
-      return request.args instanceof Uint8Array
-    default:
-      return request.op === 'unpark' || request.op === 'result'
-  }
-}

@@ -1,3 +1,4 @@
+import { anyOf, type Check, exactly, isCount, listOf, objectOf } from '../base/checks.js'
 import type { Span } from '../base/descriptor.js'
 import { limits } from '../base/limits.js'
 import type { RecoveryOrder, RecoveryRecord } from '../base/recovery.js'
@@ -62,30 +63,6 @@ function parse(text: string, isExpected: Check, what: string): unknown {
   throw new WireError(`expected a recovery ${what} as JSON, got ${show(text)}`)
 }
 
-type Check = (value: unknown) => boolean
-
-const exactly =
-  (expected: unknown): Check =>
-  (value) =>
-    value === expected
-const anyOf =
-  (...checks: readonly Check[]): Check =>
-  (value) =>
-    checks.some((check) => check(value))
-const listOf =
-  (check: Check): Check =>
-  (value) =>
-    Array.isArray(value) && value.every(check)
-
-function objectOf(fields: Readonly<Record<string, Check>>): Check {
-  return (value) =>
-    typeof value === 'object' &&
-    value !== null &&
-    Object.keys(value).length === Object.keys(fields).length &&
-    Object.entries(fields).every(([name, check]) => check((value as Record<string, unknown>)[name]))
-}
-
-const isCount: Check = (value) => Number.isSafeInteger(value) && (value as number) >= 0
 const isId: Check = (value) => isCount(value) && value !== 0 && (value as number) < 2 ** 31
 const isKey: Check = (value) =>
   typeof value === 'string' && value.length <= 2 * limits.keyBytesMax && !/[\u0100-\uffff]/.test(value)

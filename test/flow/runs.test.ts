@@ -37,7 +37,7 @@ describe('a run', () => {
       expect(await run.result()).toBe(12)
       await hosts[0]!.restart()
       expect(await app.run(chain, 'a').result()).toBe(12)
-      expect(await errorOf(app.start(chain, { id: 'a' }, 4))).toMatch(/^ALREADY_STARTED.* with 3, not 4/)
+      expect(await errorOf(app.start(chain, { id: 'a' }, 4))).toMatch(/^ALREADY_STARTED.* with another input than 4/)
       await hosts[0]!.close()
       expect(await run.log()).toMatchObject([
         { what: 'started', value: 3, changes: { double: 'running' } },

@@ -32,6 +32,8 @@ export const fails = task('fails', {}, () => {
 })
 export const waiting = workflow('waiting', {}, (w, isStuck: boolean) => (isStuck ? w.run(fails) : w.event('go')))
 
+type RightsByUser = Readonly<Record<string, readonly string[]>>
+
 /** A cluster with TLS in this process. */
 export class Stage extends Bench {
   root!: Holdfast
@@ -39,7 +41,16 @@ export class Stage extends Bench {
   #certs = ''
 
   /** Each user gets a certificate, and a role of its name with these rights. The user `app` hosts the app `app`. */
-  async start(count: number, users: Readonly<Record<string, readonly string[]>>): Promise<void> {
+  async start(count: number, users: RightsByUser): Promise<void> {
+    await this.certify(users)
+    while (this.nodes.length < count) await this.node()
+    for (const node of this.nodes) node.join = this.nodes.map(({ peer }) => peer)
+    await Promise.all(this.nodes.map((node) => node.start({ certs: this.certs('node-all'), http: '127.0.0.1:0' })))
+    await initCluster(this.endpoints, { certs: this.certs('user-root') })
+    await this.makeUsers(users)
+  }
+
+  async certify(users: RightsByUser): Promise<void> {
     this.#certs = join(await this.folder(), 'certs')
     const hosts = ['127.0.0.1']
     const servers = [
@@ -48,12 +59,11 @@ export class Stage extends Bench {
     ] as const
     const applicants = [...servers, ...Object.keys(users).map((name) => ({ kind: 'user', name, hosts: [] }) as const)]
     await fillCertFolder(this.#certs, { applicants, days: 1 })
-    while (this.nodes.length < count) await this.node()
-    for (const node of this.nodes) node.join = this.nodes.map(({ peer }) => peer)
-    await Promise.all(this.nodes.map((node) => node.start({ certs: this.certs('node-all'), http: '127.0.0.1:0' })))
-    await initCluster(this.endpoints, { certs: this.certs('user-root') })
+  }
+
+  async makeUsers(users: RightsByUser): Promise<void> {
     this.root = await this.as('user-root')
-    await serving(this.root, { nodes: count, ranges: 2 })
+    await serving(this.root, { nodes: this.nodes.length, ranges: 2 })
     const roles = Object.entries({ ...users, app: ['host:app'] }).map(([name, rights]) => ({ name, rights }))
     const all = roles.map(({ name }) => ({ name, roles: [name], hash: null, stamp: name }))
     await this.root.access.load(Buffer.from(JSON.stringify({ users: all, roles })))

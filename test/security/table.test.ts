@@ -1,5 +1,4 @@
 import { readFileSync, writeFileSync } from 'node:fs'
-import { Packr } from 'msgpackr'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { serveConsole } from '../../cli/apps.js'
 import { encodeKey } from '../../src/client/data/keys.js'
@@ -7,14 +6,14 @@ import { routes } from '../../src/console/console.js'
 import { consumer } from '../../src/consumer/consumer.js'
 import { encode } from '../../src/entity/values.js'
 import { FRONT_RIGHTS } from '../../src/front/guard.js'
-import { type Envelope, PROTOCOL, type Request } from '../../src/host/messages.js'
+import type { Request } from '../../src/host/messages.js'
 import { operations } from '../../src/protocol/operations.js'
 import { Certificates } from '../../src/security/certificates.js'
 import { MONITORING_RIGHTS } from '../../src/server/http.js'
 import { declaredRights } from '../../src/transport/declared-rights.js'
 import { eventually, freeAddress } from '../server/support.js'
 import { Box, fails, Stage, waiting } from './stage.js'
-import { HUNG_UP, methods, STREAM, send } from './wire.js'
+import { frameFor, HUNG_UP, methods, STREAM, send, sendToHost } from './wire.js'
 
 const DOCUMENT = new URL('../../../docs/rights.md', import.meta.url)
 const KINDS = ['box', 'waiting', 'sums']
@@ -119,17 +118,8 @@ function protoRows(): Row[] {
 }
 
 async function askHost(holder: string, envelope: unknown): Promise<string> {
-  const packr = new Packr({ useRecords: true })
-  const envelopes = packr.pack([['hello', PROTOCOL, host.host, null], envelope ?? ['ping']])
-  const codeOf = (frame: { envelopes: Buffer }) => {
-    const reply = (packr.unpack(frame.envelopes) as Envelope[]).find((each) => each[0] === 'reply')?.[2]
-    return envelope === null ? 'OK' : reply && (reply.is === 'failure' ? reply.code : 'OK')
-  }
-  return send(await stage.dialer(holder), hostAddress, {
-    path: '/holdfast.app.v1.Host/Connect',
-    message: { envelopes },
-    codeOf,
-  })
+  const frame = frameFor(host.host, envelope ?? ['ping'])
+  return sendToHost(await stage.dialer(holder), hostAddress, frame, envelope === null ? 'pong' : 'reply')
 }
 
 function hostRows(): Row[] {
@@ -146,7 +136,7 @@ function hostRows(): Row[] {
       ['post to a run', 'call', calls('post', '/', 'waiting')],
       ['cancel a run', 'repair', calls('cancel', '/', 'waiting')],
     ],
-    look: [['a view', 'view', { view: 'n', args }]],
+    look: [['a view', 'view', { view: 'n', args, isStale: false }]],
     poll: [
       ['watch a view', 'view', { ...poll, view: 'n' }],
       ['watch events', 'inspect', { ...poll, view: null, after: 0 }],

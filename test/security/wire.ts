@@ -1,5 +1,7 @@
 import type grpc from '@grpc/grpc-js'
 import loader from '@grpc/proto-loader'
+import { Packr } from 'msgpackr'
+import { type Envelope, PROTOCOL } from '../../src/host/messages.js'
 import { protoFolder } from '../../src/transport/declared-rights.js'
 import type { Dialer } from '../../src/transport/dialer.js'
 
@@ -44,4 +46,20 @@ export function send<Message>(
     call.cancel()
     client.close()
   })
+}
+
+const packr = new Packr({ useRecords: true })
+
+/** A frame for the host of this name, which begins with hello. */
+export function frameFor(host: string | null, envelope: unknown, packer = packr): Buffer {
+  return packer.pack([['hello', PROTOCOL, host, null], envelope])
+}
+
+/** Resolves with the code of the first reply, or with OK for an envelope named `awaited`. */
+export function sendToHost(dialer: Dialer, address: string, envelopes: Buffer, awaited = 'reply'): Promise<string> {
+  const codeOf = (frame: { envelopes: Buffer }) => {
+    const found = (packr.unpack(frame.envelopes) as Envelope[]).find(([name]) => name === awaited)
+    return found && (found[0] === 'reply' && found[2].is === 'failure' ? found[2].code : 'OK')
+  }
+  return send(dialer, address, { path: '/holdfast.app.v1.Host/Connect', message: { envelopes }, codeOf })
 }

@@ -14,6 +14,8 @@ const PACKED_PART = 1 / 16
 export class Memory {
   /** Exact after a sweep, and estimated until the next. */
   residents = 0
+  /** The arguments of watched views, counted in the same way. */
+  feedBytes = 0
   #bytes = 0
   #isEvicting = false
   #unpackedBytes = 0
@@ -52,6 +54,7 @@ export class Memory {
     this.#isCrowded = false
     this.#unpackedBytes = 0
     this.residents = 0
+    this.feedBytes = 0
     this.#bytes = 0
     for (const group of this.#groups) {
       group.driver?.sweep?.(nowMs)

@@ -55,7 +55,10 @@ export class Watchers {
 
   /** Returns whether somebody still watches. */
   sweep(nowMs: number, kept: { bytes: number }): boolean {
-    for (const [key, feed] of this.#feeds) if (!feed.sweep(nowMs, kept)) this.#feeds.delete(key)
+    for (const [key, feed] of this.#feeds) {
+      if (feed.sweep(nowMs, kept)) this.#resident.group.host.memory.feedBytes += key.length
+      else this.#feeds.delete(key)
+    }
     return this.#feeds.size > 0
   }
 
@@ -66,6 +69,9 @@ export class Watchers {
     if (feed === undefined) {
       if (machine.limits.exceeds('entityFeedsMax', this.#feeds.size + 1)) return null
       const { group } = this.#resident
+      // A feed outlasts its polls, so the bound on what waits does not cover it.
+      if (machine.limits.exceeds('hostBytesMax', group.host.memory.feedBytes)) return null
+      group.host.memory.feedBytes += key.length
       const bytes = view === null ? encode([]) : this.#resident.guard(() => machine.view(view, args))
       feed = new Feed(`${group.fence.by}.${machine.n}`, request, { n: machine.n, bytes }, machine.limits)
       this.#feeds.set(key, feed)

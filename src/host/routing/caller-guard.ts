@@ -5,11 +5,12 @@ import { HoldfastError } from '../../base/errors.js'
 import { type KindType, OWN_CALLER } from '../../entity/definition.js'
 import type { AppLimits } from '../../entity/limits.js'
 import type { Call } from '../../entity/machine.js'
-import type { Outcome } from '../../entity/outcome.js'
+import { messageOf, type Outcome } from '../../entity/outcome.js'
 import { hash } from '../../entity/rows.js'
-import { decode } from '../../entity/values.js'
-import { type Envelope, failureOf, isRequest, type Reply, type Request, type Respond } from '../messages.js'
+import { decode, decodeArguments, encode } from '../../entity/values.js'
+import { type Envelope, failureOf, type Reply, type Request, type Respond } from '../messages.js'
 import type { Directory } from './directory.js'
+import { TEXT_LENGTH_MAX } from './well-formed.js'
 
 export type Serve = (request: Request, needs: number | 'owned', respond: Respond) => void
 
@@ -39,6 +40,11 @@ export class CallerGuard {
     if (isOfHosts) this.#principal.demandKind('host', this.#directory.app)
   }
 
+  hungUp(error: unknown): void {
+    // A missing right was logged where it was demanded.
+    if ((error as HoldfastError).code !== 'NOT_PERMITTED') this.#principal.refused(messageOf(error))
+  }
+
   pass(given: Request, needs: number | 'owned', respond: Respond, serve: Serve): void {
     let admitted: Admitted
     try {
@@ -57,11 +63,12 @@ export class CallerGuard {
   #admit(request: Request): Admitted {
     const verbs = this.#demand(request)
     const isTrusted = this.#principal.identity.rights().overKind('host', this.#directory.app, '*')
-    const isAudited = verbs.includes('repair') || (verbs.includes('call') && this.#principal.isWatched)
+    const isChange = request.op === 'calls' || request.op === 'report'
+    const isAudited = verbs.includes('repair') || (isChange && this.#principal.isWatched)
     if (isTrusted || request.op !== 'calls') return { request, isTrusted, isAudited }
-    const own = { ...request, calls: request.calls.map((call) => this.#own(call)) }
-    if (!isRequest(own)) throw new HoldfastError('TOO_LARGE', 'the id of a call is too long')
-    return { request: own, isTrusted, isAudited }
+    const isRun = this.#directory.kinds.get(request.kind)?.type === 'workflow'
+    const calls = request.calls.map((call) => this.#own(isRun ? withoutGraph(call) : call))
+    return { request: { ...request, calls }, isTrusted, isAudited }
   }
 
   #demand(request: Request): readonly AppVerb[] {
@@ -79,9 +86,11 @@ export class CallerGuard {
    */
   #own({ id, since, name, caller, args }: Call): Call {
     const latest = this.#directory.nowMs() + this.#limits.sinceAheadMsMax
-    if (since === null || since > latest)
+    if (since > latest)
       throw new HoldfastError('UNAVAILABLE', `the time of a call is ${since}, expected at most ${latest}`)
-    return { id: `${id} ${this.#principal.user}`, since, name, caller, args }
+    const own = `${id} ${this.#principal.user}`
+    if (own.length > TEXT_LENGTH_MAX) throw new HoldfastError('TOO_LARGE', 'the id of a call is too long')
+    return { id: own, since, name, caller, args }
   }
 
   /** It has waited, and may tell what happened after the right was taken. */
@@ -131,6 +140,11 @@ function verbOf({ name, caller }: Call, type: KindType): AppVerb {
   const isMessage = caller?.includes('/') && (type === 'entity' || caller !== OWN_CALLER)
   if (isMessage) return 'host'
   return type === 'entity' || (type === 'workflow' && (name === 'start' || name === 'post')) ? 'call' : 'repair'
+}
+
+/** The host builds it from the input: one that a user brings could name any task, with any arguments. */
+function withoutGraph(call: Call): Call {
+  return call.name === 'start' ? { ...call, args: encode(decodeArguments(call.args).slice(0, 2)) } : call
 }
 
 function codeOf(outcome: Outcome): string {

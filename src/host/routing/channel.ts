@@ -2,6 +2,7 @@ import { Packr } from 'msgpackr'
 import { messageOf } from '../../entity/outcome.js'
 import type { Envelope } from '../messages.js'
 import type { AppPorts, HostConnection, HostConnectionEvents } from '../ports.js'
+import { isEnvelopeForHost, isPlain } from './well-formed.js'
 
 /** Records: the names of fields stand once in each frame. */
 const packr = new Packr({ useRecords: true })
@@ -10,6 +11,8 @@ interface ChannelEvents {
   /** Throws to end the connection. */
   onEnvelope(envelope: Envelope): void
   onClose(reason: string): void
+  /** A frame ends the connection. Default: a warning is logged. */
+  readonly onFault?: ((error: unknown) => void) | undefined
 }
 
 /** Envelopes over a connection. Those of one tick travel in one frame. */
@@ -19,6 +22,8 @@ export class Channel implements HostConnectionEvents {
   readonly #ports: AppPorts
   readonly #events: ChannelEvents
   readonly #connection: HostConnection
+  /** Anybody may be at its other end. Who dials trusts the hosts of its app. */
+  readonly #isAccepted: boolean
   #unsent: Envelope[] = []
   #unsentBytes = 0
   #told = 0
@@ -28,6 +33,7 @@ export class Channel implements HostConnectionEvents {
   constructor(ports: AppPorts, to: string | HostConnection, events: ChannelEvents) {
     this.#ports = ports
     this.#events = events
+    this.#isAccepted = typeof to !== 'string'
     this.#connection = typeof to === 'string' ? ports.network.connect(to, this) : to
   }
 
@@ -60,9 +66,15 @@ export class Channel implements HostConnectionEvents {
   onFrame(frame: Uint8Array): void {
     this.silentBeats = 0
     try {
-      for (const envelope of packr.unpack(frame) as Envelope[]) if (!this.#isClosed) this.#events.onEnvelope(envelope)
+      const envelopes = this.#isAccepted ? checked(frame) : (packr.unpack(frame) as Envelope[])
+      for (const envelope of envelopes) if (!this.#isClosed) this.#events.onEnvelope(envelope)
     } catch (error) {
-      this.#ports.logger.log('warn', `a connection is closed because of its last frame: ${messageOf(error)}`, { error })
+      const { onFault } = this.#events
+      if (onFault !== undefined) onFault(error)
+      else
+        this.#ports.logger.log('warn', `a connection is closed because of its last frame: ${messageOf(error)}`, {
+          error,
+        })
       this.close(messageOf(error))
     }
   }
@@ -78,4 +90,11 @@ export class Channel implements HostConnectionEvents {
     this.#unsent = []
     this.#unsentBytes = 0
   }
+}
+
+function checked(frame: Uint8Array): Envelope[] {
+  // Not `unpack`, which for bytes behind the end puts all that it has read into a message, each name of a field each time.
+  const [envelopes, ...more]: unknown[] = isPlain(frame, 'frame') ? packr.unpackMultiple(frame) : []
+  if (more.length === 0 && Array.isArray(envelopes) && envelopes.every(isEnvelopeForHost)) return envelopes
+  throw new Error('its frame is malformed')
 }

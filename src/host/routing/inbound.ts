@@ -1,6 +1,6 @@
 import type { Principal } from '../../access/principal.js'
 import { shown } from '../../base/arguments.js'
-import { DONE, type Envelope, isRequest, PROTOCOL, type Respond, replyBytes } from '../messages.js'
+import { DONE, type Envelope, PROTOCOL, type Respond, replyBytes } from '../messages.js'
 import type { AppPorts, HostConnection, HostConnectionEvents } from '../ports.js'
 import { CallerGuard, type Serve } from './caller-guard.js'
 import { Channel } from './channel.js'
@@ -28,6 +28,7 @@ export class Inbound {
     const guard = principal && new CallerGuard(principal, this.#router.directory, this.#ports.limits)
     const channel: Channel = new Channel(this.#ports, connection, {
       onEnvelope: (envelope) => this.#take(channel, envelope, guard),
+      onFault: guard && ((error) => guard.hungUp(error)),
       onClose: () => {
         this.#channels.delete(channel)
         this.#host.worker.forget(channel)
@@ -69,7 +70,6 @@ export class Inbound {
     else if (envelope[0] === 'seen') this.#ports.versions.see(envelope[1])
     else if (envelope[0] === 'request') {
       const [, number, request, needs] = envelope
-      if (!isRequest(request)) throw new Error('it has a malformed request')
       const respond: Respond = (reply) => channel.sendInOrder(['reply', number, reply], replyBytes(reply))
       if (guard === undefined) this.#serve(request, needs, respond)
       else guard.pass(request, needs, respond, this.#serve)

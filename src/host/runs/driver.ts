@@ -1,4 +1,4 @@
-import type { Step } from '../../entity/machine.js'
+import type { Call, Step } from '../../entity/machine.js'
 import { keys, type RowKey } from '../../entity/rows.js'
 import { decode, decodeArguments, encode } from '../../entity/values.js'
 import type { RunTurn } from '../../flow/commands.js'
@@ -95,7 +95,7 @@ export class RunsDriver implements Driver, Issuer {
 
   isOverloadedBy(request: Request): boolean {
     const call = request.op === 'calls' ? request.calls[0] : undefined
-    return call?.name === 'start' && this.#dispatcher.isFull(() => String(decodeArguments(call.args)[1] ?? ''))
+    return call?.name === 'start' && this.#dispatcher.isFull(() => fairnessKeyOf(call))
   }
 
   sweep(nowMs: number): void {
@@ -241,6 +241,15 @@ export class RunsDriver implements Driver, Issuer {
       while (ids.size > 0) await group.load(ids.shift()!)
     }
     await Promise.all(Array.from({ length: LOADS_AT_ONCE }, loadNext))
+  }
+}
+
+/** Wrong arguments are for the command to refuse. */
+function fairnessKeyOf({ args }: Call): string {
+  try {
+    return String(decodeArguments(args)[1] ?? '')
+  } catch {
+    return ''
   }
 }
 

@@ -1,0 +1,30 @@
+/** Checks for the form of what was decoded from the network. */
+export type Check = (value: unknown) => boolean
+
+export const isCount: Check = (value) => Number.isSafeInteger(value) && (value as number) >= 0
+
+export function exactly(expected: unknown): Check {
+  return (value) => value === expected
+}
+
+export function anyOf(...checks: readonly Check[]): Check {
+  return (value) => checks.some((check) => check(value))
+}
+
+export function listOf(check: Check): Check {
+  return (value) => Array.isArray(value) && value.every((item) => check(item))
+}
+
+export function tupleOf(...checks: readonly Check[]): Check {
+  return (value) =>
+    Array.isArray(value) && value.length === checks.length && checks.every((check, at) => check(value[at]))
+}
+
+/** A plain object with no other fields. One that is missing is checked as undefined. */
+export function objectOf(fields: Readonly<Record<string, Check>>): Check {
+  const checks = Object.entries(fields)
+  return (value) =>
+    (value as object | null | undefined)?.constructor === Object &&
+    checks.every(([name, check]) => check((value as Record<string, unknown>)[name])) &&
+    Object.keys(value as object).every((name) => Object.hasOwn(fields, name))
+}
