@@ -11,12 +11,20 @@ import { accessMethods } from './methods.js'
 import { whoFailed } from './statuses.js'
 
 const PAUSE_MS = 50
+/** A new connection has this long. Else a host whose handshakes are slow would begin them for ever. */
+const OPENING_MS = 2_500
+
+interface Open {
+  readonly address: string
+  readonly client: grpc.Client
+  readonly sinceMs: number
+}
 
 /** Calls the service Access over one standing connection, and turns to another node when that fails. */
 export class AccessConnection implements AccessPort {
   readonly #dialer: Dialer
   readonly #addresses: () => readonly string[]
-  #open: { readonly address: string; readonly client: grpc.Client } | null = null
+  #open: Open | null = null
   #turn = 0
   #isClosed = false
 
@@ -38,8 +46,9 @@ export class AccessConnection implements AccessPort {
     }
     for (const untilMs = performance.now() + deadlineMs; !this.#isClosed; await sleep(PAUSE_MS)) {
       const open = this.#connection()
+      const leftMs = Math.max(untilMs, open.sinceMs + OPENING_MS) - performance.now()
       try {
-        return await callOn(open.client, open.address, { ...call, deadlineMs: untilMs - performance.now() })
+        return await callOn(open.client, open.address, { ...call, deadlineMs: leftMs })
       } catch (thrown) {
         const error = thrown as HoldfastError
         const who = whoFailed(error)
@@ -60,11 +69,11 @@ export class AccessConnection implements AccessPort {
     this.#hangUp()
   }
 
-  #connection(): { readonly address: string; readonly client: grpc.Client } {
+  #connection(): Open {
     if (this.#open !== null) return this.#open
     const addresses = this.#addresses()
     const address = addresses[this.#turn++ % addresses.length]!
-    this.#open = { address, client: this.#dialer.client(address) }
+    this.#open = { address, client: this.#dialer.client(address), sinceMs: performance.now() }
     return this.#open
   }
 

@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { encodeKey } from '../../src/client/data/keys.js'
 import { authorizationOf } from '../../src/security/credentials.js'
+import { AccessConnection } from '../../src/transport/access-connection.js'
 import { eventually } from '../server/support.js'
 import { Box, SECRET, Stage, waiting } from './stage.js'
 import { STREAM, send } from './wire.js'
@@ -76,6 +77,12 @@ it.concurrent('the same session or idempotency key of two users are two', async 
     await (await stage.open(await stage.as(holder))).entity(Box, 'keyed').with({ idempotencyKey }).add()
   }
   expect([await stage.root.get('count'), await host.entity(Box, 'keyed').look('n')]).toEqual([2, 2])
+})
+
+it.concurrent('a question about rights is answered even if connecting takes longer than its deadline', async () => {
+  const access = new AccessConnection(await stage.dialer('user-bob'), () => stage.endpoints)
+  stage.atEnd(async () => access.close())
+  expect(await eventually(() => access.call('whoAmI', {}, 0).catch(() => null))).toMatchObject({ user: 'bob' })
 })
 
 it('the audit names who changed what, and no key, value or secret', async () => {
