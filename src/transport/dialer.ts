@@ -4,6 +4,7 @@ import type { PeerCertificate, TLSSocket } from 'node:tls'
 import grpc from '@grpc/grpc-js'
 import { type Certificates, type Holder, misnamed } from '../security/certificates.js'
 import { channelOptions } from './methods.js'
+import { targetOf } from './names.js'
 
 export const BY_HAND_KEY = 'holdfast-by-hand'
 const PLAIN_ADDRESSES_MAX = 1_024
@@ -36,7 +37,7 @@ export class Dialer {
     const interceptors = certificates && mayBePlain ? [this.#fallback(address)] : []
     const options = { ...channelOptions, interceptors }
     if (!certificates || this.#plain.has(address))
-      return new grpc.Client(address, grpc.credentials.createInsecure(), options)
+      return new grpc.Client(targetOf(address), grpc.credentials.createInsecure(), options)
     const host = address.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1')
     const checkServerIdentity = (_: string, shown: PeerCertificate) => {
       const wrong = this.#options.isOwn?.(address) ? null : misnamed(new X509Certificate(shown.raw), host)
@@ -47,7 +48,7 @@ export class Dialer {
     const tls = new RenewedCredentials(certificates, { checkServerIdentity, rejectUnauthorized: true })
     // The server name of a handshake must not be an address (RFC 6066, 3).
     const named = isIP(host) === 0 ? {} : { 'grpc.ssl_target_name_override': 'holdfast' }
-    return new grpc.Client(address, authorization ? tls.compose(headerFrom(authorization)) : tls, {
+    return new grpc.Client(targetOf(address), authorization ? tls.compose(headerFrom(authorization)) : tls, {
       ...options,
       ...named,
     })

@@ -1,0 +1,76 @@
+import type { LookupAddress } from 'node:dns'
+import dns from 'node:dns/promises'
+import { isIP } from 'node:net'
+import grpc from '@grpc/grpc-js'
+
+const { registerResolver, splitHostPort, statusOrFromError, statusOrFromValue } = grpc.experimental
+
+const SCHEME = 'holdfast'
+/** A channel that can't connect asks again at once. */
+const PAUSE_MS = 1_000
+
+const underWay = new Map<string, Promise<LookupAddress[]>>()
+
+/**
+ * At most one lookup of a name at a time. A lookup can't be cancelled, occupies a thread of Node's pool, and keeps the
+ * process from ending. With one for each attempt to connect, they would pile up as long as the name server is silent.
+ */
+function lookUp(host: string): Promise<LookupAddress[]> {
+  const lookup = underWay.get(host) ?? dns.lookup(host, { all: true }).finally(() => underWay.delete(host))
+  underWay.set(host, lookup)
+  return lookup
+}
+
+class NameResolver implements grpc.experimental.Resolver {
+  readonly #address: string
+  readonly #listener: grpc.experimental.ResolverListener
+  /** Null: it is idle. An object for each lookup, so that one from before `destroy` is ignored. */
+  #round: { isWantedAgain: boolean } | null = null
+
+  constructor({ path }: grpc.experimental.GrpcUri, listener: grpc.experimental.ResolverListener) {
+    this.#address = path
+    this.#listener = listener
+  }
+
+  static getDefaultAuthority({ path }: grpc.experimental.GrpcUri): string {
+    return path
+  }
+
+  updateResolution(): void {
+    if (this.#round === null) void this.#resolve()
+    else this.#round.isWantedAgain = true
+  }
+
+  destroy(): void {
+    this.#round = null
+  }
+
+  async #resolve(): Promise<void> {
+    const round = { isWantedAgain: false }
+    this.#round = round
+    const { host, port } = splitHostPort(this.#address)!
+    const result = await lookUp(host).then(
+      (found) => statusOrFromValue(found.map(({ address }) => ({ addresses: [{ host: address, port: port! }] }))),
+      ({ code }: NodeJS.ErrnoException) =>
+        statusOrFromError<grpc.experimental.Endpoint[]>({
+          code: grpc.status.UNAVAILABLE,
+          details: `Name resolution failed for ${host}: ${code}`,
+        }),
+    )
+    if (this.#round !== round) return
+    this.#listener(result, {}, null, '')
+    setTimeout(() => {
+      if (this.#round !== round) return
+      this.#round = null
+      if (round.isWantedAgain) this.updateResolution()
+    }, PAUSE_MS).unref()
+  }
+}
+
+registerResolver(SCHEME, NameResolver)
+
+/** What grpc-js is to dial for host:port. */
+export function targetOf(address: string): string {
+  const { host, port } = splitHostPort(address) ?? {}
+  return host === undefined || port === undefined || isIP(host) !== 0 ? address : `${SCHEME}:${address}`
+}
