@@ -88,7 +88,7 @@ export class RangeMap<T> implements Iterable<T> {
   }
 
   #overlap(span: Span): { from: number; to: number } {
-    assert(isValid(span), 'the span has no key', span)
+    assert(isValid(span), 'the span has no key')
     const from = this.#firstEndingBehind(span.start)
     let to = from
     while (to < this.#items.length && overlaps(this.#placedBy(this.#items[to]!).span, span)) to += 1

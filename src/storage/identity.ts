@@ -84,7 +84,7 @@ export async function readIdentity(files: Files): Promise<Identity | null> {
 
 /** Atomic, and durable when it resolves. */
 export async function writeIdentity(files: Files, identity: Identity): Promise<void> {
-  assert((identity.cluster === null) === (identity.node === null), 'a node id without a cluster', identity)
+  assert((identity.cluster === null) === (identity.node === null), 'a node id without a cluster', identity.node)
   await files.replace(FILE, printChecked(toJson(identity)))
 }
 

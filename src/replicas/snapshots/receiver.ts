@@ -357,7 +357,7 @@ function journalOf({ range, bookkeeping }: SnapshotOfferMessage, taken: Taken, {
 function batchOf({ records, journals }: StateChunk, { storages }: SnapshotTarget): StateBatch {
   const storageOf = (key: StateChunk['records'][number]['key']) => {
     const found = storages.find(({ span }) => contains(span, key))
-    assert(found !== undefined, 'a snapshot brings a key of another range', key)
+    assert(found !== undefined, 'a snapshot brings a key of another range')
     return found.storage
   }
   return { records: records.map((record) => ({ storage: storageOf(record.key), record })), journals }

@@ -95,7 +95,7 @@ export function decodeRecordKey(bytes: Uint8Array): { key: Key; version: Version
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   const end = buffer.length - VERSION_BYTES - TERMINATOR_BYTES
   if (end < STORAGE_BYTES || buffer[end] !== 0 || buffer[end + 1] !== TERMINATOR) {
-    throw new DamagedError(`${buffer.toString('hex')} is no key of a state record`)
+    throw new DamagedError(`${buffer.length} bytes are no key of a state record`)
   }
   const escaped = buffer.toString('latin1', STORAGE_BYTES, end)
   const key = (escaped.includes('\0') ? escaped.replaceAll('\0\xff', '\0') : escaped) as Key
