@@ -47,6 +47,7 @@ const commands: Readonly<Record<string, () => Promise<(context: Context) => Comm
   consumers: async () => (await import('./commands/consumers.js')).consumersCommand,
   console: async () => (await import('./commands/console.js')).consoleCommand,
   check: async () => (await import('./commands/check.js')).checkCommand,
+  debug: async () => (await import('./commands/debug.js')).debugCommand,
   bench: async () => (await import('./commands/bench.js')).benchCommand,
 }
 

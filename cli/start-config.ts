@@ -2,6 +2,8 @@ import { readFileSync } from 'node:fs'
 import { HoldfastError } from '../src/base/errors.js'
 
 export const CONFIG_FILE = 'holdfast.yaml'
+/** By default the HTTP port is this much above the client port. */
+export const HTTP_PORT_OFFSET = 200
 export const logLevels = ['debug', 'info', 'warn', 'error'] as const
 
 /** A type of setting. `read` returns undefined for invalid input; values from the environment are strings. */

@@ -1,5 +1,8 @@
 import { EXIT_DONE, EXIT_UNAVAILABLE } from './failure.js'
 
+/** After this time a stop is aborted and the process ends; acknowledged writes are safe in any case. */
+export const STOP_MS_MAX = 15_000
+
 /**
  * Stops the node. Returns the exit code, which tells a supervisor whether the node stopped properly within the time
  * limit.

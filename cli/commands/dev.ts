@@ -9,9 +9,10 @@ import { followEvents } from '../dev/events.js'
 import { greeting } from '../dev/greeting.js'
 import { type DevNode, type DevState, Layout } from '../dev/layout.js'
 import { lockFolder } from '../dev/lock.js'
-import { choosePorts, HTTP_PORT_OFFSET, refusePortsInUse } from '../dev/ports.js'
+import { choosePorts, refusePortsInUse } from '../dev/ports.js'
 import { Supervisor } from '../dev/supervisor.js'
 import { isServing } from '../dev/watch.js'
+import { HTTP_PORT_OFFSET } from '../start-config.js'
 
 const DEFAULT_NODES = 3
 const DEFAULT_PORT = 7400

@@ -12,13 +12,14 @@ import { keepHeapRoom } from '../heap-room.js'
 import { type ProcessLogger, processLogger } from '../logging.js'
 import {
   CONFIG_FILE,
+  HTTP_PORT_OFFSET,
   logLevels,
   readStartSettings,
   type StartSettings,
   settingNames,
   variableOf,
 } from '../start-config.js'
-import { stopWithin } from '../stop.js'
+import { STOP_MS_MAX, stopWithin } from '../stop.js'
 import { tellParent, watchParent } from '../supervised.js'
 
 const DEFAULTS = {
@@ -28,12 +29,9 @@ const DEFAULTS = {
   logLevel: 'info',
 } as const
 
-/** Offsets of the peer and HTTP ports if only the client port is given. */
+/** Offset of the peer port if only the client port is given. */
 const PEER_PORT_OFFSET = 100
-const HTTP_PORT_OFFSET = 200
 const PORT_MAX = 65_535
-/** After this time a stop is aborted and the process ends; acknowledged writes are safe in any case. */
-const STOP_MS_MAX = 15_000
 
 interface StartFlags {
   readonly config?: string

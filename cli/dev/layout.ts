@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, w
 import { join } from 'node:path'
 import { z } from 'zod'
 import { HoldfastError } from '../../src/base/errors.js'
-import { HTTP_PORT_OFFSET } from './ports.js'
+import { HTTP_PORT_OFFSET } from '../start-config.js'
 
 const FORMAT = 1
 

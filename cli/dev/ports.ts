@@ -1,10 +1,10 @@
 import { randomInt } from 'node:crypto'
 import { createServer } from 'node:net'
 import { HoldfastError } from '../../src/base/errors.js'
+import { HTTP_PORT_OFFSET } from '../start-config.js'
 import type { DevNode } from './layout.js'
 
 const PEER_PORT_OFFSET = 100
-export const HTTP_PORT_OFFSET = 200
 const HOST = '127.0.0.1'
 const FREE_FROM = 12_000
 const ROW = 50

@@ -1,0 +1,139 @@
+import { createReadStream, existsSync } from 'node:fs'
+import { Command } from 'commander'
+import {
+  addressList,
+  type ClusterOptions,
+  credentialsOf,
+  deadlineOption,
+  endpointOption,
+  endpointsOf,
+  splitAddress,
+} from '../arguments.js'
+import { type Context, withCluster } from '../context.js'
+import { fetchPage, recoveriesWithoutKeys, statusWithoutKeys } from '../debug/cluster.js'
+import { LOG_LINES_MAX, readLog } from '../debug/log-lines.js'
+import { certificateReport, filesReport, identityReport, machineReport } from '../debug/machine.js'
+import { CONFIG_FILE, HTTP_PORT_OFFSET, readStartSettings } from '../start-config.js'
+import { inputOf, writeLine } from '../terminal.js'
+
+const DEADLINE_MS = 5_000
+
+interface DebugOptions extends ClusterOptions {
+  readonly data?: string
+  readonly config?: string
+  readonly http?: readonly string[]
+  readonly log?: readonly string[]
+}
+
+export function debugCommand(context: Context): Command {
+  return new Command('debug')
+    .description('print what a bug report needs, as JSON, without data or secrets')
+    .option('--log <file...>', `logs of nodes, of which the last ${LOG_LINES_MAX} lines are taken; - is standard input`)
+    .option('--config <file>', `the settings of a node on this machine (default: ${CONFIG_FILE}, if it exists)`)
+    .option('--data <folder>', 'its data directory, in use or not (default: as in its settings)')
+    .option(
+      '--http <host:port,…>',
+      `monitoring addresses (default: the client address of each node, port + ${HTTP_PORT_OFFSET})`,
+      addressList,
+    )
+    .addOption(endpointOption())
+    .addOption(deadlineOption(DEADLINE_MS))
+    .addHelpText(
+      'after',
+      `
+It has versions, settings, the names and sizes of files, logs and probes; with the right "monitor"
+also status, placement and metrics; with "admin" also past recoveries. What can't be had, as nodes
+are down or refuse, is listed with the reason under "missing", and the exit code is still 0.
+
+It has no keys or values, bounds of ranges, audit, secrets, hashes, tokens or private keys. It does
+have addresses, paths, and the names of users and apps in refusals: read it before you send it.
+
+Examples:
+  holdfast debug > report.json
+  holdfast debug --data /var/lib/holdfast --log node-1.log node-2.log > report.json
+  journalctl -u holdfast | holdfast debug --config /etc/holdfast/holdfast.yaml --log - > report.json`,
+    )
+    .action(async (options: DebugOptions) => {
+      await writeLine(context.terminal, JSON.stringify(await collect(context, options), null, 2))
+    })
+}
+
+/** Runs `get`. If that fails, the reason is recorded under `name`, and the result is undefined. */
+type Attempt = <Part>(name: string, get: () => Promise<Part>) => Promise<Part | undefined>
+
+async function collect(context: Context, options: DebugOptions) {
+  const { terminal } = context
+  const { env } = terminal
+  const missing: Record<string, string> = {}
+  const attempt: Attempt = (name, get) =>
+    get().catch((error: Error) => {
+      missing[name] = error.message
+      terminal.note(`without ${name}: ${error.message}\n`)
+      return undefined
+    })
+  const at = new Date().toISOString()
+  const file = options.config ?? (existsSync(CONFIG_FILE) ? CONFIG_FILE : null)
+  const settings = await attempt('settings', () =>
+    readStartSettings({ file, env, flags: {} }).catch(() => {
+      // The reason may quote the file, which could be any file.
+      throw new Error('they are missing or invalid; `holdfast start` says why')
+    }),
+  )
+  const data = options.data ?? settings?.data
+  const certs = options.certs ?? settings?.certs
+  // On the machine of a node, its settings say how to reach it.
+  const own = env.HOLDFAST_ENDPOINTS ? undefined : (settings?.advertise ?? settings?.listen)
+  const endpoint = options.endpoint ?? (own === undefined ? endpointsOf(options, env) : [own])
+  const reaching = { ...options, endpoint, ...(certs !== undefined && { certs }) }
+  const cluster = await clusterReport(context, reaching, attempt)
+  const logs: Record<string, unknown> = {}
+  for (const path of options.log ?? []) {
+    logs[path] = await attempt(`the log ${path}`, () =>
+      readLog(path === '-' ? inputOf(terminal) : createReadStream(path)),
+    )
+  }
+  return {
+    at,
+    missing,
+    machine: machineReport(env),
+    settings,
+    certificates: certs && (await attempt('certificates', () => certificateReport(certs))),
+    identity: data && (await attempt('identity', () => identityReport(data))),
+    directory: data && (await attempt('directory', () => filesReport(data))),
+    ...cluster,
+    logs,
+  }
+}
+
+async function clusterReport(
+  context: Context,
+  options: DebugOptions & { endpoint: readonly string[] },
+  attempt: Attempt,
+) {
+  const answers = await attempt('the cluster', () =>
+    withCluster(context, options, ({ cluster }) =>
+      Promise.all([
+        attempt('status', async () => {
+          const first = await cluster.status()
+          // A busy machine may not have finished its handshakes in time.
+          return statusWithoutKeys(first.nodes.every(({ up }) => up) ? first : await cluster.status())
+        }),
+        attempt('placement', () => cluster.placement()),
+        attempt('recoveries', () => cluster.recoveries().then(recoveriesWithoutKeys)),
+      ]),
+    ),
+  )
+  const [status, placement, recoveries] = answers ?? []
+  const addresses = options.http ?? (status?.nodes.map(({ address }) => address) ?? options.endpoint).map(monitoringOf)
+  const asking = { credentials: credentialsOf(options, context.terminal.env), deadlineMs: options.deadline }
+  const monitoring = addresses.map(async (address) => {
+    const page = (path: string) => attempt(address + path, () => fetchPage({ address, path }, asking))
+    const [live, ready, metrics] = await Promise.all([page('/livez'), page('/readyz'), page('/metrics')])
+    return { address, live: live?.[0], ready: ready?.[0], metrics }
+  })
+  return { status, placement, recoveries, monitoring: await Promise.all(monitoring) }
+}
+
+function monitoringOf(clientAddress: string): string {
+  return clientAddress.replace(/\d+$/, String(splitAddress(clientAddress).port + HTTP_PORT_OFFSET))
+}

@@ -1,0 +1,50 @@
+import { get as httpGet, type IncomingMessage } from 'node:http'
+import { get as httpsGet } from 'node:https'
+import { text } from 'node:stream/consumers'
+import type { PeerCertificate } from 'node:tls'
+import { dialingAs } from '../../src/client/credentials.js'
+import type { ClusterStatus, CredentialOptions, RecoveryReport } from '../../src/client/index.js'
+
+/** The bounds of ranges are keys of users. Their order remains. */
+export function statusWithoutKeys({ cluster, nodes, ranges }: ClusterStatus) {
+  return {
+    cluster,
+    nodes,
+    ranges: ranges.map(({ id, generation, leader, members, historyHeldMs, states }) => ({
+      ...{ id, generation, leader, members, historyHeldMs },
+      // A digest is a hash of data. It only matters which replicas have the same.
+      states: states.map(({ digest, ...state }) => ({
+        ...state,
+        sameDigestAsNode: states.find((other) => other.digest === digest)!.node,
+      })),
+    })),
+  }
+}
+
+export function recoveriesWithoutKeys(recoveries: readonly RecoveryReport[]) {
+  return recoveries.map(({ atMs, lost, missing }) => ({ atMs, lost, missingAfter: missing.map(({ after }) => after) }))
+}
+
+/** The lines of a page of a node's monitoring port. Rejects if it is refused; /readyz may say 503. */
+export async function fetchPage(
+  { address, path }: { address: string; path: string },
+  { credentials, deadlineMs }: { credentials: CredentialOptions; deadlineMs: number },
+): Promise<string[]> {
+  const { certificates, authorization } = await dialingAs(credentials)
+  const options = { agent: false, signal: AbortSignal.timeout(deadlineMs) }
+  const headers = authorization ? { authorization: await authorization() } : {}
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
+    if (!certificates) return void httpGet(`http://${address}${path}`, options, resolve).on('error', reject)
+    // Any node of the cluster will do: by default this port is on loopback, which no certificate names.
+    const checkServerIdentity = (_: string, shown: PeerCertificate) => {
+      const objection = certificates.objection(shown, ['node'])
+      return objection === null ? undefined : new Error(objection)
+    }
+    const tls = { ...certificates.current.options, checkServerIdentity, rejectUnauthorized: true }
+    httpsGet(`https://${address}${path}`, { ...options, ...tls, headers }, resolve).on('error', reject)
+  })
+  const lines = (await text(response)).split('\n')
+  const isProbe = response.statusCode === 503 && path !== '/metrics'
+  if (response.statusCode !== 200 && !isProbe) throw new Error(`status ${response.statusCode}: ${lines[0]}`)
+  return lines.filter((line) => /^(holdfast_|\{"(ready|live)":)/.test(line))
+}

@@ -1,0 +1,58 @@
+import { readdir, readFile, stat, statfs } from 'node:fs/promises'
+import { availableParallelism, freemem, loadavg, release, totalmem } from 'node:os'
+import { join, relative } from 'node:path'
+import { Certificates } from '../../src/security/certificates.js'
+import { packageVersion } from '../package-version.js'
+
+const FILES_MAX = 5_000
+
+/** This program, and the machine or container that it runs in. */
+export function machineReport(env: Readonly<Record<string, string | undefined>>) {
+  return {
+    holdfast: packageVersion(),
+    node: process.version,
+    system: `${process.platform} ${release()} ${process.arch}`,
+    cores: availableParallelism(),
+    load: loadavg(),
+    memoryBytes: Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY),
+    freeMemoryBytes: freemem(),
+    threadPoolSize: Number(env.UV_THREADPOOL_SIZE) || null,
+    heapOptions: env.NODE_OPTIONS?.match(/--max-[a-z-]+=\d+/g) ?? [],
+  }
+}
+
+export async function certificateReport(folder: string) {
+  const { own, authorities } = (await Certificates.open(folder)).current
+  return {
+    own: own && { kind: own.kind, names: own.certificate.subjectAltName, until: own.certificate.validTo },
+    authoritiesUntil: authorities.map(({ validTo }) => validTo),
+  }
+}
+
+/** Takes no lock, so the node may be running. */
+export async function filesReport(directory: string) {
+  const format = /^holdfast \d+/.exec(await readFile(join(directory, 'FORMAT'), 'utf8').catch(() => ''))?.[0] ?? null
+  const { bsize, blocks, bavail, type } = await statfs(directory)
+  const entries = await readdir(directory, { recursive: true, withFileTypes: true })
+  const paths = entries.filter((entry) => entry.isFile()).map(({ parentPath, name }) => join(parentPath, name))
+  const files: Record<string, string> = {}
+  for (const path of paths.sort().slice(0, FILES_MAX)) {
+    // A running node deletes files meanwhile.
+    const found = await stat(path).catch(() => null)
+    if (found !== null) files[relative(directory, path)] = `${found.size} bytes, ${found.mtime.toISOString()}`
+  }
+  const disk = { magic: `0x${type.toString(16)}`, bytes: blocks * bsize, freeBytes: bavail * bsize }
+  return { format, disk, fileCount: paths.length, files }
+}
+
+/** node.json also has the directory's token, and keys at which ranges began. */
+export async function identityReport(directory: string) {
+  const text = await readFile(join(directory, 'node.json'), 'utf8')
+  try {
+    const { cluster, node, address, boots, rejoins } = JSON.parse(text) as Record<string, unknown[]>
+    return { cluster, node, address, starts: boots!.length, rejoins: rejoins!.length }
+  } catch {
+    // The parser's message quotes the file.
+    throw new Error('node.json is damaged')
+  }
+}

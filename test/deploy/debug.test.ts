@@ -1,0 +1,175 @@
+import { readFile, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { Readable } from 'node:stream'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { recoveriesWithoutKeys } from '../../cli/debug/cluster.js'
+import { LOG_LINES_MAX, readLog } from '../../cli/debug/log-lines.js'
+import { AssertionError } from '../../src/base/assert.js'
+import { connect } from '../../src/client/index.js'
+import { Harness } from '../cli/harness.js'
+import { eventually } from '../eventually.js'
+import { Stage } from '../security/stage.js'
+
+const PLANTED = 'planted-by-a-user'
+
+/** Base64 differs with the offset, and at its ends with the neighbours. */
+function spellings(secret: string): string[] {
+  const base64 = [0, 1, 2].map((offset) => Buffer.from(secret.slice(offset)).toString('base64').slice(0, -4))
+  return [secret, Buffer.from(secret).toString('hex'), ...base64]
+}
+
+describe('holdfast debug', () => {
+  const stage = new Stage()
+  const secret = `${PLANTED} as a secret`
+  const secrets = [PLANTED, 'PRIVATE KEY']
+  let log = ''
+  let http = ''
+
+  beforeAll(async () => {
+    await stage.start(3, { watcher: ['monitor'], reader: ['read:*'] })
+    const { root, nodes } = stage
+    await root.put(`${PLANTED} as a key`, `${PLANTED} as a value`)
+    await root.cluster.split(`${PLANTED} as a bound`)
+    await root.access.putUser('watcher', { secret })
+    const { token } = await (await stage.as('client', { user: 'watcher', secret })).access.login()
+    const { users } = JSON.parse(Buffer.from(await root.access.dump()).toString()) as { users: { hash: string }[] }
+    const identity = JSON.parse(await readFile(join(nodes[0]!.directory, 'node.json'), 'utf8')) as { token: string }
+    const keys = ['node-all', 'user-root'].map((holder) => String(stage.files(holder).key).split('\n')[1]!)
+    secrets.push(token, identity.token, ...keys, ...users.flatMap(({ hash }) => hash ?? []))
+    log = nodes[0]!.lines.whole
+      .map(({ level, message, fields }) => JSON.stringify({ level, ...(fields as object), msg: message }))
+      .join('\n')
+    http = nodes.map((node) => node.http).join()
+  })
+  afterAll(() => stage.clear())
+
+  async function debug(holder: string, { env = {}, deadline = '60000', more = [] as string[] } = {}) {
+    const harness = new Harness(connect)
+    harness.env = {
+      HOLDFAST_ENDPOINTS: stage.endpoints.join(),
+      HOLDFAST_CERTS: stage.certs(holder),
+      HOLDFAST_DATA: stage.nodes[0]!.directory,
+      NODE_OPTIONS: `--max-semi-space-size=32 --title=${PLANTED}`,
+      AWS_SECRET_ACCESS_KEY: PLANTED,
+      ...env,
+    }
+    const { exit, out, err } = await harness.run(
+      ['debug', '--http', http, '--log', '-', '--deadline', deadline, ...more],
+      log,
+    )
+    expect(exit, err).toBe(0)
+    expect(secrets.flatMap(spellings).filter((each) => (out + err).includes(each))).toEqual([])
+    return JSON.parse(out)
+  }
+
+  it.each([
+    ['root', 'user-root', {}, []],
+    ['a monitor with a secret', 'client', { HOLDFAST_USER: 'watcher', HOLDFAST_SECRET: secret }, ['recoveries']],
+  ])('tells %s what it may know, without the secrets', async (_, holder, env, refused) => {
+    const report = await eventually(async () => {
+      const made = await debug(holder, { env })
+      // On a slow machine the rights may not be read in time.
+      return /status 503/.test(JSON.stringify(made.missing)) ? null : made
+    })
+    expect(Object.keys(report.missing)).toEqual(refused)
+    expect(report.status.ranges).toHaveLength(3)
+    expect(report.placement.nodes).toHaveLength(3)
+    expect(report.monitoring[2].metrics).toContain('holdfast_disk_full 0')
+    expect(report.identity).toMatchObject({ cluster: report.status.cluster, starts: 1 })
+    expect(report.directory.files).toHaveProperty('FORMAT')
+    expect(report.machine.heapOptions).toEqual(['--max-semi-space-size=32'])
+    expect(report.logs['-'].lines).toContainEqual(expect.objectContaining({ msg: 'serving' }))
+  })
+
+  it('tells a user without the right monitor nothing of the cluster', async () => {
+    const { status, placement, recoveries, monitoring, missing } = await debug('user-reader')
+    expect([status, placement, recoveries, monitoring[0].metrics]).toEqual([undefined, undefined, undefined, undefined])
+    expect(missing.status).toMatch(/lacks the right monitor/)
+  })
+
+  it('does not quote a file that is given by mistake', async () => {
+    const folder = await stage.folder()
+    await writeFile(join(folder, 'node.json'), `${PLANTED}: [`)
+    const file = join(folder, 'node.json')
+    const { missing, logs } = await debug('user-root', { more: ['--config', file, '--data', folder, '--log', file] })
+    expect(Object.keys(missing)).toEqual(['settings', 'identity'])
+    expect(logs[file]).toEqual({ omitted: 1, lines: [] })
+  })
+
+  it('reports what is left without a majority, and without any node', async () => {
+    await Promise.all(stage.nodes.slice(1).map((node) => node.stop({ handOver: false })))
+    const partial = await eventually(async () => {
+      const made = await debug('user-root', { deadline: '1000' })
+      return made.status && made.monitoring[0].metrics ? made : null
+    })
+    expect(partial.status.nodes.filter(({ up }: { up: boolean }) => up)).toHaveLength(1)
+
+    await stage.nodes[0]!.stop({ handOver: false })
+    const local = await debug('user-root', { deadline: '200' })
+    expect(local.status).toBeUndefined()
+    expect(local.missing).toHaveProperty([`${http.split(',')[0]}/metrics`])
+    expect(local.directory.files).toHaveProperty('CLEAN')
+  })
+})
+
+it('recoveries lose their bounds', () => {
+  const missing = [{ start: PLANTED, end: PLANTED, after: 7 }]
+  expect(recoveriesWithoutKeys([{ atMs: 1, lost: [2], missing }])).toEqual([{ atMs: 1, lost: [2], missingAfter: [7] }])
+})
+
+describe('a log in a report', () => {
+  async function read(lines: readonly (string | object)[]) {
+    const texts = lines.map((line) => (typeof line === 'string' ? line : JSON.stringify({ level: 'error', ...line })))
+    return readLog(Readable.from([Buffer.from(texts.join('\n'))]))
+  }
+  const stackOf = (message: string) => new AssertionError(message).stack
+
+  it.each([
+    ['a stored key', { node: 1, msg: 'fatal', cause: stackOf(`a key: \0\0\0\x01${PLANTED}\n${PLANTED}`) }],
+    [
+      'a span',
+      { node: 1, msg: `failed: ${JSON.stringify({ start: PLANTED })}`, error: { stack: stackOf(`'${PLANTED}'`) } },
+    ],
+    [
+      'a key in hexadecimal',
+      { node: 1, msg: `the state is damaged: ${Buffer.from(PLANTED).toString('hex')} is no key` },
+    ],
+    ['unknown fields', { node: 1, msg: 'new', key: PLANTED, keys: [PLANTED], what: { key: PLANTED } }],
+    ['the audit', { node: 1, msg: 'audit', from: PLANTED }],
+    ['a line of a host', { msg: `cart/${PLANTED} is parked` }],
+    ['other output', `Error: ${PLANTED}`],
+  ])('does not have %s', async (_, line) => {
+    const kept = JSON.stringify(await read([line]))
+    expect(spellings(PLANTED).filter((each) => kept.includes(each))).toEqual([])
+  })
+
+  it('keeps messages, numbers, ids of clusters and stacks, also behind a prefix', async () => {
+    const cluster = 'ab'.repeat(16)
+    const line = {
+      level: 'warn',
+      node: 1,
+      range: 2,
+      cluster,
+      msg: `[::1]:7500 can't join: belongs to cluster ${cluster}`,
+    }
+    const frame = '    at turn (file:///opt/holdfast/start.js:1:2)'
+    const { lines } = await read([
+      `Jan 31 12:00:00 db-0 holdfast[7]: ${JSON.stringify(line)}`,
+      { msg: 'uncaught exception: this node ends', cause: `AssertionError: a term: 3, 4\n${frame}` },
+      'FATAL ERROR: Reached heap limit Allocation failed - JavaScript heap out of memory',
+    ])
+    expect(lines).toMatchObject([
+      line,
+      { cause: ['AssertionError: a term: 3, 4', frame] },
+      expect.stringMatching(/heap limit/),
+    ])
+  })
+
+  it('is the end of a long one', async () => {
+    const { lines, omitted } = await read(
+      Array.from({ length: LOG_LINES_MAX + 3 }, (_, range) => ({ node: 1, msg: 'split', range })),
+    )
+    expect([omitted, lines.length]).toEqual([3, LOG_LINES_MAX])
+    expect(lines[0]).toMatchObject({ range: 3 })
+  })
+})
