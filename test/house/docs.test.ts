@@ -52,7 +52,7 @@ describe('the documentation', () => {
     const named = pages.flatMap((page) =>
       [
         ...readFileSync(join(root, page), 'utf8').matchAll(
-          /`((?:src|test|cli|bench|examples|jepsen-like-tests)\/[\w./-]*)`/g,
+          /`((?:src|test|cli|deploy|bench|examples|jepsen-like-tests)\/[\w./-]*)`/g,
         ),
       ].map(([, path]) => ({ page, path: path! })),
     )

@@ -1,0 +1,34 @@
+# From the root of the repository: docker build -f deploy/Dockerfile -t holdfast .
+ARG BASE=docker.io/library/node:24-bookworm-slim
+
+FROM ${BASE} AS build
+WORKDIR /build
+# By name, so that no certificates or data that lie in the checkout get in.
+COPY package.json package-lock.json tsconfig.json rolldown.config.js README.md LICENSE ./
+COPY tools tools
+COPY proto proto
+COPY src src
+COPY cli cli
+RUN npm pack --ignore-scripts=false --loglevel=warn \
+ && tar -xzf holdfast-*.tgz \
+ && cp package-lock.json package/ \
+ && npm ci --prefix package --omit=dev --ignore-scripts --no-audit --no-fund
+
+FROM ${BASE}
+RUN apt-get update \
+ && apt-get install -y --no-install-recommends tini \
+ && rm -rf /var/lib/apt/lists/* \
+ && useradd --uid 10001 --user-group --home-dir /var/lib/holdfast --shell /usr/sbin/nologin holdfast \
+ && install -d -o holdfast -g holdfast -m 0700 /var/lib/holdfast /etc/holdfast/certs \
+ && ln -s /opt/holdfast/cli/holdfast.mjs /usr/local/bin/holdfast
+COPY --from=build /build/package /opt/holdfast
+ENV UV_THREADPOOL_SIZE=8
+ENV NODE_OPTIONS=--max-semi-space-size=32
+# Not the root of the volume, which may belong to root.
+ENV HOLDFAST_DATA=/var/lib/holdfast/data
+USER 10001:10001
+WORKDIR /var/lib/holdfast
+EXPOSE 7400 7500 7600
+# As process 1, Node would miss a SIGTERM while it starts, and could not kill itself after a failed fsync.
+ENTRYPOINT ["tini", "--", "holdfast"]
+CMD ["start"]

@@ -1,0 +1,227 @@
+# For `promtool test rules`. In each case the instance "bad" is beyond the threshold, and "good" is not.
+rule_files: [../../deploy/monitoring/alerts.yaml]
+tests:
+  - interval: 1m
+    input_series:
+      - { series: 'up{instance="bad",job="holdfast"}', values: 0x30 }
+      - { series: 'up{instance="good",job="holdfast"}', values: 1x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastNodeDown",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'up{instance="a",job="holdfast-bad"}', values: 0x30 }
+      - { series: 'up{instance="b",job="holdfast-bad"}', values: 0x30 }
+      - { series: 'up{instance="a",job="holdfast-good"}', values: 0x30 }
+      - { series: 'up{instance="b",job="holdfast-good"}', values: 1x30 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HoldfastNodesDown",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{job="holdfast-bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'up{instance="a",job="other"}', values: 1x30 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HoldfastNotScraped",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_ready{instance="bad",job="holdfast"}', values: 0x30 }
+      - { series: 'holdfast_ready{instance="good",job="holdfast"}', values: 1x10 0 0 1x18 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastNotReady",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_ranges_without_leader{instance="bad"}', values: 2x30 }
+      - { series: 'holdfast_ranges_without_leader{instance="good"}', values: 0x14 2 0x14 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastRangeWithoutLeader",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_disk_full{instance="bad"}', values: 1x30 }
+      - { series: 'holdfast_disk_full{instance="good"}', values: 0x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastDiskFull",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_requests_total{instance="bad",code="OK"}', values: 0+900x30 }
+      - { series: 'holdfast_requests_total{instance="good",code="OK"}', values: 0+900x30 }
+      - { series: 'holdfast_requests_total{instance="bad",code="DEADLINE"}', values: 0+20x30 }
+      - { series: 'holdfast_requests_total{instance="good",code="DEADLINE"}', values: 0+2x30 }
+      - { series: 'holdfast_requests_total{instance="bad",code="NOT_LEADER"}', values: 0x30 }
+      - { series: 'holdfast_requests_total{instance="good",code="NOT_LEADER"}', values: 0+100x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastRequestsFail",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_certificate_expiry_seconds{instance="bad"}', values: 2500000x30 }
+      - { series: 'holdfast_certificate_expiry_seconds{instance="good"}', values: 2700000x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastCertificateExpiresSoon",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_certificate_expiry_seconds{instance="bad"}', values: 250000x30 }
+      - { series: 'holdfast_certificate_expiry_seconds{instance="good"}', values: 270000x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastCertificateExpires",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_refusals_total{instance="bad"}', values: 0+1x30 }
+      - { series: 'holdfast_refusals_total{instance="good"}', values: 0x16 5x13 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastRefusals",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_log_sync_seconds_bucket{instance="bad",le="0.0256"}', values: 0+50x30 }
+      - { series: 'holdfast_log_sync_seconds_bucket{instance="bad",le="0.1024"}', values: 0+99x30 }
+      - { series: 'holdfast_log_sync_seconds_bucket{instance="bad",le="+Inf"}', values: 0+99x30 }
+      - { series: 'holdfast_log_sync_seconds_bucket{instance="good",le="0.0256"}', values: 0+99x30 }
+      - { series: 'holdfast_log_sync_seconds_bucket{instance="good",le="+Inf"}', values: 0+99x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastSlowLogSync",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_turn_seconds_bucket{instance="bad",le="0.0512"}', values: 0+50x30 }
+      - { series: 'holdfast_turn_seconds_bucket{instance="bad",le="0.2048"}', values: 0+99x30 }
+      - { series: 'holdfast_turn_seconds_bucket{instance="bad",le="+Inf"}', values: 0+99x30 }
+      - { series: 'holdfast_turn_seconds_bucket{instance="good",le="0.0512"}', values: 0+99x30 }
+      - { series: 'holdfast_turn_seconds_bucket{instance="good",le="+Inf"}', values: 0+99x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastSlowTurns",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_event_loop_delay_seconds_bucket{instance="bad",le="0.2048"}', values: 0+50x30 }
+      - { series: 'holdfast_event_loop_delay_seconds_bucket{instance="bad",le="0.4096"}', values: 0+99x30 }
+      - { series: 'holdfast_event_loop_delay_seconds_bucket{instance="bad",le="+Inf"}', values: 0+99x30 }
+      - { series: 'holdfast_event_loop_delay_seconds_bucket{instance="good",le="0.2048"}', values: 0+99x30 }
+      - { series: 'holdfast_event_loop_delay_seconds_bucket{instance="good",le="+Inf"}', values: 0+99x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastEventLoopDelayed",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_gc_pause_seconds_bucket{instance="bad",kind="major",le="0.0512"}', values: 0+50x30 }
+      - { series: 'holdfast_gc_pause_seconds_bucket{instance="bad",kind="major",le="0.2048"}', values: 0+99x30 }
+      - { series: 'holdfast_gc_pause_seconds_bucket{instance="bad",kind="major",le="+Inf"}', values: 0+99x30 }
+      - { series: 'holdfast_gc_pause_seconds_bucket{instance="good",kind="major",le="0.0512"}', values: 0+99x30 }
+      - { series: 'holdfast_gc_pause_seconds_bucket{instance="good",kind="major",le="+Inf"}', values: 0+99x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastLongGcPauses",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_cpu_seconds{instance="bad"}', values: 0+58x30 }
+      - { series: 'holdfast_cpu_seconds{instance="good"}', values: 0+40x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastProcessorBusy",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_clock_ahead_seconds{instance="bad"}', values: -2x30 }
+      - { series: 'holdfast_clock_ahead_seconds{instance="good"}', values: 0.5x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastClockOff",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_ready{instance="bad",job="holdfast"}', values: 1x30 }
+      - { series: 'holdfast_ready{instance="good",job="holdfast"}', values: 1x30 }
+      - { series: 'holdfast_ready{instance="third",job="holdfast"}', values: 1x30 }
+      - { series: 'holdfast_peer_connections{instance="bad",job="holdfast",direction="out"}', values: 3x30 }
+      - { series: 'holdfast_peer_connections{instance="good",job="holdfast",direction="out"}', values: 6x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastPeersMissing",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_uncommitted_entries{instance="bad",over_ranges="max"}', values: 2000x30 }
+      - { series: 'holdfast_uncommitted_entries{instance="good",over_ranges="max"}', values: 10x30 }
+      - { series: 'holdfast_uncommitted_entries{instance="bad",over_ranges="sum"}', values: 2000x30 }
+      - { series: 'holdfast_uncommitted_entries{instance="good",over_ranges="sum"}', values: 2000x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastEntriesUncommitted",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_unapplied_entries{instance="bad",over_ranges="max"}', values: 2000x30 }
+      - { series: 'holdfast_unapplied_entries{instance="good",over_ranges="max"}', values: 10x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastEntriesUnapplied",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_overlay_bytes{instance="bad"}', values: 60000000x30 }
+      - { series: 'holdfast_overlay_bytes{instance="good"}', values: 40000000x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastStateStoreSlow",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_history_held_seconds{instance="bad"}', values: 22000x30 }
+      - { series: 'holdfast_history_held_seconds{instance="good"}', values: 3600x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastHistoryHeld",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_snapshots_total{instance="bad",outcome="failed"}', values: 0+5x30 }
+      - { series: 'holdfast_snapshots_total{instance="good",outcome="failed"}', values: 0+1x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastSnapshotsFail",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_snapshots_open{instance="bad",direction="in"}', values: 1x30 }
+      - { series: 'holdfast_snapshots_open{instance="good",direction="in"}', values: 1x30 }
+      - { series: 'holdfast_snapshot_bytes_total{instance="bad",direction="in"}', values: 9x30 }
+      - { series: 'holdfast_snapshot_bytes_total{instance="good",direction="in"}', values: 0+9x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastSnapshotStuck",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_client_connections{instance="bad"}', values: 3500x30 }
+      - { series: 'holdfast_client_connections{instance="good"}', values: 3000x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastManyConnections",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_client_request_bytes{instance="bad"}', values: 110000000x30 }
+      - { series: 'holdfast_client_request_bytes{instance="good"}', values: 90000000x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastRequestsPileUp",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]

@@ -1,0 +1,63 @@
+import { spawnSync } from 'node:child_process'
+import { writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { afterEach, describe, expect, it } from 'vitest'
+import { parse } from 'yaml'
+import { root } from '../house/project.js'
+import { Bench } from '../server/support.js'
+import { isComplete } from '../volume.js'
+import { shipped } from './manifests.js'
+
+const bench = new Bench()
+afterEach(() => bench.clear())
+
+const alerts: { alert: string; expr: string }[] = parse(shipped('monitoring/alerts.yaml')).groups[0].rules
+const panels: { targets: { expr: string }[] }[] = JSON.parse(shipped('monitoring/dashboard.json')).panels
+const queries = panels.flatMap(({ targets }) => targets.map(({ expr }) => expr))
+
+it('a node has every metric that the alerts and the dashboard name, and gauges have their labels', async () => {
+  const node = await (await bench.node()).start({ http: '127.0.0.1:0' })
+  await bench.init(node)
+  const page = await (await fetch(`http://${node.http}/metrics`)).text()
+  const types = new Map([...page.matchAll(/^# TYPE (\w+) (\w+)$/gm)].map(([, name, type]) => [name!, type!]))
+  const named = [...alerts.map(({ expr }) => expr), ...queries].flatMap((expr) => [
+    ...expr.matchAll(/(holdfast_\w+?)(_bucket)?\b(\{[^}]*\})?/g),
+  ])
+  expect(named.length).toBeGreaterThan(50)
+  for (const [selector, name, bucket, labels = ''] of named) {
+    expect(types.get(name!), selector).toMatch(bucket ? /histogram/ : /gauge|counter/)
+    if (types.get(name!) !== 'gauge') continue
+    for (const [label] of labels.matchAll(/\b(?!job)\w+="\w+"/g)) expect(page).toContain(`${name}{${label}}`)
+  }
+})
+
+it('every alert has a case', () => {
+  const cases = [...shipped('../test/deploy/alerts.yaml').matchAll(/alertname="(\w+)"/g)].map(([, name]) => name)
+  expect(cases).toEqual(alerts.map(({ alert }) => alert))
+})
+
+function promtool(...args: string[]) {
+  const { status, stdout, stderr } = spawnSync('promtool', args, { cwd: root, encoding: 'utf8' })
+  return { status, said: `${stdout}${stderr}` }
+}
+
+describe.skipIf(!isComplete && promtool('--version').status !== 0)('Prometheus (needs promtool)', () => {
+  it('fires each alert beyond its threshold, and not below', () => {
+    expect(promtool('test', 'rules', 'test/deploy/alerts.yaml')).toMatchObject({ status: 0 })
+  })
+
+  it('accepts the configuration', () => {
+    const checked = promtool('check', 'config', '--syntax-only', 'deploy/monitoring/prometheus.yaml')
+    expect(checked).toMatchObject({ status: 0 })
+  })
+
+  it('accepts the queries of the dashboard', async () => {
+    const rules = queries.map((expr, at) => ({
+      record: `query_${at}`,
+      expr: expr.replaceAll('$__rate_interval', '1m'),
+    }))
+    const file = join(await bench.folder(), 'queries.json')
+    await writeFile(file, JSON.stringify({ groups: [{ name: 'dashboard', rules }] }))
+    expect(promtool('check', 'rules', file)).toMatchObject({ status: 0 })
+  })
+})
