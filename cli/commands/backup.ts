@@ -16,7 +16,7 @@ import { type Context, withCluster } from '../context.js'
 import { writeLine } from '../terminal.js'
 
 const BACKUP_DEADLINE_MS = 60_000
-const PAUSE_MS = 10_000
+const EVERY_MS = 10_000
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const
 
 interface BackupFlags extends ClusterOptions {
@@ -34,7 +34,7 @@ export function backupCommand(context: Context): Command {
       new Option('--follow', 'keep writing all changes, so that every moment can be restored').conflicts('full'),
     )
     .addOption(
-      new Option('--every <time>', 'the pause of --follow, from 1s to 5m (default: 10s)')
+      new Option('--every <time>', 'how often --follow writes, from 1s to 5m (default: 10s)')
         .argParser(duration)
         .implies({ follow: true })
         .conflicts('full'),
@@ -59,9 +59,9 @@ Examples:
 
 async function run(context: Context, location: string, flags: BackupFlags): Promise<void> {
   const { terminal } = context
-  const { every: pauseMs = PAUSE_MS } = flags
-  if (pauseMs > limits.historyKeptMs / 2)
-    throw wrongArgument('--every', `${pauseMs / 1_000}s`, 'at most 5m, as the cluster keeps its changes for 10m')
+  const { every: everyMs = EVERY_MS } = flags
+  if (everyMs > limits.historyKeptMs / 2)
+    throw wrongArgument('--every', `${everyMs / 1_000}s`, 'at most 5m, as the cluster keeps its changes for 10m')
   const stop = new AbortController()
   const onSignal = () => stop.abort()
   const print = (written: Written) =>
@@ -72,7 +72,7 @@ async function run(context: Context, location: string, flags: BackupFlags): Prom
       const backup = new Backup({ source, repository, random: realRandom, note: (text) => terminal.note(`${text}\n`) })
       for (const signal of SIGNALS) process.once(signal, onSignal)
       try {
-        if (flags.follow) await backup.follow(pauseMs, (written) => void print(written))
+        if (flags.follow) await backup.follow(everyMs, (written) => void print(written))
         else await print(await backup.picture({ isFull: flags.full ?? false }))
       } finally {
         for (const signal of SIGNALS) process.off(signal, onSignal)

@@ -40,7 +40,7 @@ Examples:
       withRepository(location, async (repository) => {
         const verified = verify && (await repository.verify())
         if (verified?.problems.length) {
-          const advice = 'Moments that need none of these can still be restored. Run `holdfast backup --full` now'
+          const advice = 'Run `holdfast backup --full` now. docs/backup.md says how to restore around a damaged picture'
           throw new HoldfastError('DATA_LOST', [...verified.problems, advice].join('\n'))
         }
         const deleted = keep && (await repository.prune(keep)).length

@@ -9,10 +9,11 @@ import { LayerWriter, PART_BYTES } from './layer-writer.js'
 import { type Catalog, type Layer, timeOf } from './layers.js'
 import { HistoryDiffers, writePicture } from './picture.js'
 import { BackupDamaged, type Manifest, type RangeTally, type Repository, WRITING_MS_MAX } from './repository.js'
-import { closeMoment, holding, isBelowFloor, type Moment, type Source } from './source.js'
+import { closeMoment, holding, isHistoryGone, type Moment, type Source } from './source.js'
 
 /** Bounds the memory of an incremental backup, and the work of a restore. */
 const CHAIN_LAYERS_MAX = 32
+const RETRY_MS_MAX = 10_000
 
 export interface BackupParts {
   readonly source: Source
@@ -62,25 +63,44 @@ export class Backup {
   }
 
   /**
-   * Writes all changes since the last backup, again and again with a pause, until the signal of the source's calls ends
-   * it. Begins with a picture wherever they are no longer kept. Outlasts outages of the cluster and of the store.
+   * Writes all changes since the last backup, in rounds that begin `everyMs` apart, until the signal of the source's calls
+   * ends it. Begins with a picture wherever they are no longer kept. Outlasts outages of the cluster and of the store.
    */
-  async follow(pauseMs: number, onWritten: (written: Written) => void): Promise<void> {
-    const { call } = this.#parts.source
-    let newest: Version | null = null
+  async follow(everyMs: number, onWritten: (written: Written) => void): Promise<void> {
+    const { source, repository, note } = this.#parts
+    const { call, clock } = source
+    let base: Layer | undefined
+    let starts: readonly Version[] = []
     while (!call.signal?.aborted) {
+      // Not from its end: the history that a long round has held is dropped soon after it.
+      let nextMs = clock.monotonicMs() + everyMs
       try {
-        newest ??= (await this.#catalog()).newest
-        const written: Written = (newest === null ? null : await this.#changes(newest)) ?? (await this.picture())
-        newest = written.layer.to
+        // If the location was emptied or moved, further changes would cover nothing.
+        if (base === undefined || !(await repository.has(base))) {
+          const catalog = await this.#catalog()
+          base = catalog.chainAt(LAST_VERSION)[0]
+          if (!starts.some((version) => catalog.covers(version))) starts = catalog.ends
+        }
+        const written = await this.#round(starts)
+        starts = [written.layer.to]
+        if (written.layer.kind !== 'changes') base = undefined
         onWritten(written)
       } catch (error) {
         if (call.signal?.aborted) return
         if (!isPassing(error)) throw error
-        this.#parts.note(`${error.message} (${error.code}); trying again`)
+        note(`${error.message} (${error.code}); trying again`)
+        nextMs = clock.monotonicMs() + Math.min(everyMs, RETRY_MS_MAX)
       }
-      await this.#pause(pauseMs)
+      await this.#pause(Math.max(0, Math.ceil(nextMs - clock.monotonicMs())))
     }
+  }
+
+  async #round(starts: readonly Version[]): Promise<Written> {
+    for (const from of starts) {
+      const written = await this.#changes(from)
+      if (written !== null) return written
+    }
+    return this.picture()
   }
 
   async #catalog(): Promise<Catalog> {
@@ -109,7 +129,7 @@ export class Backup {
     const fill = (writer: LayerWriter) => writeChanges(source, moment, writer).then(() => [])
     const write = () => this.#write({ kind: 'changes', from, to: moment.version }, fill)
     return holding(source, moment, nextVersion(from), write).catch((error: unknown) => {
-      if (!isBelowFloor(error)) throw error
+      if (!isHistoryGone(error)) throw error
       note(`the changes since ${timeOf(from)} are no longer kept: the time until the next backup is not covered`)
       return null
     })

@@ -76,6 +76,12 @@ export class Catalog {
     return this.covered.at(-1)?.to ?? null
   }
 
+  /** Where more changes can be added, oldest first: behind the last ones, and behind a picture that was taken since. */
+  get ends(): readonly Version[] {
+    const followed = this.layers.findLast(({ kind, to }) => kind === 'changes' && this.covers(to))?.to
+    return [...new Set([followed ?? [], this.newest ?? []].flat())]
+  }
+
   /** Layers that are of no use, as one before them is missing. */
   get orphans(): readonly Layer[] {
     return this.layers.filter(({ kind, from, to }) =>

@@ -1,4 +1,4 @@
-import type { Key, Version } from '../base/ids.js'
+import { type Key, NO_VERSION, type Version } from '../base/ids.js'
 import type { StateRecord } from '../kv/types.js'
 import type { Row } from '../protocol/rows.js'
 import type { EarlierKeys } from './earlier-keys.js'
@@ -59,7 +59,8 @@ function differences({ from, to }: Layer, before: Map<Key, Version>, rows: reado
     if (isSame) continue
     // A restore would take the record with the higher version.
     if (row.version <= from) throw new HistoryDiffers('the cluster has lost writes that the last backup has')
-    records.push(row)
+    // A small value shares its buffer with its neighbours, which few changed rows must not keep in memory.
+    records.push(from === NO_VERSION ? row : { ...row, value: new Uint8Array(row.value) })
   }
   if (before.size === 0) return records
   for (const key of before.keys()) records.push({ key, version: to, codec: 'bytes', value: null })

@@ -82,6 +82,10 @@ export class Repository {
     throw new HoldfastError('INVALID_ARGUMENT', `there is no backup in ${this.location}; ${expected}`)
   }
 
+  async has(layer: Layer): Promise<boolean> {
+    return (await this.#store.list('layers', idOf(layer))).includes(manifestName(layer))
+  }
+
   async manifest(layer: Layer): Promise<Manifest> {
     const name = manifestName(layer)
     const bytes = await this.#store.read('layers', name)

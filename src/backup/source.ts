@@ -72,8 +72,9 @@ export async function holding<T>(source: Source, moment: Moment, from: Version, 
   }
 }
 
-export function isBelowFloor(error: unknown): boolean {
-  return error instanceof HoldfastError && error.code === 'BELOW_FLOOR'
+/** It was deleted, or its only copy is damaged. */
+export function isHistoryGone(error: unknown): boolean {
+  return error instanceof HoldfastError && ['BELOW_FLOOR', 'DATA_LOST'].includes(error.code)
 }
 
 /** Reads one key of each range. The spans may have been split since. */

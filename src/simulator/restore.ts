@@ -4,6 +4,7 @@ import { DATA_SPAN } from '../base/keyspace.js'
 import { readRecord } from '../storage/state/read-record.js'
 import { checkBackups, differenceOf } from './checkers/backups.js'
 import { SimCluster } from './cluster.js'
+import type { SimClusterOptions } from './cluster-options.js'
 import type { Backups } from './workload/backups.js'
 import type { SeededRandom } from './world/random.js'
 
@@ -11,11 +12,11 @@ import type { SeededRandom } from './world/random.js'
 export async function restoredCluster(
   original: SimCluster,
   { store }: Backups,
-  { version, seed }: { version: Version | null; seed: number | string },
+  { version, ...options }: { version: Version | null } & Pick<SimClusterOptions, 'seed' | 'limits'>,
 ): Promise<SimCluster> {
   const repository = store.frozen()
   const plan = await planRestore(repository, version === null ? null : { version })
-  const cluster = new SimCluster({ seed, splitAt: plan.picture.ranges.slice(1).map(({ start }) => start) })
+  const cluster = new SimCluster({ ...options, splitAt: plan.picture.ranges.slice(1).map(({ start }) => start) })
   await cluster.runFor(original.nowMs)
   // The simulated state database does not expect that promises wait for it.
   const settling =

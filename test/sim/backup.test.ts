@@ -1,6 +1,8 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { consumer, task, workflow } from '../../src/app/index.js'
+import { idOf } from '../../src/backup/layers.js'
 import { planRestore } from '../../src/backup/restore.js'
+import { HoldfastError } from '../../src/base/errors.js'
 import type { Version } from '../../src/base/ids.js'
 import { versionAt, versionMs } from '../../src/base/version.js'
 import { encodeKey } from '../../src/client/data/keys.js'
@@ -56,6 +58,16 @@ describe('a backup', () => {
     await follow()
     expect(await kinds()).toEqual(['full', 'incremental', 'changes', 'incremental'])
     await check()
+  })
+
+  it('keeps no buffers of unchanged rows alive while the few changed ones wait for their part', async () => {
+    const { backups, put, picture } = await started()
+    await put(1, ...many('a', 20))
+    await picture()
+    await put(2, 'a3')
+    const writePart = vi.spyOn(backups.repository, 'writePart')
+    await picture()
+    expect(writePart.mock.calls.flatMap(([, , part]) => part.map(({ value }) => value!.buffer.byteLength))).toEqual([1])
   })
 
   it('has the writes of a range whose clock is ahead, and no range writes at its version afterwards', async () => {
@@ -152,6 +164,119 @@ describe('a backup', () => {
     const times = [first, versionMs(to)].map((ms) => new Date(ms).toISOString())
     await expect(planRestore(repository, { ms: first + 5 })).rejects.toThrow(`next to it: ${times.join(' and ')}`)
     await expect(repository.catalog('0'.repeat(32))).rejects.toMatchObject({ code: 'WRONG_CLUSTER' })
+  })
+})
+
+describe('a follower', () => {
+  const SHORT_HISTORY = { limits: { historyKeptMs: 20_000, readHeldMs: 1_000 } }
+
+  /** Follows for three rounds, while both ranges are written. `between` gets the number of each round that has ended. */
+  async function followed(stage: Awaited<ReturnType<typeof started>>, everyMs: number, between = (_: number) => {}) {
+    const { cluster, db, backups, kinds, check } = stage
+    const stop = new AbortController()
+    let rounds = 0
+    const write = async () => {
+      while (!stop.signal.aborted) await Promise.all([db.put('a', 1), db.put('z', 1), sleep(cluster, 1_000)])
+    }
+    const follow = () =>
+      backups.backup(stop.signal).follow(everyMs, () => (++rounds < 3 ? between(rounds) : stop.abort()))
+    await cluster.run(() => Promise.all([follow(), write()]), 600_000)
+    await check()
+    return kinds()
+  }
+
+  it('goes on without a gap from a picture that took longer than history is kept', async () => {
+    const stage = await started(SHORT_HISTORY)
+    const { store } = stage.backups
+    const write = store.write.bind(store)
+    store.write = (folder, name, bytes) =>
+      sleep(stage.cluster, /-full-.*json/.test(name) ? 30_000 : 0).then(() => write(folder, name, bytes))
+    expect(await followed(stage, 10_000)).toEqual(['full', 'changes', 'changes'])
+  })
+
+  it('with long pauses leaves no gap if one round fails', async () => {
+    const stage = await started({ limits: { historyKeptMs: 60_000, readHeldMs: 1_000 } })
+    const { store } = stage.backups
+    const fail = () => {
+      store.operationsLeft = 0
+      void sleep(stage.cluster, 41_000).then(() => (store.operationsLeft = Number.POSITIVE_INFINITY))
+    }
+    expect(await followed(stage, 40_000, (round) => void (round === 1 && fail()))).toEqual([
+      'full',
+      'changes',
+      'changes',
+    ])
+  })
+
+  it('begins anew if the backups that it builds on are deleted', async () => {
+    const stage = await started()
+    expect(await followed(stage, 500, (round) => void (round === 1 && stage.backups.store.files.clear()))).toEqual([
+      'full',
+      'changes',
+    ])
+  })
+
+  it('that was down while a picture was taken covers that time too', async () => {
+    const { backups, put, picture, follow, check } = await started()
+    for (const step of [follow, follow, picture, follow]) await put(1, 'a').then<unknown>(() => step())
+    expect((await backups.store.frozen().catalog()).covered).toHaveLength(1)
+    await check()
+  })
+
+  it('goes on with a picture if changes are damaged that no other node has', async () => {
+    const { backups, put, follow, kinds } = await started()
+    await follow()
+    await put(1, 'a')
+    backups.core.changesPage = () => Promise.reject(new HoldfastError('DATA_LOST', 'changes of range 2 are damaged'))
+    await follow()
+    expect(await kinds()).toEqual(['full', 'incremental'])
+  })
+})
+
+describe('a restored cluster', () => {
+  it('splits, replaces a lost disk, deletes what its backup had of the past, and is backed up in turn', async () => {
+    const { cluster, db, backups, put, follow } = await started()
+    await put(1, ...many('a', 9), 'z')
+    await follow()
+    await put(2, 'a1', 'z')
+    await cluster.run(() => db.delete('a2'))
+    await follow()
+    const limits = { historyKeptMs: 2_000, readHeldMs: 1_000, sessionKeptMs: 5_000 }
+    const second = await restoredCluster(cluster, backups, { version: null, seed: 2, limits })
+    const there = second.client()
+    second.wipe(2)
+    await second.run(() => there.cluster.split('a5', { deadlineMs: 20_000 }))
+    await second.run(() => second.rejoin(2))
+    expect(await second.runWhile(() => second.lack !== null || !second.isQuiet, 60_000)).toBe(true)
+    await second.runWhile(() => second.remains !== null, 60_000)
+    await second.checkStored()
+    expect(second.remains).toBeNull()
+    const again = new Backups(second, new SeededRandom(3))
+    const { ranges } = (await second.run(() => again.backup().picture())).manifest
+    expect(ranges.map(({ rows }) => rows)).toEqual([3, 5, 1])
+    await checkRestores(second, again, new SeededRandom(4))
+    expect(second.violations).toEqual([])
+  })
+
+  it('goes around a damaged picture by the changes, once its file in layers/ is deleted', async () => {
+    const { backups, put, picture, follow, check } = await started()
+    for (const step of [follow, follow, () => picture(true), picture, follow])
+      await put(1, 'a').then<unknown>(() => step())
+    const { files } = backups.store
+    const { layers, newest } = await backups.store.frozen().catalog()
+    for (const layer of layers.slice(2, 4)) files.delete(`layers/${idOf(layer)}.json`)
+    expect((await planRestore(backups.store.frozen(), null)).version).toBe(newest)
+    await check()
+  })
+
+  it('holds no app that was deleted before its moment', async () => {
+    const { cluster, db, backups, follow } = await started()
+    await cluster.run(() => db.put(keys.apps('gone'), null))
+    await follow()
+    await cluster.run(() => db.delete(keys.apps('gone')))
+    await follow()
+    const second = await restoredCluster(cluster, backups, { version: null, seed: 2 })
+    expect(await second.run(() => second.client().get(keys.restored('gone')))).toBeUndefined()
   })
 })
 

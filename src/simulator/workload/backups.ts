@@ -2,6 +2,7 @@ import { Backup, isPassing } from '../../backup/backup.js'
 import { Repository } from '../../backup/repository.js'
 import { DATA_SPAN } from '../../base/keyspace.js'
 import { LAST_VERSION } from '../../base/version.js'
+import type { ClientCore } from '../../client/core.js'
 import type { SimCluster } from '../cluster.js'
 import { MemoryBackupStore } from '../world/backup-store.js'
 import type { SimProcess } from '../world/process.js'
@@ -29,6 +30,10 @@ export class Backups {
     this.repository = new Repository(this.store)
   }
 
+  get core(): ClientCore {
+    return this.#client.core
+  }
+
   get #clock(): SimProcess['clock'] {
     return this.#client.process.clock
   }
@@ -38,7 +43,7 @@ export class Backups {
     const { limits, tally } = this.#cluster
     const call = { deadlineMs: DEADLINE_MS, signal }
     return new Backup({
-      source: { core: this.#client.core, clock: this.#clock, call, limits, policy: async () => NO_USERS },
+      source: { core: this.core, clock: this.#clock, call, limits, policy: async () => NO_USERS },
       repository: this.repository,
       random: this.#random,
       note: (text) => tally.count(`backup: ${text.replace(/.*[;:] /, '')}`),
