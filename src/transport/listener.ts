@@ -36,6 +36,9 @@ export async function listen(options: {
   connectionsMax?: number
 }): Promise<Listener> {
   const { connectionsMax = CONNECTIONS_MAX, logger, tls, admit } = options
+  // grpc-js prints each header that it can't read: strangers could write what they like, and as much, into the log.
+  if (tls && !(process.env.GRPC_NODE_VERBOSITY ?? process.env.GRPC_VERBOSITY))
+    grpc.setLogVerbosity(grpc.logVerbosity.NONE)
   /** With TLS: the connections of which no call was admitted yet, the oldest first. */
   const strangers = new Set<string>()
   const admitted: Admit = async (credentials, path) => {

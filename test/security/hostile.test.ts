@@ -3,7 +3,7 @@ import http2 from 'node:http2'
 import { text } from 'node:stream/consumers'
 import tls from 'node:tls'
 import { Packr } from 'msgpackr'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { task, workflow } from '../../src/app/index.js'
 import { encodeKey } from '../../src/client/data/keys.js'
 import { encode } from '../../src/entity/values.js'
@@ -112,9 +112,9 @@ it('an admin is audited at the front, and also if it poses as an entity', async 
 })
 
 /** One call on a bare HTTP/2 connection, which sends all these messages at once and does not end. */
-function post(holder: string, path: string, messages: readonly object[]) {
+function post(holder: string, path: string, messages: readonly object[], headers = {}) {
   const session = http2.connect(`https://${stage.endpoints[0]}`, stage.files(holder))
-  const stream = session.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc' })
+  const stream = session.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc', ...headers })
   const framed = messages.map((message) => {
     const bytes = methods.get(path)!.requestSerialize(message)
     const head = Buffer.alloc(5)
@@ -156,6 +156,13 @@ it('a stranger cannot keep a refused call open', async () => {
   const stream = post('client', STREAM, [{}])
   const [[headers]] = await Promise.all([once(stream, 'response'), once(stream, 'close')])
   expect(headers).toMatchObject({ 'holdfast-code': 'UNAUTHENTICATED' })
+})
+
+it('a stranger cannot write into the log by a header that is malformed', async () => {
+  const printed = vi.spyOn(console, 'error')
+  await once(post('client', STREAM, [], { authorization: 'Basic hüsh' }), 'response')
+  expect(printed).not.toHaveBeenCalled()
+  printed.mockRestore()
 })
 
 it('a stranger cannot pile up requests for metrics on one connection', async () => {
