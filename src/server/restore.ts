@@ -94,25 +94,19 @@ export async function restoreNode(options: RestoreOptions): Promise<Restored> {
     throw wrongArgument('at', at, 'a Date or a version')
   const point = at === undefined ? null : at instanceof Date ? { ms: at.getTime() } : { version: at }
   const { dataDirectory, location } = options
-  return withRepository(location, async (repository) => {
-    const plan = await planRestore(repository, point)
-    const birth = birthOf(plan, { peers, name, replicas: options.replicas ?? null })
-    const { rows, bytes } = await fillDataDirectory(dataDirectory, (files) =>
-      fill({ repository, plan, birth, files, dataDirectory, node: node as NodeId }),
-    ).catch((error: Error) => {
-      if (!isDiskFull(error)) throw error
-      throw new HoldfastError('DISK_FULL', `no space is left for ${dataDirectory}: make room, and repeat the restore`)
-    })
-    const { version, steps } = plan
-    return {
-      node,
-      cluster: birth.cluster,
-      from: steps[0]!.layer.cluster,
-      version,
-      atMs: versionMs(version),
-      rows,
-      bytes,
-    }
+  // The directory is marked first: else a node that is started after a failure would wait for `init`, as a new one.
+  return fillDataDirectory(dataDirectory, (files) =>
+    withRepository(location, async (repository) => {
+      const plan = await planRestore(repository, point)
+      const birth = birthOf(plan, { peers, name, replicas: options.replicas ?? null })
+      const { rows, bytes } = await fill({ repository, plan, birth, files, dataDirectory, node: node as NodeId })
+      const { version, steps } = plan
+      const clusters = { cluster: birth.cluster, from: steps[0]!.layer.cluster }
+      return { node, ...clusters, version, atMs: versionMs(version), rows, bytes }
+    }),
+  ).catch((error: Error) => {
+    if (!isDiskFull(error)) throw error
+    throw new HoldfastError('DISK_FULL', `no space is left for ${dataDirectory}: make room, and repeat the restore`)
   })
 }
 

@@ -22,6 +22,7 @@ export async function startFakeS3(): Promise<{ url: string; close(): void }> {
           .writeHead(200, { 'content-length': found.length })
           .write(found.subarray(1), () => response.destroy())
       }
+      if (key.endsWith('denied')) return fail(403, 'AccessDenied')
       if (bucket !== 'backups') return fail(404, 'NoSuchBucket')
       if (request.method === 'PUT') objects.set(key, body)
       if (request.method === 'DELETE') objects.delete(key)

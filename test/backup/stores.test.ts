@@ -55,3 +55,12 @@ it('a wrong location is named, and is not taken for an empty one', async () => {
   await expect(store.list('layers', '')).rejects.toThrow("s3://no-such-bucket can't be used: NoSuchBucket")
   await expect(store.read('layers', 'a')).rejects.toMatchObject({ code: 'NOT_PERMITTED' })
 })
+
+if (real === undefined) {
+  it('a refusal by S3 is final at first, and an outage once a write has worked', async () => {
+    const store = await opened('s3://backups/refusals')
+    await expect(store.read('parts', 'denied')).rejects.toMatchObject({ code: 'NOT_PERMITTED' })
+    await store.write('parts', 'a', new Uint8Array(1))
+    await expect(store.read('parts', 'denied')).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+  })
+}

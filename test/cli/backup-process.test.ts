@@ -1,5 +1,6 @@
+import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
@@ -78,6 +79,8 @@ it('a cluster with TLS comes back on other nodes as of a moment, with its users,
     ...['restore', location, '--data', nodes[at]!.directory, '--node', `${at + 1}`, '--at', `${version}`],
     ...['--peers', peers.join(), '--name', 'second', '--replicas', '2'],
   ]
+  expect((await holdfastOnce(...restore(0), '--at', '2020-01-01T00:00Z')).err).toContain('is not covered')
+  expect((await holdfastOnce('start', '--data', nodes[0]!.directory)).err).toContain('repeat `holdfast restore`')
   await Promise.all(nodes.map((_, at) => succeeds(...restore(at))))
   expect(await holdfastOnce(...restore(0))).toMatchObject({
     code: 2,
@@ -108,7 +111,7 @@ it('a cluster with TLS comes back on other nodes as of a moment, with its users,
 if (isComplete) {
   it('a power cut, a full disk or a kill leave a whole backup or none, and no half node', async () => {
     const { folder, cluster, db } = await stage({})
-    const disk = await LoopDisk.make({ directory: folder, name: 'disk', mebibytes: 256 })
+    const disk = await LoopDisk.make({ directory: folder, name: 'disk', mebibytes: 320 })
     onTestFinished(() => disk.remove())
     const [location, data] = [join(disk.mountPoint, 'backups'), join(disk.mountPoint, 'data')]
     const backup = ['backup', location, '--full', '-e', cluster.endpoints.join()]
@@ -129,10 +132,18 @@ if (isComplete) {
       await cutPower(backup, () => parts() >= before + more)
       await succeeds('backups', location, '--verify')
     }
+    // Room for one part; then for less than a log; then for a log and half of the rows.
+    const rooms = [10, 32].map((mebibytes) => ({ mebibytes, path: join(disk.mountPoint, `room ${mebibytes}`) }))
+    for (const { path, mebibytes } of rooms) writeFileSync(path, Buffer.alloc(mebibytes * 2 ** 20), { flush: true })
     const [before, free] = [parts(), await fillDisk(disk.mountPoint)]
-    for (const argv of [backup, restore]) expect((await holdfastOnce(...argv)).err).toMatch(/no space/i)
+    for (const [at, argv] of [backup, restore, restore].entries()) {
+      if (at !== 1) rmSync(rooms.shift()!.path)
+      execFileSync('sync', ['--file-system', disk.mountPoint])
+      expect((await holdfastOnce(...argv)).err).toMatch(/no space.*DISK_FULL/is)
+    }
     expect(parts()).toBe(before)
     await free()
+    rmSync(data, { recursive: true })
 
     await cutPower(restore, () => existsSync(join(data, 'state')))
     if (existsSync(join(data, 'RESTORING'))) {

@@ -32,10 +32,12 @@ export function s3Store(location: string): BackupStore {
     requestHandler: { connectionTimeout: SILENCE_MS, socketTimeout: SILENCE_MS },
   })
   const keyOf = (folder: string, name: string) => `${path === '' ? '' : `${path}/`}${folder}/${name}`
+  let hasWritten = false
   const explain = (error: Error & { $metadata?: { httpStatusCode?: number } }): never => {
     const status = error.$metadata?.httpStatusCode ?? 0
     const isSetup = error.name !== 'RequestTimeout' && WRONG_SETUP.includes(status)
-    const code = isSetup || error.name === 'CredentialsProviderError' ? 'NOT_PERMITTED' : 'UNAVAILABLE'
+    // Credentials that have worked expire and are renewed: a follower must outlast that.
+    const code = !hasWritten && (isSetup || error.name === 'CredentialsProviderError') ? 'NOT_PERMITTED' : 'UNAVAILABLE'
     throw new HoldfastError(code, `${location} can't be used: ${error.name}: ${error.message}`, { cause: error })
   }
   const list = async (folder: string, prefix: string) => {
@@ -59,6 +61,7 @@ export function s3Store(location: string): BackupStore {
     async write(folder, name, Body) {
       const ContentMD5 = createHash('md5').update(Body).digest('base64')
       await client.send(new PutObjectCommand({ Bucket, Key: keyOf(folder, name), Body, ContentMD5 })).catch(explain)
+      hasWritten = true
     },
     remove: (folder, names) =>
       inParallel(names, DELETES_AT_ONCE, async (name) => {
