@@ -4,12 +4,10 @@ import { closeSync, fstatSync, openSync } from 'node:fs'
 import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { type ConnectOptions, connect, type Holdfast } from '../src/client/index.js'
+import { type Build, THIS_BUILD } from './builds.js'
 import { type Ended, type OwnEnd, ownEnd } from './ends.js'
 import { freePorts } from './free-ports.js'
-
-const holdfast = fileURLToPath(new URL('../holdfast/main.js', import.meta.url))
 
 /** Time limit for creating a cluster until it serves, also on slow machines. */
 const START_WITHIN_MS = 120_000
@@ -31,8 +29,8 @@ export async function eventually<T>(what: string, withinMs: number, attempt: () 
 }
 
 /** Runs the command line tool. Resolves with its output, and rejects if it fails. */
-export async function runCli(args: readonly string[]): Promise<string> {
-  const child = spawn(process.execPath, [holdfast, ...args], { stdio: ['ignore', 'pipe', 'pipe'] })
+export async function runCli(args: readonly string[], build = THIS_BUILD): Promise<string> {
+  const child = spawn(process.execPath, [build.program, ...args], { stdio: ['ignore', 'pipe', 'pipe'] })
   let output = ''
   let errors = ''
   child.stdout.setEncoding('utf8').on('data', (text: string) => {
@@ -87,6 +85,8 @@ export class NodeProcess {
   readonly logFile: string
   /** All ends of its processes that the test did not request. */
   readonly ownEnds: OwnEnd[] = []
+  /** What the next `start` runs. */
+  build = THIS_BUILD
   readonly #options: NodeOptions
   #child: ChildProcess | null = null
   #asked: 'SIGKILL' | 'SIGTERM' | null = null
@@ -129,8 +129,8 @@ export class NodeProcess {
     const log = openSync(this.logFile, 'a')
     const listen = ['--listen', place.listen, '--peer-listen', place.peerListen, '--http', place.http]
     const told = [...flag('--advertise', this.#options.advertise), ...flag('--peer-advertise', place.peerAdvertise)]
-    const args = [holdfast, 'start', '--data', this.directory, ...listen, ...told, '--join', others.join(','), ...flags]
-    const [command, ...rest] = [...(place.wrapper ?? []), process.execPath, ...args]
+    const args = ['start', '--data', this.directory, ...listen, ...told, '--join', others.join(','), ...flags]
+    const [command, ...rest] = [...(place.wrapper ?? []), process.execPath, this.build.program, ...args]
     this.#asked = null
     const fromByte = fstatSync(log).size
     this.#child = spawn(command!, rest, { stdio: ['ignore', log, log], env: { ...process.env, ...env } })
@@ -192,6 +192,8 @@ export interface ClusterOptions {
   readonly flags?: readonly string[]
   /** With certificates. Clients are root. */
   readonly hasTls?: boolean
+  /** Default: this one. */
+  readonly build?: Build | undefined
   /** Called before the first process starts, so that the caller can stop the cluster if it is interrupted. */
   readonly onMade?: (cluster: ProcessCluster) => void
 }
@@ -213,6 +215,7 @@ export class ProcessCluster {
     const flags = [...(options.flags ?? []), ...flag('--certs', certs && join(certs, 'node-all'))]
     const cluster = new TemporaryCluster(directory, await makeNodes(directory, { ...options, flags }))
     cluster.certs = certs
+    for (const node of cluster.nodes) node.build = options.build ?? THIS_BUILD
     options.onMade?.(cluster)
     try {
       await cluster.begin(options.splitAt ?? [])
@@ -236,7 +239,7 @@ export class ProcessCluster {
       ...splits,
       ...flag('--certs', this.#root),
     ]
-    await eventually('init', START_WITHIN_MS, () => runCli(init))
+    await eventually('init', START_WITHIN_MS, () => runCli(init, this.nodes[0]!.build))
     const db = await this.connect()
     await eventually('first write', START_WITHIN_MS, () => db.put('ready', true))
     await db.close()

@@ -1,5 +1,4 @@
 // npm run jepsen -- rolling-restart [--rounds N]
-import Table from 'cli-table3'
 import { runCommand } from '../command.js'
 import { RollingRestart } from '../runs/rolling-restart.js'
 
@@ -17,23 +16,8 @@ await runCommand(
     secondsMax: ({ rounds }) => 120 + rounds * 180,
   },
   async ({ rounds, callers, 'think-ms': thinkMs, 'bar-ms': barMs }, scope) => {
-    const run = await RollingRestart.begin({ scope, callers, thinkMs })
+    const run = await RollingRestart.begin({ scope, callers, thinkMs, deadlineMs: 5_000 })
     for (let round = 1; round <= rounds; round++) await run.round()
-    await run.finish()
-    const table = new Table({
-      style: { head: [], border: [] },
-      head: ['node', 'led', 'stop ms', 'to ready ms', 'calls', 'slowest call ms', 'longest pause ms'],
-    })
-    for (const { node, leaders, stopMs, startMs, calls, slowestMs, longestPauseMs } of run.restarts)
-      table.push([node, leaders, stopMs, startMs, calls, slowestMs, longestPauseMs])
-    console.log(table.toString())
-    const longest = Math.max(...run.restarts.map(({ longestPauseMs }) => longestPauseMs))
-    console.log(
-      `${run.restarts.length} restarts under ${callers} callers: ${run.calls} calls, ${run.failed} failed, ` +
-        `slowest ${Math.round(run.slowestMs)} ms (bar ${barMs}), longest pause ${longest} ms`,
-    )
-    const violations = [...run.failures]
-    if (run.slowestMs > barMs) violations.push(`a call took ${Math.round(run.slowestMs)} ms, the limit is ${barMs}`)
-    return violations
+    return run.finish(barMs)
   },
 )

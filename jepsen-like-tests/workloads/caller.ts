@@ -1,4 +1,4 @@
-import { ConditionFailed, type Holdfast, HoldfastError } from '../../src/client/index.js'
+import type { ConditionFailed, Holdfast, HoldfastError } from '../../src/client/index.js'
 import type { Operation } from '../../src/testing/index.js'
 import type { Call, HistoryLog } from '../history.js'
 
@@ -41,6 +41,11 @@ export interface Scanned {
   readonly places: ReadonlyMap<string, number>
 }
 
+/** Not by its class, as the SDK may be that of another build. */
+function isFailure(error: unknown): error is HoldfastError {
+  return error instanceof Error && 'mayHaveBeenApplied' in error
+}
+
 /** A client that makes one call after another and records the results in the history. */
 export class Caller {
   readonly #options: CallerOptions
@@ -66,7 +71,7 @@ export class Caller {
       const result = value ?? null
       return { value: result, at: history.add({ ...begun, status: 'ok' }, { op: 'get', key, result }) }
     } catch (error) {
-      if (!(error instanceof HoldfastError)) throw error
+      if (!isFailure(error)) throw error
       history.failed(error.code)
       return { value: undefined, at: history.add({ ...begun, status: 'fail' }, { op: 'get', key, result: null }) }
     }
@@ -87,7 +92,7 @@ export class Caller {
       if (found !== undefined && found.version >= seen.version) return null
       return `${key}: a follower returned version ${found?.version ?? 0} to a client that had seen ${seen.version}`
     } catch (error) {
-      if (!(error instanceof HoldfastError)) throw error
+      if (!isFailure(error)) throw error
       history.failed(error.code)
       return null
     }
@@ -105,7 +110,7 @@ export class Caller {
       for await (const { key, value } of db.scan<string>({ prefix, deadlineMs: this.#deadlineMs }))
         entries.push({ key: String(key), value })
     } catch (error) {
-      if (!(error instanceof HoldfastError)) throw error
+      if (!isFailure(error)) throw error
       history.failed(error.code)
       return null
     }
@@ -154,8 +159,8 @@ export class Caller {
           await this.#options.db.put(key, value, { ...limits, ...condition, wantCurrent: true })
           return true
         } catch (error) {
-          if (!(error instanceof ConditionFailed)) throw error
-          const { version, value: current } = error.current
+          if (!isFailure(error) || error.code !== 'CONDITION_FAILED') throw error
+          const { version, value: current } = (error as ConditionFailed).current
           found = version === 0 ? null : (current as string | undefined)
           return false
         }
@@ -181,7 +186,7 @@ export class Caller {
       if (hangUp !== null) setImmediate(() => setImmediate(() => hangUp.abort()))
       return ended('ok', await calling)
     } catch (error) {
-      if (!(error instanceof HoldfastError)) throw error
+      if (!isFailure(error)) throw error
       history.failed(error.code)
       const told = ended(error.mayHaveBeenApplied ? 'info' : 'fail', undefined)
       // The abandoned call may still take effect, so this client continues under another number.

@@ -10,6 +10,8 @@ export interface WorkloadContext {
   readonly connection: (caller: number) => Holdfast
   /** Proportion of writes that their caller abandons directly after they were sent, so their outcome is unknown, 0 to 1. */
   readonly hangUps: number
+  /** Of each call. Default: 3,000. */
+  readonly deadlineMs?: number
 }
 
 /** An error in the data, with the lines of the history that show it. */
