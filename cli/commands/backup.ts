@@ -69,7 +69,12 @@ async function run(context: Context, location: string, flags: BackupFlags): Prom
   await withRepository(location, (repository) =>
     withCluster(context, flags, async (db) => {
       const source = sourceOf(db, { deadlineMs: flags.deadline, signal: stop.signal })
-      const backup = new Backup({ source, repository, random: realRandom, note: (text) => terminal.note(`${text}\n`) })
+      const backup = new Backup({
+        source,
+        repository,
+        random: realRandom,
+        note: (text) => terminal.note(`${new Date().toISOString()} ${text}\n`),
+      })
       for (const signal of SIGNALS) process.once(signal, onSignal)
       try {
         if (flags.follow) await backup.follow(everyMs, (written) => void print(written))

@@ -30,7 +30,7 @@ export function backupsCommand({ terminal }: Context): Command {
       'after',
       `
 Needs no cluster. A full backup is kept as long as a later one builds on it, so --keep frees room
-only if there is a new full one now and then.
+only if there is a new full one now and then. Before it deletes any, it verifies the oldest that stays.
 
 Examples:
   holdfast backups /mnt/backups/shop --verify

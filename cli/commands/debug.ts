@@ -33,7 +33,7 @@ export function debugCommand(context: Context): Command {
     .option('--data <folder>', 'its data directory, in use or not (default: as in its settings)')
     .option(
       '--http <host:port,…>',
-      `monitoring addresses (default: the client address of each node, port + ${HTTP_PORT_OFFSET})`,
+      `monitoring addresses (default: the client address of each node, port + ${HTTP_PORT_OFFSET}); a node without --http serves them on its 127.0.0.1 only`,
       addressList,
     )
     .addOption(endpointOption())

@@ -1,4 +1,5 @@
 import { Command, InvalidArgumentError, Option } from 'commander'
+import { HoldfastError } from '../../src/base/errors.js'
 import { counted, REPLICAS_MAX } from '../../src/base/placement.js'
 import { addressList, integer, jsonOption } from '../arguments.js'
 import { locationArgument, sizeText } from '../backups.js'
@@ -49,6 +50,8 @@ Examples:
     --name second --peers 10.0.0.1:7500,10.0.0.2:7500,10.0.0.3:7500 --node 1`,
     )
     .action(async (location: string, { data, peers = [DEFAULT_PEER], json, ...flags }: RestoreFlags) => {
+      if (peers.length > 1 && (flags.name === undefined || flags.node === undefined))
+        throw new HoldfastError('INVALID_ARGUMENT', 'with several --peers, expected --name and --node')
       const { restoreNode } = await import('../../src/server/index.js')
       const restored = await restoreNode({ ...flags, location, dataDirectory: data, peers })
       if (json) return writeJson(terminal, restored)
@@ -56,7 +59,9 @@ Examples:
       const lines = [
         `restored and verified ${counted(rows, 'row')}, ${sizeText(bytes)}, as of ${new Date(atMs).toISOString()}`,
         `node ${node} of cluster ${cluster}, a copy of cluster ${from}`,
-        ...(peers.length > 1 ? [`With --at ${version} the other nodes must show the same cluster.`] : []),
+        ...(peers.length > 1
+          ? [`Restore the other nodes with --at ${version}. If one shows another cluster id, it can't join this one.`]
+          : []),
         `Start it with --data ${data} and the peer address ${peers[node - 1]}. Apps wait for \`holdfast resume\`.`,
       ]
       await writeLine(terminal, lines.join('\n'))

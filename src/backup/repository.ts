@@ -132,7 +132,16 @@ export class Repository {
   /** Reads every file. */
   async verify(): Promise<{ layers: number; bytes: number; problems: readonly string[] }> {
     const { layers, orphans } = await this.filledCatalog()
-    const problems = orphans.map((layer) => new BackupDamaged(layer, 'the one before it is missing').message)
+    const { bytes, problems } = await this.#check(layers)
+    // Each of the others lacks only one of these.
+    const ends = new Set(orphans.map(({ to }) => to))
+    const firsts = orphans.filter(({ from }) => !ends.has(from))
+    const missing = firsts.map((layer) => new BackupDamaged(layer, 'the one before it is missing').message)
+    return { layers: layers.length, bytes, problems: [...missing, ...problems] }
+  }
+
+  async #check(layers: readonly Layer[]): Promise<{ bytes: number; problems: readonly string[] }> {
+    const problems: string[] = []
     let bytes = 0
     const note = (error: unknown): null => {
       if (!(error instanceof BackupDamaged)) throw error
@@ -145,17 +154,21 @@ export class Repository {
         bytes += part.bytes
       }
     })
-    return { layers: layers.length, bytes, problems }
+    return { bytes, problems }
   }
 
   /**
    * Deletes what is not needed for the last `keepMs` before the newest backup, and what interrupted ones have left.
    * Manifests go first, and the newest of them first: wherever this stops, each layer that is left is whole.
+   * @throws HoldfastError DATA_LOST, if the picture that is to take their place is damaged.
    */
   async prune(keepMs: number): Promise<readonly Layer[]> {
     const catalog = await this.filledCatalog()
     const newestMs = versionMs(catalog.newest ?? (0 as Version))
-    const obsolete = catalog.obsoleteAt(versionAt(Math.max(0, newestMs - keepMs)))
+    const from = versionAt(Math.max(0, newestMs - keepMs))
+    const obsolete = catalog.obsoleteAt(from)
+    const [problem] = (await this.#check(obsolete.length === 0 ? [] : catalog.chainAt(from))).problems
+    if (problem !== undefined) throw new HoldfastError('DATA_LOST', `nothing was deleted, as ${problem}`)
     for (const layer of obsolete.toReversed()) await this.#store.remove('layers', [manifestName(layer)])
     const [known, removed] = [new Set(catalog.layers.map(idOf)), new Set(obsolete.map(idOf))]
     const isLeft = (name: string): boolean => {

@@ -1,5 +1,5 @@
-import { chmod, mkdir, readdir, rename, rm, stat, statfs } from 'node:fs/promises'
-import { join, resolve } from 'node:path'
+import { chmod, mkdir, readdir, readFile, rename, rm, stat, statfs } from 'node:fs/promises'
+import { dirname, join, resolve } from 'node:path'
 import { HoldfastError } from '../base/errors.js'
 import type { Metrics } from '../base/ports.js'
 import type { Files } from './files.js'
@@ -120,6 +120,7 @@ async function putAside(directory: string, files: Files, names: readonly string[
 
 async function openUnlocked(directory: string, mend: boolean, metrics?: Metrics): ReturnType<typeof openNodeFiles> {
   try {
+    await refuseNested(directory)
     await mkdir(directory, { recursive: true, mode: 0o700 })
     const found = await stat(directory)
     if (!found.isDirectory()) throw notADirectory(directory)
@@ -134,6 +135,18 @@ async function openUnlocked(directory: string, mend: boolean, metrics?: Metrics)
     const what = `the data directory ${directory} cannot be made or used: ${message}`
     throw new HoldfastError('NOT_PERMITTED', `${what}. Give a directory that belongs to this user`, { cause: error })
   }
+}
+
+/** A volume's root and a folder in it are easily mixed up, and a new node there would make an empty cluster. */
+async function refuseNested(directory: string): Promise<void> {
+  const isOurs = (path: string) =>
+    readFile(join(path, FORMAT_FILE), 'latin1').then(
+      (text) => text.startsWith('holdfast '),
+      () => false,
+    )
+  const parent = dirname(directory)
+  if ((await isOurs(parent)) && !(await isOurs(directory)))
+    throw invalid(directory, `it lies in the data directory ${parent}; expected that one, or another place`)
 }
 
 function notADirectory(directory: string): HoldfastError {

@@ -86,6 +86,9 @@ it('a cluster with TLS comes back on other nodes as of a moment, with its users,
     code: 2,
     err: expect.stringContaining('expected an empty'),
   })
+  expect((await holdfastOnce('start', '--data', join(nodes[0]!.directory, 'data'))).err).toContain(
+    'it lies in the data',
+  )
   for (const node of nodes) node.start()
   const [there, asAnn] = [
     await second.connect({ deadlineMs: 120_000 }),

@@ -143,6 +143,20 @@ describe('a backup', () => {
     expect((await picture()).layer.kind).toBe('full')
   })
 
+  it('is not pruned in favour of a damaged one', async () => {
+    const { cluster, backups, put, picture, kinds } = await started()
+    await put(1, 'a')
+    await picture()
+    await cluster.runFor(10)
+    const { to } = (await picture(true)).layer
+    await cluster.runFor(10)
+    await picture()
+    const { files } = backups.store
+    files.delete([...files.keys()].find((path) => path.startsWith(`parts/${to}`) && path.endsWith('values'))!)
+    await expect(cluster.run(() => backups.repository.prune(0))).rejects.toThrow('nothing was deleted')
+    expect(await kinds()).toEqual(['full', 'full', 'incremental'])
+  })
+
   it('whose layers do not add up to what the cluster held is not restored', async () => {
     const { cluster, backups, put, picture } = await started()
     await put(1, 'a')
