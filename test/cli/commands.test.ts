@@ -25,7 +25,7 @@ describe('help', () => {
   })
 
   it('shows the version of the package', async () => {
-    expect((await cli.run(['--version'])).out).toMatch(/^\d+\.\d+\.\d+\n$/)
+    expect((await cli.run(['--version'])).out).toMatch(/^\d+\.\d+\.\d+(-dev)?\n$/)
   })
 })
 
