@@ -102,6 +102,7 @@ export async function open(db: Holdfast, options: OpenOptions): Promise<OpenedAp
   const ports = {
     db,
     versions: connectionOf(db).core,
+    user: security.user,
     clock: realClock,
     random,
     network,

@@ -30,12 +30,13 @@ export async function openSecurity(db: Holdfast, { app, hosts, insecure, logger 
   const { certs } = credentials
   const certificates =
     certs === undefined || hosts === null ? null : await Certificates.open(certs, { kinds: SERVERS, hosts }, logger)
-  if (certs !== undefined) await demandRight(db, app, hosts !== null)
+  const user = certs === undefined ? undefined : await demandRight(db, app, hosts !== null)
   const audit = new Audit(logger, realClock)
   const callers = new Callers(realClock, (claim) => access.call('identify', { app, ...claim }, LEASE_MS))
   // A host never sees a secret of its callers, only a token that is worthless elsewhere.
   const authorization = dialing.authorization ? async () => authorizationOf(await db.access.login({ app })) : null
   return {
+    user,
     dialer: new Dialer({ ...dialing, authorization, expects: SERVERS, mayBePlain: insecure }),
     tls: certificates && { certificates, takesPlain: insecure, audit },
     admit: authenticator({
@@ -46,11 +47,12 @@ export async function openSecurity(db: Holdfast, { app, hosts, insecure, logger 
   }
 }
 
-/** The store would refuse it too, but name a key instead of the right. */
-async function demandRight(db: Holdfast, app: string, isHost: boolean): Promise<void> {
+/** The store would refuse it too, but name a key instead of the right. Returns the user, unless it may host the app. */
+async function demandRight(db: Holdfast, app: string, isHost: boolean): Promise<string | undefined> {
   const { user, rights } = await db.access.whoAmI()
   const own = new Rights(rights)
-  if (isHost ? own.overKind('host', app, '*') : own.overApp(app).length > 0) return
+  if (own.overKind('host', app, '*')) return undefined
+  if (!isHost && own.overApp(app).length > 0) return user
   const lacked = isHost ? `the right host:${app}, which runs and http need` : `a right such as call:${app}/*`
   throw new HoldfastError('NOT_PERMITTED', `the user ${user} lacks ${lacked}`)
 }

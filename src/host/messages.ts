@@ -11,6 +11,14 @@ export const PROTOCOL = 2
 /** Begins the id of a call that has an idempotency key, and of no other call or message. */
 export const KEYED = '/'
 
+/**
+ * The id of a user's call. Hosts with rights enforce it. The caller makes it too: while TLS is being turned on, a call may
+ * be repeated at a host that knows no users.
+ */
+export function ownedId(id: string, user: string): string {
+  return id.endsWith(` ${user}`) ? id : `${id} ${user}`
+}
+
 export interface Target {
   readonly kind: string
   readonly id: string

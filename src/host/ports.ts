@@ -46,6 +46,8 @@ export interface AppPorts {
   readonly db: Holdfast
   /** Of the same client. */
   readonly versions: Pick<ClientCore, 'seen' | 'see'>
+  /** Of that client, if it has TLS and is no host of the app. */
+  readonly user?: string | undefined
   readonly clock: Clock
   /** Also the source of the names of hosts and the ids of calls: no two processes may get the same numbers. */
   readonly random: Random

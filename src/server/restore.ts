@@ -6,7 +6,7 @@ import type { Repository } from '../backup/repository.js'
 import { planRestore, type RestorePlan, restoreReplicas } from '../backup/restore.js'
 import { withRepository } from '../backup/stores/open.js'
 import type { BirthDocument } from '../base/acceptor.js'
-import { type Expected, expectOptions, wrongArgument } from '../base/arguments.js'
+import { type Expected, expectArgument, expectOptions, wrongArgument } from '../base/arguments.js'
 import { HoldfastError } from '../base/errors.js'
 import type { ClusterId, NodeId } from '../base/ids.js'
 import { limits } from '../base/limits.js'
@@ -79,6 +79,7 @@ const DESCRIPTOR_BYTES = 64 + 32 * REPLICAS_MAX
  * the backup is damaged; DISK_FULL; NOT_PERMITTED or UNAVAILABLE for the location.
  */
 export async function restoreNode(options: RestoreOptions): Promise<Restored> {
+  expectArgument('the options', options, 'an object')
   const { at, ...others } = options
   expectOptions(others, expected)
   const peers = options.peers.map((address) => formatAddress(parseDialled('peers', address)))
@@ -90,8 +91,8 @@ export async function restoreNode(options: RestoreOptions): Promise<Restored> {
     throw wrongArgument('node', node, `this node's place among the peers, from 1 to ${peers.length}`)
   if (name === undefined) throw wrongArgument('name', name, 'a name for the new cluster, the same on all its nodes')
   checkClusterName(name)
-  if (at !== undefined && !(Number.isSafeInteger(Number(at)) && Number(at) >= 0))
-    throw wrongArgument('at', at, 'a Date or a version')
+  const number = at instanceof Date ? at.getTime() : at === undefined ? 0 : at
+  if (!Number.isSafeInteger(number) || number < 0) throw wrongArgument('at', at, 'a Date or a version')
   const point = at === undefined ? null : at instanceof Date ? { ms: at.getTime() } : { version: at }
   const { dataDirectory, location } = options
   // The directory is marked first: else a node that is started after a failure would wait for `init`, as a new one.

@@ -48,11 +48,14 @@ it.runIf(isComplete)(
       caller = await program(stage.as('user-ann'), options)
       await goesOn()
       await before.stop()
+      const keyed = caller.app.entity(Box, 'keyed').with({ idempotencyKey: caller.app.idempotencyKey() })
+      const first = await keyed.add()
       for (const at of hosts.keys()) {
         await hosts[at]!.stop()
         hosts[at] = await program(stage.as('host-app'), { ...HOST, ...options })
         await goesOn()
       }
+      expect(await keyed.add()).toEqual(first)
     }
     const postPlain = () =>
       eventually(async () => {

@@ -81,6 +81,10 @@ const functions: Record<string, Row> = {
     ],
   },
   forkNode: { call: server.forkNode, args: [{ dataDirectory: NOWHERE, name: 'copy' }] },
+  restoreNode: {
+    call: server.restoreNode,
+    args: [{ location: NOWHERE, dataDirectory: NOWHERE, peers: [NOBODY], node: 1, name: 'copy', replicas: 1, at: 1 }],
+  },
   rejoinNode: { call: server.rejoinNode, args: [{ dataDirectory: NOWHERE, from: { node: 1, join: NOBODY } }] },
   startLocalCluster: { call: startLocalCluster, args: [{ nodes: 99 }] },
   simulate: {

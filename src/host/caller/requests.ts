@@ -3,7 +3,7 @@ import { Timed, TimerWheel } from '../../client/calls/wheel.js'
 import type { Call } from '../../entity/machine.js'
 import { type Outcome, replyOf } from '../../entity/outcome.js'
 import { decode } from '../../entity/values.js'
-import { callBytes, type Failure, type Reply, type Request, requestBytes, type Target } from '../messages.js'
+import { callBytes, type Failure, ownedId, type Reply, type Request, requestBytes, type Target } from '../messages.js'
 import type { AppPorts } from '../ports.js'
 import type { Router } from '../routing/router.js'
 import { backoffMs } from '../timing.js'
@@ -94,7 +94,9 @@ export class Requests {
   }
 
   /** Resolves with the reply. */
-  call({ kind, id }: Target, call: Call, deadlineMs: number): Promise<unknown> {
+  call({ kind, id }: Target, given: Call, deadlineMs: number): Promise<unknown> {
+    const { user } = this.#ports
+    const call = user === undefined ? given : { ...given, id: ownedId(given.id, user) }
     const pending = this.#admit(callBytes(call), deadlineMs)
     if (pending.isDone) return pending.promise
     const name = `${kind}/${id}`

@@ -8,7 +8,7 @@ import type { Call } from '../../entity/machine.js'
 import { messageOf, type Outcome } from '../../entity/outcome.js'
 import { hash } from '../../entity/rows.js'
 import { decode, decodeArguments, encode } from '../../entity/values.js'
-import { type Envelope, failureOf, type Reply, type Request, type Respond } from '../messages.js'
+import { type Envelope, failureOf, ownedId, type Reply, type Request, type Respond } from '../messages.js'
 import type { Directory } from './directory.js'
 import { TEXT_LENGTH_MAX } from './well-formed.js'
 
@@ -88,7 +88,7 @@ export class CallerGuard {
     const latest = this.#directory.nowMs() + this.#limits.sinceAheadMsMax
     if (since > latest)
       throw new HoldfastError('UNAVAILABLE', `the time of a call is ${since}, expected at most ${latest}`)
-    const own = `${id} ${this.#principal.user}`
+    const own = ownedId(id, this.#principal.user)
     if (own.length > TEXT_LENGTH_MAX) throw new HoldfastError('TOO_LARGE', 'the id of a call is too long')
     return { id: own, since, name, caller, args }
   }
