@@ -300,4 +300,21 @@ describe('the cost of watchers', () => {
     cluster.checkNow()
     expect(cluster.violations).toEqual([])
   })
+
+  it('that are idle and have every place give way to one that is behind', async () => {
+    const limits = { changesWaitingMax: 2, recentChangesBytesMax: 0 }
+    const { cluster, put, watch, tokenNow, lengths } = await started({ limits })
+    const from = await tokenNow()
+    await put(1, 'a')
+    for (let i = 0; i < 30; i++) {
+      const { pull } = watch({ prefix: 'never' }, cluster.client())
+      const follow = (): Promise<void> => pull().then(follow)
+      follow().catch(() => {})
+    }
+    await cluster.runFor(3000)
+    expect(lengths('requests for changes')).toEqual([2, 2, 2])
+    const beforeMs = cluster.nowMs
+    expect(await watch({ from }).take(1)).toEqual([['a=1']])
+    expect(cluster.nowMs - beforeMs).toBeLessThan(100)
+  })
 })

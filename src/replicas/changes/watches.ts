@@ -223,7 +223,7 @@ export class Watches {
   }
 
   #wait(watched: Watched, poll: Poll): void {
-    if (this.#isRefusedForRoom(poll)) return
+    if (this.#isFull()) return this.#overloaded(poll)
     poll.after = maxVersion(poll.after, poll.replica.clock)
     watched.waiting.push(poll)
     this.#waiting++
@@ -238,18 +238,25 @@ export class Watches {
     return taken
   }
 
-  #isRefusedForRoom(poll: Poll): boolean {
-    const count = this.#waiting + this.#queued.length
-    if (!this.#parts.limits.exceeds('changesWaitingMax', count + 1)) return false
-    const message = `${count} requests for changes are waiting at this node, which is the maximum`
+  #isFull(): boolean {
+    return this.#parts.limits.exceeds('changesWaitingMax', this.#waiting + this.#queued.length + 1)
+  }
+
+  #overloaded(poll: Poll): void {
+    const message = `${this.#parts.limits.changesWaitingMax} requests for changes are waiting at this node, which is the maximum`
     this.#refuse(poll, failure('OVERLOADED', message, { retryAfterMs: RETRY_AFTER_MS }))
-    return true
   }
 
   // ---- from disk ----
 
+  /** Idle watchers ask again at once, and could keep every place for ever: one of them gives way to who is behind. */
   #enqueue(poll: Poll): void {
-    if (this.#isRefusedForRoom(poll)) return
+    if (this.#isFull()) {
+      const idle = [...this.#watched.values()].find(({ waiting }) => waiting.length > 0)?.waiting.pop()
+      this.#overloaded(idle ?? poll)
+      if (idle === undefined) return
+      this.#waiting--
+    }
     this.#queued.push(poll)
     this.#startReads()
   }
