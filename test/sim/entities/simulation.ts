@@ -34,6 +34,8 @@ export interface EntityOutcome {
 const REST_MS = 30_000
 /** A poll that was left behind ends after ten seconds, and its feed after ten more. */
 const DRAINED_MS = 30_000
+/** A host counts the arguments of a view until 10 s after its last watcher. */
+const FEED_KEPT_MS = 13_000
 const RUN_MS_MAX = 400_000
 const EXPECTED_LINES = [new RegExp(`^error: .*(${ON_PURPOSE}|would take \\d+ bytes|is parked after)`)]
 /** What the first request after a time of rest finds, itself included where it counts. */
@@ -143,6 +145,7 @@ class Run {
     for (const handle of ACCOUNTS.flatMap((kind) => ['0', '1', '2'].map((id) => app.entity(kind, id)))) {
       await handle.look('shown')
       for await (const _ of handle.watch({ view: ['shown'] })) break
+      await world.sleep(FEED_KEPT_MS)
     }
     for (const [limit, amount] of Object.entries(AMOUNTS_AT_REST)) {
       const peak = this.#fleet.peaks.get(limit as AppLimitName) ?? 0
