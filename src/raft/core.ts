@@ -223,13 +223,13 @@ export class Core {
    * Another replica campaigns in vain, as this one has more entries: it campaigns soon, without waiting for the end of its own timeout.
    * If several have more, they should not do so at the same moment.
    */
-  hurry(candidate: ReplicaId): void {
+  hurry(candidate: ReplicaId, afterTicks = 0): void {
     const { mayCampaign, mayAssist, campaignsLate } = this.fitness
     if (this.state.role !== 'follower' || campaignsLate || !(mayCampaign || mayAssist)) return
     if (!mayCampaign) this.assisted = candidate
     this.isResting = false
     const rivals = Math.max(1, this.configuration.voters.length - 2)
-    this.#patience = Math.min(this.#patience, this.waited + 1 + randomBelow(this.#ports.random, rivals))
+    this.#patience = Math.min(this.#patience, this.waited + afterTicks + 1 + randomBelow(this.#ports.random, rivals))
   }
 
   /** Its timeout ends as soon as the others, who have heard the same heartbeats, are no longer bound. */

@@ -121,10 +121,15 @@ export function onPreVote(core: Core, message: PreVote): void {
 export function onVote(core: Core, message: Vote): void {
   assert(message.term === core.term, 'a vote of another term', message.term, core.term)
   const { from } = message
-  const granted = couldVoteInThisTerm(core, from) && core.mayVoteFor(from) && isUpToDate(core, message)
+  const mayVote = couldVoteInThisTerm(core, from) && core.mayVoteFor(from)
+  const granted = mayVote && isUpToDate(core, message)
   if (granted) {
     core.voteFor(from)
     core.restartWait()
+  } else if (mayVote && !core.isBound) {
+    // A leader that stood still has gone on after the pre-vote, and was then deposed by the candidate's term. The
+    // candidate may still win without this vote, so it gets a heartbeat interval to say so.
+    core.hurry(from, core.config.heartbeatTicks)
   }
   const { range, to, boot, term } = core.envelope(from)
   core.send({ type: 'voteReply', range, from: core.self, to, boot, term, granted })

@@ -130,6 +130,19 @@ test('a follower with more entries than a replica that campaigns does so itself 
   }
 })
 
+test('one that refuses a vote for a shorter log campaigns after a heartbeat interval, unless it is bound', () => {
+  for (const isBound of [false, true]) {
+    const raft = new Replica({ configuration: three, log: [4, 4] })
+    raft.hear(heartbeat(3, 4))
+    raft.tick(isBound ? 0 : testConfig.electionTicksMin)
+    raft.hear({ ...vote(2, 5, isBound), lastIndex: index(1), lastTerm: term(4) } as Said)
+    raft.tick(testConfig.heartbeatTicks)
+    expect([raft.up.role, raft.up.term]).toEqual(['follower', 5])
+    raft.tick(1)
+    expect(raft.up.role).toBe(isBound ? 'follower' : 'preCandidate')
+  }
+})
+
 test('9.6: a granted pre-vote changes neither the term nor the vote nor the election timeout', () => {
   const raft = new Replica({ configuration: three, term: 4 })
   raft.tick(testConfig.electionTicksMin - 1)
