@@ -1,6 +1,7 @@
 import { type Expected, expectArgument, expectOptions } from '../base/arguments.js'
 import { type LimitName, limits } from '../base/limits.js'
 import type { CallChecker } from './checkers/calls.js'
+import { checkOneFault } from './checkers/one-fault.js'
 import { checkSettles } from './checkers/settled.js'
 import { SimCluster, type SimClusterOptions } from './cluster.js'
 import type { CoverageTable } from './coverage.js'
@@ -257,6 +258,7 @@ class Simulation {
     await this.#checkRemains()
     this.#calls.finish(namesOf(this.#keys))
     this.#checkHistory()
+    await checkOneFault(cluster, this.#random.fork('one fault'))
   }
 
   #startWatcher(at: number): Watcher {

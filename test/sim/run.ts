@@ -7,7 +7,7 @@ import { describePlan } from '../../src/simulator/plans/fault-plan.js'
 import { formatPlanFile, parsePlanFile } from '../../src/simulator/plans/plan-file.js'
 import { planOf } from '../../src/simulator/simulation.js'
 import { runAllScenarios, runCi } from './runner/ci.js'
-import type { Job, Outcome } from './runner/jobs.js'
+import { type Job, type Outcome, seedsFrom } from './runner/jobs.js'
 import { runJobs } from './runner/pool.js'
 import { coverageOf, coverageText, limitsMetBy, limitsText, lineOf, summaryOf } from './runner/report.js'
 import { runJob } from './runner/run-job.js'
@@ -18,6 +18,7 @@ const usage = `usage: npm run sim -- [--seed N | --plan FILE | --seeds COUNT --f
   --plan FILE    run the plan in a file
   --seeds COUNT  run this many seeds, on all cores
   --from SEED    the first of them (default 1)
+  --moves        only seeds with random orders, drains, and nodes that join and leave
   --minutes M    start no more seeds after this time
   --ci           run what every build runs: a fixed list of seeds with minimum counts for each fault, some seeds twice,
                  and some new seeds, whose failures are only reported
@@ -34,6 +35,7 @@ const { values } = parseArgs({
     plan: { type: 'string' },
     seeds: { type: 'string' },
     from: { type: 'string', default: '1' },
+    moves: { type: 'boolean', default: false },
     minutes: { type: 'string' },
     ci: { type: 'boolean', default: false },
     scenarios: { type: 'boolean', default: false },
@@ -72,13 +74,13 @@ async function runOne(job: Job): Promise<number> {
 }
 
 async function runMany(): Promise<number> {
-  const first = numberOf('from', values.from)
+  const seeds = seedsFrom(numberOf('from', values.from), values.moves ? (seed) => planOf({ seed }) : null)
   const count = values.seeds === undefined ? Number.POSITIVE_INFINITY : numberOf('seeds', values.seeds)
   const msMax = values.minutes === undefined ? Number.POSITIVE_INFINITY : numberOf('minutes', values.minutes) * 60_000
   const outcomes: Outcome[] = []
   function* jobs(): Generator<Job> {
     for (let at = 0; at < count && performance.now() - began < msMax; at++) {
-      yield { seed: first + at, shrinkTo: values.out }
+      yield { seed: seeds.next().value, shrinkTo: values.out }
     }
   }
   await runJobs({

@@ -1,6 +1,7 @@
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
 import { describePlan } from '../../../src/simulator/plans/fault-plan.js'
+import { seedsFrom } from '../runner/jobs.js'
 import { runJobs } from '../runner/pool.js'
 import { totals, totalsText } from '../runner/report.js'
 import type { EntityPlan } from './plan.js'
@@ -20,11 +21,12 @@ interface Suite {
 
 const usageOf = (
   name: string,
-) => `usage: npm run sim -- ${name} [--seed N | --seeds COUNT --from SEED | --ci] [--jobs N] [--verbose]
+) => `usage: npm run sim -- ${name} [--seed N | --seeds COUNT --from SEED [--moves] | --ci] [--jobs N] [--verbose]
   Simulates ${name} with random faults of hosts and nodes, and checks all guarantees. The same seed gives the same run.
   --seed N       run one seed (default 1)
   --seeds COUNT  run this many seeds
   --from SEED    the first of them (default 1)
+  --moves        only seeds with random orders, drains, and nodes that join and leave
   --ci           run the fixed list of every build, which must reach every limit and have every fault
   --jobs N       number of processes (default: one per core)
   --verbose      print the plan of each run, its faults, and what its hosts logged`
@@ -37,6 +39,7 @@ const { values } = parseArgs({
     seeds: { type: 'string' },
     from: { type: 'string' },
     jobs: { type: 'string' },
+    moves: { type: 'boolean', default: false },
     ci: { type: 'boolean', default: false },
     verbose: { type: 'boolean', default: false },
     help: { type: 'boolean', default: false },
@@ -51,9 +54,10 @@ export async function runSuite(suite: Suite): Promise<void> {
 async function main(suite: Suite): Promise<number> {
   const began = performance.now()
   const first = numberOf('seed') ?? numberOf('from') ?? 1
+  const chosen = seedsFrom(first, values.moves ? (seed) => suite.planOf(seed).store : null)
   const seeds = values.ci
     ? suites[suite.name].seeds
-    : Array.from({ length: numberOf('seeds') ?? 1 }, (_, at) => first + at)
+    : Array.from({ length: numberOf('seeds') ?? 1 }, () => chosen.next().value)
   const outcomes: EntityOutcome[] = []
   await runJobs<EntityJob, EntityOutcome>({
     program: suites[suite.name].program,

@@ -44,3 +44,10 @@ export interface Outcome {
   readonly happened: Readonly<Record<string, number>>
   readonly met: Readonly<Record<string, number>>
 }
+
+/** The seeds from `first` on; with `planOf`, only those in whose plans nodes join and leave. */
+export function* seedsFrom(first: number, planOf: ((seed: number) => FaultPlan) | null): Generator<number, never> {
+  for (let seed = first; ; seed++) {
+    if (planOf?.(seed).faults.some(({ kind }) => kind === 'placement') ?? true) yield seed
+  }
+}
