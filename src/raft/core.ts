@@ -237,6 +237,12 @@ export class Core {
     this.#patience = this.waited + 1 + Math.max(0, this.#boundUntilTick - this.clock)
   }
 
+  /** Its timeout leaves another one the time to campaign soon, and to ask twice. */
+  campaignSecond(): void {
+    const { electionTicksMin, heartbeatTicks } = this.config
+    this.#patience = Math.max(this.#patience, electionTicksMin + 2 * heartbeatTicks)
+  }
+
   /** It is bound as if it had heard its leader at `tick`. */
   bindFrom(tick: number): void {
     this.#boundUntilTick = Math.max(this.#boundUntilTick, tick + this.config.electionTicksMin)

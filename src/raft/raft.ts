@@ -15,7 +15,7 @@ import {
   ticksUntilHeartbeat,
 } from './leader.js'
 import { commitsWhenPersisted, matchAdvanced } from './replication.js'
-import { mayRest, quietTicksOf, wakeFollower } from './rest.js'
+import { isOrphaned, lineUp, mayRest, quietTicksOf, wakeFollower } from './rest.js'
 import { restore } from './restore.js'
 import { step } from './step.js'
 import { transferLead } from './transfer.js'
@@ -164,6 +164,15 @@ export class Raft {
   /** It rests, but may not any longer. Check this whenever its `Liveness` has changed, and call `wake`. */
   get mustWake(): boolean {
     return this.#core.isResting && !mayRest(this.#core)
+  }
+
+  /** It is awake, and its leader's node is lost. Check this like `mustWake`, and call `lineUp`. */
+  get isOrphaned(): boolean {
+    return isOrphaned(this.#core)
+  }
+
+  lineUp(): void {
+    if (this.isOrphaned) lineUp(this.#core)
   }
 
   /** Stops the election timer of a replica without a leader until `wake`. It still votes. False: it is not waiting. */

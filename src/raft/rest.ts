@@ -110,6 +110,19 @@ export function ticksUntilReminder({ restedUnder, waited, config }: Core): numbe
   return restedUnder === null ? Number.POSITIVE_INFINITY : every - (waited % every)
 }
 
+/** It is awake, still bound to its leader, and that one's node is lost. */
+export function isOrphaned(core: Core): boolean {
+  const { isResting, leader, liveness, state } = core
+  if (isResting || state.role !== 'follower' || leader === null || !core.isBound) return false
+  return liveness.bootOf(leader) === null && !isLeaderAlive(core)
+}
+
+/** Followers that are awake elect in the same order: of many ranges, some would draw long timeouts and split the votes. */
+export function lineUp(core: Core): void {
+  if (isSuccessor(core)) core.campaignSoon()
+  else core.campaignSecond()
+}
+
 /** One voter campaigns before the others, so that no votes are split. Which one depends on the range. */
 function isSuccessor(core: Core): boolean {
   const living = core.configuration.voters.filter((id) => id !== core.leader && isInContact(core, id))

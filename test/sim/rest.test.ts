@@ -74,3 +74,16 @@ describe('ranges at rest', () => {
     expect([awake(1, 2, 3), terms()]).toEqual([0, before])
   })
 })
+
+it('busy ranges have new leaders as soon as the leases of a killed node are over, in one term', async () => {
+  const { cluster, rafts, awake, terms } = await restingCluster()
+  const db = cluster.client()
+  const expected = rafts(1).map(({ term, role }) => term + (role === 'leader' ? 1 : 0))
+  await cluster.run(() => Promise.all(KEYS.map((key) => db.put(key, 1))))
+  await cluster.runFor(20)
+  expect(awake(2, 3)).toBeGreaterThan(KEYS.length)
+  cluster.kill(1)
+  await cluster.runFor(580)
+  expect(rafts(2, 3).filter(({ role }) => role === 'leader')).toHaveLength(expected.length)
+  expect([terms(), cluster.violations]).toEqual([expected, []])
+})

@@ -50,6 +50,7 @@ export class Waking {
     let weights = this.#open.reduce((sum, { weight }) => sum + weight, 0)
     while (this.#unreviewed.length > 0 && !limits.exceeds('wakingMax', weights + 1)) {
       const replica = replicas.get(this.#unreviewed.pop()!)
+      if (replica?.raft.isOrphaned) this.#lineUp(replica)
       if (!replica?.raft.mustWake) continue
       this.#wake(replica)
       const weight = replica.leads || replica.raft.leader === null ? 1 : ORDERLY_WEIGHT
@@ -81,6 +82,12 @@ export class Waking {
       // One that can't reach its leader would not come to rest again.
       if (replica.leads || contacts.with(replica.leaderNode) !== undefined) this.#wake(replica)
     }
+  }
+
+  #lineUp(replica: Replica): void {
+    replica.takeTicks()
+    replica.raft.lineUp()
+    this.#parts.touch(replica)
   }
 
   #wake(replica: Replica): void {
