@@ -152,6 +152,12 @@ describe('arrange', () => {
     expect(arrange(pictureOf(many(2, {}), ranges, 1))).toEqual([])
   })
 
+  it('keeps a learner while a voter is quiet, and lets it replace that one once it is dead', () => {
+    const withThird = (health: NodePicture['health']) =>
+      arrange(pictureOf([{}, {}, { health }, {}, {}], [{ learners: ids(5) }])).map(({ from, to }) => [from, to])
+    expect([withThird('quiet'), withThird('dead')]).toEqual([[], [[3, 5]]])
+  })
+
   it('lets no node leave that a range needs for the copies it has yet to get', () => {
     expect(refusalOf(pictureOf(many(3, {}), [{ voters: ids(1, 2) }]), 1 as NodeId, 'leaving')).toMatch('is to have 3')
   })

@@ -290,6 +290,19 @@ it('a dead node is replaced after its time, once there is a place, and drops wha
     expect([...cluster.node(3).store!.replicas].map(({ range, hasState }) => [range, hasState])).toEqual([[1, true]])
   }))
 
+it('a dead node is replaced although no arranger stays in office for its time', () =>
+  staged({ ranges: 2, nodes: 4, replicas: 3 }, async ({ db, cluster, settled, sleep }) => {
+    await db.cluster.configure({ deadAfterMs: 20_000 })
+    await settled()
+    cluster.switchOff(3)
+    for (const to of [1, 2, 1, 2]) {
+      await sleep(3_000)
+      await db.cluster.transfer({ range: 1, to })
+      await sleep(5_000)
+    }
+    expect(replicasOf(await db.cluster.placement())).toEqual([3, 3, 0, 3])
+  }))
+
 it('a new arranger knows the failure domains of a node that it has never heard', () =>
   staged({ ranges: 1 }, async ({ db, cluster, settled, sleep, until }) => {
     const { arranger } = await settled()

@@ -32,9 +32,13 @@ export function repair(range: RangePicture, layout: Layout): Wish | null {
   return { kind: 'move', from, to, rule, why: () => `node ${from} is ${rule}` }
 }
 
-/** A learner without an order, as after a split or a change of the arranger, becomes a voter if that does no harm. */
+/**
+ * A learner without an order, as after a split or a change of the arranger, becomes a voter if that does no harm. While
+ * a voter is quiet it stays: it may be that one's replacement.
+ */
 export function finish(range: RangePicture, layout: Layout): Wish | null {
   if (range.learners.length === 0) return null
+  if (range.voters.some((node) => layout.node(node).health === 'quiet')) return null
   const isGain = (from: NodeLayout, to: NodeLayout) => from.weight - to.weight >= weightOf(range)
   const swap = bestSwap(range, layout, (from, to) => range.learners.includes(to.node) && isGain(from, to))
   const why = () => `an earlier move has left a learner on node ${range.learners.join(', ')}`

@@ -11,27 +11,35 @@ interface Asked {
   figures: Omit<FiguresMessage, 'ranges'> | null
   /** Surveys since its last answer. They are its measure of time, so an arranger that stood still blames nobody. */
   missed: number
+  /** For how long it had been silent before the first survey; 0 once it has answered. */
+  silentBeforeMs: number
   youngUntil: number
 }
 
 /** What the nodes have told one arranger. */
 export class Census {
   readonly #surveyMs: number
+  readonly #silentMs: (node: NodeId) => number
   readonly #nodes = new Map<NodeId, Asked>()
   readonly #ranges = new Map<RangeId, RangeFigures & { readonly leader: NodeId }>()
   #surveys = 0
   /** Rises when the figures of a range change. */
   revision = 0
 
-  /** `surveyMs`: the time between two calls of `survey`. */
-  constructor(surveyMs: number) {
+  /**
+   * `surveyMs`: the time between two calls of `survey`. `silentMs`: since this node has had a beat of that one. Without
+   * it, a dead node would never be replaced if arrangers changed more often than it takes to count as dead.
+   */
+  constructor(surveyMs: number, silentMs: (node: NodeId) => number) {
     this.#surveyMs = surveyMs
+    this.#silentMs = silentMs
   }
 
   survey(nodes: readonly NodeId[], send: (to: NodeId, message: SurveyMessage) => void): void {
     this.#surveys++
     for (const node of nodes) {
-      const asked = this.#nodes.get(node) ?? { figures: null, missed: 0, youngUntil: 0 }
+      const silentBeforeMs = this.#surveys === 1 ? this.#silentMs(node) : 0
+      const asked = this.#nodes.get(node) ?? { figures: null, missed: 0, silentBeforeMs, youngUntil: 0 }
       this.#nodes.set(node, asked)
       asked.missed++
       send(node, { type: 'survey', survey: this.#surveys, heard: asked.figures?.survey ?? 0 })
@@ -43,6 +51,7 @@ export class Census {
     if (asked === undefined) return
     if (asked.missed > QUIET_AFTER_SURVEYS) asked.youngUntil = this.#surveys + YOUNG_SURVEYS
     asked.missed = 0
+    asked.silentBeforeMs = 0
     asked.figures = figures
     for (const told of ranges) {
       const { term = 0, bytes = null, load = told.load } = this.#ranges.get(told.range) ?? {}
@@ -80,8 +89,9 @@ export class Census {
     return { node, domains, capacityBytes, isFull, busyPercent, health }
   }
 
-  #healthOf({ figures, missed, youngUntil }: Asked, deadAfterMs: number): NodeHealth {
-    if (missed > QUIET_AFTER_SURVEYS) return (missed - 1) * this.#surveyMs >= deadAfterMs ? 'dead' : 'quiet'
+  #healthOf({ figures, missed, silentBeforeMs, youngUntil }: Asked, deadAfterMs: number): NodeHealth {
+    const silentMs = silentBeforeMs + (missed - 1) * this.#surveyMs
+    if (missed > QUIET_AFTER_SURVEYS) return silentMs >= deadAfterMs ? 'dead' : 'quiet'
     if (figures === null) return 'quiet'
     return this.#surveys < youngUntil ? 'young' : 'up'
   }
