@@ -1,6 +1,6 @@
 // npm run bench -- elastic [--mib N] [--ranges N] [--load N] [--seconds N] [--split-every N] [--snapshot-mib N]
-// Calls during an export count for failures and for the longest pause, but not for p99. What is moved includes ten minutes
-// of history, so each step is compared with what the nodes that came or went have on their disks.
+// The load is suspended for the export after each step: beside it, that takes five times as long on two cores. What is
+// moved includes ten minutes of history, so each step is compared with what the nodes that came or went have on their disks.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { messageOf, runCommand } from '../jepsen-like-tests/command.js'
 import { differingDigests } from '../jepsen-like-tests/whole.js'
@@ -86,7 +86,7 @@ await runCommand(
       during.addAll(latencies)
       const moved = against((await cluster.movedBytes()) - movedBefore, leastBytes - leastBefore)
       console.log(`${name}: ${Math.round((performance.now() - beganMs) / 1_000)} s, ${moved}; ${latencies}`)
-      const { sha256 } = await hashOfExport(cluster)
+      const { sha256 } = await load.without(() => hashOfExport(cluster))
       console.log(`  export ${sha256.slice(0, 12)}, ${(await db.cluster.ranges()).length - 1} ranges`)
       if (sha256 !== exported.sha256) violations.push(`the export differs after ${name}`)
       violations.push(...(await differingDigests(db)))

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { runCommand } from '../jepsen-like-tests/command.js'
 import { eventually, ProcessCluster } from '../jepsen-like-tests/processes.js'
-import type { Holdfast } from '../src/client/index.js'
+import type { Holdfast, HoldfastError } from '../src/client/index.js'
 import { KEY_COUNT, keyAt, measureLoad, VALUE } from './lib/load.js'
 import { anonymousBytes, processorSeconds } from './lib/memory.js'
 import { Page } from './lib/node-metrics.js'
@@ -115,14 +115,22 @@ async function measure({ nodes }: ProcessCluster, db: Holdfast) {
 async function spreadLeads(db: Holdfast) {
   const left = [...(await db.cluster.ranges())]
   const transfers: number[] = []
+  let repeated = 0
+  // A leader gives a transfer up if a node stands still for an election timeout.
+  const again = (move: { range: number; to: number }) => (error: HoldfastError) => {
+    if (error.code !== 'OUTCOME_UNKNOWN') throw error
+    repeated++
+    return db.cluster.transfer(move)
+  }
   const transferSome = async () => {
     for (let range = left.pop(); range !== undefined; range = left.pop()) {
       const move = { range: range.id, to: range.replicas[left.length % range.replicas.length]! }
-      if (move.to !== range.leader) await timed(transfers, () => db.cluster.transfer(move))
+      if (move.to !== range.leader) await timed(transfers, () => db.cluster.transfer(move).catch(again(move)))
     }
   }
   await Promise.all(Array.from({ length: 8 * AT_ONCE }, transferSome))
-  return transfers.length === 0 ? {} : { [`a transfer, ${8 * AT_ONCE} at once, p50 ms`]: median(transfers) }
+  if (transfers.length === 0) return {}
+  return { [`a transfer, ${8 * AT_ONCE} at once, p50 ms`]: median(transfers), 'transfers asked for twice': repeated }
 }
 
 async function killOne(cluster: ProcessCluster, db: Holdfast) {

@@ -1,76 +1,129 @@
-// npm run bench -- snapshots [--pairs N] [--mib N] [--rate N] [--snapshot-mib N]
-// Replicas are made anew in a new process, which compiles its code on the cores that all share. To show what that alone
-// costs, each pair of runs has a third one: a restart of the node with its data.
+// npm run bench -- snapshots [--moves N] [--wipes N] [--mib N] [--rate N] [--snapshot-mib N]
+// All replicas of one node are made anew, in two ways. A move adds only snapshots to the load. After a wipe a copy is
+// missing, too, and a new process compiles its code on the cores that all share: a plain restart shows what that costs.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { runCommand } from '../jepsen-like-tests/command.js'
 import { eventually, type ProcessCluster, runCli } from '../jepsen-like-tests/processes.js'
 import { wholeAgain } from '../jepsen-like-tests/whole.js'
 import type { Holdfast } from '../src/client/index.js'
+import { ElasticCluster } from './lib/elastic-cluster.js'
 import { Page } from './lib/node-metrics.js'
-import { Rows, SteadyLoad, startFilled } from './lib/steady.js'
+import { type Latencies, Rows, SteadyLoad, startFilled } from './lib/steady.js'
 
 const RANGES = 8
 const BAR = 1.5
 const WARM_UP_MS = 5_000
-const CALM_MS = 10_000
+const LOOK_EVERY_MS = 500
 const PATIENCE_MS = 120_000
+
+interface Pair {
+  readonly snapshots: Latencies
+  /** For the same time. */
+  readonly calm: Latencies
+  readonly ms: number
+}
 
 await runCommand(
   {
     name: 'bench -- snapshots',
-    about:
-      "The latency of steady puts and gets while one node's replicas are made anew, after a plain restart, and undisturbed.",
+    about: "The latency of steady puts and gets while one node's replicas are made anew, and undisturbed.",
     settings: {
-      pairs: { value: 5, min: 1, max: 25, about: 'pairs of runs' },
+      moves: { value: 5, min: 0, max: 25, about: 'pairs of runs in which they move to another node' },
+      wipes: { value: 5, min: 0, max: 25, about: 'pairs of runs in which the node starts without its data' },
       mib: { value: 60, min: 8, max: 4_096, about: `data in all ${RANGES} ranges, in MiB` },
       rate: { value: 400, min: 100, max: 20_000, about: 'calls per second' },
       'snapshot-mib': { value: '', about: 'this flag of the nodes; at 1000 nothing is paced' },
     },
-    secondsMax: ({ pairs, mib }) => 120 + pairs * (60 + 4 * mib),
+    secondsMax: ({ moves, wipes, mib }) => 120 + (2 + moves + wipes) * (60 + 4 * mib),
   },
-  async ({ pairs, mib, rate, 'snapshot-mib': pace }, scope) => {
+  async ({ moves, wipes, mib, rate, 'snapshot-mib': pace }, scope) => {
     const rows = new Rows(mib)
-    const { cluster, db } = await startFilled(scope, { rows, ranges: RANGES, pace })
+    const { db, ...first } = await startFilled(scope, { rows, ranges: RANGES, pace })
     const load = new SteadyLoad(rate, () => rows.call(db))
     scope.defer('load', () => load.stop())
     await sleep(WARM_UP_MS)
-    const all: Ratios[] = []
-    while (all.length < pairs) all.push(await measurePair(cluster, db, load))
-    const median = (to: keyof Ratios) => all.map((ratios) => ratios[to]).sort((a, b) => a - b)[pairs >> 1]!
-    const verdict = `snapshots make p99 ${median('calm').toFixed(2)} times as high, as the median of ${pairs} pairs (bar ${BAR})`
-    console.log(`${verdict}; ${median('restarted').toFixed(2)} times that after a plain restart`)
-    return [...(await load.stop()), ...(median('calm') > BAR ? [verdict] : [])]
+    const missed = await compare('wipes', wipes, () => wipe(first.cluster, db, load))
+    if (moves > 0) {
+      const move = await prepareMoves(new ElasticCluster({ ...first, db, scope }), db, load)
+      missed.push(...(await compare('moves', moves, move)))
+    }
+    return [...(await load.stop()), ...missed]
   },
 )
 
-/** Of p99 during snapshots to that of the other runs. */
-type Ratios = Record<'restarted' | 'calm', number>
+/** Returns the verdict if it misses the bar. */
+async function compare(name: string, count: number, measure: () => Promise<Pair>): Promise<string[]> {
+  if (count === 0) return []
+  const ratios: number[] = []
+  while (ratios.length < count) {
+    const { snapshots, calm, ms } = await measure()
+    console.log(`${(ms / 1_000).toFixed(1)} s of snapshots: ${snapshots}; undisturbed: ${calm}`)
+    ratios.push(snapshots.at(99) / calm.at(99))
+  }
+  const median = ratios.sort((a, b) => a - b)[count >> 1]!
+  const verdict = `${name} make p99 ${median.toFixed(2)} times as high, as the median of ${count} pairs (bar ${BAR})`
+  console.log(verdict)
+  return median > BAR ? [verdict] : []
+}
 
-async function measurePair(cluster: ProcessCluster, db: Holdfast, load: SteadyLoad): Promise<Ratios> {
+/** From the first chunk until all ranges have arrived. */
+async function whileReceiving(load: SteadyLoad, received: () => Promise<Page['snapshotsIn']>, ranges: number) {
+  const before = await eventually('the node', PATIENCE_MS, received)
+  await eventually('the first chunk', PATIENCE_MS, async () => (await received()).bytes > before.bytes || null)
+  const beganMs = performance.now()
+  const snapshots = await load.during(async () => {
+    while ((await received()).done < ranges) await sleep(LOOK_EVERY_MS)
+  })
+  return { snapshots, beganMs, ms: performance.now() - beganMs }
+}
+
+/** Asks for the metrics as often as a run with snapshots does. */
+function watchFor(load: SteadyLoad, received: () => Promise<unknown>, ms: number): Promise<Latencies> {
+  const untilMs = performance.now() + ms
+  return load.during(async () => {
+    while (performance.now() < untilMs) await received().then(() => sleep(LOOK_EVERY_MS))
+  })
+}
+
+async function wipe(cluster: ProcessCluster, db: Holdfast, load: SteadyLoad): Promise<Pair> {
   const node = cluster.nodes.at(-1)!
   const received = async () => (await Page.of(node.httpAddress)).snapshotsIn
-  const watch = (goesOn: (snapshots: number) => boolean) =>
-    load.during(async () => {
-      while (goesOn((await received()).done)) await sleep(500)
-    })
-
   await node.end('SIGTERM')
   await runCli(['node', 'rejoin', '--data', node.directory])
   node.start()
   const startedMs = performance.now()
-  await eventually('the first chunk', PATIENCE_MS, async () => (await received()).bytes || null)
-  const beganMs = performance.now()
-  const wiped = await watch((snapshots) => snapshots < RANGES + 1)
-  const tookMs = performance.now() - beganMs
+  const { snapshots, beganMs, ms } = await whileReceiving(load, received, RANGES + 1)
   await wholeAgain(cluster, db, PATIENCE_MS)
-  const watchUntil = (untilMs: number) => watch(() => performance.now() < untilMs)
 
   await node.end('SIGTERM')
   node.start()
   await sleep(beganMs - startedMs)
   await eventually('the restart', PATIENCE_MS, received)
-  const restarted = await watchUntil(performance.now() + tookMs)
-  const calm = await watchUntil(performance.now() + CALM_MS)
-  console.log(`${(tookMs / 1_000).toFixed(1)} s of snapshots: ${wiped}; restarted: ${restarted}; undisturbed: ${calm}`)
-  return { restarted: wiped.at(99) / restarted.at(99), calm: wiped.at(99) / calm.at(99) }
+  console.log(`a plain restart: ${await watchFor(load, received, ms)}`)
+  return { snapshots, ms, calm: await watchFor(load, received, ms) }
+}
+
+/** A fourth node joins. Each call of the result moves all replicas of one of the last two nodes to the other. */
+async function prepareMoves(cluster: ElasticCluster, db: Holdfast, load: SteadyLoad): Promise<() => Promise<Pair>> {
+  await db.cluster.configure({ paused: true })
+  let to = await cluster.join()
+  let from = to - 1
+  const move = async (): Promise<Pair> => {
+    await db.cluster.configure({ paused: true })
+    await db.cluster.recommission(to)
+    await cluster.heard(to)
+    const received = await cluster.snapshotsOf(to)
+    const { done } = await received()
+    await db.cluster.decommission(from)
+    await db.cluster.configure({ paused: false })
+    const { snapshots, ms } = await whileReceiving(load, received, done + RANGES)
+    await cluster.hasLeft(from)
+    ;[from, to] = [to, from]
+    // The node that has left deletes its data.
+    await sleep(WARM_UP_MS)
+    return { snapshots, ms, calm: await watchFor(load, received, ms) }
+  }
+  // The new process compiles its code.
+  await move()
+  return move
 }

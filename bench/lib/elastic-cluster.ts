@@ -50,17 +50,31 @@ export class ElasticCluster {
     scope.defer(`node ${id}`, () => node.close())
     node.start()
     this.#received.set(node, 0)
-    await this.#until(`node ${id} joins`, ({ nodes }) => nodes.some((each) => each.id === id && isLive(each)))
+    await this.heard(id)
     return id
+  }
+
+  heard(id: number): Promise<void> {
+    return this.#until(`node ${id} joins`, ({ nodes }) => nodes.some((each) => each.id === id && isLive(each)))
+  }
+
+  hasLeft(id: number): Promise<void> {
+    return this.#until(`node ${id} leaves`, ({ nodes }) =>
+      nodes.some((each) => each.id === id && each.intent === 'left'),
+    )
+  }
+
+  /** Returns a function that asks the node what it has received. */
+  async snapshotsOf(id: number): Promise<() => Promise<Page['snapshotsIn']>> {
+    const { httpAddress } = await this.#processOf(id)
+    return async () => (await Page.of(httpAddress)).snapshotsIn
   }
 
   /** Resolves with the bytes that the node had. */
   async decommission(id: number): Promise<number> {
     const [node, bytes] = [await this.#processOf(id), await this.bytesOn([id])]
     await this.#parts.db.cluster.decommission(id)
-    await this.#until(`node ${id} leaves`, ({ nodes }) =>
-      nodes.some((each) => each.id === id && each.intent === 'left'),
-    )
+    await this.hasLeft(id)
     await this.movedBytes()
     await node.end('SIGTERM')
     await this.settled()

@@ -96,13 +96,16 @@ export class SteadyLoad {
   #failed = 0
   #firstFailure = ''
   #phase: Latencies | null = null
+  #isSuspended = false
   readonly #open = new Set<Promise<unknown>>()
   readonly #timer: NodeJS.Timeout
 
   constructor(perSecond: number, call: () => Promise<unknown>) {
     let dueMs = performance.now()
     this.#timer = setInterval(() => {
-      for (const nowMs = performance.now(); dueMs <= nowMs; dueMs += 1_000 / perSecond) this.#watch(call(), nowMs)
+      for (const nowMs = performance.now(); dueMs <= nowMs; dueMs += 1_000 / perSecond) {
+        if (!this.#isSuspended) this.#watch(call(), nowMs)
+      }
     }, 5)
   }
 
@@ -114,6 +117,15 @@ export class SteadyLoad {
     this.#phase = null
     await Promise.all(this.#open)
     return phase
+  }
+
+  /** Begins no calls during the action. */
+  async without<T>(action: () => Promise<T>): Promise<T> {
+    this.#isSuspended = true
+    await Promise.all(this.#open)
+    const result = await action()
+    this.#isSuspended = false
+    return result
   }
 
   /** Returns what has gone wrong. */
