@@ -113,7 +113,7 @@ export function ticksUntilReminder({ restedUnder, waited, config }: Core): numbe
 /** It is awake, still bound to its leader, and that one's node is lost. */
 export function isOrphaned(core: Core): boolean {
   const { isResting, leader, liveness, state } = core
-  if (isResting || state.role !== 'follower' || leader === null || !core.isBound) return false
+  if (isResting || state.role !== 'follower' || leader === null || !core.isBound || core.isEmpty) return false
   return liveness.bootOf(leader) === null && !isLeaderAlive(core)
 }
 

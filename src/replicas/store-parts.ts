@@ -229,7 +229,7 @@ export class StoreParts {
       ...{ replicas, index, replacement, send, touch },
       node: this.#options.self.node,
       others: () => this.nodes.others,
-      quietTicks: (node) => this.nodeWatch.contacts.quietTicks(node),
+      unheardTicks: (node) => this.nodeWatch.contacts.unheardTicks(node),
       bytesOf: (replica) => splitter.bytesOf(replica),
       busyShare: () => this.busy.share,
       isFull: () => this.room.isFullHere,

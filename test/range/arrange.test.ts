@@ -156,6 +156,8 @@ describe('arrange', () => {
     const withThird = (health: NodePicture['health']) =>
       arrange(pictureOf([{}, {}, { health }, {}, {}], [{ learners: ids(5) }])).map(({ from, to }) => [from, to])
     expect([withThird('quiet'), withThird('dead')]).toEqual([[], [[3, 5]]])
+    const onLeaving = pictureOf([{}, {}, { health: 'quiet' }, { intent: 'leaving' }], [{ learners: ids(4) }])
+    expect(planned(onLeaving)).toEqual(['unfinished: drop a learner'])
   })
 
   it('lets no node leave that a range needs for the copies it has yet to get', () => {

@@ -303,6 +303,37 @@ it('a dead node is replaced although no arranger stays in office for its time', 
     expect(replicasOf(await db.cluster.placement())).toEqual([3, 3, 0, 3])
   }))
 
+it('a new arranger does not count the time in which it alone did not hear a node', () =>
+  staged({ ranges: 1, nodes: 4, replicas: 3 }, async ({ db, cluster, cut, settled, sleep }) => {
+    await db.cluster.configure({ deadAfterMs: 20_000 })
+    await settled()
+    await db.cluster.transfer({ range: 1, to: 2 })
+    cut(4, 1)
+    await sleep(25_000)
+    cluster.kill(4)
+    await db.cluster.transfer({ range: 1, to: 1 })
+    await sleep(6_000)
+    const { arranger, nodes } = await db.cluster.placement()
+    expect([arranger, nodes[3]!.health]).toEqual([1, 'quiet'])
+  }))
+
+it('a replica that waits for its first snapshot survives the loss of its leader', () =>
+  staged({ ranges: 1, limits: { snapshotBytesPerSecond: 4_096 } }, async (stage) => {
+    const { db, cluster, join, move, replica, settled, sleep, until } = stage
+    await settled()
+    await db.cluster.configure({ paused: true })
+    await Promise.all(keysOf(40).map((key) => db.put(key, 'x'.repeat(1_000))))
+    await db.cluster.transfer({ range: 2, to: 1 })
+    await join()
+    await until(({ nodes }) => nodes[3]?.health === 'up')
+    void move(2, [1, 2, 4]).catch(() => {})
+    while (replica(4, 2)?.leaderNode !== 1) await sleep(20)
+    expect(replica(4, 2)!.hasState).toBe(false)
+    cluster.kill(1)
+    await db.put('k10', 1)
+    expect(cluster.node(4).isUp).toBe(true)
+  }))
+
 it('a new arranger knows the failure domains of a node that it has never heard', () =>
   staged({ ranges: 1 }, async ({ db, cluster, settled, sleep, until }) => {
     const { arranger } = await settled()

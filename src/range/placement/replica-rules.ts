@@ -38,7 +38,8 @@ export function repair(range: RangePicture, layout: Layout): Wish | null {
  */
 export function finish(range: RangePicture, layout: Layout): Wish | null {
   if (range.learners.length === 0) return null
-  if (range.voters.some((node) => layout.node(node).health === 'quiet')) return null
+  const isAnyQuiet = range.voters.some((node) => layout.node(node).health === 'quiet')
+  if (isAnyQuiet && !range.learners.some((node) => isLeaving(layout.node(node)))) return null
   const isGain = (from: NodeLayout, to: NodeLayout) => from.weight - to.weight >= weightOf(range)
   const swap = bestSwap(range, layout, (from, to) => range.learners.includes(to.node) && isGain(from, to))
   const why = () => `an earlier move has left a learner on node ${range.learners.join(', ')}`

@@ -30,8 +30,7 @@ export interface ArrangerParts {
   readonly index: MetaIndex
   readonly logger: Logger
   others(): readonly NodeId[]
-  /** Since this node was last in contact with that one, or else since its start. */
-  quietTicks(node: NodeId): number
+  unheardTicks(node: NodeId): number
   /** Also to this node. */
   send(to: NodeId, message: SurveyMessage | OrderMessage): void
   standBy(nodes: readonly NodeId[]): void
@@ -60,7 +59,7 @@ export class Arranger {
     this.#meta = meta
     this.#term = meta.raft.term
     const lookMs = LOOK_TICKS * parts.limits.tickMs
-    this.census = new Census(SURVEY_LOOKS * lookMs, (node) => parts.quietTicks(node) * parts.limits.tickMs)
+    this.census = new Census(SURVEY_LOOKS * lookMs, (node) => parts.unheardTicks(node) * parts.limits.tickMs)
     this.orders = new Orders(parts.logger, () => this.#looks * lookMs)
   }
 

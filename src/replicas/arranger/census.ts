@@ -27,7 +27,7 @@ export class Census {
   revision = 0
 
   /**
-   * `surveyMs`: the time between two calls of `survey`. `silentMs`: since this node has had a beat of that one. Without
+   * `surveyMs`: the time between two calls of `survey`. `silentMs`: since any node has had a beat of that one. Without
    * it, a dead node would never be replaced if arrangers changed more often than it takes to count as dead.
    */
   constructor(surveyMs: number, silentMs: (node: NodeId) => number) {

@@ -2,6 +2,9 @@ import type { BootId, NodeId, ReplicaId } from '../../base/ids.js'
 import type { Liveness } from '../../raft/types.js'
 import type { BeatMessage } from '../ports.js'
 
+/** A node that is heard of again after so many timeouts may have been on the other side of a partition. */
+const PARTED_TIMEOUTS = 10
+
 interface Beat {
   readonly boot: BootId
   readonly hears: readonly NodeId[]
@@ -18,6 +21,8 @@ export class Contacts {
   readonly #tick: () => number
   readonly #heard = new Map<NodeId, Beat>()
   readonly #lastContact = new Map<NodeId | null, number>()
+  readonly #lastHeardOf = new Map<NodeId, number>()
+  #rejoinedTick = 0
   /** Their last beats may still arrive. */
   readonly #disconnected = new Set<NodeId>()
 
@@ -37,7 +42,19 @@ export class Contacts {
     const tick = this.#tick()
     this.#heard.set(node, { boot, hears, tick })
     if (hears.includes(this.#self)) this.#lastContact.set(node, tick)
+    this.#heardOf(node, tick)
+    for (const other of hears) this.#heardOf(other, tick)
     return last?.boot !== boot || last.hears.length !== hears.length || hears.some((id) => !last.hears.includes(id))
+  }
+
+  #heardOf(node: NodeId, tick: number): void {
+    if (tick - (this.#lastHeardOf.get(node) ?? 0) > PARTED_TIMEOUTS * this.#silentTicks) this.#rejoinedTick = tick
+    this.#lastHeardOf.set(node, tick)
+  }
+
+  /** For how long no node has heard that one, as far as this node can be sure: it does not know what went on beyond a partition. */
+  unheardTicks(node: NodeId): number {
+    return this.#tick() - Math.max(this.#lastHeardOf.get(node) ?? 0, this.#rejoinedTick)
   }
 
   connected(node: NodeId): void {

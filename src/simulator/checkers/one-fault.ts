@@ -37,8 +37,8 @@ const FAULTS: Readonly<Record<string, (cluster: SimCluster, id: number) => () =>
 }
 
 /**
- * Whatever a cluster has been through, it must come to rest when it is idle. Then one fault of one node, and its end,
- * may raise no term by more than two, and all must rest again. That is not demanded of ranges that lose their majority:
+ * Whatever a cluster has been through, it must come to rest when it is idle. Then one node fails. Its leads must go
+ * elsewhere, the fault and its end may raise no term by more than two, and all must rest again. That is not demanded of ranges that lose their majority:
  * their elections go by random timeouts, which have no bound.
  */
 export async function checkOneFault(cluster: SimCluster, random: SeededRandom): Promise<void> {
@@ -58,6 +58,10 @@ export async function checkOneFault(cluster: SimCluster, random: SeededRandom): 
   const id = cluster.busiestNode() ?? 1
   const end = begin(cluster, id)
   await cluster.runFor(FAULT_TICKS * tickMs)
+  const others = cluster.nodes.filter((node) => node.id !== id)
+  const unled = () => [...before.keys()].find((range) => !others.some(({ store }) => store?.replica(range)?.leads))
+  if (!(await cluster.runWhile(() => unled() !== undefined, REST_TICKS * tickMs)))
+    cluster.report(`node ${id} was ${name}, and range ${unled()} got no other leader`)
   end()
   await comeToRest(cluster, `node ${id} was ${name}`)
   for (const [range, term] of termsOf(cluster)) {
