@@ -38,8 +38,8 @@ const FAULTS: Readonly<Record<string, (cluster: SimCluster, id: number) => () =>
 
 /**
  * Whatever a cluster has been through, it must come to rest when it is idle. Then one node fails. Its leads must go
- * elsewhere, the fault and its end may raise no term by more than two, and all must rest again. That is not demanded of ranges that lose their majority:
- * their elections go by random timeouts, which have no bound.
+ * elsewhere, the fault and its end may raise no term by more than two, and all must rest again. Leads and terms are
+ * not checked for ranges that lose their majority: their elections go by random timeouts, which have no bound.
  */
 export async function checkOneFault(cluster: SimCluster, random: SeededRandom): Promise<void> {
   const { tickMs } = cluster.limits
