@@ -65,6 +65,16 @@ function lacksMajority({ leader, members, states }: ClusterStatus['ranges'][numb
   return leader === null && voters.length > 0 && 2 * present.length <= voters.length
 }
 
+const UNLISTED =
+  '\nRanges are missing below: no node that answers has them. If a node runs that is not listed, ask it with --endpoint.'
+
+/** Ranges are known only from their replicas. */
+function lacksRanges({ nodes, ranges }: ClusterStatus): boolean {
+  if (nodes.every(({ up }) => up)) return false
+  const starts = new Set(ranges.map(({ start }) => JSON.stringify(start)))
+  return !starts.has('null') || ranges.some(({ end }) => !starts.has(JSON.stringify(end)))
+}
+
 function placementNote(report: PlacementReport | null): string {
   const isNotable = report !== null && (report.settings.paused || report.open.length + report.problems.length > 0)
   return isNotable ? `\nSee \`holdfast placement\`: ${describePlacement(report)}` : ''
@@ -74,6 +84,7 @@ export function summary(status: ClusterStatus, placement: PlacementReport | null
   const up = status.nodes.filter((node) => node.up).length
   const led = status.ranges.filter((range) => range.leader !== null).length
   const warning = status.nodes.some(({ security }) => security === 'insecure') ? INSECURE : ''
-  const advice = status.ranges.some(lacksMajority) ? NO_MAJORITY : placementNote(placement)
+  const unlisted = lacksRanges(status) ? UNLISTED : ''
+  const advice = unlisted || status.ranges.some(lacksMajority) ? unlisted + NO_MAJORITY : placementNote(placement)
   return `cluster ${status.cluster}: ${up} of ${status.nodes.length} nodes answer, ${led} of ${status.ranges.length} ranges have a leader${advice}${warning}`
 }

@@ -5,6 +5,8 @@ import { type Context, withCluster } from '../context.js'
 import { ordersTable, placementText } from '../placement-tables.js'
 import { writeJson } from '../terminal.js'
 
+const REPLICAS_SAFE = 3
+
 interface PlacementFlags extends ClusterOptions {
   readonly dryRun?: true
   readonly replicas?: number
@@ -37,6 +39,7 @@ export function placementCommand(context: Context): Command {
 HEALTH   up; young: back for under a minute; quiet: does not answer; dead: quiet for --dead-after
 INTENT   active; draining; leaving, then left: decommissioned
 SIZE     of its ranges on their leaders' disks, without the latest writes (up to 32 MiB a node)
+         (for balance, a node weighs that plus 1 MiB for each replica)
 LOAD     requests a second to the ranges that it leads; 4 KiB count as one more
 BUSY     how much of the time its main loop works
 
@@ -59,6 +62,9 @@ async function placement(context: Context, flags: PlacementFlags): Promise<void>
     if (changes.length > 0) await db.cluster.configure(Object.fromEntries(changes))
     return db.cluster.placement({ dryRun })
   })
+  if (replicas !== undefined && replicas < REPLICAS_SAFE) {
+    terminal.note(`warning: with --replicas ${replicas}, a range stops if one of its nodes does\n`)
+  }
   if (flags.json) return writeJson(terminal, report)
   await terminal.write(placementText(report))
   if (dryRun)

@@ -17,6 +17,8 @@ interface RecoverFlags extends ClusterOptions {
 }
 
 const id = integer({ min: 1, max: Number.MAX_SAFE_INTEGER })
+const UNKNOWN_NODES =
+  '\nKeys without a copy would begin empty. Check first that `holdfast nodes` lists every node that runs: one that has left the cluster may not know them all.'
 const HEADS = ['START', 'END', 'MAY BE MISSING']
 
 export function recoverCommand(context: Context): Command {
@@ -69,7 +71,8 @@ function planned({ lost, spans }: RecoveryPlan): string {
       ? 'All nodes answer. If the replicas that they lack cannot be restored: holdfast recover --apply'
       : `No answer from ${nodes(lost)}. If one of them can be started with its data, do that instead.\n` +
         `If they are lost for good, make sure that they stay off, then: holdfast recover --apply --lost ${lost.join(',')}`
-  return `${spansTable(spans)}\nNothing was changed. ${advice}`
+  const unknown = spans.some(({ source }) => source === null) ? UNKNOWN_NODES : ''
+  return `${spansTable(spans)}\nNothing was changed. ${advice}${unknown}`
 }
 
 function applied({ spans }: RecoveryPlan): string {

@@ -43,4 +43,5 @@ it('drains and decommissions a node of a real cluster, and refuses the next with
   expect((await holdfast('decommission 3 --cancel --json')).json).toEqual([{ node: 3, intent: 'active' }])
   await holdfast('placement --pause')
   await outOf('status').toMatch(/holdfast placement`: .*paused/)
+  expect((await holdfast('placement --replicas 2')).err).toContain('a range stops if one of its nodes does')
 })

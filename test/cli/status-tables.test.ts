@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { rangesTable } from '../../cli/status-tables.js'
+import { rangesTable, summary } from '../../cli/status-tables.js'
 import { describePlacement } from '../../src/base/placement.js'
 import type { ClusterStatus } from '../../src/client/index.js'
 
@@ -22,6 +22,20 @@ test('a replica without a state is marked, and so is history that is kept for re
   const status: ClusterStatus = { cluster: 'c', nodes: [], ranges: [{ ...range, states }] }
   // Node 2 does not answer, so nothing is known of it.
   expect(rangesTable(status)).toMatch(/1 2 3 \(no state\) +2 min/)
+})
+
+test('the summary says that ranges are missing whose nodes are all down', () => {
+  const node = { id: 1, address: '', peerAddress: '', pid: 1, up: false, replicas: 0, leaders: 0, uptimeMs: null }
+  const range = { id: 1, generation: 1, leader: 1, replicas: [], members: [], states: [], historyHeldMs: 0 }
+  const saysSo = (...spans: [string | null, string | null][]) => {
+    const ranges = spans.map(([start, end]) => ({ ...range, start, end }))
+    return summary({ cluster: 'c', nodes: [node], ranges }, null).includes('Ranges are missing')
+  }
+  expect(saysSo([null, ''], ['', 'm'], ['m', null])).toBe(false)
+  expect(saysSo([null, ''], ['m', null])).toBe(true)
+  expect(saysSo([null, ''], ['', 'm'])).toBe(true)
+  expect(saysSo(['', null])).toBe(true)
+  expect(saysSo()).toBe(true)
 })
 
 test('a cluster with problems is not called settled, and a list that was cut is not taken for all', () => {

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import type { NodeId, RangeId } from '../../src/base/ids.js'
 import { describeOrder, isRepair } from '../../src/base/placement.js'
 import { arrange, BOUNDS, carriedOut, settle } from '../../src/range/placement/arrange.js'
-import { refusalOf } from '../../src/range/placement/explain.js'
+import { problemsOf, refusalOf } from '../../src/range/placement/explain.js'
 import {
   isLive,
   type NodePicture,
@@ -187,4 +187,10 @@ describe('arrange', () => {
     expect(loaded({ busyPercent: 60 }, 1)).toEqual(['load: split by load'])
     expect([...loaded({ busyPercent: 40 }, 3), ...loaded({ busyPercent: 99, domains: ['host=a'] }, 50)]).toEqual([])
   })
+})
+
+it('a problem tells voters that are missing from those that do not answer', () => {
+  const whyOf = (voters: NodeId[]) => problemsOf(pictureOf([{}, {}, { health: 'quiet' }], [{ voters }]))[0]!.why
+  expect(whyOf(ids(1))).toBe('it has 1 voter, and is to have 3')
+  expect(whyOf(ids(1, 2, 3))).toMatch(/^2 of 3 voters answer/)
 })

@@ -4,7 +4,7 @@ import { BOUNDS, plan, settle } from './arrange.js'
 import { Layout, type NodeLayout } from './layout.js'
 import { drain, successors } from './lead-rules.js'
 import { isLeaving, type Picture, type RangePicture } from './picture.js'
-import { repair, worthMoving } from './replica-rules.js'
+import { miscount, repair, worthMoving } from './replica-rules.js'
 
 const NAMED_MAX = 5
 
@@ -24,7 +24,10 @@ function problemOf(range: RangePicture, layout: Layout): string | null {
   if (live >= layout.replicas && voters.every((node) => layout.node(node).intent === 'active')) return null
   const hasPlace = layout.targets(range).length > 0
   const nowhere = ', and no other node can take one'
-  if (live < layout.replicas) return `${live} of ${layout.replicas} voters answer${hasPlace ? '' : nowhere}`
+  if (live < layout.replicas) {
+    const lack = live < voters.length ? `${live} of ${voters.length} voters answer` : miscount(range, layout)
+    return `${lack}${hasPlace ? '' : nowhere}`
+  }
   const leaving = voters.find((node) => isLeaving(layout.node(node)))
   if (leaving !== undefined && !hasPlace) return `a voter is to leave node ${leaving}${nowhere}`
   const isStuck = leader !== null && layout.node(leader).intent === 'draining' && successors(range, layout).length === 0
@@ -64,8 +67,8 @@ export function explain(picture: Picture, range: RangePicture): string[] {
   const size = range.bytes === null ? 'size not measured' : mebibytes(range.bytes)
   const problem = problemOf(range, layout)
   const orders = [
-    ...open!.map((order) => `under way: ${describeOrder(order)}: ${order.why}`),
-    ...planned!.map((order) => `planned: ${describeOrder(order)}: ${order.why}`),
+    ...open!.map((order) => `under way: ${describeOrder(order)}: ${order.why} (rule: ${order.rule})`),
+    ...planned!.map((order) => `planned: ${describeOrder(order)}: ${order.why} (rule: ${order.rule})`),
   ]
   const targets = [...open!, ...planned!].map(({ to }) => to)
   const nodes = layout.nodes.filter(({ intent }) => intent !== 'left')

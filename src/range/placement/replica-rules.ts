@@ -1,14 +1,18 @@
-import { mebibytes } from '../../base/placement.js'
+import { counted, mebibytes } from '../../base/placement.js'
 import { type Layout, least, type NodeLayout, type Pair, type Wish, weightOf } from './layout.js'
 import { isLeaving, isLive, type RangePicture } from './picture.js'
 
 /** A node that holds more than this part of its disk gives replicas away. */
 const GIVES_ABOVE = 0.85
 
+export function miscount({ voters }: RangePicture, { replicas }: Layout): string {
+  return `it has ${counted(voters.length, 'voter')}, and is to have ${replicas}`
+}
+
 /** Replaces voters on dead and leaving nodes, and makes their number right. */
 export function repair(range: RangePicture, layout: Layout): Wish | null {
   const voters = range.voters.map((node) => layout.node(node))
-  const count = () => `it has ${voters.length} voters, and is to have ${layout.replicas}`
+  const count = () => miscount(range, layout)
   if (voters.length > layout.replicas) {
     const from = least(voters, (node) => [
       Number(isLive(node)),
