@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { runCommand } from '../jepsen-like-tests/command.js'
 import { eventually, ProcessCluster } from '../jepsen-like-tests/processes.js'
 import type { Holdfast, HoldfastError } from '../src/client/index.js'
+import { stretchFor } from '../src/replicas/upkeep/jobs.js'
 import { KEY_COUNT, keyAt, measureLoad, VALUE } from './lib/load.js'
 import { anonymousBytes, processorSeconds } from './lib/memory.js'
 import { Page } from './lib/node-metrics.js'
@@ -10,6 +11,8 @@ import { Page } from './lib/node-metrics.js'
 const AT_ONCE = 8
 const SETTLE_SECONDS = 25
 const IDLE_SECONDS = 15
+/** Times `stretchFor`, the longest period of a node's walks over its replicas: a shorter look would miss them, or stress them. */
+const WALKS_SECONDS = 10
 /** A look costs a node a walk over its replicas. */
 const LOOK_EVERY_MS = 150
 const PROBES = 10
@@ -40,7 +43,7 @@ await runCommand(
       const figures = {
         ...(at > 0 && (await split(db, { from: counts[at - 1]!, to: count }))),
         ...(await spreadLeads(db)),
-        ...(await measure(cluster, db)),
+        ...(await measure(cluster, db, count)),
         ...(await killOne(cluster, db)),
       }
       console.log(`${count} ranges are measured`)
@@ -92,12 +95,12 @@ async function busiestPercent(nodes: ProcessCluster['nodes'], seconds: number): 
   )
 }
 
-async function measure({ nodes }: ProcessCluster, db: Holdfast) {
+async function measure({ nodes }: ProcessCluster, db: Holdfast, size: number) {
   const call = (n: number) => db.put(keyAt(n), VALUE)
   const [many, alone] = [await measureLoad({ callers: 64, call }, 2), await measureLoad({ callers: 1, call }, 2)]
   // Writes leave work behind: sizes, digests, checkpoints, and code that V8 compiles.
   const afterwards = await busiestPercent(nodes, SETTLE_SECONDS)
-  const idle = await busiestPercent(nodes, IDLE_SECONDS)
+  const idle = await busiestPercent(nodes, Math.max(IDLE_SECONDS, WALKS_SECONDS * stretchFor({ size })))
   const scrapes: number[] = []
   for (let probe = 0; probe < PROBES; probe++) await timed(scrapes, () => Page.of(nodes[0]!.httpAddress))
   return {

@@ -36,14 +36,14 @@ export class DueTicks<T extends Due> {
     this.#bucket(at).push(item)
   }
 
-  /** Whether anything is due at `tick`, which must be the next one. */
-  has(tick: number): boolean {
+  /** Whether anything is due at `tick`, one of the next few after `now`. Ask for them in order. */
+  has(tick: number, now: number): boolean {
     const found = this.#bucket(tick)
     if (found.length === 0) return false
     for (const item of this.take(tick)) {
       if (item.watchedAt !== tick) continue
       item.watchedAt = 0
-      this.watch(item, tick - 1)
+      this.watch(item, now)
     }
     return this.#bucket(tick).length > 0
   }

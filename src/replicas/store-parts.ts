@@ -278,7 +278,7 @@ export class StoreParts {
   /** Nothing has to be done at this tick, so it needs no turn. */
   #isIdle(tick: number): boolean {
     return !(
-      this.dueTicks.has(tick) ||
+      this.dueTicks.has(tick, this.ticker.now) ||
       this.nodeWatch.isDue(tick) ||
       this.held.size > 0 ||
       this.duties.isDue(tick) ||

@@ -108,7 +108,8 @@ export class Store {
 
   receive(frame: PeerFrame): void {
     if (this.#stopped) return
-    const { nodeWatch, time } = this.#parts
+    const { nodeWatch, ticker, time } = this.#parts
+    ticker.catchUp()
     const monotonicMs = this.#options.clock.monotonicMs()
     if (!nodeWatch.received(frame) && time.isSure) return time.heard(frame.from, { wallMs: frame.wallMs, monotonicMs })
     this.#frames.push({ frame, monotonicMs })
@@ -234,7 +235,8 @@ export class Store {
    * Messages that result from applying entries are sent in the next turn, as a peer gets only one frame per turn.
    */
   #turn(): void {
-    const { time, writer, outbox, stateSync } = this.#parts
+    const { ticker, time, writer, outbox, stateSync } = this.#parts
+    ticker.resume()
     if (this.#serving) time.read()
     this.#taking = this.#serving
     // First, as a finished checkpoint says that a replica's journal is complete, unless that is known to be damaged.

@@ -12,6 +12,10 @@ import type { Clock } from '../base/ports.js'
  * has polled its sockets and run the turns for whatever arrived. A tick at which a timeout expires waits for its turn,
  * which handles the frames first, and no later tick passes before it (test: 'a tick with an expiring timeout runs in a
  * turn after the received frames').
+ *
+ * Several such ticks in a row share one timer, as waking up is most of what an idle node costs. Those whose time has
+ * come are counted before any input is handled: otherwise they would pass after it, and shorten the timeouts that it
+ * starts, on which leases rely (test: 'that share a timer are counted before an input, not after it').
  */
 export class Ticker {
   readonly #clock: Clock
@@ -24,8 +28,10 @@ export class Ticker {
   #lastMs = 0
   #heldTicks = 0
   #freeTicks: number
+  /** Idle ticks that come before the one for which the timer is set. */
+  #skipped = 0
 
-  /** `isIdle`: no timeout expires at that tick, which is the next one. `wake`: schedules the turn that will call `take`. */
+  /** `isIdle`: no timeout expires at that tick, which is one of the next. `wake`: schedules the turn that will call `take`. */
   constructor(clock: Clock, limits: Limits, { isIdle, wake }: { isIdle(tick: number): boolean; wake(): void }) {
     this.#clock = clock
     this.#limits = limits
@@ -47,11 +53,35 @@ export class Ticker {
   stop(): void {
     this.#cancel?.()
     this.#cancel = null
+    this.#skipped = 0
+  }
+
+  /** Call this before an input is handled outside a turn. */
+  catchUp(): void {
+    if (this.#skipped === 0) return
+    const { tickMs } = this.#limits
+    const nowMs = this.#clock.monotonicMs()
+    while (this.#skipped > 0 && nowMs - this.#lastMs >= tickMs && this.#isIdle(this.#now + 1)) {
+      this.#skipped--
+      this.#lastMs += tickMs
+      this.#count()
+    }
+  }
+
+  /** Call this first in a turn, which may set a timeout for one of the skipped ticks. */
+  resume(): void {
+    this.catchUp()
+    if (this.#skipped === 0) return
+    this.stop()
+    this.#arm()
   }
 
   #arm(): void {
     const { tickMs, heartbeatTicks, electionTicksMax } = this.#limits
-    this.#cancel = this.#clock.setTimer(tickMs, () => {
+    const passedMs = Math.floor(this.#clock.monotonicMs() - this.#lastMs)
+    this.#cancel = this.#clock.setTimer(Math.max(0, (this.#skipped + 1) * tickMs - passedMs), () => {
+      this.catchUp()
+      this.#skipped = 0
       const now = this.#clock.monotonicMs()
       const lateMs = now - this.#lastMs - tickMs
       this.#lastMs = now
@@ -59,8 +89,8 @@ export class Ticker {
         this.#heldTicks = heartbeatTicks
         this.#freeTicks = 0
       }
-      this.#arm()
       this.#fired()
+      this.#arm()
     })
   }
 
@@ -70,6 +100,7 @@ export class Ticker {
       this.#due = false
     } else if (!this.#due && this.#isIdle(this.#now + 1)) {
       this.#count()
+      while (this.#skipped < this.#limits.heartbeatTicks && this.#isIdle(this.#now + this.#skipped + 1)) this.#skipped++
     } else {
       this.#due = true
       this.#wake()

@@ -18,8 +18,8 @@ import { encodePeerHeartbeat, type FrameHeader } from './wire/peer-encoder.js'
 export const HEARTBEAT_EVERY_MS = 250
 /** After this many heartbeats without an answer, 2 s, a session counts as dead. The same holds for an attempt to connect. */
 const SILENT_BEATS_MAX = 8
-/** A session for large data that has nothing under way leaves out so many: they are most of what an idle node does. */
-const SKIPPED_BEATS_MAX = 7
+/** For a session for large data that has nothing under way: heartbeats are much of what an idle node does. */
+const IDLE_HEARTBEAT_EVERY_MS = 2_000
 /** Delay before dialling again: doubles from the first value to the second, and half of it is random. */
 const BACKOFF_MIN_MS = 50
 const BACKOFF_MAX_MS = 1_000
@@ -72,7 +72,7 @@ export class PeerChannel {
   #beats = 0
   #answers = 0
   #beatsAtLastFrame = NO_FRAME
-  #skipped = SKIPPED_BEATS_MAX
+  #isIdle = false
 
   constructor(options: {
     kind: PeerChannelKind
@@ -123,6 +123,10 @@ export class PeerChannel {
     if (line === null || !this.#isUp || this.#unsentBytes >= this.#unsentBytesMax) return false
     for (const frame of frames) line.writer.write(this.#counted(frame))
     this.#beatsAtLastFrame = this.#beats
+    if (this.#isIdle) {
+      this.#cancelTimer()
+      this.#beatLater(line)
+    }
     return true
   }
 
@@ -204,14 +208,15 @@ export class PeerChannel {
     }
   }
 
-  #beatLater(line: Line): void {
-    this.#cancelTimer = this.#clock.setTimer(HEARTBEAT_EVERY_MS, () => this.#beat(line))
+  #beatLater(line: Line, isIdle = false): void {
+    this.#isIdle = isIdle
+    const delayMs = isIdle ? IDLE_HEARTBEAT_EVERY_MS - HEARTBEAT_EVERY_MS : HEARTBEAT_EVERY_MS
+    this.#cancelTimer = this.#clock.setTimer(delayMs, () => this.#beat(line))
   }
 
   #beat(line: Line): void {
     const isIdle = this.#kind !== 'control' && this.#isUp && this.isDrained && this.#answers === this.#beats
-    if (isIdle && this.#skipped++ < SKIPPED_BEATS_MAX) return this.#beatLater(line)
-    this.#skipped = 0
+    if (isIdle && !this.#isIdle && this.#beats > 0) return this.#beatLater(line, true)
     const silentBeats = this.#pulse.beat()
     if (silentBeats >= SILENT_BEATS_MAX) {
       const waited = `within ${silentBeats * HEARTBEAT_EVERY_MS} ms`

@@ -22,7 +22,10 @@ it('reports for every tick whether an item is due, and returns the due ones, eve
     for (const item of items) ticks.watch(item, 0)
     for (let tick = 1; tick <= 420; tick++) {
       const due = items.filter((item) => item.dueAt === tick)
-      if (ticks.has(tick) !== due.length > 0) wrong.push(`tick ${tick} has ${due.length} due, and says otherwise`)
+      for (const ahead of [0, 1, 2, 3].map((more) => tick + more)) {
+        const isDue = items.some((item) => item.dueAt === ahead)
+        if (ticks.has(ahead, tick - 1) !== isDue) wrong.push(`at ${tick - 1}, tick ${ahead} is said to be otherwise`)
+      }
       const taken = new Set(ticks.take(tick))
       for (const item of due) if (!taken.has(item)) wrong.push(`tick ${tick} leaves out item ${items.indexOf(item)}`)
       for (const item of taken) {
@@ -47,7 +50,7 @@ it('an item that became due between the two calls is returned too', () => {
   const ticks = new DueTicks<Item>()
   const [early, late] = [new Item(5), new Item(9)]
   for (const item of [early, late]) ticks.watch(item, 4)
-  expect(ticks.has(5)).toBe(true)
+  expect(ticks.has(5, 4)).toBe(true)
   late.dueAt = 5
   ticks.watch(late, 4)
   expect(ticks.take(5)).toEqual([early, late])

@@ -66,7 +66,28 @@ describe('ticks', () => {
     const ticker = new Ticker(own.clock, limits, { isIdle: (tick) => tick < 10, wake: () => turns++ })
     ticker.start()
     await scheduler.runUntil(limits.tickMs * 9 + 1)
+    ticker.catchUp()
     expect({ ticks: ticker.now, turns }).toEqual({ ticks: 9, turns: 0 })
+  })
+
+  it('that share a timer are counted before an input, not after it', async () => {
+    const { scheduler, process: own } = process()
+    let [timers, dueAt] = [0, Number.POSITIVE_INFINITY]
+    const setTimer = (delayMs: number, action: () => void) => {
+      timers++
+      return own.clock.setTimer(delayMs, action)
+    }
+    const ticker = new Ticker({ ...own.clock, setTimer }, limits, { isIdle: (tick) => tick !== dueAt, wake: () => {} })
+    ticker.start()
+    await scheduler.runUntil(limits.tickMs * 4.5)
+    expect(timers).toBe(2)
+    ticker.resume()
+    expect(ticker.now).toBe(4)
+    dueAt = 5
+    await scheduler.runUntil(limits.tickMs * 5 - 1)
+    expect(ticker.take()).toBe(false)
+    await scheduler.runUntil(limits.tickMs * 5 + 1)
+    expect(ticker.take()).toBe(true)
   })
 
   it('a tick with an expiring timeout runs in a turn after the received frames, and no later tick before it', async () => {
@@ -80,6 +101,7 @@ describe('ticks', () => {
     expect(ticker.take()).toBe(true)
     expect(ticker.now).toBe(3)
     await scheduler.runUntil(limits.tickMs * 10 + 1)
+    ticker.catchUp()
     expect(ticker.now).toBe(5)
   })
 

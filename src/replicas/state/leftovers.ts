@@ -19,6 +19,7 @@ export class Leftovers {
   readonly #replicas: () => Iterable<Pick<Replica, 'held'>>
   /** As of the last call of look(). */
   #held: Pieces = new Map()
+  #listed: Replica['held'] | null = null
 
   constructor(state: Pick<StateStore, 'dropStorage'>, replicas: () => Iterable<Pick<Replica, 'held'>>) {
     this.#state = state
@@ -28,11 +29,16 @@ export class Leftovers {
   /** Call this at the start of the node: any of these storages may have records left by a crash. */
   opened(storages: readonly StorageId[]): void {
     this.#held = new Map(storages.map((storage) => [storage, [EVERYTHING]]))
+    this.#listed = null
     this.look()
   }
 
   look(): void {
-    const held = this.#pieces()
+    const listed = [...this.#replicas()].flatMap(({ held }) => held)
+    // Sorting the spans of ten thousand idle ranges would stop the node for a tenth of a second.
+    if (listed.length === this.#listed?.length && this.#listed.every((piece, at) => piece === listed[at])) return
+    this.#listed = listed
+    const held = piecesOf(listed)
     for (const [storage, spans] of this.#held) {
       const rest = held.get(storage)
       const gone = rest === undefined ? [EVERYTHING] : lost(spans, rest)
@@ -40,18 +46,16 @@ export class Leftovers {
     }
     this.#held = held
   }
+}
 
-  #pieces(): Pieces {
-    const pieces = new Map<StorageId, Span[]>()
-    for (const { held } of this.#replicas()) {
-      for (const { storage, span } of held) {
-        const spans = pieces.get(storage)
-        if (spans === undefined) pieces.set(storage, [span])
-        else spans.push(span)
-      }
-    }
-    return new Map([...pieces].map(([storage, spans]) => [storage, merged(spans)]))
+function piecesOf(listed: Replica['held']): Pieces {
+  const pieces = new Map<StorageId, Span[]>()
+  for (const { storage, span } of listed) {
+    const spans = pieces.get(storage)
+    if (spans === undefined) pieces.set(storage, [span])
+    else spans.push(span)
   }
+  return new Map([...pieces].map(([storage, spans]) => [storage, merged(spans)]))
 }
 
 /** Ranges that move away can leave thousands of spans under one storage id, of which few change at a time. */
