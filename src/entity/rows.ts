@@ -16,6 +16,7 @@
  * | `[[app], 'origins', consumer, source, parts, part]` | where a consumer begins, unless at the beginning |
  * | `[[app], 'epoch']` | null: rewritten by every claim |
  * | `[[app], 'hosts', name]` | `HostRow` |
+ * | `[[app], 'hostsLeft']` | null: rewritten by every host that deletes its row |
  * | `[[app], 'kinds', kind]` | `KindRow` |
  * | `[[app], 'restored']` | `RestoredRow`, from a restore until `holdfast resume` |
  * | `[['$apps'], app]` | null: index |
@@ -173,6 +174,7 @@ export const keys = {
   epoch: (app: string): RowKey => [[app], 'epoch'],
   restored: (app: string): RowKey => [[app], 'restored'],
   hosts: (app: string, ...name: [string] | []): RowKey => [[app], 'hosts', ...name],
+  hostsLeft: (app: string): RowKey => [[app], 'hostsLeft'],
   kinds: (app: string, ...kind: [string] | []): RowKey => [[app], 'kinds', ...kind],
   /** Written before the `KindRow`, which a definition with another source or other parts may still get. */
   origin([app, consumer, part]: GroupKey, source: string, parts: number): RowKey {

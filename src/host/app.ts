@@ -188,8 +188,7 @@ class OpenApp implements App {
     this.#hasLeft = true
     inbound.announce('released')
     // If the row stays, it grows old.
-    const key = keys.hosts(this.#router.directory.app, owner.name)
-    await this.#ports.db.delete(key, { deadlineMs: LEAVE_MS }).catch(() => {})
+    await this.#router.directory.withdraw(owner.name, LEAVE_MS).catch(() => {})
   }
 
   async #publish(): Promise<void> {

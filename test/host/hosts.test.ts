@@ -66,6 +66,19 @@ describe('without any call', () => {
       expect((await check(cluster.db, 'test')).commits).toBe(2 * ids.length)
     }))
 
+  it('timers fire in time that a host has set which came and went between two looks of the others', () =>
+    scenario({ runs }, async ({ cluster }) => {
+      const guest = await cluster.host({ app: 'test', runs })
+      guest.partition('hosts')
+      guest.pause()
+      await cluster.clock.sleep(6_100)
+      guest.resume()
+      await Promise.all(ids.map((id) => guest.entity(List, id).ring('bell', 2_000)))
+      await guest.close()
+      await cluster.clock.sleep(3_000)
+      expect((await check(cluster.db, 'test')).commits).toBe(2 * ids.length)
+    }))
+
   it('an idle entity leaves memory, and comes back for a far timer', () =>
     scenario({ limits: { wakePeriodMs: 2_000, idleMs: 1_000 } }, async ({ app, cluster, hosts }) => {
       await app.entity(List, 'a').ring('bell', 15_000)

@@ -17,19 +17,23 @@ export interface Roster {
   /** By name, with the cluster time of the row. */
   readonly hosts: ReadonlyMap<string, HostRow & { readonly writtenMs: number }>
   readonly kinds: ReadonlyMap<string, KindRow>
+  /** The version at which the last host left; 0: none has. */
+  readonly leftAt: number
 }
 
 /** The hosts and kinds of an app. */
 export async function readRoster(db: Holdfast, app: string): Promise<Roster> {
   const hosts = new Map<string, HostRow & { writtenMs: number }>()
   const kinds = new Map<string, KindRow>()
+  let leftAt = 0
   for await (const { key, value, version } of db.scan({ start: keys.hosts(app), end: [...keys.kinds(app), 0] })) {
     const [, table, name] = key as RowKey
     if (table === 'hosts')
       hosts.set(name as string, { ...(value as HostRow), writtenMs: versionMs(version as Version) })
+    if (table === 'hostsLeft') leftAt = version
     if (table === 'kinds') kinds.set(name as string, value as KindRow)
   }
-  return { hosts, kinds }
+  return { hosts, kinds, leftAt }
 }
 
 /** Which hosts are alive, and the cluster's time. Both follow from the versions of the hosts' rows, not from a clock. */
@@ -49,6 +53,7 @@ export class Directory {
   #offsetMs = 0
   #newestMs = 0
   #resumedMs = 0
+  #leftAt = 0
   #publishedMs = Number.POSITIVE_INFINITY
   #isClockOff = false
   #obsolete: string | undefined
@@ -83,6 +88,15 @@ export class Directory {
     this.#published(name, versionMs(version as Version))
   }
 
+  /**
+   * Deletes the row of this host. Others may never have read it, and must still look for the timers in its groups: so a
+   * trace stays (test: 'timers fire in time that a host has set which came and went between two looks of the others').
+   */
+  async withdraw(name: string, deadlineMs: number): Promise<void> {
+    const trace = { put: keys.hostsLeft(this.app), value: null, codec: 'msgpack' } as const
+    await this.#ports.db.batch([{ delete: keys.hosts(this.app, name) }, trace], { deadlineMs })
+  }
+
   #published(name: string, ms: number): void {
     const { clock, logger } = this.#ports
     const seconds = (of: number) => Math.round(Math.abs(of) / 1_000)
@@ -108,7 +122,7 @@ export class Directory {
     this.#offsetMs = Math.max(...this.#offsetsMs)
   }
 
-  #take({ hosts, kinds }: Roster): void {
+  #take({ hosts, kinds, leftAt }: Roster): void {
     const before = this.hosts
     const newestMs = Math.max(this.#newestMs, ...[...hosts.values()].map(({ writtenMs }) => writtenMs))
     if (newestMs > this.#newestMs) this.#sampleTime(newestMs)
@@ -123,6 +137,8 @@ export class Directory {
     if (hasPaused) this.#obsolete = undefined
     this.hosts = new Map(alive)
     this.kinds = kinds
-    if (hasPaused || alive.length !== before.size || alive.some(([name]) => !before.has(name))) this.#onChange()
+    const haveChanged = leftAt !== this.#leftAt || alive.length !== before.size
+    this.#leftAt = leftAt
+    if (hasPaused || haveChanged || alive.some(([name]) => !before.has(name))) this.#onChange()
   }
 }
