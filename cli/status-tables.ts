@@ -69,8 +69,7 @@ const UNLISTED =
   '\nRanges are missing below: no node that answers has them. If a node runs that is not listed, ask it with --endpoint.'
 
 /** Ranges are known only from their replicas. */
-function lacksRanges({ nodes, ranges }: ClusterStatus): boolean {
-  if (nodes.every(({ up }) => up)) return false
+function lacksRanges({ ranges }: ClusterStatus): boolean {
   const starts = new Set(ranges.map(({ start }) => JSON.stringify(start)))
   return !starts.has('null') || ranges.some(({ end }) => !starts.has(JSON.stringify(end)))
 }

@@ -46,6 +46,8 @@ interface Loop {
   wakeSoon(): void
   /** Includes the replica in this turn or the next. */
   touch(replica: Replica): void
+  /** Whether a replica waits for a turn, and so may have a timeout that `dueTicks` does not know yet. */
+  hasTouched(): boolean
 }
 
 /** Creates the parts of a node's store and connects them, in the order of their dependencies. */
@@ -278,6 +280,7 @@ export class StoreParts {
   /** Nothing has to be done at this tick, so it needs no turn. */
   #isIdle(tick: number): boolean {
     return !(
+      this.#loop.hasTouched() ||
       this.dueTicks.has(tick, this.ticker.now) ||
       this.nodeWatch.isDue(tick) ||
       this.held.size > 0 ||

@@ -49,6 +49,7 @@ export class Store {
       wake: () => this.#wake(),
       wakeSoon: () => this.#wakeSoon(),
       touch: (replica) => this.#touch(replica),
+      hasTouched: () => this.#active.size > 0,
     })
   }
 

@@ -15,7 +15,8 @@ import type { Clock } from '../base/ports.js'
  *
  * Several such ticks in a row share one timer, as waking up is most of what an idle node costs. Those whose time has
  * come are counted before any input is handled: otherwise they would pass after it, and shorten the timeouts that it
- * starts, on which leases rely (test: 'that share a timer are counted before an input, not after it').
+ * starts, on which leases rely (test: 'that share a timer are counted before an input, not after it'). None of
+ * them counts if that timer is overdue.
  */
 export class Ticker {
   readonly #clock: Clock
@@ -61,6 +62,8 @@ export class Ticker {
     if (this.#skipped === 0) return
     const { tickMs } = this.#limits
     const nowMs = this.#clock.monotonicMs()
+    const hasStalled = nowMs - this.#lastMs > (this.#skipped + 2) * tickMs
+    if (hasStalled) return
     while (this.#skipped > 0 && nowMs - this.#lastMs >= tickMs && this.#isIdle(this.#now + 1)) {
       this.#skipped--
       this.#lastMs += tickMs

@@ -24,12 +24,11 @@ test('a replica without a state is marked, and so is history that is kept for re
   expect(rangesTable(status)).toMatch(/1 2 3 \(no state\) +2 min/)
 })
 
-test('the summary says that ranges are missing whose nodes are all down', () => {
-  const node = { id: 1, address: '', peerAddress: '', pid: 1, up: false, replicas: 0, leaders: 0, uptimeMs: null }
+test('the summary says that ranges are missing of which no replica answers', () => {
   const range = { id: 1, generation: 1, leader: 1, replicas: [], members: [], states: [], historyHeldMs: 0 }
   const saysSo = (...spans: [string | null, string | null][]) => {
     const ranges = spans.map(([start, end]) => ({ ...range, start, end }))
-    return summary({ cluster: 'c', nodes: [node], ranges }, null).includes('Ranges are missing')
+    return summary({ cluster: 'c', nodes: [], ranges }, null).includes('Ranges are missing')
   }
   expect(saysSo([null, ''], ['', 'm'], ['m', null])).toBe(false)
   expect(saysSo([null, ''], ['m', null])).toBe(true)

@@ -90,6 +90,18 @@ describe('ticks', () => {
     expect(ticker.take()).toBe(true)
   })
 
+  it('that share a timer do not count if the process has stood still', async () => {
+    const { scheduler, process: own } = process()
+    const ticker = new Ticker(own.clock, limits, { isIdle: () => true, wake: () => {} })
+    ticker.start()
+    await scheduler.runUntil(limits.tickMs + 1)
+    own.pause()
+    await scheduler.runUntil(1_000)
+    own.resume()
+    await scheduler.runUntil(1_001)
+    expect(ticker.now).toBe(1)
+  })
+
   it('a tick with an expiring timeout runs in a turn after the received frames, and no later tick before it', async () => {
     const { scheduler, process: own } = process()
     let turns = 0

@@ -1,3 +1,4 @@
+import type { HoldfastError } from '../../base/errors.js'
 import type { Version } from '../../base/ids.js'
 import { versionMs } from '../../base/version.js'
 import type { Holdfast } from '../../client/types.js'
@@ -94,7 +95,13 @@ export class Directory {
    */
   async withdraw(name: string, deadlineMs: number): Promise<void> {
     const trace = { put: keys.hostsLeft(this.app), value: null, codec: 'msgpack' } as const
-    await this.#ports.db.batch([{ delete: keys.hosts(this.app, name) }, trace], { deadlineMs })
+    const { db } = this.#ports
+    const key = keys.hosts(this.app, name)
+    await db.batch([{ delete: key }, trace], { deadlineMs }).catch((error: HoldfastError) => {
+      // A full store takes only deletes. Nor would the row grow old, as nobody can write a newer one.
+      if (error.code !== 'DISK_FULL') throw error
+      return db.delete(key, { deadlineMs })
+    })
   }
 
   #published(name: string, ms: number): void {
