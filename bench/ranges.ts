@@ -11,7 +11,7 @@ import { Page } from './lib/node-metrics.js'
 const AT_ONCE = 8
 const SETTLE_SECONDS = 25
 const IDLE_SECONDS = 15
-/** Times `stretchFor`, the longest period of a node's walks over its replicas: a shorter look would miss them, or stress them. */
+/** Times `stretchFor`, the longest period of a node's walks over its replicas: a shorter look sees them by chance. */
 const WALKS_SECONDS = 10
 /** A look costs a node a walk over its replicas. */
 const LOOK_EVERY_MS = 150
