@@ -1,12 +1,13 @@
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 
 const SMALL_HEAP_BYTES = 96 * 1024 * 1024
-const GROWTH_PERCENT = 200
+const GROWTH_PERCENT = 100
 const LOOK_EVERY_MS = 5_000
 
 /**
  * Lets a small heap grow further between two full garbage collections. With V8's own choice, the buffers of a snapshot
- * cause up to two of them a second (decision 0037). A large heap has room enough: 0 leaves it to V8.
+ * cause up to two of them a second (decision 0037). With more room each pauses for longer, as it frees all of LevelDB's
+ * iterators since the last one. A large heap has room enough: 0 leaves it to V8.
  */
 export function keepHeapRoom(): void {
   const look = (): void => {

@@ -8,6 +8,7 @@ import type { Row } from '../../src/protocol/rows.js'
 import { SeededRandom } from '../../src/simulator/world/random.js'
 import { MemoryStateDb } from '../../src/simulator/world/state-db.js'
 import { decodeChunk, encodeChunk } from '../../src/storage/codec/chunk.js'
+import { timestampOfJournal } from '../../src/storage/state/keys.js'
 import { openStateStore } from '../../src/storage/state/state-store.js'
 import { UnsyncedDeletes } from '../../src/storage/state/unsynced-deletes.js'
 import type { SnapshotPlace, StateBatch, StateChunk, StateStore } from '../../src/storage/types.js'
@@ -494,6 +495,21 @@ describe('a snapshot', () => {
       expect([at, answers, bench.asked((done) => bench.store.readJournal(piece, done))]).toEqual([at, 1, records])
       expect(bench.asked((done) => bench.store.collectJournal({ range: RANGE, upTo: v(9), may }, done))).toBe(9)
     }
+  })
+
+  test('replaces its part of a journal, and never reads past its last record, where deleted ones may lie', () => {
+    const bench = new Bench()
+    for (const version of [1, 3, 4, 9]) bench.put('a', version, 'x')
+    bench.steps.runAll()
+    const range = vi.spyOn(bench.db, 'range')
+    const journals = [2, 4, 6].map((at) => ({ range: RANGE, record: { timestamp: v(at), outcomes: [], changes: [] } }))
+    const allOf = { range: RANGE, from: v(1), to: v(6) }
+    bench.asked<null>((done) => bench.store.ingest({ records: [], journals, allOf }, () => done(null)))
+    expect(range.mock.calls.map(([{ lt }]) => timestampOfJournal(lt))).toEqual([6])
+    const found: number[] = []
+    const all = { range: RANGE, from: v(0), to: v(9) }
+    bench.asked((done) => bench.store.journal(all, ({ timestamp }) => found.push(timestamp), done))
+    expect(found).toEqual([1, 2, 4, 6, 9])
   })
 
   test('of several chunks written at the same time has each of them unchanged', () => {

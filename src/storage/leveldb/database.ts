@@ -39,6 +39,12 @@ const LOOKED_INTO_MAX = 8
 /** Average size of key and value from which on saving memory matters more than microseconds of the event loop per put. */
 const LARGE_PUT_BYTES = 1024
 
+/**
+ * Even a closed iterator keeps a copy of its last rows. All these are freed at once after a full garbage collection, which
+ * stops the event loop for 50 ms per 150,000 rows. Reading one more row frees them now, in a thread of the pool.
+ */
+const MANY_ROWS = 32
+
 interface Batch {
   write(options: { readonly sync: boolean }): Promise<void>
 }
@@ -230,7 +236,7 @@ export class LevelDb implements StateDb {
   }
 
   /**
-   * Costs a third of the time of an array of operations. But its copy of all keys and values is freed only at the next
+   * Costs half the time of an array of operations. But its copy of all keys and values is freed only at the next
    * garbage collection, and V8 does not know its size.
    */
   #chained(puts: readonly DbPut[]): Batch {
@@ -239,9 +245,18 @@ export class LevelDb implements StateDb {
     return batch
   }
 
-  /** Frees its copy as soon as the batch is written. */
+  /**
+   * Frees its copy as soon as the batch is written. The encodings are named although they are the defaults: else the
+   * library adds them to a spread copy of each operation, which makes it five times as slow.
+   */
   #array(puts: readonly DbPut[]): Batch {
-    const operations = puts.map(({ key, value }) => ({ type: 'put' as const, key, value }))
+    const operations = puts.map(({ key, value }) => ({
+      type: 'put' as const,
+      key,
+      value,
+      keyEncoding: 'buffer',
+      valueEncoding: 'buffer',
+    }))
     return { write: (options) => this.#level.batch(operations, options) }
   }
 
@@ -276,10 +291,12 @@ export class LevelDb implements StateDb {
     bytesMax?: number
   }): Promise<DbPut[]> {
     const { gte, lt, reverse = false, limit, bytesMax = 1 } = bounds
-    // The iterator stops above its high-water mark, this method at its limit.
-    const iterator = this.#level.iterator({ gte, lt, reverse, limit, highWaterMarkBytes: bytesMax - 1 })
+    // The iterator stops above its high-water mark.
+    const iterator = this.#level.iterator({ gte, lt, reverse, highWaterMarkBytes: bytesMax - 1 })
     try {
-      const rows = await iterator.nextv(bounds.limit)
+      const rows = await iterator.nextv(limit)
+      // What is wrong with that row is for the read that wants it.
+      if (rows.length >= MANY_ROWS) await iterator.nextv(1).catch(() => {})
       return rows.map(([key, value]) => ({ key, value }))
     } finally {
       await iterator.close()

@@ -125,9 +125,13 @@ export class Collector {
     )
   }
 
-  /** Deletes the records in this part of a journal, except `kept`. */
-  clearJournal(span: JournalSpan, kept: ReadonlySet<Version>, done: () => void): void {
-    this.clear(journalBounds(span), (key) => kept.has(timestampOfJournal(key)), done)
+  /**
+   * Deletes the records in this part of a journal, except `kept`. Write those first: a read of LevelDB ends only at a
+   * record that exists, and without them it would step over the whole deleted journal of an earlier replica each time.
+   */
+  clearJournal({ range, from, to }: JournalSpan, kept: ReadonlySet<Version>, done: () => void): void {
+    const bounds = journalBounds({ range, from, to: kept.has(to) ? ((to - 1) as Version) : to })
+    this.clear(bounds, (key) => kept.has(timestampOfJournal(key)), done)
   }
 
   /** Deletes the records within these bounds, except those to be kept. */

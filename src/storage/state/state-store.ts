@@ -338,9 +338,10 @@ class LevelStateStore implements StateStore {
       this.#newest = maxVersion(this.#newest, record.timestamp)
     }
     for (const { record } of batch.records) this.#newest = maxVersion(this.#newest, record.version)
-    const write = (): void => this.#ingest.write(batch, done)
-    if (batch.allOf === undefined) return write()
-    this.#collector.clearJournal(batch.allOf, new Set(batch.journals.map(({ record }) => record.timestamp)), write)
+    const { allOf, journals } = batch
+    if (allOf === undefined) return this.#ingest.write(batch, done)
+    const kept = new Set(journals.map(({ record }) => record.timestamp))
+    this.#ingest.write(batch, () => this.#collector.clearJournal(allOf, kept, done))
   }
 
   maybeRenew(storages: Checkpoint['storages']): boolean {
