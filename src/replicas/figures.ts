@@ -3,6 +3,7 @@ import type { ClusterId, RangeId } from '../base/ids.js'
 import type { NodeStatus } from '../protocol/status.js'
 import type { NodeLog, StateStore } from '../storage/types.js'
 import type { Replica } from './replica.js'
+import type { Lag, Tally } from './rest/tally.js'
 
 /** The load and health of a node at one moment. */
 export interface StoreFigures {
@@ -36,13 +37,8 @@ export interface StoreFigures {
   readonly historyHeldMs: number
 }
 
-export interface Lag {
-  readonly sum: number
-  readonly max: number
-}
-
 export function figuresOf(parts: {
-  readonly replicas: Iterable<Replica>
+  readonly replicas: { readonly size: number; readonly tally: Tally }
   readonly coldReads: number
   readonly frames: number
   readonly clockAheadMs: number
@@ -51,7 +47,8 @@ export function figuresOf(parts: {
   readonly log: Pick<NodeLog, 'diskBytes' | 'isFull'>
 }): StoreFigures {
   return {
-    ...sumsOf(parts.replicas),
+    ...parts.replicas.tally.sums(),
+    replicas: parts.replicas.size,
     coldReads: parts.coldReads,
     frames: parts.frames,
     snapshots: parts.snapshots,
@@ -60,40 +57,6 @@ export function figuresOf(parts: {
     logBytes: parts.log.diskBytes,
     clockAheadMs: parts.clockAheadMs,
   }
-}
-
-/** In one pass: reaching a replica that has rested costs more than all that is done with it. */
-function sumsOf(replicas: Iterable<Replica>) {
-  const sums = { replicas: 0, resting: 0, leaders: 0, proposals: 0, proposalBytes: 0, reads: 0, historyHeldMs: 0 }
-  const [uncommitted, unapplied] = [
-    { sum: 0, max: 0 },
-    { sum: 0, max: 0 },
-  ]
-  const leaderless: RangeId[] = []
-  const add = (lag: typeof unapplied, entries: number) => {
-    lag.sum += entries
-    lag.max = Math.max(lag.max, entries)
-  }
-  for (const replica of replicas) {
-    const { raft } = replica
-    sums.replicas++
-    if (replica.leads) {
-      sums.leaders++
-      sums.historyHeldMs = Math.max(sums.historyHeldMs, replica.historyHeldMs)
-    }
-    if (raft.leader === null) leaderless.push(replica.range)
-    if (raft.isResting) {
-      sums.resting++
-      continue
-    }
-    const { proposals, reads, applied } = replica
-    sums.proposals += proposals.count
-    sums.proposalBytes += proposals.bytes
-    sums.reads += reads.waiting
-    add(uncommitted, raft.lastIndex - raft.commit)
-    add(unapplied, raft.commit - applied)
-  }
-  return { ...sums, uncommitted, unapplied, leaderless }
 }
 
 /** The status of a node, as `holdfast status` shows it. */

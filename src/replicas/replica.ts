@@ -40,6 +40,8 @@ export class Replica implements Persisting, Due {
   readonly #proposer: Proposer
   readonly #lease: Lease
   watchedAt = 0
+  /** Belongs to `Tally`. */
+  tallied = 0
   readonly #host: ReplicaHost
   readonly #checkpoints: Checkpoints
   #isDraining = false

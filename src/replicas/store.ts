@@ -303,6 +303,7 @@ export class Store {
     this.#parts.watches.turned(replica)
     if (replica.proposals.waiting > 0 && replica.raft.canPropose()) this.#touch(replica)
     this.#parts.recent.add(replica)
+    this.#parts.replicas.tally.note(replica)
     if (replica.isHeld) this.#parts.held.add(replica)
     this.#parts.dueTicks.watch(replica, this.#parts.ticker.now)
   }
@@ -411,7 +412,7 @@ export class Store {
     const { requests, replicas, time } = this.#parts
     const { state, log } = this.#options
     return figuresOf({
-      replicas: replicas.values(),
+      replicas,
       coldReads: requests.coldReads,
       frames: this.#frames.length,
       clockAheadMs: time.aheadMs,

@@ -1,4 +1,5 @@
-import type { Lag, StoreFigures } from '../replicas/figures.js'
+import type { StoreFigures } from '../replicas/figures.js'
+import type { Lag } from '../replicas/rest/tally.js'
 import type { Certificates } from '../security/certificates.js'
 import type { ClientFigures, ClientServer } from '../transport/client-server.js'
 import type { PeerServer } from '../transport/peer-server.js'
@@ -21,7 +22,7 @@ export function nodeGauges(watched: Watched): Readonly<Record<string, SampledGau
   const figures = <Value>(value: (figures: StoreFigures) => Value, closed: Value): Value => {
     const { open } = watched
     if (open === null) return closed
-    // They take a walk over all replicas, and all gauges of a scrape are sampled in one tick.
+    // They take a walk over the replicas with work in hand, and all gauges of a scrape are sampled in one tick.
     if (scraped === null)
       setImmediate(() => {
         scraped = null

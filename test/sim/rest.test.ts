@@ -87,3 +87,30 @@ it('busy ranges have new leaders as soon as the leases of a killed node are over
   expect(rafts(2, 3).filter(({ role }) => role === 'leader')).toHaveLength(expected.length)
   expect([terms(), cluster.violations]).toEqual([expected, []])
 })
+
+it('the figures of a node count its replicas as they are, through writes, a split and elections', async () => {
+  const { cluster, rafts } = await restingCluster()
+  const expectCounts = (node: number) => {
+    const { leaders, resting, leaderless, uncommitted } = cluster.node(node).store!.figures()
+    const all = rafts(node)
+    expect({ leaders, resting, leaderless: leaderless.length, uncommitted: uncommitted.sum }).toEqual({
+      leaders: all.filter(({ role }) => role === 'leader').length,
+      resting: all.filter(({ isResting }) => isResting).length,
+      leaderless: all.filter(({ leader }) => leader === null).length,
+      uncommitted: all.reduce((sum, { lastIndex, commit }) => sum + lastIndex - commit, 0),
+    })
+    return { leaders, leaderless, uncommitted }
+  }
+  const db = cluster.client()
+  await cluster.run(() => db.cluster.split('k10 and a half'))
+  cluster.kill(1)
+  await cluster.runFor(2_000)
+  expect(expectCounts(2).leaders + expectCounts(3).leaders).toBe(KEYS.length + 3)
+  await cluster.run(() => Promise.all(KEYS.map((key) => db.get(key))))
+  cluster.pause(3)
+  for (const key of KEYS) db.put(key, 1).catch(() => {})
+  await cluster.runFor(200)
+  expect(expectCounts(2).uncommitted.sum).toBeGreaterThan(0)
+  await cluster.runFor(5_000)
+  expect(expectCounts(2).leaderless).toHaveLength(KEYS.length + 3)
+})

@@ -2,20 +2,23 @@ import type { Span } from '../../base/descriptor.js'
 import type { Key, RangeId } from '../../base/ids.js'
 import { isBefore, overlaps } from '../../range/span.js'
 import type { Replica } from '../replica.js'
+import { Tally } from '../rest/tally.js'
 
 /** A node's replicas by range, and in the order of their first keys. Only a snapshot changes that key: `set` it again then. */
 export class ReplicaMap extends Map<RangeId, Replica> {
+  readonly tally = new Tally()
   readonly #sorted: { readonly start: Key; readonly range: RangeId }[] = []
 
   override set(range: RangeId, replica: Replica): this {
-    this.#unsort(range)
+    this.#forget(range)
+    this.tally.note(replica)
     const { start } = replica.descriptor.span
     this.#sorted.splice(this.#countUpTo(start), 0, { start, range })
     return super.set(range, replica)
   }
 
   override delete(range: RangeId): boolean {
-    this.#unsort(range)
+    this.#forget(range)
     return super.delete(range)
   }
 
@@ -32,8 +35,10 @@ export class ReplicaMap extends Map<RangeId, Replica> {
     return found
   }
 
-  #unsort(range: RangeId): void {
-    if (!this.has(range)) return
+  #forget(range: RangeId): void {
+    const replica = this.get(range)
+    if (replica === undefined) return
+    this.tally.delete(replica)
     const at = this.#sorted.findIndex((each) => each.range === range)
     this.#sorted.splice(at, 1)
   }

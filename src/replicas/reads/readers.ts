@@ -12,6 +12,7 @@ export class Readers {
   #sinceMs: number
   #lowest: Version | null = null
   #before: Version | null = null
+  #hasKnown = false
 
   constructor(heldMs: number, monotonicMs: () => number) {
     this.#heldMs = heldMs
@@ -26,8 +27,14 @@ export class Readers {
     return this.#before < this.#lowest ? this.#before : this.#lowest
   }
 
+  /** False: `lowest` is null or unknown, until the next read. Does not look at the clock. */
+  get mayHold(): boolean {
+    return this.#hasKnown
+  }
+
   read(at: Version): void {
     this.#maybeTurn()
+    this.#hasKnown ||= at > NO_VERSION
     if (this.#lowest === null || at < this.#lowest) this.#lowest = at
   }
 
@@ -41,6 +48,7 @@ export class Readers {
     const passedMs = nowMs - this.#sinceMs
     if (passedMs < this.#heldMs) return
     this.#before = passedMs < 2 * this.#heldMs ? this.#lowest : null
+    this.#hasKnown &&= this.#before !== null
     this.#lowest = null
     this.#sinceMs = nowMs
   }
