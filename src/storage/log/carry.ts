@@ -1,6 +1,7 @@
 import { assert } from '../../base/assert.js'
 import type { LogIndex, RangeId } from '../../base/ids.js'
 import type { Entry } from '../../raft/types.js'
+import { RECORD_HEADER_BYTES } from './layout.js'
 import type { RangeLog } from './range-log.js'
 import type { LogContents } from './ranges.js'
 import { entryRecord, type LogRecord } from './records.js'
@@ -9,6 +10,17 @@ import { entryRecord, type LogRecord } from './records.js'
 const SEGMENTS_KEPT = 4
 /** Besides those, the log may be this many times as large as the needed data. */
 const GARBAGE_FACTOR = 4
+/**
+ * A batch copies about this much, or as much as it adds. The event loop reads each entry from another place of the log: with
+ * an eighth of a segment at once, a node stood still long enough to lose its leads, minutes after another one had died.
+ */
+const STEP_BYTES = 64 * 1024
+
+interface LogSize {
+  readonly oldest: number
+  readonly current: number
+  readonly writtenBytes: number
+}
 
 interface CarryOptions {
   readonly contents: LogContents
@@ -36,8 +48,8 @@ export class Carrier {
     this.#options = options
   }
 
-  /** Records to be written at the start of the next batch. */
-  take({ oldest, current, writtenBytes }: { oldest: number; current: number; writtenBytes: number }): LogRecord[] {
+  /** Records to be written at the start of the next batch, before those that it adds. */
+  take({ oldest, current, writtenBytes }: LogSize, added: readonly Pick<LogRecord, 'length'>[]): LogRecord[] {
     const { contents, segmentBytes } = this.#options
     const bytesMax = SEGMENTS_KEPT * segmentBytes + GARBAGE_FACTOR * contents.liveBytes
     if (writtenBytes <= bytesMax || oldest === current) return []
@@ -46,8 +58,10 @@ export class Carrier {
       this.#queue = [...contents.ranges].filter(([, log]) => log.firstSegment === oldest).map(([range]) => range)
     }
     const records: LogRecord[] = []
+    const addedBytes = added.reduce((sum, { length }) => sum + RECORD_HEADER_BYTES + length, 0)
+    const stepBytes = Math.min(segmentBytes / 8, Math.max(STEP_BYTES, addedBytes))
     let bytes = 0
-    while (this.#queue.length > 0 && bytes < segmentBytes / 8) {
+    while (this.#queue.length > 0 && bytes < stepBytes) {
       const range = this.#queue.pop()!
       const log = contents.range(range)
       if (log === undefined || log.firstSegment !== oldest || log.damaged.length > 0) continue

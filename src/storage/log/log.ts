@@ -105,7 +105,7 @@ class SegmentedLog implements NodeLog {
     )
     const admitted = admit(items, this.#contents)
     this.#appendingSinceMs = this.#options.clock.monotonicMs()
-    this.#put([...this.#carried(), ...admitted], () => {
+    this.#put([...this.#carried(admitted), ...admitted], () => {
       this.#appendingSinceMs = null
       done()
     })
@@ -147,9 +147,10 @@ class SegmentedLog implements NodeLog {
   }
 
   /** Nothing is copied when the disk is full. */
-  #carried(): LogRecord[] {
+  #carried(added: readonly LogRecord[]): LogRecord[] {
     const { isFull, oldest, current, writtenBytes } = this.#segments
-    return isFull ? [] : this.#carrier.take({ oldest: oldest.sequence, current: current.sequence, writtenBytes })
+    if (isFull) return []
+    return this.#carrier.take({ oldest: oldest.sequence, current: current.sequence, writtenBytes }, added)
   }
 
   /**
