@@ -1,9 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import { applyPatch, check, entity } from '../../src/app/index.js'
+import { HoldfastError } from '../../src/base/errors.js'
 import type { Version } from '../../src/base/ids.js'
 import { versionMs } from '../../src/base/version.js'
 import { type Commit, type EntityKey, groupNumber, keys } from '../../src/entity/rows.js'
-import { readRoster } from '../../src/host/routing/directory.js'
+import type { AppPorts } from '../../src/host/ports.js'
+import { Directory, readRoster } from '../../src/host/routing/directory.js'
 import type { SimulatedHost } from '../../src/testing/index.js'
 import { errorOf, List, listKind, scenario, take, upTo } from './fixtures.js'
 
@@ -266,3 +268,14 @@ describe('check', () => {
     }),
   )
 })
+
+it('a host that leaves a full store deletes its row all the same', () =>
+  scenario({ runs }, async ({ cluster: { db }, hosts }) => {
+    const name = hosts[0]!.host!
+    hosts[0]!.pause()
+    const full = { batch: () => Promise.reject(new HoldfastError('DISK_FULL', 'no room')), delete: db.delete.bind(db) }
+    expect(await db.get(keys.hosts('test', name))).toBeDefined()
+    await new Directory({ db: full } as unknown as AppPorts, 'test', () => {}).withdraw(name, 1_000)
+    expect(await db.get(keys.hosts('test', name))).toBeUndefined()
+    hosts[0]!.resume()
+  }))
