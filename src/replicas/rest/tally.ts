@@ -54,8 +54,11 @@ export class Tally {
       uncommitted: { sum: 0, max: 0 },
       unapplied: { sum: 0, max: 0 },
     }
-    for (const { raft, historyHeldMs, proposals, reads, applied } of this.#working) {
+    for (const replica of this.#working) {
+      const { raft, historyHeldMs, proposals, reads, applied } = replica
       sums.historyHeldMs = Math.max(sums.historyHeldMs, historyHeldMs)
+      // Its readers end with time alone.
+      if (raft.isResting) this.note(replica)
       if (raft.isResting) continue
       sums.proposals += proposals.count
       sums.proposalBytes += proposals.bytes

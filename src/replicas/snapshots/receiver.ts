@@ -4,6 +4,7 @@ import { META_RANGE, NO_VERSION } from '../../base/ids.js'
 import type { Limits } from '../../base/limits.js'
 import type { Buggify, Logger, Metrics } from '../../base/ports.js'
 import { contains, overlaps } from '../../base/span.js'
+import { maxVersion } from '../../base/version.js'
 import type { Bookkeeping, StateRecord } from '../../kv/types.js'
 import type { JournalSpan, StateBatch, StateChunk, StateStore } from '../../storage/types.js'
 import type { Held, PeerMessage, SnapshotChunkMessage, SnapshotOfferMessage, SnapshotRefusedMessage } from '../ports.js'
@@ -350,7 +351,8 @@ function isOvertaken({ replica, target, held }: Taken): boolean {
 
 /** The part of the range's journal that is complete with this chunk, which leads from `taken` to `held`. Null: none. */
 function journalOf({ range, bookkeeping }: SnapshotOfferMessage, taken: Taken, { upTo }: Held): JournalSpan | null {
-  const from = journalFrom(bookkeeping, taken.held)
+  // What lies before its split is in the journals of other ranges.
+  const from = maxVersion(journalFrom(bookkeeping, taken.held), bookkeeping.lineage?.to ?? NO_VERSION)
   return taken.target.incarnation === null && from < upTo ? { range, from, to: upTo } : null
 }
 

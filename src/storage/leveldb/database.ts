@@ -41,7 +41,8 @@ const LARGE_PUT_BYTES = 1024
 
 /**
  * Even a closed iterator keeps a copy of its last rows. All these are freed at once after a full garbage collection, which
- * stops the event loop for 50 ms per 150,000 rows. Reading one more row frees them now, in a thread of the pool.
+ * stops the event loop for 50 ms per 150,000 rows. Reading one more row frees them now, in a thread of the pool,
+ * unless the iterator has reached its bound.
  */
 const MANY_ROWS = 32
 
