@@ -9,12 +9,11 @@ import { anonymousBytes, processorSeconds } from './lib/memory.js'
 import { Page } from './lib/node-metrics.js'
 
 const AT_ONCE = 8
-const SETTLE_SECONDS = 25
+const SETTLE_SECONDS = 60
 const IDLE_SECONDS = 15
 /** Times `stretchFor`, the longest period of a node's walks over its replicas: a shorter look sees them by chance. */
 const WALKS_SECONDS = 10
-/** A look costs a node a walk over its replicas. */
-const LOOK_EVERY_MS = 150
+const LOOK_EVERY_MS = 100
 const PROBES = 10
 const BARS = {
   'busiest node when idle, % of a core': 5,
@@ -98,7 +97,7 @@ async function busiestPercent(nodes: ProcessCluster['nodes'], seconds: number): 
 async function measure({ nodes }: ProcessCluster, db: Holdfast, size: number) {
   const call = (n: number) => db.put(keyAt(n), VALUE)
   const [many, alone] = [await measureLoad({ callers: 64, call }, 2), await measureLoad({ callers: 1, call }, 2)]
-  // Writes leave work behind: sizes, digests, checkpoints, and code that V8 compiles.
+  // Writes leave work behind: sizes, digests, checkpoints, code that V8 compiles, and a heap that it shrinks.
   const afterwards = await busiestPercent(nodes, SETTLE_SECONDS)
   const idle = await busiestPercent(nodes, Math.max(IDLE_SECONDS, WALKS_SECONDS * stretchFor({ size })))
   const scrapes: number[] = []

@@ -13,12 +13,13 @@ import { type Latencies, Rows, SteadyLoad, startFilled } from './lib/steady.js'
 const RANGES = 8
 const BAR = 1.5
 const WARM_UP_MS = 5_000
+const WATCH_MS_MAX = 30_000
 const LOOK_EVERY_MS = 500
 const PATIENCE_MS = 120_000
 
 interface Pair {
   readonly snapshots: Latencies
-  /** For the same time. */
+  /** For the same time, up to WATCH_MS_MAX. */
   readonly calm: Latencies
   readonly ms: number
 }
@@ -79,7 +80,7 @@ async function whileReceiving(load: SteadyLoad, received: () => Promise<Page['sn
 
 /** Asks for the metrics as often as a run with snapshots does. */
 function watchFor(load: SteadyLoad, received: () => Promise<unknown>, ms: number): Promise<Latencies> {
-  const untilMs = performance.now() + ms
+  const untilMs = performance.now() + Math.min(ms, WATCH_MS_MAX)
   return load.during(async () => {
     while (performance.now() < untilMs) await received().then(() => sleep(LOOK_EVERY_MS))
   })

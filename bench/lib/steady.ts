@@ -70,13 +70,16 @@ export function contentOf(row: number): Uint8Array {
 
 export class Latencies {
   readonly #microseconds: Histogram = build()
+  #longest = { ms: 0, endedAt: 0 }
 
   add(ms: number): void {
+    if (ms > this.#longest.ms) this.#longest = { ms, endedAt: Date.now() }
     this.#microseconds.recordValue(Math.ceil(1_000 * ms))
   }
 
   addAll(other: Latencies): void {
     this.#microseconds.add(other.#microseconds)
+    if (other.#longest.ms > this.#longest.ms) this.#longest = other.#longest
   }
 
   /** In milliseconds. */
@@ -86,7 +89,9 @@ export class Latencies {
 
   toString(): string {
     const [p50, p99, longest] = [50, 99, 100].map((percentile) => this.at(percentile).toFixed(1))
-    return `p50 ${p50}, p99 ${p99}, longest ${longest} ms`
+    // To find it in the logs of the nodes.
+    const time = new Date(this.#longest.endedAt).toISOString().slice(11)
+    return `p50 ${p50}, p99 ${p99}, longest ${longest} ms (ended ${time})`
   }
 }
 

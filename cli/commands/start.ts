@@ -102,7 +102,7 @@ export function startCommand(context: Context): Command {
     )
     .option(
       '--snapshot-mib <n>',
-      'send ranges to other nodes at this many MiB/s while there are callers (default: 6)',
+      'send ranges to other nodes at this many MiB/s while there are callers (default: 2)',
       integer({ min: 1, max: 1e8 }),
     )
     .option(

@@ -137,7 +137,7 @@ const defaults = {
   /** Rate limit for all snapshots that a node sends, together. */
   snapshotBytesPerSecond: 64 * MiB,
   /** The same while clients use the node at either end; each record counts 512 bytes more than its size. */
-  snapshotPacedBytesPerSecond: 6 * MiB,
+  snapshotPacedBytesPerSecond: 2 * MiB,
   /** Both ends abort a snapshot that has made no progress for this long. */
   snapshotIdleMs: 10_000,
   /**

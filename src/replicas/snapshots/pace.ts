@@ -7,7 +7,8 @@ const CALLS_PER_SECOND_MIN = 50
 const WINDOW_MS = 1_000
 /** A record costs both nodes about as much as this many bytes more. */
 const RECORD_BYTES = 512
-const CHUNKS_PER_SECOND = 100
+/** Each chunk costs both nodes a few turns, whatever its size. */
+const CHUNKS_PER_SECOND = 40
 
 /** Slows the snapshots of a node down while callers would notice them (decision 0037). */
 export class Pace {
