@@ -16,7 +16,7 @@ const leaderNode = 2 as NodeId
 /** A node with this replica of a range that is in its index. */
 function routesWith(replica: { hasState: boolean; descriptor: Partial<Descriptor>; voters?: number[] }): Routes {
   const { voters = [1, 2, 3], ...rest } = replica
-  const raft = { configuration: { voters, outgoing: [] } }
+  const raft = { configuration: { voters, outgoing: [] }, isResting: true }
   const replicas = new ReplicaMap().set(range, { range, id: 1, leaderNode, raft, ...rest } as unknown as Replica)
   const index = { from: () => [indexed] } as unknown as MetaIndex
   return new Routes({ replicas, index, nodes: new Map(), limits })
@@ -66,7 +66,10 @@ it('replicas are found by key without a look at the others, also after a removal
   const replicas = new ReplicaMap()
   const spanOf = (from: number, to: number) => ({ start: k(`${from}`), end: k(`${to}`) })
   const set = (id: number, from: number, to: number) =>
-    replicas.set(id as RangeId, { range: id, descriptor: { span: spanOf(from, to) } } as Replica)
+    replicas.set(
+      id as RangeId,
+      { range: id, descriptor: { span: spanOf(from, to) }, raft: { isResting: true } } as Replica,
+    )
   for (let id = 900; id >= 100; id -= 10) set(id, id, id + 10)
   replicas.delete(510 as RangeId)
   set(100, 515, 520)

@@ -162,7 +162,7 @@ describe('the metrics of a node', () => {
   })
 
   test('take one walk over the replicas for each scrape', async () => {
-    const figures = vi.fn(() => figuresOf({ replicas: [], state: {}, log: {}, snapshots: {} } as never))
+    const figures = vi.fn(() => figuresOf({ replicas: new ReplicaMap(), state: {}, log: {}, snapshots: {} } as never))
     const open = { store: { figures }, peers: { figures: () => ({}) } } as never
     const gauges = nodeGauges({
       open,
