@@ -11,7 +11,6 @@ export interface NodeWatchParts extends WakingParts {
   readonly outbox: Pick<Outbox, 'message'>
   others(): readonly NodeId[]
   monotonicMs(): number
-  wake(): void
 }
 
 /** Sends this node's beats, and wakes the resting replicas that have lost or gained a node (decision 0033). */

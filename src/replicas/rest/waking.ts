@@ -4,6 +4,8 @@ import type { Replica } from '../replica.js'
 import type { Contacts } from './contacts.js'
 
 const ROLL_CALL_REPLICAS = 100
+/** A walk over 10,000 would hold up the beat that the other followers of a lost leader wait for. */
+const REVIEWS_PER_TURN = 1_000
 /** The followers of a lost leader agree on who campaigns, so their elections need few messages. */
 const ORDERLY_WEIGHT = 1 / 4
 
@@ -12,6 +14,8 @@ export interface WakingParts {
   readonly replicas: ReadonlyMap<RangeId, Replica>
   tick(): number
   touch(replica: Replica): void
+  /** Schedules another turn. */
+  wake(): void
 }
 
 /**
@@ -48,7 +52,8 @@ export class Waking {
     const tick = this.#parts.tick()
     this.#open = this.#open.filter((woken) => !this.#maybeClose(woken.replica, woken.term, tick - woken.tick))
     let weights = this.#open.reduce((sum, { weight }) => sum + weight, 0)
-    while (this.#unreviewed.length > 0 && !limits.exceeds('wakingMax', weights + 1)) {
+    for (let reviews = 0; this.#unreviewed.length > 0 && !limits.exceeds('wakingMax', weights + 1); reviews++) {
+      if (reviews === REVIEWS_PER_TURN) return this.#parts.wake()
       const replica = replicas.get(this.#unreviewed.pop()!)
       if (replica?.raft.isOrphaned) this.#lineUp(replica)
       if (!replica?.raft.mustWake) continue
