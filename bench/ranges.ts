@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { runCommand } from '../jepsen-like-tests/command.js'
 import { eventually, ProcessCluster } from '../jepsen-like-tests/processes.js'
+import { limits } from '../src/base/limits.js'
 import type { Holdfast, HoldfastError } from '../src/client/index.js'
 import { stretchFor } from '../src/replicas/upkeep/jobs.js'
 import { KEY_COUNT, keyAt, measureLoad, VALUE } from './lib/load.js'
@@ -9,7 +10,9 @@ import { anonymousBytes, processorSeconds } from './lib/memory.js'
 import { Page } from './lib/node-metrics.js'
 
 const AT_ONCE = 8
-const SETTLE_SECONDS = 60
+const SETTLE_SECONDS = 25
+/** Ten minutes after its last write a range raises its floors, compares digests and is collected. Then it is idle for good. */
+const UPKEEP_SECONDS = limits.historyKeptMs / 1_000 + 180
 const IDLE_SECONDS = 15
 /** Times `stretchFor`, the longest period of a node's walks over its replicas: a shorter look sees them by chance. */
 const WALKS_SECONDS = 10
@@ -29,7 +32,7 @@ await runCommand(
     about:
       'What ranges cost: splits, idle time, memory, puts, transfers and the death of a node, at 1, 100, 1,000 and more ranges.',
     settings: { ranges: { value: 10_000, min: 2, max: 10_000, about: 'ranges in the last column' } },
-    secondsMax: ({ ranges }) => 300 + ranges / 2,
+    secondsMax: ({ ranges }) => 400 + UPKEEP_SECONDS + ranges / 2,
   },
   async ({ ranges }, scope) => {
     const cluster = await ProcessCluster.start()
@@ -42,7 +45,7 @@ await runCommand(
       const figures = {
         ...(at > 0 && (await split(db, { from: counts[at - 1]!, to: count }))),
         ...(await spreadLeads(db)),
-        ...(await measure(cluster, db, count)),
+        ...(await measure(cluster, db, { size: count, isLast: count === ranges })),
         ...(await killOne(cluster, db)),
       }
       console.log(`${count} ranges are measured`)
@@ -94,17 +97,19 @@ async function busiestPercent(nodes: ProcessCluster['nodes'], seconds: number): 
   )
 }
 
-async function measure({ nodes }: ProcessCluster, db: Holdfast, size: number) {
+async function measure({ nodes }: ProcessCluster, db: Holdfast, { size, isLast }: { size: number; isLast: boolean }) {
   const call = (n: number) => db.put(keyAt(n), VALUE)
   const [many, alone] = [await measureLoad({ callers: 64, call }, 2), await measureLoad({ callers: 1, call }, 2)]
-  // Writes leave work behind: sizes, digests, checkpoints, code that V8 compiles, and a heap that it shrinks.
+  // Writes leave work behind: sizes, digests, checkpoints, and code that V8 compiles.
   const afterwards = await busiestPercent(nodes, SETTLE_SECONDS)
+  const upkeep = isLast && { 'the same until their history is collected': await busiestPercent(nodes, UPKEEP_SECONDS) }
   const idle = await busiestPercent(nodes, Math.max(IDLE_SECONDS, WALKS_SECONDS * stretchFor({ size })))
   const scrapes: number[] = []
   for (let probe = 0; probe < PROBES; probe++) await timed(scrapes, () => Page.of(nodes[0]!.httpAddress))
   return {
     'busiest node when idle, % of a core': idle,
     [`the same in the first ${SETTLE_SECONDS} s after puts`]: afterwards,
+    ...upkeep,
     'largest node, MB': Math.round(Math.max(...nodes.map(({ pid }) => anonymousBytes(pid))) / 1e6),
     'put, one caller, p50 ms': alone.p50Ms,
     'put, one caller, p99 ms': alone.p99Ms,
