@@ -44,6 +44,17 @@ describe('the span vacated by a snapshot', () => {
   })
 })
 
+it('a voter of a later range is created if its parent was removed here as a member, and it never had a replica here', () => {
+  const child = descriptorOf({ start: 'm', end: 'z', generation: 4 })
+  const creates = ({ id = 1, generation = 3, lowest = 0 }) => {
+    const log = { recovered: new Map() }
+    const skipped = new SkippedSplits({ replicas: new Map(), log, lowestAllowed: () => lowest as ReplicaId })
+    skipped.removes({ id: id as ReplicaId, descriptor: descriptorOf({ start: 'a', end: null, generation }) })
+    return skipped.mayHaveCreated(CHILD) && skipped.haveCreated(child, TWO)
+  }
+  expect([{}, { id: 4 }, { generation: 4 }, { lowest: 3 }].map(creates)).toEqual([true, false, false, false])
+})
+
 describe('a range was created by a split that this node skipped', () => {
   const vacated = { span: { start: k('a'), end: null }, generation: 3 as Generation }
   const child = descriptorOf({ start: 'm', end: 'z', generation: 4 })

@@ -65,7 +65,7 @@ export class Placement {
     const isBuried = replica < this.#parts.lowestAllowed(range)
     if (this.#made.get(range) === replica && !isBuried) return
     if (replicas.has(range) || this.#hasKeysOf(descriptor)) return
-    if (this.#parts.skippedSplits.haveCreated(descriptor)) {
+    if (this.#parts.skippedSplits.haveCreated(descriptor, replica)) {
       this.#made.set(range, replica)
       return this.#parts.createSplitVoter(descriptor, replica)
     }

@@ -4,6 +4,8 @@ import { overlaps } from '../../range/span.js'
 import type { NodeLog, Vacated } from '../../storage/types.js'
 import type { Replica } from '../replica.js'
 
+const REMOVED_MAX = 1_000
+
 /** The span and generation that a replica had before a snapshot, if that may have skipped splits of its range; else null. */
 export function vacatedBy(id: ReplicaId, { before, after }: { before: Descriptor; after: Descriptor }): Vacated | null {
   const isMember = before.replicas.some(({ replica }) => replica === id)
@@ -28,6 +30,9 @@ export function vacatedBy(id: ReplicaId, { before, after }: { before: Descriptor
  * 2. All votes and acknowledgements since then are in that log. It knows every range for which there was one, until a
  *    tombstone replaces what it knew. It knows nothing of this range.
  *
+ * The same holds if the parent's replica here was removed before it reached the split, as its range has moved while the
+ * node was down. That is remembered only until the process ends.
+ *
  * If one of these can't be shown, the range replaces the id by a new one, as after the loss of a disk.
  *
  * The new voter votes for nobody for one election timeout, like the voters that the split creates: the parent's leader
@@ -37,6 +42,7 @@ export class SkippedSplits {
   readonly #replicas: ReadonlyMap<RangeId, Replica>
   readonly #log: Pick<NodeLog, 'recovered'>
   readonly #lowestAllowed: (range: RangeId) => ReplicaId
+  readonly #removed: Vacated[] = []
 
   constructor(parts: {
     readonly replicas: ReadonlyMap<RangeId, Replica>
@@ -48,21 +54,29 @@ export class SkippedSplits {
     this.#lowestAllowed = (range) => parts.lowestAllowed(range)
   }
 
+  /** The replica is removed on the word of another node, and will not apply the rest of its range's log. */
+  removes({ id, descriptor: { replicas, span, generation } }: Pick<Replica, 'id' | 'descriptor'>): void {
+    if (!replicas.some(({ replica }) => replica === id)) return
+    if (this.#removed.push({ span, generation }) > REMOVED_MAX) this.#removed.shift()
+  }
+
   /** Whether a split was skipped that may have created this range. */
   mayHaveCreated(range: RangeId): boolean {
     if (this.#hadReplica(range)) return false
     for (const { vacated } of this.#replicas.values()) if (vacated !== null) return true
-    return false
+    return this.#removed.length > 0
   }
 
   /** Whether a skipped split has created the descriptor's range. False if a replica of that range was ever here, under any id. */
-  haveCreated({ range, span, generation }: Descriptor): boolean {
+  haveCreated({ range, span, generation, replicas }: Descriptor, id?: ReplicaId): boolean {
     if (this.#hadReplica(range)) return false
     for (const { vacated, descriptor } of this.#replicas.values()) {
       if (vacated === null || generation <= vacated.generation) continue
       if (overlaps(vacated.span, span) && !overlaps(descriptor.span, span)) return true
     }
-    return false
+    const isChild = this.#removed.some((parent) => generation > parent.generation && overlaps(parent.span, span))
+    // A new learner can wait for a nonce.
+    return isChild && replicas.some(({ replica, role }) => replica === id && role !== 'learner')
   }
 
   /** Removed replicas have left a tombstone. */

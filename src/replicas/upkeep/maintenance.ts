@@ -133,18 +133,23 @@ export class Maintenance {
     this.versions = new RangeVersions({ replicas: parts.recent, known: codec.rangeVersion, knownBy, touch, logger })
     const { lifecycle } = this
     const lowestAllowed = (range: RangeId) => lifecycle.lowestAllowed(range)
+    const skippedSplits = new SkippedSplits({ replicas, log, lowestAllowed })
+    const remove = (replica: Replica) => {
+      skippedSplits.removes(replica)
+      lifecycle.remove(replica)
+    }
     this.placement = new Placement({
       replicas,
       random,
       lowestAllowed,
-      skippedSplits: new SkippedSplits({ replicas, log, lowestAllowed }),
+      skippedSplits,
       create: (range, replica) => lifecycle.create(range, replica),
       createSplitVoter: (of, replica) => lifecycle.createSplitVoter(of, replica),
-      discard: (replica) => lifecycle.remove(replica),
+      discard: remove,
       send,
     })
     this.replacement = new Replacement({ limits, replicas, send, monotonicMs, touch, logger })
-    this.strays = new Strays({ ...parts, remove: (replica) => lifecycle.remove(replica) })
+    this.strays = new Strays({ ...parts, remove })
     this.sender = new SnapshotSender({
       pace: parts.pace,
       boot: parts.boot,
