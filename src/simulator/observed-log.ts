@@ -20,6 +20,10 @@ export class ObservedLog implements NodeLog {
     return this.#log.tombstones
   }
 
+  get vacated(): NodeLog['vacated'] {
+    return this.#log.vacated
+  }
+
   get node(): NodeRecord {
     return this.#log.node
   }

@@ -175,9 +175,10 @@ export type LogItem =
   | { readonly kind: 'checkpoint'; readonly range: RangeId; readonly checkpoint: Checkpoint }
   /**
    * The range's replica was removed: drops its hard state, entries and checkpoint, and remembers permanently the lowest
-   * replica id that is allowed from now on. A later checkpoint with such an id starts the range again.
+   * replica id that is allowed from now on. A later checkpoint with such an id starts the range again. The first
+   * `vacated` of a range is remembered too.
    */
-  | { readonly kind: 'tombstone'; readonly range: RangeId; readonly lowest: ReplicaId }
+  | { readonly kind: 'tombstone'; readonly range: RangeId; readonly lowest: ReplicaId; readonly vacated?: Vacated }
   /** Replaces the payload of a damaged entry with the same index and term. Later entries stay. */
   | { readonly kind: 'repair'; readonly range: RangeId; readonly entry: Entry }
   | ({ readonly kind: 'node' } & NodeRecord)
@@ -206,6 +207,8 @@ export interface NodeLog {
   readonly recovered: ReadonlyMap<RangeId, RecoveredRange>
   /** For removed replicas: the lowest replica id allowed from now on. */
   readonly tombstones: ReadonlyMap<RangeId, ReplicaId>
+  /** What removed replicas have left with their durable tombstones. One that is damaged on disk is missing. */
+  readonly vacated: ReadonlyMap<RangeId, Vacated>
   readonly node: NodeRecord
   /**
    * Appends one batch; calls `done` when it is durable. Only one call may be in progress: collect items meanwhile. A

@@ -51,6 +51,7 @@ function replicaOf(parts: FakeParts = {}) {
     range: (parts.range ?? 2) as RangeId,
     id: 1 as ReplicaId,
     storages: storages.map((storage) => ({ span, storage })),
+    descriptor: { replicas: [] },
     isCheckpointed,
     lineage: cutFrom === undefined ? null : { range: cutFrom, to: v(1), before: null },
     journals: [parts.range ?? 2, ...(cutFrom === undefined ? [] : [cutFrom])],

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { Descriptor } from '../../src/base/descriptor.js'
 import type { Generation, LogIndex, RangeId, ReplicaId, Term } from '../../src/base/ids.js'
-import { SkippedSplits, vacatedBy } from '../../src/replicas/membership/skipped-splits.js'
+import { SkippedSplits, vacatedBy, vacatedByRemoval } from '../../src/replicas/membership/skipped-splits.js'
 import type { Replica } from '../../src/replicas/replica.js'
 import type { RecoveredRange, Vacated } from '../../src/storage/types.js'
 import { Bench } from './bench.js'
@@ -47,9 +47,10 @@ describe('the span vacated by a snapshot', () => {
 it('a voter of a later range is created if its parent was removed here as a member, and it never had a replica here', () => {
   const child = descriptorOf({ start: 'm', end: 'z', generation: 4 })
   const creates = ({ id = 1, generation = 3, lowest = 0 }) => {
-    const log = { recovered: new Map() }
+    const descriptor = descriptorOf({ start: 'a', end: null, generation })
+    const vacated = vacatedByRemoval({ id: id as ReplicaId, descriptor, vacated: null })
+    const log = { recovered: new Map(), vacated: new Map(vacated === null ? [] : [[DATA, vacated]]) }
     const skipped = new SkippedSplits({ replicas: new Map(), log, lowestAllowed: () => lowest as ReplicaId })
-    skipped.removes({ id: id as ReplicaId, descriptor: descriptorOf({ start: 'a', end: null, generation }) })
     return skipped.mayHaveCreated(CHILD) && skipped.haveCreated(child, TWO)
   }
   expect([{}, { id: 4 }, { generation: 4 }, { lowest: 3 }].map(creates)).toEqual([true, false, false, false])
@@ -66,7 +67,7 @@ describe('a range was created by a split that this node skipped', () => {
     const known = parts.knows === undefined ? [] : [[parts.knows, {} as RecoveredRange] as const]
     return new SkippedSplits({
       replicas: new Map([[DATA, { ...parent, descriptor } as unknown as Replica]]),
-      log: { recovered: new Map(known) },
+      log: { recovered: new Map(known), vacated: new Map() },
       lowestAllowed: () => (parts.lowest ?? 0) as ReplicaId,
     })
   }
@@ -133,6 +134,21 @@ describe('the voter of a range that a skipped split has created', () => {
     await bench.runWhile(() => bench.store.replica(CHILD) === undefined)
     expect(bench.replica(CHILD)).toMatchObject({ id: ONE, hasState: false })
     expect(bench.messagesTo(2, 'vacant')).toEqual([])
+  })
+
+  it.each([
+    ['before the split', () => Bench.open({ nodes: 3 })],
+    ['after the snapshot', past],
+  ])('is created after a restart, if its parent was removed here %s', async (_, open) => {
+    const bench = await open()
+    bench.receive(2, { type: 'removed', range: DATA, replica: ONE, committed: [] })
+    await bench.runWhile(() => bench.store.replica(DATA) !== undefined)
+    await bench.runFor(100)
+    bench.crash()
+    await bench.start()
+    place(bench)
+    await bench.runFor(100)
+    expect([bench.store.replica(CHILD)?.id, bench.messagesTo(2, 'vacant')]).toEqual([ONE, []])
   })
 
   it('does not vote for one election timeout, and then votes without a state', async () => {

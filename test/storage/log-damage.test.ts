@@ -1,6 +1,8 @@
 import { beforeAll, describe, expect, it, vi } from 'vitest'
+import type { Generation } from '../../src/base/ids.js'
 import type { Entry } from '../../src/raft/types.js'
 import type { LogItem } from '../../src/storage/types.js'
+import { k } from '../replicas/requests.js'
 import { isComplete } from '../volume.js'
 import {
   type Contents,
@@ -55,7 +57,7 @@ const batches: LogItem[][] = [
     entriesItem(1, [entry(2, 2, 'y'.repeat(700)), { ...entry(3, 2), kind: 'configuration' }]),
     checkpointItem(1, { index: 1, term: 1 }),
     hardStateItem(7, hardState(3, 2, 0)),
-    tombstoneItem(7, 3),
+    tombstoneItem(7, 3, { span: { start: k('a'.repeat(40)), end: null }, generation: 2 as Generation }),
   ],
   [entriesItem(3, [noop, entry(2, 1, 'z'.repeat(2000))]), nodeItem({ nextStorage: 9, boot: 2, stateMarker: 5 })],
   [entriesItem(1, [entry(4, 2)]), repairItem(1, entry(2, 2, 'y'.repeat(700))), hardStateItem(1, hardState(2, null, 2))],

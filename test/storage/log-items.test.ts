@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import type { LogIndex } from '../../src/base/ids.js'
+import type { Generation, LogIndex } from '../../src/base/ids.js'
+import { k } from '../replicas/requests.js'
 import {
   append,
   checkpointItem,
@@ -43,6 +44,28 @@ describe('the content of the log', () => {
     const anew = await openLog(files, SEGMENT_BYTES)
     expect(anew.tombstones.get(rangeId(2))).toBe(4)
     expect(anew.recovered.get(rangeId(2))).toMatchObject({ hardState: hardState(0, null, 0), lastIndex: 8 })
+  })
+
+  it('remembers the first span that a range has vacated, also when its segment is gone', async () => {
+    const files = memoryFiles()
+    const log = await openLog(files, SEGMENT_BYTES)
+    const at = (generation: number) => ({
+      span: { start: k('ä'), end: null },
+      generation: generation as Generation,
+    })
+    await append(log, [
+      tombstoneItem(2, 4, at(3)),
+      tombstoneItem(2, 5),
+      tombstoneItem(2, 6, at(7)),
+      tombstoneItem(3, 2),
+    ])
+    for (let index = 1; index <= 12; index += 1) {
+      await append(log, [entriesItem(1, [entry(index, 1)]), checkpointItem(1, { index, term: 1 })])
+    }
+    await log.close()
+    expect(files.paths()).not.toContain('log/0000000001.seg')
+    const { vacated } = await openLog(files, SEGMENT_BYTES)
+    expect([...vacated]).toEqual([[2, at(3)]])
   })
 
   it('keeps entries after a truncation point only if they follow it', async () => {

@@ -5,7 +5,7 @@ import type { Entry, HardState } from '../../src/raft/types.js'
 import { MemoryFiles } from '../../src/simulator/world/files.js'
 import type { Files } from '../../src/storage/files.js'
 import { openNodeLog } from '../../src/storage/log/log.js'
-import type { Checkpoint, LogItem, NodeLog, RecoveredRange } from '../../src/storage/types.js'
+import type { Checkpoint, LogItem, NodeLog, RecoveredRange, Vacated } from '../../src/storage/types.js'
 
 /** mulberry32 (Tommy Ettinger), public domain: good enough for tests. */
 export function seeded(seed: number): Random {
@@ -74,8 +74,8 @@ export function hardStateItem(range: number, state: HardState): LogItem {
   return { kind: 'hardState', range: rangeId(range), hardState: state }
 }
 
-export function tombstoneItem(range: number, lowest: number): LogItem {
-  return { kind: 'tombstone', range: rangeId(range), lowest: lowest as ReplicaId }
+export function tombstoneItem(range: number, lowest: number, vacated?: Vacated): LogItem {
+  return { kind: 'tombstone', range: rangeId(range), lowest: lowest as ReplicaId, ...(vacated && { vacated }) }
 }
 
 export function repairItem(range: number, repaired: Entry): LogItem {

@@ -1,4 +1,4 @@
-import type { RangeId, ReplicaId, StorageId } from '../../base/ids.js'
+import type { RangeId, StorageId } from '../../base/ids.js'
 import type { Limits } from '../../base/limits.js'
 import type { Entry, Message, Ready } from '../../raft/types.js'
 import type { Written } from '../../raft/writes.js'
@@ -88,7 +88,7 @@ export class LogWriter {
   }
 
   /** The replica was removed from the range; this node may only get replicas of it whose id is at least `lowest`. */
-  tombstone(of: { range: RangeId; lowest: ReplicaId }, done: () => void): void {
+  tombstone(of: Omit<Extract<LogItem, { kind: 'tombstone' }>, 'kind'>, done: () => void): void {
     this.#collecting.items.push({ kind: 'tombstone', ...of })
     this.after(done)
   }

@@ -4,13 +4,18 @@ import { overlaps } from '../../range/span.js'
 import type { NodeLog, Vacated } from '../../storage/types.js'
 import type { Replica } from '../replica.js'
 
-const REMOVED_MAX = 1_000
-
 /** The span and generation that a replica had before a snapshot, if that may have skipped splits of its range; else null. */
 export function vacatedBy(id: ReplicaId, { before, after }: { before: Descriptor; after: Descriptor }): Vacated | null {
-  const isMember = before.replicas.some(({ replica }) => replica === id)
-  if (!isMember || after.generation === before.generation) return null
-  return { span: before.span, generation: before.generation }
+  return after.generation === before.generation ? null : heldAsMember(id, before)
+}
+
+/** The same for a replica that is removed, and will not apply the rest of its range's log. */
+export function vacatedByRemoval(replica: Pick<Replica, 'id' | 'descriptor' | 'vacated'>): Vacated | null {
+  return replica.vacated ?? heldAsMember(replica.id, replica.descriptor)
+}
+
+function heldAsMember(id: ReplicaId, { replicas, span, generation }: Descriptor): Vacated | null {
+  return replicas.some(({ replica }) => replica === id) ? { span, generation } : null
 }
 
 /**
@@ -31,7 +36,7 @@ export function vacatedBy(id: ReplicaId, { before, after }: { before: Descriptor
  *    tombstone replaces what it knew. It knows nothing of this range.
  *
  * The same holds if the parent's replica here was removed before it reached the split, as its range has moved while the
- * node was down. That is remembered only until the process ends.
+ * node was down. Then its tombstone keeps `vacated`.
  *
  * If one of these can't be shown, the range replaces the id by a new one, as after the loss of a disk.
  *
@@ -40,13 +45,12 @@ export function vacatedBy(id: ReplicaId, { before, after }: { before: Descriptor
  */
 export class SkippedSplits {
   readonly #replicas: ReadonlyMap<RangeId, Replica>
-  readonly #log: Pick<NodeLog, 'recovered'>
+  readonly #log: Pick<NodeLog, 'recovered' | 'vacated'>
   readonly #lowestAllowed: (range: RangeId) => ReplicaId
-  readonly #removed: Vacated[] = []
 
   constructor(parts: {
     readonly replicas: ReadonlyMap<RangeId, Replica>
-    readonly log: Pick<NodeLog, 'recovered'>
+    readonly log: Pick<NodeLog, 'recovered' | 'vacated'>
     lowestAllowed(range: RangeId): ReplicaId
   }) {
     this.#replicas = parts.replicas
@@ -54,17 +58,11 @@ export class SkippedSplits {
     this.#lowestAllowed = (range) => parts.lowestAllowed(range)
   }
 
-  /** The replica is removed on the word of another node, and will not apply the rest of its range's log. */
-  removes({ id, descriptor: { replicas, span, generation } }: Pick<Replica, 'id' | 'descriptor'>): void {
-    if (!replicas.some(({ replica }) => replica === id)) return
-    if (this.#removed.push({ span, generation }) > REMOVED_MAX) this.#removed.shift()
-  }
-
   /** Whether a split was skipped that may have created this range. */
   mayHaveCreated(range: RangeId): boolean {
     if (this.#hadReplica(range)) return false
     for (const { vacated } of this.#replicas.values()) if (vacated !== null) return true
-    return this.#removed.length > 0
+    return this.#log.vacated.size > 0
   }
 
   /** Whether a skipped split has created the descriptor's range. False if a replica of that range was ever here, under any id. */
@@ -74,7 +72,9 @@ export class SkippedSplits {
       if (vacated === null || generation <= vacated.generation) continue
       if (overlaps(vacated.span, span) && !overlaps(descriptor.span, span)) return true
     }
-    const isChild = this.#removed.some((parent) => generation > parent.generation && overlaps(parent.span, span))
+    const isChild = [...this.#log.vacated.values()].some(
+      (parent) => generation > parent.generation && overlaps(parent.span, span),
+    )
     // A new learner can wait for a nonce.
     return isChild && replicas.some(({ replica, role }) => replica === id && role !== 'learner')
   }

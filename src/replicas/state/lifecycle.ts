@@ -15,6 +15,7 @@ import { FRESH, NOTHING, type ReplicaFactory, unknownRange } from '../factory.js
 import { readIndex } from '../index/index-rows.js'
 import type { MetaIndex } from '../index/meta-index.js'
 import type { LogWriter } from '../log/log-writer.js'
+import { vacatedByRemoval } from '../membership/skipped-splits.js'
 import type { SnapshotOfferMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
 import { NOTHING_HELD, piecesOf } from '../snapshots/plan.js'
@@ -196,6 +197,7 @@ export class Lifecycle {
     const { range, id } = replica
     if (this.#parts.replicas.get(range) !== replica) return
     this.#parts.logger.log('info', 'replica removed', { range, replica: id })
+    const vacated = vacatedByRemoval(replica)
     this.#parts.replicas.delete(range)
     replica.remove()
     if (range === META_RANGE && !heirs?.items.length) this.#parts.index.replace([])
@@ -206,7 +208,7 @@ export class Lifecycle {
     this.#lowest.set(range, lowest)
     this.#leaving.set(range, replica)
     this.#parts.stateSync.start(() => {
-      this.#parts.writer.tombstone({ range, lowest }, () => {
+      this.#parts.writer.tombstone({ range, lowest, ...(vacated && { vacated }) }, () => {
         this.#leaving.delete(range)
         heirs?.open()
         this.#leftovers.look()

@@ -134,10 +134,7 @@ export class Maintenance {
     const { lifecycle } = this
     const lowestAllowed = (range: RangeId) => lifecycle.lowestAllowed(range)
     const skippedSplits = new SkippedSplits({ replicas, log, lowestAllowed })
-    const remove = (replica: Replica) => {
-      skippedSplits.removes(replica)
-      lifecycle.remove(replica)
-    }
+    const remove = (replica: Replica) => lifecycle.remove(replica)
     this.placement = new Placement({
       replicas,
       random,

@@ -56,7 +56,7 @@ class Admission {
       case 'checkpoint':
         return this.#checkpoint(item.range, item.checkpoint)
       case 'tombstone':
-        return this.#tombstone(item.range, item.lowest)
+        return this.#tombstone(item)
       case 'repair':
         return this.#repair(item.range, item.entry)
       case 'node':
@@ -99,12 +99,12 @@ class Admission {
     }
   }
 
-  #tombstone(range: RangeId, lowest: ReplicaId): void {
+  #tombstone({ range, lowest, vacated }: Extract<LogItem, { kind: 'tombstone' }>): void {
     const before = this.#tombstones.get(range) ?? this.#contents.tombstones.get(range) ?? 0
     assert(lowest >= before, 'a tombstone went back', range, before, lowest)
     this.#tombstones.set(range, lowest)
     this.#ends.set(range, { last: 0, truncated: 0, added: [{ index: 0, term: 0 }] })
-    this.records.push(tombstoneRecord(range, lowest, 'drop'))
+    this.records.push(tombstoneRecord(range, lowest, 'drop', vacated))
   }
 
   /**

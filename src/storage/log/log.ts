@@ -69,6 +69,10 @@ class SegmentedLog implements NodeLog {
     return this.#contents.tombstones
   }
 
+  get vacated(): NodeLog['vacated'] {
+    return this.#contents.vacated
+  }
+
   get node(): NodeRecord {
     return this.#contents.node
   }

@@ -1,7 +1,7 @@
 import type { LogIndex, RangeId, ReplicaId, StorageId, Term } from '../../base/ids.js'
 import type { Lineage, LineagePiece } from '../../kv/types.js'
-import type { NodeRecord, RecoveredRange } from '../types.js'
-import { pastIn } from './bodies.js'
+import type { NodeRecord, RecoveredRange, Vacated } from '../types.js'
+import { pastIn, unpackVacated } from './bodies.js'
 import type { Row } from './layout.js'
 import type { Place } from './places.js'
 import { RangeLog, type RecordPlace, type SegmentUse } from './range-log.js'
@@ -11,6 +11,7 @@ import { birthOf, birthRecord, isDrop, type LogRecord, nodeOf, nodeRecord, tombs
 export class LogContents {
   readonly #ranges = new Map<RangeId, RangeLog>()
   readonly #tombstones = new Map<RangeId, ReplicaId>()
+  readonly #vacated = new Map<RangeId, Vacated>()
   /**
    * For ranges created by a split, the range that they were split from, and the version of the split. Kept for all
    * ancestors of existing ranges.
@@ -45,6 +46,10 @@ export class LogContents {
 
   get tombstones(): ReadonlyMap<RangeId, ReplicaId> {
     return this.#tombstones
+  }
+
+  get vacated(): ReadonlyMap<RangeId, Vacated> {
+    return this.#vacated
   }
 
   /** Size of all entries that are neither replaced nor truncated. */
@@ -83,6 +88,8 @@ export class LogContents {
           this.#ranges.delete(range)
         }
         this.#tombstones.set(range, row.index as ReplicaId)
+        // Spans only shrink, so the first one covers the later ones.
+        if (body?.length && !this.#vacated.has(range)) this.#vacated.set(range, unpackVacated(body))
         return
       case 'birth':
         this.#births.set(range, birthOf(row))
@@ -99,7 +106,8 @@ export class LogContents {
    */
   head(behind: readonly LogRecord[]): LogRecord[] {
     const records = [nodeRecord(this.#node)]
-    for (const [range, lowest] of this.#tombstones) records.push(tombstoneRecord(range, lowest, 'remember'))
+    for (const [range, lowest] of this.#tombstones)
+      records.push(tombstoneRecord(range, lowest, 'remember', this.#vacated.get(range)))
     this.#births = this.#neededBirths(behind)
     for (const [range, birth] of this.#births) records.push(birthRecord(range, birth))
     for (const [range, log] of this.#ranges) records.push(...log.head(range))

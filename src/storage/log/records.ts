@@ -1,8 +1,8 @@
 import type { LogIndex, RangeId, ReplicaId, StorageId, Term, Version } from '../../base/ids.js'
 import type { LineagePiece } from '../../kv/types.js'
 import type { Entry, HardState } from '../../raft/types.js'
-import type { NodeRecord } from '../types.js'
-import { packDisk, unpackDisk } from './bodies.js'
+import type { NodeRecord, Vacated } from '../types.js'
+import { packDisk, packVacated, unpackDisk } from './bodies.js'
 import type { Row } from './layout.js'
 
 /** A row with its body. */
@@ -97,11 +97,17 @@ export function nodeOf({ index, term, timestamp }: Row, body: Uint8Array | null,
 
 /**
  * `index` is the lowest replica id allowed from now on. `term` is 1 if the record only repeats that at the start of a
- * segment: then it does not drop the data of a newer replica.
+ * segment: then it does not drop the data of a newer replica. The body, if any, is what was vacated.
  */
-export function tombstoneRecord(range: number, lowest: ReplicaId, how: 'drop' | 'remember'): LogRecord {
+export function tombstoneRecord(
+  range: number,
+  lowest: ReplicaId,
+  how: 'drop' | 'remember',
+  vacated?: Vacated,
+): LogRecord {
   const term = how === 'drop' ? 0 : 1
-  return { type: 'tombstone', kind: null, range, index: lowest, term, timestamp: 0, length: 0, body: NO_BODY }
+  const body = vacated === undefined ? NO_BODY : packVacated(vacated)
+  return { type: 'tombstone', kind: null, range, index: lowest, term, timestamp: 0, length: body.length, body }
 }
 
 export function isDrop({ term }: Row): boolean {
