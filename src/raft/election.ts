@@ -4,7 +4,7 @@ import type { Core } from './core.js'
 import { becomeLeader } from './leader.js'
 import { heardWaiting, isFirstInLine, isLeaderless } from './leaderless.js'
 import { allVoters, isVoter, voteResult } from './quorum.js'
-import { ticksUntilReminder } from './rest.js'
+import { isInContact, isMajorityInContact, ticksUntilReminder } from './rest.js'
 import type { Candidate, Leader, PreCandidate, RoleState } from './roles.js'
 import type { PreVote, PreVoteReply, TimeoutNow, Vote, VoteReply } from './types.js'
 
@@ -30,8 +30,9 @@ export function waitForLeader(core: Core, state: NotLeading, ticks: number): voi
   if (state.role === 'follower' && ticks === ticksUntilReminder(core)) core.wake(state.leader!)
   core.waited += ticks
   if (core.isImpatient) {
-    if (core.mayCampaign) becomePreCandidate(core)
-    else wakeVoters(core)
+    if (!core.mayCampaign) wakeVoters(core)
+    else if (isOnlySlow(core, state)) core.restartWait()
+    else becomePreCandidate(core)
     return
   }
   if (core.waited % core.config.heartbeatTicks !== firstAsk(state)) return
@@ -40,6 +41,15 @@ export function waitForLeader(core: Core, state: NotLeading, ticks: number): voi
     askForVotes(core, state)
     maybeCampaignAtOnce(core)
   }
+}
+
+/**
+ * Nobody has refused this candidate, and a majority is in contact: a new term would only void the votes that are under
+ * way. It goes on asking, so a voter that can answer at all ends this.
+ */
+function isOnlySlow(core: Core, state: NotLeading): boolean {
+  if (state.role !== 'candidate' || state.transfer || [...state.votes.values()].includes(false)) return false
+  return isMajorityInContact(core)
 }
 
 /** It can't campaign, and those that could may rest under a leader that is gone. */
@@ -113,9 +123,20 @@ export function onPreVote(core: Core, message: PreVote): void {
   const mayVote = couldVote && core.mayVoteFor(message.from)
   const granted = mayVote && isUpToDate(core, message)
   if (mayVote && !granted) core.hurry(message.from)
+  if (granted && goesFirst(core, message)) return
   const term = granted ? message.term : core.term
   const { range, from, to, boot } = core.envelope(message.from)
   core.send({ type: 'preVoteReply', range, from, to, boot, term, granted })
+}
+
+/**
+ * Two equal pre-candidates that granted each other's requests would split the votes. So the lower id does not answer, for
+ * half a timeout only: it may reach fewer voters than the other.
+ */
+function goesFirst(core: Core, { from, term, lastIndex, lastTerm }: PreVote): boolean {
+  const { state, log, waited, config } = core
+  if (state.role !== 'preCandidate' || from < core.self || waited >= config.electionTicksMin / 2) return false
+  return term === core.term + 1 && lastIndex === log.lastIndex && lastTerm === log.lastTerm && isInContact(core, from)
 }
 
 export function onVote(core: Core, message: Vote): void {

@@ -39,7 +39,7 @@ export function mayLeaderRest(core: Core, leader: Leader): boolean {
     const inContact = core.liveness.bootOf(replica)
     if (inContact !== null && (inContact !== boot || restRound < offer!.round)) return false
   }
-  return isMajority(core, (replica) => isInContact(core, replica))
+  return isMajorityInContact(core)
 }
 
 function isOfferCurrent({ commit, allPersisted }: Core, { offer }: Leader): boolean {
@@ -100,7 +100,7 @@ export function wakeFollower(core: Core): void {
     core.wake(leader)
   } else {
     core.restedUnder = null
-    if (isSuccessor(core)) core.campaignSoon()
+    lineUp(core)
   }
 }
 
@@ -126,7 +126,7 @@ export function lineUp(core: Core): void {
 /** One voter campaigns before the others, so that no votes are split. Which one depends on the range. */
 function isSuccessor(core: Core): boolean {
   const living = core.configuration.voters.filter((id) => id !== core.leader && isInContact(core, id))
-  if (core.isEmpty || core.fitness.campaignsLate || !isMajority(core, (id) => isInContact(core, id))) return false
+  if (core.isEmpty || core.fitness.campaignsLate || !isMajorityInContact(core)) return false
   return living[core.config.range % living.length] === core.self
 }
 
@@ -142,7 +142,11 @@ export function disturb(core: Core, { type, from }: Message): void {
   } else if (core.isResting && core.leader !== null) wakeFollower(core)
 }
 
-function isInContact(core: Core, replica: ReplicaId): boolean {
+export function isMajorityInContact(core: Core): boolean {
+  return isMajority(core, (voter) => isInContact(core, voter))
+}
+
+export function isInContact(core: Core, replica: ReplicaId): boolean {
   return replica === core.self || core.liveness.bootOf(replica) !== null
 }
 

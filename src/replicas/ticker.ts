@@ -101,6 +101,8 @@ export class Ticker {
     if (this.#heldTicks > 0) {
       this.#heldTicks--
       this.#due = false
+      // The other nodes expect beats meanwhile.
+      this.#wake()
     } else if (!this.#due && this.#isIdle(this.#now + 1)) {
       this.#count()
       while (this.#skipped < this.#limits.heartbeatTicks && this.#isIdle(this.#now + this.#skipped + 1)) this.#skipped++

@@ -1,5 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import type { BootId } from '../../src/base/ids.js'
 import type { Role } from '../../src/raft/types.js'
 import { times } from '../property.js'
 import { Cluster } from './cluster.js'
@@ -404,3 +405,35 @@ function whatHelps(role: Role, inTerm: number, from: number): Said {
   if (role === 'leader') return { type: 'appendAccepted', from, term: term(inTerm), matchIndex: index(1) }
   return heartbeat(from, inTerm + 1)
 }
+
+function preCandidateInContact(): Replica {
+  const raft = new Replica({ configuration: three, term: 4 })
+  raft.liveness.bootOf = (id) => (id === 2 ? (2 as BootId) : null)
+  raft.loseLeader()
+  raft.said()
+  return raft
+}
+
+test('a candidate waits for a slow voter that is in contact, but not once somebody has refused', () => {
+  const raft = preCandidateInContact()
+  raft.hear({ type: 'preVoteReply', from: 2, term: term(5), granted: true })
+  raft.said()
+  raft.tick(3 * testConfig.electionTicksMax)
+  expect([raft.up.role, raft.up.term]).toEqual(['candidate', 5])
+  expect(only(raft.said(), 'vote').length).toBeGreaterThan(0)
+  raft.hear({ type: 'voteReply', from: 3, term: term(5), granted: false })
+  raft.tick(testConfig.electionTicksMax)
+  expect(raft.up.role).toBe('preCandidate')
+})
+
+test('of two pre-candidates with the same log the lower id goes first, for half a timeout', () => {
+  const raft = preCandidateInContact()
+  const answersTo = (said: Said) => {
+    raft.hear(said)
+    return only(raft.said(), 'preVoteReply').map(({ granted }) => granted)
+  }
+  const equal: Said = { type: 'preVote', from: 2, term: term(5), lastIndex: index(0), lastTerm: term(0) }
+  expect([answersTo(equal), answersTo(preVote(2, 5))]).toEqual([[], [true]])
+  raft.tick(Math.ceil(testConfig.electionTicksMin / 2))
+  expect(answersTo(equal)).toEqual([true])
+})

@@ -52,6 +52,23 @@ describe('ranges at rest', () => {
     },
   )
 
+  it.each([60, 150])('take one term after a kill, even if a survivor runs only every %i ms', async (everyMs) => {
+    const { cluster, rafts, terms } = await restingCluster()
+    const expected = rafts(1).map(({ term, role }) => term + (role === 'leader' ? 1 : 0))
+    // Its connections stay open, unlike those of a process that is stopped for long.
+    const slow = cluster.node(3)
+    slow.answers = () => true
+    cluster.kill(1)
+    for (let ms = 0; ms < 15_000; ms += everyMs) {
+      cluster.pause(3)
+      await cluster.runFor(everyMs)
+      cluster.resume(3)
+      await cluster.runFor(0.1)
+    }
+    await cluster.runFor(2_000)
+    expect([terms(), cluster.violations]).toEqual([expected, []])
+  })
+
   it('get leaders after a power cut, even if full disks make them campaign late', async () => {
     const { cluster, rafts } = await restingCluster()
     for (const { id } of cluster.nodes) cluster.kill(id)

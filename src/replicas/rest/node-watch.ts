@@ -47,7 +47,8 @@ export class NodeWatch {
   }
 
   isDue(tick: number): boolean {
-    return tick % this.#parts.limits.heartbeatTicks === 0 || this.contacts.hasSilent(tick)
+    const { limits, monotonicMs } = this.#parts
+    return tick % limits.heartbeatTicks === 0 || monotonicMs() >= this.#beatAtMs || this.contacts.hasSilent(tick)
   }
 
   tick(tick: number): void {
