@@ -14,7 +14,7 @@ it('a write that succeeded after one on a full disk counts only when it was repe
     db: {
       reopen: (_: unknown, done: (error: Error | null, damage: null) => void) => done(null, null),
     } as unknown as StateDb,
-    barrier: new ReadBarrier(),
+    barrier: new ReadBarrier(steps.clock),
     clock: steps.clock,
     fatal: (reason) => {
       throw new Error(reason)

@@ -104,7 +104,7 @@ class LevelStateStore implements StateStore {
     this.#cache = new LatestCache(limits)
     this.#empty = new EmptySpans(limits)
     this.#damage = new DamageReports({ db, onDamage, logger })
-    const barrier = new ReadBarrier()
+    const barrier = new ReadBarrier(clock)
     this.#writer = new DbWriter({
       ...{ db, barrier, clock, fatal, logger },
       written: () => this.#written,
