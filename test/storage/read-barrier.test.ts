@@ -42,8 +42,8 @@ it('a delete runs after the open reads, and before later ones', () => {
   expect(running()).toEqual(['second'])
 })
 
-it('reads do not wait for a slow one, and the delete has more patience at each attempt', () => {
-  const { read, remove, end, running, expire } = barrierWithTimers()
+it('reads do not wait for a slow one, but a delete yields only once', () => {
+  const { read, remove, end, running, expire, timers } = barrierWithTimers()
   read('slow')
   remove()
   read('waiting')
@@ -53,10 +53,7 @@ it('reads do not wait for a slow one, and the delete has more patience at each a
   end('waiting')
   end('slow')
   read('last')
-  expect(running()).toEqual(['later'])
-  expect(expire()).toBe(200)
-  end('last')
-  expect(running()).toEqual(['later'])
+  expect([running(), timers.size]).toEqual([['later'], 0])
   end('later')
   expect(running()).toEqual(['delete'])
 })

@@ -1,6 +1,6 @@
 import type { Clock } from '../../base/ports.js'
 
-/** How long new reads wait for the open ones at first. It doubles with each attempt, so a delete gets its turn on any disk. */
+/** How long new reads wait for the open ones before they pass a delete. */
 const PATIENCE_MS = 100
 
 /**
@@ -13,6 +13,7 @@ const PATIENCE_MS = 100
  *
  * One read may take seconds: it ends only at a record that exists, and steps over all that was deleted behind its bounds.
  * Other reads don't wait for such a straggler. The delete lets them pass, and tries again when it has ended.
+ * It yields only once, as it holds up the write batches meanwhile.
  */
 export class ReadBarrier {
   readonly #clock: Pick<Clock, 'setTimer'>
@@ -23,7 +24,7 @@ export class ReadBarrier {
   /** The open reads that began before the last attempt to close was given up. */
   #stragglers = 0
   #givenUp = 0
-  #patienceMs = PATIENCE_MS
+  #hasYielded = false
   #cancelTimer: (() => void) | null = null
 
   constructor(clock: Pick<Clock, 'setTimer'>) {
@@ -41,7 +42,7 @@ export class ReadBarrier {
         this.#maybeClose()
       })
     }
-    if (this.#closed || this.#cancelTimer !== null) this.#reads.push(begin)
+    if (this.#closed || (this.#closers.length > 0 && this.#stragglers === 0)) this.#reads.push(begin)
     else begin()
   }
 
@@ -68,19 +69,19 @@ export class ReadBarrier {
   #maybeClose(): void {
     if (this.#closed || this.#stragglers > 0 || this.#closers.length === 0) return
     if (this.#open > 0) {
-      this.#cancelTimer ??= this.#clock.setTimer(this.#patienceMs, () => this.#giveUp())
+      if (!this.#hasYielded) this.#cancelTimer ??= this.#clock.setTimer(PATIENCE_MS, () => this.#giveUp())
       return
     }
     this.#cancelTimer?.()
     this.#cancelTimer = null
-    this.#patienceMs = PATIENCE_MS
+    this.#hasYielded = false
     this.#closed = true
     this.#closers.shift()!()
   }
 
   #giveUp(): void {
     this.#cancelTimer = null
-    this.#patienceMs *= 2
+    this.#hasYielded = true
     this.#stragglers = this.#open
     this.#givenUp++
     this.#admit()
