@@ -288,7 +288,7 @@ export class Replica implements Persisting, Due {
     const from = (this.applied + 1) as LogIndex
     if (from === this.#damagedFrom) return
     for (const entry of this.raft.committedEntries({ from, bytesMax: this.#host.limits.applyBytesPerTurn })) {
-      if (!this.#applyEntry(entry)) return
+      if (!this.#applyEntry(entry) || this.isHeld) return
     }
     if (!this.hasUnapplied) return
     this.#host.limits.met('applyBytesPerTurn')

@@ -1,17 +1,9 @@
 import { describe, expect, it } from 'vitest'
-import type { LogIndex, Term } from '../../src/base/ids.js'
 import { limits } from '../../src/base/limits.js'
-import type { Entry } from '../../src/raft/types.js'
 import { SimCluster } from '../../src/simulator/cluster.js'
-import { encodeCommands } from '../../src/storage/codec/entry.js'
 import { Bench } from './bench.js'
-import { append, heartbeat, preVote, vote } from './followers.js'
-import { DATA, v } from './requests.js'
-
-function entry(index: number, term = 1): Entry {
-  const payload = encodeCommands([])
-  return { index: index as LogIndex, term: term as Term, timestamp: v(index), kind: 'commands', payload }
-}
+import { append, entry, heartbeat, preVote, vote } from './followers.js'
+import { DATA } from './requests.js'
 
 describe('acknowledges only what is synced', () => {
   it('a follower accepts an append only when the batch with its entries is durable', async () => {

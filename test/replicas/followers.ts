@@ -1,13 +1,20 @@
 import type { LogIndex, NodeId, RangeId, ReplicaId, Term } from '../../src/base/ids.js'
 import type { Append, Entry, Message, PreVote, Vote } from '../../src/raft/types.js'
 import type { PeerMessage } from '../../src/replicas/ports.js'
+import { encodeCommands } from '../../src/storage/codec/entry.js'
 import { type Bench, BOOT } from './bench.js'
-import { DATA } from './requests.js'
+import { DATA, v } from './requests.js'
 
 const SELF = 1 as ReplicaId
 
 function head(from: number, term: number, range: RangeId) {
   return { range, from: from as ReplicaId, to: SELF, boot: BOOT, term: term as Term }
+}
+
+/** An entry without commands. */
+export function entry(index: number, term = 1): Entry {
+  const payload = encodeCommands([])
+  return { index: index as LogIndex, term: term as Term, timestamp: v(index), kind: 'commands', payload }
 }
 
 /** An append from the leader on node `from`. */

@@ -1,6 +1,7 @@
 import { expect, it, vi } from 'vitest'
 import { limits } from '../../src/base/limits.js'
 import { Bench } from './bench.js'
+import { append, entry } from './followers.js'
 import { Client, DATA, k, put, write } from './requests.js'
 
 it('a range whose entry waits for LevelDB continues, although other ranges fill the overlay meanwhile', async () => {
@@ -25,4 +26,16 @@ it('a range whose entry waits for LevelDB continues, although other ranges fill 
   overlay.mockRestore()
   await bench.runWhile(() => client.said(conditional) === 'nothing', 100)
   expect(client.said(conditional)).toBe('CONDITION_FAILED')
+})
+
+it('a range applies no further entry, not even in the same turn, once one has filled the overlay', async () => {
+  const bench = await Bench.open({ nodes: 3 })
+  const bytes = () => (bench.replica(DATA).applied > 0 ? limits.overlayBytesMax + 1 : 0)
+  const overlay = vi.spyOn(bench.state, 'overlayBytes', 'get').mockImplementation(bytes)
+  bench.receive(2, append(2, 1, [entry(1), entry(2), entry(3)], { commit: 3 }))
+  await bench.runFor(100)
+  expect(bench.replica(DATA).applied).toBe(1)
+  overlay.mockRestore()
+  await bench.runFor(100)
+  expect(bench.replica(DATA).applied).toBe(3)
 })
