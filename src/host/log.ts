@@ -98,9 +98,18 @@ export async function readTail(db: Holdfast, entity: EntityKey, upTo?: number): 
   return { tail: { ...tail, commits: commits.reverse() }, snapshotAt: 0, parked }
 }
 
+/** Unlike the store's BELOW_FLOOR, it does not go away if the read is repeated. */
+class Trimmed extends HoldfastError {}
+
+/** Makes the error transient if a scan has outlasted the store's history, as across an outage: a new one reads the present. */
+export function rethrowOutdated(error: unknown): never {
+  const isOutdated = error instanceof HoldfastError && error.code === 'BELOW_FLOOR' && !(error instanceof Trimmed)
+  throw isOutdated ? new HoldfastError('UNAVAILABLE', error.message, { cause: error }) : error
+}
+
 export function trimmed(entity: EntityKey, n: number): HoldfastError {
   const advice = 'start from a later one, or give the entity a longer history'
-  return new HoldfastError('BELOW_FLOOR', `commit ${n} of ${nameOf(entity)} is no longer kept; ${advice}`)
+  return new Trimmed('BELOW_FLOOR', `commit ${n} of ${nameOf(entity)} is no longer kept; ${advice}`)
 }
 
 /** Deletes all rows below the last snapshot from before `beforeMs`. The oldest go first, so a log never has a gap. */

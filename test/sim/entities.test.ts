@@ -12,4 +12,8 @@ describe('entities under faults of hosts and nodes', () => {
       expect(await simulateEntities({ seed })).toEqual(outcome)
     },
   )
+
+  it('load an entity again if an outage of the store has outlasted the history that its scan needs', async () => {
+    expect((await simulateEntities({ seed: 2446 })).violation).toBeNull()
+  })
 })

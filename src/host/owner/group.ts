@@ -1,6 +1,7 @@
 import type { Definition } from '../../entity/definition.js'
 import { messageOf } from '../../entity/outcome.js'
 import { type EntityKey, type GroupKey, keys, type RowKey } from '../../entity/rows.js'
+import { rethrowOutdated } from '../log.js'
 import { overloaded, type Reply, type Request, type Respond, requestBytes, unavailable } from '../messages.js'
 import type { AppPorts } from '../ports.js'
 import type { Router } from '../routing/router.js'
@@ -155,7 +156,7 @@ export class Group {
       if (isOwned()) action()
     }
     const start = () => {
-      persist(this.host.ports, isOwned, read)
+      persist(this.host.ports, isOwned, () => read().catch(rethrowOutdated))
         .then(
           (value) => finish(() => then.done(value)),
           (error) => finish(() => then.failed(error)),
