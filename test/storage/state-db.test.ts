@@ -2,7 +2,9 @@ import { randomBytes } from 'node:crypto'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { setImmediate as setImmediatePromise } from 'node:timers/promises'
+import { ClassicLevel } from 'classic-level'
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { Key, RangeId, StorageId, Version } from '../../src/base/ids.js'
 import { LAST_VERSION } from '../../src/base/version.js'
 import { SeededRandom } from '../../src/simulator/world/random.js'
@@ -165,6 +167,24 @@ test('LevelDB never gets the same sync marker twice, even when opened again', as
   db = await openLevelDb(directory)
   await synced(db)
   expect(await ranged(db, { gte: '\xff\xff\xff\xff', lt: '\xff\xff\xff\xff\xff' })).toHaveLength(4)
+  await db.close()
+})
+
+test('a failed seek ends only when all its iterators are closed, as a delete may follow', async () => {
+  const db = await openLevelDb(directory)
+  let open = 0
+  const iterator = vi.spyOn(ClassicLevel.prototype, 'iterator').mockImplementation((() => {
+    const isFirst = open++ === 0
+    const nextv = () => (isFirst ? Promise.reject(new Error('bad block')) : setImmediatePromise([]))
+    return { nextv, close: async () => open-- }
+  }) as never)
+  onTestFinished(() => iterator.mockRestore())
+  const seeks: [string, string][] = [
+    ['a', 'b'],
+    ['c', 'd'],
+  ]
+  await expect(sought(db, seeks)).rejects.toThrow('bad block')
+  expect(open).toBe(0)
   await db.close()
 })
 

@@ -145,9 +145,10 @@ export class LevelDb implements StateDb {
     seeks: readonly { gte: Uint8Array; lt: Uint8Array }[],
     done: (error: Error | null, found: readonly (DbPut | null)[]) => void,
   ): void {
-    const found = Promise.all(seeks.map((bounds) => this.#read({ ...bounds, limit: 1 })))
+    const reads = seeks.map((bounds) => this.#read({ ...bounds, limit: 1 }))
     settle(
-      found,
+      // An error waits for the other iterators too: after `done` a delete may begin (see ReadBarrier).
+      Promise.allSettled(reads).then(() => Promise.all(reads)),
       (rows) =>
         done(
           null,
