@@ -13,7 +13,7 @@ const PATIENCE_MS = 100
  *
  * One read may take seconds: it ends only at a record that exists, and steps over all that was deleted behind its bounds.
  * Other reads don't wait for such a straggler. The delete lets them pass, and tries again when it has ended.
- * It yields only once, as it holds up the write batches meanwhile.
+ * It yields only once, as it holds up the write batches meanwhile, and with them the scans that must include one.
  */
 export class ReadBarrier {
   readonly #clock: Pick<Clock, 'setTimer'>
