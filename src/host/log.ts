@@ -93,9 +93,18 @@ export async function readTail(db: Holdfast, entity: EntityKey, upTo?: number): 
     commitBytes += row.bytes.length
   }
   if (n === 0) return { tail: null, snapshotAt: 0, parked }
-  if (commits.at(-1)!.isOrigin !== true) throw trimmed(entity, n)
+  if (commits.at(-1)!.isOrigin !== true) {
+    // Between two pages the log may have got a newer snapshot, and lost what lay before it.
+    if (upTo === undefined && (await hasCommit(db, entity, { above: n }))) return readTail(db, entity)
+    throw trimmed(entity, n)
+  }
   const tail = { snapshot: originOf(commits.at(-1)!), n, at: commits[0]!.at, snapshotBytes: 0, commitBytes }
   return { tail: { ...tail, commits: commits.reverse() }, snapshotAt: 0, parked }
+}
+
+async function hasCommit(db: Holdfast, entity: EntityKey, { above }: { above: number }): Promise<boolean> {
+  for await (const row of rowsNewestFirst(db, entity)) if (row.kind === 'commit') return row.n > above
+  return false
 }
 
 /** Unlike the store's BELOW_FLOOR, it does not go away if the read is repeated. */

@@ -119,6 +119,23 @@ describe('a log', () => {
       expect(tail!.commits.length).toBeLessThan(10)
     }))
 
+  it('is read anew if it is trimmed between two pages', () =>
+    scenario({ runs: [listKind({ groups: 1, history: '1s' })] }, async ({ app, cluster }) => {
+      const list = app.entity(List, 'a')
+      for (const _ of upTo(40)) await list.add('x')
+      const scan = cluster.db.scan.bind(cluster.db)
+      let pages = 0
+      async function* slowScan(options: Parameters<typeof scan>[0]) {
+        for (const _ of upTo(++pages === 2 ? 3 : 0)) {
+          await list.add('x'.repeat(50_000))
+          await cluster.clock.sleep(2_000)
+        }
+        yield* scan(options)
+      }
+      const { tail } = await readTail({ scan: slowScan } as never, { group: ['test', 'list', 0], id: 'a' })
+      expect(tail!.n).toBeGreaterThan(40)
+    }))
+
   it('is trimmed in batches as large as those that wrote it', () =>
     scenario({ runs: [listKind({ history: '1s' })] }, async ({ app, cluster, hosts }) => {
       await Promise.all(upTo(400).map(() => app.entity(List, 'a').clear()))

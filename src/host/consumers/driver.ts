@@ -5,6 +5,7 @@ import type { Machine, Step } from '../../entity/machine.js'
 import { messageOf } from '../../entity/outcome.js'
 import { keys, type RowKey, type RowWrite } from '../../entity/rows.js'
 import { encode } from '../../entity/values.js'
+import { rethrowOutdated } from '../log.js'
 import type { Driver } from '../owner/driver.js'
 import { Fenced } from '../owner/fence.js'
 import type { Group } from '../owner/group.js'
@@ -46,7 +47,7 @@ export class PartDriver implements Driver {
     persist(
       this.#ports,
       () => !this.#stop.signal.aborted,
-      () => this.#run(),
+      () => this.#run().catch(rethrowOutdated),
     ).catch(this.#group.end)
   }
 
