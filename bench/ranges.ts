@@ -24,6 +24,7 @@ const BARS = {
   'kill -9: nine of ten leads elsewhere, ms': 1_000,
   'kill -9: all leads elsewhere, ms': 3_000,
   'kill -9: terms grow by at most': 1,
+  'its start: terms grow by at most': 0,
 }
 
 await runCommand(
@@ -140,6 +141,10 @@ async function spreadLeads(db: Holdfast) {
   return { [`a transfer, ${8 * AT_ONCE} at once, p50 ms`]: median(transfers), 'transfers asked for twice': repeated }
 }
 
+function growth(before: number[], after: number[]): number {
+  return Math.max(...after.map((term, at) => term - before[at]!))
+}
+
 async function killOne(cluster: ProcessCluster, db: Holdfast) {
   const termsOf = async () =>
     (await db.cluster.status()).ranges.map(({ states }) => Math.max(...states.map(({ term }) => term)))
@@ -157,6 +162,7 @@ async function killOne(cluster: ProcessCluster, db: Holdfast) {
     return Math.round(performance.now() - killedMs)
   }
   const [mostMs, allMs] = [await msUntil(leads / 10), await msUntil(0)]
+  const elected = await termsOf()
   const startedMs = performance.now()
   victim.start()
   await eventually('the start', 120_000, () => sleep(LOOK_EVERY_MS).then(async () => (await victim.isReady()) || null))
@@ -165,7 +171,8 @@ async function killOne(cluster: ProcessCluster, db: Holdfast) {
     'kill -9: leads of the node': leads,
     'kill -9: nine of ten leads elsewhere, ms': mostMs,
     'kill -9: all leads elsewhere, ms': allMs,
-    'kill -9: terms grow by at most': Math.max(...(await termsOf()).map((term, at) => term - terms[at]!)),
+    'kill -9: terms grow by at most': growth(terms, elected),
     'its start until it is ready, ms': readyMs,
+    'its start: terms grow by at most': growth(elected, await termsOf()),
   }
 }
