@@ -6,12 +6,14 @@ import type { Clock, Metrics } from '../base/ports.js'
  */
 const TURN_AGE_MS_MAX = 2_000
 const LOOK_EVERY_MS = 20
+const DELAY_EVERY_MS = 100
 
 /** Measures the turns of the store's main loop, and detects whether it still runs. */
 export class LoopWatch {
   readonly #metrics: Metrics
   readonly #clock: Clock
   #lastTurnMs: number
+  #lastDelayMs = Number.NEGATIVE_INFINITY
 
   /** `clock`: the clock that the store is to use. */
   constructor(metrics: Metrics, clock: Clock) {
@@ -20,13 +22,19 @@ export class LoopWatch {
     this.#lastTurnMs = clock.monotonicMs()
   }
 
-  /** The same clock, but the actions that the store defers, its turns, are measured. */
+  /** The same clock, but its timers are measured, and the actions that the store defers, its turns. */
   get clock(): Clock {
     const clock = this.#clock
     return {
       wallMs: () => clock.wallMs(),
       monotonicMs: () => clock.monotonicMs(),
-      setTimer: (delayMs, action) => clock.setTimer(delayMs, action),
+      setTimer: (delayMs, action) => {
+        const dueMs = clock.monotonicMs() + delayMs
+        return clock.setTimer(delayMs, () => {
+          this.#sampleDelay(dueMs)
+          action()
+        })
+      },
       defer: (action) => clock.defer(() => this.#measure(action)),
     }
   }
@@ -40,6 +48,14 @@ export class LoopWatch {
       await new Promise<void>((resolve) => this.#clock.setTimer(LOOK_EVERY_MS, resolve))
     }
     return this.#lastTurnMs >= from
+  }
+
+  /** The store always has a timer set. One of our own would wake an idle node ten more times a second. */
+  #sampleDelay(dueMs: number): void {
+    const nowMs = this.#clock.monotonicMs()
+    if (nowMs - this.#lastDelayMs < DELAY_EVERY_MS) return
+    this.#lastDelayMs = nowMs
+    this.#metrics.observe('event_loop_delay_seconds', Math.max(0, nowMs - dueMs) / 1_000)
   }
 
   #measure(turn: () => void): void {

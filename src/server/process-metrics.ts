@@ -2,8 +2,6 @@ import { constants, type PerformanceEntry, PerformanceObserver } from 'node:perf
 import { anonymousBytes } from '../storage/memory.js'
 import type { NodeMetrics } from './metrics.js'
 
-const DELAY_EVERY_MS = 100
-
 const collections: Readonly<Record<number, string>> = {
   [constants.NODE_PERFORMANCE_GC_MINOR]: 'minor',
   [constants.NODE_PERFORMANCE_GC_MAJOR]: 'major',
@@ -27,21 +25,11 @@ export function watchProcess(metrics: NodeMetrics): () => void {
     }
   })
   observer.observe({ entryTypes: ['gc'] })
-  let dueAt = performance.now() + DELAY_EVERY_MS
-  const timer = setInterval(() => {
-    const now = performance.now()
-    metrics.observe('event_loop_delay_seconds', Math.max(0, now - dueAt) / 1_000)
-    dueAt = now + DELAY_EVERY_MS
-  }, DELAY_EVERY_MS)
-  timer.unref()
   metrics.addGauges({
     memory_bytes: { help: 'Memory of the process, by kind', label: 'kind', sample: memory },
     cpu_seconds: { help: 'Processor time of the process since it started', sample: processorSeconds },
   })
-  return () => {
-    observer.disconnect()
-    clearInterval(timer)
-  }
+  return () => observer.disconnect()
 }
 
 function memory(): Record<string, number> {

@@ -18,8 +18,11 @@ import { encodePeerHeartbeat, type FrameHeader } from './wire/peer-encoder.js'
 export const HEARTBEAT_EVERY_MS = 250
 /** After this many heartbeats without an answer, 2 s, a session counts as dead. The same holds for an attempt to connect. */
 const SILENT_BEATS_MAX = 8
-/** For a session for large data that has nothing under way: heartbeats are much of what an idle node does. */
-const IDLE_HEARTBEAT_EVERY_MS = 2_000
+/**
+ * While all were answered, as heartbeats are much of what an idle node does. A session for large data must also have
+ * nothing under way. Elections don't wait for this: they go by the beats of the nodes (decision 0033).
+ */
+const IDLE_HEARTBEAT_EVERY_MS = { control: 1_000, large: 2_000 }
 /** Delay before dialling again: doubles from the first value to the second, and half of it is random. */
 const BACKOFF_MIN_MS = 50
 const BACKOFF_MAX_MS = 1_000
@@ -123,7 +126,7 @@ export class PeerChannel {
     if (line === null || !this.#isUp || this.#unsentBytes >= this.#unsentBytesMax) return false
     for (const frame of frames) line.writer.write(this.#counted(frame))
     this.#beatsAtLastFrame = this.#beats
-    if (this.#isIdle) {
+    if (this.#isIdle && this.#kind !== 'control') {
       this.#cancelTimer()
       this.#beatLater(line)
     }
@@ -210,12 +213,13 @@ export class PeerChannel {
 
   #beatLater(line: Line, isIdle = false): void {
     this.#isIdle = isIdle
-    const delayMs = isIdle ? IDLE_HEARTBEAT_EVERY_MS - HEARTBEAT_EVERY_MS : HEARTBEAT_EVERY_MS
+    const idleMs = IDLE_HEARTBEAT_EVERY_MS[this.#kind === 'control' ? 'control' : 'large']
+    const delayMs = isIdle ? idleMs - HEARTBEAT_EVERY_MS : HEARTBEAT_EVERY_MS
     this.#cancelTimer = this.#clock.setTimer(delayMs, () => this.#beat(line))
   }
 
   #beat(line: Line): void {
-    const isIdle = this.#kind !== 'control' && this.#isUp && this.isDrained && this.#answers === this.#beats
+    const isIdle = this.#isUp && this.#answers === this.#beats && (this.#kind === 'control' || this.isDrained)
     if (isIdle && !this.#isIdle && this.#beats > 0) return this.#beatLater(line, true)
     const silentBeats = this.#pulse.beat()
     if (silentBeats >= SILENT_BEATS_MAX) {

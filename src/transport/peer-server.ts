@@ -11,7 +11,7 @@ import { holdfastErrorOf, statusOf } from './statuses.js'
 import { decodeAccept, decodePromise, encodeAcceptorState } from './wire/founding.js'
 import { decodeBirth, decodeJoin, encodeIdentification, encodeJoinAnswer } from './wire/peer-calls.js'
 
-/** A session is ended after this many ticks without a message from the other node: 10 s, forty heartbeats. */
+/** A session is ended after this many ticks without a message from the other node: 10 s. */
 const WATCH_EVERY_MS = 1_000
 const SILENT_TICKS_MAX = 10
 

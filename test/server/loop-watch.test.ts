@@ -22,6 +22,20 @@ async function answered(clock: FakeClock, answer: Promise<boolean>): Promise<boo
   return found
 }
 
+test('the delay of timers is sampled at most ten times a second, and always after a stall', () => {
+  const { clock, store, turns: delays } = watched()
+  const tick = () => store.setTimer(20, tick)
+  tick()
+  for (let ticks = 0; ticks < 11; ticks++) clock.advance(20)
+  expect(delays).toEqual([0, 0, 0])
+  clock.setTimer(0, () => {
+    clock.nowMs += 520
+  })
+  clock.advance(20)
+  clock.advance(0)
+  expect(delays.slice(3)).toEqual([0.5])
+})
+
 describe('the check whether the event loop runs', () => {
   test('needs no extra turn while there are turns', async () => {
     const { clock, watch, store, turns } = watched()

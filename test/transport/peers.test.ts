@@ -1,5 +1,5 @@
 import net from 'node:net'
-import { afterEach, describe, expect, test } from 'vitest'
+import { afterEach, describe, expect, test, vi } from 'vitest'
 import type { BirthDocument } from '../../src/base/acceptor.js'
 import { HoldfastError } from '../../src/base/errors.js'
 import type { BootId, ClusterId, NodeId } from '../../src/base/ids.js'
@@ -182,6 +182,22 @@ describe('two nodes', () => {
     await beaten(node, { peers, clock })
     const beat = { from: 1, boot: 1_000, wallMs: clock.wallMs(), messages: [] }
     expect(node.frames.items).toEqual(new Array(6).fill(beat))
+  })
+
+  test('heartbeats for control are a second apart once they are answered, whatever else is sent', async () => {
+    const node = await listen(2)
+    const { peers, clock } = dialler(identity(1, 9))
+    const setTimer = vi.spyOn(clock, 'setTimer')
+    peers.setPeer(identity(2, node.port).info)
+    await beaten(node, { peers, clock })
+    await vi.waitFor(
+      () => {
+        peers.send(TWO, [heartbeat(1)])
+        clock.fire()
+        expect(setTimer).toHaveBeenCalledWith(1_000 - HEARTBEAT_EVERY_MS, expect.any(Function))
+      },
+      { timeout: 20_000 },
+    )
   })
 
   test('all messages of a small turn are sent together; of a large one, appends use another connection', async () => {
