@@ -21,6 +21,7 @@ import {
 } from '../start-config.js'
 import { STOP_MS_MAX, stopWithin } from '../stop.js'
 import { tellParent, watchParent } from '../supervised.js'
+import { lowerV8Threads } from '../v8-threads.js'
 
 const DEFAULTS = {
   data: 'holdfast-data',
@@ -133,6 +134,7 @@ Examples:
     )
     .action(async (flags: StartFlags) => {
       compileEarly()
+      lowerV8Threads()
       keepHeapRoom()
       context.exitCode = await runNode(await settingsOf(flags, context))
     })

@@ -12,7 +12,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { createServer, type Server } from 'node:net'
-import { tmpdir } from 'node:os'
+import { getPriority, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
@@ -70,6 +70,20 @@ describe('one node', () => {
     expect(await second.stop('SIGTERM')).toBe(0)
     expect(second.out).toContain('"msg":"stopped"')
   })
+
+  it.runIf(process.platform === 'linux')(
+    "lowers the priority of V8's four threads alone (only Linux can)",
+    async () => {
+      const node = start('--port', '0')
+      await ready(node)
+      const lowered = readdirSync(`/proc/${node.pid}/task`).filter(
+        (id) => getPriority(Number(id)) > getPriority(node.pid),
+      )
+      const names = lowered.map((id) => readFileSync(`/proc/${node.pid}/task/${id}/comm`, 'utf8').trim())
+      // They have a name of their own since Node 24.
+      expect(names).toEqual(Array(4).fill(expect.stringMatching(/^node$|V8Worker/)))
+    },
+  )
 
   it.each(['SIGINT', 'SIGTERM', 'SIGHUP'] as const)('%s stops it cleanly', async (signal) => {
     const node = start('--port', '0')
