@@ -10,17 +10,21 @@ import type { PreVote, PreVoteReply, TimeoutNow, Vote, VoteReply } from './types
 
 export function ticksUntilImpatient(core: Core, state: NotLeading): number {
   if (state.role === 'follower' && !core.isNew) return Math.min(core.patienceLeft, ticksUntilReminder(core))
-  const { heartbeatTicks } = core.config
-  return Math.min(
-    core.patienceLeft,
-    heartbeatTicks - ((core.waited + heartbeatTicks - firstAsk(state)) % heartbeatTicks),
-  )
+  const every = askEvery(core, state)
+  return Math.min(core.patienceLeft, every - ((core.waited + every - firstAsk(state)) % every))
 }
 
 /**
- * Ticks after a role change or timeout reset at which a replica first sends vote requests; they repeat every heartbeat
- * interval.
+ * Ticks between requests for votes. From rest thousands of ranges elect at once, and a late answer is no sign of a lost
+ * one: there is one more request before the shortest timeout.
  */
+function askEvery({ config }: Core, state: NotLeading): number {
+  const { heartbeatTicks, electionTicksMin } = config
+  if (state.role !== 'candidate' || !state.isFromRest) return heartbeatTicks
+  return Math.max(heartbeatTicks, electionTicksMin - 2 * heartbeatTicks)
+}
+
+/** Ticks after a role change or timeout reset at which a replica first sends vote requests. */
 function firstAsk({ role }: NotLeading): number {
   return role === 'follower' ? 1 : 0
 }
@@ -35,7 +39,7 @@ export function waitForLeader(core: Core, state: NotLeading, ticks: number): voi
     else becomePreCandidate(core)
     return
   }
-  if (core.waited % core.config.heartbeatTicks !== firstAsk(state)) return
+  if (core.waited % askEvery(core, state) !== firstAsk(state)) return
   if (state.role !== 'follower') askForVotes(core, state)
   else if (core.isNew && core.mayCampaign) {
     askForVotes(core, state)
@@ -93,7 +97,7 @@ export function becomePreCandidate(core: Core): void {
  * Its own vote counts only when it is on disk. Otherwise a single voter could lead a term, crash, and lead the same
  * term again with another log.
  */
-export function becomeCandidate(core: Core, { transfer }: { transfer: boolean }): void {
+export function becomeCandidate(core: Core, { transfer = false, isFromRest = false }): void {
   assert(
     core.configurations.mayBeVoter(core.self) && core.state.role !== 'leader',
     'only a waiting voter campaigns',
@@ -102,7 +106,7 @@ export function becomeCandidate(core: Core, { transfer }: { transfer: boolean })
   core.moveToTerm((core.term + 1) as Term)
   core.voteFor(core.self)
   core.isResting = false
-  const state: Candidate = { role: 'candidate', votes: new Map(), transfer }
+  const state: Candidate = { role: 'candidate', votes: new Map(), transfer, isFromRest }
   core.state = state
   core.restartWait()
   askForVotes(core, state)
@@ -174,7 +178,7 @@ export function onTimeoutNow(core: Core, message: TimeoutNow): void {
 }
 
 /**
- * Sends a request to every voter that has not answered yet. It is repeated every heartbeat interval, as it may be lost
+ * Sends a request to every voter that has not answered yet. It is repeated (`askEvery`), as it may be lost
  * or come too early. From a follower, the pre-vote only says that this replica waits for a leader (see leaderless.ts).
  */
 function askForVotes(core: Core, state: NotLeading, voters = allVoters(core.configuration)): void {

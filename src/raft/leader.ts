@@ -26,6 +26,7 @@ export function becomeLeader(core: Core): void {
     mayLease: true,
     uncommittedBytes: 0,
     heartbeatDue: false,
+    quietUntil: core.clock + (core.state.isFromRest ? quietTicks(core) : 0),
     appendsDue: true,
     preferred: [],
     hasDeferred: false,
@@ -36,6 +37,11 @@ export function becomeLeader(core: Core): void {
   followConfiguration(core, leader)
   appendOwn(core, leader, { kind: 'noop', timestamp: core.nextTimestamp(), payload: NO_PAYLOAD })
   if (core.assisted !== null) transferLead(core, leader, core.assisted)
+}
+
+/** Leaves two heartbeats before check-quorum and the followers' timeouts. */
+function quietTicks({ config }: Core): number {
+  return Math.max(0, config.electionTicksMin - 3 * config.heartbeatTicks)
 }
 
 /** Appends an entry of the current term to the leader's log. */
@@ -108,13 +114,14 @@ export function isReadyToServe(core: Core): boolean {
 }
 
 /** Intervals follow the node's clock, not the time of the election, so that all leaders of a node send heartbeats together. */
-export function ticksUntilHeartbeat({ clock, config }: Core): number {
-  return config.heartbeatTicks - (clock % config.heartbeatTicks)
+export function ticksUntilHeartbeat({ clock, config }: Core, { quietUntil }: Leader): number {
+  const from = Math.max(clock, quietUntil)
+  return from - clock + config.heartbeatTicks - (from % config.heartbeatTicks)
 }
 
 /** Runs after each tick of a leader; acts once per heartbeat interval. */
 export function lead(core: Core, leader: Leader): void {
-  if (core.clock % core.config.heartbeatTicks !== 0) return
+  if (core.clock % core.config.heartbeatTicks !== 0 || core.clock <= leader.quietUntil) return
   maybeGiveUpTransfer(core, leader)
   const isDone = core.assisted !== null && leader.transfer === null
   if (core.isDiskStalled || isDone || !hasQuorum(core, leader)) {

@@ -15,7 +15,7 @@ import {
   ticksUntilHeartbeat,
 } from './leader.js'
 import { commitsWhenPersisted, matchAdvanced } from './replication.js'
-import { isOrphaned, lineUp, mayRest, quietTicksOf, wakeFollower } from './rest.js'
+import { awaitsSuccessor, isOrphaned, lineUp, mayRest, maySkipPreVote, quietTicksOf, wakeFollower } from './rest.js'
 import { restore } from './restore.js'
 import { step } from './step.js'
 import { transferLead } from './transfer.js'
@@ -171,6 +171,11 @@ export class Raft {
     return isOrphaned(this.#core)
   }
 
+  /** If its leader is lost, the request for its vote will wake it. `wake` is needed only in case that none comes. */
+  get awaitsSuccessor(): boolean {
+    return awaitsSuccessor(this.#core)
+  }
+
   lineUp(): void {
     if (this.isOrphaned) lineUp(this.#core)
   }
@@ -189,14 +194,17 @@ export class Raft {
   wake(): void {
     const core = this.#core
     if (core.state.role === 'leader') core.state.offer = null
-    else if (core.isResting) wakeFollower(core)
+    else if (core.isResting) {
+      wakeFollower(core)
+      if (maySkipPreVote(core)) becomeCandidate(core, { isFromRest: true })
+    }
   }
 
   /** Ticks until this replica has something to do, at least 1, if no message comes before. */
   get ticksUntilDue(): number {
     const core = this.#core
     if (core.isResting) return Number.POSITIVE_INFINITY
-    return core.state.role === 'leader' ? ticksUntilHeartbeat(core) : ticksUntilImpatient(core, core.state)
+    return core.state.role === 'leader' ? ticksUntilHeartbeat(core, core.state) : ticksUntilImpatient(core, core.state)
   }
 
   /**

@@ -123,6 +123,23 @@ export function lineUp(core: Core): void {
   else core.campaignSecond()
 }
 
+/** It rests under a leader that its node has lost, and it is another voter's turn to campaign. */
+export function awaitsSuccessor(core: Core): boolean {
+  return core.isResting && core.leader !== null && !isSuccessor(core)
+}
+
+/**
+ * The beats have said for all ranges at once what a pre-vote would ask for one: a majority is in contact and does not hear
+ * the leader. They don't compare logs, but the logs were equal when the range came to rest. If the leader has sent an entry
+ * since, and only to others, the election takes a second term.
+ */
+export function maySkipPreVote(core: Core): boolean {
+  const { leader, liveness, self } = core
+  if (leader === null || core.isBound || !core.mayCampaign || isInContact(core, leader)) return false
+  const hasLost = (voter: ReplicaId) => voter === self || (isInContact(core, voter) && !liveness.hears(voter, leader))
+  return isMajority(core, hasLost) && isSuccessor(core)
+}
+
 /** One voter campaigns before the others, so that no votes are split. Which one depends on the range. */
 function isSuccessor(core: Core): boolean {
   const living = core.configuration.voters.filter((id) => id !== core.leader && isInContact(core, id))

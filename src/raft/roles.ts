@@ -18,6 +18,8 @@ export interface Candidate {
   /** Includes its own vote once that is durable. */
   readonly votes: Map<ReplicaId, boolean>
   readonly transfer: boolean
+  /** It has woken from rest and skipped the pre-vote. */
+  readonly isFromRest: boolean
 }
 
 export interface Leader {
@@ -26,6 +28,11 @@ export interface Leader {
   readonly peers: Map<ReplicaId, Progress>
   /** The first entry of this term. Until it is committed, no reads are served (thesis 6.4, 3.6.2). */
   readonly noop: LogIndex
+  /**
+   * Up to this tick it sends heartbeats only for reads. After an election from rest they would hold up the elections of
+   * other ranges, and could not offer rest before the first entry is committed.
+   */
+  readonly quietUntil: number
   readonly reads: ReadRounds
   /** Leadership is being handed to `to`, and no proposals are taken. Given up at `untilTick`. */
   transfer: { readonly to: ReplicaId; readonly untilTick: number } | null

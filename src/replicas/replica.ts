@@ -258,9 +258,8 @@ export class Replica implements Persisting, Due {
     this.takeTicks()
     const { role, commit } = this.raft
     this.raft.persisted(written)
-    // Nothing follows from durable entries but a commit, or an acknowledgement, which `release` sends.
-    const isPlain = role !== 'candidate' && written.lastEntry !== null && written.restored === null
-    if (!isPlain || this.raft.commit > commit || this.raft.role !== role) this.#host.touch(this)
+    // Nothing else follows from a durable write but votes and acknowledgements, which `release` sends.
+    if (written.restored !== null || this.raft.commit > commit || this.raft.role !== role) this.#host.touch(this)
   }
 
   release(messages: readonly Message[]): void {

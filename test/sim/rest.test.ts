@@ -1,13 +1,14 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { META_RANGE } from '../../src/base/ids.js'
+import { Raft } from '../../src/raft/raft.js'
 import { SimCluster } from '../../src/simulator/cluster.js'
 import { rawKey } from '../../src/simulator/workload/registers.js'
 
 const KEYS = Array.from({ length: 30 }, (_, at) => `k${10 + at}`)
 
 /** Its next roll call is seconds away, and only elections move its leads. */
-async function restingCluster() {
-  const cluster = new SimCluster({ seed: 1, splitAt: KEYS.map(rawKey), limits: { wakingMax: 4 } })
+async function restingCluster(limits = { wakingMax: 4 }) {
+  const cluster = new SimCluster({ seed: 1, splitAt: KEYS.map(rawKey), limits })
   await cluster.start()
   await cluster.run(() => cluster.client().cluster.configure({ paused: true }))
   await cluster.runFor(6_000 - cluster.nowMs)
@@ -51,6 +52,33 @@ describe('ranges at rest', () => {
       expect([awake(1, 2, 3), terms(), cluster.unrest, cluster.violations]).toEqual([0, expected, null, []])
     },
   )
+
+  it('need six messages each from a kill to the next rest, even if the answers to the votes are 200 ms late', async () => {
+    const { cluster, rafts, awake } = await restingCluster({ wakingMax: 500 })
+    const lost = rafts(1).filter(({ role }) => role === 'leader').length
+    const step = vi.spyOn(Raft.prototype, 'step')
+    onTestFinished(() => step.mockRestore())
+    cluster.kill(1)
+    await cluster.runWhile(() => !rafts(2).some(({ role }) => role === 'candidate'), 100)
+    cluster.pause(3)
+    await cluster.runFor(200)
+    cluster.resume(3)
+    await cluster.runFor(1_500)
+    const counts: Record<string, number> = {}
+    for (const [{ type }] of step.mock.calls) counts[type] = (counts[type] ?? 0) + 1 / lost
+    const once = ['vote', 'voteReply', 'append', 'appendAccepted', 'heartbeat', 'heartbeatReply']
+    expect(counts).toEqual(Object.fromEntries(once.map((type) => [type, expect.closeTo(1)])))
+    expect(awake(2, 3)).toBe(0)
+  })
+
+  it('get their leader from the next voter if the first in line is unfit', async () => {
+    const { cluster, rafts } = await restingCluster()
+    for (const replica of cluster.node(3).store!.replicas) replica.isFull = true
+    cluster.kill(1)
+    await cluster.runFor(2_500)
+    expect([rafts(2).filter(({ leader }) => leader === null).length, cluster.violations]).toEqual([0, []])
+    expect(rafts(2, 3).filter(({ role }) => role === 'leader')).toHaveLength(rafts(2).length)
+  })
 
   it.each([60, 150])('take one term after a kill, even if a survivor runs only every %i ms', async (everyMs) => {
     const { cluster, rafts, terms } = await restingCluster()

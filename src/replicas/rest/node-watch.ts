@@ -19,11 +19,12 @@ export class NodeWatch {
   readonly waking: Waking
   readonly #parts: NodeWatchParts
   #beatAtMs = 0
+  #hasNews = false
 
   constructor(parts: NodeWatchParts) {
     this.#parts = parts
-    this.waking = new Waking(parts)
     this.contacts = new Contacts({ ...parts, silentTicks: parts.limits.electionTicksMin })
+    this.waking = new Waking(parts, this.contacts)
   }
 
   /** Takes the beats of a frame at once; a merged one has several. Returns whether there is more, which needs a turn. */
@@ -42,6 +43,7 @@ export class NodeWatch {
 
   #changed(): void {
     this.waking.review()
+    this.#hasNews = true
     this.#beatAtMs = 0
     this.#parts.wake()
   }
@@ -52,16 +54,22 @@ export class NodeWatch {
   }
 
   tick(tick: number): void {
-    // In one frame with the heartbeats of the ranges that are awake.
-    if (tick % this.#parts.limits.heartbeatTicks === 0) this.#beatAtMs = 0
+    if (tick % this.#parts.limits.heartbeatTicks === 0) {
+      // In one frame with the heartbeats of the ranges that are awake.
+      this.#beatAtMs = 0
+      this.waking.closeDone()
+    }
     if (this.contacts.dropSilent()) this.#changed()
-    if (tick % ROLL_CALL_TICKS === 0) this.waking.callRoll(this.contacts)
+    if (tick % ROLL_CALL_TICKS === 0) this.waking.callRoll()
   }
 
   /** Call this in every turn: long turns slow the ticks down, but the other nodes expect beats in their own time. */
   turn(): void {
-    const { limits, monotonicMs, others, outbox } = this.#parts
-    this.waking.turn()
+    const { limits, monotonicMs, others, outbox, wake } = this.#parts
+    // The other followers of a lost leader wait for the beat that tells of it, so that goes before the review.
+    if (this.#hasNews) wake()
+    else this.waking.turn()
+    this.#hasNews = false
     const nowMs = monotonicMs()
     if (nowMs < this.#beatAtMs) return
     this.#beatAtMs = nowMs + 1.5 * limits.heartbeatTicks * limits.tickMs

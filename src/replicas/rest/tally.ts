@@ -23,7 +23,7 @@ export class Tally {
   /** Call this for a new replica, and at the end of each of its turns. */
   note(replica: Replica): void {
     const { raft, leads } = replica
-    const hasWork = (leads && replica.retention.readers.mayHold) || (!raft.isResting && hasOpen(replica))
+    const hasWork = (leads && replica.retention.readers.mayHold) || (!isIdle(replica) && hasOpen(replica))
     const role = (leads ? LEADS : 0) | (raft.leader === null ? IS_LEADERLESS : 0)
     this.#set(replica, role | (raft.isResting ? RESTS : 0) | (hasWork ? HAS_WORK : 0))
   }
@@ -58,8 +58,10 @@ export class Tally {
       const { raft, historyHeldMs, proposals, reads, applied } = replica
       sums.historyHeldMs = Math.max(sums.historyHeldMs, historyHeldMs)
       // Its readers end with time alone.
-      if (raft.isResting) this.note(replica)
-      if (raft.isResting) continue
+      if (isIdle(replica)) {
+        this.note(replica)
+        continue
+      }
       sums.proposals += proposals.count
       sums.proposalBytes += proposals.bytes
       sums.reads += reads.waiting
@@ -68,6 +70,11 @@ export class Tally {
     }
     return sums
   }
+}
+
+/** One that is parked rests too, but may have open entries. */
+function isIdle({ raft }: Replica): boolean {
+  return raft.isResting && raft.leader !== null
 }
 
 function hasOpen({ raft, applied, proposals, reads }: Replica): boolean {
