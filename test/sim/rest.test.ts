@@ -53,23 +53,27 @@ describe('ranges at rest', () => {
     },
   )
 
-  it('need six messages each from a kill to the next rest, even if the answers to the votes are 200 ms late', async () => {
-    const { cluster, rafts, awake } = await restingCluster({ wakingMax: 500 })
-    const lost = rafts(1).filter(({ role }) => role === 'leader').length
-    const step = vi.spyOn(Raft.prototype, 'step')
-    onTestFinished(() => step.mockRestore())
-    cluster.kill(1)
-    await cluster.runWhile(() => !rafts(2).some(({ role }) => role === 'candidate'), 100)
-    cluster.pause(3)
-    await cluster.runFor(200)
-    cluster.resume(3)
-    await cluster.runFor(1_500)
-    const counts: Record<string, number> = {}
-    for (const [{ type }] of step.mock.calls) counts[type] = (counts[type] ?? 0) + 1 / lost
-    const once = ['vote', 'voteReply', 'append', 'appendAccepted', 'heartbeat', 'heartbeatReply']
-    expect(counts).toEqual(Object.fromEntries(once.map((type) => [type, expect.closeTo(1)])))
-    expect(awake(2, 3)).toBe(0)
-  })
+  it.each(['candidate', 'leader'])(
+    'need six messages from a kill to the next rest, though a %s waits 150 ms for answers',
+    async (waiting) => {
+      const { cluster, rafts, awake } = await restingCluster({ wakingMax: 500 })
+      const lost = rafts(1).filter(({ role }) => role === 'leader').length
+      const followers = rafts(2).filter(({ role }) => role === 'follower')
+      const step = vi.spyOn(Raft.prototype, 'step')
+      onTestFinished(() => step.mockRestore())
+      cluster.kill(1)
+      await cluster.runWhile(() => !followers.some(({ role }) => role === waiting), 100)
+      cluster.pause(3)
+      await cluster.runFor(150)
+      cluster.resume(3)
+      await cluster.runFor(1_500)
+      const counts: Record<string, number> = {}
+      for (const [{ type }] of step.mock.calls) counts[type] = (counts[type] ?? 0) + 1 / lost
+      const once = ['vote', 'voteReply', 'append', 'appendAccepted', 'heartbeat', 'heartbeatReply']
+      expect(counts).toEqual(Object.fromEntries(once.map((type) => [type, expect.closeTo(1)])))
+      expect(awake(2, 3)).toBe(0)
+    },
+  )
 
   it('get their leader from the next voter if the first in line is unfit', async () => {
     const { cluster, rafts } = await restingCluster()
