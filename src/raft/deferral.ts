@@ -35,8 +35,10 @@ export function sendsToAll(core: Core, leader: Leader): boolean {
 }
 
 /** Whether the entries that this peer lacks can wait for the next `sendDeferred`. */
-export function mayDefer(core: Core, leader: Leader, { replica, next, state }: Progress): boolean {
+export function mayDefer(core: Core, leader: Leader, { replica, next, state, restRound }: Progress): boolean {
   const { log, config } = core
+  // One that rests takes its log for complete, and might campaign with it (see `maySkipPreVote`).
+  if (restRound > 0) return false
   if (state !== 'replicate' || next > log.lastIndex || leader.preferred.includes(replica)) return false
   if (next >= log.firstInMemory && log.payloadBytes({ from: next, to: log.lastIndex }) < config.deferredBytesMax) {
     return true

@@ -16,7 +16,7 @@ export function ticksUntilImpatient(core: Core, state: NotLeading): number {
 
 /**
  * Ticks between requests for votes. From rest thousands of ranges elect at once, and a late answer is no sign of a lost
- * one: there is one more request before the shortest timeout.
+ * one: the second request comes later.
  */
 function askEvery({ config }: Core, state: NotLeading): number {
   const { heartbeatTicks, electionTicksMin } = config
@@ -40,6 +40,7 @@ export function waitForLeader(core: Core, state: NotLeading, ticks: number): voi
     return
   }
   if (core.waited % askEvery(core, state) !== firstAsk(state)) return
+  if (state.role === 'candidate') state.isFromRest = false
   if (state.role !== 'follower') askForVotes(core, state)
   else if (core.isNew && core.mayCampaign) {
     askForVotes(core, state)

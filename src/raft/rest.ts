@@ -130,12 +130,13 @@ export function awaitsSuccessor(core: Core): boolean {
 
 /**
  * The beats have said for all ranges at once what a pre-vote would ask for one: a majority is in contact and does not hear
- * the leader. They don't compare logs, but the logs were equal when the range came to rest. If the leader has sent an entry
- * since, and only to others, the election takes a second term.
+ * the leader. They don't compare logs. But the logs were equal when the range came to rest, and an entry would have woken
+ * this replica while it had contact, so that must have ended just now. An entry that was lost with it costs a second term.
  */
 export function maySkipPreVote(core: Core): boolean {
-  const { leader, liveness, self } = core
+  const { leader, liveness, self, config } = core
   if (leader === null || core.isBound || !core.mayCampaign || isInContact(core, leader)) return false
+  if (liveness.quietTicks(leader) > config.electionTicksMin + 2 * config.heartbeatTicks) return false
   const hasLost = (voter: ReplicaId) => voter === self || (isInContact(core, voter) && !liveness.hears(voter, leader))
   return isMajority(core, hasLost) && isSuccessor(core)
 }

@@ -18,8 +18,8 @@ export interface Candidate {
   /** Includes its own vote once that is durable. */
   readonly votes: Map<ReplicaId, boolean>
   readonly transfer: boolean
-  /** It has woken from rest and skipped the pre-vote. */
-  readonly isFromRest: boolean
+  /** It has woken from rest and skipped the pre-vote, and has asked only once. */
+  isFromRest: boolean
 }
 
 export interface Leader {

@@ -75,6 +75,35 @@ describe('ranges at rest', () => {
     },
   )
 
+  it.each([
+    { when: 'its first write after rest', isCut: false },
+    { when: 'writes that one follower could not hear', isCut: true },
+  ])('take one term if their leader is killed after $when', async ({ isCut }) => {
+    const { cluster, rafts, terms } = await restingCluster({ wakingMax: 500 })
+    const db = cluster.client()
+    await cluster.run(() => Promise.all(KEYS.map((key) => db.get(key))))
+    if (isCut) cluster.network.block(cluster.node(1).place, cluster.node(2).place)
+    await cluster.runFor(1_500)
+    const expected = rafts(1).map(({ term, role }) => term + (role === 'leader' ? 1 : 0))
+    await cluster.run(() => Promise.all(KEYS.map((key) => db.put(key, 1))))
+    cluster.kill(1)
+    await cluster.runFor(1_500)
+    expect([terms(), cluster.violations]).toEqual([expected, []])
+  })
+
+  it('ask for votes at the usual rate once the first two requests were in vain', async () => {
+    const { cluster, rafts } = await restingCluster({ wakingMax: 500 })
+    const followers = rafts(2).filter(({ role }) => role === 'follower')
+    const hasCandidates = () => followers.some(({ role }) => role === 'candidate')
+    cluster.kill(1)
+    await cluster.runWhile(() => !hasCandidates(), 100)
+    const deaf = vi.spyOn(Raft.prototype, 'step').mockImplementation(() => {})
+    await cluster.runFor(340).finally(() => deaf.mockRestore())
+    expect(hasCandidates()).toBe(true)
+    await cluster.runFor(140)
+    expect(hasCandidates()).toBe(false)
+  })
+
   it('get their leader from the next voter if the first in line is unfit', async () => {
     const { cluster, rafts } = await restingCluster()
     for (const replica of cluster.node(3).store!.replicas) replica.isFull = true
@@ -129,7 +158,6 @@ it('busy ranges have new leaders as soon as the leases of a killed node are over
   const db = cluster.client()
   const expected = rafts(1).map(({ term, role }) => term + (role === 'leader' ? 1 : 0))
   await cluster.run(() => Promise.all(KEYS.map((key) => db.put(key, 1))))
-  await cluster.runFor(20)
   expect(awake(2, 3)).toBeGreaterThan(KEYS.length)
   cluster.kill(1)
   await cluster.runFor(580)
