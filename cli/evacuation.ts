@@ -29,6 +29,7 @@ export function evacuationCommand(context: Context, evacuation: Evacuation): Com
     .action(async (node: number, options: ClusterOptions & { cancel?: true; wait: boolean }) => {
       const waits = options.wait && !options.cancel
       const intent = await withCluster(context, options, async (db) => {
+        if (options.cancel) await refuseOther(evacuation, db, node)
         await db.cluster[options.cancel ? 'recommission' : evacuation.name](node)
         if (waits) return follow(evacuation, { db, terminal, node })
         return options.cancel ? 'active' : evacuation.intent
@@ -36,6 +37,18 @@ export function evacuationCommand(context: Context, evacuation: Evacuation): Com
       if (options.json) await writeJson(terminal, { node, intent })
       else await writeLine(terminal, `node ${node} ${waits ? evacuation.success : `is ${intent}`}`)
     })
+}
+
+/** A script that ends its maintenance with `drain --cancel` must not bring back a node that was retired meanwhile. */
+async function refuseOther({ name }: Evacuation, db: Holdfast, node: number): Promise<void> {
+  const { intent = 'active' } = (await db.cluster.placement()).nodes.find(({ id }) => id === node) ?? {}
+  const begunBy = intent === 'draining' ? 'drain' : 'decommission'
+  if (intent === 'active' || begunBy === name) return
+  const state = intent === 'left' ? 'has left' : `is ${intent}`
+  throw new HoldfastError(
+    'NOT_PERMITTED',
+    `node ${node} ${state}: \`holdfast ${begunBy} ${node} --cancel\` undoes that`,
+  )
 }
 
 async function follow(

@@ -63,7 +63,8 @@ async function placement(context: Context, flags: PlacementFlags): Promise<void>
     return db.cluster.placement({ dryRun })
   })
   if (replicas !== undefined && replicas < REPLICAS_SAFE) {
-    terminal.note(`warning: with --replicas ${replicas}, a range stops if one of its nodes does\n`)
+    const loss = replicas === 1 ? ', and its data is lost for good with one disk' : ''
+    terminal.note(`warning: with --replicas ${replicas}, a range stops if one of its nodes does${loss}\n`)
   }
   if (flags.json) return writeJson(terminal, report)
   await terminal.write(placementText(report))

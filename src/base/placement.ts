@@ -79,9 +79,12 @@ export function describePlacement(report: {
   settled: boolean
   open: readonly unknown[]
   problems: readonly unknown[]
+  nodes: readonly { id: number; health: NodeHealth; replicas: number }[]
 }): string {
-  const { settings, settled, open, problems } = report
-  const idle = !settled ? 'not settled yet' : problems.length > 0 ? 'no move is possible now' : 'settled'
+  const { settings, settled, open, problems, nodes } = report
+  const quiet = nodes.find(({ health, replicas }) => health === 'quiet' && replicas > 0)
+  const stuck = quiet ? `waiting until node ${quiet.id} is back or counts as dead` : 'no move is possible now'
+  const idle = !settled ? 'not settled yet' : problems.length > 0 ? stuck : 'settled'
   const state = settings.paused ? 'paused' : open.length > 0 ? `${counted(open.length, 'move')} under way` : idle
   const ranges = `${counted(problems.length, 'range')}${problems.length < PROBLEMS_MAX ? '' : ' or more'}`
   const trouble = problems.length > 0 ? `${ranges} with problems, ` : ''

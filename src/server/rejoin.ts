@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs'
 import { expectOptions } from '../base/arguments.js'
 import type { NodeInfo } from '../base/descriptor.js'
 import { HoldfastError } from '../base/errors.js'
@@ -45,6 +46,10 @@ export async function rejoinNode(options: RejoinOptions): Promise<Rejoined> {
   expectOptions(options, { dataDirectory: 'a string', from: 'an object or nothing', certs: 'a string or nothing' })
   const { dataDirectory, from, certs } = options
   if (from !== undefined) expectOptions(from, { node: 'a whole number from 1', join: 'a string' })
+  if (from === undefined && !existsSync(dataDirectory)) {
+    const why = `the data directory ${dataDirectory} does not exist: check the path`
+    throw new HoldfastError('INVALID_ARGUMENT', `${why}. If the node's disk was lost, use --node and --join`)
+  }
   const certificates = certs === undefined ? null : await Certificates.open(certs, { kinds: ['node'], hosts: [] })
   const dialer = new Dialer({ certificates })
   const directory = await openDataDirectory(dataDirectory, { mendFormat: true })

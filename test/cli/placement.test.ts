@@ -29,6 +29,7 @@ it('drains and decommissions a node of a real cluster, and refuses the next with
     watched += text
   })
   await expect.poll(() => watched, { timeout: 60_000 }).toContain('draining')
+  expect((await holdfast('decommission 3 --cancel')).err).toContain('node 3 is draining: `holdfast drain 3 --cancel`')
   await holdfast('placement --pause')
   await outOf('decommission 3 --no-wait').toContain('node 3 is leaving')
   await outOf('placement --dry-run').toMatch(/from node 3 to node 4/)
@@ -40,8 +41,10 @@ it('drains and decommissions a node of a real cluster, and refuses the next with
     err: expect.stringContaining("node 1 can't leave"),
   })
   expect((await holdfast('explain 2')).out).toMatch(/node 4 \(host=127.0.0.1.*\) (has a voter|leads)/)
+  expect(await holdfast('drain 3 --cancel')).toMatchObject({ exit: 5, err: expect.stringContaining('node 3 has left') })
   expect((await holdfast('decommission 3 --cancel --json')).json).toEqual([{ node: 3, intent: 'active' }])
   await holdfast('placement --pause')
   await outOf('status').toMatch(/holdfast placement`: .*paused/)
   expect((await holdfast('placement --replicas 2')).err).toContain('a range stops if one of its nodes does')
+  expect((await holdfast('placement --replicas 1')).err).toContain('lost for good with one disk')
 })

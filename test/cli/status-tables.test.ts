@@ -39,7 +39,15 @@ test('the summary says that ranges are missing of which no replica answers', () 
 
 test('a cluster with problems is not called settled, and a list that was cut is not taken for all', () => {
   const settings = { replicas: 3, deadAfterMs: 5_000, paused: false }
-  const line = (length: number) => describePlacement({ settings, settled: true, open: [], problems: Array(length) })
+  const line = (length: number, health: 'quiet' | 'dead' = 'dead') =>
+    describePlacement({
+      settings,
+      settled: true,
+      open: [],
+      problems: Array(length),
+      nodes: [{ id: 3, health, replicas: 1 }],
+    })
+  expect(line(1, 'quiet')).toContain('waiting until node 3 is back or counts as dead')
   expect(line(1)).toMatch(/^1 range with problems, no move is possible now;/)
   expect(line(1_000)).toMatch(/^1000 ranges or more/)
 })

@@ -279,10 +279,12 @@ describe('a lost disk', () => {
     const said = async (from?: { node: number; join: string }, dataDirectory = empty) =>
       refusal(rejoinNode({ dataDirectory, ...(from === undefined ? {} : { from }) }))
     expect((await said(undefined, one!.directory)).message).toContain('is in use by process')
-    expect((await said()).message).toContain('belongs to no cluster')
+    expect((await said()).message).toContain('does not exist')
+    await expect(readdir(empty)).rejects.toThrow('ENOENT')
     expect((await said({ node: 9, join: one!.peer })).message).toMatch(/cluster \S+ has no node 9, only 1, 2/)
     expect((await said({ node: 1, join: one!.peer })).message).toContain(`node 1 runs at ${one!.peer}`)
     expect((await said({ node: 2, join: one!.peer })).message).toContain(`node 2 runs at ${two!.peer}`)
+    expect((await said()).message).toContain('belongs to no cluster')
     await two!.stop()
     const other = await said({ node: 1, join: one!.peer }, two!.directory)
     expect(other.message).toContain('belongs to node 2, not to node 1')

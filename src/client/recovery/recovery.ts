@@ -136,12 +136,15 @@ function refusalOf({ surveys, silent, unnamed }: Picture, lost: readonly NodeId[
   for (const node of lost.filter((each) => !silent.includes(each))) {
     if (answers(node)) return refusal(`node ${node} is not lost: it answers`)
     const expected = `expected nodes that do not answer: ${silent.join(', ') || 'there are none'}`
-    return new HoldfastError('INVALID_ARGUMENT', `lost: the cluster has no node ${node}; ${expected}`)
+    return new HoldfastError('INVALID_ARGUMENT', `lost: the cluster has no node ${node}, or it has left; ${expected}`)
   }
   const missing = unnamed.find((node) => !lost.includes(node))
   if (missing !== undefined) {
     const why = `node ${missing} does not answer, and may have newer data than the others`
-    return new HoldfastError('UNAVAILABLE', `${why}: start it and repeat this, or name it as lost`)
+    return new HoldfastError(
+      'UNAVAILABLE',
+      `${why}: start it and repeat this, or name it as lost (without an answer: ${unnamed.join(', ')})`,
+    )
   }
   for (const survey of surveys) {
     for (const { node, isHeard, isKeptOut } of survey.peers) {

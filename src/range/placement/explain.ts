@@ -25,8 +25,10 @@ function problemOf(range: RangePicture, layout: Layout): string | null {
   const hasPlace = layout.targets(range).length > 0
   const nowhere = ', and no other node can take one'
   if (live < layout.replicas) {
-    const lack = live < voters.length ? `${live} of ${voters.length} voters answer` : miscount(range, layout)
-    return `${lack}${hasPlace ? '' : nowhere}`
+    if (live < voters.length) return `${live} of ${voters.length} voters answer${hasPlace ? '' : nowhere}`
+    const hasLeft = layout.nodes.some(({ intent }) => intent === 'left')
+    const hint = hasLeft ? '; one that has left can after `holdfast decommission N --cancel`' : ''
+    return `${miscount(range, layout)}${hasPlace ? '' : nowhere + hint}`
   }
   const leaving = voters.find((node) => isLeaving(layout.node(node)))
   if (leaving !== undefined && !hasPlace) return `a voter is to leave node ${leaving}${nowhere}`
@@ -85,7 +87,8 @@ export function explain(picture: Picture, range: RangePicture): string[] {
 }
 
 function roleOf({ leader, isLeadHeld, held }: RangePicture, { node, health }: NodeLayout): string {
-  if (health === 'quiet' || health === 'dead') return `has a voter, and is ${health}`
+  if (health === 'quiet') return 'has a voter, and is quiet: that stays until the node counts as dead (--dead-after)'
+  if (health === 'dead') return 'has a voter, and is dead'
   if (node === leader) return isLeadHeld ? 'leads, and keeps the lead: it was placed by hand, or lately' : 'leads'
   return held.includes(node) ? 'has a voter, which has just arrived and stays' : 'has a voter'
 }
