@@ -1,6 +1,7 @@
-// npm run bench -- snapshots [--moves N] [--wipes N] [--mib N] [--rate N] [--snapshot-mib N]
+// npm run bench -- snapshots [--moves N] [--wipes N] [--mib N] [--rate N] [--snapshot-mib N] [--nice N]
 // All replicas of one node are made anew, in two ways. A move adds only snapshots to the load. After a wipe a copy is
 // missing, too, and a new process compiles its code on the cores that all share: a plain restart shows what that costs.
+import { setPriority } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { runCommand } from '../jepsen-like-tests/command.js'
 import { eventually, type ProcessCluster, runCli } from '../jepsen-like-tests/processes.js'
@@ -13,6 +14,7 @@ import { type Latencies, Rows, SteadyLoad, startFilled } from './lib/steady.js'
 const RANGES = 8
 const BAR = 1.5
 const WARM_UP_MS = 5_000
+const WITHOUT_MS = 10_000
 const WATCH_MS_MAX = 30_000
 const LOOK_EVERY_MS = 500
 const PATIENCE_MS = 120_000
@@ -33,17 +35,18 @@ await runCommand(
       wipes: { value: 5, min: 0, max: 25, about: 'pairs of runs in which the node starts without its data' },
       mib: { value: 60, min: 8, max: 4_096, about: `data in all ${RANGES} ranges, in MiB` },
       rate: { value: 400, min: 100, max: 20_000, about: 'calls per second' },
+      nice: { value: 0, min: 0, max: 19, about: 'niceness of the wiped node; at 19 it takes little from the others' },
       'snapshot-mib': { value: '', about: 'this flag of the nodes; at 1000 nothing is paced' },
     },
     secondsMax: ({ moves, wipes, mib }) => 120 + (2 + moves + wipes) * (60 + 4 * mib),
   },
-  async ({ moves, wipes, mib, rate, 'snapshot-mib': pace }, scope) => {
+  async ({ moves, wipes, mib, rate, nice, 'snapshot-mib': pace }, scope) => {
     const rows = new Rows(mib)
     const { db, ...first } = await startFilled(scope, { rows, ranges: RANGES, pace })
     const load = new SteadyLoad(rate, () => rows.call(db))
     scope.defer('load', () => load.stop())
     await sleep(WARM_UP_MS)
-    const missed = await compare('wipes', wipes, () => wipe(first.cluster, db, load))
+    const missed = await compare('wipes', wipes, () => wipe(first.cluster, db, { load, nice }))
     if (moves > 0) {
       const move = await prepareMoves(new ElasticCluster({ ...first, db, scope }), db, load)
       missed.push(...(await compare('moves', moves, move)))
@@ -86,12 +89,19 @@ function watchFor(load: SteadyLoad, received: () => Promise<unknown>, ms: number
   })
 }
 
-async function wipe(cluster: ProcessCluster, db: Holdfast, load: SteadyLoad): Promise<Pair> {
+async function wipe(
+  cluster: ProcessCluster,
+  db: Holdfast,
+  { load, nice }: { load: SteadyLoad; nice: number },
+): Promise<Pair> {
   const node = cluster.nodes.at(-1)!
   const received = async () => (await Page.of(node.httpAddress)).snapshotsIn
   await node.end('SIGTERM')
   await runCli(['node', 'rejoin', '--data', node.directory])
+  console.log(`without the node: ${await load.during(() => sleep(WITHOUT_MS))}`)
   node.start()
+  // Before it has other threads, which inherit this.
+  if (nice > 0) setPriority(node.pid, nice)
   const startedMs = performance.now()
   const { snapshots, beganMs, ms } = await whileReceiving(load, received, RANGES + 1)
   await wholeAgain(cluster, db, PATIENCE_MS)
