@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs'
 import { expectOptions } from '../base/arguments.js'
 import type { NodeInfo } from '../base/descriptor.js'
 import { HoldfastError } from '../base/errors.js'
@@ -6,7 +5,7 @@ import type { ClusterId, NodeId } from '../base/ids.js'
 import { silentLogger } from '../base/ports.js'
 import { Certificates } from '../security/certificates.js'
 import { BootsSeen } from '../storage/boots-seen.js'
-import { openDataDirectory } from '../storage/data-directory.js'
+import { isMissing, openDataDirectory } from '../storage/data-directory.js'
 import { type Identity, isSoleHolder, newIdentity, readIdentity, rejoined, writeIdentity } from '../storage/identity.js'
 import { Dialer } from '../transport/dialer.js'
 import { callIdentify } from '../transport/peer-calls.js'
@@ -46,7 +45,7 @@ export async function rejoinNode(options: RejoinOptions): Promise<Rejoined> {
   expectOptions(options, { dataDirectory: 'a string', from: 'an object or nothing', certs: 'a string or nothing' })
   const { dataDirectory, from, certs } = options
   if (from !== undefined) expectOptions(from, { node: 'a whole number from 1', join: 'a string' })
-  if (from === undefined && !existsSync(dataDirectory)) {
+  if (from === undefined && (await isMissing(dataDirectory))) {
     const why = `the data directory ${dataDirectory} does not exist: check the path`
     throw new HoldfastError('INVALID_ARGUMENT', `${why}. If the node's disk was lost, use --node and --join`)
   }

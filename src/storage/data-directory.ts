@@ -73,6 +73,14 @@ export async function fillDataDirectory<T>(path: string, fill: (files: Files) =>
   }
 }
 
+/** Nothing has this path. Other problems are left to `openDataDirectory`, which names them. */
+export function isMissing(path: string): Promise<boolean> {
+  return stat(path).then(
+    () => false,
+    ({ code }: { code?: unknown }) => code === 'ENOENT',
+  )
+}
+
 async function openLocked(path: string, options: OpenOptions): Promise<DataDirectory> {
   const directory = resolve(path)
   const mend = options.mendFormat ?? false

@@ -26,5 +26,5 @@ it('the beat that tells of a lost node does not wait for a walk over all replica
   const watch = new NodeWatch({ ...parts, wake: () => turns++ } as unknown as NodeWatchParts)
   watch.received({ from: 2, boot: 1, messages: [{ type: 'beat', hears: [1] }] } as unknown as PeerFrame)
   while (turns-- > 0) watch.turn()
-  expect([sent, looked.size]).toEqual([[1_000], 2_500])
+  expect([sent, looked.size]).toEqual([[0], 2_500])
 })

@@ -171,6 +171,8 @@ describe('a node that gets a new replica id in the parent while the range is spl
         15_000,
       ),
     ).toBe(true)
+    // Until the parent has replaced the first lost disk, a second one would cost it its majority.
+    expect(await cluster.runWhile(() => roles().join() !== 'voter,voter,voter', 15_000)).toBe(true)
     const lost = [1, 2, 3].find((id) => id !== away && id !== cluster.leaderOf(child))!
     cluster.wipe(lost)
     await cluster.runFor(500)
