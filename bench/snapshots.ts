@@ -1,7 +1,9 @@
-// npm run bench -- snapshots [--moves N] [--wipes N] [--mib N] [--rate N] [--snapshot-mib N] [--nice N]
+// npm run bench -- snapshots [--moves N] [--wipes N] [--mib N] [--rate N] [--snapshot-mib N] [--nice N] [--disk DIR]
 // All replicas of one node are made anew, in two ways. A move adds only snapshots to the load. After a wipe a copy is
 // missing, too, and a new process compiles its code on the cores that all share: a plain restart shows what that costs.
+import { mkdtemp, rm } from 'node:fs/promises'
 import { setPriority } from 'node:os'
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { runCommand } from '../jepsen-like-tests/command.js'
 import { eventually, type ProcessCluster, runCli } from '../jepsen-like-tests/processes.js'
@@ -12,6 +14,7 @@ import { Page } from './lib/node-metrics.js'
 import { type Latencies, Rows, SteadyLoad, startFilled } from './lib/steady.js'
 
 const RANGES = 8
+const WIPED = 3
 const BAR = 1.5
 const WARM_UP_MS = 5_000
 const WITHOUT_MS = 10_000
@@ -36,13 +39,17 @@ await runCommand(
       mib: { value: 60, min: 8, max: 4_096, about: `data in all ${RANGES} ranges, in MiB` },
       rate: { value: 400, min: 100, max: 20_000, about: 'calls per second' },
       nice: { value: 0, min: 0, max: 19, about: 'niceness of the wiped node; at 19 it takes little from the others' },
+      disk: { value: '', about: 'a folder on another disk, for the data of the wiped node' },
       'snapshot-mib': { value: '', about: 'this flag of the nodes; at 1000 nothing is paced' },
     },
     secondsMax: ({ moves, wipes, mib }) => 120 + (2 + moves + wipes) * (60 + 4 * mib),
   },
-  async ({ moves, wipes, mib, rate, nice, 'snapshot-mib': pace }, scope) => {
+  async ({ moves, wipes, mib, rate, nice, disk, 'snapshot-mib': pace }, scope) => {
     const rows = new Rows(mib)
-    const { db, ...first } = await startFilled(scope, { rows, ranges: RANGES, pace })
+    const apart = disk === '' ? null : await mkdtemp(join(disk, 'holdfast-'))
+    if (apart !== null) scope.defer('folder', () => rm(apart, { recursive: true, force: true }))
+    const dataFolder = async (node: number, usual: string) => join((node === WIPED && apart) || usual, `node-${node}`)
+    const { db, ...first } = await startFilled(scope, { rows, ranges: RANGES, pace, dataFolder })
     const load = new SteadyLoad(rate, () => rows.call(db))
     scope.defer('load', () => load.stop())
     await sleep(WARM_UP_MS)
@@ -94,7 +101,7 @@ async function wipe(
   db: Holdfast,
   { load, nice }: { load: SteadyLoad; nice: number },
 ): Promise<Pair> {
-  const node = cluster.nodes.at(-1)!
+  const node = cluster.nodes[WIPED - 1]!
   const received = async () => (await Page.of(node.httpAddress)).snapshotsIn
   await node.end('SIGTERM')
   await runCli(['node', 'rejoin', '--data', node.directory])

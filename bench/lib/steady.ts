@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { build, type Histogram } from 'hdr-histogram-js'
 import { messageOf, type Scope } from '../../jepsen-like-tests/command.js'
-import { ProcessCluster } from '../../jepsen-like-tests/processes.js'
+import { type ClusterOptions, ProcessCluster } from '../../jepsen-like-tests/processes.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { forEachNumber } from './load.js'
 
@@ -49,11 +49,17 @@ export class Rows {
   }
 }
 
-/** `pace`: the value of --snapshot-mib, or empty. */
-export async function startFilled(scope: Scope, { rows, ranges, pace }: { rows: Rows; ranges: number; pace: string }) {
+interface Filling extends Pick<ClusterOptions, 'dataFolder'> {
+  readonly rows: Rows
+  readonly ranges: number
+  /** The value of --snapshot-mib, or empty. */
+  readonly pace: string
+}
+
+export async function startFilled(scope: Scope, { rows, ranges, pace, ...folders }: Filling) {
   const flags = pace === '' ? [] : ['--snapshot-mib', pace]
   const onMade = (made: ProcessCluster) => scope.defer('processes', () => made.stop())
-  const cluster = await ProcessCluster.start({ splitAt: rows.cuts(ranges), flags, onMade })
+  const cluster = await ProcessCluster.start({ splitAt: rows.cuts(ranges), flags, onMade, ...folders })
   const db = await cluster.connect()
   scope.defer('client', () => db.close())
   await rows.fill(db)
