@@ -1,4 +1,4 @@
-// npm run bench -- collection [--rows N] [--changed N]
+// npm run bench -- collection [--rows N] [--changed N] [--writes N]
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -12,6 +12,7 @@ import { openState } from './lib/state.js'
 
 const range = 2 as RangeId
 const storage = 1 as StorageId
+const otherStorage = 2 as StorageId
 const span = { start: '' as Key, end: null }
 
 await runCommand(
@@ -21,10 +22,11 @@ await runCommand(
     settings: {
       rows: { value: 300_000, min: 10_000, max: 10_000_000, about: 'keys of the range' },
       changed: { value: 300, min: 1, max: 10_000, about: 'keys overwritten between two collections' },
+      writes: { value: 0, min: 0, max: 20_000, about: 'records per second written to another range meanwhile' },
     },
     secondsMax: ({ rows }) => 120 + rows / 1_000,
   },
-  async ({ rows, changed }, scope) => {
+  async ({ rows, changed, writes }, scope) => {
     const path = await mkdtemp(join(tmpdir(), 'holdfast-bench-'))
     scope.defer('data', () => rm(path, { recursive: true, force: true }))
     const { db, store: state } = await openState(path)
@@ -39,6 +41,13 @@ await runCommand(
       }
     }
     await write(rows)
+    const writer = setInterval(() => {
+      for (let n = 0; n < writes / 10; n++) {
+        const record = { key: String(n) as Key, version: ++clock as Version, codec: 'bytes', value: VALUE } as const
+        state.write({ records: [{ storage: otherStorage, record }], journals: [] }, 0)
+      }
+    }, 100)
+    scope.defer('writes', () => clearInterval(writer))
     let last: Swept | null = null
     for (const what of ['collection over all keys', 'collection by the journal']) {
       await write(changed)

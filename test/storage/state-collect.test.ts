@@ -389,6 +389,54 @@ describe('collection', () => {
   })
 })
 
+describe('the pace of collection', () => {
+  const ROWS = 20_000
+  const jobs: Record<string, (bench: Bench, done: () => void) => void> = {
+    'old versions': ({ store }, done) => {
+      const pass = (start: Key | null): void => {
+        if (start === null) return done()
+        store.collect({ storage, span: { start, end: null }, floor: v(ROWS), durable: v(ROWS) }, ({ next }) =>
+          pass(next),
+        )
+      }
+      pass(ALL.start)
+    },
+    'a journal': ({ store }, done) => {
+      const page = (): void =>
+        store.collectJournal({ range: RANGE, upTo: v(ROWS), may }, (_, more) => (more ? page() : done()))
+      page()
+    },
+    'a range that has left': ({ store, db }, done) => {
+      db.healed = done
+      store.dropStorage(storage)
+    },
+  }
+
+  function rowsPerSecond(job: string, writesPerSecond: number): number {
+    const bench = new Bench()
+    const { steps } = bench
+    for (let row = 1; row <= ROWS; row++) bench.put(`key ${row >> 1}`, row, 'x')
+    steps.runAll()
+    let version = ROWS
+    let endedMs: number | null = null
+    const write = (): void => {
+      for (let n = 0; n < writesPerSecond / 10; n++) bench.put('other', ++version, 'x', 4 as StorageId)
+      if (endedMs === null) steps.schedule(100, write)
+    }
+    const beginsMs = steps.clock.monotonicMs() + 4_000
+    steps.schedule(2_000, write)
+    steps.schedule(4_000, () => jobs[job]!(bench, () => (endedMs ??= steps.clock.monotonicMs())))
+    steps.runAll()
+    return (1_000 * ROWS) / (endedMs! - beginsMs)
+  }
+
+  test.each(Object.keys(jobs))('of %s is low beside writes, and rises with them', (job) => {
+    expect(rowsPerSecond(job, 10)).toBeGreaterThan(15_000)
+    expect(rowsPerSecond(job, 100)).toBeLessThan(5_500)
+    expect(rowsPerSecond(job, 2_000)).toBeGreaterThan(4 * 2_000)
+  })
+})
+
 describe('a delete', () => {
   test('is only started while no read is open, and no read begins meanwhile', () => {
     // The database in memory refuses deletes while reads are open. With all kinds of reads open all the time, none may

@@ -71,7 +71,7 @@ function visit(
   { replica, durable, floor, last, keys }: Sweep & { readonly keys: readonly Key[] | null },
   done: Done,
 ): void {
-  const todo = keys === null ? [...replica.storages] : passesOver(keys, replica.storages, limits)
+  const toVisit = keys === null ? [...replica.storages] : passesOver(keys, replica.storages, limits)
   const left: Key[] = []
   let passes = 0
   let isAllNoted = true
@@ -82,7 +82,7 @@ function visit(
     done({ passes, isLeft: left.length > 0, swept: isBasis ? { at: durable, left, keysMax } : null })
   }
   const next = (): void => {
-    const pass = todo.shift()
+    const pass = toVisit.shift()
     if (pass === undefined) return end()
     // The state was replaced meanwhile, and the old one is deleted as a whole.
     if (!replica.storages.some(({ storage }) => storage === pass.storage)) return next()
@@ -91,7 +91,7 @@ function visit(
       isAllNoted &&= left.length <= passes * limits.collectPassKeysMax
       if (isAllNoted) left.push(...collected.left)
       const rest = collected.next === null ? null : { start: collected.next, end: pass.span.end }
-      if (rest !== null && isValid(rest)) todo.unshift({ storage: pass.storage, span: rest })
+      if (rest !== null && isValid(rest)) toVisit.unshift({ storage: pass.storage, span: rest })
       next()
     })
   }

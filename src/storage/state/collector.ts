@@ -4,6 +4,7 @@ import type { Limits } from '../../base/limits.js'
 import type { Collected, DbPut, JournalSpan, StateDb, StateStore } from '../types.js'
 import { type Bounds, journalBounds, onlyKey, recordBounds } from './bounds.js'
 import { CollectPass, type CollectWork, isCut, type StoredRow } from './collect-pass.js'
+import type { CollectionPace } from './collection-pace.js'
 import type { DbReader } from './db-reader.js'
 import type { Deletions } from './deletions.js'
 import type { Gaps } from './gaps.js'
@@ -26,6 +27,7 @@ export class Collector {
   readonly #reader: DbReader
   readonly #gaps: Gaps
   readonly #deletions: Deletions
+  readonly #pace: CollectionPace
   readonly #onError: (error: Error, bounds: Bounds) => void
   readonly #afterWritten: (passed: () => void) => void
   readonly #unsynced: UnsyncedDeletes
@@ -38,6 +40,7 @@ export class Collector {
     reader: DbReader
     gaps: Gaps
     deletions: Deletions
+    pace: CollectionPace
     onError: (error: Error, bounds: Bounds) => void
     afterWritten: (passed: () => void) => void
   }) {
@@ -47,6 +50,7 @@ export class Collector {
     this.#reader = parts.reader
     this.#gaps = parts.gaps
     this.#deletions = parts.deletions
+    this.#pace = parts.pace
     this.#onError = parts.onError
     this.#afterWritten = parts.afterWritten
   }
@@ -75,7 +79,7 @@ export class Collector {
     const next = (at: number): void => {
       const pass = passes[at]
       if (pass === undefined) return end(passes.at(-1)?.next ?? null)
-      this.#read(pass.bounds, storedRow, (found) => {
+      this.#readPaced(pass.bounds, storedRow, (found) => {
         if (found === null) return end(null)
         const taken = pass.take(found)
         victims.push(...taken.victims)
@@ -112,7 +116,7 @@ export class Collector {
   collectJournal(...[{ range, from, upTo, may }, done]: Parameters<StateStore['collectJournal']>): void {
     const bounds = { gte: journalKey(range, from ?? 0), lt: journalKey(range, upTo + 1) }
     this.#afterWritten(() =>
-      this.#range(bounds, (found) => {
+      this.#readPaced(bounds, asItIs, (found) => {
         if (found === null || found.length === 0) return done(0, false)
         const more = isCut(found, this.#limits)
         const last = timestampOfJournal(found.at(-1)!.key)
@@ -174,13 +178,22 @@ export class Collector {
       if (from === null && found !== null && span.start === '' && span.end === null) this.#db.healed({ storage })
       this.#dropFrom(null)
     }
-    this.#afterWritten(() => {
-      if (!this.#closed) this.#range({ gte: from ?? gte, lt }, take)
-    })
+    this.#afterWritten(() => this.#readPaced({ gte: from ?? gte, lt }, asItIs, take))
   }
 
   #range(bounds: Bounds & { readonly limit?: number }, done: (found: readonly DbPut[] | null) => void): void {
-    this.#read(bounds, (put) => put, done)
+    this.#read(bounds, asItIs, done)
+  }
+
+  /** For work that nobody waits for. */
+  #readPaced<T>(bounds: Bounds, of: (put: DbPut) => T, done: (found: readonly T[] | null) => void): void {
+    this.#pace.next(() => {
+      if (this.#closed) return
+      this.#read(bounds, of, (found) => {
+        this.#pace.read(found?.length ?? 0)
+        done(found)
+      })
+    })
   }
 
   /**
@@ -213,6 +226,10 @@ function decoded<T>(rows: readonly DbPut[], of: (put: DbPut) => T): { refused: E
   } catch (refused) {
     return { refused: refused as Error, found: [] }
   }
+}
+
+function asItIs(put: DbPut): DbPut {
+  return put
 }
 
 function storedRow(put: DbPut): StoredRow {

@@ -24,6 +24,7 @@ import type {
 } from '../types.js'
 import { type Bounds, hullOf, journalBounds, onlyKey, recordBounds } from './bounds.js'
 import type { CollectWork } from './collect-pass.js'
+import { CollectionPace } from './collection-pace.js'
 import { Collector } from './collector.js'
 import { DamageReports } from './damage-reports.js'
 import { DbReader } from './db-reader.js'
@@ -87,6 +88,7 @@ class LevelStateStore implements StateStore {
   readonly #queue: WriteQueue
   readonly #ingest: Ingest
   readonly #deletions: Deletions
+  readonly #pace: CollectionPace
   readonly #collector: Collector
   readonly #damage: DamageReports
   readonly gaps: FillGaps
@@ -122,12 +124,14 @@ class LevelStateStore implements StateStore {
     })
     this.#ingest = new Ingest({ db, queue: this.#queue, writer: this.#writer })
     this.#deletions = new Deletions({ db, queue: this.#queue, writer: this.#writer, clock, limits })
+    this.#pace = new CollectionPace(clock)
     this.#collector = new Collector({
       db,
       limits,
       reader: this.#reader,
       gaps: this.#gaps,
       deletions: this.#deletions,
+      pace: this.#pace,
       afterWritten: (passed) => this.#queue.afterWritten(passed),
       onError: (error, bounds) => this.#refused('collecting what is old', error, [bounds]),
     })
@@ -221,6 +225,7 @@ class LevelStateStore implements StateStore {
       this.#fetches.overtake(storage, record.key)
       this.#cache.set(storage, record.key, record)
     }
+    this.#pace.wrote(batch.records.length)
     this.#queue.push(encoded, needsLogBatch)
   }
 
