@@ -3,7 +3,8 @@ import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 const SMALL_HEAP_BYTES = 96 * 1024 * 1024
 const GROWTH_PERCENT = 100
 const LOOK_EVERY_MS = 5_000
-const PARALLEL_PHASES = ['scavenge', 'compaction', 'pointer-update']
+const isSetByOwner = /parallel|single.threaded/.test(`${process.execArgv}`)
+const PARALLEL_PHASES = isSetByOwner ? [] : ['scavenge', 'compaction', 'pointer-update']
 
 /**
  * Lets a small heap grow further between two full garbage collections. With V8's own choice, the buffers of a snapshot

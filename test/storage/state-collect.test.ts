@@ -8,6 +8,7 @@ import type { Row } from '../../src/protocol/rows.js'
 import { SeededRandom } from '../../src/simulator/world/random.js'
 import { MemoryStateDb } from '../../src/simulator/world/state-db.js'
 import { decodeChunk, encodeChunk } from '../../src/storage/codec/chunk.js'
+import { CollectionPace } from '../../src/storage/state/collection-pace.js'
 import { timestampOfJournal } from '../../src/storage/state/keys.js'
 import { openStateStore } from '../../src/storage/state/state-store.js'
 import { UnsyncedDeletes } from '../../src/storage/state/unsynced-deletes.js'
@@ -412,7 +413,23 @@ describe('the pace of collection', () => {
     },
   }
 
-  function rowsPerSecond(job: string, writesPerSecond: number): number {
+  const other = 4 as StorageId
+  const writes = {
+    record: (bench: Bench, version: number) => bench.put('other', version, 'x', other),
+    outcome: ({ store }: Bench, version: number) => {
+      const record = { timestamp: v(version), outcomes: [], changes: [] }
+      store.write({ records: [], journals: [{ range: RANGE, record }] }, 0)
+    },
+    chunk: ({ store }: Bench, version: number) => {
+      const records = Array.from({ length: 500 }, (_, n) => ({
+        storage: other,
+        record: recordOf(`${n}`, version, 'x'),
+      }))
+      store.ingest({ records, journals: [] }, () => {})
+    },
+  }
+
+  function rowsPerSecond(job: string, perSecond: Partial<Record<keyof typeof writes, number>>): number {
     const bench = new Bench()
     const { steps } = bench
     for (let row = 1; row <= ROWS; row++) bench.put(`key ${row >> 1}`, row, 'x')
@@ -420,8 +437,9 @@ describe('the pace of collection', () => {
     let version = ROWS
     let endedMs: number | null = null
     const write = (): void => {
-      for (let n = 0; n < writesPerSecond / 10; n++) bench.put('other', ++version, 'x', 4 as StorageId)
-      if (endedMs === null) steps.schedule(100, write)
+      for (const [kind, count] of Object.entries(perSecond))
+        for (let n = 0; n < count / 10; n++) writes[kind as keyof typeof writes](bench, ++version)
+      if (endedMs === null && steps.clock.monotonicMs() < beginsMs + 10_000) steps.schedule(100, write)
     }
     const beginsMs = steps.clock.monotonicMs() + 4_000
     steps.schedule(2_000, write)
@@ -431,9 +449,29 @@ describe('the pace of collection', () => {
   }
 
   test.each(Object.keys(jobs))('of %s is low beside writes, and rises with them', (job) => {
-    expect(rowsPerSecond(job, 10)).toBeGreaterThan(15_000)
-    expect(rowsPerSecond(job, 100)).toBeLessThan(5_500)
-    expect(rowsPerSecond(job, 2_000)).toBeGreaterThan(4 * 2_000)
+    expect(rowsPerSecond(job, { record: 10 })).toBeGreaterThan(15_000)
+    expect(rowsPerSecond(job, { record: 100 })).toBeLessThan(5_500)
+    expect(rowsPerSecond(job, { record: 2_000 })).toBeGreaterThan(4 * 2_000)
+  })
+
+  test('keeps up with commands that write only their outcome, and with snapshots', () => {
+    expect(rowsPerSecond('a journal', { record: 50, outcome: 6_000 })).toBeGreaterThan(6_000)
+    expect(rowsPerSecond('a range that has left', { record: 50, chunk: 10 })).toBeGreaterThan(5_000)
+  })
+
+  test('allows a seek for each write, and any number of empty reads', () => {
+    const pausesMs: number[] = []
+    const setTimer = (ms: number) => {
+      pausesMs.push(ms)
+      return () => {}
+    }
+    const pace = new CollectionPace({ monotonicMs: () => 0, setTimer })
+    pace.wrote(5_000)
+    for (let n = 0; n < 100_000; n++) pace.read(0)
+    for (let n = 0; n < 5_000; n++) pace.read(2)
+    pace.next(() => {})
+    expect(pausesMs).toHaveLength(1)
+    expect(pausesMs[0]).toBeLessThan(1_000)
   })
 })
 

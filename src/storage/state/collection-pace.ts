@@ -6,8 +6,10 @@ const WINDOW_MS = 1_000
 const ROWS_PER_SECOND = 4_000
 /** Collection reads this many rows more for each record written, so it keeps up with any load. */
 const ROWS_PER_WRITE = 8
-/** A read costs as much as this many rows, however few it finds. */
-const ROWS_PER_READ_MIN = 16
+/** Likewise for each record of a snapshot: states that were replaced must go faster than new ones come. */
+const ROWS_PER_INGESTED = 2
+/** What a seek for one key counts. Below ROWS_PER_WRITE, as each write may need one. */
+const ROWS_PER_READ_MIN = 4
 /** Shorter pauses are saved up. */
 const PAUSE_MS_MIN = 20
 
@@ -32,10 +34,15 @@ export class CollectionPace {
     this.#writes += records
   }
 
+  ingested(records: number): void {
+    this.wrote((records * ROWS_PER_INGESTED) / ROWS_PER_WRITE)
+  }
+
+  /** Empty reads are free: a start drops every storage id that was ever given up. */
   read(rows: number): void {
     this.#advance()
     const writes = Math.max(this.#writes, this.#writesBefore)
-    if (writes < WRITES_PER_SECOND_MIN) return
+    if (rows === 0 || writes < WRITES_PER_SECOND_MIN) return
     this.#owedMs += (WINDOW_MS * Math.max(rows, ROWS_PER_READ_MIN)) / (ROWS_PER_SECOND + ROWS_PER_WRITE * writes)
   }
 

@@ -225,7 +225,7 @@ class LevelStateStore implements StateStore {
       this.#fetches.overtake(storage, record.key)
       this.#cache.set(storage, record.key, record)
     }
-    this.#pace.wrote(batch.records.length)
+    this.#pace.wrote(Math.max(batch.records.length, batch.journals.length))
     this.#queue.push(encoded, needsLogBatch)
   }
 
@@ -343,6 +343,7 @@ class LevelStateStore implements StateStore {
       this.#newest = maxVersion(this.#newest, record.timestamp)
     }
     for (const { record } of batch.records) this.#newest = maxVersion(this.#newest, record.version)
+    this.#pace.ingested(batch.records.length + batch.journals.length)
     const { allOf, journals } = batch
     if (allOf === undefined) return this.#ingest.write(batch, done)
     const kept = new Set(journals.map(({ record }) => record.timestamp))
