@@ -47,7 +47,7 @@ const LARGE_PUT_BYTES = 1024
 const MANY_ROWS = 32
 
 interface Batch {
-  write(options: { readonly sync: boolean }): Promise<void>
+  write(): Promise<void>
 }
 
 export async function openLevel(directory: string, writeBufferBytes: number): Promise<Level> {
@@ -248,23 +248,17 @@ export class LevelDb implements StateDb {
   }
 
   /**
-   * Frees its copy as soon as the batch is written. The encodings are named although they are the defaults: else the
-   * library adds them to a spread copy of each operation, which makes it five times as slow.
+   * Frees its copy as soon as the batch is written. Pass no options, not even the default `sync: false`: the library spreads
+   * them into each operation, which then takes 20 µs instead of 5 on Node 20, and leaves garbage in the old generation.
    */
   #array(puts: readonly DbPut[]): Batch {
-    const operations = puts.map(({ key, value }) => ({
-      type: 'put' as const,
-      key,
-      value,
-      keyEncoding: 'buffer',
-      valueEncoding: 'buffer',
-    }))
-    return { write: (options) => this.#level.batch(operations, options) }
+    const operations = puts.map(({ key, value }) => ({ type: 'put' as const, key, value }))
+    return { write: () => this.#level.batch(operations) }
   }
 
   async #commit(batch: Batch): Promise<void> {
     try {
-      await batch.write({ sync: false })
+      await batch.write()
     } catch (error) {
       const { code, message } = error as NodeJS.ErrnoException
       if (code !== 'LEVEL_CORRUPTION') throw error
