@@ -55,7 +55,7 @@ await runCommand(
       'split-every': { value: 10, min: 1, max: 600, about: 'seconds between two splits' },
       'snapshot-mib': { value: '', about: 'this flag of the nodes' },
     },
-    secondsMax: ({ mib, seconds }) => 900 + 3 * seconds + 5 * mib,
+    secondsMax: ({ mib, seconds }) => 900 + 3 * seconds + 8 * mib,
   },
   async ({ mib, ranges, load: percent, seconds, 'split-every': splitEvery, 'snapshot-mib': pace }, scope) => {
     const rows = new Rows(mib)

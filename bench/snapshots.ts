@@ -1,6 +1,7 @@
 // npm run bench -- snapshots [--moves N] [--wipes N] [--mib N] [--rate N] [--snapshot-mib N] [--nice N] [--disk DIR]
 // All replicas of one node are made anew, in two ways. A move adds only snapshots to the load. After a wipe a copy is
-// missing, too, and a new process compiles its code on the cores that all share: a plain restart shows what that costs.
+// missing, so the repair goes four times as fast, and has no bar. A new process also compiles its code on
+// the cores that all share: a plain restart shows what that costs.
 import { mkdtemp, rm } from 'node:fs/promises'
 import { setPriority } from 'node:os'
 import { join } from 'node:path'
@@ -35,14 +36,19 @@ await runCommand(
     about: "The latency of steady puts and gets while one node's replicas are made anew, and undisturbed.",
     settings: {
       moves: { value: 5, min: 0, max: 25, about: 'pairs of runs in which they move to another node' },
-      wipes: { value: 5, min: 0, max: 25, about: 'pairs of runs in which the node starts without its data' },
+      wipes: {
+        value: 0,
+        min: 0,
+        max: 25,
+        about: 'pairs of runs before them, in which the node starts without its data',
+      },
       mib: { value: 60, min: 8, max: 4_096, about: `data in all ${RANGES} ranges, in MiB` },
       rate: { value: 400, min: 100, max: 20_000, about: 'calls per second' },
       nice: { value: 0, min: 0, max: 19, about: 'niceness of the wiped node; at 19 it takes little from the others' },
       disk: { value: '', about: 'a folder on another disk, for the data of the wiped node' },
       'snapshot-mib': { value: '', about: 'this flag of the nodes; at 1000 nothing is paced' },
     },
-    secondsMax: ({ moves, wipes, mib }) => 120 + (2 + moves + wipes) * (60 + 4 * mib),
+    secondsMax: ({ moves, wipes, mib }) => 120 + (2 + moves + wipes) * (400 + 4 * mib),
   },
   async ({ moves, wipes, mib, rate, nice, disk, 'snapshot-mib': pace }, scope) => {
     const rows = new Rows(mib)
@@ -53,18 +59,18 @@ await runCommand(
     const load = new SteadyLoad(rate, () => rows.call(db))
     scope.defer('load', () => load.stop())
     await sleep(WARM_UP_MS)
-    const missed = await compare('wipes', wipes, () => wipe(first.cluster, db, { load, nice }))
+    if (wipes > 0) await compare('wipes', wipes, () => wipe(first.cluster, db, { load, nice }))
+    const missed: string[] = []
     if (moves > 0) {
       const move = await prepareMoves(new ElasticCluster({ ...first, db, scope }), db, load)
-      missed.push(...(await compare('moves', moves, move)))
+      if ((await compare('moves', moves, move)) > BAR) missed.push(`moves make p99 more than ${BAR} times as high`)
     }
     return [...(await load.stop()), ...missed]
   },
 )
 
-/** Returns the verdict if it misses the bar. */
-async function compare(name: string, count: number, measure: () => Promise<Pair>): Promise<string[]> {
-  if (count === 0) return []
+/** Returns the median ratio of p99 with snapshots to p99 without. */
+async function compare(name: string, count: number, measure: () => Promise<Pair>): Promise<number> {
   const ratios: number[] = []
   while (ratios.length < count) {
     const { snapshots, calm, ms } = await measure()
@@ -72,9 +78,8 @@ async function compare(name: string, count: number, measure: () => Promise<Pair>
     ratios.push(snapshots.at(99) / calm.at(99))
   }
   const median = ratios.sort((a, b) => a - b)[count >> 1]!
-  const verdict = `${name} make p99 ${median.toFixed(2)} times as high, as the median of ${count} pairs (bar ${BAR})`
-  console.log(verdict)
-  return median > BAR ? [verdict] : []
+  console.log(`${name} make p99 ${median.toFixed(2)} times as high, as the median of ${count} pairs`)
+  return median
 }
 
 /** From the first chunk until all ranges have arrived. */

@@ -103,7 +103,7 @@ export function startCommand(context: Context): Command {
     )
     .option(
       '--snapshot-mib <n>',
-      'send ranges to other nodes at this many MiB/s while there are callers (default: 2)',
+      'while there are callers, move ranges at this many MiB/s, and repair them at four times that (default: 1)',
       integer({ min: 1, max: 1e8 }),
     )
     .option(

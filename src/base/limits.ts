@@ -136,8 +136,11 @@ const defaults = {
   snapshotsOutMax: 4,
   /** Rate limit for all snapshots that a node sends, together. */
   snapshotBytesPerSecond: 64 * MiB,
-  /** The same while clients use the node at either end; each record counts 512 bytes more than its size. */
-  snapshotPacedBytesPerSecond: 2 * MiB,
+  /**
+   * For all that it sends and receives while clients use the node at either end. Each record counts 512 bytes more than
+   * its size; a repair counts a quarter.
+   */
+  snapshotPacedBytesPerSecond: 1 * MiB,
   /** Both ends abort a snapshot that has made no progress for this long. */
   snapshotIdleMs: 10_000,
   /**

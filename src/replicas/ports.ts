@@ -158,6 +158,8 @@ export interface SnapshotChunkMessage extends BetweenReplicas {
   readonly since: Held
   /** What the receiver has after this chunk and all before it. */
   readonly held: Held
+  /** What it counts against the pace of both nodes, in bytes; 0: it is not paced. */
+  readonly cost: number
   /** Encoded by storage (codec/chunk) with its own checksum. At most limits.frameBytesMax. */
   readonly bytes: Uint8Array
 }

@@ -75,7 +75,10 @@ export interface NodeOptions {
    * over them. Unless the last one is `host=…`, the host of its peer address is added. Default: only that.
    */
   readonly domains?: readonly string[] | undefined
-  /** Mebibytes a second at which this node sends ranges to others while clients use either. Default 6; it never sends above 64. */
+  /**
+   * Mebibytes a second at which this node sends and receives ranges while clients use either end; four times as many if a
+   * range is short of a copy. Default 1; it never sends above 64.
+   */
   readonly snapshotMib?: number | undefined
   readonly logger: Logger
   /** Called for fatal errors, such as a failed fsync. Default: logs the reason and kills this process. */

@@ -426,7 +426,7 @@ function receiving() {
   const replicas = new Map([[range, replica]])
   const diverged: Replica[] = []
   const receiver = new SnapshotReceiver({
-    pace: { hasCallers: false },
+    pace: new Pace(limits, () => 0),
     limits,
     replicas,
     state: {
@@ -468,7 +468,7 @@ function receiving() {
     } as unknown as SnapshotOfferMessage)
   const chunk = (sequence: number, last = false, bytes = Uint8Array.of(1), id = 1, since = pulledWith()!) =>
     receiver.chunk(from, {
-      ...{ type: 'snapshotChunk', range, from: leader, to: learner, id, sequence, last, since, bytes },
+      ...{ type: 'snapshotChunk', range, from: leader, to: learner, id, sequence, last, since, cost: 0, bytes },
       held: { upTo: v(10), after: last ? null : { key: k('k3'), version: v(4) } },
     })
   const written = () => {

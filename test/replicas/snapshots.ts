@@ -29,5 +29,5 @@ export async function sendSnapshot(bench: Bench, changed: Partial<Descriptor> = 
   const pull = bench.messagesTo(2, 'snapshotPull').at(-1) as SnapshotPullMessage
   const since = pull.held!
   const held = { upTo: v(5_000), after: null }
-  bench.receive(2, { type: 'snapshotChunk', ...between, sequence: 1, last: true, since, held, bytes })
+  bench.receive(2, { type: 'snapshotChunk', ...between, sequence: 1, last: true, since, held, cost: 0, bytes })
 }

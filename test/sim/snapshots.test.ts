@@ -140,11 +140,11 @@ describe('a node with an empty disk', () => {
   })
 })
 
-describe('a snapshot of 100 kB, with a pace of 10 kB/s', () => {
+describe('a snapshot of 100 kB, with a pace of 10 kB/s for repairs', () => {
   type Situation = { readonly readsAt?: 'sender' | 'receiver'; readonly hasKeys?: true; readonly isAwaited?: true }
 
   async function isThereSoon({ readsAt, hasKeys, isAwaited }: Situation): Promise<boolean> {
-    const limits = { snapshotPacedBytesPerSecond: 10_000, logKeptForSlowBytes: 0, stateSyncEveryBytes: 20_000 }
+    const limits = { snapshotPacedBytesPerSecond: 2_500, logKeptForSlowBytes: 0, stateSyncEveryBytes: 20_000 }
     const cluster = await started('pace', limits)
     const [[away, other], leader] = [followersOf(cluster), cluster.leaderOf(DATA)!]
     await fill(cluster, 'a', 1, 1)
@@ -185,7 +185,7 @@ describe('a snapshot of 100 kB, with a pace of 10 kB/s', () => {
 })
 
 it('a paced snapshot ends although the journal grows faster than the pace', async () => {
-  const cluster = await started('journal', { snapshotPacedBytesPerSecond: 2_000, snapshotMsMax: 3_000 })
+  const cluster = await started('journal', { snapshotPacedBytesPerSecond: 500, snapshotMsMax: 3_000 })
   const [[away], leader] = [followersOf(cluster), cluster.leaderOf(DATA)!]
   cluster.wipe(away)
   for (let ms = 0; ms < 30_000 && !stateOn(cluster, away)?.hasState; ms += 100) {

@@ -367,6 +367,7 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     last: fc.boolean(),
     since: held,
     held,
+    cost: count,
     bytes,
   }),
   record({

@@ -221,7 +221,7 @@ describe('two nodes', () => {
     const held = { upTo: 1 as never, after: null }
     const between = { range: 1 as never, from: 1 as never, to: 2 as never, id: 7, sequence: 1, held }
     const bytes = Buffer.alloc(1_000_000, 3)
-    const chunk: PeerMessage = { type: 'snapshotChunk', ...between, last: true, since: held, bytes }
+    const chunk: PeerMessage = { type: 'snapshotChunk', ...between, last: true, since: held, cost: 0, bytes }
     peers.send(TWO, [heartbeat(1), chunk, { type: 'snapshotPull', ...between, hasCallers: false }, append(0, 70_000)])
     await node.frames.find(({ messages }) => messages.some(({ type }) => type === 'snapshotChunk'))
     await node.frames.find(({ messages }) => messages.some(({ type }) => type === 'append'))

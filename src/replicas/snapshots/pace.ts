@@ -8,9 +8,11 @@ const WINDOW_MS = 1_000
 /** A record costs both nodes about as much as this many bytes more. */
 const RECORD_BYTES = 512
 /** Each chunk costs both nodes a few turns, whatever its size. */
-const CHUNKS_PER_SECOND = 40
+const CHUNKS_PER_SECOND = 20
+/** A repair goes this many times as fast as a move: callers may notice it, but another loss would stop the range. */
+const REPAIR_SPEED = 4
 
-/** Slows the snapshots of a node down while callers would notice them (decision 0037). */
+/** Slows down the snapshots that a node sends and receives, all together, while callers would notice them (decision 0037). */
 export class Pace {
   readonly #limits: Limits
   readonly #tick: () => number
@@ -42,16 +44,27 @@ export class Pace {
   }
 
   /** Small, as a call may have to wait for a whole chunk at either end. */
-  get chunkBytes(): number {
+  chunkBytes(isRepair: boolean): number {
     const { snapshotChunkBytes, snapshotPacedBytesPerSecond } = this.#limits
-    return Math.min(snapshotChunkBytes, Math.ceil(snapshotPacedBytesPerSecond / CHUNKS_PER_SECOND))
+    const perSecond = snapshotPacedBytesPerSecond * speedOf(isRepair)
+    return Math.min(snapshotChunkBytes, Math.ceil(perSecond / CHUNKS_PER_SECOND))
   }
 
   allows(nowMs: number): boolean {
     return this.#bucket.hasSome(nowMs)
   }
 
-  sent({ records, journals }: StateChunk, bytes: number): void {
-    this.#bucket.take(bytes + RECORD_BYTES * (records.length + journals.length))
+  /** Counts a chunk that was sent or received. */
+  spend(cost: number): void {
+    this.#bucket.take(cost)
   }
+}
+
+/** What a chunk that is encoded in `bytes` counts against the pace of both nodes, in bytes. */
+export function costOf({ records, journals }: StateChunk, bytes: number, isRepair: boolean): number {
+  return Math.ceil((bytes + RECORD_BYTES * (records.length + journals.length)) / speedOf(isRepair))
+}
+
+function speedOf(isRepair: boolean): number {
+  return isRepair ? REPAIR_SPEED : 1
 }

@@ -19,7 +19,7 @@ const PULL_AGAIN_MS = 1_000
 
 export interface ReceiverParts {
   readonly limits: Limits
-  readonly pace: Pick<Pace, 'hasCallers'>
+  readonly pace: Pick<Pace, 'hasCallers' | 'allows' | 'spend'>
   readonly replicas: ReadonlyMap<RangeId, Replica>
   readonly state: Pick<StateStore, 'ingest' | 'dropStorage' | 'lacksJournal'>
   /** Null: damaged on the way, or not a chunk. */
@@ -63,6 +63,8 @@ interface Incoming {
   /** Sequence of the expected chunk, from 1. */
   sequence: number
   phase: 'allocating' | 'pulling' | 'writing' | 'installing'
+  /** The next pull waits for the pace, at most until it would be repeated. */
+  isHeldBack: boolean
   /** The transfer ended while a chunk was being written. */
   isOver: boolean
   touchedMs: number
@@ -101,6 +103,18 @@ export class SnapshotReceiver {
     return this.#incoming.size + this.#unfinished.size > 0
   }
 
+  get isHeldBack(): boolean {
+    for (const { isHeldBack } of this.#incoming.values()) if (isHeldBack) return true
+    return false
+  }
+
+  /** Call this at every tick while `isHeldBack`. Each sender keeps its own pace, but two may send at once. */
+  goOn(): void {
+    const { pace, limits, monotonicMs } = this.#parts
+    if (!pace.allows(monotonicMs())) return limits.met('snapshotPacedBytesPerSecond')
+    for (const incoming of this.#incoming.values()) if (incoming.isHeldBack) this.#pull(incoming)
+  }
+
   /**
    * The bookkeeping of incoming states, whose journals must not be collected. Before the installation no replica here
    * needs those journals, so the floor of another replica would allow their deletion, and outcomes of this range's
@@ -134,6 +148,7 @@ export class SnapshotReceiver {
       taken: this.#reusable(replica, offer),
       sequence: 1,
       phase: 'pulling',
+      isHeldBack: false,
       isOver: false,
       touchedMs: nowMs,
       pulledMs: nowMs,
@@ -221,6 +236,7 @@ export class SnapshotReceiver {
   }
 
   #pull(incoming: Incoming): void {
+    incoming.isHeldBack = false
     incoming.pulledMs = this.#parts.monotonicMs()
     const { range, id, from, to } = incoming.offer
     const { sequence, taken } = incoming
@@ -252,6 +268,7 @@ export class SnapshotReceiver {
     }
     incoming.touchedMs = this.#parts.monotonicMs()
     incoming.phase = 'writing'
+    this.#parts.pace.spend(message.cost)
     const allOf = journalOf(incoming.offer, taken, message.held)
     this.#parts.state.ingest({ ...batchOf(chunk, taken.target), ...(allOf === null ? {} : { allOf }) }, () => {
       incoming.phase = 'pulling'
@@ -260,7 +277,8 @@ export class SnapshotReceiver {
       incoming.touchedMs = this.#parts.monotonicMs()
       incoming.sequence++
       if (message.last) this.#install(incoming, incoming.taken)
-      else this.#pull(incoming)
+      else if (message.cost === 0 || this.#parts.pace.allows(incoming.touchedMs)) this.#pull(incoming)
+      else incoming.isHeldBack = true
     })
   }
 

@@ -13,7 +13,7 @@ import type {
   SnapshotRefusedMessage,
 } from '../ports.js'
 import type { Replica } from '../replica.js'
-import type { Pace } from './pace.js'
+import { costOf, type Pace } from './pace.js'
 import { isSame, leadsTo, NOTHING_HELD } from './plan.js'
 import { type Cursor, SnapshotReader } from './reader.js'
 import { TokenBucket } from './token-bucket.js'
@@ -33,6 +33,8 @@ const CATCH_UP_MS = 10_000
 const LAST_CHUNK_PATIENCE = 6
 /** A range that has not committed its open entries for this long may be waiting for the receiver. */
 const STALLED_MS = 1_000
+/** With fewer copies a range can't lose one and go on, whatever its policy. */
+const SAFE_COPIES = 3
 
 export interface SenderParts {
   /** Identifies this start of the node. */
@@ -245,7 +247,8 @@ export class SnapshotSender {
       return false
     }
     const { pace, limits } = this.#parts
-    const bytesMax = () => (this.#isPaced(outgoing) ? pace.chunkBytes : limits.snapshotChunkBytes)
+    const bytesMax = () =>
+      this.#isPaced(outgoing) ? pace.chunkBytes(this.#isRepair(outgoing)) : limits.snapshotChunkBytes
     outgoing.reader ??= new SnapshotReader(this.#parts.state, { bookkeeping, storages, held, bytesMax })
     return true
   }
@@ -296,7 +299,8 @@ export class SnapshotSender {
         return this.#end(id, 'failed')
       }
       const bytes = this.#parts.encodeChunk(read.chunk)
-      if (isPaced) pace.sent(read.chunk, bytes.length)
+      const cost = isPaced ? costOf(read.chunk, bytes.length, this.#isRepair(outgoing)) : 0
+      pace.spend(cost)
       outgoing.next = read.next
       if (!read.last) this.#parts.limits.met('snapshotChunkBytes')
       const places = { since: reader.since, held: reader.heldAt(read.next) }
@@ -309,6 +313,7 @@ export class SnapshotSender {
         sequence: wanted,
         last: read.last,
         ...places,
+        cost,
         bytes,
       }
       this.#send(outgoing, outgoing.chunk)
@@ -320,6 +325,14 @@ export class SnapshotSender {
     const { pace, monotonicMs } = this.#parts
     if (reader?.isInChanges(next ?? reader.start) || monotonicMs() - committed.atMs > STALLED_MS) return false
     return pace.hasCallers || receiverHasCallers
+  }
+
+  /** The range is short of a copy. Asked for each chunk: a move becomes a repair when another replica is lost meanwhile. */
+  #isRepair({ replica }: Outgoing): boolean {
+    const { progress, configuration } = replica.raft.status()
+    const { electionTicksMin } = this.#parts.limits
+    const others = progress.filter(({ state, quietTicks }) => state === 'replicate' && quietTicks < electionTicksMin)
+    return 1 + others.length < Math.max(SAFE_COPIES, configuration.voters.length)
   }
 
   #send(outgoing: Outgoing, chunk: SnapshotChunkMessage): void {

@@ -223,6 +223,7 @@ export class Maintenance {
     })
     return new Upkeep([
       { everyTicks: EVERY.chunks, isWaiting: () => sender.isHeldBack, run: () => sender.goOn() },
+      { everyTicks: EVERY.chunks, isWaiting: () => receiver.isHeldBack, run: () => receiver.goOn() },
       { everyTicks: EVERY.snapshots, isWaiting: () => sender.isWaiting, run: () => sender.look() },
       { everyTicks: EVERY.snapshots, isWaiting: () => receiver.isWaiting, run: () => receiver.look() },
       { everyTicks: EVERY.repair, isWaiting: () => repair.isWaiting, run: () => repair.look() },

@@ -125,6 +125,7 @@ export const SNAPSHOT_CHUNK = {
   data: bytes(4),
   held: bytes(5),
   since: bytes(6),
+  cost: varint(7),
 }
 export const SNAPSHOT_REFUSED = { id: varint(1), reason: bytes(2) }
 export const ABOUT = { replica: varint(1) }

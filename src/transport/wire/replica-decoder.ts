@@ -271,6 +271,7 @@ function readChunk(reader: Reader): ReplicaBody {
   let id = 0
   let sequence = 0
   let last = false
+  let cost = 0
   let data: Uint8Array = EMPTY
   let since: Held | null = null
   let held: Held | null = null
@@ -281,11 +282,12 @@ function readChunk(reader: Reader): ReplicaBody {
     else if (tag === SNAPSHOT_CHUNK.data) data = reader.view()
     else if (tag === SNAPSHOT_CHUNK.held) held = readHeld(reader)
     else if (tag === SNAPSHOT_CHUNK.since) since = readHeld(reader)
+    else if (tag === SNAPSHOT_CHUNK.cost) cost = reader.uint()
     else reader.skip()
   }
   reader.leave(outer)
   if (since === null || held === null) throw new WireError('a chunk does not say between which states it leads')
-  return { type: 'snapshotChunk', id, sequence: sequenceOf(sequence), last, since, held, bytes: data }
+  return { type: 'snapshotChunk', id, sequence: sequenceOf(sequence), last, since, held, cost, bytes: data }
 }
 
 function readRefused(reader: Reader): ReplicaBody {

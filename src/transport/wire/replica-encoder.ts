@@ -78,6 +78,7 @@ export function writeReplicaKind(writer: Writer, message: ReplicaMessage): void 
       writer.bytes(SNAPSHOT_CHUNK.data, message.bytes)
       writeHeld(writer, SNAPSHOT_CHUNK.held, message.held)
       writeHeld(writer, SNAPSHOT_CHUNK.since, message.since)
+      writer.uint(SNAPSHOT_CHUNK.cost, message.cost)
       break
     case 'snapshotRefused':
       writer.open(MESSAGE.snapshotRefused)
