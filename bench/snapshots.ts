@@ -19,13 +19,12 @@ const WIPED = 3
 const BAR = 1.5
 const WARM_UP_MS = 5_000
 const WITHOUT_MS = 10_000
-const WATCH_MS_MAX = 30_000
 const LOOK_EVERY_MS = 500
 const PATIENCE_MS = 120_000
 
 interface Pair {
   readonly snapshots: Latencies
-  /** For the same time, up to WATCH_MS_MAX. */
+  /** For the same time: compactions and collection come minutes apart, and decide p99 of a run that has them. */
   readonly calm: Latencies
   readonly ms: number
 }
@@ -48,7 +47,7 @@ await runCommand(
       disk: { value: '', about: 'a folder on another disk, for the data of the wiped node' },
       'snapshot-mib': { value: '', about: 'this flag of the nodes; at 1000 nothing is paced' },
     },
-    secondsMax: ({ moves, wipes, mib }) => 120 + (2 + moves + wipes) * (400 + 4 * mib),
+    secondsMax: ({ moves, wipes, mib }) => 120 + (2 + moves + wipes) * (800 + 6 * mib),
   },
   async ({ moves, wipes, mib, rate, nice, disk, 'snapshot-mib': pace }, scope) => {
     const rows = new Rows(mib)
@@ -95,7 +94,7 @@ async function whileReceiving(load: SteadyLoad, received: () => Promise<Page['sn
 
 /** Asks for the metrics as often as a run with snapshots does. */
 function watchFor(load: SteadyLoad, received: () => Promise<unknown>, ms: number): Promise<Latencies> {
-  const untilMs = performance.now() + Math.min(ms, WATCH_MS_MAX)
+  const untilMs = performance.now() + ms
   return load.during(async () => {
     while (performance.now() < untilMs) await received().then(() => sleep(LOOK_EVERY_MS))
   })
