@@ -137,7 +137,7 @@ const defaults = {
   /** Rate limit for all snapshots that a node sends, together. */
   snapshotBytesPerSecond: 64 * MiB,
   /**
-   * For all that it sends and receives while clients use the node at either end. Each record counts 512 bytes more than
+   * For all that it sends, and for all that it receives, while clients use the node at either end. Each record counts 512 bytes more than
    * its size; a repair counts a quarter.
    */
   snapshotPacedBytesPerSecond: 1 * MiB,

@@ -88,7 +88,7 @@ function counting() {
   return { counted, metrics }
 }
 
-function sending({ bytesPerSecond = 1e9, boot = 0 } = {}) {
+function sending({ bytesPerSecond = 1e9, boot = 0, progress = [] as object[], voters = [] as number[] } = {}) {
   const { counted, metrics } = counting()
   const state = new FakeState()
   const sent: PeerMessage[] = []
@@ -106,7 +106,7 @@ function sending({ bytesPerSecond = 1e9, boot = 0 } = {}) {
     takeTicks: () => {},
     raft: {
       term: 3,
-      status: () => ({ progress: [] }),
+      status: () => ({ progress, configuration: { voters } }),
       snapshotSent: (_: ReplicaId, done: { index: LogIndex } | null) => results.push(done?.index ?? null),
     },
   } as unknown as Replica
@@ -122,8 +122,8 @@ function sending({ bytesPerSecond = 1e9, boot = 0 } = {}) {
     metrics,
     limits: { ...limits, snapshotChunkBytes: 1_000, snapshotBytesPerSecond: bytesPerSecond },
   })
-  const pull = (sequence: number, id = 1, held: Held | null = null) =>
-    sender.pulled(to, { type: 'snapshotPull', range, from: learner, to: leader, id, sequence, held, hasCallers: false })
+  const pull = (sequence: number, id = 1, held: Held | null = null, hasCallers = false) =>
+    sender.pulled(to, { type: 'snapshotPull', range, from: learner, to: leader, id, sequence, held, hasCallers })
   const chunks = () => sent.filter((message): message is SnapshotChunkMessage => message.type === 'snapshotChunk')
   const pass = (ms: number) => {
     nowMs += ms
@@ -170,6 +170,22 @@ describe('snapshots are counted', () => {
 })
 
 describe('a snapshot being sent', () => {
+  it.each([
+    ['all voters are there', {}, 1],
+    ['a voter does not answer', { quietTicks: limits.electionTicksMin }, 4],
+    ['a voter is being probed', { state: 'probe' }, 4],
+    ['a voter has its log but no state', { needsSnapshot: true }, 4],
+    ['a voter is gone, and a learner is there', { replica: 14 }, 4],
+  ])('costs less only as a repair: %s', (_, third, speed) => {
+    const sound = { replica: 12, state: 'replicate', quietTicks: 0, needsSnapshot: false }
+    const progress = [sound, { ...sound, replica: 13, ...third }]
+    const { sender, replica, pull, chunks } = sending({ progress, voters: [leader, 12, 13] })
+    sender.start(replica, learner)
+    pull(1, 1, null, true)
+    const { cost, bytes } = chunks()[0]!
+    expect(Math.round((bytes.length + 3 * 512) / cost)).toBe(speed)
+  })
+
   it('is read only when it is pulled, chunk by chunk, and is done when the chunk after the last is requested', () => {
     const { sender, replica, state, pull, chunks, results } = sending()
     sender.start(replica, learner)
@@ -421,12 +437,14 @@ function receiving() {
   let nowMs = 0
   let other: Replica | null = null
   const disk = { isFull: false }
+  const next = { cost: 0 }
+  const pace = new Pace(limits, () => 0)
   const fake = { range, id: learner, hasState: false, held: [], applied: 0, goesOnBefore: () => false }
   const replica = { ...fake, descriptor: bookkeeping.descriptor } as unknown as Replica
   const replicas = new Map([[range, replica]])
   const diverged: Replica[] = []
   const receiver = new SnapshotReceiver({
-    pace: new Pace(limits, () => 0),
+    pace,
     limits,
     replicas,
     state: {
@@ -468,7 +486,7 @@ function receiving() {
     } as unknown as SnapshotOfferMessage)
   const chunk = (sequence: number, last = false, bytes = Uint8Array.of(1), id = 1, since = pulledWith()!) =>
     receiver.chunk(from, {
-      ...{ type: 'snapshotChunk', range, from: leader, to: learner, id, sequence, last, since, cost: 0, bytes },
+      ...{ type: 'snapshotChunk', range, from: leader, to: learner, id, sequence, last, since, cost: next.cost, bytes },
       held: { upTo: v(10), after: last ? null : { key: k('k3'), version: v(4) } },
     })
   const written = () => {
@@ -492,6 +510,8 @@ function receiving() {
   return {
     receiver,
     disk,
+    next,
+    pace,
     replica,
     replicas,
     ingested,
@@ -513,6 +533,19 @@ function receiving() {
 }
 
 describe('a snapshot being received', () => {
+  it('waits a second at most after a chunk that costs a minute, and keeps no other snapshot waiting longer', () => {
+    const { offer, allocated, chunk, written, pulls, pass, next, pace } = receiving()
+    offer()
+    allocated()
+    next.cost = 60 * limits.snapshotPacedBytesPerSecond
+    chunk(1)
+    written()
+    pass(999)
+    expect([pulls(), pace.out.hasSome(999)]).toEqual([[1], true])
+    pass(2)
+    expect([pulls(), pace.in.hasSome(1_001)]).toEqual([[1, 2], true])
+  })
+
   it('pulls nothing before its storage id is durable in our log, and the next chunk only when the last is written', () => {
     const { offer, allocated, chunk, written, pulls, ingested, installs } = receiving()
     offer()

@@ -12,11 +12,13 @@ const CHUNKS_PER_SECOND = 20
 /** A repair goes this many times as fast as a move: callers may notice it, but another loss would stop the range. */
 const REPAIR_SPEED = 4
 
-/** Slows down the snapshots that a node sends and receives, all together, while callers would notice them (decision 0037). */
+/** Slows down all snapshots that a node sends, and all that it receives, while callers would notice them (decision 0037). */
 export class Pace {
   readonly #limits: Limits
   readonly #tick: () => number
-  readonly #bucket: TokenBucket
+  readonly out: TokenBucket
+  /** Apart from `out`: what others send must not keep this node from sending. */
+  readonly in: TokenBucket
   #calls = 0
   #countedSinceMs = 0
   #hasCallersUntilMs = 0
@@ -25,7 +27,9 @@ export class Pace {
     this.#limits = limits
     this.#tick = tick
     const perSecond = limits.snapshotPacedBytesPerSecond
-    this.#bucket = new TokenBucket({ perSecond, burstMs: limits.tickMs, nowMs: 0 })
+    const rate = { perSecond, burstMs: limits.tickMs, nowMs: 0 }
+    this.out = new TokenBucket(rate)
+    this.in = new TokenBucket(rate)
   }
 
   /** Counts reads, and commands that are applied here. How busy the node is would include the snapshots themselves. */
@@ -48,15 +52,6 @@ export class Pace {
     const { snapshotChunkBytes, snapshotPacedBytesPerSecond } = this.#limits
     const perSecond = snapshotPacedBytesPerSecond * speedOf(isRepair)
     return Math.min(snapshotChunkBytes, Math.ceil(perSecond / CHUNKS_PER_SECOND))
-  }
-
-  allows(nowMs: number): boolean {
-    return this.#bucket.hasSome(nowMs)
-  }
-
-  /** Counts a chunk that was sent or received. */
-  spend(cost: number): void {
-    this.#bucket.take(cost)
   }
 }
 

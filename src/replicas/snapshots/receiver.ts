@@ -19,7 +19,7 @@ const PULL_AGAIN_MS = 1_000
 
 export interface ReceiverParts {
   readonly limits: Limits
-  readonly pace: Pick<Pace, 'hasCallers' | 'allows' | 'spend'>
+  readonly pace: Pick<Pace, 'hasCallers' | 'in'>
   readonly replicas: ReadonlyMap<RangeId, Replica>
   readonly state: Pick<StateStore, 'ingest' | 'dropStorage' | 'lacksJournal'>
   /** Null: damaged on the way, or not a chunk. */
@@ -111,7 +111,7 @@ export class SnapshotReceiver {
   /** Call this at every tick while `isHeldBack`. Each sender keeps its own pace, but two may send at once. */
   goOn(): void {
     const { pace, limits, monotonicMs } = this.#parts
-    if (!pace.allows(monotonicMs())) return limits.met('snapshotPacedBytesPerSecond')
+    if (!pace.in.hasSome(monotonicMs())) return limits.met('snapshotPacedBytesPerSecond')
     for (const incoming of this.#incoming.values()) if (incoming.isHeldBack) this.#pull(incoming)
   }
 
@@ -268,7 +268,7 @@ export class SnapshotReceiver {
     }
     incoming.touchedMs = this.#parts.monotonicMs()
     incoming.phase = 'writing'
-    this.#parts.pace.spend(message.cost)
+    this.#parts.pace.in.take(message.cost, PULL_AGAIN_MS)
     const allOf = journalOf(incoming.offer, taken, message.held)
     this.#parts.state.ingest({ ...batchOf(chunk, taken.target), ...(allOf === null ? {} : { allOf }) }, () => {
       incoming.phase = 'pulling'
@@ -277,7 +277,7 @@ export class SnapshotReceiver {
       incoming.touchedMs = this.#parts.monotonicMs()
       incoming.sequence++
       if (message.last) this.#install(incoming, incoming.taken)
-      else if (message.cost === 0 || this.#parts.pace.allows(incoming.touchedMs)) this.#pull(incoming)
+      else if (message.cost === 0 || this.#parts.pace.in.hasSome(incoming.touchedMs)) this.#pull(incoming)
       else incoming.isHeldBack = true
     })
   }

@@ -275,7 +275,7 @@ export class SnapshotSender {
     const { pace, limits, monotonicMs } = this.#parts
     if (!this.#bucket.hasSome(monotonicMs())) return limits.met('snapshotBytesPerSecond')
     const isPaced = this.#isPaced(outgoing)
-    if (isPaced && !pace.allows(monotonicMs())) return limits.met('snapshotPacedBytesPerSecond')
+    if (isPaced && !pace.out.hasSome(monotonicMs())) return limits.met('snapshotPacedBytesPerSecond')
     outgoing.wanted = null
     if (chunk !== null && wanted === chunk.sequence) return this.#send(outgoing, chunk)
     // A pull that was repeated may arrive when the following chunk has been read already.
@@ -300,7 +300,7 @@ export class SnapshotSender {
       }
       const bytes = this.#parts.encodeChunk(read.chunk)
       const cost = isPaced ? costOf(read.chunk, bytes.length, this.#isRepair(outgoing)) : 0
-      pace.spend(cost)
+      pace.out.take(cost)
       outgoing.next = read.next
       if (!read.last) this.#parts.limits.met('snapshotChunkBytes')
       const places = { since: reader.since, held: reader.heldAt(read.next) }
@@ -330,9 +330,11 @@ export class SnapshotSender {
   /** The range is short of a copy. Asked for each chunk: a move becomes a repair when another replica is lost meanwhile. */
   #isRepair({ replica }: Outgoing): boolean {
     const { progress, configuration } = replica.raft.status()
+    const { voters } = configuration
     const { electionTicksMin } = this.#parts.limits
-    const others = progress.filter(({ state, quietTicks }) => state === 'replicate' && quietTicks < electionTicksMin)
-    return 1 + others.length < Math.max(SAFE_COPIES, configuration.voters.length)
+    const live = progress.filter(({ state, quietTicks }) => state === 'replicate' && quietTicks < electionTicksMin)
+    const others = live.filter((each) => voters.includes(each.replica) && !each.needsSnapshot)
+    return 1 + others.length < Math.max(SAFE_COPIES, voters.length)
   }
 
   #send(outgoing: Outgoing, chunk: SnapshotChunkMessage): void {

@@ -20,7 +20,8 @@ export class TokenBucket {
     return this.#tokens > 0
   }
 
-  take(bytes: number): void {
-    this.#tokens -= bytes
+  /** The next one has to wait for at most `waitMsMax`: the rest of the debt is dropped. */
+  take(bytes: number, waitMsMax = Number.POSITIVE_INFINITY): void {
+    this.#tokens = Math.max(this.#tokens - bytes, (-this.#perSecond * waitMsMax) / 1_000)
   }
 }
