@@ -13,7 +13,7 @@ import {
 /** How long an order may show no effect. */
 const PATIENCE_MS = { move: 30_000, lead: 10_000, split: 60_000 }
 /** A move whose learner is there is late after as much more as a slow snapshot takes, and given up after so many times that. */
-const BEGUN = { bytesPerMs: 83, times: 5 }
+const BEGUN = { bytesPerMs: 83, times: 20 }
 const HELD_MS = 600_000
 const SHUNNED_MS = 30_000
 const DONE_KEPT = 50

@@ -238,7 +238,7 @@ export class LevelDb implements StateDb {
   }
 
   /**
-   * Costs half the time of an array of operations. But its copy of all keys and values is freed only at the next
+   * Takes about as long as an array of operations. Its copy of all keys and values is freed only at the next
    * garbage collection, and V8 does not know its size.
    */
   #chained(puts: readonly DbPut[]): Batch {
