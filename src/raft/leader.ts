@@ -163,13 +163,18 @@ export function flush(core: Core, leader: Leader): void {
 /**
  * Waiting reads join the round here, when its heartbeats are handed out, and not earlier: so every reply was sent after
  * the reads arrived, and the current commit index covers all writes acknowledged before them.
+ *
+ * A round that only reads have asked for leaves out the learners: their answers confirm nothing, and they are busy with
+ * their snapshots. If one becomes a voter while the round is open, its answer to the next heartbeat counts for it.
  */
 function broadcastHeartbeat(core: Core, leader: Leader, canRead: boolean): void {
+  const isForAll = leader.heartbeatDue
   leader.heartbeatDue = false
   const { commit, allPersisted } = core
   const round = leader.reads.begin(canRead ? commit : null)
   const rests = maybeOfferRest(core, leader, round)
   for (const progress of leader.peers.values()) {
+    if (!isForAll && !isVoter(core.configuration, progress.replica)) continue
     progress.heartbeatLeaves(round)
     // Beyond what it has acknowledged a follower may hold entries of another leader, which it must not commit.
     const known = Math.min(progress.match, commit) as LogIndex

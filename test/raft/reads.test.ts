@@ -104,6 +104,19 @@ test('6.4: no read is confirmed by a minority, learners, unknown replicas or one
   expect(reads(raft)).toEqual([{ context: 1, index: 1 }])
 })
 
+test('a learner gets the regular heartbeats, also with a read in them, and no round that is only for reads', () => {
+  const raft = new Replica({ configuration: { ...three, learners: [replica(4)] } })
+  const asked = () => only(raft.said(), 'heartbeat').map(({ to }) => to)
+  raft.lead(2)
+  raft.accepted(2, 1)
+  raft.said()
+  raft.up.readIndex(1)
+  expect(asked()).toEqual([2, 3])
+  raft.up.readIndex(2)
+  raft.tick(testConfig.heartbeatTicks)
+  expect(asked()).toEqual([2, 3, 4])
+})
+
 test('answers of an earlier term confirm nothing, as rounds are numbered per term', () => {
   const raft = new Replica({ configuration: three, term: 6 })
   const heartbeat = { type: 'heartbeat', from: 2, term: term(4), commit: index(0), allPersisted: index(0) } as const
