@@ -14,6 +14,7 @@ import { replicaCodec } from '../storage/codec/replica-codec.js'
 import type { DataDirectory } from '../storage/data-directory.js'
 import type { Files } from '../storage/files.js'
 import { historyOf, type Identity } from '../storage/identity.js'
+import { writeBufferBytesOf } from '../storage/leveldb/database.js'
 import { openStateDb } from '../storage/leveldb/open.js'
 import { openOwnLog } from '../storage/own-log.js'
 import { openStateStore } from '../storage/state/state-store.js'
@@ -72,6 +73,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     suspect: options.suspect,
     nextStorage: log.node.nextStorage,
     ...known,
+    writeBufferBytes: writeBufferBytesOf(self.node),
     logger,
   }).catch(async (error: unknown) => {
     await log.close()

@@ -1,4 +1,5 @@
 import { execFileSync } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
 import { constants, cpSync, existsSync, readdirSync, readFileSync } from 'node:fs'
 import promises, { cp, mkdir, mkdtemp, open, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises'
 import { syncBuiltinESMExports } from 'node:module'
@@ -6,9 +7,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { ClassicLevel } from 'classic-level'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
-import type { Key, RangeId, StorageId, Version } from '../../src/base/ids.js'
+import type { Key, NodeId, RangeId, StorageId, Version } from '../../src/base/ids.js'
 import { LAST_VERSION } from '../../src/base/version.js'
 import { crc32c } from '../../src/storage/leveldb/crc32c.js'
+import { openLevel, WRITE_BUFFER_BYTES, writeBufferBytesOf } from '../../src/storage/leveldb/database.js'
 import { readManifest } from '../../src/storage/leveldb/manifest.js'
 import { openStateDb } from '../../src/storage/leveldb/open.js'
 import { markerKey } from '../../src/storage/leveldb/own-keys.js'
@@ -424,7 +426,7 @@ describe('the files of a state database', () => {
     const bytes = await readFile(path)
     await writeFile(path, bytes.fill(7, bytes.length >>> 1, (bytes.length >>> 1) + 64))
     const told: number[] = []
-    const scrub = new Scrub({ directory, walked: [], onFlaw: (table) => told.push(table) })
+    const scrub = new Scrub({ directory, walked: [], onFlaw: (table) => told.push(table), sleep: async () => {} })
     for (let i = 0; i < 99; i++) await scrub.tick()
     expect(scrub.status).toMatchObject({ unwalked: 0, damagedTables: 1 })
     vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 7 * 60 * 60 * 1_000)
@@ -439,6 +441,40 @@ describe('the files of a state database', () => {
     expect(missing).toBeGreaterThan(0)
     expect(missing).toBeLessThan((3 * 4096) / VALUE_BYTES)
   })
+})
+
+describe('the scrub of a table of 4 MiB', () => {
+  beforeEach(async () => {
+    const level = await openLevel(directory, WRITE_BUFFER_BYTES)
+    for (let i = 0; i < 256; i++) await level.put(Uint8Array.of(i), randomBytes(16 * 1024))
+    await level.close()
+    // Opening turns the log into one table.
+    await level.open()
+    await level.close()
+  })
+
+  test('is spread over half a second', async () => {
+    const pauses: number[] = []
+    const scrub = new Scrub({ directory, walked: [], onFlaw: () => {}, sleep: async (ms) => void pauses.push(ms) })
+    await scrub.tick()
+    expect(scrub.status).toEqual({ tables: 1, unwalked: 0, damagedTables: 0 })
+    expect(pauses.reduce((a, b) => a + b, 0)).toBeCloseTo(530, -2)
+    expect(Math.max(...pauses)).toBeLessThan(50)
+  })
+
+  test('does not delay a stop by its pauses', async () => {
+    const sleep = vi.fn((): Promise<void> => scrub.stop())
+    const scrub = new Scrub({ directory, walked: [], onFlaw: () => {}, sleep })
+    await scrub.tick()
+    expect(sleep).toHaveBeenCalledOnce()
+  })
+})
+
+test.each([1, 4, 1_000])('five nodes from id %i on fill their write buffers at different times', (first) => {
+  const shares = [0, 1, 2, 3, 4].map((n) => writeBufferBytesOf((first + n) as NodeId) / WRITE_BUFFER_BYTES).sort()
+  expect(shares[0]).toBeGreaterThan(0.75)
+  expect(shares[4]).toBeLessThanOrEqual(1)
+  for (let at = 1; at < 5; at++) expect(shares[at]! - shares[at - 1]!).toBeGreaterThan(0.03)
 })
 
 describe('the log files', () => {

@@ -1,6 +1,7 @@
 import { statfs } from 'node:fs/promises'
 import { setTimeout } from 'node:timers/promises'
 import { ClassicLevel } from 'classic-level'
+import type { NodeId } from '../../base/ids.js'
 import { DamagedError } from '../../protocol/log/errors.js'
 import type { Written } from '../damage.js'
 import { isDiskFull } from '../disk-full.js'
@@ -20,6 +21,7 @@ export type Level = ClassicLevel<Uint8Array, Uint8Array>
 
 /** For figures and reasons see docs/decisions/0003-state-keys.md. */
 export const WRITE_BUFFER_BYTES = 16 * 1024 * 1024
+const GOLDEN_RATIO = (1 + Math.sqrt(5)) / 2
 const BLOCK_CACHE_BYTES = 32 * 1024 * 1024
 /**
  * Number of level-0 tables from which on LevelDB slows writes down; at 12 it stops them. With steady writes there are
@@ -48,6 +50,14 @@ const MANY_ROWS = 32
 
 interface Batch {
   write(): Promise<void>
+}
+
+/**
+ * Between three quarters of the usual size and all of it, far apart for nearby ids. Nodes with the same replicas get the
+ * same writes: with equal buffers they all compact in the same second, and no majority is fast.
+ */
+export function writeBufferBytesOf(node: NodeId): number {
+  return Math.round(WRITE_BUFFER_BYTES * (1 - (((node - 1) * GOLDEN_RATIO) % 1) / 4))
 }
 
 export async function openLevel(directory: string, writeBufferBytes: number): Promise<Level> {

@@ -1,5 +1,6 @@
 import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { ScrubStatus } from '../types.js'
 import { type Manifest, readManifest } from './manifest.js'
 import { TableFile } from './table-file.js'
@@ -7,16 +8,18 @@ import { walkTable } from './table-walk.js'
 
 const TICK_MS = 1_000
 const TABLES_PER_TICK = 4
+const BYTES_PER_SECOND = 8 * 1024 * 1024
 const AGAIN_AFTER_MS = 6 * 60 * 60 * 1_000
 
 /**
- * Checks each table once soon after it appears, and then every six hours. At most four tables (of 2 MiB) per second, on
- * the event loop, in pieces of about two milliseconds. A damaged table is reported once: its file never changes, and
- * data fetched again since then is in other tables.
+ * Checks each table once soon after it appears, and then every six hours. That takes the event loop, so it pauses after
+ * each piece of a file: at most four tables and 8 MiB per second, evenly. A damaged table is reported once: its file never
+ * changes, and data fetched again since then is in other tables.
  */
 export class Scrub {
   readonly #directory: string
   readonly #onFlaw: (table: number, what: string) => void
+  readonly #sleep: (ms: number) => Promise<void>
   /**
    * For each table, when it was last checked, in milliseconds of the monotonic clock. Tables that were never checked
    * come first.
@@ -32,9 +35,12 @@ export class Scrub {
     directory: string
     walked: readonly number[]
     onFlaw: (table: number, what: string) => void
+    /** For tests. */
+    sleep?: (ms: number) => Promise<void>
   }) {
     this.#directory = parts.directory
     this.#onFlaw = parts.onFlaw
+    this.#sleep = parts.sleep ?? sleep
     for (const number of parts.walked) this.#walkedAt.set(number, performance.now())
   }
 
@@ -44,12 +50,13 @@ export class Scrub {
     return { tables: tables.length, unwalked, damagedTables: this.#damagedTables.size }
   }
 
-  start(): void {
+  start(delayMs = TICK_MS): void {
     this.#timer = setTimeout(() => {
+      const nextMs = performance.now() + TICK_MS
       this.#running = this.tick().finally(() => {
-        if (!this.#closed) this.start()
+        if (!this.#closed) this.start(Math.max(0, nextMs - performance.now()))
       })
-    }, TICK_MS)
+    }, delayMs)
     this.#timer.unref()
   }
 
@@ -96,11 +103,15 @@ export class Scrub {
     const table = this.#manifest?.tables.find((each) => each.number === number)
     if (table === undefined || this.#closed) return
     this.#walkedAt.set(number, performance.now())
-    const file = await TableFile.open(this.#directory, table)
+    const file = await TableFile.open(this.#directory, table, (bytes) => this.#pause(bytes))
     // Null: the table was compacted meanwhile.
     const what = file === null ? null : await walkTable(table, file).finally(() => file.close())
     if (what === null || this.#closed) return
     this.#damagedTables.add(number)
     this.#onFlaw(number, what)
+  }
+
+  async #pause(bytes: number): Promise<void> {
+    if (!this.#closed) await this.#sleep((1_000 * bytes) / BYTES_PER_SECOND)
   }
 }

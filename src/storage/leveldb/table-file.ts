@@ -7,6 +7,9 @@ import { type LiveTable, tableName } from './manifest.js'
 /** Bytes read at once, which take about two milliseconds to check. */
 const PIECE_BYTES = 256 * 1024
 
+/** Awaited after each read from the file, with the number of bytes that it has brought. */
+type Pause = (bytes: number) => Promise<void>
+
 /**
  * A table file, read piece by piece into one buffer: the newest tables are as large as LevelDB's write buffer, and the
  * scrub reads several per second.
@@ -14,13 +17,14 @@ const PIECE_BYTES = 256 * 1024
 export class TableFile {
   readonly bytes: number
   readonly #handle: FileHandle
+  readonly #pause: Pause | undefined
   #piece = Buffer.allocUnsafeSlow(PIECE_BYTES)
   /** Position in the file of the piece in the buffer. */
   #at = 0
   #length = 0
 
   /** Null: the file does not exist. */
-  static async open(directory: string, { number }: LiveTable): Promise<TableFile | null> {
+  static async open(directory: string, { number }: LiveTable, pause?: Pause): Promise<TableFile | null> {
     let handle: FileHandle
     try {
       handle = await open(join(directory, tableName(number)))
@@ -29,15 +33,16 @@ export class TableFile {
       throw error
     }
     try {
-      return new TableFile(handle, (await handle.stat()).size)
+      return new TableFile(handle, (await handle.stat()).size, pause)
     } catch (error) {
       await handle.close()
       throw error
     }
   }
 
-  private constructor(handle: FileHandle, bytes: number) {
+  private constructor(handle: FileHandle, bytes: number, pause: Pause | undefined) {
     this.#handle = handle
+    this.#pause = pause
     this.bytes = bytes
   }
 
@@ -61,6 +66,7 @@ export class TableFile {
       if (bytesRead === 0) throw new DamagedError(`it ends at ${from + this.#length}`)
       this.#length += bytesRead
     }
+    await this.#pause?.(this.#length)
   }
 
   /** An unreadable sector is treated like a block with a wrong checksum: its content must come from another replica. */
