@@ -1,7 +1,8 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import type { NodeId, RangeId } from '../../src/base/ids.js'
+import type { Generation, NodeId, RangeId } from '../../src/base/ids.js'
 import { describeOrder, isRepair } from '../../src/base/placement.js'
+import { silentLogger } from '../../src/base/ports.js'
 import { arrange, BOUNDS, carriedOut, settle } from '../../src/range/placement/arrange.js'
 import { problemsOf, refusalOf } from '../../src/range/placement/explain.js'
 import {
@@ -12,6 +13,7 @@ import {
   type RangePicture,
   unfitness,
 } from '../../src/range/placement/picture.js'
+import { Orders } from '../../src/replicas/arranger/orders.js'
 import { times } from '../property.js'
 
 const MiB = 2 ** 20
@@ -113,10 +115,11 @@ describe('arrange', () => {
         .filter((each) => unfitness(each) === null && each.capacityBytes === null && !range.voters.includes(each.node))
         .map(({ node }) => [...kept, node])
       const rivals = isRepair(order.rule) && target !== null ? choices : [range.voters]
+      const into = open.filter(({ kind, to }) => kind === 'move' && to === order.to)
+      const hasExtra = into.filter(({ rule }) => rule === 'dead' || rule === 'copies').length === 1
       const broken = Object.entries({
         'one order a range': open.filter((each) => each.range === order.range).length === 1,
-        bounds:
-          target === null || open.filter(({ kind, to }) => kind === 'move' && to === order.to).length <= BOUNDS.movesIn,
+        bounds: target === null || into.length <= BOUNDS.movesIn + Number(hasExtra),
         'a fit target': target === null || (isLive(target) && target.intent === 'active' && !target.isFull),
         voters: order.voters.length >= Math.min(replicas, range.voters.length),
         'live voters': live(order.voters) >= Math.min(replicas, live(range.voters)),
@@ -160,6 +163,14 @@ describe('arrange', () => {
     expect(planned(onLeaving)).toEqual(['unfinished: drop a learner'])
   })
 
+  it('orders one missing copy beside the moves that fill a node', () => {
+    const ranges = many(10, { voters: ids(1, 2, 4) })
+    const open = arrange(pictureOf([{}, {}, { health: 'quiet' }, {}, {}], ranges)).filter(({ kind }) => kind === 'move')
+    expect(open.map(({ to }) => to)).toEqual([5, 5])
+    const later = pictureOf([{}, {}, { health: 'dead' }, {}, {}], [...ranges, {}, {}])
+    expect(arrange({ ...later, open }).filter(({ kind }) => kind === 'move')).toMatchObject([{ rule: 'dead', to: 5 }])
+  })
+
   it('lets no node leave that a range needs for the copies it has yet to get', () => {
     expect(refusalOf(pictureOf(many(3, {}), [{ voters: ids(1, 2) }]), 1 as NodeId, 'leaving')).toMatch('is to have 3')
   })
@@ -193,4 +204,23 @@ it('a problem tells voters that are missing from those that do not answer', () =
   const whyOf = (voters: NodeId[]) => problemsOf(pictureOf([{}, {}, { health: 'quiet' }], [{ voters }]))[0]!.why
   expect(whyOf(ids(1))).toBe('it has 1 voter, and is to have 3')
   expect(whyOf(ids(1, 2, 3))).toMatch(/^2 of 3 voters answer/)
+})
+
+it.each([
+  { bytes: 0, ageMs: 599_000, open: 1 },
+  { bytes: 0, ageMs: 601_000, open: 0 },
+  { bytes: 63 * MiB, ageMs: 601_000, open: 1 },
+])('a move that began before its range was measured has the time that its size needs: %j', ({ bytes, ageMs, open }) => {
+  const picture = pictureOf([{}, {}, { intent: 'leaving' }, {}], [{ bytes: null }])
+  const before = {
+    range: picture.ranges[0]!,
+    generation: 1 as Generation,
+    node: (id: NodeId) => picture.nodes[id - 1]!,
+  }
+  let nowMs = 0
+  const orders = new Orders(silentLogger, () => nowMs)
+  orders.give(arrange(picture)[0]!, before)
+  nowMs = ageMs
+  orders.review(() => ({ ...before, range: { ...before.range, bytes, learners: ids(4) } }))
+  expect(orders.open).toHaveLength(open)
 })

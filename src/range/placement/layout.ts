@@ -31,6 +31,8 @@ export interface NodeLayout extends NodePicture {
   leads: number
   movesIn: number
   movesOut: number
+  /** One of the moves into it makes a missing copy. */
+  isRestoring: boolean
 }
 
 export interface Pair {
@@ -65,6 +67,10 @@ export function least<T>(items: readonly T[], scoresOf: (item: T) => readonly nu
 function isLower(a: readonly number[], b: readonly number[]): boolean {
   for (let at = 0; at < a.length; at++) if (a[at] !== b[at]) return a[at]! < b[at]!
   return false
+}
+
+function restoresCopy(rule: Order['rule']): boolean {
+  return rule === 'dead' || rule === 'copies'
 }
 
 /** One pair of voters in a wider domain outweighs all pairs in narrower ones. */
@@ -117,6 +123,7 @@ export class Layout {
         leads: 0,
         movesIn: 0,
         movesOut: 0,
+        isRestoring: false,
       }
     }
     this.nodes = Object.values(this.#byId)
@@ -184,14 +191,16 @@ export class Layout {
     this.#take(range, order)
   }
 
-  #hasSlot({ kind, from, to }: Wish): boolean {
+  /** Other moves take minutes, so one missing copy at a time does not wait for those into its target. */
+  #hasSlot({ kind, rule, from, to }: Wish): boolean {
     const { leads, movesIn, movesOut } = this.#bounds
     if (kind !== 'move') return this.#leadOrders < leads
-    return (to === null || this.node(to).movesIn < movesIn) && (from === null || this.node(from).movesOut < movesOut)
+    if (from !== null && this.node(from).movesOut >= movesOut) return false
+    return to === null || this.node(to).movesIn < movesIn || (restoresCopy(rule) && !this.node(to).isRestoring)
   }
 
   #take(range: RangePicture, order: Order): void {
-    const { kind, from, to } = order
+    const { kind, rule, from, to } = order
     this.#ordered.add(range.range)
     this.#count(range, -1)
     this.#count(after(range, order), 1)
@@ -199,6 +208,7 @@ export class Layout {
     if (kind !== 'move') this.#leadOrders++
     if (kind === 'move' && from !== null) this.node(from).movesOut++
     if (kind === 'move' && to !== null) this.node(to).movesIn++
+    if (to !== null && restoresCopy(rule)) this.node(to).isRestoring = true
   }
 
   #count(range: RangePicture, sign: 1 | -1): void {

@@ -95,7 +95,7 @@ export class Orders {
     const { kind, to, bytes, why, isLate } = open.order
     const ageMs = this.#nowMs() - open.sinceMs
     const hasBegun = kind === 'move' && (range.isJoint || (to !== null && range.learners.includes(to)))
-    const lateMs = PATIENCE_MS[kind] + bytes / BEGUN.bytesPerMs
+    const lateMs = PATIENCE_MS[kind] + Math.max(bytes, range.bytes ?? 0) / BEGUN.bytesPerMs
     if (ageMs > (hasBegun ? BEGUN.times * lateMs : PATIENCE_MS[kind])) return this.#givenUp(open.order)
     if (isLate || ageMs <= lateMs) return
     const order = { ...open.order, isLate: true, why: `${why}; late: see the logs of its leader and its target` }
