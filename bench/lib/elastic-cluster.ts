@@ -111,16 +111,19 @@ export class ElasticCluster {
   }
 
   async #until(what: string, isSo: (placement: Placement) => boolean): Promise<void> {
-    let last = { done: '', atMs: 0 }
+    let last = { done: '', moved: -1, atMs: 0 }
     for (; ; await sleep(1_000)) {
       const ended = [...this.#received.keys()].find(({ endedByItself }) => endedByItself !== null)
       if (ended !== undefined) throw new Error(`a node has ended:\n${(await ended.lastLines(5)).join('\n')}`)
       const placement = await this.#parts.db.cluster.placement({ deadlineMs: 60_000 })
       if (isSo(placement)) return
       const done = JSON.stringify(placement.done)
-      if (done !== last.done) last = { done, atMs: performance.now() }
-      if (performance.now() - last.atMs > STUCK_AFTER_MS)
-        throw new Error(`${what}: no order was done in ${STUCK_AFTER_MS} ms: ${JSON.stringify(placement)}`)
+      if (done !== last.done) last = { ...last, done, atMs: performance.now() }
+      if (performance.now() - last.atMs <= STUCK_AFTER_MS) continue
+      const moved = await this.movedBytes()
+      if (moved === last.moved)
+        throw new Error(`${what}: nothing has moved in ${STUCK_AFTER_MS} ms: ${JSON.stringify(placement)}`)
+      last = { done, moved, atMs: performance.now() }
     }
   }
 }
