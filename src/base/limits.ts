@@ -132,6 +132,7 @@ const defaults = {
   logKeptForSnapshotsBytes: 256 * MiB,
   /** Records in one chunk of a snapshot (one larger record still travels alone). */
   snapshotChunkBytes: 512 * KiB,
+  /** Snapshots that a node receives, and sends, at once. Up to two more if they are more urgent than all others. */
   snapshotsInMax: 2,
   snapshotsOutMax: 4,
   /** Rate limit for all snapshots that a node sends, together. */

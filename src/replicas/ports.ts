@@ -126,6 +126,8 @@ export interface SnapshotOfferMessage extends BetweenReplicas {
   readonly timestamp: Version
   /** As of `index`. */
   readonly bookkeeping: Bookkeeping
+  /** One of `URGENCY`. */
+  readonly urgency: number
 }
 
 /**

@@ -1,6 +1,7 @@
 import type { Limits } from '../base/limits.js'
 import type { StateStore } from '../storage/types.js'
 import type { Replica } from './replica.js'
+import { EXTRA_SLOTS } from './snapshots/urgency.js'
 
 /** Something that is waiting, and its limit. `length` and `bound` have the same unit, which the name states. */
 export interface Queue {
@@ -58,7 +59,7 @@ export function queuesOf(parts: {
       // Each range may start applying one more entry when the limit is almost reached.
       bound: overlayBytesMax + 2 * entryBytesMax * Math.max(1, all.length),
     },
-    { name: 'snapshots in', length: parts.snapshotsIn, bound: snapshotsInMax },
-    { name: 'snapshots out', length: parts.snapshotsOut, bound: snapshotsOutMax },
+    { name: 'snapshots in', length: parts.snapshotsIn, bound: snapshotsInMax + EXTRA_SLOTS },
+    { name: 'snapshots out', length: parts.snapshotsOut, bound: snapshotsOutMax + EXTRA_SLOTS },
   ]
 }

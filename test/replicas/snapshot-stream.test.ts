@@ -106,7 +106,7 @@ function sending({ bytesPerSecond = 1e9, boot = 0, progress = [] as object[], vo
     takeTicks: () => {},
     raft: {
       term: 3,
-      status: () => ({ progress, configuration: { voters } }),
+      status: () => ({ progress, configuration: { voters, outgoing: [] } }),
       snapshotSent: (_: ReplicaId, done: { index: LogIndex } | null) => results.push(done?.index ?? null),
     },
   } as unknown as Replica
@@ -356,7 +356,7 @@ describe('a snapshot being sent', () => {
     expect([sent.at(-1)!.type, results]).toEqual(['snapshotRefused', [null]])
   })
 
-  it('is replaced by a newer version if it takes long, unless it is being installed', () => {
+  it('ends if it takes long and its sender no longer leads, unless it is being installed', () => {
     const { sender, replica, pull, pass, results } = sending()
     sender.start(replica, learner)
     const pullFor = (ms: number, sequence: number) => {
@@ -367,7 +367,7 @@ describe('a snapshot being sent', () => {
     }
     pullFor(limits.snapshotMsMax, 1)
     expect(results).toEqual([])
-    pullFor(5_000, 1)
+    pullFor(10_000, 1)
     expect(results).toEqual([null])
     sender.start(replica, learner)
     for (let sequence = 1; sequence <= 4; sequence++) pull(sequence, 2)
@@ -482,6 +482,7 @@ function receiving() {
       entryTerm: 2 as Term,
       timestamp: v(10),
       bookkeeping,
+      urgency: 0,
       ...parts,
     } as unknown as SnapshotOfferMessage)
   const chunk = (sequence: number, last = false, bytes = Uint8Array.of(1), id = 1, since = pulledWith()!) =>

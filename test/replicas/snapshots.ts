@@ -22,6 +22,7 @@ export async function sendSnapshot(bench: Bench, changed: Partial<Descriptor> = 
     index: 20 as LogIndex,
     entryTerm: 2 as Term,
     timestamp: v(5_000),
+    urgency: 0,
     bookkeeping: { ...bookkeeping, clock: v(5_000), descriptor: { ...bookkeeping.descriptor, ...changed } },
   })
   await bench.runWhile(() => bench.messagesTo(2, 'snapshotPull').length === 0)

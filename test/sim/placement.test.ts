@@ -1,66 +1,11 @@
 import { describe, expect, it, vi } from 'vitest'
 import type { NodeId, RangeId } from '../../src/base/ids.js'
-import type { Holdfast, PlacementReport } from '../../src/client/index.js'
+import type { PlacementReport } from '../../src/client/index.js'
 import { MetaDuties } from '../../src/replicas/index/meta-duties.js'
 import { readinessOf } from '../../src/server/health.js'
-import { SimCluster, type SimClusterOptions } from '../../src/simulator/cluster.js'
 import { JOURNAL, storageOf } from '../../src/simulator/faults/state-damage.js'
-import { rawKey } from '../../src/simulator/workload/registers.js'
 import { rangeOfJournal } from '../../src/storage/state/keys.js'
-import { Client, get } from '../replicas/requests.js'
-
-const keysOf = (count: number) => Array.from({ length: count }, (_, at) => `k${10 + at}`)
-
-class Stage {
-  readonly cluster: SimCluster
-  readonly db: Holdfast
-
-  constructor(cluster: SimCluster) {
-    this.cluster = cluster
-    this.db = cluster.client()
-  }
-
-  sleep = (ms: number) => new Promise<void>((resolve) => this.cluster.scheduler.schedule(ms, resolve, true))
-
-  until = async (holds: (report: PlacementReport) => boolean) => {
-    for (;;) {
-      await this.sleep(500)
-      const report = await this.db.cluster.placement({ deadlineMs: 20_000 })
-      if (holds(report)) return report
-    }
-  }
-
-  settled = () => this.until(({ settled }) => settled)
-  left = (node: number) => this.until(({ nodes }) => nodes[node - 1]!.intent === 'left')
-
-  cut = (from: number, to: number) => this.cluster.network.block(`node ${from}`, `node ${to}`)
-  replica = (node: number, range: number) => this.cluster.node(node).store!.replica(range as RangeId)
-
-  /** Orders the leader of the range until it has these voters. */
-  move = async (range: number, voters: readonly number[], leader = 1) => {
-    for (; ; await this.sleep(200)) {
-      const descriptor = this.replica(leader, range)?.descriptor
-      if (descriptor === undefined || descriptor.replicas.map(({ node }) => node).join() === voters.join()) return
-      const order = { type: 'order', kind: 'move', rule: 'leaving', to: null, voters: voters as NodeId[] } as const
-      this.cluster.node(leader === 1 ? 2 : 1).send(leader as NodeId, { ...descriptor, ...order })
-    }
-  }
-
-  join = async () => {
-    const before = this.cluster.nodes.length
-    for (; this.cluster.nodes.length === before; await this.sleep(200)) this.cluster.join()
-  }
-}
-
-async function staged(
-  { ranges, ...options }: Partial<SimClusterOptions> & { ranges: number },
-  body: (stage: Stage) => Promise<void>,
-) {
-  const cluster = new SimCluster({ seed: 1, splitAt: keysOf(ranges).slice(1).map(rawKey), ...options })
-  await cluster.start()
-  await cluster.run(() => body(new Stage(cluster)), 150_000)
-  expect(cluster.violations).toEqual([])
-}
+import { keysOf, type Stage, staged } from './placement-stage.js'
 
 const replicasOf = ({ nodes }: PlacementReport) => nodes.map(({ replicas }) => replicas)
 
@@ -162,47 +107,6 @@ it('a lost replica is replaced though its node falls again, and the range rests 
     await sleep(4_000)
     expect(cluster.lack).toBeNull()
   }))
-
-describe('under load, at a pace of 20 kB/s, ranges of 200 kB reach a new node', () => {
-  const limits = { snapshotPacedBytesPerSecond: 20_000 }
-
-  /** Node 1 leads the first range, and node 2 the second. `lostAtMs`: node 3 dies so long after the moves began. */
-  async function secondsFor({ ranges, lostAtMs }: { ranges: 1 | 2; lostAtMs?: number }): Promise<number> {
-    let seconds = 0
-    await staged({ ranges: 2, nodes: 3, limits }, async ({ db, cluster, join, move, replica, sleep }) => {
-      await db.cluster.configure({ paused: true })
-      await join()
-      const leaders = [1, 2].slice(0, ranges)
-      for (const leader of leaders) {
-        await db.cluster.transfer({ range: (1 + leader) as RangeId, to: leader as NodeId })
-        for (let at = 0; at < 40; at++) await db.put(rawKey(`k${9 + leader} ${at}`), 'x'.repeat(4_000))
-      }
-      const beganMs = cluster.nowMs
-      const moved = leaders.map((leader) => move(1 + leader, [1, 2, 4], leader))
-      for (let ms = 0; !leaders.every((leader) => replica(4, 1 + leader)?.hasState); ms += 100) {
-        for (const leader of leaders)
-          cluster.node(leader).store!.submit(
-            Array.from({ length: 10 }, () => get(['k10'])),
-            new Client(),
-          )
-        if (ms === lostAtMs) cluster.crash(3)
-        await sleep(100)
-      }
-      seconds = (cluster.nowMs - beganMs) / 1_000
-      await Promise.all(moved)
-    })
-    return seconds
-  }
-
-  it('in 10 s each, also if two nodes send at once', async () => {
-    expect(await secondsFor({ ranges: 1 })).toBeCloseTo(10, -0.6)
-    expect(await secondsFor({ ranges: 2 })).toBeCloseTo(20, -0.6)
-  })
-
-  it('four times as fast from when they are short of a copy', async () => {
-    expect(await secondsFor({ ranges: 1, lostAtMs: 2_000 })).toBeCloseTo(2 + 8 / 4, -0.6)
-  })
-})
 
 describe('decommission', () => {
   it('is not over while a move to the node may still arrive', () =>

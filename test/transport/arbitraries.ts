@@ -350,6 +350,7 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     entryTerm: branded<never>(id),
     timestamp: version,
     bookkeeping,
+    urgency: fc.nat(2),
   }),
   record({
     type: fc.constant('snapshotPull' as const),

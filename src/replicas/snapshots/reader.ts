@@ -1,9 +1,9 @@
-import type { Key, Version } from '../../base/ids.js'
+import { type Key, NO_VERSION, type Version } from '../../base/ids.js'
 import { contains, isBefore } from '../../base/span.js'
 import type { Bookkeeping, JournalRecord } from '../../kv/types.js'
 import type { Checkpoint, RecordName, SnapshotPlace, StateChunk, StatePiece, StateStore } from '../../storage/types.js'
 import type { Held } from '../ports.js'
-import { holdsKeys, isSame, type JournalPiece, NOTHING_HELD, piecesOf } from './plan.js'
+import { holdsKeys, type JournalPiece, piecesOf } from './plan.js'
 
 /** A position in a snapshot: a piece, and the last record or journal record that was read. */
 export interface Cursor {
@@ -44,6 +44,7 @@ export class SnapshotReader {
   readonly #pieces: readonly StatePiece[]
   readonly #upTo: Version
   readonly #bytesMax: () => number
+  readonly #isContinued: boolean
   /** What the receiver had at the start. */
   readonly since: Held
   readonly start: Cursor
@@ -58,6 +59,8 @@ export class SnapshotReader {
     this.#pieces = piecesOf(bookkeeping, storages, held)
     this.#upTo = bookkeeping.clock
     this.#bytesMax = what.bytesMax
+    // The journal from before the range's split may be that of a relative (see `pastHere`).
+    this.#isContinued = holdsKeys(held) || held.upTo > (bookkeeping.lineage?.to ?? NO_VERSION)
     this.since = held
     this.start = { piece: 0, after: held.after, afterJournal: null, taken: 0 }
   }
@@ -72,7 +75,7 @@ export class SnapshotReader {
 
   /** Whether the cursor is in the journal behind what the receiver has of an earlier state or snapshot. */
   isInChanges({ piece }: Cursor): boolean {
-    return !isSame(this.since, NOTHING_HELD) && this.#pieces[piece]?.kind === 'journal'
+    return this.#isContinued && this.#pieces[piece]?.kind === 'journal'
   }
 
   /** What a receiver has once it has everything before the cursor. */

@@ -13,6 +13,7 @@ import type { Pace } from './pace.js'
 import { pastHere } from './past-here.js'
 import { isSame, journalFrom, leadsTo, NOTHING_HELD } from './plan.js'
 import { type SnapshotTarget, type Taken, takenWith, Unfinished } from './unfinished.js'
+import { hasSlot } from './urgency.js'
 
 /** A pull that gets no answer is repeated after this time. */
 const PULL_AGAIN_MS = 1_000
@@ -72,7 +73,7 @@ interface Incoming {
 }
 
 /**
- * Receives snapshots, at most `snapshotsInMax` at once, chunk by chunk: the next one is requested when the one before
+ * Receives snapshots, a few at once (`hasSlot`), chunk by chunk: the next one is requested when the one before
  * is in LevelDB.
  *
  * If the replica has a state, and the sender still has all that was written since, only that is sent and added to the
@@ -173,8 +174,9 @@ export class SnapshotReceiver {
     // Without an answer it would keep the sender from sending others, to nodes that have room.
     if (this.#parts.isFull()) return 'its disk is full'
     if (open !== undefined && open.phase === 'installing') return 'another one is being installed'
+    const { limits } = this.#parts
     // Also if it would end another one: that is to continue at once.
-    if (open === undefined && this.#parts.limits.exceeds('snapshotsInMax', this.#incoming.size + 1))
+    if (open === undefined && !hasSlot(offer.urgency, this.#incoming, { limits, limit: 'snapshotsInMax' }))
       return 'the node is busy with other snapshots'
     if (this.#overlapped(offer).some((each) => !isEarlier(each, offer)))
       return 'part of it is arriving with another range'

@@ -17,6 +17,7 @@ import { costOf, type Pace } from './pace.js'
 import { isSame, leadsTo, NOTHING_HELD } from './plan.js'
 import { type Cursor, SnapshotReader } from './reader.js'
 import { TokenBucket } from './token-bucket.js'
+import { hasSlot, URGENCY, urgencyOf } from './urgency.js'
 
 /**
  * An offer that gets no answer is repeated after this time. The same holds after the last chunk, as the receiver
@@ -33,8 +34,6 @@ const CATCH_UP_MS = 10_000
 const LAST_CHUNK_PATIENCE = 6
 /** A range that has not committed its open entries for this long may be waiting for the receiver. */
 const STALLED_MS = 1_000
-/** With fewer copies a range can't lose one and go on, whatever its policy. */
-const SAFE_COPIES = 3
 
 export interface SenderParts {
   /** Identifies this start of the node. */
@@ -87,14 +86,13 @@ interface CatchingUp {
 }
 
 /**
- * Sends snapshots of this node's replicas to other nodes: one chunk at a time, at most `snapshotsOutMax` snapshots at
- * once, with a common limit for bytes per second. The state at index A is everything with a version up to the clock at
+ * Sends snapshots of this node's replicas to other nodes: one chunk at a time, a few snapshots at once
+ * (`hasSlot`), with a common limit for bytes per second. The state at index A is everything with a version up to the clock at
  * A, and the bookkeeping of the turn in which A was the applied index. Records are written once, so it can be read over
  * a long time.
  *
  * A snapshot does not stay at one version for ever, as this would hold up collection and log truncation. After
- * `snapshotMsMax` it ends; the core then asks for a new one of the current state, which continues from what the
- * receiver has.
+ * `snapshotMsMax` one of the current state takes its place, and continues from what the receiver has.
  */
 export class SnapshotSender {
   readonly #parts: SenderParts
@@ -163,11 +161,26 @@ export class SnapshotSender {
   start(replica: Replica, to: ReplicaId): void {
     this.#supersede(replica, to)
     const node = replica.nodeOf(to)
-    const isFull = this.#parts.limits.exceeds('snapshotsOutMax', this.#outgoing.size + 1)
-    if (node === null || !replica.hasState || isFull) {
-      replica.raft.snapshotSent(to, null)
-      return
-    }
+    const { limits } = this.#parts
+    const isFull = !hasSlot(urgencyOf(replica, to, limits), this.#outgoing, { limits, limit: 'snapshotsOutMax' })
+    if (node === null || !replica.hasState || isFull) replica.raft.snapshotSent(to, null)
+    else this.#offer(replica, to, node)
+  }
+
+  /**
+   * The new offer answers a pull, so it finds the receiver between two chunks, and takes over the slot at both ends. If it
+   * had to queue up again, what has arrived could be too old to continue by its turn.
+   */
+  #renew({ replica, to, node, offer }: Outgoing): void {
+    const peer = progressOf(replica, to)
+    const isWanted = peer?.state === 'snapshot' || peer?.needsSnapshot
+    if (!isWanted || replica.raft.term !== offer.term || !replica.hasState) return this.#end(offer.id, 'failed')
+    this.#supersede(replica, to)
+    this.#offer(replica, to, node)
+    this.#parts.touch(replica)
+  }
+
+  #offer(replica: Replica, to: ReplicaId, node: NodeId): void {
     const id = this.#nextId++
     const bookkeeping = withoutPassed(replica.machine.bookkeeping)
     const offer: SnapshotOfferMessage = {
@@ -181,6 +194,7 @@ export class SnapshotSender {
       entryTerm: replica.appliedTerm,
       timestamp: bookkeeping.clock,
       bookkeeping,
+      urgency: urgencyOf(replica, to, this.#parts.limits),
     }
     const nowMs = this.#parts.monotonicMs()
     this.#outgoing.set(id, {
@@ -226,6 +240,8 @@ export class SnapshotSender {
     }
     outgoing.touchedMs = this.#parts.monotonicMs()
     if (sequence === last + 1 && isAllRead(outgoing)) return this.#end(message.id, 'done')
+    const ageMs = outgoing.touchedMs - outgoing.startedMs
+    if (!isAllRead(outgoing) && this.#parts.limits.exceeds('snapshotMsMax', ageMs)) return this.#renew(outgoing)
     if (sequence === 0 || sequence < last || sequence > last + 1) return
     if (sequence === 1 && !this.#maybeBegin(outgoing, message)) return
     outgoing.wanted = sequence
@@ -321,20 +337,15 @@ export class SnapshotSender {
   }
 
   /** Changes are never paced: they must be sent faster than they are written, or the receiver would never catch up. */
-  #isPaced({ reader, next, receiverHasCallers, committed }: Outgoing): boolean {
+  #isPaced({ offer, reader, next, receiverHasCallers, committed }: Outgoing): boolean {
     const { pace, monotonicMs } = this.#parts
     if (reader?.isInChanges(next ?? reader.start) || monotonicMs() - committed.atMs > STALLED_MS) return false
-    return pace.hasCallers || receiverHasCallers
+    return offer.urgency < URGENCY.outage && (pace.hasCallers || receiverHasCallers)
   }
 
-  /** The range is short of a copy. Asked for each chunk: a move becomes a repair when another replica is lost meanwhile. */
-  #isRepair({ replica }: Outgoing): boolean {
-    const { progress, configuration } = replica.raft.status()
-    const { voters } = configuration
-    const { electionTicksMin } = this.#parts.limits
-    const live = progress.filter(({ state, quietTicks }) => state === 'replicate' && quietTicks < electionTicksMin)
-    const others = live.filter((each) => voters.includes(each.replica) && !each.needsSnapshot)
-    return 1 + others.length < Math.max(SAFE_COPIES, voters.length)
+  /** Asked for each chunk: a move becomes a repair when another replica is lost meanwhile. */
+  #isRepair({ replica, to }: Outgoing): boolean {
+    return urgencyOf(replica, to, this.#parts.limits) > URGENCY.move
   }
 
   #send(outgoing: Outgoing, chunk: SnapshotChunkMessage): void {
@@ -355,8 +366,6 @@ export class SnapshotSender {
       const idleMs = (nowMs - outgoing.touchedMs) / (isAllRead(outgoing) ? LAST_CHUNK_PATIENCE : 1)
       if (isAllRead(outgoing) && isThere(outgoing)) this.#end(id, 'done')
       else if (limits.exceeds('snapshotIdleMs', idleMs)) this.#end(id, 'failed')
-      else if (!isAllRead(outgoing) && limits.exceeds('snapshotMsMax', nowMs - outgoing.startedMs))
-        this.#end(id, 'failed')
       else if (!this.#reading.has(outgoing) && isToBeOfferedAgain(outgoing, nowMs)) {
         outgoing.offeredMs = nowMs
         this.#parts.send(outgoing.node, outgoing.offer)
@@ -437,6 +446,11 @@ function isCatchingUp(each: CatchingUp, nowMs: number): boolean {
 }
 
 /** The index up to which the other replica is known to have the log on disk. */
-function matchOf({ raft }: Replica, to: ReplicaId): LogIndex {
-  return raft.status().progress.find(({ replica }) => replica === to)?.match ?? NO_INDEX
+function matchOf(replica: Replica, to: ReplicaId): LogIndex {
+  return progressOf(replica, to)?.match ?? NO_INDEX
+}
+
+/** Undefined unless it leads. */
+function progressOf({ raft }: Replica, to: ReplicaId) {
+  return raft.status().progress.find(({ replica }) => replica === to)
 }

@@ -116,6 +116,7 @@ export const SNAPSHOT_OFFER = {
   entryTerm: varint(3),
   timestamp: fixed64(4),
   bookkeeping: bytes(5),
+  urgency: varint(6),
 }
 export const SNAPSHOT_PULL = { id: varint(1), sequence: varint(2), held: bytes(3), hasCallers: varint(4) }
 export const SNAPSHOT_CHUNK = {

@@ -164,7 +164,7 @@ function readFetchedRecords(reader: Reader): ReplicaBody {
 
 function readOffer(reader: Reader): ReplicaBody {
   const outer = reader.enter()
-  const numbers = { id: 0, index: 0, entryTerm: 0, timestamp: 0 }
+  const numbers = { id: 0, index: 0, entryTerm: 0, timestamp: 0, urgency: 0 }
   let bookkeeping: Bookkeeping | null = null
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
     if (tag === SNAPSHOT_OFFER.id) numbers.id = reader.uint()
@@ -172,10 +172,11 @@ function readOffer(reader: Reader): ReplicaBody {
     else if (tag === SNAPSHOT_OFFER.entryTerm) numbers.entryTerm = reader.uint()
     else if (tag === SNAPSHOT_OFFER.timestamp) numbers.timestamp = reader.fixed()
     else if (tag === SNAPSHOT_OFFER.bookkeeping) bookkeeping = readBookkeeping(reader)
+    else if (tag === SNAPSHOT_OFFER.urgency) numbers.urgency = reader.uint()
     else reader.skip()
   }
   reader.leave(outer)
-  const { id, index, entryTerm, timestamp } = numbers
+  const { id, index, entryTerm, timestamp, urgency } = numbers
   if (bookkeeping === null) throw new WireError('a snapshot says nothing of its range')
   if (entryTerm < 1) throw new WireError(`a snapshot ends at term ${entryTerm}, expected 1 or more`)
   return {
@@ -185,6 +186,7 @@ function readOffer(reader: Reader): ReplicaBody {
     entryTerm: entryTerm as Term,
     timestamp: timestamp as Version,
     bookkeeping,
+    urgency,
   }
 }
 

@@ -102,6 +102,7 @@ function writeOffer(writer: Writer, offer: SnapshotOfferMessage): void {
   writer.uint(SNAPSHOT_OFFER.entryTerm, offer.entryTerm)
   writer.fixed(SNAPSHOT_OFFER.timestamp, offer.timestamp)
   writeBookkeeping(writer, SNAPSHOT_OFFER.bookkeeping, offer.bookkeeping)
+  writer.uint(SNAPSHOT_OFFER.urgency, offer.urgency)
 }
 
 function writeBookkeeping(writer: Writer, tag: number, bookkeeping: Bookkeeping): void {
