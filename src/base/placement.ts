@@ -46,6 +46,11 @@ export function isRepair(rule: PlacementRule): boolean {
   return rule === 'dead' || rule === 'leaving' || rule === 'copies'
 }
 
+/** With fewer than three copies a range can't lose one and go on, whatever its policy. */
+export function lacksCopy({ live, voters }: { live: number; voters: number }): boolean {
+  return live < Math.max(3, voters)
+}
+
 /** What an order does, in a few words. */
 export function describeOrder({ kind, from, to }: { kind: OrderKind; from: number | null; to: number | null }): string {
   if (kind === 'split') return 'split by load'

@@ -116,7 +116,8 @@ describe('arrange', () => {
         .map(({ node }) => [...kept, node])
       const rivals = isRepair(order.rule) && target !== null ? choices : [range.voters]
       const into = open.filter(({ kind, to }) => kind === 'move' && to === order.to)
-      const hasExtra = into.filter(({ rule }) => rule === 'dead' || rule === 'copies').length === 1
+      const moved = picture.ranges.filter((each) => into.some(({ range }) => range === each.range))
+      const hasExtra = moved.filter(({ voters }) => live(voters) < Math.max(3, voters.length)).length === 1
       const broken = Object.entries({
         'one order a range': open.filter((each) => each.range === order.range).length === 1,
         bounds: target === null || into.length <= BOUNDS.movesIn + Number(hasExtra),
@@ -163,12 +164,12 @@ describe('arrange', () => {
     expect(planned(onLeaving)).toEqual(['unfinished: drop a learner'])
   })
 
-  it('orders one missing copy beside the moves that fill a node', () => {
+  it.each(['active', 'leaving'] as const)('replaces one copy of a dead, %s node beside other moves', (intent) => {
     const ranges = many(10, { voters: ids(1, 2, 4) })
     const open = arrange(pictureOf([{}, {}, { health: 'quiet' }, {}, {}], ranges)).filter(({ kind }) => kind === 'move')
     expect(open.map(({ to }) => to)).toEqual([5, 5])
-    const later = pictureOf([{}, {}, { health: 'dead' }, {}, {}], [...ranges, {}, {}])
-    expect(arrange({ ...later, open }).filter(({ kind }) => kind === 'move')).toMatchObject([{ rule: 'dead', to: 5 }])
+    const later = pictureOf([{}, {}, { health: 'dead', intent }, {}, {}], [...ranges, {}, {}])
+    expect(arrange({ ...later, open }).filter(({ kind }) => kind === 'move')).toMatchObject([{ from: 3, to: 5 }])
   })
 
   it('lets no node leave that a range needs for the copies it has yet to get', () => {

@@ -10,6 +10,7 @@ import { Pace } from '../../src/replicas/snapshots/pace.js'
 import { NOTHING_HELD } from '../../src/replicas/snapshots/plan.js'
 import { SnapshotReceiver } from '../../src/replicas/snapshots/receiver.js'
 import { SnapshotSender } from '../../src/replicas/snapshots/sender.js'
+import { hasSlot, URGENCY } from '../../src/replicas/snapshots/urgency.js'
 import type { RecordName, StateBatch, StateStore } from '../../src/storage/types.js'
 import { k, v } from './requests.js'
 
@@ -367,7 +368,10 @@ describe('a snapshot being sent', () => {
     }
     pullFor(limits.snapshotMsMax, 1)
     expect(results).toEqual([])
+    // A repeated pull may have crossed its chunk, which the receiver is writing now.
     pullFor(10_000, 1)
+    expect(results).toEqual([])
+    pull(2)
     expect(results).toEqual([null])
     sender.start(replica, learner)
     for (let sequence = 1; sequence <= 4; sequence++) pull(sequence, 2)
@@ -792,4 +796,21 @@ describe('a snapshot being received', () => {
     }
     expect([refusals(), receiver.open]).toEqual([6, limits.snapshotsInMax])
   })
+})
+
+it.each([
+  ['move', 'move repair outage'],
+  ['move move', 'repair outage'],
+  ['move repair', 'outage'],
+  ['move move move', 'outage'],
+  ['move outage', ''],
+  ['move move move repair', ''],
+])('a node that receives "%s" has a slot for "%s"', (open, expected) => {
+  const offers = open
+    .split(' ')
+    .map((name) => ({ offer: { urgency: URGENCY[name as 'move'] } as SnapshotOfferMessage }))
+  const admitted = Object.entries(URGENCY).filter(([, urgency]) =>
+    hasSlot(urgency, new Map(offers.entries()), { limits, limit: 'snapshotsInMax' }),
+  )
+  expect(admitted.map(([name]) => name).join(' ')).toBe(expected)
 })

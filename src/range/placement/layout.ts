@@ -1,4 +1,5 @@
 import { META_RANGE, type NodeId, type RangeId } from '../../base/ids.js'
+import { lacksCopy } from '../../base/placement.js'
 import { after, isLive, type NodePicture, type Order, type Picture, type RangePicture, unfitness } from './picture.js'
 
 /** What a range weighs besides its bytes, so that empty ranges are spread by their number. */
@@ -67,10 +68,6 @@ export function least<T>(items: readonly T[], scoresOf: (item: T) => readonly nu
 function isLower(a: readonly number[], b: readonly number[]): boolean {
   for (let at = 0; at < a.length; at++) if (a[at] !== b[at]) return a[at]! < b[at]!
   return false
-}
-
-function restoresCopy(rule: Order['rule']): boolean {
-  return rule === 'dead' || rule === 'copies'
 }
 
 /** One pair of voters in a wider domain outweighs all pairs in narrower ones. */
@@ -183,7 +180,7 @@ export class Layout {
 
   /** Gives the order if the bounds allow it. */
   order(range: RangePicture, wish: Wish): void {
-    if (!this.#hasSlot(wish)) return
+    if (!this.#hasSlot(range, wish)) return
     const voters = wish.kind === 'move' ? swapped(range.voters, wish) : range.voters
     const { kind, from, to, rule, why } = wish
     const order = { kind, from, to, rule, why: why(), range: range.range, voters, bytes: range.bytes ?? 0 }
@@ -192,15 +189,19 @@ export class Layout {
   }
 
   /** Other moves take minutes, so one missing copy at a time does not wait for those into its target. */
-  #hasSlot({ kind, rule, from, to }: Wish): boolean {
+  #hasSlot(range: RangePicture, { kind, from, to }: Wish): boolean {
     const { leads, movesIn, movesOut } = this.#bounds
     if (kind !== 'move') return this.#leadOrders < leads
     if (from !== null && this.node(from).movesOut >= movesOut) return false
-    return to === null || this.node(to).movesIn < movesIn || (restoresCopy(rule) && !this.node(to).isRestoring)
+    return to === null || this.node(to).movesIn < movesIn || (this.#lacksCopy(range) && !this.node(to).isRestoring)
+  }
+
+  #lacksCopy({ voters }: RangePicture): boolean {
+    return lacksCopy({ live: this.liveAmong(voters), voters: voters.length })
   }
 
   #take(range: RangePicture, order: Order): void {
-    const { kind, rule, from, to } = order
+    const { kind, from, to } = order
     this.#ordered.add(range.range)
     this.#count(range, -1)
     this.#count(after(range, order), 1)
@@ -208,7 +209,7 @@ export class Layout {
     if (kind !== 'move') this.#leadOrders++
     if (kind === 'move' && from !== null) this.node(from).movesOut++
     if (kind === 'move' && to !== null) this.node(to).movesIn++
-    if (to !== null && restoresCopy(rule)) this.node(to).isRestoring = true
+    if (kind === 'move' && to !== null && this.#lacksCopy(range)) this.node(to).isRestoring = true
   }
 
   #count(range: RangePicture, sign: 1 | -1): void {

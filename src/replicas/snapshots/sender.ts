@@ -168,13 +168,15 @@ export class SnapshotSender {
   }
 
   /**
-   * The new offer answers a pull, so it finds the receiver between two chunks, and takes over the slot at both ends. If it
-   * had to queue up again, what has arrived could be too old to continue by its turn.
+   * The new offer is sent instead of the next chunk, so it finds the receiver waiting, and takes over the slot at both ends.
+   * If it had to queue up again, what has arrived could be too old to continue by its turn.
    */
   #renew({ replica, to, node, offer }: Outgoing): void {
     const peer = progressOf(replica, to)
     const isWanted = peer?.state === 'snapshot' || peer?.needsSnapshot
     if (!isWanted || replica.raft.term !== offer.term || !replica.hasState) return this.#end(offer.id, 'failed')
+    // It may have an extra slot that it no longer deserves.
+    if (urgencyOf(replica, to, this.#parts.limits) < offer.urgency) return this.#end(offer.id, 'failed')
     this.#supersede(replica, to)
     this.#offer(replica, to, node)
     this.#parts.touch(replica)
@@ -241,7 +243,7 @@ export class SnapshotSender {
     outgoing.touchedMs = this.#parts.monotonicMs()
     if (sequence === last + 1 && isAllRead(outgoing)) return this.#end(message.id, 'done')
     const ageMs = outgoing.touchedMs - outgoing.startedMs
-    if (!isAllRead(outgoing) && this.#parts.limits.exceeds('snapshotMsMax', ageMs)) return this.#renew(outgoing)
+    if (sequence === last + 1 && this.#parts.limits.exceeds('snapshotMsMax', ageMs)) return this.#renew(outgoing)
     if (sequence === 0 || sequence < last || sequence > last + 1) return
     if (sequence === 1 && !this.#maybeBegin(outgoing, message)) return
     outgoing.wanted = sequence

@@ -1,5 +1,6 @@
 import type { ReplicaId } from '../../base/ids.js'
 import type { Limits } from '../../base/limits.js'
+import { lacksCopy } from '../../base/placement.js'
 import type { SnapshotOfferMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
 
@@ -7,9 +8,6 @@ import type { Replica } from '../replica.js'
 export const URGENCY = { move: 0, repair: 1, outage: 2 } as const
 /** By how many the open snapshots may exceed their limit: see `hasSlot`. */
 export const EXTRA_SLOTS = URGENCY.outage
-
-/** With fewer copies a range can't lose one and go on, whatever its policy. */
-const SAFE_COPIES = 3
 
 /** Of a snapshot that this leader sends to `to`. */
 export function urgencyOf({ id, raft }: Replica, to: ReplicaId, { electionTicksMin }: Limits): number {
@@ -23,7 +21,7 @@ export function urgencyOf({ id, raft }: Replica, to: ReplicaId, { electionTicksM
   const copies = live.filter(
     (each) => voters.includes(each.replica) && each.state === 'replicate' && !each.needsSnapshot,
   )
-  return 1 + copies.length < Math.max(SAFE_COPIES, voters.length) ? URGENCY.repair : URGENCY.move
+  return lacksCopy({ live: 1 + copies.length, voters: voters.length }) ? URGENCY.repair : URGENCY.move
 }
 
 /** Paced snapshots keep their slots for minutes. So one that is more urgent than all open ones gets an extra slot. */
@@ -33,5 +31,6 @@ export function hasSlot(
   { limits, limit }: { limits: Limits; limit: 'snapshotsInMax' | 'snapshotsOutMax' },
 ): boolean {
   if (!limits.exceeds(limit, open.size + 1)) return true
-  return open.size < limits[limit] + EXTRA_SLOTS && [...open.values()].every(({ offer }) => offer.urgency < urgency)
+  const most = limits[limit] + Math.min(urgency, EXTRA_SLOTS)
+  return open.size < most && [...open.values()].every(({ offer }) => offer.urgency < urgency)
 }
