@@ -99,7 +99,7 @@ describe('while a move has the only slot', () => {
 })
 
 it('a wiped node throws nothing away that it has received, though each snapshot is renewed twice', () => {
-  const limits = { snapshotPacedBytesPerSecond: 20_000, snapshotMsMax: 3_000, historyKeptMs: 7_500 }
+  const limits = { snapshotPacedBytesPerSecond: 20_000, snapshotsOutMax: 1, snapshotMsMax: 3_000, historyKeptMs: 7_500 }
   return staged({ ranges: 16, limits }, async (stage) => {
     const { db, cluster, replica, sleep } = stage
     await db.cluster.configure({ paused: true })
