@@ -20,7 +20,7 @@ export function decommissionCommand(context: Context): Command {
       'after',
       `
 The node may be down. If a replica has no other place, this is refused with the reason: add a node
-first.
+first. Under load, moves are slow on purpose: see holdfast placement --help.
 
 Examples:
   holdfast decommission 1

@@ -36,14 +36,19 @@ export function placementCommand(context: Context): Command {
     .addHelpText(
       'after',
       `
-HEALTH   up; young: back for under a minute; quiet: does not answer; dead: quiet for --dead-after
+HEALTH   up; young: new or back for under a minute; quiet: no answer; dead: quiet for --dead-after
 INTENT   active; draining; leaving, then left: decommissioned
+REPLICAS its voters; holdfast status also counts learners, which only receive
 SIZE     of its ranges on their leaders' disks, without the latest writes (up to 32 MiB a node)
          (for balance, a node weighs that plus 1 MiB for each replica)
 LOAD     requests a second to the ranges that it leads; 4 KiB count as one more
 BUSY     how much of the time its main loop works
 
-Settings are stored in the cluster, for all nodes. To see what a change would move before it does:
+From 50 calls a second on, ranges move at 1 MiB/s. For more, restart the nodes one by one with
+--snapshot-mib. Moves for balance are withdrawn while a voter is quiet. If a quiet node will not be
+back, holdfast decommission replaces it at once.
+
+The settings here are stored in the cluster, for all nodes. To see what a change would move:
 --pause, make the change, --dry-run, --resume.
 
 Examples:

@@ -19,6 +19,8 @@ export function statusCommand(context: Context): Command {
     .addHelpText(
       'after',
       `
+A replica with "no state" waits for a copy of its range from another node.
+
 Examples:
   holdfast status
   holdfast status --watch
