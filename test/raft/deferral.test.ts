@@ -81,3 +81,14 @@ test('the next heartbeat sends what was deferred, too', () => {
   raft.tick(testConfig.heartbeatTicks)
   expect(sent(raft.said())).toEqual([[2, 1]])
 })
+
+test('a peer whose agreement to rest arrives late gets what was deferred meanwhile', () => {
+  const raft = leaderOf(3, [3])
+  raft.tick(testConfig.heartbeatTicks)
+  raft.said()
+  const { term, lastIndex, readRounds } = raft.up
+  raft.propose()
+  expect(sent(raft.said())).toEqual([[3, 1]])
+  raft.hear({ type: 'heartbeatReply', from: 2, term, lastIndex, round: readRounds.last, rests: true })
+  expect(sent(raft.said())).toEqual([[2, 1]])
+})
