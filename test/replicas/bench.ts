@@ -295,6 +295,12 @@ export class Bench {
 
   async runFor(ms: number): Promise<void> {
     await this.scheduler.runUntil(this.scheduler.nowMs + ms)
+    this.#throwFailures()
+  }
+
+  /** A node that has crashed would pass every test that expects nothing to happen. */
+  #throwFailures(): void {
+    if (this.failures.length > 0) throw new Error(this.failures.join('\n'))
   }
 
   /** Runs while `condition` is true. Throws after ten seconds of virtual time. */
@@ -303,7 +309,7 @@ export class Bench {
       () => this.failures.length === 0 && condition(),
       this.scheduler.nowMs + limitMs,
     )
-    if (this.failures.length > 0) throw new Error(this.failures.join('\n'))
+    this.#throwFailures()
     if (!ended) throw new Error(`nothing came of it in ${limitMs} ms of virtual time`)
   }
 
