@@ -178,8 +178,9 @@ export class Replica implements Persisting, Due {
 
   // ---- time ----
 
+  /** A removed replica gets no more turns, so its time stands still, though it may be in the timer wheel. */
   get dueAt(): number {
-    return this.#toldTick + this.raft.ticksUntilDue
+    return this.#isRemoved ? Number.POSITIVE_INFINITY : this.#toldTick + this.raft.ticksUntilDue
   }
 
   /**
@@ -188,7 +189,7 @@ export class Replica implements Persisting, Due {
    */
   takeTicks(): void {
     const ticks = this.#host.tick() - this.#toldTick
-    if (ticks === 0) return
+    if (ticks === 0 || this.#isRemoved) return
     this.#toldTick += ticks
     this.raft.tick(ticks)
   }
@@ -253,7 +254,6 @@ export class Replica implements Persisting, Due {
 
   /** Called when a write is durable. Ignored once the replica is removed. */
   persisted(written: Written): void {
-    // A removed replica's clock is no longer advanced, so more ticks may have passed than the core allows at once.
     if (this.#isRemoved) return
     this.takeTicks()
     const { role, commit } = this.raft

@@ -6,7 +6,7 @@ import type { PlaceMessage, VacantMessage } from '../../src/replicas/ports.js'
 import { replicaCodec } from '../../src/storage/codec/replica-codec.js'
 import type { LogItem } from '../../src/storage/types.js'
 import { Bench } from './bench.js'
-import { append, Followers } from './followers.js'
+import { append, Followers, heartbeat } from './followers.js'
 import { Client, DATA, origin, put, putWrite, v } from './requests.js'
 import { sendSnapshot } from './snapshots.js'
 
@@ -157,4 +157,20 @@ describe('a replica that gives up its state', () => {
     expect(itemsOf(bench, 'checkpoint').at(-1)!.checkpoint).toMatchObject({ applied: { index: 20 }, givenUp: true })
     expect(bench.failures).toEqual([])
   })
+})
+
+it.each([150, 450, 750, 1_050])('a replica removed at %i ms, as its timeout is shortened, is never due', async (ms) => {
+  const bench = await Bench.open({ nodes: 3 })
+  const replica = bench.replica(DATA)
+  const beat = heartbeat(2, 1)
+  for (let atMs = 0; atMs < ms; atMs += 150) {
+    bench.receive(2, beat)
+    await bench.runFor(150)
+  }
+  const { range, from, to, boot, term } = beat
+  bench.receive(2, { type: 'timeoutNow', range, from, to, boot, term }, removed)
+  await bench.runFor(2_000)
+  expect(bench.store.replica(DATA)).toBeUndefined()
+  // As a snapshot does that ends late.
+  expect(() => replica.takeTicks()).not.toThrow()
 })
