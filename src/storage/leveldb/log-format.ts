@@ -5,7 +5,7 @@ import { readUint32 } from './varint.js'
 // fragment has a masked crc32c (4) of type and data, length (2), type (1: full, 2: first, 3: middle, 4: last), data.
 // Less than 7 bytes at the end of a block are zero.
 
-const BLOCK_BYTES = 32_768
+export const BLOCK_BYTES = 32_768
 const HEADER_BYTES = 7
 const LENGTH_AT = 4
 const TYPE_AT = 6
@@ -15,14 +15,15 @@ const MIDDLE = 3
 const LAST = 4
 
 export type LogPiece =
-  | { readonly kind: 'record'; readonly bytes: Uint8Array }
+  /** `end`: the position after its last fragment. */
+  | { readonly kind: 'record'; readonly bytes: Uint8Array; readonly end: number }
   /** LevelDB silently skips to the next block, or to the end. */
   | { readonly kind: 'bad'; readonly what: string }
 
-/** All records of a file in order, and the bad parts between them. */
-export function* readLogFile(file: Uint8Array): Generator<LogPiece> {
+/** The records in order, and the bad parts between them. `file` begins with a block; `from` is the end of a record. */
+export function* readLogFile(file: Uint8Array, from = 0): Generator<LogPiece> {
   let begun: Uint8Array[] | null = null
-  for (let at = 0; at < file.length; ) {
+  for (let at = from; at < file.length; ) {
     const blockEnd = Math.min(file.length, at - (at % BLOCK_BYTES) + BLOCK_BYTES)
     if (BLOCK_BYTES - (at % BLOCK_BYTES) < HEADER_BYTES) {
       at = blockEnd
@@ -45,12 +46,12 @@ export function* readLogFile(file: Uint8Array): Generator<LogPiece> {
     at += HEADER_BYTES + length
     if (type === FULL) {
       begun = null
-      yield { kind: 'record', bytes: data }
+      yield { kind: 'record', bytes: data, end: at }
     } else if (type === FIRST) begun = [data]
     else if (begun !== null) {
       begun.push(data)
       if (type !== LAST) continue
-      yield { kind: 'record', bytes: Buffer.concat(begun) }
+      yield { kind: 'record', bytes: Buffer.concat(begun), end: at }
       begun = null
     }
   }

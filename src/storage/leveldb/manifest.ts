@@ -1,8 +1,9 @@
+import { createReadStream } from 'node:fs'
 import { readdir, readFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { DamagedError } from '../../protocol/log/errors.js'
 import { isUnreadable } from '../unreadable.js'
-import { readLogFile } from './log-format.js'
+import { BLOCK_BYTES, readLogFile } from './log-format.js'
 import { readBytes, readVarint } from './varint.js'
 
 /** LevelDB appends a sequence number and a type to each user key. */
@@ -31,7 +32,6 @@ export interface LiveTable {
 
 export interface Manifest {
   readonly name: string
-  readonly bytes: number
   /** Log files from this number on are replayed when the database is opened. */
   readonly logNumber: number
   readonly nextFile: number
@@ -42,13 +42,45 @@ export interface Manifest {
 
 /** Reads the MANIFEST that CURRENT names. Null: there is no database. Throws DamagedError. */
 export async function readManifest(directory: string): Promise<Manifest | null> {
+  const name = await currentName(directory)
+  if (name === null) return null
+  const file = await maybeRead(join(directory, name))
+  if (file === null) throw new DamagedError(`CURRENT names ${name}, which is not there`)
+  const edits = new Edits(name)
+  if (edits.read(file) === 0) throw new DamagedError(`${name} holds nothing`)
+  const { logNumber, nextFile, lastSequence, comparator } = edits
+  return { name, logNumber, nextFile, lastSequence, comparator, tables: [...edits.tables.values()] }
+}
+
+/**
+ * Follows the MANIFEST of an open database. That file grows with every compaction until the database is opened again,
+ * so each edit is parsed only once.
+ */
+export class ManifestTail {
+  readonly #directory: string
+  #edits: Edits | null = null
+
+  constructor(directory: string) {
+    this.#directory = directory
+  }
+
+  /** The live tables by number. Rejects if the files can't be read now; a later call goes on from the last good edit. */
+  async tables(): Promise<ReadonlyMap<number, LiveTable>> {
+    const name = await currentName(this.#directory)
+    if (name === null) return new Map()
+    if (this.#edits?.name !== name) this.#edits = new Edits(name)
+    const chunks = await createReadStream(join(this.#directory, name), { start: this.#edits.blockStart }).toArray()
+    this.#edits.read(Buffer.concat(chunks))
+    return this.#edits.tables
+  }
+}
+
+async function currentName(directory: string): Promise<string | null> {
   const current = await maybeRead(join(directory, 'CURRENT'))
   if (current === null) return null
   const name = /^(MANIFEST-\d+)\n$/.exec(current.toString('latin1'))?.[1]
   if (name === undefined) throw new DamagedError('CURRENT does not name a MANIFEST')
-  const file = await maybeRead(join(directory, name))
-  if (file === null) throw new DamagedError(`CURRENT names ${name}, which is not there`)
-  return parsed(name, file)
+  return name
 }
 
 async function maybeRead(path: string): Promise<Buffer | null> {
@@ -79,29 +111,8 @@ export async function numbered(directory: string, extension: string): Promise<{ 
     .sort((a, b) => a.number - b.number)
 }
 
-/**
- * A bad record at the end of the file is ignored: it was being written when the power failed. LevelDB syncs each edit
- * before it acts on it, so the former files still exist. A bad record before a good one is damage.
- */
-function parsed(name: string, file: Uint8Array): Manifest {
-  const edits = new Edits()
-  let bad: string | null = null
-  let count = 0
-  for (const piece of readLogFile(file)) {
-    if (piece.kind === 'bad') bad ??= piece.what
-    else {
-      if (bad !== null) throw new DamagedError(`${name}: ${bad}`)
-      edits.take(piece.bytes)
-      count++
-    }
-  }
-  if (count === 0) throw new DamagedError(`${name} holds nothing`)
-  const { logNumber, nextFile, lastSequence, comparator } = edits
-  const tables = [...edits.tables.values()]
-  return { name, bytes: file.length, logNumber, nextFile, lastSequence, comparator, tables }
-}
-
 class Edits {
+  readonly name: string
   logNumber = 0
   nextFile = 0
   lastSequence = 0
@@ -109,8 +120,39 @@ class Edits {
   readonly tables = new Map<number, LiveTable>()
   #bytes: Uint8Array = new Uint8Array()
   #at = 0
+  /** The position in the file after the last edit that was taken. */
+  #end = 0
 
-  take(bytes: Uint8Array): void {
+  constructor(name: string) {
+    this.name = name
+  }
+
+  get blockStart(): number {
+    return this.#end - (this.#end % BLOCK_BYTES)
+  }
+
+  /**
+   * Takes the file from `blockStart` on, and returns the number of new edits. A bad record at the end is ignored: it is
+   * being written, or was when the power failed. LevelDB syncs each edit before it acts on it, so the former files still
+   * exist. A bad record before a good one is damage.
+   */
+  read(rest: Uint8Array): number {
+    const start = this.blockStart
+    let bad: string | null = null
+    let count = 0
+    for (const piece of readLogFile(rest, this.#end - start)) {
+      if (piece.kind === 'bad') bad ??= piece.what
+      else {
+        if (bad !== null) throw new DamagedError(`${this.name}: ${bad}`)
+        this.#take(piece.bytes)
+        this.#end = start + piece.end
+        count++
+      }
+    }
+    return count
+  }
+
+  #take(bytes: Uint8Array): void {
     this.#bytes = bytes
     this.#at = 0
     while (this.#at < bytes.length) this.#field(this.#number())

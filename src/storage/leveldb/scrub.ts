@@ -1,8 +1,6 @@
-import { stat } from 'node:fs/promises'
-import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ScrubStatus } from '../types.js'
-import { type Manifest, readManifest } from './manifest.js'
+import { type LiveTable, ManifestTail } from './manifest.js'
 import { TableFile } from './table-file.js'
 import { walkTable } from './table-walk.js'
 
@@ -25,7 +23,8 @@ export class Scrub {
    * come first.
    */
   readonly #walkedAt = new Map<number, number>()
-  #manifest: Manifest | null = null
+  readonly #manifest: ManifestTail
+  #tables: ReadonlyMap<number, LiveTable> = new Map()
   readonly #damagedTables = new Set<number>()
   #timer: NodeJS.Timeout | null = null
   #running: Promise<void> = Promise.resolve()
@@ -39,13 +38,14 @@ export class Scrub {
     sleep?: (ms: number) => Promise<void>
   }) {
     this.#directory = parts.directory
+    this.#manifest = new ManifestTail(parts.directory)
     this.#onFlaw = parts.onFlaw
     this.#sleep = parts.sleep ?? sleep
     for (const number of parts.walked) this.#walkedAt.set(number, performance.now())
   }
 
   get status(): ScrubStatus {
-    const tables = this.#manifest?.tables ?? []
+    const tables = [...this.#tables.values()]
     const unwalked = tables.filter(({ number }) => !this.#walkedAt.has(number)).length
     return { tables: tables.length, unwalked, damagedTables: this.#damagedTables.size }
   }
@@ -72,25 +72,18 @@ export class Scrub {
       await this.#look()
       for (const number of this.#due()) await this.#walk(number)
     } catch {
-      this.#manifest = null
+      this.#tables = new Map()
     }
   }
 
-  /** Reads the list of tables, if it has changed. */
   async #look(): Promise<void> {
-    const known = this.#manifest
-    if (known !== null) {
-      const { size } = await stat(join(this.#directory, known.name))
-      if (size === known.bytes) return
-    }
-    this.#manifest = await readManifest(this.#directory)
-    const live = new Set(this.#manifest?.tables.map(({ number }) => number))
-    for (const number of this.#walkedAt.keys()) if (!live.has(number)) this.#walkedAt.delete(number)
+    this.#tables = await this.#manifest.tables()
+    for (const number of this.#walkedAt.keys()) if (!this.#tables.has(number)) this.#walkedAt.delete(number)
   }
 
   #due(): number[] {
     const again = performance.now() - AGAIN_AFTER_MS
-    const due = (this.#manifest?.tables ?? [])
+    const due = [...this.#tables.values()]
       .map(({ number }) => ({ number, at: this.#walkedAt.get(number) ?? Number.NEGATIVE_INFINITY }))
       .filter(({ number, at }) => at < again && !this.#damagedTables.has(number))
     return due
@@ -100,7 +93,7 @@ export class Scrub {
   }
 
   async #walk(number: number): Promise<void> {
-    const table = this.#manifest?.tables.find((each) => each.number === number)
+    const table = this.#tables.get(number)
     if (table === undefined || this.#closed) return
     this.#walkedAt.set(number, performance.now())
     const file = await TableFile.open(this.#directory, table, (bytes) => this.#pause(bytes))

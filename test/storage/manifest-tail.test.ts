@@ -1,0 +1,68 @@
+import { appendFile, cp, mkdtemp, readFile, rm, truncate, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
+import { openLevel, WRITE_BUFFER_BYTES } from '../../src/storage/leveldb/database.js'
+import { BLOCK_BYTES } from '../../src/storage/leveldb/log-format.js'
+import { ManifestTail, readManifest } from '../../src/storage/leveldb/manifest.js'
+import { Scrub } from '../../src/storage/leveldb/scrub.js'
+
+const root = await mkdtemp(join(tmpdir(), 'holdfast-manifest-'))
+const original = join(root, 'original')
+let directory: string
+let path: string
+let file: Buffer
+
+beforeAll(async () => {
+  const level = await openLevel(original, WRITE_BUFFER_BYTES)
+  for (const byte of [1, 2, 3, 1, 2, 4]) {
+    // Edits contain keys: with these they cross blocks.
+    const key = Buffer.alloc(7_000, byte)
+    await level.put(key, key)
+    await level.compactRange(key, key)
+  }
+  await level.close()
+})
+beforeEach(async () => {
+  directory = await mkdtemp(join(root, 'copy-'))
+  await cp(original, directory, { recursive: true })
+  path = join(directory, (await readManifest(directory))!.name)
+  file = await readFile(path)
+  expect(file.length).toBeGreaterThan(3 * BLOCK_BYTES)
+})
+afterAll(() => rm(root, { recursive: true, force: true }))
+
+async function expectAsIfReadWhole(tail: ManifestTail): Promise<void> {
+  const { tables } = (await readManifest(directory))!
+  expect([...(await tail.tables()).keys()]).toEqual(tables.map(({ number }) => number))
+}
+
+test.each([3_001, BLOCK_BYTES, BLOCK_BYTES + 1])('follows a MANIFEST that grows by %i bytes', async (step) => {
+  const tail = new ManifestTail(directory)
+  await truncate(path)
+  for (let at = 0; at < file.length; at += step) {
+    await appendFile(path, file.subarray(at, at + step))
+    await expectAsIfReadWhole(tail)
+  }
+})
+
+test('changes to the MANIFEST of a reopened database', async () => {
+  const tail = new ManifestTail(directory)
+  const { size } = await tail.tables()
+  const level = await openLevel(directory, WRITE_BUFFER_BYTES)
+  await level.put(Buffer.of(9), Buffer.of(9))
+  await level.compactRange(Buffer.of(9), Buffer.of(9))
+  await level.close()
+  expect((await tail.tables()).size).toBe(size + 1)
+  await expectAsIfReadWhole(tail)
+})
+
+test('the scrub does not go back to the edits that it has seen', async () => {
+  const { tables } = (await readManifest(directory))!
+  const scrub = new Scrub({ directory, walked: [], onFlaw: () => {}, sleep: async () => {} })
+  await truncate(path, 2 * BLOCK_BYTES)
+  await scrub.tick()
+  await writeFile(path, file.fill(0, 0, BLOCK_BYTES))
+  await scrub.tick()
+  expect(scrub.status.tables).toBe(tables.length)
+})
