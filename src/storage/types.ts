@@ -302,6 +302,8 @@ export interface Halving {
 }
 
 export interface Collected {
+  /** Numbers of records. */
+  readonly read: number
   readonly deleted: number
   /** The key where the next call continues; null at the span's end. */
   readonly next: Key | null

@@ -14,7 +14,7 @@ const limits = { ...usual, collectPassKeysMax: 0 }
 describe('collection', () => {
   type State = ConstructorParameters<typeof Collector>[0]['state']
   const idle: State = {
-    collect: (_, done) => done({ deleted: 0, next: null, left: [] }),
+    collect: (_, done) => done({ read: 0, deleted: 0, next: null, left: [] }),
     collectJournal: (_, done) => done(0, false),
     readJournal: (_, done) => done(null, false),
     findJournals: (done) => done(),
@@ -84,7 +84,7 @@ describe('collection', () => {
       collect: ({ storage, span: part, floor, durable }, done) => {
         passes.push(`${storage} from ${part.start.slice(4)} below ${floor} as of ${durable}`)
         const left = tombstones.delete(storage) ? [k('b')] : []
-        done({ deleted: 1, next: part.start === span.start ? k('m') : null, left })
+        done({ read: 2, deleted: 1, next: part.start === span.start ? k('m') : null, left })
       },
       collectJournal: ({ range: of, upTo }, done) => {
         journals.push(`${of} up to ${upTo === LAST_VERSION ? 'the end' : upTo}`)
@@ -155,7 +155,7 @@ describe('collection', () => {
       state: {
         ...idle,
         collect: (_, done) => {
-          if (turns.push('values') < 99) done({ deleted: 1, next: null, left: [] })
+          if (turns.push('values') < 99) done({ read: 2, deleted: 1, next: null, left: [] })
         },
         collectJournal: (_, done) => {
           turns.push('journal')

@@ -65,8 +65,11 @@ describe('collection of old versions', () => {
     expect(cluster.violations).toEqual([])
   })
 
-  it('reads only the changed keys of a large range, and leaves nothing behind', async () => {
-    const limits = { historyKeptMs: 1_000, sessionKeptMs: 1_000, stateReadRowsMax: 8, collectPassRowsMax: 8 }
+  it.each([
+    ['many passes', 8],
+    ['a single pass', 128],
+  ])('reads only the changed keys of a range of %s, and leaves nothing behind', async (_, collectPassRowsMax) => {
+    const limits = { historyKeptMs: 1_000, sessionKeptMs: 1_000, stateReadRowsMax: 8, collectPassRowsMax }
     const cluster = new SimCluster({ seed: 1, limits })
     await cluster.start()
     const keys = [...(await fill(cluster, 'a', 100, 10)).keys()]

@@ -74,9 +74,10 @@ function visit(
   const toVisit = keys === null ? [...replica.storages] : passesOver(keys, replica.storages, limits)
   const left: Key[] = []
   let passes = 0
+  let rows = 0
   let isAllNoted = true
   const end = (): void => {
-    const keysMax = keys === null ? (passes - 1) * limits.collectPassKeysMax : last!.keysMax
+    const keysMax = keys === null ? seeksWorth(rows, limits) : last!.keysMax
     // Below the range's own floor, its journal may be gone.
     const isBasis = keysMax > 0 && isAllNoted && floor === durable.collectionFloor
     done({ passes, isLeft: left.length > 0, swept: isBasis ? { at: durable, left, keysMax } : null })
@@ -88,6 +89,7 @@ function visit(
     if (!replica.storages.some(({ storage }) => storage === pass.storage)) return next()
     passes++
     state.collect({ ...pass, floor, durable: durable.clock }, (collected) => {
+      rows += collected.read
       isAllNoted &&= left.length <= passes * limits.collectPassKeysMax
       if (isAllNoted) left.push(...collected.left)
       const rest = collected.next === null ? null : { start: collected.next, end: pass.span.end }
@@ -96,6 +98,11 @@ function visit(
     })
   }
   next()
+}
+
+/** How many seeks cost as much as reading these rows in order. */
+function seeksWorth(rows: number, { collectPassKeysMax, collectPassRowsMax }: Limits): number {
+  return Math.floor((rows * collectPassKeysMax) / collectPassRowsMax)
 }
 
 function passesOver(keys: readonly Key[], storages: Checkpoint['storages'], { collectPassKeysMax: most }: Limits) {

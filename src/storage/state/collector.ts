@@ -74,13 +74,15 @@ export class Collector {
     const spans = keys?.map((key) => ({ start: key, end: `${key}\0` as Key })) ?? [work.span]
     const passes = spans.map((span) => new CollectPass({ ...work, span }, parts))
     const victims: Uint8Array[] = []
+    let read = 0
     let deleted = 0
-    const end = (next: Key | null) => done({ deleted, next, left: passes.flatMap(({ left }) => left) })
+    const end = (next: Key | null) => done({ read, deleted, next, left: passes.flatMap(({ left }) => left) })
     const next = (at: number): void => {
       const pass = passes[at]
       if (pass === undefined) return end(passes.at(-1)?.next ?? null)
       this.#readPaced(pass.bounds, storedRow, (found) => {
         if (found === null) return end(null)
+        read += found.length
         const taken = pass.take(found)
         victims.push(...taken.victims)
         const goOn = (): void => next(taken.finished ? at + 1 : at)
