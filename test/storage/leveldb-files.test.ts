@@ -11,7 +11,7 @@ import type { Key, NodeId, RangeId, StorageId, Version } from '../../src/base/id
 import { LAST_VERSION } from '../../src/base/version.js'
 import { crc32c } from '../../src/storage/leveldb/crc32c.js'
 import { openLevel, WRITE_BUFFER_BYTES, writeBufferBytesOf } from '../../src/storage/leveldb/database.js'
-import { readManifest } from '../../src/storage/leveldb/manifest.js'
+import { ManifestTail, readManifest } from '../../src/storage/leveldb/manifest.js'
 import { openStateDb } from '../../src/storage/leveldb/open.js'
 import { markerKey } from '../../src/storage/leveldb/own-keys.js'
 import { Scrub } from '../../src/storage/leveldb/scrub.js'
@@ -426,7 +426,13 @@ describe('the files of a state database', () => {
     const bytes = await readFile(path)
     await writeFile(path, bytes.fill(7, bytes.length >>> 1, (bytes.length >>> 1) + 64))
     const told: number[] = []
-    const scrub = new Scrub({ directory, walked: [], onFlaw: (table) => told.push(table), sleep: async () => {} })
+    const scrub = new Scrub({
+      directory,
+      manifest: new ManifestTail(directory),
+      walked: [],
+      onFlaw: (table) => told.push(table),
+      sleep: async () => {},
+    })
     for (let i = 0; i < 99; i++) await scrub.tick()
     expect(scrub.status).toMatchObject({ unwalked: 0, damagedTables: 1 })
     vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 7 * 60 * 60 * 1_000)
@@ -455,7 +461,13 @@ describe('the scrub of a table of 4 MiB', () => {
 
   test('is spread over half a second', async () => {
     const pauses: number[] = []
-    const scrub = new Scrub({ directory, walked: [], onFlaw: () => {}, sleep: async (ms) => void pauses.push(ms) })
+    const scrub = new Scrub({
+      directory,
+      manifest: new ManifestTail(directory),
+      walked: [],
+      onFlaw: () => {},
+      sleep: async (ms) => void pauses.push(ms),
+    })
     await scrub.tick()
     expect(scrub.status).toEqual({ tables: 1, unwalked: 0, damagedTables: 0 })
     expect(pauses.reduce((a, b) => a + b, 0)).toBeCloseTo(530, -2)
@@ -464,7 +476,7 @@ describe('the scrub of a table of 4 MiB', () => {
 
   test('does not delay a stop by its pauses', async () => {
     const sleep = vi.fn((): Promise<void> => scrub.stop())
-    const scrub = new Scrub({ directory, walked: [], onFlaw: () => {}, sleep })
+    const scrub = new Scrub({ directory, manifest: new ManifestTail(directory), walked: [], onFlaw: () => {}, sleep })
     await scrub.tick()
     expect(sleep).toHaveBeenCalledOnce()
   })

@@ -5,6 +5,7 @@ import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
 import { openLevel, WRITE_BUFFER_BYTES } from '../../src/storage/leveldb/database.js'
 import { BLOCK_BYTES } from '../../src/storage/leveldb/log-format.js'
 import { ManifestTail, readManifest } from '../../src/storage/leveldb/manifest.js'
+import { mendLogs } from '../../src/storage/leveldb/mend-logs.js'
 import { Scrub } from '../../src/storage/leveldb/scrub.js'
 
 const root = await mkdtemp(join(tmpdir(), 'holdfast-manifest-'))
@@ -34,7 +35,9 @@ afterAll(() => rm(root, { recursive: true, force: true }))
 
 async function expectAsIfReadWhole(tail: ManifestTail): Promise<void> {
   const { tables } = (await readManifest(directory))!
-  expect([...(await tail.tables()).keys()]).toEqual(tables.map(({ number }) => number))
+  for (const overlapping of await Promise.all([tail.tables(), tail.tables()])) {
+    expect([...overlapping.keys()]).toEqual(tables.map(({ number }) => number))
+  }
 }
 
 test.each([3_001, BLOCK_BYTES, BLOCK_BYTES + 1])('follows a MANIFEST that grows by %i bytes', async (step) => {
@@ -57,9 +60,22 @@ test('changes to the MANIFEST of a reopened database', async () => {
   await expectAsIfReadWhole(tail)
 })
 
+test('a flipped bit is mended in a MANIFEST whose number has seven digits', async () => {
+  const late = join(directory, 'MANIFEST-1000000')
+  await writeFile(late, file.with(20, file[20]! ^ 1))
+  await mendLogs(directory)
+  expect(file.equals(await readFile(late))).toBe(true)
+})
+
 test('the scrub does not go back to the edits that it has seen', async () => {
   const { tables } = (await readManifest(directory))!
-  const scrub = new Scrub({ directory, walked: [], onFlaw: () => {}, sleep: async () => {} })
+  const scrub = new Scrub({
+    directory,
+    manifest: new ManifestTail(directory),
+    walked: [],
+    onFlaw: () => {},
+    sleep: async () => {},
+  })
   await truncate(path, 2 * BLOCK_BYTES)
   await scrub.tick()
   await writeFile(path, file.fill(0, 0, BLOCK_BYTES))

@@ -9,7 +9,7 @@ import { storageOf } from '../state/keys.js'
 import type { Bounds, DbPut, Gap, Healed, ScrubStatus, StateDamage, StateDb } from '../types.js'
 import type { DamageFile } from './damage-file.js'
 import { inspect } from './inspect.js'
-import { readManifest, userKey } from './manifest.js'
+import { ManifestTail, userKey } from './manifest.js'
 import { hasWrongRecord } from './mend-tables.js'
 import { isOwnKey, MARKERS_END, markerKey, markerOf } from './own-keys.js'
 import { Scrub } from './scrub.js'
@@ -99,6 +99,7 @@ export class LevelDb implements StateDb {
   /** That key may have been deleted since, or lost to damage. */
   #isLastGone = false
   #highest: number
+  readonly #manifest: ManifestTail
   readonly #scrub: Scrub
   /** Problems of tables to be repaired, by table number. */
   readonly #flaws = new Map<number, string>()
@@ -118,8 +119,10 @@ export class LevelDb implements StateDb {
     this.#marker = Math.max(markers.at(-1) ?? 0, parts.marker)
     this.#markerGiven = this.#marker
     this.#highest = parts.highest
+    this.#manifest = new ManifestTail(parts.directory)
     this.#scrub = new Scrub({
       directory: parts.directory,
+      manifest: this.#manifest,
       walked: parts.walked,
       onFlaw: (table, what) => {
         this.#flaws.set(table, what)
@@ -325,8 +328,7 @@ export class LevelDb implements StateDb {
   /** Finds the first damaged table in key order: an iterator met it after those that it could read. */
   async #locate({ gte, lt }: { gte: Uint8Array; lt: Uint8Array }): Promise<boolean> {
     const { directory } = this.#parts
-    const manifest = await readManifest(directory)
-    const tables = (manifest?.tables ?? [])
+    const tables = [...(await this.#manifest.tables()).values()]
       .filter(
         ({ smallest, largest }) =>
           Buffer.compare(userKey(largest), gte) >= 0 && Buffer.compare(userKey(smallest), lt) < 0,

@@ -47,7 +47,7 @@ export async function readManifest(directory: string): Promise<Manifest | null> 
   const file = await maybeRead(join(directory, name))
   if (file === null) throw new DamagedError(`CURRENT names ${name}, which is not there`)
   const edits = new Edits(name)
-  if (edits.read(file) === 0) throw new DamagedError(`${name} holds nothing`)
+  if (edits.read(file, 0) === 0) throw new DamagedError(`${name} holds nothing`)
   const { logNumber, nextFile, lastSequence, comparator } = edits
   return { name, logNumber, nextFile, lastSequence, comparator, tables: [...edits.tables.values()] }
 }
@@ -69,9 +69,11 @@ export class ManifestTail {
     const name = await currentName(this.#directory)
     if (name === null) return new Map()
     if (this.#edits?.name !== name) this.#edits = new Edits(name)
-    const chunks = await createReadStream(join(this.#directory, name), { start: this.#edits.blockStart }).toArray()
-    this.#edits.read(Buffer.concat(chunks))
-    return this.#edits.tables
+    // Calls may overlap: another one may read further meanwhile, or find a new file.
+    const edits = this.#edits
+    const start = edits.blockStart
+    edits.read(Buffer.concat(await createReadStream(join(this.#directory, name), { start }).toArray()), start)
+    return edits.tables
   }
 }
 
@@ -132,12 +134,11 @@ class Edits {
   }
 
   /**
-   * Takes the file from `blockStart` on, and returns the number of new edits. A bad record at the end is ignored: it is
+   * Takes the file from a `blockStart` on, and returns the number of new edits. A bad record at the end is ignored: it is
    * being written, or was when the power failed. LevelDB syncs each edit before it acts on it, so the former files still
    * exist. A bad record before a good one is damage.
    */
-  read(rest: Uint8Array): number {
-    const start = this.blockStart
+  read(rest: Uint8Array, start: number): number {
     let bad: string | null = null
     let count = 0
     for (const piece of readLogFile(rest, this.#end - start)) {

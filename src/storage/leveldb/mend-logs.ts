@@ -11,7 +11,7 @@ import { writeCurrent, writeSynced } from './write-manifest.js'
  */
 export async function mendLogs(directory: string): Promise<void> {
   const names = await readdir(directory)
-  const manifests = names.filter((name) => /^MANIFEST-\d{6}$/.test(name))
+  const manifests = names.filter((name) => /^MANIFEST-\d{6,}$/.test(name))
   for (const name of [...manifests, ...names.filter((each) => /^\d+\.log$/.test(each))]) await mendLog(directory, name)
   const [manifest, ...others] = manifests
   if (manifest === undefined || others.length > 0) return

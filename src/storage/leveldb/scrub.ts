@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ScrubStatus } from '../types.js'
-import { type LiveTable, ManifestTail } from './manifest.js'
+import type { LiveTable, ManifestTail } from './manifest.js'
 import { TableFile } from './table-file.js'
 import { walkTable } from './table-walk.js'
 
@@ -32,13 +32,14 @@ export class Scrub {
 
   constructor(parts: {
     directory: string
+    manifest: ManifestTail
     walked: readonly number[]
     onFlaw: (table: number, what: string) => void
     /** For tests. */
     sleep?: (ms: number) => Promise<void>
   }) {
     this.#directory = parts.directory
-    this.#manifest = new ManifestTail(parts.directory)
+    this.#manifest = parts.manifest
     this.#onFlaw = parts.onFlaw
     this.#sleep = parts.sleep ?? sleep
     for (const number of parts.walked) this.#walkedAt.set(number, performance.now())
