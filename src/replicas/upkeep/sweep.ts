@@ -5,6 +5,9 @@ import { contains, isValid } from '../../range/span.js'
 import type { Checkpoint, StateStore } from '../../storage/types.js'
 import { journalAbove } from '../snapshots/plan.js'
 
+/** Sizes the pages of a journal, so that a single one does not cost much more than the whole range. */
+const JOURNAL_BYTES_PER_SEEK = 1_024
+
 export interface SweepParts {
   readonly limits: Limits
   readonly state: Pick<StateStore, 'collect' | 'readJournal'>
@@ -40,21 +43,29 @@ export function sweep(parts: SweepParts, work: Sweep, done: Done): void {
   changedKeys(parts, { ...work, last: work.last }, (keys) => visit(parts, { ...work, keys }, done))
 }
 
-/** In order. Null: they are too many, or the journal is damaged. */
+/**
+ * In order. Null: they are too many, the journal is damaged, or reading it costs more than reading the range. That is so
+ * for a small range with many ancestors or a busy one, whose journals are mostly about other keys.
+ */
 function changedKeys(
   { state, limits }: SweepParts,
   { last, floor, durable }: Sweep & { readonly last: Swept },
   done: (keys: readonly Key[] | null) => void,
 ): void {
   const keys = new Set(last.left)
-  const pieces = [...journalAbove({ ...last.at, clock: floor }, last.at.collectionFloor)]
+  const pieces = journalAbove({ ...last.at, clock: floor }, last.at.collectionFloor).filter(({ from }) => from < floor)
+  const bytesMax = Math.min(limits.stateReadBytesMax, last.keysMax * JOURNAL_BYTES_PER_SEEK)
+  let seeks = 0
   const next = (): void => {
+    if (pieces.length > 0 && seeks + pieces.length > last.keysMax) return done(null)
     const piece = pieces.shift()
-    if (piece === undefined || piece.from >= floor) return done([...keys].sort())
-    const page = { ...piece, to: Math.min(piece.to, floor) as Version, bytesMax: limits.stateReadBytesMax }
+    if (piece === undefined) return done([...keys].sort())
+    const page = { ...piece, to: Math.min(piece.to, floor) as Version, bytesMax }
     state.readJournal(page, (records, more) => {
       if (records === null) return done(null)
-      for (const { key } of records.flatMap(({ changes }) => changes)) {
+      const named = records.flatMap(({ changes }) => changes)
+      seeks += 1 + seeksWorth(Math.max(records.length, named.length), limits)
+      for (const { key } of named) {
         if (contains(durable.descriptor.span, key)) keys.add(key)
       }
       if (more) pieces.unshift({ ...piece, from: records.at(-1)!.timestamp })
