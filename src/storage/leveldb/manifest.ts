@@ -1,5 +1,5 @@
 import { createReadStream } from 'node:fs'
-import { readdir, readFile } from 'node:fs/promises'
+import { readdir, readFile, stat } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { DamagedError } from '../../protocol/log/errors.js'
 import { isUnreadable } from '../unreadable.js'
@@ -66,6 +66,10 @@ export class ManifestTail {
 
   /** The live tables by number. Rejects if the files can't be read now; a later call goes on from the last good edit. */
   async tables(): Promise<ReadonlyMap<number, LiveTable>> {
+    const known = this.#edits
+    // LevelDB deletes a MANIFEST when it has replaced it.
+    const file = known && (await stat(join(this.#directory, known.name)).catch(() => null))
+    if (known !== null && file?.size === known.end) return known.tables
     const name = await currentName(this.#directory)
     if (name === null) return new Map()
     if (this.#edits?.name !== name) this.#edits = new Edits(name)
@@ -123,14 +127,14 @@ class Edits {
   #bytes: Uint8Array = new Uint8Array()
   #at = 0
   /** The position in the file after the last edit that was taken. */
-  #end = 0
+  end = 0
 
   constructor(name: string) {
     this.name = name
   }
 
   get blockStart(): number {
-    return this.#end - (this.#end % BLOCK_BYTES)
+    return this.end - (this.end % BLOCK_BYTES)
   }
 
   /**
@@ -141,12 +145,12 @@ class Edits {
   read(rest: Uint8Array, start: number): number {
     let bad: string | null = null
     let count = 0
-    for (const piece of readLogFile(rest, this.#end - start)) {
+    for (const piece of readLogFile(rest, this.end - start)) {
       if (piece.kind === 'bad') bad ??= piece.what
       else {
         if (bad !== null) throw new DamagedError(`${this.name}: ${bad}`)
         this.#take(piece.bytes)
-        this.#end = start + piece.end
+        this.end = start + piece.end
         count++
       }
     }
