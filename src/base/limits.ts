@@ -171,6 +171,9 @@ const defaults = {
   /** Replicas that look for a leader at the same time; four times as many of those whose leader was lost at rest. */
   wakingMax: 500,
 
+  /** While the ticks of a node are later than this on average, its background work gives way. */
+  overloadLagMs: 25,
+
   tickMs: 20,
   heartbeatTicks: 5,
   electionTicksMin: 25,

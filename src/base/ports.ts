@@ -36,7 +36,12 @@ export type Observed = 'turn_seconds' | 'event_loop_delay_seconds' | 'log_sync_s
  * Counters of a node. Labels: `requests_total` kind and code; `snapshots_total` direction (in, out) and outcome (done,
  * refused, failed); `snapshot_bytes_total` direction.
  */
-export type Counted = 'requests_total' | 'refusals_total' | 'snapshots_total' | 'snapshot_bytes_total'
+export type Counted =
+  | 'requests_total'
+  | 'refusals_total'
+  | 'snapshots_total'
+  | 'snapshot_bytes_total'
+  | 'overload_seconds_total'
 
 /** Receives a node's metrics. The node's behaviour never depends on them. */
 export interface Metrics {

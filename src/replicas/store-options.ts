@@ -1,6 +1,7 @@
 import type { NodeInfo } from '../base/descriptor.js'
 import type { BootId, ClusterId, NodeId } from '../base/ids.js'
 import type { Limits } from '../base/limits.js'
+import type { Overload } from '../base/overload.js'
 import type { Buggify, Clock, Fatal, Logger, Metrics, Random } from '../base/ports.js'
 import type { AppliedEntry } from '../kv/types.js'
 import type { NodeSecurity } from '../protocol/status.js'
@@ -36,6 +37,8 @@ export interface StoreOptions {
   readonly clock: Clock
   /** For how long the event loop has been at work so far, in turns and between them. */
   busyMs(): number
+  /** Shared with the state store. It is told how late the ticks are. */
+  readonly overload: Overload
   readonly random: Random
   readonly logger: Logger
   readonly fatal: Fatal

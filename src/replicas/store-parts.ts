@@ -97,13 +97,13 @@ export class StoreParts {
     }
     this.#startedMs = monotonicMs()
     this.busy = new Busy({ monotonicMs, busyMs: options.busyMs })
-    this.pace = new Pace(limits, () => this.ticker.now)
+    this.pace = new Pace(limits, () => this.ticker.now, options.overload)
     this.time = new LogTime(clock, limits)
     this.nodes = new KnownNodes(options.self, birth.nodes, (info) => options.onNode?.(info))
     // Only a turn tells the state store what is durable.
     const wakeSoon = () => (state.isAwaited ? wake() : loop.wakeSoon())
     this.writer = new LogWriter(log, limits, { wake, wakeSoon })
-    this.ticker = new Ticker(clock, limits, { isIdle: (tick) => this.#isIdle(tick), wake })
+    this.ticker = new Ticker(clock, limits, { isIdle: (tick) => this.#isIdle(tick), wake, overload: options.overload })
     const { nodes, writer, time } = this
     this.stateSync = new StateSync({
       log,

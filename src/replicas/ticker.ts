@@ -1,5 +1,14 @@
 import type { Limits } from '../base/limits.js'
+import type { Overload } from '../base/overload.js'
 import type { Clock } from '../base/ports.js'
+
+interface TickerHost {
+  /** No timeout expires at that tick, which is one of the next. */
+  isIdle(tick: number): boolean
+  /** Schedules the turn that will call `take`. */
+  wake(): void
+  readonly overload?: Pick<Overload, 'timerFired'>
+}
 
 /**
  * Turns real time into ticks for election timeouts, at most one per turn, so that time in which this process did not
@@ -23,6 +32,7 @@ export class Ticker {
   readonly #limits: Limits
   readonly #isIdle: (tick: number) => boolean
   readonly #wake: () => void
+  readonly #overload: TickerHost['overload']
   #now = 0
   #due = false
   #cancel: (() => void) | null = null
@@ -32,13 +42,13 @@ export class Ticker {
   /** Idle ticks that come before the one for which the timer is set. */
   #skipped = 0
 
-  /** `isIdle`: no timeout expires at that tick, which is one of the next. `wake`: schedules the turn that will call `take`. */
-  constructor(clock: Clock, limits: Limits, { isIdle, wake }: { isIdle(tick: number): boolean; wake(): void }) {
+  constructor(clock: Clock, limits: Limits, { isIdle, wake, overload }: TickerHost) {
     this.#clock = clock
     this.#limits = limits
     this.#freeTicks = limits.electionTicksMax
     this.#isIdle = isIdle
     this.#wake = wake
+    this.#overload = overload
   }
 
   /** Number of ticks that have passed. */
@@ -82,6 +92,7 @@ export class Ticker {
   #arm(): void {
     const { tickMs, heartbeatTicks, electionTicksMax } = this.#limits
     const passedMs = Math.floor(this.#clock.monotonicMs() - this.#lastMs)
+    const dueMs = this.#lastMs + (this.#skipped + 1) * tickMs
     this.#cancel = this.#clock.setTimer(Math.max(0, (this.#skipped + 1) * tickMs - passedMs), () => {
       this.catchUp()
       this.#skipped = 0
@@ -92,6 +103,7 @@ export class Ticker {
         this.#heldTicks = heartbeatTicks
         this.#freeTicks = 0
       }
+      this.#overload?.timerFired(now - dueMs)
       this.#fired()
       this.#arm()
     })

@@ -30,6 +30,7 @@ const counters: Readonly<Record<Counted, { readonly help: string; readonly label
     labels: ['direction', 'outcome'],
   },
   snapshot_bytes_total: { help: 'Bytes of snapshots received and sent', labels: ['direction'] },
+  overload_seconds_total: { help: 'Time for which background work gave way, as the event loop lagged', labels: [] },
 }
 
 /** Values of a histogram that are collected before prom-client gets them, as it is many times slower with one at a time. */

@@ -3,6 +3,7 @@ import type { NodeInfo } from '../base/descriptor.js'
 import type { HoldfastError } from '../base/errors.js'
 import type { BootId, NodeId } from '../base/ids.js'
 import type { Limits } from '../base/limits.js'
+import { Overload } from '../base/overload.js'
 import type { Clock, Fatal, Logger, Metrics } from '../base/ports.js'
 import { RANGE_VERSION } from '../base/range-version.js'
 import type { NodeSecurity } from '../protocol/status.js'
@@ -67,6 +68,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
   const hasPeers = options.roster.peers.length > 0
   const { log, identity } = await openOwnLog({ ...options, hasPeers, clock: realClock, newToken })
   const known = knownState(log)
+  const overload = new Overload(realClock, limits, metrics)
   const { db, verdict } = await openStateDb(join(options.dataDirectory, 'state'), {
     disk: log.node.disk,
     marker: log.node.stateMarker,
@@ -74,6 +76,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     nextStorage: log.node.nextStorage,
     ...known,
     writeBufferBytes: writeBufferBytesOf(self.node),
+    backoff: overload,
     logger,
   }).catch(async (error: unknown) => {
     await log.close()
@@ -88,6 +91,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     limits,
     newest: known.newest,
     clock: realClock,
+    backoff: overload,
     onDamage: (damage) => store.stateDamaged(damage),
     fatal,
     logger,
@@ -122,6 +126,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     roster: options.roster,
     clock,
     busyMs: () => performance.eventLoopUtilization().active,
+    overload,
     random: realRandom,
     logger,
     metrics,

@@ -1,7 +1,8 @@
 import { assert } from '../base/assert.js'
 import { HoldfastError } from '../base/errors.js'
 import type { BootId } from '../base/ids.js'
-import { type Buggify, silentLogger } from '../base/ports.js'
+import { Overload } from '../base/overload.js'
+import { type Buggify, silentLogger, silentMetrics } from '../base/ports.js'
 import type { RecoveryRecord } from '../base/recovery.js'
 import type { Birth } from '../replicas/factory.js'
 import { knownState } from '../replicas/state/known-state.js'
@@ -178,10 +179,12 @@ export class NodeLife {
     db.onRemove = (keys) => observer.deletes(this.#node, keys)
     const known = knownState(log)
     const stateVerdict = db.open({ disk, marker, written: known })
+    const overload = new Overload(clock, limits, silentMetrics)
     const state = openStateStore({
       db,
       limits,
       newest: known.newest,
+      backoff: overload,
       onDamage: (damage) => this.#store?.stateDamaged(damage),
       ...{ clock, fatal, logger },
     })
@@ -205,6 +208,7 @@ export class NodeLife {
         },
       },
       busyMs: () => this.#requests * BUSY_MS_PER_REQUEST,
+      overload,
       random: this.#random.fork('store'),
       buggify: this.#buggify(),
       onNode: (node) => peers.setPeer(node),

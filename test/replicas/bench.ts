@@ -3,7 +3,8 @@ import type { BootId, ClusterId, Generation, NodeId, RangeId, ReplicaId } from '
 import { META_RANGE } from '../../src/base/ids.js'
 import { DATA_SPAN, META_SPAN } from '../../src/base/keyspace.js'
 import { type Limits, type LimitValues, limits } from '../../src/base/limits.js'
-import { type Clock, silentLogger } from '../../src/base/ports.js'
+import { Overload } from '../../src/base/overload.js'
+import { type Clock, silentLogger, silentMetrics } from '../../src/base/ports.js'
 import type { AppliedEntry } from '../../src/kv/types.js'
 import type { Request } from '../../src/protocol/requests.js'
 import type { PeerMessage } from '../../src/replicas/ports.js'
@@ -220,6 +221,7 @@ export class Bench {
       transport: { send: (to, messages) => this.#send(to, messages) },
       clock: { ...process.clock, defer: (action) => process.clock.defer(() => this.#runTurn(action)) },
       busyMs: () => 0,
+      overload: new Overload(process.clock, own, silentMetrics),
       random: this.#random.fork('store'),
       logger: silentLogger,
       fatal: (reason, cause) => {

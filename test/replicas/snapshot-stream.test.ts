@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import type { Span } from '../../src/base/descriptor.js'
 import type { BootId, LogIndex, NodeId, RangeId, ReplicaId, StorageId, Term } from '../../src/base/ids.js'
 import { limits } from '../../src/base/limits.js'
+import { noBackoff } from '../../src/base/overload.js'
 import { neverBuggify, silentLogger } from '../../src/base/ports.js'
 import type { JournalRecord, StateRecord } from '../../src/kv/types.js'
 import type { Held, PeerMessage, SnapshotChunkMessage, SnapshotOfferMessage } from '../../src/replicas/ports.js'
@@ -112,7 +113,7 @@ function sending({ bytesPerSecond = 1e9, boot = 0, progress = [] as object[], vo
     },
   } as unknown as Replica
   const sender = new SnapshotSender({
-    pace: new Pace(limits, () => 0),
+    pace: new Pace(limits, () => 0, noBackoff),
     boot: boot as BootId,
     state: state as unknown as StateStore,
     encodeChunk: (chunk) => Uint8Array.from(Buffer.from(JSON.stringify(chunk.records.map(({ key }) => key)))),
@@ -441,8 +442,8 @@ function receiving() {
   let nowMs = 0
   let other: Replica | null = null
   const disk = { isFull: false }
-  const next = { cost: 0 }
-  const pace = new Pace(limits, () => 0)
+  const next = { cost: 0, pauseMs: 0 }
+  const pace = new Pace(limits, () => 0, next)
   const fake = { range, id: learner, hasState: false, held: [], applied: 0, goesOnBefore: () => false }
   const replica = { ...fake, descriptor: bookkeeping.descriptor } as unknown as Replica
   const replicas = new Map([[range, replica]])
@@ -549,6 +550,19 @@ describe('a snapshot being received', () => {
     expect([pulls(), pace.out.hasSome(999)]).toEqual([[1], true])
     pass(2)
     expect([pulls(), pace.in.hasSome(1_001)]).toEqual([[1, 2], true])
+  })
+
+  it.each([
+    ['waits on an overloaded node if it is a move', false, [1]],
+    ['goes on there if the move has become a repair', true, [1, 2]],
+  ])('%s', (_, isRepair, expected) => {
+    const { offer, allocated, chunk, written, pulls, next } = receiving()
+    offer()
+    allocated()
+    Object.assign(next, { cost: isRepair ? 2_500 : 10_000, pauseMs: 1_000 })
+    chunk(1, false, new Uint8Array(8_000).fill(1))
+    written()
+    expect(pulls()).toEqual(expected)
   })
 
   it('pulls nothing before its storage id is durable in our log, and the next chunk only when the last is written', () => {

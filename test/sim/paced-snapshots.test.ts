@@ -30,8 +30,18 @@ function callers({ cluster, sleep }: Stage, keys: Record<number, string>): () =>
 describe('under load, at a pace of 20 kB/s, ranges of 200 kB reach a new node', () => {
   const limits = { snapshotPacedBytesPerSecond: 20_000 }
 
-  /** Node 1 leads the first range, and node 2 the second. `lostAtMs`: node 3 dies so long after the moves began. */
-  async function secondsFor({ ranges, lostAtMs }: { ranges: 1 | 2; lostAtMs?: number }): Promise<number> {
+  interface Move {
+    readonly ranges: 1 | 2
+    /** Node 3 dies so long after the moves began. */
+    readonly lostAtMs?: number
+    /** This node runs only now and then for the first 20 s. */
+    readonly lagging?: number
+    /** The interval at which it does. */
+    readonly stepMs?: number
+  }
+
+  /** Node 1 leads the first range, and node 2 the second. */
+  async function secondsFor({ ranges, lostAtMs, lagging, stepMs = 100 }: Move): Promise<number> {
     let seconds = 0
     await staged({ ranges: 2, nodes: 3, limits }, async ({ db, cluster, join, move, replica, sleep }) => {
       await db.cluster.configure({ paused: true })
@@ -43,14 +53,17 @@ describe('under load, at a pace of 20 kB/s, ranges of 200 kB reach a new node', 
       }
       const beganMs = cluster.nowMs
       const moved = leaders.map((leader) => move(1 + leader, [1, 2, 4], leader))
-      for (let ms = 0; !leaders.every((leader) => replica(4, 1 + leader)?.hasState); ms += 100) {
+      for (let ms = 0; !leaders.every((leader) => replica(4, 1 + leader)?.hasState); ms += stepMs) {
         for (const leader of leaders)
           cluster.node(leader).store!.submit(
-            Array.from({ length: 10 }, () => get(['k10'])),
+            Array.from({ length: stepMs / 10 }, () => get(['k10'])),
             new Client(),
           )
         if (ms === lostAtMs) cluster.crash(3)
-        await sleep(100)
+        await sleep(15)
+        if (lagging !== undefined && ms < 20_000) cluster.pause(lagging)
+        await sleep(stepMs - 15)
+        if (lagging !== undefined) cluster.resume(lagging)
       }
       seconds = (cluster.nowMs - beganMs) / 1_000
       await Promise.all(moved)
@@ -65,6 +78,18 @@ describe('under load, at a pace of 20 kB/s, ranges of 200 kB reach a new node', 
 
   it('four times as fast from when they are short of a copy', async () => {
     expect(await secondsFor({ ranges: 1, lostAtMs: 2_000 })).toBeCloseTo(2 + 8 / 4, -0.6)
+  })
+
+  it.each([1, 4])('hardly at all while node %i is overloaded, and then as before', async (lagging) => {
+    expect(await secondsFor({ ranges: 1, lagging })).toBeCloseTo(26, -1)
+  })
+
+  it('not at full speed because the ticks of the sender are slow', async () => {
+    expect(await secondsFor({ ranges: 1, lagging: 1, stepMs: 200 })).toBeCloseTo(26, -1)
+  })
+
+  it.each([1, 4])('also while node %i is overloaded, from when they are short of a copy', async (lagging) => {
+    expect(await secondsFor({ ranges: 1, lagging, lostAtMs: 2_000 })).toBeLessThan(10)
   })
 })
 

@@ -474,6 +474,13 @@ describe('the scrub of a table of 4 MiB', () => {
     expect(Math.max(...pauses)).toBeLessThan(50)
   })
 
+  test('pauses for longer on an overloaded node', async () => {
+    const sleep = vi.fn(async () => {})
+    const manifest = new ManifestTail(directory)
+    await new Scrub({ directory, manifest, walked: [], onFlaw: () => {}, backoff: { pauseMs: 700 }, sleep }).tick()
+    expect(sleep).toHaveBeenCalledWith(700)
+  })
+
   test('does not delay a stop by its pauses', async () => {
     const sleep = vi.fn((): Promise<void> => scrub.stop())
     const scrub = new Scrub({ directory, manifest: new ManifestTail(directory), walked: [], onFlaw: () => {}, sleep })

@@ -473,6 +473,19 @@ describe('the pace of collection', () => {
     expect(pausesMs).toHaveLength(1)
     expect(pausesMs[0]).toBeLessThan(1_000)
   })
+
+  test('allows one read per pause on an overloaded node, once it has kept up with snapshots', () => {
+    const setTimer = vi.fn()
+    const pace = new CollectionPace({ monotonicMs: () => 0, setTimer }, { pauseMs: 700 })
+    pace.wrote(5_000)
+    pace.ingested(50)
+    pace.read(100)
+    pace.next(() => {})
+    expect(setTimer).not.toHaveBeenCalled()
+    pace.read(1)
+    pace.next(() => {})
+    expect(setTimer).toHaveBeenCalledWith(700, expect.anything())
+  })
 })
 
 describe('a delete', () => {

@@ -1,4 +1,5 @@
 import type { Limits } from '../../base/limits.js'
+import type { Backoff } from '../../base/overload.js'
 import type { StateChunk } from '../../storage/types.js'
 import { TokenBucket } from './token-bucket.js'
 
@@ -19,11 +20,14 @@ export class Pace {
   readonly out: TokenBucket
   /** Apart from `out`: what others send must not keep this node from sending. */
   readonly in: TokenBucket
+  /** For the paced chunks of moves. Repairs don't give way. */
+  readonly backoff: Backoff
   #calls = 0
   #countedSinceMs = 0
   #hasCallersUntilMs = 0
 
-  constructor(limits: Limits, tick: () => number) {
+  constructor(limits: Limits, tick: () => number, backoff: Backoff) {
+    this.backoff = backoff
     this.#limits = limits
     this.#tick = tick
     const perSecond = limits.snapshotPacedBytesPerSecond

@@ -9,7 +9,7 @@ import type { Bookkeeping, StateRecord } from '../../kv/types.js'
 import type { JournalSpan, StateBatch, StateChunk, StateStore } from '../../storage/types.js'
 import type { Held, PeerMessage, SnapshotChunkMessage, SnapshotOfferMessage, SnapshotRefusedMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
-import type { Pace } from './pace.js'
+import { costOf, type Pace } from './pace.js'
 import { pastHere } from './past-here.js'
 import { isSame, journalFrom, leadsTo, NOTHING_HELD } from './plan.js'
 import { type SnapshotTarget, type Taken, takenWith, Unfinished } from './unfinished.js'
@@ -20,7 +20,7 @@ const PULL_AGAIN_MS = 1_000
 
 export interface ReceiverParts {
   readonly limits: Limits
-  readonly pace: Pick<Pace, 'hasCallers' | 'in'>
+  readonly pace: Pick<Pace, 'hasCallers' | 'in' | 'backoff'>
   readonly replicas: ReadonlyMap<RangeId, Replica>
   readonly state: Pick<StateStore, 'ingest' | 'dropStorage' | 'lacksJournal'>
   /** Null: damaged on the way, or not a chunk. */
@@ -66,6 +66,8 @@ interface Incoming {
   phase: 'allocating' | 'pulling' | 'writing' | 'installing'
   /** The next pull waits for the pace, at most until it would be repeated. */
   isHeldBack: boolean
+  /** By the cost of its last chunk: a move may have become a repair since its offer. */
+  isMove: boolean
   /** The transfer ended while a chunk was being written. */
   isOver: boolean
   touchedMs: number
@@ -111,9 +113,16 @@ export class SnapshotReceiver {
 
   /** Call this at every tick while `isHeldBack`. Each sender keeps its own pace, but two may send at once. */
   goOn(): void {
+    for (const incoming of this.#incoming.values())
+      if (incoming.isHeldBack && this.#isDue(incoming)) this.#pull(incoming)
+  }
+
+  #isDue({ isMove, pulledMs }: Incoming): boolean {
     const { pace, limits, monotonicMs } = this.#parts
-    if (!pace.in.hasSome(monotonicMs())) return limits.met('snapshotPacedBytesPerSecond')
-    for (const incoming of this.#incoming.values()) if (incoming.isHeldBack) this.#pull(incoming)
+    if (isMove && monotonicMs() - pulledMs < pace.backoff.pauseMs) return false
+    if (pace.in.hasSome(monotonicMs())) return true
+    limits.met('snapshotPacedBytesPerSecond')
+    return false
   }
 
   /**
@@ -150,6 +159,7 @@ export class SnapshotReceiver {
       sequence: 1,
       phase: 'pulling',
       isHeldBack: false,
+      isMove: false,
       isOver: false,
       touchedMs: nowMs,
       pulledMs: nowMs,
@@ -270,6 +280,7 @@ export class SnapshotReceiver {
     }
     incoming.touchedMs = this.#parts.monotonicMs()
     incoming.phase = 'writing'
+    incoming.isMove = message.cost >= costOf(chunk, message.bytes.length, false)
     this.#parts.pace.in.take(message.cost, PULL_AGAIN_MS)
     const allOf = journalOf(incoming.offer, taken, message.held)
     this.#parts.state.ingest({ ...batchOf(chunk, taken.target), ...(allOf === null ? {} : { allOf }) }, () => {
@@ -279,7 +290,7 @@ export class SnapshotReceiver {
       incoming.touchedMs = this.#parts.monotonicMs()
       incoming.sequence++
       if (message.last) this.#install(incoming, incoming.taken)
-      else if (message.cost === 0 || this.#parts.pace.in.hasSome(incoming.touchedMs)) this.#pull(incoming)
+      else if (message.cost === 0 || this.#isDue(incoming)) this.#pull(incoming)
       else incoming.isHeldBack = true
     })
   }

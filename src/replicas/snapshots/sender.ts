@@ -70,9 +70,13 @@ interface Outgoing {
   next: Cursor | null
   /** Sequence of a pull that waits for the rate limit. */
   wanted: number | null
+  /** When a pull was last taken up. */
+  servedMs: number
   receiverHasCallers: boolean
-  /** When the range was last seen to commit, or to have nothing open. */
-  committed: { readonly index: LogIndex; readonly atMs: number }
+  /** Since when the range is seen with open entries at this commit index. */
+  open: { readonly commit: LogIndex; readonly sinceMs: number } | null
+  /** Decided only in `look`: on an overloaded node two looks may be more than STALLED_MS apart. */
+  isStalled: boolean
 }
 
 /** A replica that has installed a snapshot and is fetching the log after it. */
@@ -212,8 +216,10 @@ export class SnapshotSender {
       chunk: null,
       next: null,
       wanted: null,
+      servedMs: nowMs,
       receiverHasCallers: false,
-      committed: { index: replica.applied, atMs: nowMs },
+      open: null,
+      isStalled: false,
     })
     this.#parts.send(node, offer)
   }
@@ -294,6 +300,8 @@ export class SnapshotSender {
     if (!this.#bucket.hasSome(monotonicMs())) return limits.met('snapshotBytesPerSecond')
     const isPaced = this.#isPaced(outgoing)
     if (isPaced && !pace.out.hasSome(monotonicMs())) return limits.met('snapshotPacedBytesPerSecond')
+    if (isPaced && monotonicMs() - outgoing.servedMs < pace.backoff.pauseMs && !this.#isRepair(outgoing)) return
+    outgoing.servedMs = monotonicMs()
     outgoing.wanted = null
     if (chunk !== null && wanted === chunk.sequence) return this.#send(outgoing, chunk)
     // A pull that was repeated may arrive when the following chunk has been read already.
@@ -339,9 +347,9 @@ export class SnapshotSender {
   }
 
   /** Changes are never paced: they must be sent faster than they are written, or the receiver would never catch up. */
-  #isPaced({ offer, reader, next, receiverHasCallers, committed }: Outgoing): boolean {
-    const { pace, monotonicMs } = this.#parts
-    if (reader?.isInChanges(next ?? reader.start) || monotonicMs() - committed.atMs > STALLED_MS) return false
+  #isPaced({ offer, reader, next, receiverHasCallers, isStalled }: Outgoing): boolean {
+    const { pace } = this.#parts
+    if (reader?.isInChanges(next ?? reader.start) || isStalled) return false
     return offer.urgency < URGENCY.outage && (pace.hasCallers || receiverHasCallers)
   }
 
@@ -364,7 +372,9 @@ export class SnapshotSender {
     if (this.#catchingUp.length > 0) this.#catchingUp = this.#catchingUp.filter((each) => isCatchingUp(each, nowMs))
     for (const [id, outgoing] of this.#outgoing) {
       const { commit, lastIndex } = outgoing.replica.raft
-      if (commit === lastIndex || commit > outgoing.committed.index) outgoing.committed = { index: commit, atMs: nowMs }
+      if (commit === lastIndex) outgoing.open = null
+      else if (commit !== outgoing.open?.commit) outgoing.open = { commit, sinceMs: nowMs }
+      outgoing.isStalled = outgoing.open !== null && nowMs - outgoing.open.sinceMs > STALLED_MS
       const idleMs = (nowMs - outgoing.touchedMs) / (isAllRead(outgoing) ? LAST_CHUNK_PATIENCE : 1)
       if (isAllRead(outgoing) && isThere(outgoing)) this.#end(id, 'done')
       else if (limits.exceeds('snapshotIdleMs', idleMs)) this.#end(id, 'failed')

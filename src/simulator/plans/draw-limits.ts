@@ -111,6 +111,8 @@ export function drawLimits(random: SeededRandom): Partial<LimitValues> {
     ...drawFrom(smallMemories, random.fork('memories')),
     ...drawFrom({ promptDeferralsMax: [0, 1] }, random.fork('deferrals')),
     ...drawFrom({ wakingMax: [4] }, random.fork('rest')),
+    // A single pause of the process is enough then.
+    ...drawFrom({ overloadLagMs: [5] }, random.fork('overload')),
   }
 }
 

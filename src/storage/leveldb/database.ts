@@ -2,6 +2,7 @@ import { statfs } from 'node:fs/promises'
 import { setTimeout } from 'node:timers/promises'
 import { ClassicLevel } from 'classic-level'
 import type { NodeId } from '../../base/ids.js'
+import type { Backoff } from '../../base/overload.js'
 import { DamagedError } from '../../protocol/log/errors.js'
 import type { Written } from '../damage.js'
 import { isDiskFull } from '../disk-full.js'
@@ -85,6 +86,7 @@ export interface LevelDbParts {
   readonly marker: number
   /** See `OpenStateDbOptions`. */
   readonly isBulk: boolean
+  readonly backoff: Backoff
 }
 
 export class LevelDb implements StateDb {
@@ -124,6 +126,7 @@ export class LevelDb implements StateDb {
       directory: parts.directory,
       manifest: this.#manifest,
       walked: parts.walked,
+      backoff: parts.backoff,
       onFlaw: (table, what) => {
         this.#flaws.set(table, what)
         this.onFlaw()

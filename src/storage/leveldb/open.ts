@@ -1,6 +1,7 @@
 import { mkdir, readdir, rename, rm } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import type { RangeId, StorageId, Version } from '../../base/ids.js'
+import { type Backoff, noBackoff } from '../../base/overload.js'
 import { type Logger, silentLogger } from '../../base/ports.js'
 import { LAST_VERSION } from '../../base/version.js'
 import type { OpenedStateDb } from '../types.js'
@@ -39,6 +40,8 @@ export interface OpenStateDbOptions {
   readonly logger?: Logger
   /** The process only loads data, so its garbage is collected often, and speed matters most. Default false. */
   readonly isBulk?: boolean
+  /** For the scrub. Default: none. */
+  readonly backoff?: Backoff
   /** Default 16 MiB. */
   readonly writeBufferBytes?: number
   /** For tests. */
@@ -122,6 +125,7 @@ class Opening {
       walked: inspection.walked,
       highest: written.highest,
       isBulk: this.#options.isBulk ?? false,
+      backoff: this.#options.backoff ?? noBackoff,
       marker,
     })
     if (refusal !== null) return { db, verdict: { kind: 'lost', what: refusal.what } }

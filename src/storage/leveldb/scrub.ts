@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
+import { type Backoff, noBackoff } from '../../base/overload.js'
 import type { ScrubStatus } from '../types.js'
 import type { LiveTable, ManifestTail } from './manifest.js'
 import { TableFile } from './table-file.js'
@@ -17,6 +18,7 @@ const AGAIN_AFTER_MS = 6 * 60 * 60 * 1_000
 export class Scrub {
   readonly #directory: string
   readonly #onFlaw: (table: number, what: string) => void
+  readonly #backoff: Backoff
   readonly #sleep: (ms: number) => Promise<void>
   /**
    * For each table, when it was last checked, in milliseconds of the monotonic clock. Tables that were never checked
@@ -35,12 +37,14 @@ export class Scrub {
     manifest: ManifestTail
     walked: readonly number[]
     onFlaw: (table: number, what: string) => void
+    backoff?: Backoff
     /** For tests. */
     sleep?: (ms: number) => Promise<void>
   }) {
     this.#directory = parts.directory
     this.#manifest = parts.manifest
     this.#onFlaw = parts.onFlaw
+    this.#backoff = parts.backoff ?? noBackoff
     this.#sleep = parts.sleep ?? sleep
     for (const number of parts.walked) this.#walkedAt.set(number, performance.now())
   }
@@ -106,6 +110,6 @@ export class Scrub {
   }
 
   async #pause(bytes: number): Promise<void> {
-    if (!this.#closed) await this.#sleep((1_000 * bytes) / BYTES_PER_SECOND)
+    if (!this.#closed) await this.#sleep(Math.max((1_000 * bytes) / BYTES_PER_SECOND, this.#backoff.pauseMs))
   }
 }

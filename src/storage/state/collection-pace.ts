@@ -1,3 +1,4 @@
+import { type Backoff, noBackoff } from '../../base/overload.js'
 import type { Clock } from '../../base/ports.js'
 
 /** With fewer writes a second, few callers would notice. */
@@ -19,13 +20,17 @@ const PAUSE_MS_MIN = 20
  */
 export class CollectionPace {
   readonly #clock: Pick<Clock, 'setTimer' | 'monotonicMs'>
+  readonly #backoff: Backoff
   #owedMs = 0
+  /** Rows to be read in spite of the backoff, for snapshots that did not give way. */
+  #rowsDue = 0
   #window = 0
   /** Records written in that window, and in the one before. */
   #writes = 0
   #writesBefore = 0
 
-  constructor(clock: Pick<Clock, 'setTimer' | 'monotonicMs'>) {
+  constructor(clock: Pick<Clock, 'setTimer' | 'monotonicMs'>, backoff = noBackoff) {
+    this.#backoff = backoff
     this.#clock = clock
   }
 
@@ -36,6 +41,7 @@ export class CollectionPace {
 
   ingested(records: number): void {
     this.wrote((records * ROWS_PER_INGESTED) / ROWS_PER_WRITE)
+    this.#rowsDue = this.#backoff.pauseMs > 0 ? this.#rowsDue + records * ROWS_PER_INGESTED : 0
   }
 
   /** Empty reads are free: a start drops every storage id that was ever given up. */
@@ -44,6 +50,8 @@ export class CollectionPace {
     const writes = Math.max(this.#writes, this.#writesBefore)
     if (rows === 0 || writes < WRITES_PER_SECOND_MIN) return
     this.#owedMs += (WINDOW_MS * Math.max(rows, ROWS_PER_READ_MIN)) / (ROWS_PER_SECOND + ROWS_PER_WRITE * writes)
+    if (this.#rowsDue > 0) this.#rowsDue -= rows
+    else this.#owedMs = Math.max(this.#owedMs, this.#backoff.pauseMs)
   }
 
   /** Calls `action` when the next read may begin, which may be at once. */

@@ -2,6 +2,7 @@ import type { Span } from '../../base/descriptor.js'
 import type { Key, RangeId, StorageId, Version } from '../../base/ids.js'
 import { NO_VERSION } from '../../base/ids.js'
 import type { Limits } from '../../base/limits.js'
+import type { Backoff } from '../../base/overload.js'
 import type { Clock, Fatal, Logger } from '../../base/ports.js'
 import { LAST_VERSION, maxVersion } from '../../base/version.js'
 import type { JournalRecord, StateRecord, Stored } from '../../kv/types.js'
@@ -55,6 +56,8 @@ export interface StateStoreOptions {
   readonly newest?: Version
   /** For background work. */
   readonly clock: Pick<Clock, 'setTimer' | 'monotonicMs'>
+  /** For collection. Default: none. */
+  readonly backoff?: Backoff
   /** Called once for each storage id and journal with data that is damaged, or may be. Such data is never returned. */
   readonly onDamage: (damage: StateDamage) => void
   /** Called if the database fails or has an unknown format. */
@@ -96,7 +99,7 @@ class LevelStateStore implements StateStore {
   /** No record has a higher version. */
   #newest: Version
 
-  constructor({ db, limits, newest = NO_VERSION, clock, onDamage, fatal, logger }: StateStoreOptions) {
+  constructor({ db, limits, newest = NO_VERSION, clock, backoff, onDamage, fatal, logger }: StateStoreOptions) {
     this.#db = db
     this.#limits = limits
     this.#fatal = fatal
@@ -124,7 +127,7 @@ class LevelStateStore implements StateStore {
     })
     this.#ingest = new Ingest({ db, queue: this.#queue, writer: this.#writer })
     this.#deletions = new Deletions({ db, queue: this.#queue, writer: this.#writer, clock, limits })
-    this.#pace = new CollectionPace(clock)
+    this.#pace = new CollectionPace(clock, backoff)
     this.#collector = new Collector({
       db,
       limits,

@@ -1,0 +1,56 @@
+import type { Limits } from './limits.js'
+import type { Clock, Metrics } from './ports.js'
+
+/** The lag is a moving average over about this many timers. */
+const TIMERS = 8
+/** A timer counts as at most this late, so a single stall is no overload. */
+const LATE_MS_MAX = 100
+const PERIOD_MS = 3_000
+const BUDGET_MS_MAX = 120_000
+/** Earned for each millisecond outside a period. So periods take a quarter of the time at most. */
+const BUDGET_PER_MS = 1 / 3
+const PAUSE_MS = 1_000
+
+/** What background work sees of `Overload`. */
+export interface Backoff {
+  /** How long to wait between two steps now; usually 0. */
+  readonly pauseMs: number
+}
+
+export const noBackoff: Backoff = { pauseMs: 0 }
+
+/**
+ * Makes background work give way to callers while the event loop lags, as CockroachDB does by the latency of its
+ * scheduler. That work must get done under any load, so there is a budget (decision 0044).
+ */
+export class Overload implements Backoff {
+  readonly #clock: Pick<Clock, 'monotonicMs'>
+  readonly #limits: Limits
+  readonly #metrics: Pick<Metrics, 'count'>
+  #lagMs = 0
+  #untilMs: number
+  /** As of `#untilMs`. */
+  #budgetMs = BUDGET_MS_MAX
+
+  constructor(clock: Pick<Clock, 'monotonicMs'>, limits: Limits, metrics: Pick<Metrics, 'count'>) {
+    this.#clock = clock
+    this.#limits = limits
+    this.#metrics = metrics
+    this.#untilMs = clock.monotonicMs()
+  }
+
+  get pauseMs(): number {
+    return this.#clock.monotonicMs() < this.#untilMs ? PAUSE_MS : 0
+  }
+
+  timerFired(lateMs: number): void {
+    this.#lagMs += (Math.min(lateMs, LATE_MS_MAX) - this.#lagMs) / TIMERS
+    if (!this.#limits.exceeds('overloadLagMs', this.#lagMs)) return
+    const nowMs = this.#clock.monotonicMs()
+    const budgetMs = Math.min(BUDGET_MS_MAX, this.#budgetMs + (nowMs - this.#untilMs) * BUDGET_PER_MS)
+    if (nowMs < this.#untilMs || budgetMs < PERIOD_MS) return
+    this.#budgetMs = budgetMs - PERIOD_MS
+    this.#untilMs = nowMs + PERIOD_MS
+    this.#metrics.count('overload_seconds_total', PERIOD_MS / 1_000)
+  }
+}
