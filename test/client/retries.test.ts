@@ -212,6 +212,21 @@ describe('retries', () => {
     expect(cluster.clock.nowMs - electedAtMs).toBeLessThan(120)
   })
 
+  it('look up the route of a range without a leader soon, and then seldom', () => {
+    const cluster = new FakeCluster()
+    const lookups = () =>
+      cluster.nodes.flatMap(({ messages }) => messages.flat()).filter(({ kind }) => kind === 'routes').length
+    cluster.answerAll((arrival) => arrival.refuse('NOT_LEADER', { routes: [route(whole, null)] }))
+    const counts = ['a', 'b', 'c', 'd'].map((key) => {
+      cluster.write(raw(key))
+      cluster.clock.advance(130)
+      return lookups()
+    })
+    expect(counts).toEqual([2, 2, 2, 2])
+    cluster.clock.advance(500)
+    expect(lookups()).toBe(3)
+  })
+
   it('contain the lowest sequence that a caller still waits for', async () => {
     const cluster = new FakeCluster()
     for (const key of ['a', 'b', 'c']) cluster.write(raw(key))

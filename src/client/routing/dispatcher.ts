@@ -28,6 +28,8 @@ const PAUSE_MS_MAX = 100
 const REDIRECTS_MAX = 2
 /** After this many pauses a route is looked up again, including the addresses of its nodes. */
 const PAUSES_PER_ROUTE = 4
+/** Between two such lookups for ranges without a leader. When a node dies there are many, and lookups slow their elections. */
+const LEADERLESS_LOOKUP_MS = 500
 
 /**
  * Routes every call: finds its range, chooses a node, handles the reply or retries. Calls are only queued at first; at
@@ -51,6 +53,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
   #unflushed: NodeLink[] = []
   readonly #woken: Call[] = []
   #lastHello: ServerHello | null = null
+  #leaderlessLookupAtMs = 0
 
   constructor(options: ClientCoreOptions) {
     const { clock, connector, defaultDeadlineMs, endpoints, limits, random } = options
@@ -383,10 +386,20 @@ export class Dispatcher implements CallOwner, LinkOwner {
     call.pauses++
     call.tries++
     call.redirects = REDIRECTS_MAX - 1
-    if (call.route !== null && call.pauses % PAUSES_PER_ROUTE === 0) this.#routes.forget(call.route)
+    if (call.pauses % PAUSES_PER_ROUTE === 0) this.#maybeForgetRoute(call)
     call.state = 'pausing'
     const pauseMs = Math.max(atLeastMs, fullMs * (0.5 + this.#random.next() / 2))
     this.wheel.arm(call, Math.min(call.deadlineAtMs, this.#clock.monotonicMs() + pauseMs))
+  }
+
+  #maybeForgetRoute({ route, lastError }: Call): void {
+    if (route === null || !this.#routes.has(route)) return
+    if (lastError?.code === 'NOT_LEADER') {
+      const nowMs = this.#clock.monotonicMs()
+      if (nowMs < this.#leaderlessLookupAtMs) return
+      this.#leaderlessLookupAtMs = nowMs + LEADERLESS_LOOKUP_MS
+    }
+    this.#routes.forget(route)
   }
 }
 
