@@ -11,7 +11,7 @@ const PARALLEL_PHASES = isSetByOwner ? [] : ['scavenge', 'compaction', 'pointer-
  * cause up to two of them a second (decision 0037). With more room each pauses for longer, as it frees all of LevelDB's
  * iterators since the last one. A large heap has room enough: 0 leaves it to V8.
  *
- * The event loop also collects a small heap alone: it would wait for helpers that have a lower priority (decision 0043).
+ * The event loop also collects a small heap alone: it would wait for helpers that are not running (decision 0043).
  */
 export function keepHeapRoom(): void {
   const look = (): void => {

@@ -21,7 +21,7 @@ import {
 } from '../start-config.js'
 import { STOP_MS_MAX, stopWithin } from '../stop.js'
 import { tellParent, watchParent } from '../supervised.js'
-import { lowerV8Threads } from '../v8-threads.js'
+import { lowerV8ThreadsOnceLarge } from '../v8-threads.js'
 
 const DEFAULTS = {
   data: 'holdfast-data',
@@ -134,7 +134,6 @@ Examples:
     )
     .action(async (flags: StartFlags) => {
       compileEarly()
-      lowerV8Threads()
       keepHeapRoom()
       context.exitCode = await runNode(await settingsOf(flags, context))
     })
@@ -221,6 +220,7 @@ async function runNode(settings: NodeSettings): Promise<number> {
   const stopAsked = waitForStop(logger)
   try {
     const node = await open(settings, logger)
+    lowerV8ThreadsOnceLarge(node)
     const { clientAddress, peerAddress, httpAddress } = node
     logger.log('info', 'ready', { clientAddress, peerAddress, httpAddress, node: node.node, data: settings.data })
     tellParent({ kind: 'ready', clientAddress, peerAddress, node: node.node })

@@ -388,6 +388,10 @@ export class Store {
     return this.#parts.replicas.values()
   }
 
+  get replicaCount(): number {
+    return this.#parts.replicas.size
+  }
+
   /** If this node leads the range, its replicas compare their state's digests now instead of at the next regular time. */
   compareDigests(range: RangeId): void {
     const replica = this.#parts.replicas.get(range)

@@ -92,6 +92,8 @@ export interface RunningNode {
   readonly httpAddress: string | null
   /** Null until the node belongs to a cluster. */
   readonly node: NodeId | null
+  /** How many replicas it holds now. */
+  readonly replicas: number
   /**
    * Resolves if the node had to stop because the other nodes refuse it: its data is older than what they have seen of
    * it, so it may have forgotten votes or acknowledged writes. The error contains the command that lets it rejoin.
@@ -356,6 +358,9 @@ async function startIn(
     ended: ending.ended,
     get node() {
       return membership.identity.node
+    },
+    get replicas() {
+      return open?.store.replicaCount ?? 0
     },
     stop,
   }

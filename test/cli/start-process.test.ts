@@ -72,14 +72,17 @@ describe('one node', () => {
   })
 
   it.runIf(process.platform === 'linux')(
-    "lowers the priority of V8's four threads alone (only Linux can)",
+    "lowers the priority of V8's four threads alone, once it has a thousand replicas (only Linux can)",
     async () => {
       const node = start('--port', '0')
-      await ready(node)
-      const lowered = readdirSync(`/proc/${node.pid}/task`).filter(
-        (id) => getPriority(Number(id)) > getPriority(node.pid),
-      )
-      const names = lowered.map((id) => readFileSync(`/proc/${node.pid}/task/${id}/comm`, 'utf8').trim())
+      const address = await ready(node)
+      const lowered = () =>
+        readdirSync(`/proc/${node.pid}/task`).filter((id) => getPriority(Number(id)) > getPriority(node.pid))
+      expect(lowered()).toEqual([])
+      const splitAt = Array.from({ length: 1_000 }, (_, at) => `k${at}`).join()
+      expect(await holdfastOnce('init', '-e', address, '--split-at', splitAt)).toMatchObject({ code: 0 })
+      await eventually(() => lowered().length >= 4)
+      const names = lowered().map((id) => readFileSync(`/proc/${node.pid}/task/${id}/comm`, 'utf8').trim())
       // They have a name of their own since Node 24.
       expect(names).toEqual(Array(4).fill(expect.stringMatching(/^node$|V8Worker/)))
     },
