@@ -248,6 +248,11 @@ export class Core {
     this.#boundUntilTick = Math.max(this.#boundUntilTick, tick + this.config.electionTicksMin)
   }
 
+  /** It owes its leader nothing any more. What it may have promised before its start stays. */
+  unbind(): void {
+    this.#boundUntilTick = this.#newUntilTick
+  }
+
   /** Promises nothing, so it does not wait for the disk, which may hang. */
   wake(other: ReplicaId): void {
     this.outbox.sendNow({ type: 'wake', ...this.envelope(other) })

@@ -110,15 +110,24 @@ export function ticksUntilReminder({ restedUnder, waited, config }: Core): numbe
   return restedUnder === null ? Number.POSITIVE_INFINITY : every - (waited % every)
 }
 
-/** It is awake, still bound to its leader, and that one's node is lost. */
+/** It is awake, and its leader's node is lost. */
 export function isOrphaned(core: Core): boolean {
   const { isResting, leader, liveness, state } = core
-  if (isResting || state.role !== 'follower' || leader === null || !core.isBound || core.isEmpty) return false
+  if (isResting || state.role !== 'follower' || leader === null || core.isEmpty) return false
   return liveness.bootOf(leader) === null && !isLeaderAlive(core)
+}
+
+/**
+ * A busy node counts its ticks slowly, but a lease runs in real time, from before its heartbeat arrived here. The
+ * heartbeats of earlier leaders arrived earlier still, and one that is yet to come binds this replica anew.
+ */
+function maybeUnbind(core: Core): void {
+  if (core.liveness.isLeaseOver(core.leader!)) core.unbind()
 }
 
 /** Followers that are awake elect in the same order: of many ranges, some would draw long timeouts and split the votes. */
 export function lineUp(core: Core): void {
+  maybeUnbind(core)
   if (isSuccessor(core)) core.campaignSoon()
   else core.campaignSecond()
 }
@@ -157,7 +166,10 @@ export function disturb(core: Core, { type, from }: Message): void {
   if (state.role === 'leader') {
     const progress = state.peers.get(from)
     if (progress !== undefined) progress.restRound = 0
-  } else if (core.isResting && core.leader !== null) wakeFollower(core)
+  } else if (core.leader !== null) {
+    if (core.isResting) wakeFollower(core)
+    maybeUnbind(core)
+  }
 }
 
 export function isMajorityInContact(core: Core): boolean {

@@ -317,6 +317,8 @@ export interface Liveness {
   bootOf(replica: ReplicaId): BootId | null
   /** Ticks since the last beat that showed it in contact. */
   quietTicks(replica: ReplicaId): number
+  /** Its node is lost, and no message has come from there for the shortest election timeout in real time. */
+  isLeaseOver(replica: ReplicaId): boolean
   /** Whether the node of `witness` is in contact, and says that it hears that of `replica`. */
   hears(witness: ReplicaId, replica: ReplicaId): boolean
 }

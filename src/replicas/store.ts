@@ -258,6 +258,7 @@ export class Store {
 
   /** Returns the replicas with something to do in this turn. */
   #takeInputs(): Iterable<Replica> {
+    this.#parts.nodeWatch.expireLeases()
     this.#parts.peerMessages.takeEarlyVotes()
     this.#takeFrames()
     this.#takeRequests()

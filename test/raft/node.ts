@@ -71,7 +71,7 @@ export class Node {
   raft: Raft | null = null
   boot = 0
   /** Without contacts a range of several replicas never rests. */
-  liveness: Liveness = { bootOf: () => null, quietTicks: () => 0, hears: () => false }
+  liveness: Liveness = { bootOf: () => null, quietTicks: () => 0, isLeaseOver: () => false, hears: () => false }
 
   /** Without `birth` the replica waits for a snapshot. */
   constructor(

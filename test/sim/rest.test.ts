@@ -20,6 +20,17 @@ async function restingCluster(limits = { wakingMax: 4 }) {
   return { cluster, rafts, awake, terms }
 }
 
+/** These nodes run only now and then. Their connections stay open, unlike those of a process that is stopped for long. */
+async function starve(cluster: SimCluster, ids: number[], { everyMs, forMs }: { everyMs: number; forMs: number }) {
+  for (const id of ids) cluster.node(id).answers = () => true
+  for (let ms = 0; ms < forMs; ms += everyMs) {
+    for (const id of ids) cluster.pause(id)
+    await cluster.runFor(everyMs)
+    for (const id of ids) cluster.resume(id)
+    await cluster.runFor(0.1)
+  }
+}
+
 describe('ranges at rest', () => {
   it('send no heartbeats, serve at once, and rest again', async () => {
     const { cluster, rafts, awake, terms } = await restingCluster()
@@ -116,16 +127,8 @@ describe('ranges at rest', () => {
   it.each([60, 150])('take one term after a kill, even if a survivor runs only every %i ms', async (everyMs) => {
     const { cluster, rafts, terms } = await restingCluster()
     const expected = rafts(1).map(({ term, role }) => term + (role === 'leader' ? 1 : 0))
-    // Its connections stay open, unlike those of a process that is stopped for long.
-    const slow = cluster.node(3)
-    slow.answers = () => true
     cluster.kill(1)
-    for (let ms = 0; ms < 15_000; ms += everyMs) {
-      cluster.pause(3)
-      await cluster.runFor(everyMs)
-      cluster.resume(3)
-      await cluster.runFor(0.1)
-    }
+    await starve(cluster, [3], { everyMs, forMs: 15_000 })
     await cluster.runFor(2_000)
     expect([terms(), cluster.violations]).toEqual([expected, []])
   })
@@ -163,6 +166,35 @@ it('busy ranges have new leaders as soon as the leases of a killed node are over
   await cluster.runFor(580)
   expect(rafts(2, 3).filter(({ role }) => role === 'leader')).toHaveLength(expected.length)
   expect([terms(), cluster.violations]).toEqual([expected, []])
+})
+
+it.each([
+  { fault: 'kill', withinMs: 1_500 },
+  { fault: 'pause', withinMs: 2_000 },
+] as const)(
+  'busy ranges have new leaders $withinMs ms after a $fault, if the other nodes run only every 60 ms',
+  async ({ fault, withinMs }) => {
+    const { cluster, rafts, terms } = await restingCluster({ wakingMax: 500 })
+    const db = cluster.client()
+    const expected = rafts(1).map(({ term, role }) => term + (role === 'leader' ? 1 : 0))
+    await cluster.run(() => Promise.all(KEYS.map((key) => db.put(key, 1))))
+    cluster[fault](1)
+    await starve(cluster, [2, 3], { everyMs: 60, forMs: withinMs })
+    expect(rafts(2, 3).filter(({ role }) => role === 'leader')).toHaveLength(expected.length)
+    expect([terms(), cluster.violations]).toEqual([expected, []])
+  },
+)
+
+it('a leader whose connections break keeps its busy ranges for as long as its leases may last', async () => {
+  const { cluster, rafts } = await restingCluster({ wakingMax: 500 })
+  const db = cluster.client()
+  await cluster.run(() => Promise.all(KEYS.map((key) => db.put(key, 1))))
+  const followers = rafts(2, 3).filter(({ leader, isResting }) => leader === 1 && !isResting)
+  expect(followers.length).toBeGreaterThan(0)
+  cluster.resetConnections(1)
+  cluster.pause(1)
+  await cluster.runFor(450)
+  expect(followers.filter(({ isOrphaned }) => !isOrphaned)).toHaveLength(0)
 })
 
 it('the figures of a node count its replicas as they are, through writes, a split and elections', async () => {

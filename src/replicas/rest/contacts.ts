@@ -1,14 +1,24 @@
 import type { BootId, NodeId, ReplicaId } from '../../base/ids.js'
+import type { Limits } from '../../base/limits.js'
 import type { Liveness } from '../../raft/types.js'
 import type { BeatMessage } from '../ports.js'
 
 /** A node that is heard of again after so many timeouts may have been on the other side of a partition. */
 const PARTED_TIMEOUTS = 10
+/** A node whose ticks are this many times too slow makes do with so many times fewer (decision 0045). */
+const SLOWDOWN = 2
 
 interface Beat {
   readonly boot: BootId
   readonly hears: readonly NodeId[]
   readonly tick: number
+}
+
+interface ContactsParts {
+  readonly self: NodeId
+  readonly limits: Pick<Limits, 'tickMs' | 'electionTicksMin'>
+  tick(): number
+  monotonicMs(): number
 }
 
 /**
@@ -18,7 +28,11 @@ interface Beat {
 export class Contacts {
   readonly #self: NodeId
   readonly #silentTicks: number
+  readonly #silentMs: number
   readonly #tick: () => number
+  readonly #nowMs: () => number
+  /** When the last frame of each node arrived. A node is missing if no lease of it can depend on this one. */
+  readonly #lastFrameMs = new Map<NodeId, number>()
   readonly #heard = new Map<NodeId, Beat>()
   readonly #lastContact = new Map<NodeId | null, number>()
   readonly #lastHeardOf = new Map<NodeId, number>()
@@ -26,14 +40,21 @@ export class Contacts {
   /** Their last beats may still arrive. */
   readonly #disconnected = new Set<NodeId>()
 
-  constructor(parts: { self: NodeId; silentTicks: number; tick(): number }) {
-    this.#self = parts.self
-    this.#silentTicks = parts.silentTicks
-    this.#tick = parts.tick
+  constructor({ self, limits, tick, monotonicMs }: ContactsParts) {
+    this.#self = self
+    this.#silentTicks = limits.electionTicksMin
+    this.#silentMs = limits.electionTicksMin * limits.tickMs
+    this.#tick = tick
+    this.#nowMs = monotonicMs
   }
 
   get beat(): BeatMessage {
     return { type: 'beat', hears: [...this.#heard.keys()] }
+  }
+
+  /** Call this for every frame, before its messages are handled. */
+  received(node: NodeId): void {
+    this.#lastFrameMs.set(node, this.#nowMs())
   }
 
   heard(node: NodeId, boot: BootId, { hears }: BeatMessage): boolean {
@@ -66,7 +87,7 @@ export class Contacts {
     return this.#heard.delete(node)
   }
 
-  /** Whether `dropSilent` has something to do at that tick. */
+  /** Whether `dropSilent` must be called at that tick. */
   hasSilent(tick: number): boolean {
     for (const beat of this.#heard.values()) if (tick - beat.tick >= this.#silentTicks) return true
     return false
@@ -74,8 +95,25 @@ export class Contacts {
 
   dropSilent(): boolean {
     const { size } = this.#heard
-    for (const [node, beat] of this.#heard) if (this.#tick() - beat.tick >= this.#silentTicks) this.#heard.delete(node)
+    for (const [node, beat] of this.#heard) {
+      const isLong = this.#nowMs() - this.#lastFrameMs.get(node)! >= SLOWDOWN * this.#silentMs
+      if (this.#tick() - beat.tick >= this.#silentTicks / (isLong ? SLOWDOWN : 1)) this.#heard.delete(node)
+    }
     return this.#heard.size < size
+  }
+
+  /** Ends the leases of lost nodes that have sent nothing for an election timeout. */
+  expireLeases(): boolean {
+    const { size } = this.#lastFrameMs
+    if (size === this.#heard.size) return false
+    for (const [node, atMs] of this.#lastFrameMs) {
+      if (!this.#heard.has(node) && this.#nowMs() - atMs >= this.#silentMs) this.#lastFrameMs.delete(node)
+    }
+    return this.#lastFrameMs.size < size
+  }
+
+  isLeaseOver(node: NodeId | null): boolean {
+    return node !== null && !this.#lastFrameMs.has(node)
   }
 
   /** The node's last beat, if it is in contact. */
@@ -105,6 +143,10 @@ export class RangeLiveness implements Liveness {
 
   quietTicks(replica: ReplicaId): number {
     return this.#contacts.quietTicks(this.#book.nodeOf(replica))
+  }
+
+  isLeaseOver(replica: ReplicaId): boolean {
+    return this.#contacts.isLeaseOver(this.#book.nodeOf(replica))
   }
 
   hears(witness: ReplicaId, replica: ReplicaId): boolean {

@@ -23,12 +23,13 @@ export class NodeWatch {
 
   constructor(parts: NodeWatchParts) {
     this.#parts = parts
-    this.contacts = new Contacts({ ...parts, silentTicks: parts.limits.electionTicksMin })
+    this.contacts = new Contacts(parts)
     this.waking = new Waking(parts, this.contacts)
   }
 
   /** Takes the beats of a frame at once; a merged one has several. Returns whether there is more, which needs a turn. */
   received({ from, boot, messages }: PeerFrame): boolean {
+    this.contacts.received(from)
     let hasMore = false
     for (const message of messages) {
       if (message.type !== 'beat') hasMore = true
@@ -61,6 +62,11 @@ export class NodeWatch {
     }
     if (this.contacts.dropSilent()) this.#changed()
     if (tick % ROLL_CALL_TICKS === 0) this.waking.callRoll()
+  }
+
+  /** Call this before the frames of a turn, which may ask for votes. */
+  expireLeases(): void {
+    if (this.contacts.expireLeases()) this.waking.lineUpOrphans()
   }
 
   /** Call this in every turn: long turns slow the ticks down, but the other nodes expect beats in their own time. */

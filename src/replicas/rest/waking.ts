@@ -158,6 +158,11 @@ export class Waking {
     }
   }
 
+  /** The leases of a lost node are over. Replicas that rest learn that when they wake. */
+  lineUpOrphans(): void {
+    for (const replica of this.#parts.replicas.values()) if (replica.raft.isOrphaned) this.#lineUp(replica)
+  }
+
   #lineUp(replica: Replica): void {
     replica.takeTicks()
     replica.raft.lineUp()

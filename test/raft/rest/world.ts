@@ -12,13 +12,20 @@ export class Member extends Node {
   readonly node = this.id as number as NodeId
   contacts!: Contacts
   ticks = 0
+  /** Real time, in which a tick takes a millisecond. It passes while the process is stopped, too. */
+  nowMs = 0
   process: 'running' | 'stopped' | 'killed' = 'running'
   /** The world's tick at which each round of heartbeats was sent, by term and round. */
   readonly rounds = new Map<string, number>()
 
   reboot(kind: 'follow' | 'campaign' = 'follow'): void {
     this.process = 'running'
-    this.contacts = new Contacts({ self: this.node, silentTicks: electionTicksMin, tick: () => this.ticks })
+    this.contacts = new Contacts({
+      self: this.node,
+      limits: { electionTicksMin, tickMs: 1 },
+      tick: () => this.ticks,
+      monotonicMs: () => this.nowMs,
+    })
     this.liveness = new RangeLiveness(this.contacts, { nodeOf: (id) => id as number as NodeId })
     this.start({ kind })
   }
@@ -91,6 +98,7 @@ export class World {
     const [message] = this.messages.splice(at, 1) as [Message]
     const to = this.members[message.to - 1]!
     if (!this.isOpen(this.members[message.from - 1]!, to)) return
+    to.contacts.received(message.from as number as NodeId)
     to.raft?.step(message)
     this.turn(to)
   }
@@ -118,6 +126,7 @@ export class World {
   #tick(): void {
     this.#ticks++
     for (const member of this.members) {
+      member.nowMs++
       if (member.process !== 'running') continue
       member.ticks++
       member.raft?.tick()
@@ -132,6 +141,7 @@ export class World {
       for (const to of this.members) {
         if (from === to || from.process !== 'running' || !this.isOpen(from, to)) continue
         to.contacts.connected(from.node)
+        to.contacts.received(from.node)
         if (to.contacts.heard(from.node, (from.id * 1000 + from.boot) as BootId, from.contacts.beat)) this.turn(to)
       }
     }
@@ -140,6 +150,8 @@ export class World {
   turn(member: Member): void {
     const { raft } = member
     if (raft === null) return
+    member.contacts.expireLeases()
+    raft.lineUp()
     if (raft.mustWake) raft.wake()
     for (let ready = member.take(); ready !== null; ready = member.take()) {
       this.messages.push(...ready.sendNow, ...member.persist())
