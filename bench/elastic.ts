@@ -50,12 +50,12 @@ await runCommand(
         value: 20,
         min: 1,
         max: 600,
-        about: 'for how long that is measured, and the latency before and after',
+        about: 'for how long that is measured, and the latency before, between and after the steps',
       },
       'split-every': { value: 10, min: 1, max: 600, about: 'seconds between two splits' },
       'snapshot-mib': { value: '', about: 'this flag of the nodes' },
     },
-    secondsMax: ({ mib, seconds }) => 900 + 3 * seconds + 8 * mib,
+    secondsMax: ({ mib, seconds }) => 900 + 7 * seconds + 8 * mib,
   },
   async ({ mib, ranges, load: percent, seconds, 'split-every': splitEvery, 'snapshot-mib': pace }, scope) => {
     const rows = new Rows(mib)
@@ -90,6 +90,8 @@ await runCommand(
       console.log(`  export ${sha256.slice(0, 12)}, ${(await db.cluster.ranges()).length - 1} ranges`)
       if (sha256 !== exported.sha256) violations.push(`the export differs after ${name}`)
       violations.push(...(await differingDigests(db)))
+      // The next step is to meet a steady load, not one that has just begun. These calls count for the bar, too.
+      console.log(`  load resumed: ${await load.during(() => sleep(1_000 * seconds))}`)
     }
     console.log(`during: ${during}`)
     console.log(`after: ${await load.during(() => sleep(1_000 * seconds))}`)
