@@ -185,6 +185,24 @@ describe('a recovery from a lost majority', () => {
     expect(await cluster.run(() => db.cluster.recoveries())).toMatchObject([{ lost: [2, 4, 3] }])
   })
 
+  it('records more if the source loses its state after the first record', async () => {
+    const { cluster, db, survivor, lost, lose } = await started('worse')
+    const { version } = await cluster.run(() => db.put('old', 1))
+    await cluster.runFor(500)
+    await stop(cluster, survivor)
+    cluster.crash(survivor)
+    await lose()
+    const recovered = db.cluster.recover({ lost })
+    await cluster.runWhile(() => cluster.node(survivor).recoveries.length === 0, 30_000)
+    cluster.crash(survivor)
+    cluster.node(survivor).loseState()
+    cluster.restart(survivor)
+    expect((await cluster.run(() => recovered)).spans[1]!.after).toBeLessThan(version)
+    expect(await cluster.run(() => db.get('old'))).toBeUndefined()
+    const reports = await cluster.run(() => db.cluster.recoveries())
+    expect(reports.at(-1)!.missing[1]!.after).toBeLessThan(version)
+  })
+
   it('stops lost nodes that had only been paused', async () => {
     const { cluster, lost, recover } = await started('paused')
     const reasons: string[] = []

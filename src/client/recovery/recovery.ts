@@ -3,7 +3,7 @@ import type { NodeId } from '../../base/ids.js'
 import type { Clock } from '../../base/ports.js'
 import type { Loss, NodeSurvey, RecoveryOrder, RecoveryRecord } from '../../base/recovery.js'
 import { SURVEY_PAGE_CHARACTERS } from '../../base/recovery.js'
-import { difference, merged } from '../../base/span.js'
+import { covers, worstOf } from '../../range/recovery/losses.js'
 import { type Plan, planRecovery } from '../../range/recovery/plan.js'
 import { recordOf, recordsIn } from '../../range/recovery/record.js'
 import { boundToJson } from '../data/key-json.js'
@@ -65,12 +65,15 @@ export class Recovery {
       )
     }
     let record: RecoveryRecord | null = null
+    let worst = first.plan.losses
     let progress = { outline: '', atMs: 0 }
     for (let now = first; now.plan.losses.length > 0; now = await this.#settled(lost)) {
       const { surveys, silent, plan } = now
       if (progress.outline !== outlineOf(now)) progress = { outline: outlineOf(now), atMs: clock.monotonicMs() }
       if (clock.monotonicMs() - progress.atMs > STALLED_MS) throw stalled(plan)
-      if (record === null || !covers(record, plan)) {
+      // A source may lose its state meanwhile: then older writes are missing, too.
+      worst = worstOf(worst, plan.losses)
+      if (record === null || !covers(record.losses, plan.losses)) {
         record = recordOf(surveys, { nowMs: clock.wallMs(), lost: silent, losses: plan.losses })
       }
       const { atMs } = record
@@ -78,7 +81,7 @@ export class Recovery {
       for (const { node } of lacking) await order(node, { kind: 'record', record })
       if (lacking.length === 0) await Promise.all(surveys.map(({ node }) => this.#carryOut(node, plan)))
     }
-    return publicPlan(first)
+    return publicPlan({ ...first, plan: { ...first.plan, losses: worst } })
   }
 
   async #carryOut(node: NodeId, { steps, next }: Plan): Promise<void> {
@@ -157,11 +160,6 @@ function refusalOf({ surveys, silent, unnamed }: Picture, lost: readonly NodeId[
 
 function outlineOf({ silent, plan }: Picture): string {
   return JSON.stringify([silent, plan.steps, plan.losses.map(({ span, after }) => [span, after])])
-}
-
-function covers(record: RecoveryRecord, { losses }: Plan): boolean {
-  const recorded = merged(record.losses.map(({ span }) => span))
-  return merged(losses.map(({ span }) => span)).every((span) => difference(span, recorded).length === 0)
 }
 
 function stalled({ awaited, steps }: Plan): HoldfastError {
