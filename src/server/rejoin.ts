@@ -7,6 +7,7 @@ import { Certificates } from '../security/certificates.js'
 import { BootsSeen } from '../storage/boots-seen.js'
 import { isMissing, openDataDirectory } from '../storage/data-directory.js'
 import { type Identity, isSoleHolder, newIdentity, readIdentity, rejoined, writeIdentity } from '../storage/identity.js'
+import { rejoinMark } from '../storage/rejoin-mark.js'
 import { Dialer } from '../transport/dialer.js'
 import { callIdentify } from '../transport/peer-calls.js'
 import { newBootId, newToken, realClock } from './real-ports.js'
@@ -68,7 +69,10 @@ export async function rejoinNode(options: RejoinOptions): Promise<Rejoined> {
     // The mark is written last: with the mark, but still with the old log, the node would be accepted although it may
     // have forgotten votes.
     const aside = await directory.putAside(['log', 'state', ...(found === null ? ['node.json'] : [])])
-    await writeIdentity(files, rejoined(identity, { token: newToken(), mark: newBootId() }))
+    await writeIdentity(
+      files,
+      rejoined(identity, { token: newToken(), mark: rejoinMark(realClock.wallMs(), newBootId()) }),
+    )
     return { node: node!, cluster: cluster!, aside }
   } finally {
     await directory.release()

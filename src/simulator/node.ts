@@ -1,7 +1,7 @@
 import type { RestoreTarget } from '../backup/restore.js'
 import { assert } from '../base/assert.js'
 import type { NodeInfo } from '../base/descriptor.js'
-import type { BootId, ClusterId, NodeId } from '../base/ids.js'
+import type { ClusterId, NodeId } from '../base/ids.js'
 import type { Limits } from '../base/limits.js'
 import { type Logger, type RarePath, silentLogger } from '../base/ports.js'
 import { RANGE_VERSION } from '../base/range-version.js'
@@ -15,6 +15,7 @@ import { knownState } from '../replicas/state/known-state.js'
 import type { Store } from '../replicas/store.js'
 import { type Identity, newIdentity, readIdentity, rejoined, writeIdentity } from '../storage/identity.js'
 import { openNodeLog } from '../storage/log/log.js'
+import { rejoinMark } from '../storage/rejoin-mark.js'
 import type { LogItem, NodeLog, StateStore } from '../storage/types.js'
 import { infoOf } from './birth.js'
 import { NodeLife } from './life.js'
@@ -337,7 +338,8 @@ export class SimNode {
     const found = (await readIdentity(files)) ?? this.#born()
     files.drop('log')
     db.wipe()
-    const mark = this.#random.id() as BootId
+    const { scheduler, clockOffsetMs } = this.#options
+    const mark = rejoinMark(EPOCH_MS + scheduler.nowMs + clockOffsetMs, this.#random.id())
     await writeIdentity(files, rejoined(found, { token: this.#newToken(), mark }))
     this.#isBlank = false
   }

@@ -4,6 +4,7 @@ import type { Clock, Logger } from '../base/ports.js'
 import type { MarkedNode, PeerSurvey, RecoveryRecord } from '../base/recovery.js'
 import { parseChecked, printChecked } from './checked-json.js'
 import type { Files } from './files.js'
+import { isMadeBefore } from './rejoin-mark.js'
 
 const FILE = 'peers.json'
 const FORMAT = 1
@@ -57,7 +58,7 @@ export interface BootsSeenOptions {
  * act for the node.
  *
  * The file also has the records of recoveries from a lost majority. A node that one of them has given up is refused
- * until it has a new rejoin mark, too: its replicas belong to groups that were replaced.
+ * until it has a rejoin mark from after that: its replicas belong to groups that were replaced.
  */
 export class BootsSeen {
   readonly #files: Files
@@ -154,9 +155,15 @@ export class BootsSeen {
     return this.#records.length > 0 && this.#isLost({ node, rejoins: this.#seen.get(node)?.rejoins ?? [] })
   }
 
+  /**
+   * A mark that the record lacks may be from while the survivors were down, and the node has had replicas of the old
+   * groups since. So its time counts, too. That needs only the mark and the record, so all nodes decide alike.
+   */
   #isLost({ node, rejoins }: MarkedNode): boolean {
-    const isSame = (lost: MarkedNode) => lost.node === node && rejoins.every((mark) => lost.rejoins.includes(mark))
-    return this.#records.some(({ lost }) => lost.some(isSame))
+    return this.#records.some(({ atMs, lost }) => {
+      const known = lost.find((each) => each.node === node)?.rejoins
+      return known !== undefined && rejoins.every((mark) => known.includes(mark) || isMadeBefore(mark, atMs))
+    })
   }
 
   /** The last known boot of that node. */

@@ -32,7 +32,7 @@ export interface Identity {
   /** All starts of the node, oldest first. Never shortened. */
   readonly boots: readonly Boot[]
   /**
-   * A random mark for each time the node came back without its former replicas, oldest first. Never shortened. It tells
+   * A unique mark for each time the node came back without its former replicas, oldest first. Never shortened. It tells
    * other nodes that the former replica ids will not be used again.
    */
   readonly rejoins: readonly BootId[]
@@ -119,7 +119,7 @@ export function withBoot(identity: Identity, boot: { readonly id: BootId; readon
 /**
  * The same node without any replicas. Those that it was created with are not recreated either, as their ids have voted;
  * the ranges replace them by new ones. The new token identifies an old log, if somebody restores one. Because of the
- * new random mark the other nodes accept this one again, whatever boot and log they have seen of it.
+ * new mark the other nodes accept this one again, whatever boot and log they have seen of it.
  */
 export function rejoined(identity: Identity, { token, mark }: { token: string; mark: BootId }): Identity {
   const birth = identity.birth === null ? null : { ...identity.birth, ranges: [] }

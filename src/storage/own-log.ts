@@ -7,6 +7,7 @@ import type { Files } from './files.js'
 import { type Identity, isSoleHolder, nextBootCounter, rejoined, withBoot, writeIdentity } from './identity.js'
 import { LogForgot } from './log/forgot.js'
 import { openNodeLog } from './log/log.js'
+import { rejoinMark } from './rejoin-mark.js'
 import type { NodeLog, NodeRecord } from './types.js'
 
 export interface OwnLogParts {
@@ -128,7 +129,10 @@ async function beginAnew(parts: OwnLogParts, why: string): Promise<{ log: NodeLo
     'this node may have forgotten votes and acknowledged writes, so it gives up its replicas and gets new ones'
   logger.log('error', `${what}: ${why}`, { aside })
   // The new log counts its batches from 1 again. Without the mark, the other nodes would take it for an outdated copy.
-  const identity = rejoined(parts.identity, { token: parts.newToken(), mark: parts.boot })
+  const identity = rejoined(parts.identity, {
+    token: parts.newToken(),
+    mark: rejoinMark(parts.clock.wallMs(), parts.boot),
+  })
   await writeIdentity(files, identity)
   const log = await openLog(parts)
   if (typeof log === 'string') throw new HoldfastError('INTERNAL', `a new log is damaged: ${log}`)

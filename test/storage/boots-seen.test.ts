@@ -3,6 +3,7 @@ import type { BootId, NodeId } from '../../src/base/ids.js'
 import { type Logger, silentLogger } from '../../src/base/ports.js'
 import { BootsSeen, type Claim } from '../../src/storage/boots-seen.js'
 import type { Files } from '../../src/storage/files.js'
+import { rejoinMark } from '../../src/storage/rejoin-mark.js'
 import { FakeClock } from '../client/fake-clock.js'
 import { eventually } from '../eventually.js'
 import { memoryFiles } from './log-support.js'
@@ -242,4 +243,20 @@ describe('the known boots of other nodes', () => {
       await seen.admit(second(null))
     })
   })
+})
+
+it.each([
+  ['a later mark', rejoinMark(5_001, 0)],
+  ['a new mark without a time', 8],
+])('a lost node is refused with an earlier or a recorded mark, and accepted with %s', async (_, mark) => {
+  const files = memoryFiles()
+  const before = await opened(files)
+  const ahead = rejoinMark(9_000, 1)
+  const record = { atMs: 5_000, lost: [{ node: NODE, rejoins: [ahead] }], losses: [] }
+  await new Promise<void>((resolve) => before.keep(record, resolve))
+  const seen = await opened(files)
+  const old = [ahead, rejoinMark(4_999, 2 ** 48 - 1)]
+  await expect(seen.admit(claim([1], old))).rejects.toThrow('was given up as lost')
+  await seen.admit(claim([1, 2], [...old, mark]))
+  expect(seen.isKeptOut(NODE)).toBe(false)
 })
