@@ -33,6 +33,14 @@ export interface MarkedNode {
   readonly rejoins: readonly BootId[]
 }
 
+/** The only mark of an id that is given up in case a node has it. Not a field, as 0.1.0 refuses records with new ones. */
+export const UNSEEN = 0 as BootId
+
+/** Those that are known to exist. */
+export function knownOf(lost: readonly MarkedNode[]): NodeId[] {
+  return lost.filter(({ rejoins }) => !rejoins.includes(UNSEEN)).map(({ node }) => node)
+}
+
 export interface PeerSurvey extends MarkedNode {
   /** Within the last seconds. */
   readonly isHeard: boolean

@@ -321,6 +321,8 @@ export interface PeerFrame {
 /** Which other nodes this one lets in, and the recoveries that have given some up. */
 export interface Roster {
   readonly peers: readonly PeerSurvey[]
+  /** Whether any other node has ever connected. */
+  readonly knowsAny: boolean
   readonly records: readonly RecoveryRecord[]
   readonly durableRecords: readonly RecoveryRecord[]
   /** Keeps the record's lost nodes out from now on. Calls `done` when it is on disk, or that has failed. */

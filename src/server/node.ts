@@ -65,7 +65,7 @@ export interface OpenNode {
  */
 export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
   const { self, boot, bootOf, limits, clock, logger, metrics, fatal, onRejected } = options
-  const hasPeers = options.roster.peers.length > 0
+  const hasPeers = options.roster.knowsAny
   const { log, identity } = await openOwnLog({ ...options, hasPeers, clock: realClock, newToken })
   const known = knownState(log)
   const overload = new Overload(realClock, limits, metrics)

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import type { Span } from '../../src/base/descriptor.js'
 import type { Key, Version } from '../../src/base/ids.js'
 import { DATA_SPAN, META_SPAN } from '../../src/base/keyspace.js'
-import type { NodeSurvey, ReplicaSurvey } from '../../src/base/recovery.js'
+import { knownOf, type NodeSurvey, type RecoveryRecord, type ReplicaSurvey } from '../../src/base/recovery.js'
 import { contains } from '../../src/base/span.js'
 import { parseRecord } from '../../src/protocol/recover.js'
 import { planRecovery } from '../../src/range/recovery/plan.js'
@@ -44,10 +44,38 @@ function on(node: number, changes: Partial<typeof usual> = {}): ReplicaSurvey {
 function planOf(...replicas: readonly ReplicaSurvey[]) {
   const all = [on(1, { range: 1, span: META_SPAN, voters: [[1]], serves: true }), ...replicas]
   const highest = { node: 5, range: 9, generation: 9, metaReplica: 1 }
-  const surveys = [1, 2, 3].map((node) => ({ node, replicas: all.filter(({ replica }) => replica === node), highest }))
+  const surveys = [1, 2, 3].map((node) => ({
+    node,
+    replicas: all.filter(({ replica }) => replica === node),
+    highest,
+    peers: [],
+  }))
   const plan = planRecovery(surveys as unknown as NodeSurvey[])
   return { ...plan, brief: plan.steps.map(({ node, step }) => `${step.kind} ${step.source?.range} on ${node}`) }
 }
+
+it('unknown node ids are given up only with the meta range, in a record of the usual form', () => {
+  const surveys = [{ node: 1, highest: { node: 1 }, peers: [], records: [] }] as unknown as NodeSurvey[]
+  const recordFor = (lost: Span) =>
+    recordOf(surveys, { nowMs: 1, lost: [], losses: [{ span: lost, after: 0 as Version }] })
+  expect(recordFor(DATA_SPAN).lost).toEqual([])
+  expect(parseRecord(JSON.stringify(recordFor(META_SPAN))).lost).toHaveLength(9)
+})
+
+it('each recovery gives up further node ids, reports none of them, and counts on above them', () => {
+  const records: RecoveryRecord[] = []
+  const surveys = () => {
+    const peers = (records.at(-1)?.lost ?? [{ node: 2 }, { node: 3 }]).map(({ node }) => ({ node, rejoins: [] }))
+    return [{ node: 1, replicas: [], highest: { node: 3 }, peers, records }] as unknown as NodeSurvey[]
+  }
+  for (const next of [13, 22]) {
+    const record = recordOf(surveys(), { nowMs: 1, lost: [], losses: planRecovery(surveys()).losses })
+    records.push(record)
+    expect(record.lost).toHaveLength(next - 2)
+    expect(knownOf(record.lost)).toEqual([2, 3])
+    expect(planRecovery(surveys()).next.node).toBe(next)
+  }
+})
 
 describe('a range can elect a leader', () => {
   it('only with majorities of both sets of a joint change, even if a survivor has missed it', () => {

@@ -2,7 +2,7 @@ import { HoldfastError } from '../../base/errors.js'
 import type { NodeId } from '../../base/ids.js'
 import type { Clock } from '../../base/ports.js'
 import type { Loss, NodeSurvey, RecoveryOrder, RecoveryRecord } from '../../base/recovery.js'
-import { SURVEY_PAGE_CHARACTERS } from '../../base/recovery.js'
+import { knownOf, SURVEY_PAGE_CHARACTERS } from '../../base/recovery.js'
 import { covers, worstOf } from '../../range/recovery/losses.js'
 import { type Plan, planRecovery } from '../../range/recovery/plan.js'
 import { recordOf, recordsIn } from '../../range/recovery/record.js'
@@ -43,7 +43,7 @@ export class Recovery {
   async history(): Promise<RecoveryReport[]> {
     const { surveys } = await this.#survey()
     return recordsIn(surveys).map(({ atMs, lost, losses }) => {
-      return { atMs, lost: lost.map(({ node }) => node), missing: losses.map(missingOf) }
+      return { atMs, lost: knownOf(lost), missing: losses.map(missingOf) }
     })
   }
 

@@ -6,11 +6,10 @@ import type { Ids, Loss, NodeSurvey, RecoveryStep, ReplicaSurvey, Surveyed } fro
 import { compareEnds, overlaps } from '../../base/span.js'
 import { type Placed, RangeMap } from '../range-map.js'
 import { canElect, comparePlaces } from './quorum.js'
+import { highestNode } from './record.js'
 
 /** Lost nodes may have used ids that no survivor has heard of, but clients have. */
 const ID_MARGIN = 1_000
-/** A node that joins connects to all others at once. */
-const NODE_MARGIN = 10
 
 interface Survivor extends ReplicaSurvey {
   readonly node: NodeId
@@ -164,7 +163,8 @@ function firstOfEachRange(claims: readonly Claim[]): readonly Claim[] {
 function nextIds(surveys: readonly NodeSurvey[]): Ids {
   const highest = (name: keyof Ids) => Math.max(...surveys.map((survey) => survey.highest[name]))
   return {
-    node: (highest('node') + NODE_MARGIN) as NodeId,
+    // The margin is in the record, which every survey has before a step is ordered.
+    node: (highestNode(surveys) + 1) as NodeId,
     range: (highest('range') + ID_MARGIN) as RangeId,
     generation: (highest('generation') + ID_MARGIN) as Generation,
     metaReplica: (highest('metaReplica') + ID_MARGIN) as ReplicaId,

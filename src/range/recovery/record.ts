@@ -1,8 +1,12 @@
 import type { NodeId, Version } from '../../base/ids.js'
-import type { Loss, NodeSurvey, RecoveryRecord } from '../../base/recovery.js'
+import { META_SPAN } from '../../base/keyspace.js'
+import { knownOf, type Loss, type NodeSurvey, type RecoveryRecord, UNSEEN } from '../../base/recovery.js'
+import { overlaps } from '../../base/span.js'
 
 /** A record travels between nodes as one message. */
 const LOSSES_CHARACTERS_MAX = 256 * 1024
+/** So many nodes may have joined while all survivors were down. */
+const UNSEEN_NODES_MAX = 9
 
 /** `losses`: in key order. */
 export function recordOf(
@@ -12,12 +16,39 @@ export function recordOf(
   const peers = surveys.flatMap((survey) => survey.peers)
   const rejoinsOf = (node: NodeId) => new Set(peers.flatMap((peer) => (peer.node === node ? peer.rejoins : [])))
   // Also those that were decommissioned while they were down: nobody could tell them of a replaced range any more.
-  const absent = peers.map(({ node }) => node).filter((node) => !surveys.some((survey) => survey.node === node))
+  const met = peers.map(({ node }) => node)
+  const absent = [...met, ...possibleNodes(surveys, losses)].filter(
+    (node) => !surveys.some((survey) => survey.node === node),
+  )
+  // The peers include all ids of earlier records, which does not show that such nodes exist.
+  const earlier = recordsIn(surveys).flatMap((record) => record.lost)
+  const seen = peers.filter(({ node, rejoins }) => rejoins.length > 0 || !earlier.some((each) => each.node === node))
+  const known = new Set([...lost, ...knownOf([...earlier, ...seen])])
   return {
     atMs: Math.max(Math.floor(nowMs), ...recordsIn(surveys).map(({ atMs }) => atMs + 1)),
-    lost: [...new Set([...lost, ...absent])].map((node) => ({ node, rejoins: [...rejoinsOf(node)] })),
+    lost: [...new Set([...lost, ...absent])].map((node) => ({
+      node,
+      rejoins: known.has(node) ? [...rejoinsOf(node)] : [UNSEEN],
+    })),
     losses: shortened(losses.map(({ span, after }) => ({ span, after }))),
   }
+}
+
+/**
+ * A lost meta range may have admitted nodes that no survivor knows, and they may hold a majority of a replaced range.
+ * Their ids can be given up because the new meta range counts on from above the record. One that survives knows its
+ * nodes, and is yet to hand out the next ids.
+ */
+function possibleNodes(surveys: readonly NodeSurvey[], losses: readonly Loss[]): readonly NodeId[] {
+  if (!losses.some(({ span }) => overlaps(span, META_SPAN))) return []
+  return Array.from({ length: highestNode(surveys) + UNSEEN_NODES_MAX }, (_, at) => (at + 1) as NodeId)
+}
+
+/** The highest id that is in use or was given up. */
+export function highestNode(surveys: readonly NodeSurvey[]): number {
+  return surveys
+    .flatMap(({ highest, peers }) => [highest, ...peers])
+    .reduce((most, { node }) => Math.max(most, node), 0)
 }
 
 /** Each once, oldest first. */

@@ -2,6 +2,7 @@ import { voterNodes } from '../../base/descriptor.js'
 import type { NodeId } from '../../base/ids.js'
 import { NO_VERSION } from '../../base/ids.js'
 import {
+  knownOf,
   type NodeSurvey,
   type RecoveryOrder,
   type RecoveryRecord,
@@ -43,7 +44,7 @@ export class Recovery {
     const isKnown = roster.records.some(({ atMs }) => atMs === record.atMs)
     roster.keep(record, done)
     if (isKnown) return
-    const lost = record.lost.map(({ node }) => node)
+    const lost = knownOf(record.lost)
     logger.log('warn', 'a lost majority is recovered: acknowledged writes may be missing', { atMs: record.atMs, lost })
     for (const node of nodes.others) send(node, { type: 'recovered', record })
     this.countClocks()

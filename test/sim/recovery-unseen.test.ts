@@ -1,0 +1,52 @@
+import { expect, it } from 'vitest'
+import { SimCluster } from '../../src/simulator/cluster.js'
+
+async function withoutFirst(nodes: number) {
+  const cluster = new SimCluster({ seed: 'unseen', nodes, replicas: nodes })
+  await cluster.start()
+  await cluster.runFor(2_000)
+  cluster.kill(1)
+  const refused = new Set<number>()
+  cluster.onRejected = ({ id }) => refused.add(id)
+  const recoverFromFirst = async (lost: number[]) => {
+    await cluster.run(() => cluster.client().put('key', 'before'))
+    await cluster.runFor(500)
+    for (const { id } of cluster.nodes) cluster.crash(id)
+    cluster.restart(1)
+    await cluster.runFor(3_000)
+    const db = cluster.client()
+    await cluster.run(() => db.cluster.recover({ lost }))
+    await cluster.run(() => db.put('key', 'after'))
+  }
+  return { cluster, refused, recoverFromFirst }
+}
+
+it('a recovery keeps out a lost node that had rejoined while the survivor was down', async () => {
+  const { cluster, refused, recoverFromFirst } = await withoutFirst(5)
+  cluster.wipe(2)
+  cluster.restart(2)
+  await cluster.runFor(10_000)
+  await recoverFromFirst([2, 3, 4, 5])
+  cluster.restart(2)
+  await cluster.runFor(10_000)
+  expect([...refused]).toEqual([2])
+})
+
+it('a recovery keeps out lost nodes that had joined while the survivor was down', async () => {
+  const { cluster, refused, recoverFromFirst } = await withoutFirst(3)
+  const db = cluster.client()
+  while (cluster.nodes.length < 5) {
+    cluster.join()
+    await cluster.runFor(2_000)
+  }
+  await cluster.run(() => db.cluster.configure({ deadAfterMs: 7_000 }))
+  await cluster.run(() => db.cluster.decommission(2))
+  await cluster.runFor(30_000)
+  await recoverFromFirst([2, 3])
+  for (const id of [4, 5]) cluster.restart(id)
+  await cluster.runFor(10_000)
+  for (let n = 0; n < 8; n++) expect(await cluster.run(() => cluster.client().get('key'))).toBe('after')
+  expect([...refused].sort()).toEqual([4, 5])
+  const { nodes } = await cluster.run(() => cluster.client().cluster.status())
+  expect(nodes.map(({ id }) => id)).toEqual([1, 2, 3])
+})
