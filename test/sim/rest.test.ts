@@ -185,6 +185,22 @@ it.each([
   },
 )
 
+it('a node that stood still while the leases ended answers the pre-votes of its first turn', async () => {
+  const { cluster, rafts } = await restingCluster({ wakingMax: 500 })
+  const db = cluster.client()
+  await cluster.run(() => Promise.all(KEYS.map((key) => db.put(key, 1))))
+  cluster.kill(1)
+  await cluster.runFor(300)
+  cluster.pause(3)
+  await cluster.runWhile(() => !rafts(2).some(({ role }) => role === 'preCandidate'), 280)
+  await cluster.runFor(5)
+  const asking = rafts(2).filter(({ role }) => role === 'preCandidate')
+  expect(asking.length).toBeGreaterThan(0)
+  cluster.resume(3)
+  await cluster.runFor(20)
+  expect(asking.filter(({ role }) => role !== 'leader')).toHaveLength(0)
+})
+
 it('a leader whose connections break keeps its busy ranges for as long as its leases may last', async () => {
   const { cluster, rafts } = await restingCluster({ wakingMax: 500 })
   const db = cluster.client()
