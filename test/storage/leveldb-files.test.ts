@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { constants, cpSync, existsSync, readdirSync, readFileSync } from 'node:fs'
+import fs, { constants, cpSync, existsSync, readdirSync, readFileSync } from 'node:fs'
 import promises, { cp, mkdir, mkdtemp, open, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises'
 import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
@@ -353,11 +353,16 @@ describe('the files of a state database', () => {
     'an unreadable sector of a file that leads to others costs the state, but the node can start: %s',
     async (name) => {
       const { readFile: read } = promises
-      vi.spyOn(promises, 'readFile').mockImplementation((path, ...options) => {
-        // Files that are created again can be read.
-        if (!String(path).includes(name) || existsSync(`${directory}.lost`)) return read(path, ...options)
-        return Promise.reject(Object.assign(new Error('i/o error'), { code: 'EIO' }))
-      })
+      const { createReadStream: stream } = fs
+      const error = Object.assign(new Error('i/o error'), { code: 'EIO' })
+      // Files that are created again can be read.
+      const isBad = (path: unknown) => String(path).includes(name) && !existsSync(`${directory}.lost`)
+      vi.spyOn(promises, 'readFile').mockImplementation((path, ...options) =>
+        isBad(path) ? Promise.reject(error) : read(path, ...options),
+      )
+      vi.spyOn(fs, 'createReadStream').mockImplementation((path, options) =>
+        isBad(path) ? stream(path).destroy(error) : stream(path, options),
+      )
       syncBuiltinESMExports()
       const { db, verdict } = await opened(directory, { marker })
       vi.restoreAllMocks()

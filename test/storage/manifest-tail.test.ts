@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
 import { openLevel, WRITE_BUFFER_BYTES } from '../../src/storage/leveldb/database.js'
-import { BLOCK_BYTES } from '../../src/storage/leveldb/log-format.js'
-import { ManifestTail, readManifest } from '../../src/storage/leveldb/manifest.js'
+import { BLOCK_BYTES, writeLogFile } from '../../src/storage/leveldb/log-format.js'
+import { ManifestTail, PART_BYTES, readManifest, Tag } from '../../src/storage/leveldb/manifest.js'
 import { mendLogs } from '../../src/storage/leveldb/mend-logs.js'
 import { Scrub } from '../../src/storage/leveldb/scrub.js'
 
@@ -66,6 +66,28 @@ test('a flipped bit is mended in a MANIFEST whose number has seven digits', asyn
   await mendLogs(directory)
   expect(file.equals(await readFile(late))).toBe(true)
 })
+
+/** An edit that fills whole blocks, and only sets what later edits set again. */
+function filler(bytes: number): Uint8Array {
+  const headers = writeLogFile(Uint8Array.of()).length * (bytes / BLOCK_BYTES)
+  return writeLogFile(Buffer.alloc(bytes - headers, Tag.logNumber))
+}
+
+test.each([PART_BYTES - 2 * BLOCK_BYTES, PART_BYTES, 3 * PART_BYTES])(
+  'edits after one of %i bytes are read, and mended',
+  async (bytes) => {
+    const expected = await readManifest(directory)
+    const long = Buffer.concat([filler(bytes), file])
+    for (const at of [20, PART_BYTES - 1, bytes + 20]) {
+      await writeFile(path, long.with(at, long[at]! ^ 1))
+      await expect(readManifest(directory)).rejects.toThrow('a wrong checksum')
+      await mendLogs(directory)
+      expect(long.equals(await readFile(path))).toBe(true)
+    }
+    expect(await readManifest(directory)).toEqual(expected)
+    await expectAsIfReadWhole(new ManifestTail(directory))
+  },
+)
 
 test('the scrub does not go back to the edits that it has seen', async () => {
   const { tables } = (await readManifest(directory))!

@@ -8,6 +8,8 @@ import { readBytes, readVarint } from './varint.js'
 
 /** LevelDB appends a sequence number and a type to each user key. */
 const INTERNAL_BYTES = 8
+/** A MANIFEST is read in parts: months without a restart make it larger than the 2 GiB that Node reads at once. */
+export const PART_BYTES = 32 * BLOCK_BYTES
 
 /** Tags of db/version_edit.cc. */
 export const Tag = {
@@ -44,10 +46,9 @@ export interface Manifest {
 export async function readManifest(directory: string): Promise<Manifest | null> {
   const name = await currentName(directory)
   if (name === null) return null
-  const file = await maybeRead(join(directory, name))
-  if (file === null) throw new DamagedError(`CURRENT names ${name}, which is not there`)
   const edits = new Edits(name)
-  if (edits.read(file, 0) === 0) throw new DamagedError(`${name} holds nothing`)
+  await edits.readOn(directory)
+  if (edits.end === 0) throw new DamagedError(`${name} holds nothing`)
   const { logNumber, nextFile, lastSequence, comparator } = edits
   return { name, logNumber, nextFile, lastSequence, comparator, tables: [...edits.tables.values()] }
 }
@@ -75,23 +76,22 @@ export class ManifestTail {
     if (this.#edits?.name !== name) this.#edits = new Edits(name)
     // Calls may overlap: another one may read further meanwhile, or find a new file.
     const edits = this.#edits
-    const start = edits.blockStart
-    edits.read(Buffer.concat(await createReadStream(join(this.#directory, name), { start }).toArray()), start)
+    await edits.readOn(this.#directory)
     return edits.tables
   }
 }
 
 async function currentName(directory: string): Promise<string | null> {
-  const current = await maybeRead(join(directory, 'CURRENT'))
+  const current = await unlessMissing(readWhole(join(directory, 'CURRENT')))
   if (current === null) return null
   const name = /^(MANIFEST-\d+)\n$/.exec(current.toString('latin1'))?.[1]
   if (name === undefined) throw new DamagedError('CURRENT does not name a MANIFEST')
   return name
 }
 
-async function maybeRead(path: string): Promise<Buffer | null> {
+async function unlessMissing(read: Promise<Buffer>): Promise<Buffer | null> {
   try {
-    return await readWhole(path)
+    return await read
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null
     throw error
@@ -99,9 +99,18 @@ async function maybeRead(path: string): Promise<Buffer | null> {
 }
 
 /** Throws DamagedError. */
-export async function readWhole(path: string): Promise<Buffer> {
+export function readWhole(path: string): Promise<Buffer> {
+  return orDamaged(path, readFile(path))
+}
+
+/** Fewer bytes only at the end of the file. Throws DamagedError. */
+export async function readPart(path: string, start: number, bytes: number): Promise<Buffer> {
+  return Buffer.concat(await orDamaged(path, createReadStream(path, { start, end: start + bytes - 1 }).toArray()))
+}
+
+async function orDamaged<T>(path: string, read: Promise<T>): Promise<T> {
   try {
-    return await readFile(path)
+    return await read
   } catch (error) {
     if (!isUnreadable(error)) throw error
     throw new DamagedError(`${basename(path)} cannot be read`)
@@ -133,28 +142,38 @@ class Edits {
     this.name = name
   }
 
-  get blockStart(): number {
+  get #blockStart(): number {
     return this.end - (this.end % BLOCK_BYTES)
   }
 
+  /** Takes the edits from `end` to the end of the file. Throws DamagedError. */
+  async readOn(directory: string): Promise<void> {
+    for (let bytes = PART_BYTES; ; ) {
+      const start = this.#blockStart
+      const part = await unlessMissing(readPart(join(directory, this.name), start, bytes))
+      if (part === null) throw new DamagedError(`CURRENT names ${this.name}, which is not there`)
+      this.#read(part, start)
+      if (part.length < bytes) return
+      // The first edit lists all tables, and may be longer than a part.
+      if (this.#blockStart === start) bytes *= 2
+    }
+  }
+
   /**
-   * Takes the file from a `blockStart` on, and returns the number of new edits. A bad record at the end is ignored: it is
+   * Takes a part that begins with a block. A bad record at its end is ignored: it goes on in the next part, or is
    * being written, or was when the power failed. LevelDB syncs each edit before it acts on it, so the former files still
    * exist. A bad record before a good one is damage.
    */
-  read(rest: Uint8Array, start: number): number {
+  #read(part: Uint8Array, start: number): void {
     let bad: string | null = null
-    let count = 0
-    for (const piece of readLogFile(rest, this.end - start)) {
+    for (const piece of readLogFile(part, this.end - start)) {
       if (piece.kind === 'bad') bad ??= piece.what
       else {
-        if (bad !== null) throw new DamagedError(`${this.name}: ${bad}`)
+        if (bad !== null) throw new DamagedError(`${this.name}, from byte ${start}: ${bad}`)
         this.#take(piece.bytes)
         this.end = start + piece.end
-        count++
       }
     }
-    return count
   }
 
   #take(bytes: Uint8Array): void {

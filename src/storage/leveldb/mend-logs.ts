@@ -1,9 +1,12 @@
-import { readdir, readFile, rename } from 'node:fs/promises'
+import { createWriteStream } from 'node:fs'
+import { copyFile, readdir, rename } from 'node:fs/promises'
 import { join } from 'node:path'
-import { isUnreadable } from '../unreadable.js'
-import { mendFlips, readLogFile } from './log-format.js'
-import { syncDirectory } from './sync-files.js'
-import { writeCurrent, writeSynced } from './write-manifest.js'
+import { pipeline } from 'node:stream/promises'
+import { DamagedError } from '../../protocol/log/errors.js'
+import { mendFlips } from './log-format.js'
+import { PART_BYTES, readPart } from './manifest.js'
+import { realSyncer, syncDirectory } from './sync-files.js'
+import { writeCurrent } from './write-manifest.js'
 
 /**
  * Corrects single flipped bits in the files that are needed to find a closed database's tables: its log files, its
@@ -21,19 +24,28 @@ export async function mendLogs(directory: string): Promise<void> {
 
 async function mendLog(directory: string, name: string): Promise<void> {
   const path = join(directory, name)
-  const file = await maybeRead(path)
-  if (file === null || [...readLogFile(file)].every(({ kind }) => kind !== 'bad') || !mendFlips(file)) return
-  await writeSynced(`${path}.dbtmp`, file)
-  await rename(`${path}.dbtmp`, path)
+  const mended = new Map<number, Buffer>()
+  for (let start = 0; ; start += PART_BYTES) {
+    const part = await maybeRead(path, start)
+    if (part === null) return
+    if (mendFlips(part)) mended.set(start, part)
+    if (part.length < PART_BYTES) break
+  }
+  if (mended.size === 0) return
+  const copy = `${path}.dbtmp`
+  await copyFile(path, copy)
+  for (const [start, part] of mended) await pipeline([part], createWriteStream(copy, { flags: 'r+', start }))
+  await realSyncer.syncData(copy)
+  await rename(copy, path)
   await syncDirectory(directory)
 }
 
-/** Null: the file does not exist or can't be read. */
-async function maybeRead(path: string): Promise<Buffer | null> {
+/** One part of a file. Null: it does not exist or can't be read. */
+async function maybeRead(path: string, start = 0): Promise<Buffer | null> {
   try {
-    return await readFile(path)
+    return await readPart(path, start, PART_BYTES)
   } catch (error) {
-    if (isUnreadable(error) || (error as NodeJS.ErrnoException).code === 'ENOENT') return null
+    if (error instanceof DamagedError || (error as NodeJS.ErrnoException).code === 'ENOENT') return null
     throw error
   }
 }
