@@ -25,13 +25,18 @@ export class Past {
     this.#moments.push(...parent.#moments)
   }
 
-  /** Records a point if one is due; call this often. `written`: the version of the last write. */
-  look(ms: number, written: Version): void {
+  /**
+   * Records a point if one is due; call this often. `written`: the version of the last write. Returns when the next point
+   * is due if nothing more is written.
+   */
+  look(ms: number, written: Version): number {
     const last = this.#moments.at(-1)
     if (last === undefined || (written > last.written && ms - last.ms >= this.#reachMs * STEP)) {
       this.#moments.push({ ms, written })
     }
     while (this.#moments.length > 1 && ms - this.#moments[1]!.ms >= this.#reachMs) this.#moments.shift()
+    const newest = this.#moments.at(-1)!
+    return written > newest.written ? newest.ms + this.#reachMs * STEP : Number.POSITIVE_INFINITY
   }
 
   /** The version of the last write `ago` milliseconds before `ms`, or slightly earlier; null if unknown. */

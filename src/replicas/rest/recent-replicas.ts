@@ -1,7 +1,7 @@
 import type { RangeId } from '../../base/ids.js'
 import type { Replica } from '../replica.js'
 
-const PERIOD_TICKS = 50
+export const PERIOD_TICKS = 50
 const RESTING_PER_PERIOD = 400
 
 /**
@@ -19,19 +19,19 @@ export class RecentReplicas {
     this.#rest = all.values()
   }
 
-  get #areFew(): boolean {
+  get areAll(): boolean {
     return this.#all.size <= RESTING_PER_PERIOD
   }
 
   add(replica: Replica): void {
-    if (!this.#areFew) this.#now.add(replica)
+    if (!this.areAll) this.#now.add(replica)
   }
 
   tick(tick: number): void {
     if (tick % PERIOD_TICKS !== 0) return
     this.#before = this.#now
     this.#now = new Set()
-    for (let left = this.#areFew ? 0 : RESTING_PER_PERIOD; left > 0; left--) {
+    for (let left = this.areAll ? 0 : RESTING_PER_PERIOD; left > 0; left--) {
       const { value } = this.#rest.next()
       if (value === undefined) this.#rest = this.#all.values()
       else this.#before.add(value)
@@ -39,7 +39,7 @@ export class RecentReplicas {
   }
 
   values(): Iterable<Replica> {
-    if (this.#areFew) return this.#all.values()
+    if (this.areAll) return this.#all.values()
     for (const replica of this.#now) this.#before.add(replica)
     return [...this.#before].filter((replica) => this.#all.get(replica.range) === replica)
   }

@@ -37,8 +37,9 @@ export class Digests {
     this.#parts = parts
   }
 
-  look(now: Version): void {
-    for (const replica of this.#parts.replicas.values()) if (replica.leads) this.#maybeAsk(replica, now)
+  /** Pass few at a time: thousands of proposals in one turn stall a node for so long that it loses its leads. */
+  look(replicas: Iterable<Replica>, now: Version): void {
+    for (const replica of replicas) if (replica.leads) this.#maybeAsk(replica, now)
   }
 
   #maybeAsk(replica: Replica, now: Version): void {

@@ -13,7 +13,7 @@ import { Strays } from '../membership/strays.js'
 import type { PeerMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
 import type { EntryCodec } from '../replica-parts.js'
-import type { RecentReplicas } from '../rest/recent-replicas.js'
+import { PERIOD_TICKS, type RecentReplicas } from '../rest/recent-replicas.js'
 import type { Pace } from '../snapshots/pace.js'
 import { SnapshotReceiver } from '../snapshots/receiver.js'
 import { SnapshotSender } from '../snapshots/sender.js'
@@ -215,7 +215,7 @@ export class Maintenance {
 
   #jobs(collector: Collector, floors: Floors): Upkeep {
     const { sender, receiver, repair, stateRepair, replacement, digests, versions } = this
-    const { now, room, stateSync } = this.#parts
+    const { now, recent, room, stateSync } = this.#parts
     const walk = (everyTicks: number, run: () => void): Job => ({
       everyTicks,
       isWaiting: (tick) => tick % (everyTicks * stretchFor(this.#parts.replicas)) === 0,
@@ -235,7 +235,11 @@ export class Maintenance {
       { everyTicks: EVERY.drain, isWaiting: () => this.#drain !== null, run: () => this.#lookDrain() },
       { everyTicks: EVERY.floors, run: () => floors.look() },
       walk(EVERY.collection, () => this.#lookForCollection(collector)),
-      walk(EVERY.digests, () => digests.look(now())),
+      {
+        everyTicks: PERIOD_TICKS,
+        isWaiting: (tick) => !recent.areAll || tick % EVERY.digests === 0,
+        run: () => digests.look(recent.values(), now()),
+      },
       { everyTicks: EVERY.sizes, run: () => this.splitter.look() },
       { everyTicks: EVERY.replay, isWaiting: () => stateSync.isReplayLong, run: () => stateSync.want() },
       { everyTicks: EVERY.rangeVersions, isWaiting: () => versions.isWaiting, run: () => versions.look() },

@@ -23,6 +23,7 @@ export class Retention {
   /** The longest history that readers can make the range keep. */
   readonly #heldHistory: Past
   #written: Version
+  #lookAtMs = 0
 
   /** `clock`: the range's clock when this replica starts. */
   constructor(limits: Limits, monotonicMs: () => number, clock: Version) {
@@ -50,12 +51,15 @@ export class Retention {
   /** An entry has written records or outcomes of requests. */
   wrote(version: Version): void {
     this.#written = maxVersion(this.#written, version)
+    this.#lookAtMs = 0
   }
 
   /** Call this often. */
   look(): void {
     const nowMs = this.#monotonicMs()
-    for (const past of [this.#sessions, this.#history, this.#heldHistory]) past.look(nowMs, this.#written)
+    if (nowMs < this.#lookAtMs) return
+    const pasts = [this.#sessions, this.#history, this.#heldHistory]
+    this.#lookAtMs = Math.min(...pasts.map((past) => past.look(nowMs, this.#written)))
   }
 
   get sessionsFrom(): Version {
@@ -84,8 +88,9 @@ export class Retention {
    */
   get oldRead(): Version | null {
     const { lowest } = this.readers
+    if (lowest === null) return null
     const old = this.#history.before(this.#monotonicMs(), this.#limits.historyKeptMs / 2)
-    return lowest !== null && (old === null || lowest <= old) ? lowest : null
+    return old === null || lowest <= old ? lowest : null
   }
 
   /** By how many milliseconds of log time readers extend the history that is kept. */

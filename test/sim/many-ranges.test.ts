@@ -1,0 +1,19 @@
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { Digests } from '../../src/replicas/upkeep/digests.js'
+import { SimCluster } from '../../src/simulator/cluster.js'
+import { rawKey } from '../../src/simulator/workload/registers.js'
+
+it('ranges that are due together compare their digests some at a time, and each once', async () => {
+  const splitAt = Array.from({ length: 998 }, (_, at) => rawKey(`k${1_000 + at}`))
+  const cluster = new SimCluster({ seed: 1, nodes: 1, splitAt, limits: { digestEveryMs: 11_000 } })
+  await cluster.start()
+  const ask = vi.spyOn(Digests.prototype, 'ask')
+  onTestFinished(() => ask.mockRestore())
+  for (let halves = 0; halves < 70; halves++) {
+    const before = ask.mock.calls.length
+    await cluster.runFor(500)
+    expect(ask.mock.calls.length - before).toBeLessThanOrEqual(500)
+  }
+  const ranges = ask.mock.calls.map(([{ range }]) => range)
+  expect([ranges.length, new Set(ranges).size]).toEqual([1_000, 1_000])
+})
