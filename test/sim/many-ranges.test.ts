@@ -3,14 +3,17 @@ import { Digests } from '../../src/replicas/upkeep/digests.js'
 import { SimCluster } from '../../src/simulator/cluster.js'
 import { rawKey } from '../../src/simulator/workload/registers.js'
 
-it('ranges that are due together compare their digests some at a time, and each once', async () => {
-  const splitAt = Array.from({ length: 998 }, (_, at) => rawKey(`k${1_000 + at}`))
+it.each(['resting', 'busy'])('%s ranges compare their digests some at a time, and each once', async (state) => {
+  const keys = Array.from({ length: 998 }, (_, at) => `k${1_000 + at}`)
+  const splitAt = keys.map(rawKey)
   const cluster = new SimCluster({ seed: 1, nodes: 1, splitAt, limits: { digestEveryMs: 11_000 } })
   await cluster.start()
+  const db = cluster.client()
   const ask = vi.spyOn(Digests.prototype, 'ask')
   onTestFinished(() => ask.mockRestore())
   for (let halves = 0; halves < 70; halves++) {
     const before = ask.mock.calls.length
+    if (state === 'busy' && halves % 2 === 0) await cluster.run(() => Promise.all(keys.map((key) => db.get(key))))
     await cluster.runFor(500)
     expect(ask.mock.calls.length - before).toBeLessThanOrEqual(500)
   }

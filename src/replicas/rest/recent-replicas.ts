@@ -12,6 +12,7 @@ export class RecentReplicas {
   readonly #all: ReadonlyMap<RangeId, Replica>
   #now = new Set<Replica>()
   #before = new Set<Replica>()
+  #share: Replica[] = []
   #rest: Iterator<Replica, undefined>
 
   constructor(all: ReadonlyMap<RangeId, Replica>) {
@@ -31,16 +32,27 @@ export class RecentReplicas {
     if (tick % PERIOD_TICKS !== 0) return
     this.#before = this.#now
     this.#now = new Set()
+    this.#share = []
     for (let left = this.areAll ? 0 : RESTING_PER_PERIOD; left > 0; left--) {
       const { value } = this.#rest.next()
       if (value === undefined) this.#rest = this.#all.values()
-      else this.#before.add(value)
+      else this.#share.push(value)
     }
+    for (const replica of this.#share) this.#before.add(replica)
+  }
+
+  /** Only those that this period takes by turns: few, even when thousands have just elected. */
+  share(): Iterable<Replica> {
+    return this.areAll ? this.#all.values() : this.#present(this.#share)
   }
 
   values(): Iterable<Replica> {
     if (this.areAll) return this.#all.values()
     for (const replica of this.#now) this.#before.add(replica)
-    return [...this.#before].filter((replica) => this.#all.get(replica.range) === replica)
+    return this.#present([...this.#before])
+  }
+
+  #present(replicas: readonly Replica[]): Replica[] {
+    return replicas.filter((replica) => this.#all.get(replica.range) === replica)
   }
 }

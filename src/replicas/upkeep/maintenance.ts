@@ -238,7 +238,7 @@ export class Maintenance {
       {
         everyTicks: PERIOD_TICKS,
         isWaiting: (tick) => !recent.areAll || tick % EVERY.digests === 0,
-        run: () => digests.look(recent.values(), now()),
+        run: () => digests.look(recent.share(), now()),
       },
       { everyTicks: EVERY.sizes, run: () => this.splitter.look() },
       { everyTicks: EVERY.replay, isWaiting: () => stateSync.isReplayLong, run: () => stateSync.want() },
