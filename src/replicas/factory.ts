@@ -155,9 +155,10 @@ export class ReplicaFactory {
     const { truncated } = parts.checkpoint ?? { truncated: NOTHING }
     const reader: LogReader = log.reader(range)
     const hardState: HardState = found.hardState
-    const damaged = new Set(found.damaged)
+    // The closures below live as long as the replica, and keep alive whatever any closure of this method uses.
+    const { descriptor } = bookkeeping
     let replica: Replica | null = null
-    const book = new AddressBook(() => replica?.descriptor ?? bookkeeping.descriptor)
+    const book = new AddressBook(() => replica?.descriptor ?? descriptor)
     const raft = new Raft(
       {
         range,
@@ -175,10 +176,8 @@ export class ReplicaFactory {
       },
       {
         hardState,
-        configuration: configurationOf(bookkeeping.descriptor.replicas),
-        configurationEntries: found.configurations.filter(
-          (index) => index > parts.applied.index && !damaged.has(index),
-        ),
+        configuration: configurationOf(descriptor.replicas),
+        configurationEntries: intactConfigurations(found, parts.applied.index),
         truncated,
         lastIndex: found.lastIndex,
         lastTerm: found.lastTerm,
@@ -205,6 +204,11 @@ export class ReplicaFactory {
     replica = new Replica(host, { ...parts, givenUp, isMendable, raft, book, logBytes })
     return replica
   }
+}
+
+function intactConfigurations(found: Omit<RecoveredRange, 'checkpoint'>, above: LogIndex): LogIndex[] {
+  const damaged = new Set(found.damaged)
+  return found.configurations.filter((index) => index > above && !damaged.has(index))
 }
 
 const NOWHERE: Span = { start: '' as Key, end: '' as Key }

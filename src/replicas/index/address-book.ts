@@ -10,8 +10,9 @@ import type { NodeId, ReplicaId } from '../../base/ids.js'
  */
 export class AddressBook {
   readonly #descriptor: () => Descriptor
-  readonly #logged = new Map<ReplicaId, NodeId>()
-  readonly #heard = new Map<ReplicaId, NodeId>()
+  /** Null until there is a membership change. */
+  #logged: Map<ReplicaId, NodeId> | null = null
+  #heard: Map<ReplicaId, NodeId> | null = null
   /** The nodes found in the applied descriptor so far, by replica id: every message needs one. */
   #applied: (NodeId | undefined)[] = []
 
@@ -20,12 +21,12 @@ export class AddressBook {
   }
 
   nodeOf(replica: ReplicaId): NodeId | null {
-    return this.#surelyOn(replica) ?? this.#logged.get(replica) ?? null
+    return this.#surelyOn(replica) ?? this.#logged?.get(replica) ?? null
   }
 
   #surelyOn(replica: ReplicaId): NodeId | null {
     this.#applied[replica] ??= this.#descriptor().replicas.find((each) => each.replica === replica)?.node
-    return this.#applied[replica] ?? this.#heard.get(replica) ?? null
+    return this.#applied[replica] ?? this.#heard?.get(replica) ?? null
   }
 
   /** The id was assigned once and is not in the applied descriptor: it was removed for good, since ids are never reused. */
@@ -39,6 +40,7 @@ export class AddressBook {
    * says otherwise.
    */
   logged(replicas: readonly ReplicaDescriptor[]): void {
+    this.#logged ??= new Map()
     for (const { replica, node } of replicas) this.#logged.set(replica, node)
   }
 
@@ -50,6 +52,7 @@ export class AddressBook {
     const known = this.#surelyOn(replica)
     if (known !== null) return known === node
     if (this.isRemoved(replica)) return false
+    this.#heard ??= new Map()
     this.#heard.set(replica, node)
     return true
   }
@@ -59,6 +62,7 @@ export class AddressBook {
     this.#applied = []
     const { nextReplica } = this.#descriptor()
     for (const book of [this.#logged, this.#heard]) {
+      if (book === null) continue
       for (const replica of book.keys()) if (replica < nextReplica) book.delete(replica)
     }
   }

@@ -15,14 +15,15 @@ interface Moment {
  */
 export class Past {
   readonly #reachMs: number
-  readonly #moments: Moment[] = []
+  /** Replaced and never changed: `push` would reserve room for 17, three times in each replica. */
+  #moments: readonly Moment[] = []
 
   constructor(reachMs: number) {
     this.#reachMs = reachMs
   }
 
   inherit(parent: Past): void {
-    this.#moments.push(...parent.#moments)
+    this.#moments = this.#moments.concat(parent.#moments)
   }
 
   /**
@@ -32,9 +33,11 @@ export class Past {
   look(ms: number, written: Version): number {
     const last = this.#moments.at(-1)
     if (last === undefined || (written > last.written && ms - last.ms >= this.#reachMs * STEP)) {
-      this.#moments.push({ ms, written })
+      this.#moments = this.#moments.concat({ ms, written })
     }
-    while (this.#moments.length > 1 && ms - this.#moments[1]!.ms >= this.#reachMs) this.#moments.shift()
+    while (this.#moments.length > 1 && ms - this.#moments[1]!.ms >= this.#reachMs) {
+      this.#moments = this.#moments.slice(1)
+    }
     const newest = this.#moments.at(-1)!
     return written > newest.written ? newest.ms + this.#reachMs * STEP : Number.POSITIVE_INFINITY
   }

@@ -35,13 +35,14 @@ export class RangeLog {
   #lastTimestamp = 0
   /** According to a checkpoint the log had entries up to here, and no record read since has replaced or truncated them. */
   #promised = 0
-  readonly #damaged = new Set<number>()
+  /** This and `#repaired` are null until there is damage. */
+  #damaged: Set<number> | null = null
   #configurations: number[] = []
   /**
    * For repaired entries, the original segment. It is kept as long as the entry: when the log is read at a start,
    * entries may be missing only at the beginning (see firstSegment).
    */
-  readonly #repaired = new Map<number, number>()
+  #repaired: Map<number, number> | null = null
 
   constructor(use: SegmentUse) {
     this.#use = use
@@ -65,11 +66,11 @@ export class RangeLog {
   }
 
   get damaged(): readonly LogIndex[] {
-    return [...this.#damaged].sort((a, b) => a - b) as LogIndex[]
+    return [...(this.#damaged ?? [])].sort((a, b) => a - b) as LogIndex[]
   }
 
   isDamaged(index: number): boolean {
-    return this.#damaged.has(index)
+    return this.#damaged?.has(index) ?? false
   }
 
   /**
@@ -79,7 +80,7 @@ export class RangeLog {
   get firstSegment(): number | null {
     if (this.#places.size === 0) return null
     const { first } = this.#places
-    return this.#repaired.get(first) ?? this.#places.get(first).segment
+    return this.#repaired?.get(first) ?? this.#places.get(first).segment
   }
 
   /** Size of the range's entries in the log. */
@@ -112,7 +113,7 @@ export class RangeLog {
     if (row.index > this.last + 1) this.#cutFrom(0)
     this.#places.push(row.index, { segment: place.segment, offset: place.offset, length: row.length, term: row.term })
     this.#use.use(place.segment, RECORD_HEADER_BYTES + row.length)
-    if (isDamaged) this.#damaged.add(row.index)
+    if (isDamaged) this.#damaged = (this.#damaged ?? new Set<number>()).add(row.index)
     if (row.kind === 'configuration') this.#configurations.push(row.index)
     this.#lastTimestamp = row.timestamp
     this.#promised = Math.min(this.#promised, row.index - 1)
@@ -122,11 +123,12 @@ export class RangeLog {
   takeRepair(row: Row, place: RecordPlace): void {
     const damaged = this.place(row.index)
     if (damaged === null || damaged.term !== row.term) return
+    this.#repaired ??= new Map()
     if (!this.#repaired.has(row.index)) this.#repaired.set(row.index, damaged.segment)
     else this.#use.release(damaged.segment, 0)
     this.#use.use(place.segment, 0)
     this.#places.set(row.index, { ...place, length: row.length, term: row.term })
-    this.#damaged.delete(row.index)
+    this.#damaged?.delete(row.index)
   }
 
   /** `body` null: it is damaged. */
@@ -201,9 +203,9 @@ export class RangeLog {
 
   #release(index: number, { segment, length }: { segment: number; length: number }): void {
     const bytes = RECORD_HEADER_BYTES + length
-    const first = this.#repaired.get(index)
-    this.#repaired.delete(index)
-    this.#damaged.delete(index)
+    const first = this.#repaired?.get(index)
+    this.#repaired?.delete(index)
+    this.#damaged?.delete(index)
     this.#use.release(segment, first === undefined ? bytes : 0)
     if (first !== undefined) this.#use.release(first, bytes)
   }
