@@ -117,7 +117,8 @@ export class StoreParts {
     })
     const { stateSync } = this
     const self = () => options.self
-    this.duties = new MetaDuties({ limits, self, index, birth, replicas, others: () => nodes.others, send, touch })
+    const peers = { others: () => nodes.others, isKeptOut: (node: NodeId) => options.roster.isKeptOut(node) }
+    this.duties = new MetaDuties({ limits, self, index, birth, replicas, ...peers, send, touch })
     const { duties } = this
     this.ids = new IdPool(random, limits, (request, count) => duties.requestIds(this.ids, request, count))
     const { ids } = this

@@ -214,7 +214,11 @@ export class Bench {
       self: this.#options.router ? infoOf(this.#birth.nodes.length + 1) : this.#birth.nodes[0]!,
       boot: this.#random.id() as BootId,
       birth: this.#birth,
-      roster: { peers: [], knowsAny: false, records: [], durableRecords: [], keep: (_, done) => done() },
+      roster: {
+        ...{ peers: [], knowsAny: false, records: [], durableRecords: [] },
+        isKeptOut: () => false,
+        keep: (_, done) => done(),
+      },
       log,
       state,
       codec: replicaCodec,

@@ -24,6 +24,7 @@ export interface MetaParts {
   readonly replicas: ReadonlyMap<RangeId, Replica>
   /** The nodes to ask if this node has no replica of the meta range. */
   readonly others: () => readonly NodeId[]
+  isKeptOut(node: NodeId): boolean
   send(to: NodeId, message: PeerMessage): void
   touch(replica: Replica): void
 }
@@ -160,7 +161,7 @@ export class MetaDuties {
 
   // ---- joining ----
 
-  /** Assigns an id to a new node. The same token always gets the same id. */
+  /** Assigns an id to a new node. The same token gets the same id, until a recovery gives that up. */
   join(
     request: { token: string; clientAddress: string; peerAddress: string; pid: number },
     done: (result: JoinResult) => void,
@@ -174,6 +175,7 @@ export class MetaDuties {
       (settled) => {
         if (settled?.kind !== 'allocated') return redirect()
         const node = settled.first as NodeId
+        if (this.#parts.isKeptOut(node)) return this.join({ ...request, token: `instead of ${node}` }, done)
         this.reported([], [{ node, clientAddress, peerAddress, pid }])
         done({ kind: 'joined', node })
       },
