@@ -1,11 +1,11 @@
 // Bundles the command line tool: without it `holdfast start` spends a fifth of its processor time on loading three hundred small modules
-// (docs/decisions/0024-bundled-command-line-tool.md).
+// (docs/internals/decisions/0024-bundled-command-line-tool.md).
 export default {
   input: {
     main: 'cli/main.ts',
     // Worker threads, loaded from the folder of the module that starts them.
-    'sync-worker': 'src/storage/sync-worker.ts',
-    'reflection-worker': 'src/transport/reflection-worker.ts',
+    'sync-worker': 'src/store/storage/sync-worker.ts',
+    'reflection-worker': 'src/server/api/reflection-worker.ts',
   },
   external: (id) => !id.startsWith('.') && !id.startsWith('/'),
   platform: 'node',

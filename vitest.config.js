@@ -2,18 +2,18 @@ import { defineConfig } from 'vitest/config'
 
 /** Folders whose tests run on virtual time, and leave nothing behind in their process. */
 const virtual = [
-  'access',
-  'base',
+  'common/access',
+  'common/base',
   'client',
-  'entity',
-  'flow',
-  'host',
-  'kv',
-  'raft',
-  'range',
-  'replicas',
+  'app/entity',
+  'app/workflow',
+  'app/host',
+  'store/kv',
+  'store/raft',
+  'common/range',
+  'store/replicas',
   'sim',
-  'simulator',
+  'store/placement',
   'testing',
 ].map((folder) => `**/test/${folder}/**/*.test.js`)
 
@@ -22,7 +22,7 @@ export default defineConfig({
   test: {
     dir: 'dist',
     setupFiles: [
-      'dist/test/bytes-equality.js',
+      'dist/test/support/bytes-equality.js',
       ...(process.env.HOLDFAST_FIRST_FAILURE === '1' ? ['dist/test/mutants/first-failure.js'] : []),
     ],
     // As many test files at once as there are cores; the default leaves one idle, which on two is half the machine.

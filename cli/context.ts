@@ -1,7 +1,7 @@
-import { HoldfastError } from '../src/base/errors.js'
+import { HoldfastError } from '../src/common/base/errors.js'
 import type { ConnectOptions, Holdfast, InitOptions, InitResult } from '../src/client/index.js'
-import { type ClusterOptions, credentialsOf, endpointsOf } from './arguments.js'
-import type { Terminal } from './terminal.js'
+import { type ClusterOptions, credentialsOf, endpointsOf } from './input/arguments.js'
+import type { Terminal } from './output/terminal.js'
 
 /** The environment of a command. Tests pass their own. */
 export interface Context {

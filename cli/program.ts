@@ -1,7 +1,7 @@
 import { Command } from 'commander'
-import { certsOption } from './arguments.js'
+import { certsOption } from './input/arguments.js'
 import type { Context } from './context.js'
-import { reportFailure } from './failure.js'
+import { reportFailure } from './output/failure.js'
 import { packageVersion } from './package-version.js'
 
 /** In the order of the help. Commands are loaded on demand, to start quickly and save memory. */

@@ -1,4 +1,4 @@
-# Three nodes with TLS on one machine: docker compose -f deploy/compose.yaml up -d --build. See docs/deploy.md.
+# Three nodes with TLS on one machine: docker compose -f deploy/compose.yaml up -d --build. See docs/guides/deploy.md.
 name: holdfast
 
 x-container: &container

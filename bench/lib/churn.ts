@@ -1,11 +1,11 @@
-import type { Key, RangeId, StorageId, Version } from '../../src/base/ids.js'
-import { limits } from '../../src/base/limits.js'
-import { silentLogger } from '../../src/base/ports.js'
-import type { Stored } from '../../src/kv/types.js'
+import type { Key, RangeId, StorageId, Version } from '../../src/common/base/ids.js'
+import { limits } from '../../src/common/base/limits.js'
+import { silentLogger } from '../../src/common/base/ports.js'
+import type { Stored } from '../../src/store/kv/types.js'
 import { realClock } from '../../src/server/real-ports.js'
-import { openStateDb } from '../../src/storage/leveldb/open.js'
-import { openStateStore } from '../../src/storage/state/state-store.js'
-import type { StateStore } from '../../src/storage/types.js'
+import { openStateDb } from '../../src/store/storage/leveldb/open.js'
+import { openStateStore } from '../../src/store/storage/state/state-store.js'
+import type { StateStore } from '../../src/store/storage/types.js'
 
 const RANGE = 1 as RangeId
 const STORAGE = 1 as StorageId

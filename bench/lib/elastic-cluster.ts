@@ -1,9 +1,9 @@
 import { dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Scope } from '../../jepsen-like-tests/command.js'
-import { freePorts } from '../../jepsen-like-tests/free-ports.js'
-import { NodeProcess, type ProcessCluster } from '../../jepsen-like-tests/processes.js'
-import { STUCK_AFTER_MS } from '../../jepsen-like-tests/whole.js'
+import type { Scope } from '../../jepsen-like-tests/runner/command.js'
+import { freePorts } from '../../jepsen-like-tests/cluster/free-ports.js'
+import { NodeProcess, type ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
+import { STUCK_AFTER_MS } from '../../jepsen-like-tests/cluster/whole.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { Page } from './node-metrics.js'
 

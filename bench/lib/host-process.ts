@@ -1,6 +1,6 @@
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
-import type { Scope } from '../../jepsen-like-tests/command.js'
+import type { Scope } from '../../jepsen-like-tests/runner/command.js'
 import { type App, open } from '../../src/app/index.js'
 import type { Holdfast } from '../../src/client/index.js'
 

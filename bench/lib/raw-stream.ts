@@ -1,5 +1,5 @@
 import http2 from 'node:http2'
-import { streamMethods } from '../../src/transport/methods.js'
+import { streamMethods } from '../../src/common/grpc/methods.js'
 
 /**
  * A client stream without the grpc library, which would read ahead by itself: it sends what it is given, and reads

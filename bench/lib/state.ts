@@ -1,9 +1,9 @@
-import type { StorageId } from '../../src/base/ids.js'
-import { limits } from '../../src/base/limits.js'
-import { silentLogger } from '../../src/base/ports.js'
+import type { StorageId } from '../../src/common/base/ids.js'
+import { limits } from '../../src/common/base/limits.js'
+import { silentLogger } from '../../src/common/base/ports.js'
 import { realClock } from '../../src/server/real-ports.js'
-import { openStateDb } from '../../src/storage/leveldb/open.js'
-import { openStateStore } from '../../src/storage/state/state-store.js'
+import { openStateDb } from '../../src/store/storage/leveldb/open.js'
+import { openStateStore } from '../../src/store/storage/state/state-store.js'
 
 /** A new state store over LevelDB, without a node. */
 export async function openState(path: string) {

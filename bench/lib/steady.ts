@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { build, type Histogram } from 'hdr-histogram-js'
-import { messageOf, type Scope } from '../../jepsen-like-tests/command.js'
-import { type ClusterOptions, ProcessCluster } from '../../jepsen-like-tests/processes.js'
+import { messageOf, type Scope } from '../../jepsen-like-tests/runner/command.js'
+import { type ClusterOptions, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { forEachNumber } from './load.js'
 

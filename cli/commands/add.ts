@@ -1,8 +1,8 @@
 import { Argument, Command } from 'commander'
-import { type ClusterOptions, deadlineOption, endpointOption, integer, jsonOption, rawOption } from '../arguments.js'
+import { type ClusterOptions, deadlineOption, endpointOption, integer, jsonOption, rawOption } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { parseKey } from '../keys.js'
-import { writeJson, writeLine } from '../terminal.js'
+import { parseKey } from '../input/keys.js'
+import { writeJson, writeLine } from '../output/terminal.js'
 
 export function addCommand(context: Context): Command {
   return new Command('add')

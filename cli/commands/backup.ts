@@ -1,19 +1,19 @@
 import { Command, Option } from 'commander'
-import { Backup, type Written } from '../../src/backup/backup.js'
-import { timeOf } from '../../src/backup/layers.js'
-import { addTo, emptyTally } from '../../src/backup/parts.js'
-import type { Source } from '../../src/backup/source.js'
-import { withRepository } from '../../src/backup/stores/open.js'
-import { wrongArgument } from '../../src/base/arguments.js'
-import { limits } from '../../src/base/limits.js'
-import { counted } from '../../src/base/placement.js'
+import { Backup, type Written } from '../../src/server/backup/backup.js'
+import { timeOf } from '../../src/server/backup/layers.js'
+import { addTo, emptyTally } from '../../src/server/backup/parts.js'
+import type { Source } from '../../src/server/backup/source.js'
+import { withRepository } from '../../src/server/backup/stores/open.js'
+import { wrongArgument } from '../../src/common/base/arguments.js'
+import { limits } from '../../src/common/base/limits.js'
+import { counted } from '../../src/common/base/placement.js'
 import { connectionOf } from '../../src/client/connections.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { realClock, realRandom } from '../../src/client/real-ports.js'
-import { type ClusterOptions, deadlineOption, duration, endpointOption, jsonOption } from '../arguments.js'
-import { locationArgument, sizeText } from '../backups.js'
+import { type ClusterOptions, deadlineOption, duration, endpointOption, jsonOption } from '../input/arguments.js'
+import { locationArgument, sizeText } from '../admin/backups.js'
 import { type Context, withCluster } from '../context.js'
-import { writeLine } from '../terminal.js'
+import { writeLine } from '../output/terminal.js'
 
 const BACKUP_DEADLINE_MS = 60_000
 const EVERY_MS = 10_000
@@ -48,7 +48,7 @@ export function backupCommand(context: Context): Command {
 It has every write that was acknowledged before the command began, and the users and roles. All after
 the first are incremental. One that fails or is killed leaves the others as they are. With TLS it
 needs the right "backup". S3 is reached with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION,
-and AWS_ENDPOINT_URL for other stores. See also "backups", "restore", and docs/backup.md.
+and AWS_ENDPOINT_URL for other stores. See also "backups", "restore", and docs/guides/backup.md.
 
 Examples:
   holdfast backup /mnt/backups/shop

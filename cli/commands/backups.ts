@@ -1,13 +1,13 @@
 import { Command, Option } from 'commander'
-import { type Catalog, timeOf } from '../../src/backup/layers.js'
-import { withRepository } from '../../src/backup/stores/open.js'
-import { HoldfastError } from '../../src/base/errors.js'
-import { counted } from '../../src/base/placement.js'
-import { duration, jsonOption } from '../arguments.js'
-import { locationArgument, sizeText } from '../backups.js'
+import { type Catalog, timeOf } from '../../src/server/backup/layers.js'
+import { withRepository } from '../../src/server/backup/stores/open.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
+import { counted } from '../../src/common/base/placement.js'
+import { duration, jsonOption } from '../input/arguments.js'
+import { locationArgument, sizeText } from '../admin/backups.js'
 import type { Context } from '../context.js'
-import { table } from '../tables.js'
-import { writeJson, writeLine } from '../terminal.js'
+import { table } from '../output/tables.js'
+import { writeJson, writeLine } from '../output/terminal.js'
 
 interface BackupsFlags {
   readonly verify?: true
@@ -40,7 +40,7 @@ Examples:
       withRepository(location, async (repository) => {
         const verified = verify && (await repository.verify())
         if (verified?.problems.length) {
-          const advice = 'Run `holdfast backup --full` now. docs/backup.md says how to restore around a damaged picture'
+          const advice = 'Run `holdfast backup --full` now. docs/guides/backup.md says how to restore around a damaged picture'
           throw new HoldfastError('DATA_LOST', [...verified.problems, advice].join('\n'))
         }
         const deleted = keep && (await repository.prune(keep)).length

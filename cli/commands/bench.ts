@@ -1,11 +1,11 @@
 import { Command, Option } from 'commander'
-import { limits } from '../../src/base/limits.js'
-import { type ClusterOptions, deadlineOption, endpointOption, integer, jsonOption } from '../arguments.js'
+import { limits } from '../../src/common/base/limits.js'
+import { type ClusterOptions, deadlineOption, endpointOption, integer, jsonOption } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { EXIT_UNAVAILABLE } from '../failure.js'
-import { generateLoad, type LoadResult } from '../load.js'
-import { table } from '../tables.js'
-import { writeJson } from '../terminal.js'
+import { EXIT_UNAVAILABLE } from '../output/failure.js'
+import { generateLoad, type LoadResult } from '../bench/load.js'
+import { table } from '../output/tables.js'
+import { writeJson } from '../output/terminal.js'
 
 const SECONDS_MAX = 3_600
 const COUNT_MAX = 1_000_000_000

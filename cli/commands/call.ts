@@ -1,7 +1,7 @@
 import { Command } from 'commander'
-import { wrongArgument } from '../../src/base/arguments.js'
+import { wrongArgument } from '../../src/common/base/arguments.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
-import { RESERVED_NAMES } from '../../src/entity/definition.js'
+import { RESERVED_NAMES } from '../../src/app/entity/definition.js'
 import {
   type AppCommandOptions,
   appOption,
@@ -10,10 +10,10 @@ import {
   parseValue,
   storedKind,
   withApp,
-} from '../apps.js'
-import { deadlineOption, endpointOption, jsonOption } from '../arguments.js'
+} from '../admin/apps.js'
+import { deadlineOption, endpointOption, jsonOption } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { writeJson } from '../terminal.js'
+import { writeJson } from '../output/terminal.js'
 
 interface CallOptions extends AppCommandOptions {
   readonly as?: string

@@ -1,11 +1,11 @@
 import { isIP } from 'node:net'
 import { Command, InvalidArgumentError } from 'commander'
-import { expectAccessName } from '../../src/access/policy.js'
-import type { Applicant } from '../../src/security/authority.js'
-import { commaList, integer, jsonOption } from '../arguments.js'
+import { expectAccessName } from '../../src/common/access/policy.js'
+import type { Applicant } from '../../src/common/security/authority.js'
+import { commaList, integer, jsonOption } from '../input/arguments.js'
 import type { Context } from '../context.js'
-import { table } from '../tables.js'
-import { writeJson } from '../terminal.js'
+import { table } from '../output/tables.js'
+import { writeJson } from '../output/terminal.js'
 
 interface CertFlags extends Partial<Record<Applicant['kind'], Applicant[]>> {
   readonly days: number
@@ -52,7 +52,7 @@ Examples:
     )
     .action(async (folder: string, { node = [], host = [], user = [], json, ...order }: CertFlags) => {
       if (order.cluster !== undefined) expectAccessName('the cluster', order.cluster)
-      const { fillCertFolder } = await import('../cert-folder.js')
+      const { fillCertFolder } = await import('../admin/cert-folder.js')
       const all = await fillCertFolder(folder, { ...order, applicants: [...node, ...host, ...user] })
       if (json) return writeJson(terminal, all)
       const rows = all.map((each) => [

@@ -1,13 +1,13 @@
 import { pathToFileURL } from 'node:url'
 import { Command } from 'commander'
-import { HoldfastError } from '../../src/base/errors.js'
-import { messageOf } from '../../src/entity/outcome.js'
-import { check } from '../../src/host/inspect/check.js'
-import { chosenApps } from '../apps.js'
-import { type ClusterOptions, commaList, deadlineOption, endpointOption, jsonOption } from '../arguments.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
+import { messageOf } from '../../src/app/entity/outcome.js'
+import { check } from '../../src/app/host/inspect/check.js'
+import { chosenApps } from '../admin/apps.js'
+import { type ClusterOptions, commaList, deadlineOption, endpointOption, jsonOption } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { printable } from '../tables.js'
-import { writeJson, writeLine } from '../terminal.js'
+import { printable } from '../output/tables.js'
+import { writeJson, writeLine } from '../output/terminal.js'
 
 const EXIT_PROBLEMS = 1
 

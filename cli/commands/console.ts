@@ -1,16 +1,16 @@
 import { once } from 'node:events'
 import { Command, Option } from 'commander'
-import { Audit } from '../../src/access/audit.js'
+import { Audit } from '../../src/common/access/audit.js'
 import { connectionOf } from '../../src/client/connections.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { realClock } from '../../src/client/real-ports.js'
-import type { ConsoleSecurity } from '../../src/console/console.js'
-import { NodeLogger } from '../../src/server/node-logger.js'
-import { serveConsole } from '../apps.js'
-import { address, type ClusterOptions, deadlineOption, endpointOption } from '../arguments.js'
+import type { ConsoleSecurity } from '../../src/app/console/console.js'
+import { NodeLogger } from '../../src/common/process/node-logger.js'
+import { serveConsole } from '../admin/apps.js'
+import { address, type ClusterOptions, deadlineOption, endpointOption } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { processLogger } from '../logging.js'
-import { writeLine } from '../terminal.js'
+import { processLogger } from '../node/logging.js'
+import { writeLine } from '../output/terminal.js'
 
 export function consoleCommand(context: Context): Command {
   return new Command('console')

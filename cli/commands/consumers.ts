@@ -1,10 +1,10 @@
 import { Command, InvalidArgumentError, Option } from 'commander'
-import { wrongArgument } from '../../src/base/arguments.js'
-import { readConsumer } from '../../src/host/inspect/consumers.js'
-import { type AppCommandOptions, storedKind, storedKinds, withApp, withAppOptions } from '../apps.js'
+import { wrongArgument } from '../../src/common/base/arguments.js'
+import { readConsumer } from '../../src/app/host/inspect/consumers.js'
+import { type AppCommandOptions, storedKind, storedKinds, withApp, withAppOptions } from '../admin/apps.js'
 import { type Context, withCluster } from '../context.js'
-import { oneLine, table } from '../tables.js'
-import { writeJson, writeLine } from '../terminal.js'
+import { oneLine, table } from '../output/tables.js'
+import { writeJson, writeLine } from '../output/terminal.js'
 
 interface ConsumersOptions extends AppCommandOptions {
   readonly retry?: true

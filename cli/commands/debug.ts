@@ -8,13 +8,13 @@ import {
   endpointOption,
   endpointsOf,
   splitAddress,
-} from '../arguments.js'
+} from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
 import { fetchPage, recoveriesWithoutKeys, statusWithoutKeys } from '../debug/cluster.js'
 import { LOG_LINES_MAX, readLog } from '../debug/log-lines.js'
 import { certificateReport, filesReport, identityReport, machineReport } from '../debug/machine.js'
-import { CONFIG_FILE, HTTP_PORT_OFFSET, readStartSettings } from '../start-config.js'
-import { inputOf, writeLine } from '../terminal.js'
+import { CONFIG_FILE, HTTP_PORT_OFFSET, readStartSettings } from '../node/start-config.js'
+import { inputOf, writeLine } from '../output/terminal.js'
 
 const DEADLINE_MS = 5_000
 

@@ -1,9 +1,9 @@
 import { Argument, Command, Option } from 'commander'
-import { type ClusterOptions, deadlineOption, endpointOption, integer, jsonOption, rawOption } from '../arguments.js'
+import { type ClusterOptions, deadlineOption, endpointOption, integer, jsonOption, rawOption } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { EXIT_NOT_FOUND } from '../failure.js'
-import { parseKey } from '../keys.js'
-import { writeJson, writeLine } from '../terminal.js'
+import { EXIT_NOT_FOUND } from '../output/failure.js'
+import { parseKey } from '../input/keys.js'
+import { writeJson, writeLine } from '../output/terminal.js'
 
 export function delCommand(context: Context): Command {
   return new Command('del')

@@ -1,9 +1,9 @@
 import { basename } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Command, Option } from 'commander'
-import { HoldfastError } from '../../src/base/errors.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
 import type { ClusterStatus, Holdfast } from '../../src/client/index.js'
-import { integer } from '../arguments.js'
+import { integer } from '../input/arguments.js'
 import { type Context, ignoreUnavailable } from '../context.js'
 import { followEvents } from '../dev/events.js'
 import { greeting } from '../dev/greeting.js'
@@ -12,7 +12,7 @@ import { lockFolder } from '../dev/lock.js'
 import { choosePorts, refusePortsInUse } from '../dev/ports.js'
 import { Supervisor } from '../dev/supervisor.js'
 import { isServing } from '../dev/watch.js'
-import { HTTP_PORT_OFFSET } from '../start-config.js'
+import { HTTP_PORT_OFFSET } from '../node/start-config.js'
 
 const DEFAULT_NODES = 3
 const DEFAULT_PORT = 7400
@@ -152,7 +152,7 @@ async function serve({ state, layout, supervisor, say, context }: Parts, stop: A
   try {
     const status = await waitUntilServing(db, state.nodes.length, stop)
     if (status === null) return
-    const { serveConsole } = await import('../apps.js')
+    const { serveConsole } = await import('../admin/apps.js')
     const [{ port, httpPort }] = state.nodes as [DevNode]
     // Beside ports that were drawn, a fixed one might be taken from another cluster.
     const wanted = httpPort === port + HTTP_PORT_OFFSET ? port + CONSOLE_PORT_OFFSET : 0

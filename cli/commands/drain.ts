@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
-import { counted } from '../../src/base/placement.js'
+import { counted } from '../../src/common/base/placement.js'
 import type { Context } from '../context.js'
-import { evacuationCommand } from '../evacuation.js'
+import { evacuationCommand } from '../admin/evacuation.js'
 
 export function drainCommand(context: Context): Command {
   return evacuationCommand(context, {

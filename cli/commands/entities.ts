@@ -1,10 +1,10 @@
 import { Command, Option } from 'commander'
-import { entityIds } from '../../src/host/inspect/lists.js'
-import { type AppCommandOptions, appOption, storedKind, storedKinds } from '../apps.js'
-import { deadlineOption, endpointOption, integer, jsonOption } from '../arguments.js'
+import { entityIds } from '../../src/app/host/inspect/lists.js'
+import { type AppCommandOptions, appOption, storedKind, storedKinds } from '../admin/apps.js'
+import { deadlineOption, endpointOption, integer, jsonOption } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { printable } from '../tables.js'
-import { writeLine } from '../terminal.js'
+import { printable } from '../output/tables.js'
+import { writeLine } from '../output/terminal.js'
 
 interface EntitiesOptions extends AppCommandOptions {
   readonly parked?: true

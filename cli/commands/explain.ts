@@ -1,7 +1,7 @@
 import { Argument, Command } from 'commander'
-import { type ClusterOptions, deadlineOption, endpointOption, integer, jsonOption } from '../arguments.js'
+import { type ClusterOptions, deadlineOption, endpointOption, integer, jsonOption } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { writeJson, writeLine } from '../terminal.js'
+import { writeJson, writeLine } from '../output/terminal.js'
 
 export function explainCommand(context: Context): Command {
   const id = integer({ min: 1, max: Number.MAX_SAFE_INTEGER })
@@ -15,7 +15,7 @@ export function explainCommand(context: Context): Command {
       'after',
       `
 A voter is a replica that counts for the majority. A node weighs the size of its ranges plus 1 MiB for
-each. "Placement" in docs/operations.md has the rules.
+each. "Placement" in docs/guides/operations.md has the rules.
 
 Examples:
   holdfast explain 2`,

@@ -1,9 +1,9 @@
 import { Command, Option } from 'commander'
 import type { Holdfast } from '../../src/client/index.js'
-import { type ClusterOptions, deadlineOption, endpointOption } from '../arguments.js'
+import { type ClusterOptions, deadlineOption, endpointOption } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { OutputFile } from '../output-file.js'
-import { formatRow } from '../rows.js'
+import { OutputFile } from '../output/output-file.js'
+import { formatRow } from '../data/rows.js'
 
 const EXPORT_DEADLINE_MS = 30_000
 /** Output is written in parts of about this size. */

@@ -1,7 +1,7 @@
 import { Command, Option } from 'commander'
-import { jsonOption } from '../arguments.js'
+import { jsonOption } from '../input/arguments.js'
 import type { Context } from '../context.js'
-import { writeJson, writeLine } from '../terminal.js'
+import { writeJson, writeLine } from '../output/terminal.js'
 
 export function forkCommand(context: Context): Command {
   return new Command('fork')

@@ -9,13 +9,13 @@ import {
   type ReadCommandOptions,
   rawOption,
   readOptionsOf,
-} from '../arguments.js'
+} from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { EXIT_NOT_FOUND } from '../failure.js'
-import { parseKey } from '../keys.js'
-import { OutputFile } from '../output-file.js'
-import { writeJson, writeLine } from '../terminal.js'
-import { entryToJson, showValue } from '../values.js'
+import { EXIT_NOT_FOUND } from '../output/failure.js'
+import { parseKey } from '../input/keys.js'
+import { OutputFile } from '../output/output-file.js'
+import { writeJson, writeLine } from '../output/terminal.js'
+import { entryToJson, showValue } from '../input/values.js'
 
 interface GetOptions extends ClusterOptions, ReadCommandOptions {
   readonly raw?: true

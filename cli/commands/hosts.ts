@@ -1,10 +1,10 @@
 import { Command } from 'commander'
-import { readHosts } from '../../src/host/inspect/lists.js'
-import { type AppCommandOptions, appOption, chosenApps } from '../apps.js'
-import { deadlineOption, endpointOption, jsonOption } from '../arguments.js'
+import { readHosts } from '../../src/app/host/inspect/lists.js'
+import { type AppCommandOptions, appOption, chosenApps } from '../admin/apps.js'
+import { deadlineOption, endpointOption, jsonOption } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { table } from '../tables.js'
-import { writeJson } from '../terminal.js'
+import { table } from '../output/tables.js'
+import { writeJson } from '../output/terminal.js'
 
 export function hostsCommand(context: Context): Command {
   return new Command('hosts')

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Command, Option } from 'commander'
-import { REPLICAS_MAX } from '../../src/base/placement.js'
+import { REPLICAS_MAX } from '../../src/common/base/placement.js'
 import type { Holdfast, InitResult } from '../../src/client/index.js'
 import {
   type ClusterOptions,
@@ -10,11 +10,11 @@ import {
   endpointsOf,
   integer,
   jsonOption,
-} from '../arguments.js'
+} from '../input/arguments.js'
 import { type Context, ignoreUnavailable, withCluster } from '../context.js'
 import { isServing } from '../dev/watch.js'
-import { parseKey, splitKeyList } from '../keys.js'
-import { writeJson, writeLine } from '../terminal.js'
+import { parseKey, splitKeyList } from '../input/keys.js'
+import { writeJson, writeLine } from '../output/terminal.js'
 
 const SERVING_MS_MAX = 5_000
 const POLL_MS = 100

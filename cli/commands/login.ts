@@ -1,8 +1,8 @@
 import type { Command } from 'commander'
-import { accessCommand } from '../access.js'
-import type { ClusterOptions } from '../arguments.js'
+import { accessCommand } from '../admin/access.js'
+import type { ClusterOptions } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { writeJson, writeLine } from '../terminal.js'
+import { writeJson, writeLine } from '../output/terminal.js'
 
 export function loginCommand(context: Context): Command {
   return accessCommand('login', 'trade a secret or a certificate for a token that lasts 15 minutes')

@@ -1,8 +1,8 @@
 import { Argument, Command, Option } from 'commander'
-import { HoldfastError } from '../../src/base/errors.js'
-import { address, integer, jsonOption } from '../arguments.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
+import { address, integer, jsonOption } from '../input/arguments.js'
 import type { Context } from '../context.js'
-import { writeJson, writeLine } from '../terminal.js'
+import { writeJson, writeLine } from '../output/terminal.js'
 
 interface RejoinFlags {
   readonly data: string

@@ -1,9 +1,9 @@
 import { Command } from 'commander'
-import { type ClusterOptions, deadlineOption, endpointOption, jsonOption } from '../arguments.js'
+import { type ClusterOptions, deadlineOption, endpointOption, jsonOption } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { placementBeside } from '../placement-reports.js'
-import { nodesTable } from '../status-tables.js'
-import { writeJson } from '../terminal.js'
+import { placementBeside } from '../output/placement-reports.js'
+import { nodesTable } from '../output/status-tables.js'
+import { writeJson } from '../output/terminal.js'
 
 export function nodesCommand(context: Context): Command {
   return new Command('nodes')

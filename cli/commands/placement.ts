@@ -1,9 +1,9 @@
 import { Command, Option } from 'commander'
-import { REPLICAS_MAX } from '../../src/base/placement.js'
-import { type ClusterOptions, deadlineOption, duration, endpointOption, integer, jsonOption } from '../arguments.js'
+import { REPLICAS_MAX } from '../../src/common/base/placement.js'
+import { type ClusterOptions, deadlineOption, duration, endpointOption, integer, jsonOption } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { ordersTable, placementText } from '../placement-tables.js'
-import { writeJson } from '../terminal.js'
+import { ordersTable, placementText } from '../output/placement-tables.js'
+import { writeJson } from '../output/terminal.js'
 
 const REPLICAS_SAFE = 3
 

@@ -1,12 +1,12 @@
 import { Argument, Command, Option } from 'commander'
-import { HoldfastError } from '../../src/base/errors.js'
-import { limits } from '../../src/base/limits.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
+import { limits } from '../../src/common/base/limits.js'
 import type { Codec } from '../../src/client/index.js'
-import { type ClusterOptions, deadlineOption, endpointOption, integer, jsonOption, rawOption } from '../arguments.js'
+import { type ClusterOptions, deadlineOption, endpointOption, integer, jsonOption, rawOption } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { parseKey, refuseReplaced } from '../keys.js'
-import { inputOf, type Terminal, writeJson, writeLine } from '../terminal.js'
-import { bytesOfArgument, codecOption, textFromBytes } from '../values.js'
+import { parseKey, refuseReplaced } from '../input/keys.js'
+import { inputOf, type Terminal, writeJson, writeLine } from '../output/terminal.js'
+import { bytesOfArgument, codecOption, textFromBytes } from '../input/values.js'
 
 /** Enough for a value of the largest size, in base64 or with escapes. */
 const INPUT_BYTES_MAX = 8 * limits.valueBytesMax

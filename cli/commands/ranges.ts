@@ -1,8 +1,8 @@
 import { Command } from 'commander'
-import { type ClusterOptions, deadlineOption, endpointOption, jsonOption } from '../arguments.js'
+import { type ClusterOptions, deadlineOption, endpointOption, jsonOption } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { rangesTable } from '../status-tables.js'
-import { writeJson } from '../terminal.js'
+import { rangesTable } from '../output/status-tables.js'
+import { writeJson } from '../output/terminal.js'
 
 export function rangesCommand(context: Context): Command {
   return new Command('ranges')

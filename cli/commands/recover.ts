@@ -1,13 +1,13 @@
 import { Command, Option } from 'commander'
-import { HoldfastError } from '../../src/base/errors.js'
-import type { Version } from '../../src/base/ids.js'
-import { versionMs } from '../../src/base/version.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
+import type { Version } from '../../src/common/base/ids.js'
+import { versionMs } from '../../src/common/base/version.js'
 import type { MissingWrites, RecoveryPlan, RecoveryReport, RecoverySpan } from '../../src/client/index.js'
-import { type ClusterOptions, commaList, deadlineOption, endpointOption, integer, jsonOption } from '../arguments.js'
+import { type ClusterOptions, commaList, deadlineOption, endpointOption, integer, jsonOption } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { showKey } from '../keys.js'
-import { oneLine, table } from '../tables.js'
-import { writeJson, writeLine } from '../terminal.js'
+import { showKey } from '../input/keys.js'
+import { oneLine, table } from '../output/tables.js'
+import { writeJson, writeLine } from '../output/terminal.js'
 
 interface RecoverFlags extends ClusterOptions {
   readonly plan?: true
@@ -43,7 +43,7 @@ export function recoverCommand(context: Context): Command {
 The last resort. If a node that is down still has its disk, start it instead: that loses nothing.
 Each range without a majority continues from its newest surviving replica; the others keep serving.
 Refused if no range needs it, or while a lost node answers. If it is interrupted, repeat it.
-Read "A majority is lost for good" in docs/operations.md first.
+Read "A majority is lost for good" in docs/guides/operations.md first.
 
 Examples:
   holdfast recover --plan

@@ -1,10 +1,10 @@
 import { Command, InvalidArgumentError, Option } from 'commander'
-import { HoldfastError } from '../../src/base/errors.js'
-import { counted, REPLICAS_MAX } from '../../src/base/placement.js'
-import { addressList, integer, jsonOption } from '../arguments.js'
-import { locationArgument, sizeText } from '../backups.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
+import { counted, REPLICAS_MAX } from '../../src/common/base/placement.js'
+import { addressList, integer, jsonOption } from '../input/arguments.js'
+import { locationArgument, sizeText } from '../admin/backups.js'
 import type { Context } from '../context.js'
-import { writeJson, writeLine } from '../terminal.js'
+import { writeJson, writeLine } from '../output/terminal.js'
 
 const DEFAULT_PEER = '127.0.0.1:7500'
 const TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d{1,3})?)?(Z|[+-]\d\d:\d\d)$/

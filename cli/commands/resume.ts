@@ -1,10 +1,10 @@
 import { Argument, Command } from 'commander'
-import { keys, type RestoredRow } from '../../src/entity/rows.js'
-import { chosenApps } from '../apps.js'
-import { type ClusterOptions, deadlineOption, endpointOption, jsonOption } from '../arguments.js'
+import { keys, type RestoredRow } from '../../src/app/entity/rows.js'
+import { chosenApps } from '../admin/apps.js'
+import { type ClusterOptions, deadlineOption, endpointOption, jsonOption } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { table } from '../tables.js'
-import { writeJson, writeLine } from '../terminal.js'
+import { table } from '../output/tables.js'
+import { writeJson, writeLine } from '../output/terminal.js'
 
 export function resumeCommand(context: Context): Command {
   const { terminal } = context

@@ -1,9 +1,9 @@
 import { Command } from 'commander'
-import { accessCommand, type ChangeOptions, change, changeCommand, existed } from '../access.js'
-import type { ClusterOptions } from '../arguments.js'
+import { accessCommand, type ChangeOptions, change, changeCommand, existed } from '../admin/access.js'
+import type { ClusterOptions } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { printable, table } from '../tables.js'
-import { writeJson } from '../terminal.js'
+import { printable, table } from '../output/tables.js'
+import { writeJson } from '../output/terminal.js'
 
 const RIGHTS = `
 Rights:

@@ -1,10 +1,10 @@
 import { Argument, Command, Option } from 'commander'
 import { type App, type AuditEntry, Refused, type Run, type RunGraph, toMermaid, toSvg } from '../../src/app/index.js'
-import { wrongArgument } from '../../src/base/arguments.js'
-import { HoldfastError } from '../../src/base/errors.js'
+import { wrongArgument } from '../../src/common/base/arguments.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
-import { absenceOf, changesOf, dueText, jsonOf, timeOf, tryOf } from '../../src/console/commit-text.js'
-import { readHosts } from '../../src/host/inspect/lists.js'
+import { absenceOf, changesOf, dueText, jsonOf, timeOf, tryOf } from '../../src/app/console/commit-text.js'
+import { readHosts } from '../../src/app/host/inspect/lists.js'
 import {
   type AppCommandOptions,
   type EntityName,
@@ -13,10 +13,10 @@ import {
   storedKind,
   withApp,
   withAppOptions,
-} from '../apps.js'
+} from '../admin/apps.js'
 import { type Context, withCluster } from '../context.js'
-import { oneLine, table } from '../tables.js'
-import { type Terminal, writeJson, writeLine } from '../terminal.js'
+import { oneLine, table } from '../output/tables.js'
+import { type Terminal, writeJson, writeLine } from '../output/terminal.js'
 import { timeParser } from './runs.js'
 
 const VIEWS = ['log', 'mermaid', 'svg', 'result'] as const

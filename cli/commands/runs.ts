@@ -1,15 +1,15 @@
 import { Command, InvalidArgumentError, Option } from 'commander'
 import type { RunStatus } from '../../src/app/index.js'
-import { wrongArgument } from '../../src/base/arguments.js'
+import { wrongArgument } from '../../src/common/base/arguments.js'
 import type { Holdfast } from '../../src/client/index.js'
-import { durationMs } from '../../src/entity/definition.js'
-import { readHosts, type StoredKind } from '../../src/host/inspect/lists.js'
-import { countRuns, RUN_STATUSES, readProblem, searchRuns } from '../../src/host/inspect/runs.js'
-import { type AppCommandOptions, storedKind, storedKinds, withApp, withAppOptions } from '../apps.js'
-import { integer } from '../arguments.js'
+import { durationMs } from '../../src/app/entity/definition.js'
+import { readHosts, type StoredKind } from '../../src/app/host/inspect/lists.js'
+import { countRuns, RUN_STATUSES, readProblem, searchRuns } from '../../src/app/host/inspect/runs.js'
+import { type AppCommandOptions, storedKind, storedKinds, withApp, withAppOptions } from '../admin/apps.js'
+import { integer } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { oneLine, printable, table } from '../tables.js'
-import { type Terminal, writeJson, writeLine } from '../terminal.js'
+import { oneLine, printable, table } from '../output/tables.js'
+import { type Terminal, writeJson, writeLine } from '../output/terminal.js'
 
 const LIMIT_DEFAULT = 100
 

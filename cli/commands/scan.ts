@@ -11,12 +11,12 @@ import {
   type ReadCommandOptions,
   rawOption,
   readOptionsOf,
-} from '../arguments.js'
+} from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { namespaceOf, parseKey, showKey } from '../keys.js'
-import { oneLine, table } from '../tables.js'
-import { writeLine } from '../terminal.js'
-import { entryToJson, showValue } from '../values.js'
+import { namespaceOf, parseKey, showKey } from '../input/keys.js'
+import { oneLine, table } from '../output/tables.js'
+import { writeLine } from '../output/terminal.js'
+import { entryToJson, showValue } from '../input/values.js'
 
 const LIMIT_DEFAULT = 100
 /** One row more than the limit is requested, to find out whether there are more. */

@@ -1,15 +1,15 @@
 import { existsSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { Command, Option } from 'commander'
-import { errorCatalogue, HoldfastError } from '../../src/base/errors.js'
-import type { LogLevel } from '../../src/base/ports.js'
-import { endProcess } from '../../src/server/end-process.js'
+import { errorCatalogue, HoldfastError } from '../../src/common/base/errors.js'
+import type { LogLevel } from '../../src/common/base/ports.js'
+import { endProcess } from '../../src/common/process/end-process.js'
 import type { RunningNode } from '../../src/server/index.js'
-import { address, addressList, addressOrOff, commaList, integer, splitAddress } from '../arguments.js'
-import { compileEarly } from '../compile-early.js'
+import { address, addressList, addressOrOff, commaList, integer, splitAddress } from '../input/arguments.js'
+import { compileEarly } from '../node/compile-early.js'
 import type { Context } from '../context.js'
-import { keepHeapRoom } from '../heap-room.js'
-import { type ProcessLogger, processLogger } from '../logging.js'
+import { keepHeapRoom } from '../node/heap-room.js'
+import { type ProcessLogger, processLogger } from '../node/logging.js'
 import {
   CONFIG_FILE,
   HTTP_PORT_OFFSET,
@@ -18,10 +18,10 @@ import {
   type StartSettings,
   settingNames,
   variableOf,
-} from '../start-config.js'
-import { STOP_MS_MAX, stopWithin } from '../stop.js'
-import { tellParent, watchParent } from '../supervised.js'
-import { lowerV8ThreadsOnceLarge } from '../v8-threads.js'
+} from '../node/start-config.js'
+import { STOP_MS_MAX, stopWithin } from '../node/stop.js'
+import { tellParent, watchParent } from '../node/supervised.js'
+import { lowerV8ThreadsOnceLarge } from '../node/v8-threads.js'
 
 const DEFAULTS = {
   data: 'holdfast-data',

@@ -1,11 +1,11 @@
 import { Command } from 'commander'
 import type { Holdfast, PlacementReport } from '../../src/client/index.js'
-import { type ClusterOptions, deadlineOption, endpointOption, jsonOption } from '../arguments.js'
+import { type ClusterOptions, deadlineOption, endpointOption, jsonOption } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { placementBeside, placementReports } from '../placement-reports.js'
-import { placementText } from '../placement-tables.js'
-import { nodesTable, rangesTable, summary } from '../status-tables.js'
-import { type Terminal, writeJson } from '../terminal.js'
+import { placementBeside, placementReports } from '../output/placement-reports.js'
+import { placementText } from '../output/placement-tables.js'
+import { nodesTable, rangesTable, summary } from '../output/status-tables.js'
+import { type Terminal, writeJson } from '../output/terminal.js'
 
 const CLEAR_SCREEN = '\x1b[H\x1b[J'
 

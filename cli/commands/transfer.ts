@@ -1,7 +1,7 @@
 import { Argument, Command } from 'commander'
-import { type ClusterOptions, deadlineOption, endpointOption, integer, jsonOption } from '../arguments.js'
+import { type ClusterOptions, deadlineOption, endpointOption, integer, jsonOption } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { writeJson, writeLine } from '../terminal.js'
+import { writeJson, writeLine } from '../output/terminal.js'
 
 const id = integer({ min: 1, max: Number.MAX_SAFE_INTEGER })
 

@@ -1,11 +1,11 @@
 import { buffer, text } from 'node:stream/consumers'
 import { Command, Option } from 'commander'
-import { randomText } from '../../src/security/secrets.js'
-import { accessCommand, type ChangeOptions, change, changeCommand, existed } from '../access.js'
-import { type ClusterOptions, commaList } from '../arguments.js'
+import { randomText } from '../../src/common/security/secrets.js'
+import { accessCommand, type ChangeOptions, change, changeCommand, existed } from '../admin/access.js'
+import { type ClusterOptions, commaList } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { table } from '../tables.js'
-import { inputOf, writeJson } from '../terminal.js'
+import { table } from '../output/tables.js'
+import { inputOf, writeJson } from '../output/terminal.js'
 
 interface PutOptions extends ChangeOptions {
   readonly role?: string[] | false

@@ -1,12 +1,12 @@
 import { Command, Option } from 'commander'
 import { keyToJson } from '../../src/client/data/key-json.js'
 import type { Change } from '../../src/client/index.js'
-import { type ClusterOptions, deadlineOption, endpointOption, integer, rawOption } from '../arguments.js'
+import { type ClusterOptions, deadlineOption, endpointOption, integer, rawOption } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { parseKey, showKey } from '../keys.js'
-import { oneLine } from '../tables.js'
-import { writeLine } from '../terminal.js'
-import { entryToJson, showValue } from '../values.js'
+import { parseKey, showKey } from '../input/keys.js'
+import { oneLine } from '../output/tables.js'
+import { writeLine } from '../output/terminal.js'
+import { entryToJson, showValue } from '../input/values.js'
 
 interface WatchOptions extends ClusterOptions {
   readonly snapshot?: true

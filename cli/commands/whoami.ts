@@ -1,8 +1,8 @@
 import type { Command } from 'commander'
-import { accessCommand } from '../access.js'
-import type { ClusterOptions } from '../arguments.js'
+import { accessCommand } from '../admin/access.js'
+import type { ClusterOptions } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { writeJson, writeLine } from '../terminal.js'
+import { writeJson, writeLine } from '../output/terminal.js'
 
 export function whoamiCommand(context: Context): Command {
   return accessCommand('whoami', 'show as whom the cluster knows you, and your rights')

@@ -1,6 +1,6 @@
 import { createInterface } from 'node:readline'
 import { Readable } from 'node:stream'
-import { AUDIT } from '../../src/access/audit.js'
+import { AUDIT } from '../../src/common/access/audit.js'
 
 export const LOG_LINES_MAX = 5_000
 const TEXT_LENGTH_MAX = 2_000

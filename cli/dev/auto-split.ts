@@ -1,5 +1,5 @@
 import type { Holdfast } from '../../src/client/index.js'
-import { KeySample } from '../sampling.js'
+import { KeySample } from '../data/sampling.js'
 
 const META_RANGES = 1
 /** With fewer keys per range a sample does not predict where future keys will be. */

@@ -1,5 +1,5 @@
 import type { ClusterStatus } from '../../src/client/index.js'
-import { nodesTable } from '../status-tables.js'
+import { nodesTable } from '../output/status-tables.js'
 import type { DevState } from './layout.js'
 
 /** Printed once the cluster is ready: its nodes, and commands to try. */

@@ -1,8 +1,8 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { z } from 'zod'
-import { HoldfastError } from '../../src/base/errors.js'
-import { HTTP_PORT_OFFSET } from '../start-config.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
+import { HTTP_PORT_OFFSET } from '../node/start-config.js'
 
 const FORMAT = 1
 

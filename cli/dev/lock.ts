@@ -1,5 +1,5 @@
 import { linkSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { HoldfastError } from '../../src/base/errors.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
 import type { Layout } from './layout.js'
 
 /** Ensures that only one `dev` runs per directory. Returns a function that releases the lock. */

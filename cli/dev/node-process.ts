@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, openSync, renameSync, statSync } from 'node:fs'
-import { isChildMessage } from '../supervised.js'
+import { isChildMessage } from '../node/supervised.js'
 import type { DevNode, Layout } from './layout.js'
 
 /**

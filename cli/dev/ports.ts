@@ -1,7 +1,7 @@
 import { randomInt } from 'node:crypto'
 import { createServer } from 'node:net'
-import { HoldfastError } from '../../src/base/errors.js'
-import { HTTP_PORT_OFFSET } from '../start-config.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
+import { HTTP_PORT_OFFSET } from '../node/start-config.js'
 import type { DevNode } from './layout.js'
 
 const PEER_PORT_OFFSET = 100

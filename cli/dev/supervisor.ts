@@ -1,4 +1,4 @@
-import { HoldfastError } from '../../src/base/errors.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
 import type { DevNode, Layout } from './layout.js'
 import { NodeProcess } from './node-process.js'
 

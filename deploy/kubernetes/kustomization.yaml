@@ -1,4 +1,4 @@
-# See docs/deploy.md: the secret holdfast-node comes first, and `holdfast init` after.
+# See docs/guides/deploy.md: the secret holdfast-node comes first, and `holdfast init` after.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: holdfast

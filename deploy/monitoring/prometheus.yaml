@@ -1,4 +1,4 @@
-# To merge into your own configuration. See docs/deploy.md.
+# To merge into your own configuration. See docs/guides/deploy.md.
 rule_files: [alerts.yaml]
 
 scrape_configs:

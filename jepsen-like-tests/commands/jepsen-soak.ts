@@ -1,10 +1,10 @@
 // npm run jepsen -- soak [--minutes N --seed N --out DIR]
 import { join } from 'node:path'
-import { runCommand } from '../command.js'
+import { runCommand } from '../runner/command.js'
 import { allNemeses } from '../nemeses/index.js'
 import type { Nemesis } from '../nemeses/types.js'
 import { inOwnNetwork, makeNetwork } from '../network/index.js'
-import { pick, seeded, shuffled } from '../random.js'
+import { pick, seeded, shuffled } from '../runner/random.js'
 import { soakBars } from '../runner/mixes.js'
 import { describeResult, summaryTable } from '../runner/report.js'
 import { type RunResult, runJepsen } from '../runner/run.js'

@@ -1,6 +1,6 @@
 // npm run jepsen [-- --workload W --nemesis A,B --time S --seed N --nodes 3|5 --out DIR] [-- --ci]
 import { join } from 'node:path'
-import { runCommand, type Scope, Usage } from '../command.js'
+import { runCommand, type Scope, Usage } from '../runner/command.js'
 import { inOwnNetwork, makeNetwork } from '../network/index.js'
 import { findNemeses, findWorkloads, listing } from '../runner/choices.js'
 import { ciBars, ciMixes, type Mix, skipsAllowed } from '../runner/mixes.js'

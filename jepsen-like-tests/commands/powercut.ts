@@ -1,7 +1,7 @@
 // npm run jepsen -- powercut [--one N --majority N --all N]
-import { runCommand, Skip } from '../command.js'
+import { runCommand, Skip } from '../runner/command.js'
 import { noLoopDisks } from '../faults/loop-disk.js'
-import { seeded } from '../random.js'
+import { seeded } from '../runner/random.js'
 import { PowercutRun } from '../runs/powercut.js'
 
 await runCommand(

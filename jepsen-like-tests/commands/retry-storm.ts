@@ -1,6 +1,6 @@
 // npm run jepsen -- retry-storm [--seconds N]
-import { runCommand } from '../command.js'
-import { seeded } from '../random.js'
+import { runCommand } from '../runner/command.js'
+import { seeded } from '../runner/random.js'
 import { RetryStorm } from '../runs/retry-storm.js'
 
 await runCommand(

@@ -1,5 +1,5 @@
 // npm run jepsen -- rolling-restart [--rounds N]
-import { runCommand } from '../command.js'
+import { runCommand } from '../runner/command.js'
 import { RollingRestart } from '../runs/rolling-restart.js'
 
 await runCommand(

@@ -1,5 +1,5 @@
 // npm run jepsen -- rot [--keys N]
-import { runCommand } from '../command.js'
+import { runCommand } from '../runner/command.js'
 import { RotRun } from '../runs/rot.js'
 import { ROUNDS, type RotCase } from '../runs/rot-cases.js'
 import { lane, WorkList } from '../runs/rot-lanes.js'

@@ -1,6 +1,6 @@
 // npm run jepsen -- upgrade [--from COMMIT] [--ci]
-import { buildOf } from '../builds.js'
-import { runCommand } from '../command.js'
+import { buildOf } from '../cluster/builds.js'
+import { runCommand } from '../runner/command.js'
 import { upgrade } from '../runs/upgrade.js'
 
 /** 0.1.0, see CHANGELOG.md. */

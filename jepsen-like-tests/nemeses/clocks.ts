@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { FakeClock, libfaketime } from '../faults/fake-clock.js'
-import { pick } from '../random.js'
+import { pick } from '../runner/random.js'
 import { choose, named, type Target } from './targets.js'
 import type { ClusterPlan, Nemesis } from './types.js'
 

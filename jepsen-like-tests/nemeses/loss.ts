@@ -1,5 +1,5 @@
 import { noFaults } from '../network/types.js'
-import { pick } from '../random.js'
+import { pick } from '../runner/random.js'
 import type { Nemesis } from './types.js'
 
 /** TCP repeats lost packets, with delays that double each time. */

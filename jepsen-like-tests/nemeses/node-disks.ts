@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { LoopDisk, noLoopDisks } from '../faults/loop-disk.js'
-import type { NodeProcess } from '../processes.js'
+import type { NodeProcess } from '../cluster/processes.js'
 import type { ClusterPlan } from './types.js'
 
 const MEBIBYTES = 512

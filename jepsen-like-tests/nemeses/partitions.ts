@@ -1,5 +1,5 @@
 import { type Block, type Host, type Network, noFaults } from '../network/types.js'
-import { pick, shuffled } from '../random.js'
+import { pick, shuffled } from '../runner/random.js'
 import { choose, leaderOf, named } from './targets.js'
 import type { Nemesis, NemesisContext, Strike } from './types.js'
 

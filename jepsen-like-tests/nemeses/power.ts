@@ -1,6 +1,6 @@
 import type { LoopDisk } from '../faults/loop-disk.js'
 import { cutPowerTearing } from '../faults/torn-writes.js'
-import type { NodeProcess } from '../processes.js'
+import type { NodeProcess } from '../cluster/processes.js'
 import { nodeDisks } from './node-disks.js'
 import { choose, named, processesOf, type Target } from './targets.js'
 import type { Nemesis, NemesisContext } from './types.js'

@@ -1,5 +1,5 @@
-import { messageOf } from '../command.js'
-import { eventually, type NodeProcess } from '../processes.js'
+import { messageOf } from '../runner/command.js'
+import { eventually, type NodeProcess } from '../cluster/processes.js'
 import { choose, named, processesOf, type Target, targets } from './targets.js'
 import type { Nemesis, NemesisContext, Strike } from './types.js'
 

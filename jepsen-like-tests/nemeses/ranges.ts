@@ -1,5 +1,5 @@
 import type { HoldfastError } from '../../src/client/index.js'
-import { pick } from '../random.js'
+import { pick } from '../runner/random.js'
 import type { Nemesis, NemesisContext } from './types.js'
 
 const SPLIT_MS = 2_000

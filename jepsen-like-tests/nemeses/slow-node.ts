@@ -1,5 +1,5 @@
 import { slowNode as begin, noSlowNodes } from '../faults/slow-node.js'
-import { pick } from '../random.js'
+import { pick } from '../runner/random.js'
 import { InForce } from './in-force.js'
 import { choose, named, processesOf } from './targets.js'
 import type { Nemesis } from './types.js'

@@ -1,5 +1,5 @@
-import type { NodeProcess } from '../processes.js'
-import { pick, shuffled } from '../random.js'
+import type { NodeProcess } from '../cluster/processes.js'
+import { pick, shuffled } from '../runner/random.js'
 import type { NemesisContext } from './types.js'
 
 export const targets = ['one', 'leader', 'minority', 'majority', 'all'] as const

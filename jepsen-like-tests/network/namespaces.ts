@@ -2,8 +2,8 @@ import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readlink } from 'node:fs/promises'
 import { promisify } from 'node:util'
-import type { Scope } from '../command.js'
-import { eventually, type NodePlace } from '../processes.js'
+import type { Scope } from '../runner/command.js'
+import { eventually, type NodePlace } from '../cluster/processes.js'
 import type { Block, Host, Network, NetworkFaults, NetworkOptions } from './types.js'
 
 const run = promisify(execFile)

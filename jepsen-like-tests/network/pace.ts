@@ -1,4 +1,4 @@
-import { between } from '../random.js'
+import { between } from '../runner/random.js'
 
 const KEPT_MS = { from: 50, to: 400 }
 

@@ -1,5 +1,5 @@
-import type { Scope } from '../command.js'
-import type { NodePlace, NodeProcess } from '../processes.js'
+import type { Scope } from '../runner/command.js'
+import type { NodePlace, NodeProcess } from '../cluster/processes.js'
 
 /** The number of a node, from 1, or all clients. */
 export type Host = number | 'clients'

@@ -1,4 +1,4 @@
-import type { Tally } from '../history.js'
+import type { Tally } from '../clients/history.js'
 
 /** Minimum requirements for a meaningful run. */
 export interface Bars {

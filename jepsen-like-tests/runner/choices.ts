@@ -1,4 +1,4 @@
-import { Usage } from '../command.js'
+import { Usage } from './command.js'
 import { allNemeses, groupsOf } from '../nemeses/index.js'
 import type { Nemesis } from '../nemeses/types.js'
 import { workloads } from '../workloads/index.js'

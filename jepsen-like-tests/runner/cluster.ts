@@ -1,9 +1,9 @@
 import { mkdir, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { type Scope, Usage } from '../command.js'
+import { type Scope, Usage } from './command.js'
 import type { Nemesis, NodePlan } from '../nemeses/types.js'
 import type { Network } from '../network/types.js'
-import { NodeProcess, ProcessCluster } from '../processes.js'
+import { NodeProcess, ProcessCluster } from '../cluster/processes.js'
 
 export interface PreparedOptions {
   readonly scope: Scope

@@ -1,8 +1,8 @@
-import type { OwnEnd } from '../ends.js'
-import type { HistoryLog } from '../history.js'
+import type { OwnEnd } from '../cluster/ends.js'
+import type { HistoryLog } from '../clients/history.js'
 import type { Family, Nemesis, NemesisContext, Strike } from '../nemeses/types.js'
-import type { NodeProcess } from '../processes.js'
-import { between, pick } from '../random.js'
+import type { NodeProcess } from '../cluster/processes.js'
+import { between, pick } from './random.js'
 
 const FAULT_MS = { from: 1_000, to: 3_500 }
 const CALM_MS = { from: 200, to: 1_500 }

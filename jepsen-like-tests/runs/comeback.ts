@@ -1,8 +1,8 @@
 import type { Holdfast } from '../../src/client/index.js'
-import { messageOf } from '../command.js'
-import { eventually, type NodeProcess, type ProcessCluster } from '../processes.js'
-import { lastMessage, runRepairCommand } from '../refusals.js'
-import { STUCK_AFTER_MS, wholeAgain } from '../whole.js'
+import { messageOf } from '../runner/command.js'
+import { eventually, type NodeProcess, type ProcessCluster } from '../cluster/processes.js'
+import { lastMessage, runRepairCommand } from '../cluster/refusals.js'
+import { STUCK_AFTER_MS, wholeAgain } from '../cluster/whole.js'
 
 const LEADS_WITHIN_MS = 60_000
 /** A supervisor restarts a node that has ended. If it ends at every start, it does not recover by itself. */

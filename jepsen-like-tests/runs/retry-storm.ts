@@ -1,8 +1,8 @@
 import { ConditionFailed, type Holdfast, HoldfastError } from '../../src/client/index.js'
-import type { Scope } from '../command.js'
+import type { Scope } from '../runner/command.js'
 import { ReplyProxy } from '../faults/reply-proxy.js'
-import { Callers, Ledger, valueFor } from '../ledger.js'
-import { ProcessCluster } from '../processes.js'
+import { Callers, Ledger, valueFor } from '../clients/ledger.js'
+import { ProcessCluster } from '../cluster/processes.js'
 
 const DEADLINE_MS = 60_000
 const VALUE_BYTES = 64

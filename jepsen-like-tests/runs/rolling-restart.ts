@@ -1,10 +1,10 @@
 import Table from 'cli-table3'
 import { type Holdfast, HoldfastError } from '../../src/client/index.js'
-import type { Build } from '../builds.js'
-import type { Scope } from '../command.js'
-import { Callers, valueFor } from '../ledger.js'
-import { eventually, type NodeProcess, ProcessCluster } from '../processes.js'
-import { STUCK_AFTER_MS, wholeAgain } from '../whole.js'
+import type { Build } from '../cluster/builds.js'
+import type { Scope } from '../runner/command.js'
+import { Callers, valueFor } from '../clients/ledger.js'
+import { eventually, type NodeProcess, ProcessCluster } from '../cluster/processes.js'
+import { STUCK_AFTER_MS, wholeAgain } from '../cluster/whole.js'
 
 const KEYS = 10_000
 const VALUE_BYTES = 256

@@ -1,4 +1,4 @@
-import type { Scope } from '../command.js'
+import type { Scope } from '../runner/command.js'
 import { type RotResult, RotRun } from './rot.js'
 import type { RotReport } from './rot-report.js'
 

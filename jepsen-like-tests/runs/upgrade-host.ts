@@ -1,5 +1,5 @@
 // A host of counters, of any build. Arguments: name and folder of the build, endpoints, app. It ends with its parent.
-import { Build } from '../builds.js'
+import { Build } from '../cluster/builds.js'
 
 const [name, root, endpoints, app] = process.argv.slice(2) as [string, string, string, string]
 process.on('disconnect', () => process.exit())

@@ -1,8 +1,8 @@
-import { type Build, THIS_BUILD } from '../builds.js'
-import { messageOf, type Scope } from '../command.js'
-import { eventually, type NodeProcess, runCli } from '../processes.js'
-import { seeded } from '../random.js'
-import { differingDigests, STUCK_AFTER_MS, wholeAgain } from '../whole.js'
+import { type Build, THIS_BUILD } from '../cluster/builds.js'
+import { messageOf, type Scope } from '../runner/command.js'
+import { eventually, type NodeProcess, runCli } from '../cluster/processes.js'
+import { seeded } from '../runner/random.js'
+import { differingDigests, STUCK_AFTER_MS, wholeAgain } from '../cluster/whole.js'
 import { RollingRestart } from './rolling-restart.js'
 import { MixedLoad, WORKLOADS } from './upgrade-load.js'
 

@@ -2,7 +2,7 @@ import { mkdir, mkdtemp, readdir, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, expect, it } from 'vitest'
-import { Scope, Usage } from '../command.js'
+import { Scope, Usage } from '../runner/command.js'
 import type { Network } from '../network/types.js'
 import { startPrepared } from '../runner/cluster.js'
 

@@ -1,8 +1,8 @@
 import { afterEach, describe, expect, it } from 'vitest'
-import { Scope } from '../command.js'
+import { Scope } from '../runner/command.js'
 import { noLoopDisks } from '../faults/loop-disk.js'
-import { eventually } from '../processes.js'
-import { seeded } from '../random.js'
+import { eventually } from '../cluster/processes.js'
+import { seeded } from '../runner/random.js'
 import { PowercutRun } from '../runs/powercut.js'
 import { RetryStorm } from '../runs/retry-storm.js'
 

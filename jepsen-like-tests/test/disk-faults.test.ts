@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { startNode } from '../../src/server/index.js'
-import { Scope } from '../command.js'
+import { Scope } from '../runner/command.js'
 import { fillDisk } from '../faults/disk-full.js'
 import { hangDisk, noFreezing } from '../faults/disk-hang.js'
 import { deviceOf, noSlowDisks, slowDisk } from '../faults/disk-slow.js'
@@ -15,7 +15,7 @@ import { LoopDisk, noLoopDisks } from '../faults/loop-disk.js'
 import { LosingDisk, noLosingDisks, readExtents, zerosOf } from '../faults/losing-disk.js'
 import { noSlowNodes, slowNode } from '../faults/slow-node.js'
 import { cutPowerTearing, differing } from '../faults/torn-writes.js'
-import { eventually } from '../processes.js'
+import { eventually } from '../cluster/processes.js'
 
 const run = promisify(execFile)
 const MiB = 1024 * 1024

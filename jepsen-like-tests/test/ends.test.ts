@@ -2,11 +2,11 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { type Ended, ownEnd } from '../ends.js'
+import { type Ended, ownEnd } from '../cluster/ends.js'
 import { lastErrors } from '../nemeses/last-errors.js'
 import { processNemeses } from '../nemeses/processes.js'
 import type { NemesisContext } from '../nemeses/types.js'
-import { eventually, NodeProcess } from '../processes.js'
+import { eventually, NodeProcess } from '../cluster/processes.js'
 
 const WITHIN_MS = 20_000
 const ERROR = (msg: string, more: object = {}): string => JSON.stringify({ level: 'error', msg, ...more })

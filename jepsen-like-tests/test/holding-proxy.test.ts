@@ -4,7 +4,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { ownerOf } from '../network/connection-owner.js'
 import { HoldingProxy, type Obstacle } from '../network/holding-proxy.js'
 import { Pace } from '../network/pace.js'
-import { seeded } from '../random.js'
+import { seeded } from '../runner/random.js'
 
 const FREE: Obstacle = { isHeld: false, delayMs: 0 }
 const HELD: Obstacle = { isHeld: true, delayMs: 0 }

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { type Holdfast, HoldfastError } from '../../src/client/index.js'
-import { Ledger, valueFor } from '../ledger.js'
+import { Ledger, valueFor } from '../clients/ledger.js'
 
 const BYTES = 32
 const ok = { put: async () => ({ version: 1 }) } as unknown as Holdfast

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { startLocalCluster } from '../../src/testing/index.js'
-import { OwnReplicas } from '../own-replicas.js'
+import { OwnReplicas } from '../clients/own-replicas.js'
 
 it('reads everything that a node has, over several pages', async () => {
   await using cluster = await startLocalCluster({ nodes: 1 })

@@ -1,7 +1,7 @@
 import { runInNewContext } from 'node:vm'
 import { describe, expect, it } from 'vitest'
 import type { Operation } from '../../src/testing/index.js'
-import { HistoryLog } from '../history.js'
+import { HistoryLog } from '../clients/history.js'
 import { missing } from '../runner/bars.js'
 import { findNemeses, findWorkloads } from '../runner/choices.js'
 import { ciBars, ciMixes, skipsAllowed } from '../runner/mixes.js'

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import { HistoryLog } from '../history.js'
+import { HistoryLog } from '../clients/history.js'
 import type { Family, Nemesis, NemesisContext, Strike } from '../nemeses/types.js'
-import type { NodeProcess } from '../processes.js'
-import { seeded } from '../random.js'
+import type { NodeProcess } from '../cluster/processes.js'
+import { seeded } from '../runner/random.js'
 import { Storm } from '../runner/storm.js'
 
 /** Nemeses that only record which faults are active. */

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { HistoryLog } from '../history.js'
-import { seeded } from '../random.js'
+import { HistoryLog } from '../clients/history.js'
+import { seeded } from '../runner/random.js'
 import { judge } from '../runner/verdict.js'
 import { workloads } from '../workloads/index.js'
 import { type Flaw, FlawedDb } from './flawed-db.js'

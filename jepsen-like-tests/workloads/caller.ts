@@ -1,6 +1,6 @@
 import type { ConditionFailed, Holdfast, HoldfastError } from '../../src/client/index.js'
 import type { Operation } from '../../src/testing/index.js'
-import type { Call, HistoryLog } from '../history.js'
+import type { Call, HistoryLog } from '../clients/history.js'
 
 /** All calls must end within this time: a client that waits for ever proves nothing. */
 const DEADLINE_MS = 3_000

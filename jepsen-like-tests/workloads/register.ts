@@ -1,5 +1,5 @@
 import type { Holdfast } from '../../src/client/index.js'
-import { pick } from '../random.js'
+import { pick } from '../runner/random.js'
 import { Caller } from './caller.js'
 import { ClientLoops } from './client-loops.js'
 import type { Finding, RunningWorkload, Workload, WorkloadContext } from './types.js'

@@ -1,4 +1,4 @@
-import { pick } from '../random.js'
+import { pick } from '../runner/random.js'
 import type { Caller } from './caller.js'
 import { ClientLoops } from './client-loops.js'
 import type { Finding, RunningWorkload, Workload, WorkloadContext } from './types.js'

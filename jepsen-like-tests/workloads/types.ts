@@ -1,5 +1,5 @@
 import type { Holdfast } from '../../src/client/index.js'
-import type { HistoryLog } from '../history.js'
+import type { HistoryLog } from '../clients/history.js'
 
 export interface WorkloadContext {
   /** The history of all clients of the run. */

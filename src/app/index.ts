@@ -1,12 +1,12 @@
 /** `holdfast/app`: entities, workflows and consumers: state that lives in memory, moves in whole steps, and loses nothing. */
 
-export type { Logger, LogLevel } from '../base/ports.js'
-export { toMermaid, toSvg } from '../console/drawing.js'
-export { consumer } from '../consumer/consumer.js'
-export type { ConsumedCommit, Consumer, ConsumerOptions, ConsumerStatus, Consuming, Output } from '../consumer/types.js'
-export { entity } from '../entity/definition.js'
-export { Refused } from '../entity/outcome.js'
-export { applyPatch, type Patch, type PatchOperation } from '../entity/patch.js'
+export type { Logger, LogLevel } from '../common/base/ports.js'
+export { toMermaid, toSvg } from './console/drawing.js'
+export { consumer } from './consumer/consumer.js'
+export type { ConsumedCommit, Consumer, ConsumerOptions, ConsumerStatus, Consuming, Output } from './consumer/types.js'
+export { entity } from './entity/definition.js'
+export { Refused } from './entity/outcome.js'
+export { applyPatch, type Patch, type PatchOperation } from './entity/patch.js'
 export type {
   Duration,
   Entity,
@@ -16,8 +16,8 @@ export type {
   Immutable,
   Message,
   Turn,
-} from '../entity/types.js'
-export { CancelPath, GiveUp, task } from '../flow/task.js'
+} from './entity/types.js'
+export { CancelPath, GiveUp, task } from './workflow/task.js'
 export type {
   AuditEntry,
   Builder,
@@ -34,10 +34,10 @@ export type {
   TaskStatus,
   Workflow,
   WorkflowOptions,
-} from '../flow/types.js'
-export { workflow } from '../flow/workflow.js'
-export type { HttpOptions } from '../front/front.js'
-export { type CheckedEntity, type CheckOptions, type CheckResult, check } from '../host/inspect/check.js'
-export type { FoundRun, Run, RunCounts, RunFilter, Runs, StartOptions, Workflows } from '../host/run-types.js'
-export type { App, AppOptions, Handle, HandleMethods, HandleOptions, WatchOptions } from '../host/types.js'
+} from './workflow/types.js'
+export { workflow } from './workflow/workflow.js'
+export type { HttpOptions } from './http/front.js'
+export { type CheckedEntity, type CheckOptions, type CheckResult, check } from './host/inspect/check.js'
+export type { FoundRun, Run, RunCounts, RunFilter, Runs, StartOptions, Workflows } from './host/run-types.js'
+export type { App, AppOptions, Handle, HandleMethods, HandleOptions, WatchOptions } from './host/types.js'
 export { type OpenedApp, type OpenOptions, open } from './open.js'

@@ -2,8 +2,8 @@ import { writeSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { workerData } from 'node:worker_threads'
 import type { Holdfast } from '../client/types.js'
-import type { EntityKey, Parked } from '../entity/rows.js'
-import { endProcess } from '../server/end-process.js'
+import type { EntityKey, Parked } from './entity/rows.js'
+import { endProcess } from '../common/process/end-process.js'
 import type { WatchdogData } from './watchdog.js'
 
 const BEAT_MS = 50
@@ -50,8 +50,8 @@ async function attend(turn: number): Promise<void> {
 /** Writes or deletes the mark, unless the entity is parked for good. Returns false if that failed. */
 async function mark(db: Holdfast | null, entity: EntityKey, parked: Parked | null): Promise<boolean> {
   if (db === null) return false
-  const { keys, parkedRows } = await import('../entity/rows.js')
-  const { operationOf } = await import('../host/owner/fence.js')
+  const { keys, parkedRows } = await import('./entity/rows.js')
+  const { operationOf } = await import('./host/owner/fence.js')
   const key = keys.entity(entity)
   try {
     const found = await db.getEntry<Parked>(key)

@@ -1,9 +1,9 @@
-import type { Role } from '../access/policy.js'
-import { expectArgument, expectOptions, wrongArgument } from '../base/arguments.js'
-import { HoldfastError } from '../base/errors.js'
-import type { AccessAsked, AccessCall, AccessResult } from '../protocol/access.js'
+import type { Role } from '../common/access/policy.js'
+import { expectArgument, expectOptions, wrongArgument } from '../common/base/arguments.js'
+import { HoldfastError } from '../common/base/errors.js'
+import type { AccessAsked, AccessCall, AccessResult } from '../common/protocol/access.js'
 import type { ClientCore } from './core.js'
-import type { AccessPort } from './ports.js'
+import type { AccessPort } from '../common/grpc/connector-port.js'
 
 /** A change waits for a second, until it is in force everywhere. */
 const DEADLINE_MS_MIN = 5_000
@@ -22,7 +22,7 @@ export interface UserSettings {
 }
 
 /**
- * Users and roles (docs/security.md). Changes need the right `admin`, and resolve once they are in force everywhere,
+ * Users and roles (docs/guides/security.md). Changes need the right `admin`, and resolve once they are in force everywhere,
  * with whether anything has changed. They throw INVALID_ARGUMENT, NOT_PERMITTED, UNAVAILABLE or OUTCOME_UNKNOWN.
  */
 export interface AccessCalls {

@@ -1,8 +1,8 @@
-import { wrongArgument } from '../base/arguments.js'
-import type { DialerOptions } from '../transport/dialer.js'
+import { wrongArgument } from '../common/base/arguments.js'
+import type { DialerOptions } from '../common/grpc/dialer.js'
 import type { ClientCore } from './core.js'
 import type { CredentialOptions } from './credentials.js'
-import type { AccessPort } from './ports.js'
+import type { AccessPort } from '../common/grpc/connector-port.js'
 import type { Holdfast } from './types.js'
 
 /** How a client reaches its cluster. Apps and the console reach hosts, and check their callers, in the same way. */

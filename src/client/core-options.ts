@@ -1,7 +1,7 @@
-import type { SessionId } from '../base/ids.js'
-import type { Limits } from '../base/limits.js'
-import type { Clock, Random } from '../base/ports.js'
-import type { Connector } from './ports.js'
+import type { SessionId } from '../common/base/ids.js'
+import type { Limits } from '../common/base/limits.js'
+import type { Clock, Random } from '../common/base/ports.js'
+import type { Connector } from '../common/grpc/connector-port.js'
 
 export interface ClientCoreOptions {
   readonly connector: Connector

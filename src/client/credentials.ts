@@ -1,10 +1,10 @@
-import { expectOptions } from '../base/arguments.js'
-import { HoldfastError } from '../base/errors.js'
-import { Certificates } from '../security/certificates.js'
-import { authorizationOf } from '../security/credentials.js'
-import type { DialerOptions } from '../transport/dialer.js'
+import { expectOptions } from '../common/base/arguments.js'
+import { HoldfastError } from '../common/base/errors.js'
+import { Certificates } from '../common/security/certificates.js'
+import { authorizationOf } from '../common/security/credentials.js'
+import type { DialerOptions } from '../common/grpc/dialer.js'
 
-/** Who a client is (docs/security.md). If none of the first four is given, they come from HOLDFAST_CERTS and so on. */
+/** Who a client is (docs/guides/security.md). If none of the first four is given, they come from HOLDFAST_CERTS and so on. */
 export interface CredentialOptions {
   /**
    * Turns TLS on: a folder with ca.crt, and with tls.crt and tls.key to be known by certificate. Its files may be

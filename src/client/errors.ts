@@ -1,7 +1,7 @@
-import { type ErrorCode, errorCatalogue, HoldfastError } from '../base/errors.js'
-import type { Key, RangeId } from '../base/ids.js'
-import type { FailedCondition } from '../protocol/conditions.js'
-import type { ReplyError } from '../protocol/requests.js'
+import { type ErrorCode, errorCatalogue, HoldfastError } from '../common/base/errors.js'
+import type { Key, RangeId } from '../common/base/ids.js'
+import type { FailedCondition } from '../common/protocol/conditions.js'
+import type { ReplyError } from '../common/protocol/requests.js'
 import { storedKeyToJson } from './data/key-json.js'
 
 /**

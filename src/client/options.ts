@@ -1,5 +1,5 @@
-import { expectArgument, shown } from '../base/arguments.js'
-import { HoldfastError } from '../base/errors.js'
+import { expectArgument, shown } from '../common/base/arguments.js'
+import { HoldfastError } from '../common/base/errors.js'
 import type { ConnectOptions } from './connect.js'
 import type {
   AddOptions,

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
-import type { SessionId } from '../base/ids.js'
-import type { Clock, Random } from '../base/ports.js'
+import type { SessionId } from '../common/base/ids.js'
+import type { Clock, Random } from '../common/base/ports.js'
 
 /** The process's own clocks and timers. */
 export const realClock: Clock = {

@@ -1,7 +1,7 @@
-import type { Descriptor, NodeInfo, ReplicaDescriptor } from '../base/descriptor.js'
-import type { NodeId, RangeId } from '../base/ids.js'
-import type { Route } from '../protocol/routes.js'
-import type { NodeSecurity, NodeStatus, ReplicaStatus } from '../protocol/status.js'
+import type { Descriptor, NodeInfo, ReplicaDescriptor } from '../common/base/descriptor.js'
+import type { NodeId, RangeId } from '../common/base/ids.js'
+import type { Route } from '../common/protocol/routes.js'
+import type { NodeSecurity, NodeStatus, ReplicaStatus } from '../common/protocol/status.js'
 import { boundToJson, type JsonKey } from './data/key-json.js'
 
 /** A node in the status of a cluster. */

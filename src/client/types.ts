@@ -1,6 +1,6 @@
-import type { PlacementSettings } from '../base/placement.js'
-import type { Codec } from '../protocol/codecs.js'
-import type { PlacementReport } from '../protocol/placement.js'
+import type { PlacementSettings } from '../common/base/placement.js'
+import type { Codec } from '../common/protocol/codecs.js'
+import type { PlacementReport } from '../common/protocol/placement.js'
 import type { AccessCalls } from './access.js'
 import type { ConditionOptions } from './data/conditions.js'
 import type { ConsistencyOptions } from './data/consistency.js'
@@ -232,7 +232,7 @@ export interface ClusterCalls {
   planRecovery(options?: CallLimits): Promise<RecoveryPlan>
   /**
    * The last resort: continues each range without a majority from its newest surviving replica, and keeps the `lost`
-   * nodes out. **Acknowledged writes may be lost**; see docs/operations.md. Resolves once every range serves. After any
+   * nodes out. **Acknowledged writes may be lost**; see docs/guides/operations.md. Resolves once every range serves. After any
    * failure it is safe to repeat. The deadline applies to each request.
    * @throws HoldfastError NOT_PERMITTED: no range needs it, or a lost node answers or is heard. UNAVAILABLE: a node that
    * is not named does not answer. INVALID_ARGUMENT: there is no such node. DEADLINE: no progress for a minute.

@@ -1,10 +1,10 @@
-import type { AuditFields } from '../access/audit.js'
-import { type Policy, replaced, withoutRole } from '../access/policy.js'
-import { HoldfastError } from '../base/errors.js'
-import { randomText } from '../security/secrets.js'
-import type { Users } from '../security/users.js'
-import type { AccessHandler } from '../transport/unary/access.js'
-import { audited, type CallContext } from '../transport/unary/common.js'
+import type { AuditFields } from '../common/access/audit.js'
+import { type Policy, replaced, withoutRole } from '../common/access/policy.js'
+import { HoldfastError } from '../common/base/errors.js'
+import { randomText } from '../common/security/secrets.js'
+import type { Users } from '../common/security/users.js'
+import type { AccessHandler } from '../common/grpc/unary/access.js'
+import { audited, type CallContext } from '../common/grpc/unary/common.js'
 
 /** The service Access. The gate has checked the rights that its calls declare. */
 export function accessHandler(users: Users): AccessHandler {

@@ -1,8 +1,8 @@
-import { HoldfastError } from '../base/errors.js'
-import type { BootId, NodeId } from '../base/ids.js'
-import type { Dialer } from '../transport/dialer.js'
-import { callIdentify } from '../transport/peer-calls.js'
-import type { BootClaim } from '../transport/peer-types.js'
+import { HoldfastError } from '../common/base/errors.js'
+import type { BootId, NodeId } from '../common/base/ids.js'
+import type { Dialer } from '../common/grpc/dialer.js'
+import { callIdentify } from './peers/peer-calls.js'
+import type { BootClaim } from './peers/peer-types.js'
 
 /** Shorter than the time that a connecting node waits for the reply to its hello. */
 const ANSWER_MS_MAX = 1_500

@@ -1,7 +1,7 @@
-import type { Logger } from '../base/ports.js'
-import { takeCleanMark, writeCleanMark } from '../storage/clean-mark.js'
-import type { Files } from '../storage/files.js'
-import type { Identity } from '../storage/identity.js'
+import type { Logger } from '../common/base/ports.js'
+import { takeCleanMark, writeCleanMark } from '../store/storage/clean-mark.js'
+import type { Files } from '../store/storage/files.js'
+import type { Identity } from '../store/storage/identity.js'
 
 /**
  * Marks in the data directory whether the process shut down cleanly, so that the next start knows whether it has to

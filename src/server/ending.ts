@@ -1,5 +1,5 @@
-import { HoldfastError } from '../base/errors.js'
-import type { Logger } from '../base/ports.js'
+import { HoldfastError } from '../common/base/errors.js'
+import type { Logger } from '../common/base/ports.js'
 
 /** Stops the node when it finds that it must not continue. */
 export class Ending {

@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto'
-import { expectOptions } from '../base/arguments.js'
-import { HoldfastError } from '../base/errors.js'
-import type { ClusterId, NodeId } from '../base/ids.js'
-import { openDataDirectory } from '../storage/data-directory.js'
-import { readIdentity, writeIdentity } from '../storage/identity.js'
+import { expectOptions } from '../common/base/arguments.js'
+import { HoldfastError } from '../common/base/errors.js'
+import type { ClusterId, NodeId } from '../common/base/ids.js'
+import { openDataDirectory } from '../store/storage/data-directory.js'
+import { readIdentity, writeIdentity } from '../store/storage/identity.js'
 
 export interface ForkOptions {
   /** Data directory of a node that is not running: a copy, not the original. */

@@ -5,9 +5,9 @@ import {
   isOlderBallot,
   isSameBallot,
   majorityOf,
-} from '../base/acceptor.js'
-import { HoldfastError } from '../base/errors.js'
-import type { NodeIdentification } from '../transport/peer-types.js'
+} from '../common/base/acceptor.js'
+import { HoldfastError } from '../common/base/errors.js'
+import type { NodeIdentification } from './peers/peer-types.js'
 
 type Candidate = Pick<NodeIdentification, 'token' | 'cluster' | 'peerAddress' | 'others' | 'founders'>
 

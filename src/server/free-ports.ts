@@ -1,5 +1,5 @@
 import { createServer, type Server } from 'node:net'
-import { assert } from '../base/assert.js'
+import { assert } from '../common/base/assert.js'
 
 /**
  * Ports below the range that systems use for outgoing connections, which could take one of those between this check and

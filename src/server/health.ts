@@ -1,5 +1,5 @@
-import type { RangeId } from '../base/ids.js'
-import type { StoreFigures } from '../replicas/figures.js'
+import type { RangeId } from '../common/base/ids.js'
+import type { StoreFigures } from '../store/replicas/figures.js'
 
 /** starting: the node is not a member yet, or its replicas are not open. draining: it is shutting down. */
 export type Phase = 'starting' | 'running' | 'draining'

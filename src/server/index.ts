@@ -1,6 +1,6 @@
 /** Embeds a node in your process: `import { startNode } from 'holdfast/server'`. */
-export { HoldfastError } from '../base/errors.js'
-export type { Fatal, Logger, LogLevel } from '../base/ports.js'
+export { HoldfastError } from '../common/base/errors.js'
+export type { Fatal, Logger, LogLevel } from '../common/base/ports.js'
 export { type Forked, type ForkOptions, forkNode } from './fork.js'
 export { type Rejoined, type RejoinOptions, rejoinNode } from './rejoin.js'
 export { type Restored, type RestoreOptions, restoreNode } from './restore.js'

@@ -1,8 +1,8 @@
-import { HoldfastError } from '../base/errors.js'
-import type { BootId } from '../base/ids.js'
-import type { Identity } from '../storage/identity.js'
-import type { Dialer } from '../transport/dialer.js'
-import { callIdentify } from '../transport/peer-calls.js'
+import { HoldfastError } from '../common/base/errors.js'
+import type { BootId } from '../common/base/ids.js'
+import type { Identity } from '../store/storage/identity.js'
+import type { Dialer } from '../common/grpc/dialer.js'
+import { callIdentify } from './peers/peer-calls.js'
 
 /** Timeout per --join address. The check is only a precaution, so an address that does not answer is ignored. */
 const ANSWER_MS_MAX = 1_000

@@ -1,4 +1,4 @@
-import type { Clock, Metrics } from '../base/ports.js'
+import type { Clock, Metrics } from '../common/base/ports.js'
 
 /**
  * If the last turn of the main loop is older than this, it is asked for another one, and has as much time again to take

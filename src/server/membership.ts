@@ -1,20 +1,20 @@
-import { type AcceptorState, accept, type BirthDocument, NEW_ACCEPTOR, promise } from '../base/acceptor.js'
-import type { NodeInfo } from '../base/descriptor.js'
-import { HoldfastError } from '../base/errors.js'
-import type { BootId, ClusterId, NodeId } from '../base/ids.js'
-import type { Fatal, Logger } from '../base/ports.js'
-import type { Identity } from '../storage/identity.js'
-import type { CreatedCluster } from '../transport/client-server.js'
-import type { Dialer } from '../transport/dialer.js'
-import { callAccept, callBirth, callIdentify, callJoin, callPromise } from '../transport/peer-calls.js'
+import { type AcceptorState, accept, type BirthDocument, NEW_ACCEPTOR, promise } from '../common/base/acceptor.js'
+import type { NodeInfo } from '../common/base/descriptor.js'
+import { HoldfastError } from '../common/base/errors.js'
+import type { BootId, ClusterId, NodeId } from '../common/base/ids.js'
+import type { Fatal, Logger } from '../common/base/ports.js'
+import type { Identity } from '../store/storage/identity.js'
+import type { CreatedCluster } from './api/client-server.js'
+import type { Dialer } from '../common/grpc/dialer.js'
+import { callAccept, callBirth, callIdentify, callJoin, callPromise } from './peers/peer-calls.js'
 import type {
   AcceptRequest,
   JoinAnswer,
   JoinRequest,
   NodeIdentification,
   PromiseRequest,
-} from '../transport/peer-types.js'
-import { ProblemLog } from '../transport/problem-log.js'
+} from './peers/peer-types.js'
+import { ProblemLog } from './peers/problem-log.js'
 import { type BirthOptions, drawBirth } from './birth.js'
 import { found } from './founding.js'
 import { refuseCopy, refuseForeignCluster } from './join-check.js'

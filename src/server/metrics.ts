@@ -1,6 +1,6 @@
 import { Counter, Gauge, Histogram, Registry } from 'prom-client'
-import { assert } from '../base/assert.js'
-import type { Counted, Metrics, Observed } from '../base/ports.js'
+import { assert } from '../common/base/assert.js'
+import type { Counted, Metrics, Observed } from '../common/base/ports.js'
 
 const PREFIX = 'holdfast_'
 

@@ -1,7 +1,7 @@
-import type { Files } from '../storage/files.js'
-import { type Identity, IdentityDamaged, newIdentity, readIdentity, writeIdentity } from '../storage/identity.js'
-import type { Dialer } from '../transport/dialer.js'
-import { callIdentify } from '../transport/peer-calls.js'
+import type { Files } from '../store/storage/files.js'
+import { type Identity, IdentityDamaged, newIdentity, readIdentity, writeIdentity } from '../store/storage/identity.js'
+import type { Dialer } from '../common/grpc/dialer.js'
+import { callIdentify } from './peers/peer-calls.js'
 import { newToken } from './real-ports.js'
 
 export interface OwnIdentityParts {

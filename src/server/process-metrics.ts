@@ -1,5 +1,5 @@
 import { constants, type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks'
-import { anonymousBytes } from '../storage/memory.js'
+import { anonymousBytes } from '../store/storage/memory.js'
 import type { NodeMetrics } from './metrics.js'
 
 const collections: Readonly<Record<number, string>> = {

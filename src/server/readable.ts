@@ -1,9 +1,9 @@
-import { assertNever } from '../base/assert.js'
-import { HoldfastError } from '../base/errors.js'
-import type { Key } from '../base/ids.js'
+import { assertNever } from '../common/base/assert.js'
+import { HoldfastError } from '../common/base/errors.js'
+import type { Key } from '../common/base/ids.js'
 import { decodeKey, isStoredKey } from '../client/data/keys.js'
 import { decodeValue } from '../client/data/values.js'
-import type { Write } from '../protocol/writes.js'
+import type { Write } from '../common/protocol/writes.js'
 import { checkMsgpack } from './msgpack.js'
 
 /**

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
-import type { BootId, ClusterId } from '../base/ids.js'
-import type { Clock, Fatal, Logger, Random } from '../base/ports.js'
-import { endProcess } from './end-process.js'
+import type { BootId, ClusterId } from '../common/base/ids.js'
+import type { Clock, Fatal, Logger, Random } from '../common/base/ports.js'
+import { endProcess } from '../common/process/end-process.js'
 
 export const realClock: Clock = {
   wallMs: () => Date.now(),

@@ -1,11 +1,11 @@
-import { Audit } from '../access/audit.js'
-import type { Logger, Metrics } from '../base/ports.js'
+import { Audit } from '../common/access/audit.js'
+import type { Logger, Metrics } from '../common/base/ports.js'
 import type { ClientCore } from '../client/core.js'
-import type { NodeSecurity } from '../protocol/status.js'
-import { Certificates } from '../security/certificates.js'
-import { authenticator } from '../security/credentials.js'
-import { Users } from '../security/users.js'
-import { Dialer } from '../transport/dialer.js'
+import type { NodeSecurity } from '../common/protocol/status.js'
+import { Certificates } from '../common/security/certificates.js'
+import { authenticator } from '../common/security/credentials.js'
+import { Users } from '../common/security/users.js'
+import { Dialer } from '../common/grpc/dialer.js'
 import { realClock } from './real-ports.js'
 
 const GIVEN_UP =

@@ -1,6 +1,6 @@
-import { wrongArgument } from '../base/arguments.js'
-import type { Site } from '../replicas/store-options.js'
-import { capacityBytesOf } from '../storage/data-directory.js'
+import { wrongArgument } from '../common/base/arguments.js'
+import type { Site } from '../store/replicas/store-options.js'
+import { capacityBytesOf } from '../store/storage/data-directory.js'
 
 const DOMAINS_MAX = 6
 

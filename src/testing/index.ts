@@ -16,15 +16,15 @@
  * time passes only while `run` is executing, and nothing really waits.
  */
 
-export { SimCluster, type SimClusterOptions } from '../simulator/cluster.js'
+export { SimCluster, type SimClusterOptions } from './simulator/cluster.js'
 export {
   checkHistory,
   type HistoryDemands,
   type HistoryLack,
   type HistoryVerdict,
   lackOfHistory,
-} from '../simulator/histories/check-history.js'
-export { formatOperation, HistoryFileError, parseHistory, parseOperation } from '../simulator/histories/history-file.js'
+} from './simulator/histories/check-history.js'
+export { formatOperation, HistoryFileError, parseHistory, parseOperation } from './simulator/histories/history-file.js'
 export {
   type CasOperation,
   type CheckOptions,
@@ -35,20 +35,20 @@ export {
   type Operation,
   type PutOperation,
   type Verdict,
-} from '../simulator/histories/linearizability.js'
-export type { PartitionedFrom, SimulatedAppOptions, SimulatedHost } from '../simulator/hosts/types.js'
-export { drawFaultPlan, type PlanBounds } from '../simulator/plans/draw-plan.js'
-export { describePlan, type Fault, type FaultPlan, type Harm, type Target } from '../simulator/plans/fault-plan.js'
+} from './simulator/histories/linearizability.js'
+export type { PartitionedFrom, SimulatedAppOptions, SimulatedHost } from './simulator/hosts/types.js'
+export { drawFaultPlan, type PlanBounds } from './simulator/plans/draw-plan.js'
+export { describePlan, type Fault, type FaultPlan, type Harm, type Target } from './simulator/plans/fault-plan.js'
 export {
   describeFailure,
   type SimulationOptions,
   type SimulationResult,
   simulateSeed,
-} from '../simulator/simulation.js'
-export { calmLink, type LinkQuality } from '../simulator/world/network.js'
-export { SeededRandom } from '../simulator/world/random.js'
-export { RealTimeError } from '../simulator/world/timer-guard.js'
-export type { VirtualClock } from '../simulator/world/virtual-clock.js'
+} from './simulator/simulation.js'
+export { calmLink, type LinkQuality } from './simulator/world/network.js'
+export { SeededRandom } from './simulator/world/random.js'
+export { RealTimeError } from './simulator/world/timer-guard.js'
+export type { VirtualClock } from './simulator/world/virtual-clock.js'
 export { type LocalCluster, type LocalClusterOptions, startLocalCluster } from './local-cluster.js'
 export {
   type Injected,

@@ -1,13 +1,13 @@
-import { expectArgument } from '../base/arguments.js'
-import { type Definition, definitionOf, expectId } from '../entity/definition.js'
-import { appLimits } from '../entity/limits.js'
-import { Machine, type Step } from '../entity/machine.js'
-import { type Outcome, Refused, refusalOf, replyOf } from '../entity/outcome.js'
-import { diff } from '../entity/patch.js'
-import type { Commit, EntityKey, Snapshot, StoredEvent } from '../entity/rows.js'
-import type { Arguments, Entity, EventOf, Message, Result } from '../entity/types.js'
-import { decode, encode, encodeChecked } from '../entity/values.js'
-import { EPOCH_MS } from '../simulator/world/process.js'
+import { expectArgument } from '../common/base/arguments.js'
+import { type Definition, definitionOf, expectId } from '../app/entity/definition.js'
+import { appLimits } from '../app/entity/limits.js'
+import { Machine, type Step } from '../app/entity/machine.js'
+import { type Outcome, Refused, refusalOf, replyOf } from '../app/entity/outcome.js'
+import { diff } from '../app/entity/patch.js'
+import type { Commit, EntityKey, Snapshot, StoredEvent } from '../app/entity/rows.js'
+import type { Arguments, Entity, EventOf, Message, Result } from '../app/entity/types.js'
+import { decode, encode, encodeChecked } from '../app/entity/values.js'
+import { EPOCH_MS } from './simulator/world/process.js'
 
 /** The commands of an entity as synchronous functions. */
 export type TestCalls<C> = { readonly [Name in keyof C]: (...args: Arguments<C[Name]>) => Result<C[Name]> }

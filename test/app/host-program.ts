@@ -1,7 +1,7 @@
 // A host in a process of its own, which ends with its parent. Arguments: endpoints, app, watchdogMs.
 import { entity, open } from '../../src/app/index.js'
 import { connect } from '../../src/client/index.js'
-import { List } from '../host/fixtures.js'
+import { List } from './host/fixtures.js'
 
 const Spinner = entity(
   'spinner',

@@ -4,10 +4,10 @@ import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type App, open } from '../../src/app/index.js'
 import { connect, HoldfastError } from '../../src/client/index.js'
-import { readRoster } from '../../src/host/routing/directory.js'
+import { readRoster } from '../../src/app/host/routing/directory.js'
 import { type LocalCluster, startLocalCluster } from '../../src/testing/index.js'
 import { Harness } from '../cli/harness.js'
-import { errorOf, List, upTo } from '../host/fixtures.js'
+import { errorOf, List, upTo } from './host/fixtures.js'
 
 let cluster: LocalCluster
 beforeAll(async () => {

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { settingNames, variableOf } from '../../cli/start-config.js'
-import { stopWithin } from '../../cli/stop.js'
-import { HoldfastError } from '../../src/base/errors.js'
+import { settingNames, variableOf } from '../../cli/node/start-config.js'
+import { stopWithin } from '../../cli/node/stop.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
 import { Harness } from './harness.js'
 
 let cli = new Harness()

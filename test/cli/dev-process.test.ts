@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { choosePorts } from '../../cli/dev/ports.js'
 import type { ClusterStatus } from '../../src/client/index.js'
-import { eventually } from '../eventually.js'
+import { eventually } from '../support/eventually.js'
 import { holdfastOnce, isAlive, Spawned } from './spawned.js'
 
 const STARTED = /Ctrl-C stops all nodes/

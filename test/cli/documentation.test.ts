@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { greeting } from '../../cli/dev/greeting.js'
 import type { ClusterStatus } from '../../src/client/index.js'
-import { root } from '../house/project.js'
+import { root } from '../conventions/project.js'
 import { Harness } from './harness.js'
 
 /** From the functions that create them, so that no command is left out. */

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { Histogram } from '../../cli/histogram.js'
-import { times } from '../property.js'
+import { Histogram } from '../../cli/bench/histogram.js'
+import { times } from '../support/property.js'
 
 function exactPercentile(values: readonly number[], percent: number): number {
   const sorted = [...values].sort((a, b) => a - b)

@@ -2,8 +2,8 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, 
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { KeySample } from '../../cli/sampling.js'
-import { HoldfastError } from '../../src/base/errors.js'
+import { KeySample } from '../../cli/data/sampling.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
 import type { Entry, ScanOptions } from '../../src/client/index.js'
 import { Harness } from './harness.js'
 

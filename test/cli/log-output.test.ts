@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { type Dropped, LogOutput, type Writing } from '../../cli/log-output.js'
+import { type Dropped, LogOutput, type Writing } from '../../cli/node/log-output.js'
 
 /** A standard output controlled by the test: it accepts a certain number of bytes, or fails. */
 class Output implements Writing {

@@ -1,5 +1,5 @@
-import { HoldfastError } from '../../src/base/errors.js'
-import type { Key, Version } from '../../src/base/ids.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
+import type { Key, Version } from '../../src/common/base/ids.js'
 import { entryOf } from '../../src/client/data/entries.js'
 import { encodeKey } from '../../src/client/data/keys.js'
 import { encodeValue } from '../../src/client/data/values.js'
@@ -16,7 +16,7 @@ import type {
   ScanOptions,
 } from '../../src/client/index.js'
 import { storedSpan } from '../../src/client/scans/spans.js'
-import type { Row } from '../../src/protocol/rows.js'
+import type { Row } from '../../src/common/protocol/rows.js'
 
 type Cluster = Pick<Holdfast, 'put' | 'get' | 'getEntry' | 'delete' | 'add' | 'scan' | 'cluster' | 'close'> &
   ClusterCalls

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process'
 import { join } from 'node:path'
 import { afterEach, expect, it, onTestFinished } from 'vitest'
 import { connect } from '../../src/client/index.js'
-import { root } from '../house/project.js'
+import { root } from '../conventions/project.js'
 import { Bench } from '../server/support.js'
 import { Harness } from './harness.js'
 

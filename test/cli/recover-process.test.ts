@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { connect, initCluster, type RangeReport } from '../../src/client/index.js'
 import { takeFreePorts } from '../../src/server/free-ports.js'
-import { eventually } from '../eventually.js'
+import { eventually } from '../support/eventually.js'
 import { holdfastOnce, Spawned } from './spawned.js'
 
 it('a cluster that has lost two of three nodes is recovered, keeps them out, and grows back to three copies', async () => {

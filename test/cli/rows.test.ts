@@ -1,14 +1,14 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { LINE_BYTES_MAX } from '../../cli/lines.js'
-import { formatRow, parseRow, type StoredRow } from '../../cli/rows.js'
-import type { Key } from '../../src/base/ids.js'
-import { limits } from '../../src/base/limits.js'
+import { LINE_BYTES_MAX } from '../../cli/input/lines.js'
+import { formatRow, parseRow, type StoredRow } from '../../cli/data/rows.js'
+import type { Key } from '../../src/common/base/ids.js'
+import { limits } from '../../src/common/base/limits.js'
 import { parseJson } from '../../src/client/data/json-text.js'
 import { decodeKey, encodeKey } from '../../src/client/data/keys.js'
 import { encodeValue } from '../../src/client/data/values.js'
 import type { Codec } from '../../src/client/index.js'
-import { times } from '../property.js'
+import { times } from '../support/property.js'
 
 const bytes = fc.uint8Array({ minLength: 1, maxLength: 24 })
 const rawKey = bytes.map((key) => `\0\0\0\x10${Buffer.from(key).toString('latin1')}` as Key)

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { readStartSettings } from '../../cli/start-config.js'
+import { readStartSettings } from '../../cli/node/start-config.js'
 
 let folder = ''
 beforeEach(() => {

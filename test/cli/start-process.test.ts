@@ -16,7 +16,7 @@ import { getPriority, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { eventually } from '../eventually.js'
+import { eventually } from '../support/eventually.js'
 import { holdfast, holdfastOnce, Spawned } from './spawned.js'
 
 let folder = ''

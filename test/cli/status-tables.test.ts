@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { rangesTable, summary } from '../../cli/status-tables.js'
-import { describePlacement } from '../../src/base/placement.js'
+import { rangesTable, summary } from '../../cli/output/status-tables.js'
+import { describePlacement } from '../../src/common/base/placement.js'
 import type { ClusterStatus } from '../../src/client/index.js'
 
 test('a replica without a state is marked, and so is history that is kept for readers', () => {

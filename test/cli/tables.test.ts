@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { table } from '../../cli/tables.js'
+import { table } from '../../cli/output/tables.js'
 
 test('a table aligns wide characters, and takes 50,000 rows', () => {
   const rows = [['日本', 1], ...Array.from({ length: 50_000 }, () => ['∞', 22])]

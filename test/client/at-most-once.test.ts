@@ -1,6 +1,6 @@
 import { getEventListeners } from 'node:events'
 import { describe, expect, it } from 'vitest'
-import { type ErrorCode, errorCatalogue, errorCodes } from '../../src/base/errors.js'
+import { type ErrorCode, errorCatalogue, errorCodes } from '../../src/common/base/errors.js'
 import { type Arrival, FakeCluster, outcomeOf, raw, route, settled } from './fake-cluster.js'
 
 /** How a write and a read end if every attempt until the deadline gets this answer. */

@@ -1,9 +1,9 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { limits } from '../../src/base/limits.js'
+import { limits } from '../../src/common/base/limits.js'
 import { Admission, type Admitted } from '../../src/client/calls/admission.js'
 import { Sequences } from '../../src/client/calls/sequences.js'
-import { times } from '../property.js'
+import { times } from '../support/property.js'
 
 interface Waiting extends Admitted {
   isDone: boolean

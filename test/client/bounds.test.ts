@@ -1,10 +1,10 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import type { HoldfastError } from '../../src/base/errors.js'
-import { limits } from '../../src/base/limits.js'
+import type { HoldfastError } from '../../src/common/base/errors.js'
+import { limits } from '../../src/common/base/limits.js'
 import { Admission } from '../../src/client/calls/admission.js'
 import { Sequences } from '../../src/client/calls/sequences.js'
-import { times } from '../property.js'
+import { times } from '../support/property.js'
 import { FakeCluster, type Outcome, outcomeOf, raw, route, settled } from './fake-cluster.js'
 
 describe('sequences', () => {

@@ -1,10 +1,10 @@
 import { setMaxListeners } from 'node:events'
 import { describe, expect, it } from 'vitest'
-import type { HoldfastError } from '../../src/base/errors.js'
-import type { Version } from '../../src/base/ids.js'
-import { limits } from '../../src/base/limits.js'
-import { refusalOf } from '../../src/protocol/client-frames.js'
-import type { WriteRequest } from '../../src/protocol/requests.js'
+import type { HoldfastError } from '../../src/common/base/errors.js'
+import type { Version } from '../../src/common/base/ids.js'
+import { limits } from '../../src/common/base/limits.js'
+import { refusalOf } from '../../src/common/protocol/client-frames.js'
+import type { WriteRequest } from '../../src/common/protocol/requests.js'
 import { type Arrival, FakeCluster, outcomeOf, raw, route, settled } from './fake-cluster.js'
 
 const writesAt = (cluster: FakeCluster, node: number): Arrival<WriteRequest>[] =>

@@ -1,4 +1,4 @@
-import type { Clock, Random } from '../../src/base/ports.js'
+import type { Clock, Random } from '../../src/common/base/ports.js'
 
 interface Timer {
   readonly dueMs: number

@@ -1,5 +1,5 @@
-import type { Descriptor, NodeInfo } from '../../src/base/descriptor.js'
-import type { ErrorCode } from '../../src/base/errors.js'
+import type { Descriptor, NodeInfo } from '../../src/common/base/descriptor.js'
+import type { ErrorCode } from '../../src/common/base/errors.js'
 import type {
   ClusterId,
   Generation,
@@ -11,15 +11,15 @@ import type {
   SessionId,
   Term,
   Version,
-} from '../../src/base/ids.js'
-import { KEYSPACES, storedKey } from '../../src/base/keyspace.js'
-import { limits } from '../../src/base/limits.js'
+} from '../../src/common/base/ids.js'
+import { KEYSPACES, storedKey } from '../../src/common/base/keyspace.js'
+import { limits } from '../../src/common/base/limits.js'
 import { type CallOptions, ClientCore } from '../../src/client/core.js'
-import type { ClientConnection, ConnectionEvents, Connector } from '../../src/client/ports.js'
-import type { Reply, ReplyError, Request, ServerHello } from '../../src/protocol/requests.js'
-import type { Route } from '../../src/protocol/routes.js'
-import type { NodeStatus, ReplicaStatus } from '../../src/protocol/status.js'
-import type { Result } from '../../src/protocol/writes.js'
+import type { ClientConnection, ConnectionEvents, Connector } from '../../src/common/grpc/connector-port.js'
+import type { Reply, ReplyError, Request, ServerHello } from '../../src/common/protocol/requests.js'
+import type { Route } from '../../src/common/protocol/routes.js'
+import type { NodeStatus, ReplicaStatus } from '../../src/common/protocol/status.js'
+import type { Result } from '../../src/common/protocol/writes.js'
 import { FakeClock, steadyRandom } from './fake-clock.js'
 
 export const CLUSTER = '0123456789abcdef0123456789abcdef' as ClusterId

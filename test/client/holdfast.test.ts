@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import { HoldfastError } from '../../src/base/errors.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
 import { endpointsOf, withNextStep } from '../../src/client/connect.js'
 import { ConditionFailed } from '../../src/client/data/conditions.js'
 import { HoldfastClient } from '../../src/client/holdfast.js'
 import type { BatchOperation, Entry, Holdfast, ScanOptions } from '../../src/client/types.js'
-import type { Codec } from '../../src/protocol/codecs.js'
+import type { Codec } from '../../src/common/protocol/codecs.js'
 import { raw, route } from './fake-cluster.js'
 import { ModelCluster } from './model-cluster.js'
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { limits } from '../../src/base/limits.js'
-import { TimerWheel } from '../../src/client/calls/wheel.js'
-import type { Connector } from '../../src/client/ports.js'
+import { limits } from '../../src/common/base/limits.js'
+import { TimerWheel } from '../../src/common/base/wheel.js'
+import type { Connector } from '../../src/common/grpc/connector-port.js'
 import { type LinkOwner, NodeLink } from '../../src/client/routing/link.js'
 import { FakeClock, steadyRandom } from './fake-clock.js'
 

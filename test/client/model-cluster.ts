@@ -1,9 +1,9 @@
-import type { Key, NodeId, RangeId, Version } from '../../src/base/ids.js'
-import type { Condition, FailedCondition } from '../../src/protocol/conditions.js'
-import type { RangeRequest, Reply, ReplyError, Request } from '../../src/protocol/requests.js'
-import type { Route } from '../../src/protocol/routes.js'
-import type { Row } from '../../src/protocol/rows.js'
-import { compareEnds, contains } from '../../src/range/span.js'
+import type { Key, NodeId, RangeId, Version } from '../../src/common/base/ids.js'
+import type { Condition, FailedCondition } from '../../src/common/protocol/conditions.js'
+import type { RangeRequest, Reply, ReplyError, Request } from '../../src/common/protocol/requests.js'
+import type { Route } from '../../src/common/protocol/routes.js'
+import type { Row } from '../../src/common/protocol/rows.js'
+import { compareEnds, contains } from '../../src/common/range/span.js'
 import { type Arrival, asNode, FakeCluster, FIRST_VERSION, nodeStatus, replicaStatus, route } from './fake-cluster.js'
 
 /** A simple but correct cluster with one map of values. Only leaders answer, and only for their range. */

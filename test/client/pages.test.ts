@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import type { Span } from '../../src/base/descriptor.js'
-import type { Key, Version } from '../../src/base/ids.js'
+import type { Span } from '../../src/common/base/descriptor.js'
+import type { Key, Version } from '../../src/common/base/ids.js'
 import { pageOf } from '../../src/client/scans/pages.js'
 
 const key = (text: string) => text as Key

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { limits } from '../../src/base/limits.js'
+import { limits } from '../../src/common/base/limits.js'
 import { silenceMsOf } from '../../src/client/routing/link.js'
 import { type Arrival, FakeCluster, outcomeOf, raw, route, settled } from './fake-cluster.js'
 

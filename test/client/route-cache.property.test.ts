@@ -1,10 +1,10 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import type { Key } from '../../src/base/ids.js'
-import { contains, overlaps } from '../../src/base/span.js'
+import type { Key } from '../../src/common/base/ids.js'
+import { contains, overlaps } from '../../src/common/base/span.js'
 import { type CachedRoute, RouteCache } from '../../src/client/routing/route-cache.js'
-import type { Route } from '../../src/protocol/routes.js'
-import { times } from '../property.js'
+import type { Route } from '../../src/common/protocol/routes.js'
+import { times } from '../support/property.js'
 import { asNode, raw, route } from './fake-cluster.js'
 
 const LETTERS = [...'abcdefgh']

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { Key, RangeId, Version } from '../../src/base/ids.js'
+import type { Key, RangeId, Version } from '../../src/common/base/ids.js'
 import { keyBelow, RouteCache } from '../../src/client/routing/route-cache.js'
 import { asNode, FakeCluster, FIRST_VERSION, outcomeOf, raw, route, settled } from './fake-cluster.js'
 

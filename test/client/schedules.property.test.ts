@@ -1,12 +1,12 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import type { HoldfastError } from '../../src/base/errors.js'
+import type { HoldfastError } from '../../src/common/base/errors.js'
 import {
   checkLinearizability,
   describeOperations,
   type Operation,
-} from '../../src/simulator/histories/linearizability.js'
-import { times } from '../property.js'
+} from '../../src/testing/simulator/histories/linearizability.js'
+import { times } from '../support/property.js'
 import { type Arrival, asNode, raw, route, settled } from './fake-cluster.js'
 import { ModelCluster } from './model-cluster.js'
 

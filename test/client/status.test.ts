@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
-import type { Key, LogIndex, RangeId, Term } from '../../src/base/ids.js'
+import type { Key, LogIndex, RangeId, Term } from '../../src/common/base/ids.js'
 import type { StatusAnswer } from '../../src/client/status.js'
 import { heldOf, mergeStatus } from '../../src/client/status.js'
-import { type ReplicaStatus, status, writeStatus } from '../../src/protocol/status.js'
-import { Reader } from '../../src/protocol/wire/reader.js'
-import { Writer } from '../../src/protocol/wire/writer.js'
-import { unknownRange } from '../../src/replicas/factory.js'
+import { type ReplicaStatus, status, writeStatus } from '../../src/common/protocol/status.js'
+import { Reader } from '../../src/common/protocol/wire/reader.js'
+import { Writer } from '../../src/common/protocol/wire/writer.js'
+import { unknownRange } from '../../src/store/replicas/factory.js'
 import {
   addressOf,
   CLUSTER,

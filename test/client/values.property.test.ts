@@ -2,10 +2,10 @@ import { Buffer } from 'node:buffer'
 import vm from 'node:vm'
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { HoldfastError } from '../../src/base/errors.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
 import { decodeValue, encodeValue } from '../../src/client/data/values.js'
-import { codecs } from '../../src/protocol/codecs.js'
-import { times } from '../property.js'
+import { codecs } from '../../src/common/protocol/codecs.js'
+import { times } from '../support/property.js'
 
 /** All kinds of JavaScript values that users may store, created in this realm or in another one, as in Jest. */
 const sources = {

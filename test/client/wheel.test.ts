@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { Timed, TimerWheel } from '../../src/client/calls/wheel.js'
-import { times } from '../property.js'
+import { Timed, TimerWheel } from '../../src/common/base/wheel.js'
+import { times } from '../support/property.js'
 import { FakeClock } from './fake-clock.js'
 
 class Alarm extends Timed {

@@ -1,11 +1,11 @@
 import { join } from 'node:path'
 import { afterEach, describe, expect, it } from 'vitest'
-import { fillCertFolder } from '../../cli/cert-folder.js'
+import { fillCertFolder } from '../../cli/admin/cert-folder.js'
 import { fetchPage } from '../../cli/debug/cluster.js'
-import { readStartSettings } from '../../cli/start-config.js'
-import { STOP_MS_MAX } from '../../cli/stop.js'
+import { readStartSettings } from '../../cli/node/start-config.js'
+import { STOP_MS_MAX } from '../../cli/node/stop.js'
 import { Spawned } from '../cli/spawned.js'
-import { root } from '../house/project.js'
+import { root } from '../conventions/project.js'
 import { Bench, eventually, freePort } from '../server/support.js'
 import {
   container,

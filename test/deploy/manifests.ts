@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parse, parseAllDocuments } from 'yaml'
-import { root } from '../house/project.js'
+import { root } from '../conventions/project.js'
 
 type Environment = Record<string, string>
 

@@ -3,9 +3,9 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, describe, expect, it } from 'vitest'
 import { parse } from 'yaml'
-import { root } from '../house/project.js'
+import { root } from '../conventions/project.js'
 import { Bench } from '../server/support.js'
-import { isComplete } from '../volume.js'
+import { isComplete } from '../support/volume.js'
 import { shipped } from './manifests.js'
 
 const bench = new Bench()

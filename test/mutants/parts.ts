@@ -36,22 +36,22 @@ export const scenarios: readonly Suite[] = [
 
 /** Random tests with a simple model. */
 export const properties: readonly Suite[] = [
-  { file: 'test/base/group' },
-  { file: 'test/raft/schedule' },
-  { file: 'test/raft/quorum' },
-  { file: 'test/range/recovery' },
+  { file: 'test/common/base/group' },
+  { file: 'test/store/raft/schedule' },
+  { file: 'test/store/raft/quorum' },
+  { file: 'test/common/range/recovery' },
   { file: 'test/client/schedules.property' },
-  { file: 'test/kv/machine.model' },
-  { file: 'test/storage/log-model' },
-  { file: 'test/storage/state-cache' },
-  { file: 'test/storage/state-churn' },
+  { file: 'test/store/kv/machine.model' },
+  { file: 'test/store/storage/log-model' },
+  { file: 'test/store/storage/state-cache' },
+  { file: 'test/store/storage/state-churn' },
 ]
 
 /** Tests that try every possible position, for instance of a damaged byte. */
 export const exhaustive: readonly Suite[] = [
-  { file: 'test/raft/rest/rest' },
+  { file: 'test/store/raft/rest/rest' },
   {
-    file: 'test/storage/log-damage',
+    file: 'test/store/storage/log-damage',
     tests: [
       'reports for every flipped byte what is lost, which is at most the record with that byte',
       'reports every flipped byte of the last batch as damage, even if it is in the only segment',
@@ -60,7 +60,7 @@ export const exhaustive: readonly Suite[] = [
     ],
   },
   {
-    file: 'test/storage/leveldb-files',
+    file: 'test/store/storage/leveldb-files',
     tests: [
       'a flipped bit in any of them costs nothing',
       'damage to a table costs only the affected blocks, and the lost records are reported',
@@ -69,7 +69,7 @@ export const exhaustive: readonly Suite[] = [
     ],
   },
   {
-    file: 'test/storage/state-collect',
+    file: 'test/store/storage/state-collect',
     tests: ['a power cut at any time restores nothing that a read above the floor could see'],
   },
 ]

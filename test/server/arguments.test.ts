@@ -1,13 +1,13 @@
 import { setImmediate } from 'node:timers/promises'
 import { describe, expect, it, vi } from 'vitest'
-import { HoldfastError } from '../../src/base/errors.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
 import { HoldfastClient } from '../../src/client/holdfast.js'
 import * as client from '../../src/client/index.js'
 import * as server from '../../src/server/index.js'
 import { checkDomains } from '../../src/server/site.js'
 import * as testing from '../../src/testing/index.js'
 import { ModelCluster } from '../client/model-cluster.js'
-import { List } from '../host/fixtures.js'
+import { List } from '../app/host/fixtures.js'
 
 type Args = readonly unknown[]
 type Call = (...args: never[]) => unknown

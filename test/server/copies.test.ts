@@ -2,7 +2,7 @@ import { cp } from 'node:fs/promises'
 import { afterEach, describe, expect, test } from 'vitest'
 import { initCluster } from '../../src/client/index.js'
 import { forkNode, rejoinNode } from '../../src/server/index.js'
-import { callIdentify } from '../../src/transport/peer-calls.js'
+import { callIdentify } from '../../src/server/peers/peer-calls.js'
 import { Bench, eventually, refusal, serving, type TestNode } from './support.js'
 
 const bench = new Bench()

@@ -2,11 +2,11 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { text } from 'node:stream/consumers'
 import { expect, test } from 'vitest'
-import { canContain, contained } from '../contained.js'
+import { canContain, contained } from '../support/contained.js'
 
 /** The output of a process that ends itself, and whether it was ended by a signal. */
 async function end(launcher: readonly string[]): Promise<{ out: string; isKilled: boolean }> {
-  const module = new URL('../../src/server/end-process.js', import.meta.url).href
+  const module = new URL('../../src/common/process/end-process.js', import.meta.url).href
   const program = `
     import { writeSync } from 'node:fs'
     import { endProcess } from ${JSON.stringify(module)}

@@ -1,6 +1,6 @@
 import grpc from '@grpc/grpc-js'
 import { onTestFinished } from 'vitest'
-import { loadDefinitions } from '../../src/transport/proto-files.js'
+import { loadDefinitions } from '../../src/common/grpc/proto-files.js'
 import type { Bench } from './support.js'
 
 export interface Answer {

@@ -7,11 +7,11 @@ import {
   majorityOf,
   NEW_ACCEPTOR,
   promise,
-} from '../../src/base/acceptor.js'
-import type { ClusterId, NodeId } from '../../src/base/ids.js'
+} from '../../src/common/base/acceptor.js'
+import type { ClusterId, NodeId } from '../../src/common/base/ids.js'
 import { type FoundingParts, found } from '../../src/server/founding.js'
-import { SeededRandom } from '../../src/simulator/world/random.js'
-import { PROPERTY_MS_MAX, times } from '../property.js'
+import { SeededRandom } from '../../src/testing/simulator/world/random.js'
+import { PROPERTY_MS_MAX, times } from '../support/property.js'
 
 interface Node {
   readonly token: string

@@ -3,18 +3,18 @@ import net from 'node:net'
 import tls from 'node:tls'
 import grpc from '@grpc/grpc-js'
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
-import { limits } from '../../src/base/limits.js'
+import { limits } from '../../src/common/base/limits.js'
 import type { Holdfast } from '../../src/client/index.js'
-import { encodeRequests } from '../../src/protocol/client-frames.js'
-import { REPLY_BYTES_MAX } from '../../src/transport/client-session.js'
+import { encodeRequests } from '../../src/common/protocol/client-frames.js'
+import { REPLY_BYTES_MAX } from '../../src/server/api/client-session.js'
 import {
   adminMethods,
   keyValueMethods,
   peerMethods,
   serverOptions,
   streamMethods,
-} from '../../src/transport/methods.js'
-import { get, key, rawStream, unaryCall } from '../transport/support.js'
+} from '../../src/common/grpc/methods.js'
+import { get, key, rawStream, unaryCall } from './grpc/support.js'
 import { Bench, refusal, type TestNode } from './support.js'
 
 const bench = new Bench()

@@ -5,14 +5,14 @@ import net from 'node:net'
 import { join } from 'node:path'
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import { initCluster } from '../../src/client/index.js'
-import { figuresOf, type StoreFigures } from '../../src/replicas/figures.js'
-import { ReplicaMap } from '../../src/replicas/index/replica-map.js'
+import { figuresOf, type StoreFigures } from '../../src/store/replicas/figures.js'
+import { ReplicaMap } from '../../src/store/replicas/index/replica-map.js'
 import { nodeGauges } from '../../src/server/gauges.js'
 import { readinessOf } from '../../src/server/health.js'
 import { startNode } from '../../src/server/index.js'
 import { NodeMetrics } from '../../src/server/metrics.js'
 import { Watch } from '../../src/server/watch.js'
-import { root } from '../house/project.js'
+import { root } from '../conventions/project.js'
 import { Bench, eventually, refusal, type TestNode } from './support.js'
 
 const bench = new Bench()
@@ -188,10 +188,10 @@ describe('the metrics of a node', () => {
     await eventually(async () => (await leaders(one!)) + (await leaders(other!)) === 2)
   })
 
-  test('are exactly the ones explained in docs/operations.md', () => {
+  test('are exactly the ones explained in docs/guides/operations.md', () => {
     const metrics = new NodeMetrics()
     new Watch({ metrics, isMember: () => false }).close()
-    const text = readFileSync(join(root, 'docs/operations.md'), 'utf8')
+    const text = readFileSync(join(root, 'docs/guides/operations.md'), 'utf8')
     const documented = [...text.matchAll(/^\| `(holdfast_[a-z_]+)`/gm)].map(([, name]) => name)
     expect(documented.toSorted()).toEqual([...metrics.names].sort())
   })

@@ -2,7 +2,7 @@ import { readdir, rm } from 'node:fs/promises'
 import { afterEach, describe, expect, test } from 'vitest'
 import { initCluster } from '../../src/client/index.js'
 import { rejoinNode } from '../../src/server/index.js'
-import { callIdentify, callJoin } from '../../src/transport/peer-calls.js'
+import { callIdentify, callJoin } from '../../src/server/peers/peer-calls.js'
 import { foreign } from './foreign.js'
 import { Bench, eventually, ifNobodyAnswers, refusal, serving } from './support.js'
 

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { afterEach, describe, expect, test } from 'vitest'
 import { rejoinNode } from '../../src/server/index.js'
 import { holdfastOnce, Spawned } from '../cli/spawned.js'
-import { isComplete } from '../volume.js'
+import { isComplete } from '../support/volume.js'
 import { Bench, eventually, ifNobodyAnswers, refusal, serving, type TestNode } from './support.js'
 
 const bench = new Bench()

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { encodeValue } from '../../src/client/data/values.js'
 import { checkMsgpack } from '../../src/server/msgpack.js'
-import { times } from '../property.js'
+import { times } from '../support/property.js'
 
 const value = fc.anything({ withBigInt: true, withDate: true, maxDepth: 4 })
 

@@ -3,9 +3,9 @@ import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, expect, test } from 'vitest'
-import { protoFolder } from '../../src/transport/declared-rights.js'
-import { root } from '../house/project.js'
-import { isComplete } from '../volume.js'
+import { protoFolder } from '../../src/common/grpc/declared-rights.js'
+import { root } from '../conventions/project.js'
+import { isComplete } from '../support/volume.js'
 import { Bench } from './support.js'
 
 const bench = new Bench()

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from 'vitest'
-import { ProcessCluster } from '../../jepsen-like-tests/processes.js'
+import { ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
 import { type Holdfast, HoldfastError } from '../../src/client/index.js'
-import { ConditionVariable } from '../condition-variable.js'
+import { ConditionVariable } from '../support/condition-variable.js'
 import { Bench, serving } from './support.js'
 
 const bench = new Bench()

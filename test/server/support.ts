@@ -1,12 +1,12 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { Logger } from '../../src/base/ports.js'
+import type { Logger } from '../../src/common/base/ports.js'
 import { type ClusterStatus, connect, type Holdfast, HoldfastError, initCluster } from '../../src/client/index.js'
 import { takeFreePorts } from '../../src/server/free-ports.js'
 import { type NodeOptions, type RunningNode, startNode } from '../../src/server/index.js'
-import { ConditionVariable } from '../condition-variable.js'
-import { eventually } from '../eventually.js'
+import { ConditionVariable } from '../support/condition-variable.js'
+import { eventually } from '../support/eventually.js'
 
 export { eventually }
 

@@ -2,7 +2,7 @@ import { cp, mkdir, readFile, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { afterEach, expect, test } from 'vitest'
-import { RANGE_VERSION } from '../../src/base/range-version.js'
+import { RANGE_VERSION } from '../../src/common/base/range-version.js'
 import type { startNode } from '../../src/server/index.js'
 import { Bench, eventually, refusal, serving, type TestNode } from './support.js'
 
@@ -17,12 +17,12 @@ const root = fileURLToPath(new URL('../../../', import.meta.url))
  */
 const CHANGES = [
   {
-    file: 'base/range-version.js',
+    file: 'common/base/range-version.js',
     from: `RANGE_VERSION = ${RANGE_VERSION}`,
     to: `RANGE_VERSION = ${RANGE_VERSION + 1}`,
   },
   {
-    file: 'kv/machine.js',
+    file: 'store/kv/machine.js',
     from: 'return applyWrite(command, descriptor, draft);',
     to: `{
       const other = (write) => ({ ...write, codec: 'utf8', value: Buffer.from('another') });

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest'
 import { positionOf, tokenOf } from '../../src/client/changes/token.js'
 import type { ChangeBatch, ChangesOptions, Holdfast } from '../../src/client/types.js'
-import { SimCluster, type SimClusterOptions } from '../../src/simulator/cluster.js'
-import { rawKey } from '../../src/simulator/workload/registers.js'
-import type { SeededRandom } from '../../src/simulator/world/random.js'
-import { JOURNAL_STORAGE } from '../../src/storage/state/keys.js'
-import type { DbPut } from '../../src/storage/types.js'
-import { DATA } from '../replicas/requests.js'
+import { SimCluster, type SimClusterOptions } from '../../src/testing/simulator/cluster.js'
+import { rawKey } from '../../src/testing/simulator/workload/registers.js'
+import type { SeededRandom } from '../../src/testing/simulator/world/random.js'
+import { JOURNAL_STORAGE } from '../../src/store/storage/state/keys.js'
+import type { DbPut } from '../../src/store/storage/types.js'
+import { DATA } from '../store/replicas/requests.js'
 
 async function started(options: Partial<SimClusterOptions> = {}) {
   const cluster = new SimCluster({ seed: 'changes', ...options })

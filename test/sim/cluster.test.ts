@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { SimCluster } from '../../src/simulator/cluster.js'
-import { rawKey } from '../../src/simulator/workload/registers.js'
+import { SimCluster } from '../../src/testing/simulator/cluster.js'
+import { rawKey } from '../../src/testing/simulator/workload/registers.js'
 
 const DATA_RANGE = 2
 

@@ -1,9 +1,9 @@
 import { describe, expect, it, vi } from 'vitest'
-import type { Version } from '../../src/base/ids.js'
+import type { Version } from '../../src/common/base/ids.js'
 import type { ClientCore } from '../../src/client/core.js'
-import { SimCluster } from '../../src/simulator/cluster.js'
-import { rawKey } from '../../src/simulator/workload/registers.js'
-import { Client, DATA, get, text } from '../replicas/requests.js'
+import { SimCluster } from '../../src/testing/simulator/cluster.js'
+import { rawKey } from '../../src/testing/simulator/workload/registers.js'
+import { Client, DATA, get, text } from '../store/replicas/requests.js'
 import { fill } from './data.js'
 
 const KEYS = Array.from({ length: 20 }, (_, at) => `a${String(at).padStart(2, '0')}`)

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { SimCluster } from '../../src/simulator/cluster.js'
-import type { NodeObserver, SimNode } from '../../src/simulator/node.js'
+import { SimCluster } from '../../src/testing/simulator/cluster.js'
+import type { NodeObserver, SimNode } from '../../src/testing/simulator/node.js'
 
 /**
  * Starts a second process of a node on a copy of its disk. Resolves to a function that tells whether it was refused.

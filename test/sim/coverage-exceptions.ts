@@ -1,4 +1,4 @@
-import { CELLS, type Cell } from '../../src/simulator/plans/directed.js'
+import { CELLS, type Cell } from '../../src/testing/simulator/plans/directed.js'
 
 interface Exception extends Cell {
   readonly reason: string

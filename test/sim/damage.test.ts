@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import { HoldfastError } from '../../src/base/errors.js'
-import type { RangeId } from '../../src/base/ids.js'
-import { SimCluster } from '../../src/simulator/cluster.js'
-import { Client, get } from '../replicas/requests.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
+import type { RangeId } from '../../src/common/base/ids.js'
+import { SimCluster } from '../../src/testing/simulator/cluster.js'
+import { Client, get } from '../store/replicas/requests.js'
 import { fill } from './data.js'
 
 const DATA = 2 as RangeId

@@ -1,6 +1,6 @@
 import { expect } from 'vitest'
-import type { RangeId } from '../../src/base/ids.js'
-import type { SimCluster } from '../../src/simulator/cluster.js'
+import type { RangeId } from '../../src/common/base/ids.js'
+import type { SimCluster } from '../../src/testing/simulator/cluster.js'
 
 /** Writes `count` values of about `bytes` each under a prefix. Returns the acknowledged ones. */
 export async function fill(

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
-import type { RangeId, Version } from '../../src/base/ids.js'
-import type { LimitValues } from '../../src/base/limits.js'
-import { SimCluster } from '../../src/simulator/cluster.js'
-import { putUnwritten } from '../../src/simulator/faults/put-unwritten.js'
-import { rawKey } from '../../src/simulator/workload/registers.js'
+import type { RangeId, Version } from '../../src/common/base/ids.js'
+import type { LimitValues } from '../../src/common/base/limits.js'
+import { SimCluster } from '../../src/testing/simulator/cluster.js'
+import { putUnwritten } from '../../src/testing/simulator/faults/put-unwritten.js'
+import { rawKey } from '../../src/testing/simulator/workload/registers.js'
 
 const DATA = 2 as RangeId
 

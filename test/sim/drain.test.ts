@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { Holdfast } from '../../src/client/index.js'
-import { SimCluster } from '../../src/simulator/cluster.js'
-import { rawKey } from '../../src/simulator/workload/registers.js'
-import { isComplete } from '../volume.js'
+import { SimCluster } from '../../src/testing/simulator/cluster.js'
+import { rawKey } from '../../src/testing/simulator/workload/registers.js'
+import { isComplete } from '../support/volume.js'
 
 const CALLERS = 4
 const KEYS = 200

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import type { Fault, FaultAction } from '../../src/simulator/plans/fault-plan.js'
-import { type FaultPlan, nameOf } from '../../src/simulator/plans/fault-plan.js'
-import { type SimulationResult, simulateSeed } from '../../src/simulator/simulation.js'
-import { calmLink } from '../../src/simulator/world/network.js'
+import type { Fault, FaultAction } from '../../src/testing/simulator/plans/fault-plan.js'
+import { type FaultPlan, nameOf } from '../../src/testing/simulator/plans/fault-plan.js'
+import { type SimulationResult, simulateSeed } from '../../src/testing/simulator/simulation.js'
+import { calmLink } from '../../src/testing/simulator/world/network.js'
 
 const KiB = 1024
 const STRIKE_MS = 1_000

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { SimCluster } from '../../src/simulator/cluster.js'
+import { SimCluster } from '../../src/testing/simulator/cluster.js'
 
 const table = ['game', 'table', 17] as const
 

@@ -1,4 +1,4 @@
-import type { LimitName } from '../../src/base/limits.js'
+import type { LimitName } from '../../src/common/base/limits.js'
 
 const TIME = 'a measure of time, and no bound'
 const NETWORK = 'nothing is encoded for the simulated network'
@@ -7,14 +7,14 @@ const DOOR = "the node's end of a client's stream is not simulated"
 /** Limits that no simulated run reaches, with the reasons. */
 export const limitExceptions: Readonly<Partial<Record<LimitName, string>>> = {
   keyBytesMax: 'a longer key is refused as it is encoded: test/client/keys-and-values',
-  messageBytesMax: `${NETWORK}: test/transport/stream`,
-  frameBytesMax: `${NETWORK}: test/transport/codec`,
+  messageBytesMax: `${NETWORK}: test/server/grpc/stream`,
+  frameBytesMax: `${NETWORK}: test/server/grpc/codec`,
   entryBytesMax: 'no batch is larger than an entry may be: what may exceed it is refused before',
-  nodeRequestsInFlightMax: `${DOOR}: test/transport/load`,
-  nodeBytesInFlightMax: `${DOOR}: test/transport/load`,
-  nodeReplyBytesMax: `${DOOR}: test/transport/load`,
-  splitsWaitingMax: 'splits are asked for one at a time: test/replicas/parts',
-  transfersWaitingMax: 'hand-overs are asked for one at a time: test/replicas/transfers',
+  nodeRequestsInFlightMax: `${DOOR}: test/server/grpc/load`,
+  nodeBytesInFlightMax: `${DOOR}: test/server/grpc/load`,
+  nodeReplyBytesMax: `${DOOR}: test/server/grpc/load`,
+  splitsWaitingMax: 'splits are asked for one at a time: test/store/replicas/parts',
+  transfersWaitingMax: 'hand-overs are asked for one at a time: test/store/replicas/transfers',
   tickMs: TIME,
   heartbeatTicks: TIME,
   electionTicksMin: TIME,
@@ -25,5 +25,5 @@ export const limitExceptions: Readonly<Partial<Record<LimitName, string>>> = {
   changesIdleMs: TIME,
   defaultDeadlineMs: 'every simulated call names its own',
   deadlineMsMax: 'refused before anything is sent: test/client/bounds',
-  versionAheadMsMax: 'clients of a run know versions of its own cluster only: test/replicas/versions',
+  versionAheadMsMax: 'clients of a run know versions of its own cluster only: test/store/replicas/versions',
 }

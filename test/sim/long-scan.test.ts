@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { HoldfastClient } from '../../src/client/holdfast.js'
-import { SimCluster } from '../../src/simulator/cluster.js'
-import { DATA } from '../replicas/requests.js'
+import { SimCluster } from '../../src/testing/simulator/cluster.js'
+import { DATA } from '../store/replicas/requests.js'
 
 const NAMES = Array.from({ length: 40 }, (_, at) => `a${String(at).padStart(2, '0')}`)
 const KEPT_MS = 2_000

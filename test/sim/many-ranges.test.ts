@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { Digests } from '../../src/replicas/upkeep/digests.js'
-import { SimCluster } from '../../src/simulator/cluster.js'
-import { rawKey } from '../../src/simulator/workload/registers.js'
+import { Digests } from '../../src/store/replicas/maintenance/digests.js'
+import { SimCluster } from '../../src/testing/simulator/cluster.js'
+import { rawKey } from '../../src/testing/simulator/workload/registers.js'
 
 it.each(['resting', 'busy'])('%s ranges compare their digests some at a time, and each once', async (state) => {
   const keys = Array.from({ length: 998 }, (_, at) => `k${1_000 + at}`)

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { SimCluster } from '../../src/simulator/cluster.js'
-import type { DiskCopy } from '../../src/simulator/world/disk.js'
+import { SimCluster } from '../../src/testing/simulator/cluster.js'
+import type { DiskCopy } from '../../src/testing/simulator/world/disk.js'
 
 const DATA = 2
 

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
-import type { HoldfastError } from '../../src/base/errors.js'
-import type { RangeId } from '../../src/base/ids.js'
+import type { HoldfastError } from '../../src/common/base/errors.js'
+import type { RangeId } from '../../src/common/base/ids.js'
 import type { Holdfast } from '../../src/client/types.js'
-import { SimCluster } from '../../src/simulator/cluster.js'
-import type { SeededRandom } from '../../src/simulator/world/random.js'
+import { SimCluster } from '../../src/testing/simulator/cluster.js'
+import type { SeededRandom } from '../../src/testing/simulator/world/random.js'
 
 const DATA = 2 as RangeId
 const NAMES = Array.from({ length: 20 }, (_, at) => `key ${String(at).padStart(2, '0')}`)

@@ -1,9 +1,9 @@
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import type { NodeId, RangeId } from '../../src/base/ids.js'
-import { SnapshotReceiver } from '../../src/replicas/snapshots/receiver.js'
-import { Unfinished } from '../../src/replicas/snapshots/unfinished.js'
-import { rawKey } from '../../src/simulator/workload/registers.js'
-import { Client, get } from '../replicas/requests.js'
+import type { NodeId, RangeId } from '../../src/common/base/ids.js'
+import { SnapshotReceiver } from '../../src/store/replicas/snapshots/receiver.js'
+import { Unfinished } from '../../src/store/replicas/snapshots/unfinished.js'
+import { rawKey } from '../../src/testing/simulator/workload/registers.js'
+import { Client, get } from '../store/replicas/requests.js'
 import { keysOf, type Stage, staged } from './placement-stage.js'
 
 afterEach(() => void vi.restoreAllMocks())

@@ -1,8 +1,8 @@
 import { expect } from 'vitest'
-import type { NodeId, RangeId } from '../../src/base/ids.js'
+import type { NodeId, RangeId } from '../../src/common/base/ids.js'
 import type { Holdfast, PlacementReport } from '../../src/client/index.js'
-import { SimCluster, type SimClusterOptions } from '../../src/simulator/cluster.js'
-import { rawKey } from '../../src/simulator/workload/registers.js'
+import { SimCluster, type SimClusterOptions } from '../../src/testing/simulator/cluster.js'
+import { rawKey } from '../../src/testing/simulator/workload/registers.js'
 
 export const keysOf = (count: number) => Array.from({ length: count }, (_, at) => `k${10 + at}`)
 

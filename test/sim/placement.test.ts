@@ -1,10 +1,10 @@
 import { describe, expect, it, vi } from 'vitest'
-import type { NodeId, RangeId } from '../../src/base/ids.js'
+import type { NodeId, RangeId } from '../../src/common/base/ids.js'
 import type { PlacementReport } from '../../src/client/index.js'
-import { MetaDuties } from '../../src/replicas/index/meta-duties.js'
+import { MetaDuties } from '../../src/store/replicas/index/meta-duties.js'
 import { readinessOf } from '../../src/server/health.js'
-import { JOURNAL, storageOf } from '../../src/simulator/faults/state-damage.js'
-import { rangeOfJournal } from '../../src/storage/state/keys.js'
+import { JOURNAL, storageOf } from '../../src/testing/simulator/faults/state-damage.js'
+import { rangeOfJournal } from '../../src/store/storage/state/keys.js'
 import { keysOf, type Stage, staged } from './placement-stage.js'
 
 const replicasOf = ({ nodes }: PlacementReport) => nodes.map(({ replicas }) => replicas)

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import { SimCluster } from '../../src/simulator/cluster.js'
-import { rawKey } from '../../src/simulator/workload/registers.js'
+import { SimCluster } from '../../src/testing/simulator/cluster.js'
+import { rawKey } from '../../src/testing/simulator/workload/registers.js'
 
 const RANGES = 20
 const keys = Array.from({ length: RANGES }, (_, at) => `k${String(at).padStart(2, '0')}`)

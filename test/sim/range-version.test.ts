@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import { POLICY_KEY } from '../../src/base/keyspace.js'
-import { RANGE_VERSION } from '../../src/base/range-version.js'
-import { SimCluster } from '../../src/simulator/cluster.js'
+import { POLICY_KEY } from '../../src/common/base/keyspace.js'
+import { RANGE_VERSION } from '../../src/common/base/range-version.js'
+import { SimCluster } from '../../src/testing/simulator/cluster.js'
 
 const NEXT = RANGE_VERSION + 1
 const WAIT_MS = 30_000

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
-import { META_RANGE } from '../../src/base/ids.js'
-import { infoOf } from '../../src/simulator/birth.js'
-import { SimCluster } from '../../src/simulator/cluster.js'
+import { META_RANGE } from '../../src/common/base/ids.js'
+import { infoOf } from '../../src/testing/simulator/birth.js'
+import { SimCluster } from '../../src/testing/simulator/cluster.js'
 
 it('a node that began to join before a recovery gets no id that was given up', async () => {
   const cluster = new SimCluster({ seed: 'join' })

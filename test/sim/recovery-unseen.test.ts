@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { SimCluster } from '../../src/simulator/cluster.js'
+import { SimCluster } from '../../src/testing/simulator/cluster.js'
 
 async function withoutFirst(nodes: number) {
   const cluster = new SimCluster({ seed: 'unseen', nodes, replicas: nodes })

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
-import { META_RANGE, type RangeId } from '../../src/base/ids.js'
+import { META_RANGE, type RangeId } from '../../src/common/base/ids.js'
 import { encodeKey } from '../../src/client/data/keys.js'
-import { entity } from '../../src/entity/definition.js'
-import { SimCluster } from '../../src/simulator/cluster.js'
-import { SimHosts } from '../../src/simulator/hosts/hosts.js'
+import { entity } from '../../src/app/entity/definition.js'
+import { SimCluster } from '../../src/testing/simulator/cluster.js'
+import { SimHosts } from '../../src/testing/simulator/hosts/hosts.js'
 import { expectAll, fill } from './data.js'
 import { Disaster } from './recovery/disaster.js'
 

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import type { RangeId } from '../../src/base/ids.js'
+import type { RangeId } from '../../src/common/base/ids.js'
 import type { Holdfast } from '../../src/client/types.js'
-import { SimCluster, type SimClusterOptions } from '../../src/simulator/cluster.js'
-import type { SeededRandom } from '../../src/simulator/world/random.js'
-import { rangeOfJournal, storageOf, versionOf } from '../../src/storage/state/keys.js'
-import type { DbPut, Healed } from '../../src/storage/types.js'
+import { SimCluster, type SimClusterOptions } from '../../src/testing/simulator/cluster.js'
+import type { SeededRandom } from '../../src/testing/simulator/world/random.js'
+import { rangeOfJournal, storageOf, versionOf } from '../../src/store/storage/state/keys.js'
+import type { DbPut, Healed } from '../../src/store/storage/types.js'
 
 const DATA = 2 as RangeId
 const NAMES = Array.from({ length: 20 }, (_, at) => `key ${String(at).padStart(2, '0')}`)

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import type { RangeId } from '../../src/base/ids.js'
-import { SimCluster, type SimClusterOptions } from '../../src/simulator/cluster.js'
-import { Client, split } from '../replicas/requests.js'
+import type { RangeId } from '../../src/common/base/ids.js'
+import { SimCluster, type SimClusterOptions } from '../../src/testing/simulator/cluster.js'
+import { Client, split } from '../store/replicas/requests.js'
 import { expectAll, fill, replicasOf } from './data.js'
 
 const DATA = 2

@@ -1,8 +1,8 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { META_RANGE } from '../../src/base/ids.js'
-import { Raft } from '../../src/raft/raft.js'
-import { SimCluster } from '../../src/simulator/cluster.js'
-import { rawKey } from '../../src/simulator/workload/registers.js'
+import { META_RANGE } from '../../src/common/base/ids.js'
+import { Raft } from '../../src/store/raft/raft.js'
+import { SimCluster } from '../../src/testing/simulator/cluster.js'
+import { rawKey } from '../../src/testing/simulator/workload/registers.js'
 
 const KEYS = Array.from({ length: 30 }, (_, at) => `k${10 + at}`)
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { PHASES } from '../../src/simulator/faults/phases.js'
+import { PHASES } from '../../src/testing/simulator/faults/phases.js'
 import { cellsToMeet } from './coverage-exceptions.js'
 import { runJob } from './runner/run-job.js'
 

@@ -1,4 +1,4 @@
-import { kindOf } from '../../src/simulator/plans/kinds.js'
+import { kindOf } from '../../src/testing/simulator/plans/kinds.js'
 
 /** Number of simulated minutes that must count in every full build; chosen for two cores. */
 export const COUNTED = 200

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { describeFailure, simulateSeed } from '../../src/simulator/simulation.js'
+import { describeFailure, simulateSeed } from '../../src/testing/simulator/simulation.js'
 import { few, twice } from './seeds.js'
 
 describe('a simulated minute with faults', () => {

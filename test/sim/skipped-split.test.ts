@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import type { RangeId } from '../../src/base/ids.js'
-import { SimCluster } from '../../src/simulator/cluster.js'
-import { isComplete } from '../volume.js'
+import type { RangeId } from '../../src/common/base/ids.js'
+import { SimCluster } from '../../src/testing/simulator/cluster.js'
+import { isComplete } from '../support/volume.js'
 import { expectAll, fill, replicasOf } from './data.js'
 
 const DATA = 2

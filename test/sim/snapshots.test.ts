@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
-import type { NodeId, RangeId } from '../../src/base/ids.js'
-import type { LimitValues } from '../../src/base/limits.js'
-import { SimCluster } from '../../src/simulator/cluster.js'
-import { storageOf } from '../../src/storage/state/keys.js'
-import { Client, get, k, origin, put, v } from '../replicas/requests.js'
+import type { NodeId, RangeId } from '../../src/common/base/ids.js'
+import type { LimitValues } from '../../src/common/base/limits.js'
+import { SimCluster } from '../../src/testing/simulator/cluster.js'
+import { storageOf } from '../../src/store/storage/state/keys.js'
+import { Client, get, k, origin, put, v } from '../store/replicas/requests.js'
 import { expectAll, fill } from './data.js'
 
 const DATA = 2 as RangeId

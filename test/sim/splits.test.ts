@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from 'vitest'
 import type { Holdfast, KeyInput } from '../../src/client/index.js'
-import { SessionTable } from '../../src/kv/sessions.js'
-import { SimCluster } from '../../src/simulator/cluster.js'
+import { SessionTable } from '../../src/store/kv/sessions.js'
+import { SimCluster } from '../../src/testing/simulator/cluster.js'
 
 const numbers = (count: number) => Array.from({ length: count }, (_, at) => at)
 const VALUE = new Uint8Array(1_000)

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import type { Fault, FaultPlan } from '../../src/simulator/plans/fault-plan.js'
-import { simulateSeed } from '../../src/simulator/simulation.js'
-import { calmLink } from '../../src/simulator/world/network.js'
-import type { StateGuard } from '../../src/simulator/world/state-db.js'
+import type { Fault, FaultPlan } from '../../src/testing/simulator/plans/fault-plan.js'
+import { simulateSeed } from '../../src/testing/simulator/simulation.js'
+import { calmLink } from '../../src/testing/simulator/world/network.js'
+import type { StateGuard } from '../../src/testing/simulator/world/state-db.js'
 
 interface Case {
   readonly faults: readonly Fault[]

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import type { NodeId } from '../../src/base/ids.js'
-import { SimCluster } from '../../src/simulator/cluster.js'
-import { DATA } from '../replicas/requests.js'
+import type { NodeId } from '../../src/common/base/ids.js'
+import { SimCluster } from '../../src/testing/simulator/cluster.js'
+import { DATA } from '../store/replicas/requests.js'
 
 async function cluster(seed: number) {
   const made = new SimCluster({ seed })

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
-import { HoldfastError } from '../../src/base/errors.js'
-import type { RangeId } from '../../src/base/ids.js'
-import { SimCluster } from '../../src/simulator/cluster.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
+import type { RangeId } from '../../src/common/base/ids.js'
+import { SimCluster } from '../../src/testing/simulator/cluster.js'
 
 const DATA = 2 as RangeId
 /** After the leader has noticed that it gets no answers, but before the others elect a new one. */

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest'
-import type { Policy } from '../../src/access/policy.js'
-import type { Identity } from '../../src/access/principal.js'
-import type { HoldfastError } from '../../src/base/errors.js'
-import { every } from '../../src/host/timing.js'
-import { Callers } from '../../src/security/callers.js'
-import { TOKEN_MS } from '../../src/security/tokens.js'
-import { Users } from '../../src/security/users.js'
-import { SimCluster } from '../../src/simulator/cluster.js'
+import type { Policy } from '../../src/common/access/policy.js'
+import type { Identity } from '../../src/common/access/principal.js'
+import type { HoldfastError } from '../../src/common/base/errors.js'
+import { every } from '../../src/app/host/timing.js'
+import { Callers } from '../../src/common/security/callers.js'
+import { TOKEN_MS } from '../../src/common/security/tokens.js'
+import { Users } from '../../src/common/security/users.js'
+import { SimCluster } from '../../src/testing/simulator/cluster.js'
 
 const CALL = { deadlineMs: 60_000 }
 const ANN = { user: 'ann', authorization: null }

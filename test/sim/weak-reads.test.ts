@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
-import type { NodeId, Version } from '../../src/base/ids.js'
-import { limits } from '../../src/base/limits.js'
-import type { GetRequest } from '../../src/protocol/requests.js'
-import type { WeakRead } from '../../src/protocol/weak-read.js'
-import { leaseMsOf } from '../../src/replicas/reads/lease.js'
-import { SimCluster } from '../../src/simulator/cluster.js'
-import { Client, DATA, get, put } from '../replicas/requests.js'
+import type { NodeId, Version } from '../../src/common/base/ids.js'
+import { limits } from '../../src/common/base/limits.js'
+import type { GetRequest } from '../../src/common/protocol/requests.js'
+import type { WeakRead } from '../../src/common/protocol/weak-read.js'
+import { leaseMsOf } from '../../src/store/replicas/reads/lease.js'
+import { SimCluster } from '../../src/testing/simulator/cluster.js'
+import { Client, DATA, get, put } from '../store/replicas/requests.js'
 
 const NOBODY = 0 as Version
 const ELECTION_MS = limits.electionTicksMax * limits.tickMs

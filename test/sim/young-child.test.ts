@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
-import type { RangeId } from '../../src/base/ids.js'
-import { SimCluster } from '../../src/simulator/cluster.js'
-import type { SimNode } from '../../src/simulator/node.js'
-import { Client, split } from '../replicas/requests.js'
+import type { RangeId } from '../../src/common/base/ids.js'
+import { SimCluster } from '../../src/testing/simulator/cluster.js'
+import type { SimNode } from '../../src/testing/simulator/node.js'
+import { Client, split } from '../store/replicas/requests.js'
 import { expectAll, fill } from './data.js'
 
 const DATA = 2 as RangeId

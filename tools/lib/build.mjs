@@ -12,7 +12,7 @@ export async function build(root) {
   const tsc = join(root, 'node_modules', 'typescript-native', 'bin', 'tsc')
   await runOrExit(process.execPath, [tsc, '-p', root], { cwd: root })
   // Throws if a call in proto/ names no right.
-  const { declaredRights } = await import(pathToFileURL(join(root, 'dist/src/transport/declared-rights.js')))
+  const { declaredRights } = await import(pathToFileURL(join(root, 'dist/src/common/grpc/declared-rights.js')))
   declaredRights()
   // It lists its output files on standard output.
   const rolldown = join(root, 'node_modules', 'rolldown', 'bin', 'cli.mjs')

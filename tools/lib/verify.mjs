@@ -12,14 +12,14 @@ const checksFor = (updatesApi) => [
     // CommonJS programs can require() a module since Node 20.19.
     args: ['--pack', '.', '--ignore-rules', 'cjs-resolves-to-esm'],
   },
-  { name: 'public API', script: '../dist/test/api-report.js', args: updatesApi ? ['--update'] : [] },
+  { name: 'public API', script: '../dist/test/conventions/api-report.js', args: updatesApi ? ['--update'] : [] },
 ]
 
 /** All checks that don't run the code. Runs all of them, then resolves to 1 if any has failed. */
 export async function verify({ root, args }) {
   const [first, ...others] = args
   if (others.length > 0 || ![undefined, '--update-api'].includes(first)) {
-    console.error(`npm run verify: ${args.join(' ')}: expected nothing, or --update-api (rewrites docs/api)`)
+    console.error(`npm run verify: ${args.join(' ')}: expected nothing, or --update-api (rewrites docs/reference/api-reports)`)
     return 2
   }
   const failed = []

@@ -1,8 +1,8 @@
 import { Table, type TableState } from '../../../examples/cards/table.js'
 import { FIRST_CHIPS, Wallet } from '../../../examples/cards/wallet.js'
 import type { Change } from '../../../src/client/index.js'
-import { definitionsIn } from '../../../src/entity/definition.js'
-import type { Commit, GroupKey } from '../../../src/entity/rows.js'
+import { definitionsIn } from '../../../src/app/entity/definition.js'
+import type { Commit, GroupKey } from '../../../src/app/entity/rows.js'
 
 type State = TableState | { chips: number }
 

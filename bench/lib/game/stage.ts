@@ -4,7 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Scope, Skip } from '../../../jepsen-like-tests/command.js'
+import { type Scope, Skip } from '../../../jepsen-like-tests/runner/command.js'
 import { ProxyNetwork } from '../../../jepsen-like-tests/network/proxies.js'
 import { noFaults } from '../../../jepsen-like-tests/network/types.js'
 import {
@@ -12,7 +12,7 @@ import {
   type NodePlace,
   type NodeProcess,
   type ProcessCluster,
-} from '../../../jepsen-like-tests/processes.js'
+} from '../../../jepsen-like-tests/cluster/processes.js'
 import { startPrepared } from '../../../jepsen-like-tests/runner/cluster.js'
 import type { Holdfast } from '../../../src/client/index.js'
 

@@ -1,4 +1,4 @@
-import type { Limits } from '../../base/limits.js'
+import type { Limits } from '../../common/base/limits.js'
 
 /** A call, as far as admission is concerned. */
 export interface Admitted {

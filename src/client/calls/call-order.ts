@@ -1,6 +1,6 @@
-import type { Key } from '../../base/ids.js'
-import type { Order } from '../../protocol/write.js'
-import { contains } from '../../range/span.js'
+import type { Key } from '../../common/base/ids.js'
+import type { Order } from '../../common/protocol/write.js'
+import { contains } from '../../common/range/span.js'
 import type { Body, Call } from './call.js'
 
 /** A write's position in the list of this client's writes to one key, in the order in which they were called. */

@@ -1,14 +1,14 @@
-import type { HoldfastError } from '../../base/errors.js'
-import type { Version } from '../../base/ids.js'
-import { NO_VERSION } from '../../base/ids.js'
-import { type AskedOf, operationOf } from '../../protocol/operations.js'
-import type { RangeBody as AskedOfRange, Reply, ServerHello } from '../../protocol/requests.js'
-import type { Route } from '../../protocol/routes.js'
-import type { WeakRead } from '../../protocol/weak-read.js'
+import type { HoldfastError } from '../../common/base/errors.js'
+import type { Version } from '../../common/base/ids.js'
+import { NO_VERSION } from '../../common/base/ids.js'
+import { type AskedOf, operationOf } from '../../common/protocol/operations.js'
+import type { RangeBody as AskedOfRange, Reply, ServerHello } from '../../common/protocol/requests.js'
+import type { Route } from '../../common/protocol/routes.js'
+import type { WeakRead } from '../../common/protocol/weak-read.js'
 import type { NodeLink } from '../routing/link.js'
 import type { CachedRoute } from '../routing/route-cache.js'
 import type { Place } from './call-order.js'
-import { Timed } from './wheel.js'
+import { Timed } from '../../common/base/wheel.js'
 
 /** Options of a call of ClientCore. */
 export interface CallOptions {

@@ -1,8 +1,8 @@
-import { HoldfastError } from '../../base/errors.js'
-import type { Key } from '../../base/ids.js'
-import type { Limits } from '../../base/limits.js'
-import { type ScanBody, scan } from '../../protocol/scan.js'
-import { checkOperations, type WriteBody } from '../../protocol/write.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import type { Key } from '../../common/base/ids.js'
+import type { Limits } from '../../common/base/limits.js'
+import { type ScanBody, scan } from '../../common/protocol/scan.js'
+import { checkOperations, type WriteBody } from '../../common/protocol/write.js'
 import { storedKeyToJson } from '../data/key-json.js'
 
 /** Checks in the client, before anything is sent, what a node would refuse. */

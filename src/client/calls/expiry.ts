@@ -1,4 +1,4 @@
-import { HoldfastError } from '../../base/errors.js'
+import { HoldfastError } from '../../common/base/errors.js'
 import type { Call } from './call.js'
 
 /** The error of a call whose deadline passed. `nodes`: the nodes that were tried, and why each failed. */

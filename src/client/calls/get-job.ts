@@ -1,5 +1,5 @@
-import { HoldfastError } from '../../base/errors.js'
-import type { Row } from '../../protocol/rows.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import type { Row } from '../../common/protocol/rows.js'
 import { unexpected } from '../errors.js'
 import type { Answer, Ending, GetBody } from './call.js'
 

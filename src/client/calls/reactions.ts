@@ -1,4 +1,4 @@
-import type { ReplyError } from '../../protocol/requests.js'
+import type { ReplyError } from '../../common/protocol/requests.js'
 import { isDefinite, isRetried } from '../errors.js'
 import type { Send } from './call.js'
 

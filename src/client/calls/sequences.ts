@@ -1,4 +1,4 @@
-import { assert } from '../../base/assert.js'
+import { assert } from '../../common/base/assert.js'
 
 /** Allocates the sequences of a session, and tracks the lowest one still in use: ranges discard outcomes below it. */
 export class Sequences {

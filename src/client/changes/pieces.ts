@@ -1,6 +1,6 @@
-import type { Key, Version } from '../../base/ids.js'
-import { LAST_VERSION, maxVersion } from '../../base/version.js'
-import { bytesOfChange, bytesOfChanges, type ChangedBody, type StoredChange } from '../../protocol/changes.js'
+import type { Key, Version } from '../../common/base/ids.js'
+import { LAST_VERSION, maxVersion } from '../../common/base/version.js'
+import { bytesOfChange, bytesOfChanges, type ChangedBody, type StoredChange } from '../../common/protocol/changes.js'
 import type { Mark, Position } from './token.js'
 
 /** A part of a watched span that lies in one range, as far as is known. */

@@ -1,4 +1,4 @@
-import type { StoredChange } from '../../protocol/changes.js'
+import type { StoredChange } from '../../common/protocol/changes.js'
 import type { CallOptions } from '../calls/call.js'
 import { cancelled } from '../errors.js'
 import { type Piece, Pieces } from './pieces.js'

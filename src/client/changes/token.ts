@@ -1,8 +1,8 @@
-import { wrongArgument } from '../../base/arguments.js'
-import type { Key, Version } from '../../base/ids.js'
-import { encode } from '../../protocol/wire/frames.js'
-import { Reader, WireError } from '../../protocol/wire/reader.js'
-import { bytes, fixed64 } from '../../protocol/wire/writer.js'
+import { wrongArgument } from '../../common/base/arguments.js'
+import type { Key, Version } from '../../common/base/ids.js'
+import { encode } from '../../common/protocol/wire/frames.js'
+import { Reader, WireError } from '../../common/protocol/wire/reader.js'
+import { bytes, fixed64 } from '../../common/protocol/wire/writer.js'
 
 /** The keys from `start` up to the next mark were delivered up to version `after`. */
 export interface Mark {

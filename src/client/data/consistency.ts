@@ -1,5 +1,5 @@
-import { wrongArgument } from '../../base/arguments.js'
-import type { WeakRead } from '../../protocol/weak-read.js'
+import { wrongArgument } from '../../common/base/arguments.js'
+import type { WeakRead } from '../../common/protocol/weak-read.js'
 
 const names = ['linearizable', 'leaderLease', 'follower', 'stale'] as const
 

@@ -1,7 +1,7 @@
 import { isDate } from 'node:util/types'
-import { isBytes } from '../../base/bytes.js'
-import { HoldfastError } from '../../base/errors.js'
-import { limits } from '../../base/limits.js'
+import { isBytes } from '../../common/base/bytes.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import { limits } from '../../common/base/limits.js'
 
 /** Types that a codec can represent besides null, booleans, finite numbers, strings, arrays and plain objects. */
 export interface Forms {

@@ -1,4 +1,4 @@
-import { HoldfastError } from '../../base/errors.js'
+import { HoldfastError } from '../../common/base/errors.js'
 import { valueToJson } from './value-json.js'
 
 /**

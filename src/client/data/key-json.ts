@@ -1,10 +1,10 @@
 import { Buffer } from 'node:buffer'
-import { expectArgument, shown } from '../../base/arguments.js'
-import { isBytes } from '../../base/bytes.js'
-import { HoldfastError } from '../../base/errors.js'
-import type { Key } from '../../base/ids.js'
-import { KEYSPACES, splitStoredKey } from '../../base/keyspace.js'
-import type { TupleElement } from '../../base/tuple.js'
+import { expectArgument, shown } from '../../common/base/arguments.js'
+import { isBytes } from '../../common/base/bytes.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import type { Key } from '../../common/base/ids.js'
+import { KEYSPACES, splitStoredKey } from '../../common/base/keyspace.js'
+import type { TupleElement } from '../../common/base/tuple.js'
 import { type DecodedKey, decodeKey, isStoredKey, type KeyInput } from './keys.js'
 
 /** A key in JSON: a string, `{"$bytes": base64}`, or an array for a tuple (which may contain `{"$bigint": "12"}`). */

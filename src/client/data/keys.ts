@@ -1,12 +1,12 @@
 import { Buffer } from 'node:buffer'
-import { shown } from '../../base/arguments.js'
-import { isBytes } from '../../base/bytes.js'
-import { HoldfastError } from '../../base/errors.js'
-import type { Key } from '../../base/ids.js'
-import { KEYSPACES, splitStoredKey, storedKey } from '../../base/keyspace.js'
-import { limits } from '../../base/limits.js'
-import { textFromUtf8, utf8FromText } from '../../base/text.js'
-import { decodeTuple, encodeTuple, type TupleElement } from '../../base/tuple.js'
+import { shown } from '../../common/base/arguments.js'
+import { isBytes } from '../../common/base/bytes.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import type { Key } from '../../common/base/ids.js'
+import { KEYSPACES, splitStoredKey, storedKey } from '../../common/base/keyspace.js'
+import { limits } from '../../common/base/limits.js'
+import { textFromUtf8, utf8FromText } from '../../common/base/text.js'
+import { decodeTuple, encodeTuple, type TupleElement } from '../../common/base/tuple.js'
 
 /** A key in the namespace `tuple` that is not a valid tuple: all its stored bytes, in base64. No SDK creates one. */
 export interface StoredKey {

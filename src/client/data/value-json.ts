@@ -1,6 +1,6 @@
-import { shown } from '../../base/arguments.js'
-import { isBytes } from '../../base/bytes.js'
-import { HoldfastError } from '../../base/errors.js'
+import { shown } from '../../common/base/arguments.js'
+import { isBytes } from '../../common/base/bytes.js'
+import { HoldfastError } from '../../common/base/errors.js'
 import { bytesFromBase64, bytesToJson, exactNumber, numberFromText, numberToJson } from './key-json.js'
 
 /**

@@ -1,9 +1,9 @@
 import { Buffer, isUtf8 } from 'node:buffer'
 import { addExtension, Packr } from 'msgpackr'
-import { wrongArgument } from '../../base/arguments.js'
-import { isBytes } from '../../base/bytes.js'
-import { HoldfastError } from '../../base/errors.js'
-import type { Codec } from '../../protocol/codecs.js'
+import { wrongArgument } from '../../common/base/arguments.js'
+import { isBytes } from '../../common/base/bytes.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import type { Codec } from '../../common/protocol/codecs.js'
 import { classOf, type Forms, fitted, hasLoneSurrogate, isSimple } from './fitting.js'
 
 /**

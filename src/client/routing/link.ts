@@ -1,11 +1,11 @@
-import { HoldfastError } from '../../base/errors.js'
-import type { ClusterId, NodeId } from '../../base/ids.js'
-import type { Limits } from '../../base/limits.js'
-import type { Clock, Random } from '../../base/ports.js'
-import type { Reply, Request, ServerHello } from '../../protocol/requests.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import type { ClusterId, NodeId } from '../../common/base/ids.js'
+import type { Limits } from '../../common/base/limits.js'
+import type { Clock, Random } from '../../common/base/ports.js'
+import type { Reply, Request, ServerHello } from '../../common/protocol/requests.js'
 import type { Call, Send } from '../calls/call.js'
-import { Timed, type TimerWheel } from '../calls/wheel.js'
-import type { ClientConnection, Connector } from '../ports.js'
+import { Timed, type TimerWheel } from '../../common/base/wheel.js'
+import type { ClientConnection, Connector } from '../../common/grpc/connector-port.js'
 
 /**
  * A node that owes replies and has sent nothing for this long, one election timeout, is considered dead until it sends

@@ -1,8 +1,8 @@
-import type { NodeInfo } from '../../base/descriptor.js'
-import { HoldfastError } from '../../base/errors.js'
-import type { ClusterId, NodeId } from '../../base/ids.js'
-import { randomBelow } from '../../base/ports.js'
-import type { ServerHello } from '../../protocol/requests.js'
+import type { NodeInfo } from '../../common/base/descriptor.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import type { ClusterId, NodeId } from '../../common/base/ids.js'
+import { randomBelow } from '../../common/base/ports.js'
+import type { ServerHello } from '../../common/protocol/requests.js'
 import { type LinkOwner, type LinkPorts, NodeLink } from './link.js'
 
 /**

@@ -1,5 +1,5 @@
-import { META_SPAN } from '../../base/keyspace.js'
-import type { Clock } from '../../base/ports.js'
+import { META_SPAN } from '../../common/base/keyspace.js'
+import type { Clock } from '../../common/base/ports.js'
 import type { Ending } from '../calls/call.js'
 import type { RouteFinderPorts } from './route-finder.js'
 

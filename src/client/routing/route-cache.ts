@@ -1,8 +1,8 @@
-import type { Descriptor, Span } from '../../base/descriptor.js'
-import type { Key, NodeId } from '../../base/ids.js'
-import type { Route } from '../../protocol/routes.js'
-import { isNewer, RangeMap } from '../../range/range-map.js'
-import { compareEnds } from '../../range/span.js'
+import type { Descriptor, Span } from '../../common/base/descriptor.js'
+import type { Key, NodeId } from '../../common/base/ids.js'
+import type { Route } from '../../common/protocol/routes.js'
+import { isNewer, RangeMap } from '../../common/range/range-map.js'
+import { compareEnds } from '../../common/range/span.js'
 
 /** A route in the client's cache. `leader` may be more recent than the descriptor. */
 export interface CachedRoute {

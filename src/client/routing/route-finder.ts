@@ -1,7 +1,7 @@
-import { HoldfastError } from '../../base/errors.js'
-import type { Key } from '../../base/ids.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import type { Key } from '../../common/base/ids.js'
 import type { Call, Ending, RoutesBody } from '../calls/call.js'
-import { Timed, type TimerWheel } from '../calls/wheel.js'
+import { Timed, type TimerWheel } from '../../common/base/wheel.js'
 import type { RouteCache } from './route-cache.js'
 
 const ROUTES_PER_REQUEST = 256

@@ -1,9 +1,9 @@
-import type { Span } from '../../base/descriptor.js'
-import type { Key, Version } from '../../base/ids.js'
-import type { Reply } from '../../protocol/requests.js'
-import type { Row } from '../../protocol/rows.js'
-import type { ScanBody } from '../../protocol/scan.js'
-import { compareEnds, isBefore } from '../../range/span.js'
+import type { Span } from '../../common/base/descriptor.js'
+import type { Key, Version } from '../../common/base/ids.js'
+import type { Reply } from '../../common/protocol/requests.js'
+import type { Row } from '../../common/protocol/rows.js'
+import type { ScanBody } from '../../common/protocol/scan.js'
+import { compareEnds, isBefore } from '../../common/range/span.js'
 
 /** One page of a scan. */
 export interface Page {

@@ -1,5 +1,5 @@
-import { wrongArgument } from '../../base/arguments.js'
-import type { Row } from '../../protocol/rows.js'
+import { wrongArgument } from '../../common/base/arguments.js'
+import type { Row } from '../../common/protocol/rows.js'
 import type { ClientCore } from '../core.js'
 import { weakReadOf } from '../data/consistency.js'
 import { entryOf } from '../data/entries.js'

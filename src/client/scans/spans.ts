@@ -1,9 +1,9 @@
-import { shown, wrongArgument } from '../../base/arguments.js'
-import { HoldfastError } from '../../base/errors.js'
-import type { Key } from '../../base/ids.js'
-import { KEYSPACES, keyspaceSpan, storedKey } from '../../base/keyspace.js'
-import { behindAll } from '../../base/span.js'
-import { tuplePrefixSpan } from '../../base/tuple.js'
+import { shown, wrongArgument } from '../../common/base/arguments.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import type { Key } from '../../common/base/ids.js'
+import { KEYSPACES, keyspaceSpan, storedKey } from '../../common/base/keyspace.js'
+import { behindAll } from '../../common/base/span.js'
+import { tuplePrefixSpan } from '../../common/base/tuple.js'
 import { encodeBound, type KeyInput, type Namespace, namespaceOf } from '../data/keys.js'
 
 /** Selects the keys of a scan. */

@@ -1,7 +1,7 @@
 /** Checks of the whole history in the store. Each yields what is wrong. */
 import { isDeepStrictEqual } from 'node:util'
-import type { Head } from '../../../src/entity/rows.js'
-import { LogCheck } from '../../../src/host/inspect/check-log.js'
+import type { Head } from '../../../src/app/entity/rows.js'
+import { LogCheck } from '../../../src/app/host/inspect/check-log.js'
 import type { Ledger, Log, Written } from './ledger.js'
 import { type Account, OPENING_BALANCE } from './model.js'
 import type { EntityPlan } from './plan.js'

@@ -1,15 +1,15 @@
 import { isDeepStrictEqual } from 'node:util'
-import { HoldfastError } from '../../../src/base/errors.js'
-import { type Outcome, Refused, refusalOf } from '../../../src/entity/outcome.js'
-import type { Target } from '../../../src/host/messages.js'
+import { HoldfastError } from '../../../src/common/base/errors.js'
+import { type Outcome, Refused, refusalOf } from '../../../src/app/entity/outcome.js'
+import type { Target } from '../../../src/app/host/messages.js'
 import {
   checkLinearizability,
   describeOperations,
   type Operation,
-} from '../../../src/simulator/histories/linearizability.js'
-import type { SimHost } from '../../../src/simulator/hosts/host.js'
-import type { SimProcess } from '../../../src/simulator/world/process.js'
-import type { SeededRandom } from '../../../src/simulator/world/random.js'
+} from '../../../src/testing/simulator/histories/linearizability.js'
+import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'
+import type { SimProcess } from '../../../src/testing/simulator/world/process.js'
+import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import type { Ledger, Written } from './ledger.js'
 import type { Account } from './model.js'
 import { drawAccount, type World } from './world.js'

@@ -1,7 +1,7 @@
 /** The entities of the workload. Every call carries a token of its own, by which its commit is found. */
-import { entity } from '../../../src/entity/definition.js'
-import { Refused } from '../../../src/entity/outcome.js'
-import type { Entity, Turn } from '../../../src/entity/types.js'
+import { entity } from '../../../src/app/entity/definition.js'
+import { Refused } from '../../../src/app/entity/outcome.js'
+import type { Entity, Turn } from '../../../src/app/entity/types.js'
 import type { EntityPlan } from './plan.js'
 
 export const APP = 'bank'

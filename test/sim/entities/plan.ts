@@ -1,10 +1,10 @@
-import type { AppLimitName } from '../../../src/entity/limits.js'
-import { HOST_FAULTS, type HostFault } from '../../../src/simulator/hosts/host-faults.js'
-import { drawFaultPlan } from '../../../src/simulator/plans/draw-plan.js'
-import type { FaultPlan } from '../../../src/simulator/plans/fault-plan.js'
-import { withMoves } from '../../../src/simulator/plans/moving.js'
-import { calmLink } from '../../../src/simulator/world/network.js'
-import { SeededRandom } from '../../../src/simulator/world/random.js'
+import type { AppLimitName } from '../../../src/app/entity/limits.js'
+import { HOST_FAULTS, type HostFault } from '../../../src/testing/simulator/hosts/host-faults.js'
+import { drawFaultPlan } from '../../../src/testing/simulator/plans/draw-plan.js'
+import type { FaultPlan } from '../../../src/testing/simulator/plans/fault-plan.js'
+import { withMoves } from '../../../src/testing/simulator/plans/moving.js'
+import { calmLink } from '../../../src/testing/simulator/world/network.js'
+import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 
 /** What a seed decides before its run. Times are in milliseconds. */
 export interface EntityPlan {

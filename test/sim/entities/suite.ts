@@ -1,6 +1,6 @@
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
-import { describePlan } from '../../../src/simulator/plans/fault-plan.js'
+import { describePlan } from '../../../src/testing/simulator/plans/fault-plan.js'
 import { seedsFrom } from '../runner/jobs.js'
 import { runJobs } from '../runner/pool.js'
 import { totals, totalsText } from '../runner/report.js'

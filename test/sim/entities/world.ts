@@ -1,7 +1,7 @@
-import type { SimCluster } from '../../../src/simulator/cluster.js'
-import type { SimHosts } from '../../../src/simulator/hosts/hosts.js'
-import { describeBug } from '../../../src/simulator/world/process.js'
-import type { SeededRandom } from '../../../src/simulator/world/random.js'
+import type { SimCluster } from '../../../src/testing/simulator/cluster.js'
+import type { SimHosts } from '../../../src/testing/simulator/hosts/hosts.js'
+import { describeBug } from '../../../src/testing/simulator/world/process.js'
+import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { ACCOUNTS } from './model.js'
 import type { EntityPlan } from './plan.js'
 

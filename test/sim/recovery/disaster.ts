@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
-import { voterNodes } from '../../../src/base/descriptor.js'
-import { HoldfastError } from '../../../src/base/errors.js'
-import type { Logger } from '../../../src/base/ports.js'
-import { contains } from '../../../src/base/span.js'
+import { voterNodes } from '../../../src/common/base/descriptor.js'
+import { HoldfastError } from '../../../src/common/base/errors.js'
+import type { Logger } from '../../../src/common/base/ports.js'
+import { contains } from '../../../src/common/base/span.js'
 import { encodeKey } from '../../../src/client/data/keys.js'
 import type { Holdfast } from '../../../src/client/index.js'
-import { partitionFault } from '../../../src/simulator/checkers/spans.js'
-import { SimCluster } from '../../../src/simulator/cluster.js'
-import { descriptorsOf } from '../../../src/simulator/wholeness.js'
-import { SeededRandom } from '../../../src/simulator/world/random.js'
+import { partitionFault } from '../../../src/testing/simulator/checkers/spans.js'
+import { SimCluster } from '../../../src/testing/simulator/cluster.js'
+import { descriptorsOf } from '../../../src/testing/simulator/wholeness.js'
+import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 
 /** Log messages of a node in the middle of a step. */
 const DELICATE = /^(a lost majority|replica removed|range recovered|split)/

@@ -1,6 +1,6 @@
 import { parseArgs } from 'node:util'
-import { integer } from '../../../cli/arguments.js'
-import type { Logger } from '../../../src/base/ports.js'
+import { integer } from '../../../cli/input/arguments.js'
+import type { Logger } from '../../../src/common/base/ports.js'
 import { Disaster } from './disaster.js'
 
 const usage = `usage: npm run sim -- recovery [--seeds COUNT] [--from SEED] [--verbose]

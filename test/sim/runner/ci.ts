@@ -1,6 +1,6 @@
-import type { Coverage } from '../../../src/simulator/coverage.js'
-import type { Cell } from '../../../src/simulator/plans/directed.js'
-import { kindOf } from '../../../src/simulator/plans/kinds.js'
+import type { Coverage } from '../../../src/testing/simulator/coverage.js'
+import type { Cell } from '../../../src/testing/simulator/plans/directed.js'
+import { kindOf } from '../../../src/testing/simulator/plans/kinds.js'
 import { cellsToMeet } from '../coverage-exceptions.js'
 import { limitExceptions } from '../limit-exceptions.js'
 import { COUNTED, fixed, twice } from '../seeds.js'
@@ -17,7 +17,7 @@ import { SCENARIO_SEEDS } from './run-job.js'
 const HITS_MIN = 20
 /**
  * Combinations below this number are reported. Any change of the code changes the counts a little. If one is always
- * low, increase its weight (`weightOf` in `src/simulator/plans/directed.ts`). If the fault also rarely takes effect in
+ * low, increase its weight (`weightOf` in `src/testing/simulator/plans/directed.ts`). If the fault also rarely takes effect in
  * its scenario (`npm run sim -- --scenarios`), something prevents the phase or the fault, and the reason must be found.
  */
 const HITS_GOAL = 30

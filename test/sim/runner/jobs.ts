@@ -1,7 +1,7 @@
-import type { LimitName } from '../../../src/base/limits.js'
-import type { CoverageTable } from '../../../src/simulator/coverage.js'
-import type { Cell } from '../../../src/simulator/plans/directed.js'
-import type { FaultPlan } from '../../../src/simulator/plans/fault-plan.js'
+import type { LimitName } from '../../../src/common/base/limits.js'
+import type { CoverageTable } from '../../../src/testing/simulator/coverage.js'
+import type { Cell } from '../../../src/testing/simulator/plans/directed.js'
+import type { FaultPlan } from '../../../src/testing/simulator/plans/fault-plan.js'
 
 /** A seed to be run. Plain data, as it is sent to a worker process. */
 export interface Job {

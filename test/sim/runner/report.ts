@@ -1,8 +1,8 @@
-import { LIMIT_NAMES, type LimitName } from '../../../src/base/limits.js'
-import { Coverage } from '../../../src/simulator/coverage.js'
-import { PHASES } from '../../../src/simulator/faults/phases.js'
-import { FAULT_NAMES } from '../../../src/simulator/plans/fault-groups.js'
-import { kindOf } from '../../../src/simulator/plans/kinds.js'
+import { LIMIT_NAMES, type LimitName } from '../../../src/common/base/limits.js'
+import { Coverage } from '../../../src/testing/simulator/coverage.js'
+import { PHASES } from '../../../src/testing/simulator/faults/phases.js'
+import { FAULT_NAMES } from '../../../src/testing/simulator/plans/fault-groups.js'
+import { kindOf } from '../../../src/testing/simulator/plans/kinds.js'
 import { limitExceptions } from '../limit-exceptions.js'
 import type { Outcome } from './jobs.js'
 

@@ -1,15 +1,15 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Cell, scenarioOf } from '../../../src/simulator/plans/directed.js'
-import { describePlan } from '../../../src/simulator/plans/fault-plan.js'
-import { formatPlanFile } from '../../../src/simulator/plans/plan-file.js'
-import { kindOfViolation, shrinkPlan } from '../../../src/simulator/plans/shrink.js'
+import { type Cell, scenarioOf } from '../../../src/testing/simulator/plans/directed.js'
+import { describePlan } from '../../../src/testing/simulator/plans/fault-plan.js'
+import { formatPlanFile } from '../../../src/testing/simulator/plans/plan-file.js'
+import { kindOfViolation, shrinkPlan } from '../../../src/testing/simulator/plans/shrink.js'
 import {
   describeFailure,
   type SimulationOptions,
   type SimulationResult,
   simulateSeed,
-} from '../../../src/simulator/simulation.js'
+} from '../../../src/testing/simulator/simulation.js'
 import type { Job, Outcome } from './jobs.js'
 
 /** Seeds that a scenario tries, from its own on. */

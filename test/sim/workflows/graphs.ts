@@ -12,8 +12,8 @@ import {
   task,
   workflow,
 } from '../../../src/app/index.js'
-import { HoldfastError } from '../../../src/base/errors.js'
-import type { SeededRandom } from '../../../src/simulator/world/random.js'
+import { HoldfastError } from '../../../src/common/base/errors.js'
+import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { ON_PURPOSE } from '../entities/model.js'
 import type { World } from '../entities/world.js'
 import { CANCELLED, compute, drawGraph, oracle, type Sketch } from './oracle.js'

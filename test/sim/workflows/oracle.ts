@@ -1,5 +1,5 @@
-import { hash } from '../../../src/entity/rows.js'
-import type { SeededRandom } from '../../../src/simulator/world/random.js'
+import { hash } from '../../../src/app/entity/rows.js'
+import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 
 /** A node of a random graph. 'near' and 'far' are tasks; a 'replay' belongs to the task after it. */
 export interface Sketch {

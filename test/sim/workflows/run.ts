@@ -1,4 +1,4 @@
-import { HOST_FAULTS } from '../../../src/simulator/hosts/host-faults.js'
+import { HOST_FAULTS } from '../../../src/testing/simulator/hosts/host-faults.js'
 import { runSuite } from '../entities/suite.js'
 import { drawWorkflowPlan, smallLimits } from './simulation.js'
 

@@ -1,4 +1,4 @@
-import { SeededRandom } from '../../../src/simulator/world/random.js'
+import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import type { Fleet } from '../entities/fleet.js'
 import { drawEntityPlan, type EntityPlan, type WorkLimitName } from '../entities/plan.js'
 import { type EntityJob, type EntityOutcome, simulateApp } from '../entities/simulation.js'

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual as isEqual } from 'node:util'
 import { type App, consumer, entity, task, workflow } from '../../../src/app/index.js'
-import type { SeededRandom } from '../../../src/simulator/world/random.js'
+import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { ON_PURPOSE } from '../entities/model.js'
 import type { World } from '../entities/world.js'
 import { expectPassing } from './graphs.js'

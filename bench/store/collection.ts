@@ -1,0 +1,76 @@
+// npm run bench -- collection [--rows N] [--changed N] [--writes N]
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { runCommand } from '../../jepsen-like-tests/runner/command.js'
+import type { Key, RangeId, StorageId, Version } from '../../src/common/base/ids.js'
+import { limits } from '../../src/common/base/limits.js'
+import { unknownRange } from '../../src/store/replicas/factory.js'
+import { type Swept, sweep } from '../../src/store/replicas/maintenance/sweep.js'
+import { VALUE } from '../lib/load.js'
+import { openState } from '../lib/state.js'
+
+const range = 2 as RangeId
+const storage = 1 as StorageId
+const otherStorage = 2 as StorageId
+const span = { start: '' as Key, end: null }
+
+await runCommand(
+  {
+    name: 'bench -- collection',
+    about: 'What it costs to delete the old versions of a range, and the whole range once it has left the node.',
+    settings: {
+      rows: { value: 300_000, min: 10_000, max: 10_000_000, about: 'keys of the range' },
+      changed: { value: 300, min: 1, max: 10_000, about: 'keys overwritten between two collections' },
+      writes: { value: 0, min: 0, max: 20_000, about: 'records per second written to another range meanwhile' },
+    },
+    secondsMax: ({ rows }) => 120 + rows / 1_000,
+  },
+  async ({ rows, changed, writes }, scope) => {
+    const path = await mkdtemp(join(tmpdir(), 'holdfast-bench-'))
+    scope.defer('data', () => rm(path, { recursive: true, force: true }))
+    const { db, store: state } = await openState(path)
+    scope.defer('state', () => state.close())
+    let clock = 0 as Version
+    const write = async (count: number): Promise<void> => {
+      for (let n = 1; n <= count; n++) {
+        const change = { key: String(1e15 + Math.floor((n * rows) / count)) as Key, version: ++clock as Version }
+        const journals = [{ range, record: { timestamp: clock, outcomes: [], changes: [change] } }]
+        state.write({ records: [{ storage, record: { ...change, codec: 'bytes', value: VALUE } }], journals }, 0)
+        if (n % 10_000 === 0 || n === count) await new Promise<void>((resolve) => state.sync(resolve))
+      }
+    }
+    await write(rows)
+    const writer = setInterval(() => {
+      for (let n = 0; n < writes / 10; n++) {
+        const record = { key: String(n) as Key, version: ++clock as Version, codec: 'bytes', value: VALUE } as const
+        state.write({ records: [{ storage: otherStorage, record }], journals: [] }, 0)
+      }
+    }, 100)
+    scope.defer('writes', () => clearInterval(writer))
+    let last: Swept | null = null
+    for (const what of ['collection over all keys', 'collection by the journal']) {
+      await write(changed)
+      const durable = { ...unknownRange(range, span), clock, collectionFloor: clock }
+      await timed(what, (done) =>
+        sweep({ state, limits }, { replica: { storages: [{ storage, span }] }, durable, floor: clock, last }, (end) => {
+          last = end.swept
+          done()
+        }),
+      )
+    }
+    await timed('deletion of the range', (done) => {
+      db.healed = done
+      state.dropStorage(storage)
+    })
+    return null
+  },
+)
+
+async function timed(what: string, action: (done: () => void) => void): Promise<void> {
+  const [loop, cpu] = [performance.eventLoopUtilization(), process.cpuUsage()]
+  await new Promise<void>(action)
+  const [{ active, idle }, { user, system }] = [performance.eventLoopUtilization(loop), process.cpuUsage(cpu)]
+  const [loopMs, cpuMs, wallMs] = [active, (user + system) / 1_000, active + idle].map(Math.round)
+  console.log(`${what}: ${loopMs} ms of the event loop, ${cpuMs} ms of all threads, within ${wallMs} ms`)
+}

@@ -1,0 +1,50 @@
+import { splitPoint } from '../../src/common/base/group.js'
+import type { Key } from '../../src/common/base/ids.js'
+import { DATA_SPAN } from '../../src/common/base/keyspace.js'
+import { decodeKey, encodeKey } from '../../src/client/data/keys.js'
+import type { KeyInput } from '../../src/client/index.js'
+
+const SAMPLE_MAX = 20_000
+
+/**
+ * A uniform sample from a stream of keys of unknown length (Vitter's algorithm R); deterministic for the same input.
+ */
+export class KeySample {
+  readonly #keys: KeyInput[] = []
+  #seen = 0
+  #random = 0x9e3779b9
+
+  add(key: KeyInput): void {
+    this.#seen += 1
+    if (this.#keys.length < SAMPLE_MAX) {
+      this.#keys.push(key)
+      return
+    }
+    const place = Math.floor(this.#next() * this.#seen)
+    if (place < SAMPLE_MAX) this.#keys[place] = key
+  }
+
+  /**
+   * Up to `parts` - 1 keys, in key order, that divide the sampled keys into parts of about equal size. Keys of one group
+   * stay together.
+   */
+  cuts(parts: number): KeyInput[] {
+    const sorted = this.#keys.map((key) => splitPoint(encodeKey(key), DATA_SPAN)!).sort()
+    const chosen = new Set<Key>()
+    for (let part = 1; part < parts; part += 1) {
+      const cut = sorted[Math.floor((part * sorted.length) / parts)]
+      if (cut !== undefined && cut !== sorted[0]) chosen.add(cut)
+    }
+    return [...chosen].map(decodeKey)
+  }
+
+  /** Marsaglia's xorshift32. */
+  #next(): number {
+    let x = this.#random
+    x ^= x << 13
+    x ^= x >>> 17
+    x ^= x << 5
+    this.#random = x
+    return (x >>> 0) / 2 ** 32
+  }
+}

@@ -1,0 +1,48 @@
+import { isBytes } from '../../src/common/base/bytes.js'
+import { HoldfastError } from '../../src/common/base/errors.js'
+import { parseJson } from '../../src/client/data/json-text.js'
+import { keyFromJson } from '../../src/client/data/key-json.js'
+import type { KeyInput } from '../../src/client/index.js'
+
+/**
+ * Parses a key given on the command line: text that begins with `[` is a tuple in JSON, text that begins with
+ * `{"$bytes"` is bytes in base64, anything else is a string. With `raw` it is always a string.
+ */
+export function parseKey(text: string, { raw = false }: { raw?: boolean | undefined } = {}): KeyInput {
+  if (text === '') throw new HoldfastError('INVALID_ARGUMENT', 'the key is empty: expected at least one byte')
+  refuseReplaced(text, 'the key', `write it in base64, as '{"$bytes":"…"}'`)
+  if (raw || !/^(\[|\{"\$(bytes|stored)")/.test(text)) return text
+  let parsed: unknown
+  try {
+    parsed = parseJson(text)
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error
+    throw new HoldfastError(
+      'INVALID_ARGUMENT',
+      `the key ${text} is not JSON: ${error.message}. Write a tuple as '["user",7]', or use --raw for a plain string`,
+    )
+  }
+  return keyFromJson(parsed)
+}
+
+/** Node replaces invalid UTF-8 in arguments by U+FFFD, so that two different keys could become one. */
+export function refuseReplaced(text: string, what: string, instead: string): void {
+  if (!text.includes('\ufffd')) return
+  throw new HoldfastError('INVALID_ARGUMENT', `${what} ${text} is not UTF-8, or holds U+FFFD: ${instead}`)
+}
+
+/** The namespace of a key: strings and bytes are 'raw', tuples are 'tuple'. */
+export function namespaceOf(key: KeyInput): 'raw' | 'tuple' {
+  return typeof key === 'string' || isBytes(key) ? 'raw' : 'tuple'
+}
+
+/** Splits a comma-separated list of keys. A tuple such as '["a",1]' is always a single key. */
+export function splitKeyList(text: string): string[] {
+  return text.startsWith('[') || text.startsWith('{') ? [text] : text.split(',')
+}
+
+/** Formats a key for tables: strings as they are, other keys as JSON, an open end of a span as ∞. */
+export function showKey(json: unknown): string {
+  if (json === null) return '∞'
+  return typeof json === 'string' && json !== '' ? json : JSON.stringify(json)
+}

@@ -1,0 +1,36 @@
+import pino from 'pino'
+import { AUDIT } from '../../src/common/access/audit.js'
+import type { Logger, LogLevel } from '../../src/common/base/ports.js'
+import { type Dropped, LogOutput } from './log-output.js'
+
+export interface ProcessLogger extends Logger {
+  /** Writes what is still in memory, as far as possible. Call it before the process ends. */
+  flush(): void
+}
+
+/**
+ * Logs one JSON object per line to standard output, without blocking the event loop: if the reader stalls, the node
+ * continues, and lines beyond a limit are dropped.
+ */
+export function processLogger(level: LogLevel): ProcessLogger {
+  const tell = ({ lines, why }: Dropped) => logger.warn({ lines }, `${lines} lines of the log were dropped: ${why}`)
+  const output = new LogOutput(tell)
+  const options: pino.LoggerOptions = {
+    level,
+    base: null,
+    timestamp: pino.stdTimeFunctions.isoTime,
+    serializers: { error: pino.stdSerializers.err },
+    formatters: { level: (label) => ({ level: label }) },
+  }
+  const logger = pino(options, output)
+  // Errors are written synchronously, because the process may be killed right after them.
+  const urgent = pino(options, { write: (line) => output.writeNow(line) })
+  const audit = logger.child({}, { level: 'info' })
+  return {
+    log(at, message, fields) {
+      const to = at === 'error' ? urgent : message === AUDIT ? audit : logger
+      to[at](fields ?? {}, message)
+    },
+    flush: () => output.flush(),
+  }
+}

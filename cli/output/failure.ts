@@ -1,0 +1,51 @@
+import { CommanderError } from 'commander'
+import { errorCatalogue, HoldfastError } from '../../src/common/base/errors.js'
+import { valueToJson } from '../../src/client/data/value-json.js'
+import { Refused } from '../../src/app/entity/outcome.js'
+import type { Terminal } from './terminal.js'
+
+export const EXIT_DONE = 0
+export const EXIT_NOT_FOUND = 1
+export const EXIT_USAGE = 2
+export const EXIT_UNAVAILABLE = 3
+
+/** Prints an error and returns its exit code. */
+export function reportFailure(terminal: Terminal, error: unknown, json: boolean): number {
+  // Commander has already printed its message.
+  if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT_DONE : EXIT_USAGE
+  if (error instanceof Refused) return reportRefusal(terminal, error, json)
+  if (error instanceof HoldfastError) {
+    terminal.note(
+      json ? `${JSON.stringify({ error: errorToJson(error) })}\n` : `error: ${error.message} (${error.code})\n`,
+    )
+    return errorCatalogue[error.code].exit
+  }
+  const message = error instanceof Error ? error.message : String(error)
+  if (isSystemError(error)) {
+    terminal.note(`error: ${message}\n`)
+    // An error with a path occurs when a file named by the user can't be opened. Others, such as a full disk, occur
+    // later.
+    return 'path' in error ? EXIT_USAGE : EXIT_UNAVAILABLE
+  }
+  terminal.note(`error: ${error instanceof Error ? (error.stack ?? message) : message}\n`)
+  return errorCatalogue.INTERNAL.exit
+}
+
+function reportRefusal(terminal: Terminal, refusal: Refused, json: boolean): number {
+  const { code } = refusal
+  const details = refusal.details === undefined ? undefined : valueToJson(refusal.details)
+  const isSentence = typeof details === 'string' && !/\p{Cc}/u.test(details)
+  const text = isSentence ? refusal.message : `${code} ${JSON.stringify(details) ?? ''}`.trimEnd()
+  terminal.note(`${json ? JSON.stringify({ refused: { code, details } }) : `refused: ${text}`}\n`)
+  return code === 'NOT_FOUND' ? EXIT_NOT_FOUND : errorCatalogue.NOT_PERMITTED.exit
+}
+
+function errorToJson(error: HoldfastError): Record<string, unknown> {
+  const { code, message, mayHaveBeenApplied, retryAfterMs } = error
+  return { code, message, mayHaveBeenApplied, ...(retryAfterMs === undefined ? {} : { retryAfterMs }) }
+}
+
+/** Whether this is an error of the operating system. */
+function isSystemError(error: unknown): error is Error {
+  return error instanceof Error && 'syscall' in error
+}

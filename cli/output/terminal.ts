@@ -1,0 +1,57 @@
+import { once } from 'node:events'
+import { errorCatalogue } from '../../src/common/base/errors.js'
+
+/** The result could not be printed: for a write that is like an unknown outcome. */
+const EXIT_UNTOLD = errorCatalogue.OUTCOME_UNKNOWN.exit
+
+/** Input and output of a command. Tests pass their own. */
+export interface Terminal {
+  /** Writes to standard output. Resolves when it accepts more. */
+  write(output: string | Uint8Array): Promise<void>
+  /** Writes to standard error: messages that are not the result. */
+  note(text: string): void
+  /** Whether standard output is a terminal. */
+  readonly outputIsTty: boolean
+  /** Whether standard error is a terminal, so that progress can be shown. */
+  readonly notesAreTty: boolean
+  readonly env: Readonly<Record<string, string | undefined>>
+  readonly input: AsyncIterable<Uint8Array>
+  /** Whether standard input is a terminal. */
+  readonly inputIsTty: boolean
+}
+
+export function processTerminal(): Terminal {
+  process.stdout.on('error', (error: NodeJS.ErrnoException) => {
+    // The reader closed the pipe early, as in `holdfast export | head`: not an error.
+    if (error.code === 'EPIPE') process.exit(0)
+    process.stderr.write(`error: the result can't be written: ${error.message}\n`)
+    process.exit(EXIT_UNTOLD)
+  })
+  return {
+    async write(output) {
+      if (!process.stdout.write(output)) await once(process.stdout, 'drain')
+    },
+    note(text) {
+      process.stderr.write(text)
+    },
+    outputIsTty: process.stdout.isTTY === true,
+    notesAreTty: process.stderr.isTTY === true,
+    env: process.env,
+    input: process.stdin,
+    inputIsTty: process.stdin.isTTY === true,
+  }
+}
+
+export async function writeLine(terminal: Terminal, text: string): Promise<void> {
+  await terminal.write(`${text}\n`)
+}
+
+export async function writeJson(terminal: Terminal, value: unknown): Promise<void> {
+  await writeLine(terminal, JSON.stringify(value, null, terminal.outputIsTty ? 2 : undefined))
+}
+
+/** Standard input. If it is a terminal, a message says that the command waits for input. */
+export function inputOf(terminal: Terminal): AsyncIterable<Uint8Array> {
+  if (terminal.inputIsTty) terminal.note('reading standard input; Ctrl-D ends it\n')
+  return terminal.input
+}

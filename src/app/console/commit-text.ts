@@ -1,0 +1,62 @@
+/** Steps of entities and runs in words, for pages and for the command line. */
+import { valueToJson } from '../../client/data/value-json.js'
+import type { Commit, HostRow } from '../entity/rows.js'
+import { isFinished } from '../workflow/run.js'
+import type { AuditEntry, GraphNode, RunGraph } from '../workflow/types.js'
+
+export function causeOf({ call, fired, settled }: Commit): string {
+  if (call !== undefined) return `call ${call.name}${call.caller === null ? '' : ` by ${call.caller}`}`
+  if (fired !== undefined) return `timer ${fired}`
+  return settled === undefined ? 'upkeep' : `answer to ${settled}`
+}
+
+export function* effectsOf({ events = [], timers = [], sends = [], outcome = {} }: Commit): Generator<string> {
+  for (const [name, ...data] of events) yield ['event', name, ...data.map(jsonOf)].join(' ')
+  for (const [name, dueMs] of timers) yield `timer ${name} ${dueMs === null ? 'cancelled' : `at ${timeOf(dueMs)}`}`
+  for (const { kind, to, name, args } of sends) yield `send ${name} ${jsonOf(args)} to ${kind}/${to}`
+  if ('reply' in outcome) yield `reply ${jsonOf(outcome.reply)}`
+  if ('refused' in outcome)
+    yield `refused ${outcome.refused}${'details' in outcome ? ` ${jsonOf(outcome.details)}` : ''}`
+  if ('failed' in outcome) yield `${outcome.failed}: ${outcome.message}`
+}
+
+export function jsonOf(value: unknown): string {
+  return JSON.stringify(valueToJson(value))
+}
+
+export function timeOf(ms: number): string {
+  return new Date(ms).toISOString()
+}
+
+/** Empty, unless a worker has caused the entry. */
+export function tryOf({ host, tookMs, execution, try: tried }: AuditEntry): string {
+  const parts = [execution && `execution ${execution}`, tried && `try ${tried}`, host && `${tookMs} ms on ${host}`]
+  return parts.filter(Boolean).join(', ')
+}
+
+export function changesOf({ node, what, changes }: AuditEntry): string {
+  const news = Object.entries(changes).filter(([name, is]) => name !== node || is !== what)
+  return news.map(([name, is]) => `${name} → ${is}`).join(', ')
+}
+
+/** What happens at `dueMs`. */
+export function dueText(node: GraphNode): string {
+  if (node.type === 'task') return 'next try at'
+  return node.type === 'event' && !node.isPosted ? 'expires at' : 'due at'
+}
+
+/** What an open run needs now and no host runs; null: nothing. The run itself can't know that without an owner. */
+export function absenceOf(
+  { workflow, is, nodes }: RunGraph,
+  hosts: readonly (Pick<HostRow, 'runs' | 'tasks'> & { up: boolean })[],
+) {
+  const hosted = hosts.flatMap(({ up, runs, tasks }) =>
+    up ? [...runs.map(({ kind }) => kind), ...Object.keys(tasks)] : [],
+  )
+  const needed = new Set([
+    workflow,
+    ...nodes.flatMap((node) => (node.is === 'running' && !node.isUnserved ? node.task! : [])),
+  ])
+  const absent = [...needed].filter((name) => !hosted.includes(name))
+  return absent.length === 0 || isFinished(is) ? null : `No host runs ${absent.join(', ')} now.`
+}

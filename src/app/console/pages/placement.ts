@@ -1,0 +1,56 @@
+import { describeBusy, describeOrder, describePlacement, describeSize, mebibytes } from '../../../common/base/placement.js'
+import type { PlacementOrder } from '../../../client/index.js'
+import { html } from '../html.js'
+import { badge, count, lines, link, type Page, table } from '../layout.js'
+import { PAGE_ROWS, type Visit } from '../visit.js'
+
+const DONE_ROWS = 15
+
+export async function placementPage({ db }: Visit): Promise<Page> {
+  const report = await db.cluster.placement()
+  const { nodes, open, done, problems } = report
+  const most = Math.max(...nodes.map(({ replicas }) => replicas))
+  const rows = nodes.map(({ id, health, intent, domains, replicas, bytes, leaders, load, busyPercent }) => {
+    const moves = (end: 'from' | 'to', word: string) => {
+      const { length } = open.filter((order) => order.kind === 'move' && order[end] === id)
+      return length > 0 && html` <span class="badge busy">${length} ${word}</span>`
+    }
+    return [
+      id,
+      [intent !== 'left' && badge(health), ' ', intent !== 'active' && badge(intent)],
+      domains.join(', '),
+      html`<meter max="${most}" value="${replicas}"></meter> ${count(replicas)}${moves('to', 'coming')}${moves('from', 'going')}`,
+      mebibytes(bytes),
+      count(leaders),
+      count(load),
+      describeBusy({ health, busyPercent }),
+    ]
+  })
+  const problemRows = problems.slice(0, PAGE_ROWS).map(({ range, why }) => [rangeLink(range), why])
+  const body = html`<p>${describePlacement(report)}</p>
+${table(['Node', 'State', 'Failure domains', 'Replicas', 'Size', 'Leaders', 'Load', 'Busy'], rows)}
+${problems.length > 0 && html`<h2>Problems</h2>${table(['Range', 'Problem'], problemRows)}`}
+<h2>Under way</h2>${ordersTable(open)}
+<h2>Done lately</h2>${ordersTable(done.slice(0, DONE_ROWS))}`
+  return { title: 'Placement', body }
+}
+
+export async function rangePage(visit: Visit): Promise<Page> {
+  const id = visit.number('id') ?? 1
+  return { title: `Range ${id}`, body: lines(await visit.db.cluster.explain(id)) }
+}
+
+export function rangeLink(id: number) {
+  return link('/range', { id }, id)
+}
+
+function ordersTable(orders: readonly PlacementOrder[]) {
+  const rows = orders.map((order) => [
+    rangeLink(order.range),
+    describeOrder(order),
+    describeSize(order),
+    order.rule,
+    order.why,
+  ])
+  return table(['Range', 'Order', 'Size', 'Rule', 'Why'], rows, 'Nothing.')
+}

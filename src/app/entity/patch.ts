@@ -1,0 +1,67 @@
+import { isSameBytes } from '../../common/base/bytes.js'
+/** The part of JSON Patch (RFC 6902) that watchers get. Values may also be bytes, dates and bigints. */
+export type Patch = PatchOperation[]
+
+export type PatchOperation =
+  | { readonly op: 'add' | 'replace'; readonly path: string; readonly value: unknown }
+  | { readonly op: 'remove'; readonly path: string }
+
+type Container = Record<string, unknown>
+
+const PATHS_LENGTH_MAX = 1_000_000
+
+/** A patch from one decoded value to another, in linear time: arrays are compared by position. */
+export function diff(before: unknown, after: unknown, path = '', patch: Patch = []): Patch {
+  if (!isContainer(before) || !isContainer(after) || Array.isArray(before) !== Array.isArray(after)) {
+    if (!isSameLeaf(before, after)) patch.push({ op: 'replace', path, value: after })
+    return patch
+  }
+  const pathOf = (name: string) => `${path}/${name.replaceAll('~', '~0').replaceAll('/', '~1')}`
+  // From the end, so that the positions in an array stay valid.
+  for (const name of Object.keys(before).reverse()) {
+    if (!Object.hasOwn(after, name)) patch.push({ op: 'remove', path: pathOf(name) })
+  }
+  for (const [name, value] of Object.entries(after)) {
+    if (!Object.hasOwn(before, name)) patch.push({ op: 'add', path: pathOf(name), value })
+    else if (!Object.is(before[name], value)) diff(before[name], value, pathOf(name), patch)
+  }
+  return patch
+}
+
+/** A patch that is safe to encode. Paths repeat names, so their size may be the square of the value's. */
+export function boundedDiff(before: unknown, after: unknown): Patch {
+  const patch = diff(before, after)
+  const length = patch.reduce((sum, { path }) => sum + path.length, 0)
+  return length > PATHS_LENGTH_MAX ? [{ op: 'replace', path: '', value: after }] : patch
+}
+
+/** Returns the value after a patch from `watch`. The given value is not changed, and shares what stays the same. */
+export function applyPatch<T>(value: T | undefined, patch: Patch): T {
+  const copies = new Set<unknown>()
+  const root: Container = { '': value }
+  for (const operation of patch) {
+    const names = operation.path.split('/').map((name) => name.replaceAll('~1', '/').replaceAll('~0', '~'))
+    const last = names.pop()!
+    let parent = root
+    for (const name of names) {
+      const child = parent[name]
+      if (!copies.has(child)) parent[name] = Array.isArray(child) ? [...child] : { ...(child as Container) }
+      parent = parent[name] as Container
+      copies.add(parent)
+    }
+    if (operation.op !== 'remove') parent[last] = operation.value
+    else if (Array.isArray(parent)) parent.splice(Number(last), 1)
+    else delete parent[last]
+  }
+  return root[''] as T
+}
+
+function isContainer(value: unknown): value is Container {
+  return typeof value === 'object' && value !== null && !(value instanceof Date || value instanceof Uint8Array)
+}
+
+function isSameLeaf(a: unknown, b: unknown): boolean {
+  if (a instanceof Date && b instanceof Date) return Object.is(a.getTime(), b.getTime())
+  if (a instanceof Uint8Array && b instanceof Uint8Array) return isSameBytes(a, b)
+  return Object.is(a, b)
+}

@@ -1,0 +1,219 @@
+/**
+ * The rows of an app in the store, all in msgpack. G is `[app, kind, group]`, so no split separates the rows of a group.
+ *
+ * | key | value |
+ * |---|---|
+ * | `[G]` | `Head` |
+ * | `[G, id]` | `Parked`, if it is |
+ * | `[G, id, -n]` | `Commit` n; a scan meets the newest first |
+ * | `[G, id, -n, 'state']` | `Snapshot` after commit n: after the first, then from time to time |
+ * | `[G, ['all'], id]`, `[G, ['parked'], id]` | null: indexes |
+ * | `[G, ['aside'], id, message id]` | `SetAside` |
+ * | `[G, ['wake'], ms, id]` | null: the entity may owe something from this time on |
+ * | `[G, ['is'], status, ms, id]`, `[G, ['busy'], key, id]` | null: the `Mark`s of runs, which are not in 'all' |
+ * | `[G, ['held'], id, n]` | a commit that a consumer has set aside |
+ * | `[G, ['rows'], ...key]` | what a consumer has put |
+ * | `[[app], 'origins', consumer, source, parts, part]` | where a consumer begins, unless at the beginning |
+ * | `[[app], 'epoch']` | null: rewritten by every claim |
+ * | `[[app], 'hosts', name]` | `HostRow` |
+ * | `[[app], 'hostsLeft']` | null: rewritten by every host that deletes its row |
+ * | `[[app], 'kinds', kind]` | `KindRow` |
+ * | `[[app], 'restored']` | `RestoredRow`, from a restore until `holdfast resume` |
+ * | `[['$apps'], app]` | null: index |
+ */
+import { utf8FromText } from '../../common/base/text.js'
+import type { TupleElement } from '../../common/base/tuple.js'
+import type { KindType } from './definition.js'
+import type { Outcome } from './outcome.js'
+import type { Message } from './types.js'
+import { encode } from './values.js'
+
+export type GroupKey = readonly [app: string, kind: string, group: number]
+export type RowKey = readonly TupleElement[]
+
+/** Where an entity is stored. */
+export interface EntityKey {
+  readonly group: GroupKey
+  readonly id: string
+}
+
+/** An entry of an index of runs: by status and time, or of those that owe tasks. */
+export type Mark = readonly ['is', status: string, ms: number, id: string] | readonly ['busy', key: string, id: string]
+
+/** See `Summary`. What is left out is 0, or empty. */
+export interface HeadSummary {
+  /** No commit of the group has a later time. */
+  readonly at?: number
+  /** The same for the commits of entities that were erased. */
+  readonly erasedAt?: number
+  /** The number of commits with events, ever. */
+  readonly changes?: number
+  /** Entities by status and by tag. */
+  readonly counts?: Readonly<Record<string, number>>
+  /** Marks that have no row yet. Whoever scans an index reads these first. */
+  readonly marks?: readonly Mark[]
+}
+
+/** The fence of a group: every batch of its owner checks and rewrites it. */
+export interface Head extends HeadSummary {
+  /** The claim that owns the group: `host name.number`. */
+  readonly by: string
+  /** Grows with every batch. */
+  readonly n: number
+  /** The highest shape that has claimed the group. */
+  readonly shape: number
+}
+
+export type StoredEvent = readonly [name: string, data?: unknown]
+
+/** A message from the commit that sends it until the commit that settles it. */
+export interface OwedMessage extends Message {
+  /** `kind/id#n.position`; the id of the call at the receiver. */
+  readonly id: string
+  /** Number and time of the commit that sent it. */
+  readonly n: number
+  readonly since: number
+}
+
+/** One step of an entity. Empty parts are left out. */
+export interface Commit {
+  /** Cluster time in milliseconds. Never below that of the commit before it, nor below `since` of its call. */
+  at: number
+  call?: { readonly id: string; readonly name: string; readonly caller: string | null }
+  /** Of the call. */
+  outcome?: Outcome
+  /** The timer that fired; it is no longer owed, unless `timers` sets it again. */
+  fired?: string
+  /** Id of the message that its receiver has answered; it is no longer owed. */
+  settled?: string
+  events?: StoredEvent[]
+  timers?: (readonly [name: string, dueMs: number | null])[]
+  sends?: OwedMessage[]
+  /** The time of the entity's wake row from now on; null: it has none. */
+  wake?: number | null
+  /** It is commit 1, and needs no snapshot: the state before it is `{}`. */
+  isOrigin?: true
+}
+
+/** An entity after a commit. */
+export interface Snapshot {
+  readonly shape: number
+  readonly state: unknown
+  readonly timers: readonly (readonly [name: string, dueMs: number])[]
+  readonly messages: readonly OwedMessage[]
+  readonly wake: number | null
+  /** Time of commit 1. */
+  readonly created: number
+}
+
+/** The entity before a commit with `isOrigin`. */
+export function originOf({ at }: Commit): Snapshot {
+  return { shape: 1, state: {}, timers: [], messages: [], wake: null, created: at }
+}
+
+export interface Parked {
+  readonly reason: string
+  /** A watchdog's suspicion, which lapses this long after it was written. */
+  readonly forMs?: number
+}
+
+/** A message that was refused with no handler to take it back, or whose outcome can't be known any more. */
+export interface SetAside {
+  readonly message: OwedMessage
+  readonly outcome: Outcome
+}
+
+/** Rewritten by its host every second. */
+export interface HostRow {
+  readonly address: string
+  readonly runs: readonly { readonly kind: string; readonly shape: number }[]
+  /** Groups that it owns, and entities in its memory. */
+  readonly groups: number
+  readonly residents: number
+  /** The tasks that it runs, by id: how many at most, and how many now. */
+  readonly tasks: Readonly<Record<string, { readonly atOnce: number; readonly running: number }>>
+  /** The tasks of its groups that wait for room, by id. */
+  readonly queued: Readonly<Record<string, number>>
+}
+
+export interface KindRow {
+  readonly type: KindType
+  /** The kind that a consumer reads. */
+  readonly source?: string
+  readonly groups: number
+  /** The highest shape that a host has run, and the names of its fields, events and timers. */
+  readonly shape: number
+  readonly parts: readonly string[]
+}
+
+/** While it exists no host opens the app. */
+export interface RestoredRow {
+  /** The cluster whose backup this is, and the moment. */
+  readonly cluster: string
+  readonly atMs: number
+}
+
+/** A row to put, with its encoded value, or to delete (null). */
+export interface RowWrite {
+  readonly key: RowKey
+  readonly value: Uint8Array | null
+  /** Identifies the key within its group, if several steps may write it. */
+  readonly slot?: string
+}
+
+export type Index = 'all' | 'aside' | 'parked' | 'wake' | Mark[0] | 'held' | 'rows'
+
+export const keys = {
+  head: (group: GroupKey): RowKey => [group],
+  /** The key of `Parked`, and the prefix of the log. */
+  entity: ({ group, id }: EntityKey): RowKey => [group, id],
+  commit: ({ group, id }: EntityKey, n: number): RowKey => [group, id, -n],
+  snapshot: ({ group, id }: EntityKey, n: number): RowKey => [group, id, -n, 'state'],
+  index: (group: GroupKey, index: Index, ...rest: RowKey): RowKey => [group, [index], ...rest],
+  apps: (...app: [string] | []): RowKey => [['$apps'], ...app],
+  epoch: (app: string): RowKey => [[app], 'epoch'],
+  restored: (app: string): RowKey => [[app], 'restored'],
+  hosts: (app: string, ...name: [string] | []): RowKey => [[app], 'hosts', ...name],
+  hostsLeft: (app: string): RowKey => [[app], 'hostsLeft'],
+  kinds: (app: string, ...kind: [string] | []): RowKey => [[app], 'kinds', ...kind],
+  /** Written before the `KindRow`, which a definition with another source or other parts may still get. */
+  origin([app, consumer, part]: GroupKey, source: string, parts: number): RowKey {
+    return [[app], 'origins', consumer, source, parts, part]
+  },
+}
+
+/** `kind/id` */
+export function nameOf({ group, id }: EntityKey): string {
+  return `${group[1]}/${id}`
+}
+
+/** In the order of their keys. */
+export function compareIds(a: string, b: string): number {
+  return a === b ? 0 : utf8FromText(a)! < utf8FromText(b)! ? -1 : 1
+}
+
+/** The group of an entity. Part of the stored format. */
+export function groupNumber(id: string, groups: number): number {
+  return hash(id) % groups
+}
+
+/** 32 bits: FNV-1a over UTF-16 code units, then the finalizer of MurmurHash3. */
+export function hash(text: string): number {
+  let bits = 0x811c9dc5
+  for (let at = 0; at < text.length; at++) bits = Math.imul(bits ^ text.charCodeAt(at), 0x01000193)
+  bits = Math.imul(bits ^ (bits >>> 16), 0x85ebca6b)
+  bits = Math.imul(bits ^ (bits >>> 13), 0xc2b2ae35)
+  return (bits ^ (bits >>> 16)) >>> 0
+}
+
+/** The value of index rows. */
+export const NO_VALUE = encode(null)
+
+/** The rows that park an entity; null lets it run again. */
+export function parkedRows(entity: EntityKey, parked: Parked | null): RowWrite[] {
+  const { group, id } = entity
+  return [
+    { key: keys.entity(entity), value: parked && encode(parked), slot: `mark ${id}` },
+    { key: keys.index(group, 'parked', id), value: parked && NO_VALUE, slot: `parked ${id}` },
+  ]
+}

@@ -1,0 +1,231 @@
+import { expectOptions } from '../../common/base/arguments.js'
+import { type Random, randomBelow } from '../../common/base/ports.js'
+import type { Consuming } from '../consumer/types.js'
+import { type Definition, definitionOf, definitionsIn, expectId, expectName } from '../entity/definition.js'
+import { messageOf } from '../entity/outcome.js'
+import { keys } from '../entity/rows.js'
+import { type TaskDefinition, tasksIn } from '../workflow/task.js'
+import type { AppContext } from './caller/built-in.js'
+import { ConsumerHandle } from './caller/consumer.js'
+import { EntityHandle, expectDeadline, type HandleSettings } from './caller/handle.js'
+import { Requests } from './caller/requests.js'
+import { RunHandle, startRun } from './caller/run.js'
+import { RunSet } from './caller/runs.js'
+import type { Target } from './messages.js'
+import { Owner } from './owner/owner.js'
+import type { AppPorts, HostListener } from './ports.js'
+import { refuseRestored, registerKind } from './register.js'
+import { HEARTBEAT_MS } from './routing/directory.js'
+import { Inbound } from './routing/inbound.js'
+import { BEAT_MS } from './routing/link.js'
+import { Router } from './routing/router.js'
+import type { RunFilter, Runs, StartOptions } from './run-types.js'
+import { Worker } from './runs/worker.js'
+import { coalesced, every } from './timing.js'
+import type { App, AppOptions } from './types.js'
+
+export const DEADLINE_MS = 10_000
+/** How long a host that stops waits for the store, for its last batches and again to remove its row. */
+const LEAVE_MS = 3_000
+/** And how long for the tasks that it is running. */
+const DRAIN_MS = 3_000
+
+/**
+ * Opens an app over the given ports: a caller, and with `runs` also a host.
+ * @throws HoldfastError INVALID_ARGUMENT, or the error of the store if it can't be reached.
+ */
+export async function openApp(ports: AppPorts, options: AppOptions): Promise<App> {
+  expectOptions(options, { app: 'a string', runs: 'an array or nothing', deadlineMs: 'a number or nothing' })
+  const { app: name, runs = [], deadlineMs = DEADLINE_MS } = options
+  expectName('app', name)
+  expectDeadline(deadlineMs)
+  const definitions = definitionsIn(runs)
+  const tasks = tasksIn(runs)
+  const app = new OpenApp(ports, name, deadlineMs)
+  try {
+    await app.open(definitions, tasks)
+  } catch (error) {
+    await app.close()
+    throw error
+  }
+  return app
+}
+
+interface Hosting {
+  readonly owner: Owner
+  readonly inbound: Inbound
+  readonly listener: HostListener
+}
+
+class OpenApp implements App {
+  readonly #ports: AppPorts
+  readonly #router: Router
+  readonly #context: AppContext
+  readonly #settings: HandleSettings
+  readonly #stops: (() => void)[] = []
+  #hosting: Hosting | null = null
+  #hasLeft = false
+  #isStoreSilent = false
+  #closed: Promise<void> | null = null
+
+  constructor(ports: AppPorts, name: string, deadlineMs: number) {
+    const prefix = randomName(ports.random, 16)
+    let calls = 0
+    this.#ports = ports
+    this.#router = new Router(ports, name)
+    this.#settings = { caller: null, deadlineMs, isStale: false, key: null }
+    this.#context = {
+      requests: new Requests(ports, this.#router),
+      db: ports.db,
+      directory: this.#router.directory,
+      deadlineMs,
+      limits: ports.limits,
+      polls: new Set(),
+      isClosed: false,
+      nowMs: () => this.nowMs(),
+      newCallId: () => prefix + ++calls,
+    }
+  }
+
+  get host(): string | null {
+    return this.#hosting?.owner.name ?? null
+  }
+
+  async open(definitions: ReadonlyMap<string, Definition>, tasks: ReadonlyMap<string, TaskDefinition>): Promise<void> {
+    const ports = this.#ports
+    const router = this.#router
+    if (definitions.size + tasks.size > 0) {
+      await refuseRestored(ports, router.directory.app)
+      await Promise.all([...definitions.values()].map((each) => registerKind(ports, router.directory.app, each)))
+      await ports.db.put(keys.apps(router.directory.app), null, { codec: 'msgpack' })
+      const name = `h-${randomName(ports.random, 12)}`
+      const worker = new Worker(ports, router, name, tasks)
+      const onReleased = () => inbound.announce('released')
+      const owner = new Owner(ports, router, { name, definitions, worker, onReleased })
+      const inbound: Inbound = new Inbound(ports, owner, router)
+      const listener = await ports.network
+        .listen((connection, principal) => inbound.accept(connection, principal))
+        .catch(async (error) => {
+          await owner.close(0)
+          throw error
+        })
+      this.#hosting = { owner, inbound, listener }
+    }
+    await this.#publish()
+    await router.directory.refresh()
+    // A store that takes no writes may still serve queries.
+    if (this.#hosting === null) await router.directory.askTime().catch(() => {})
+    router.setLocal(this.#hosting?.owner ?? null)
+    const heartbeat = coalesced(() => this.#heartbeat().catch((error) => this.#warnOnce(error)))
+    this.#stops.push(
+      every(ports.clock, HEARTBEAT_MS, () => void heartbeat()),
+      every(ports.clock, BEAT_MS, () => {
+        router.beat()
+        this.#hosting?.inbound.beat()
+        this.#hosting?.owner.worker.beat()
+        this.#hosting?.owner.dispatcher.beat()
+      }),
+    )
+  }
+
+  entity(of: unknown, id: string): never {
+    return new EntityHandle(this.#context, targetOf(of, id), this.#settings) as never
+  }
+
+  start(workflow: unknown, options: StartOptions, input?: unknown): Promise<never> {
+    return startRun(this.#context, workflow, options, input) as never
+  }
+
+  run(workflow: unknown, id: string): never {
+    return new RunHandle(this.#context, workflow, id) as never
+  }
+
+  runs(filter: RunFilter): Runs {
+    return new RunSet(this.#context, filter)
+  }
+
+  consumer(of: unknown): Consuming {
+    return new ConsumerHandle(this.#context, of)
+  }
+
+  async unpark(of: unknown, id: string): Promise<void> {
+    await this.#context.requests.query({ op: 'unpark', ...targetOf(of, id) }, this.#settings.deadlineMs).promise
+  }
+
+  nowMs(): number {
+    return this.#router.directory.nowMs()
+  }
+
+  idempotencyKey(): string {
+    return `${this.#context.newCallId()}@${this.nowMs()}`
+  }
+
+  close(): Promise<void> {
+    this.#closed ??= this.#close()
+    return this.#closed
+  }
+
+  async #close(): Promise<void> {
+    const context = this.#context
+    // Tasks may still call entities and start runs.
+    if (this.#hosting !== null) await this.#hosting.owner.worker.close(DRAIN_MS)
+    context.isClosed = true
+    for (const end of context.polls) end()
+    // First, as this may be the only host that can answer them.
+    await context.requests.drain()
+    if (this.#hosting !== null) await this.#leave(this.#hosting)
+    this.#hasLeft = true
+    for (const stop of this.#stops) stop()
+    this.#router.close()
+    this.#hosting?.inbound.close()
+    await this.#hosting?.listener.close()
+  }
+
+  async #leave({ owner, inbound }: Hosting): Promise<void> {
+    this.#router.setLocal(null)
+    inbound.announce('leaving')
+    await owner.close(LEAVE_MS)
+    this.#hasLeft = true
+    inbound.announce('released')
+    // If the row stays, it grows old.
+    await this.#router.directory.withdraw(owner.name, LEAVE_MS).catch(() => {})
+  }
+
+  async #publish(): Promise<void> {
+    if (this.#hasLeft || this.#hosting === null) return
+    const { owner, listener } = this.#hosting
+    const runs = [...owner.definitions.values()].map(({ kind, shape }) => ({ kind, shape }))
+    const sizes = { groups: owner.groups.size, residents: owner.memory.residents }
+    const work = { tasks: owner.worker.offers, queued: owner.dispatcher.queued }
+    await this.#router.directory.publish(owner.name, { address: listener.address, runs, ...sizes, ...work })
+  }
+
+  /** The next one does not wait for the read, which may queue behind loads: a host that takes over would seem gone. */
+  async #heartbeat(): Promise<void> {
+    await this.#publish()
+    if (this.#hasLeft) return
+    this.#router.directory.refresh().then(
+      () => {
+        this.#isStoreSilent = false
+      },
+      (error) => this.#warnOnce(error),
+    )
+  }
+
+  #warnOnce(error: unknown): void {
+    if (this.#isStoreSilent || this.#hasLeft) return
+    this.#isStoreSilent = true
+    this.#ports.logger.log('warn', `the app ${this.#router.directory.app} can't reach the store: ${messageOf(error)}`)
+  }
+}
+
+function targetOf(of: unknown, id: string): Target {
+  if (typeof of === 'string') expectName('the kind', of)
+  expectId('the id', id)
+  return { kind: typeof of === 'string' ? of : definitionOf(of).kind, id }
+}
+
+/** Five random bits per character. */
+function randomName(random: Random, length: number): string {
+  return Array.from({ length }, () => randomBelow(random, 32).toString(32)).join('')
+}

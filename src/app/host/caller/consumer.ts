@@ -1,0 +1,57 @@
+import { expectArgument } from '../../../common/base/arguments.js'
+import type { TupleElement } from '../../../common/base/tuple.js'
+import { partId, partOf } from '../../consumer/part.js'
+import type { ConsumerStatus, Consuming } from '../../consumer/types.js'
+import { expectId } from '../../entity/definition.js'
+import { Refused } from '../../entity/outcome.js'
+import { groupNumber, keys, type RowKey } from '../../entity/rows.js'
+import { readConsumer } from '../inspect/consumers.js'
+import { groupsOf } from '../inspect/lists.js'
+import { type AppContext, callBuiltIn, kindOf, storedKind } from './built-in.js'
+
+export class ConsumerHandle implements Consuming {
+  readonly #context: AppContext
+  readonly #kind: string
+
+  constructor(context: AppContext, of: unknown) {
+    this.#context = context
+    this.#kind = kindOf('consumer', of)
+  }
+
+  async status(): Promise<ConsumerStatus> {
+    return readConsumer(this.#context.db, await this.#stored())
+  }
+
+  async *rows<T>(prefix: RowKey = []): AsyncGenerator<{ part: number; key: TupleElement[]; value: T }> {
+    expectArgument('the prefix', prefix, 'an array')
+    for (const group of groupsOf(await this.#stored())) {
+      for await (const { key, value } of this.#context.db.scan<T>({ prefix: keys.index(group, 'rows', ...prefix) })) {
+        yield { part: group[2], key: (key as RowKey).slice(2), value }
+      }
+    }
+  }
+
+  async retry(): Promise<void> {
+    const stored = await this.#stored()
+    await Promise.all(groupsOf(stored).map(([, , part]) => this.#call(partId(part, stored.groups), 'retry')))
+  }
+
+  async skip(id: string, n: number): Promise<void> {
+    expectId('the id', id)
+    expectArgument('n', n, 'a whole number from 1')
+    const held = (await this.status()).setAside.find((each) => each.id === id)
+    if (held !== undefined && held.n > n)
+      throw new Refused('NOT_FOUND', `commit ${held.n} of ${id} is set aside, not ${n}`)
+    const { groups: parts, source } = await this.#stored()
+    const { groups } = await storedKind(this.#context, 'entity', source!)
+    await this.#call(partId(partOf(groupNumber(id, groups), { groups, parts }), parts), 'skip', id, n)
+  }
+
+  #call(id: string, command: string, ...args: unknown[]): Promise<unknown> {
+    return callBuiltIn(this.#context, { type: 'consumer', kind: this.#kind, id }, command, args)
+  }
+
+  #stored() {
+    return storedKind(this.#context, 'consumer', this.#kind)
+  }
+}

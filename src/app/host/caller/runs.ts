@@ -1,0 +1,81 @@
+import { expectArgument, expectOptions, wrongArgument } from '../../../common/base/arguments.js'
+import { expectId } from '../../entity/definition.js'
+import { Refused } from '../../entity/outcome.js'
+import { isFinished } from '../../workflow/run.js'
+import type { RunStatus } from '../../workflow/types.js'
+import type { StoredKind } from '../inspect/lists.js'
+import { countRuns, RUN_STATUSES, searchRuns } from '../inspect/runs.js'
+import type { FoundRun, Run, RunCounts, RunFilter, Runs } from '../run-types.js'
+import { type AppContext, kindOf, storedKind } from './built-in.js'
+import { RunHandle } from './run.js'
+
+const CALLS_AT_ONCE = 128
+
+export class RunSet implements Runs {
+  readonly #context: AppContext
+  readonly #kind: string
+  readonly #filter: RunFilter
+
+  constructor(context: AppContext, filter: RunFilter) {
+    expectOptions(filter, {
+      of: 'a string or an object',
+      is: 'a string or nothing',
+      since: 'a number or a Date or nothing',
+      until: 'a number or a Date or nothing',
+      after: 'an object or nothing',
+      limit: 'a whole number or nothing',
+    })
+    const { is, after } = filter
+    if (is !== undefined && !RUN_STATUSES.includes(is)) throw wrongArgument('is', is, RUN_STATUSES.join(', '))
+    if (after !== undefined) {
+      expectId('after.id', after.id)
+      expectArgument('after.sinceMs', after.sinceMs, 'a whole number')
+    }
+    this.#context = context
+    this.#kind = kindOf('workflow', filter.of)
+    this.#filter = filter
+  }
+
+  [Symbol.asyncIterator](): AsyncGenerator<FoundRun> {
+    return this.#search(RUN_STATUSES)
+  }
+
+  async counts(): Promise<RunCounts> {
+    return countRuns(this.#context.db, await this.#stored())
+  }
+
+  retry(): Promise<number> {
+    return this.#forEachOpen(async (run) => (await run.retry()) > 0)
+  }
+
+  cancel(): Promise<number> {
+    return this.#forEachOpen((run) => run.cancel().then(() => true))
+  }
+
+  async *#search(among: readonly RunStatus[]): AsyncGenerator<FoundRun> {
+    const statuses = among.filter((each) => each === (this.#filter.is ?? each))
+    yield* searchRuns(this.#context.db, await this.#stored(), statuses, this.#filter)
+  }
+
+  /** Counts those for which the action returns true. A run that it changes becomes newer than the search. */
+  async #forEachOpen(action: (run: Run) => Promise<boolean>): Promise<number> {
+    const found = this.#search(RUN_STATUSES.filter((is) => !isFinished(is)))
+    let count = 0
+    const takeSome = async () => {
+      for await (const { id } of found) {
+        try {
+          if (await action(new RunHandle(this.#context, this.#kind, id))) count++
+        } catch (error) {
+          // It has ended meanwhile.
+          if (!(error instanceof Refused)) throw error
+        }
+      }
+    }
+    await Promise.all(Array.from({ length: CALLS_AT_ONCE }, takeSome))
+    return count
+  }
+
+  #stored(): Promise<StoredKind> {
+    return storedKind(this.#context, 'workflow', this.#kind)
+  }
+}

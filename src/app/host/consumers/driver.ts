@@ -1,0 +1,262 @@
+import { HoldfastError } from '../../../common/base/errors.js'
+import type { ConsumerDefinition } from '../../consumer/consumer.js'
+import { type CommitName, type HeldRow, type PartState, type PartTurn, partId } from '../../consumer/part.js'
+import type { Machine, Step } from '../../entity/machine.js'
+import { messageOf } from '../../entity/outcome.js'
+import { keys, type RowKey, type RowWrite } from '../../entity/rows.js'
+import { encode } from '../../entity/values.js'
+import { rethrowOutdated } from '../log.js'
+import type { Driver } from '../owner/driver.js'
+import { Fenced } from '../owner/fence.js'
+import type { Group } from '../owner/group.js'
+import type { Resident } from '../owner/resident.js'
+import type { AppPorts } from '../ports.js'
+import { backoffMs, persist } from '../timing.js'
+import { Batches } from './batches.js'
+import { Effects, runHandler } from './effects.js'
+import { type Item, readOrigin, Source, type StoredCommit, sourceGroups } from './source.js'
+
+const BATCH_BACKOFF = { firstMs: 200, lastMs: 10_000 }
+const HELD_BACKOFF = { firstMs: 1_000, lastMs: 60_000 }
+/** After this time with what is set aside, the other entities get their turn. */
+const HELD_TURN_MS = 1_000
+/** What one step may write, so that it fits into a batch of the store, and its messages twice into a snapshot. */
+const STEP_MAX = { rows: 900, rowBytes: 1024 * 1024, messageBytes: 256 * 1024 }
+
+/** Runs one part of a consumer: one batch at a time, each committed before the next. */
+export class PartDriver implements Driver {
+  readonly #group: Group
+  readonly #ports: AppPorts
+  readonly #definition: ConsumerDefinition
+  readonly #id: string
+  readonly #stop = new AbortController()
+  /** The next try at what is set aside, in monotonic time; the rounds so far, and the entities left in this one. */
+  #retry: { atMs: number; tries: number; left?: string[] } = { atMs: Number.NEGATIVE_INFINITY, tries: 0 }
+  #wake = () => {}
+  /** The last commit of the part. */
+  #n: number | null = null
+
+  constructor(group: Group) {
+    this.#group = group
+    this.#ports = group.host.ports
+    this.#definition = group.definition as ConsumerDefinition
+    this.#id = partId(group.key[2], group.definition.groups)
+  }
+
+  start(): void {
+    persist(
+      this.#ports,
+      () => !this.#stop.signal.aborted,
+      () => this.#run().catch(rethrowOutdated),
+    ).catch(this.#group.end)
+  }
+
+  stop(): void {
+    this.#stop.abort(new HoldfastError('CANCELLED', 'this part of the consumer has left the host'))
+    this.#wake()
+  }
+
+  onChange({ machine, committed }: Resident, step: Step | 'loaded'): void {
+    // The part had left memory, and another host has gone on with it.
+    if (step === 'loaded' && committed > (this.#n ?? committed)) throw new Fenced(undefined)
+    this.#n = machine!.n
+    if (step !== 'loaded' && step.commit.call !== undefined) this.#retry = { atMs: this.#nowMs(), tries: 0 }
+    this.#wake()
+  }
+
+  /** If its source fails it is called again, and goes on from the offset. Any other error ends the claim. */
+  async #run(): Promise<void> {
+    const group = this.#group
+    if ((await this.#state()).offset === null) {
+      const key = keys.origin(group.key, this.#definition.source.kind, this.#definition.groups)
+      const origin = await group.fetch(() => readOrigin(this.#ports.db, key))
+      await this.#commit(new Effects(), [], (t) => t.emit('advanced', { ...origin, held: [], gaps: 0 }))
+    }
+    const source = new Source(this.#ports, sourceGroups(this.#definition, group.key), (await this.#state()).offset!)
+    const batches = new Batches(this.#ports, this.#definition, source.read(this.#stop.signal), () => this.#wake())
+    for (;;) {
+      await this.#maybeRetryHeld()
+      if (batches.dueMs <= this.#nowMs()) await this.#consume(batches.take(), this.#definition.tries)
+      else await this.#waitUntil(Math.min(batches.dueMs, this.#retry.atMs))
+    }
+  }
+
+  /** Commits of an entity that has one set aside follow it there, which keeps their order. */
+  async #consume(items: readonly Item[], tries: number): Promise<void> {
+    const held = new Set((await this.#state()).held.map(({ id }) => id))
+    const commits = items.flatMap(({ commit }) => commit ?? [])
+    const behind = commits.filter(({ id }) => held.has(id))
+    const rows = behind.map((commit) => this.#heldRow(commit, null))
+    const result = await this.#try(
+      commits.filter(({ id }) => !held.has(id)),
+      rows,
+      tries,
+    )
+    if (result instanceof Effects) return this.#advance(items, result, rows, behind)
+    if (commits.length > 1) {
+      const middle = items.findIndex(({ commit }) => commit === commits[commits.length >> 1])
+      await this.#consume(items.slice(0, middle), result.isTooLarge ? tries : 1)
+      return this.#consume(items.slice(middle), result.isTooLarge ? tries : 1)
+    }
+    const [commit] = commits as [StoredCommit]
+    if (this.#ports.limits.exceeds('heldEntitiesMax', held.size + 1)) {
+      this.#warn(commit, `fails, and too many are set aside to go on: ${messageOf(result.error)}`, result.error)
+      while (!(await this.#maybeRetryHeld())) await this.#waitUntil(this.#retry.atMs)
+      return this.#consume(items, 1)
+    }
+    this.#warn(commit, `is set aside: ${messageOf(result.error)}`, result.error)
+    if (held.size === 0) this.#retry = { atMs: this.#nowMs() + HELD_BACKOFF.firstMs, tries: 1 }
+    await this.#advance(items, new Effects(), [this.#heldRow(commit, messageOf(result.error))], commits)
+  }
+
+  async #advance(
+    items: readonly Item[],
+    effects: Effects,
+    rows: RowWrite[],
+    held: readonly CommitName[],
+  ): Promise<void> {
+    const cursors = Object.fromEntries(items.flatMap(({ cursor }) => (cursor ? [cursor] : [])))
+    const gaps = items.flatMap(({ gap }) => gap ?? [])
+    await this.#commit(effects, rows, (t) => {
+      const { token = t.state.offset!.token } = items.findLast((item) => item.token !== undefined) ?? {}
+      t.emit('advanced', { token, cursors, held: held.map(({ id }) => id), gaps: gaps.length })
+    })
+    for (const gap of gaps) this.#warn(gap, 'is the next that is kept; give the entity a longer history')
+  }
+
+  /** `rows` have to fit into the same step. */
+  async #try(commits: readonly StoredCommit[], rows: readonly RowWrite[], tries: number) {
+    for (let tried = 1; ; tried++) {
+      this.#stop.signal.throwIfAborted()
+      try {
+        const effects = await runHandler(this.#group, commits, this.#stop.signal)
+        const error = excessOf(effects, rows)
+        return error === null ? effects : { error, isTooLarge: true }
+      } catch (error) {
+        this.#stop.signal.throwIfAborted()
+        if (tried >= tries) return { error, isTooLarge: false }
+        const untilMs = this.#nowMs() + backoffMs(this.#ports.random, tried - 1, BATCH_BACKOFF)
+        while (this.#nowMs() < untilMs) await this.#waitUntil(untilMs)
+      }
+    }
+  }
+
+  async #maybeRetryHeld(): Promise<boolean> {
+    const retry = this.#retry
+    const startMs = this.#nowMs()
+    if (startMs < retry.atMs) return false
+    if (!retry.left?.length) {
+      const skippedFirst = (await this.#state()).held.toSorted((a, b) => b.skipUpTo - a.skipUpTo)
+      retry.left = skippedFirst.map(({ id }) => id)
+    }
+    while (retry.left.length > 0 && this.#nowMs() < startMs + HELD_TURN_MS) await this.#release(retry.left.shift()!)
+    const leastMs = retry.left.length > 0 ? 0 : backoffMs(this.#ports.random, retry.tries++, HELD_BACKOFF)
+    // Commits that hang until their time-out leave most of the time to the others.
+    const pauseMs = Math.max(leastMs, 4 * (this.#nowMs() - startMs))
+    retry.atMs = (await this.#state()).held.length === 0 ? Number.POSITIVE_INFINITY : this.#nowMs() + pauseMs
+    return true
+  }
+
+  /** In batches that double, until one commit fails alone. */
+  async #release(id: string): Promise<void> {
+    for (let size = 1; ; ) {
+      const held = (await this.#state()).held.find((each) => each.id === id)
+      if (held === undefined) return
+      const commits = await this.#readHeld(id, size)
+      const rows = commits.map(({ n }) => ({ key: keys.index(this.#group.key, 'held', id, n), value: null }))
+      const result = await this.#try(
+        commits.filter(({ n }) => n > held.skipUpTo),
+        rows,
+        1,
+      )
+      if (result instanceof Effects) {
+        await this.#commit(result, rows, (t) => t.emit('released', { id, commits: commits.length }))
+        size = Math.min(2 * size, this.#definition.batch.most)
+      } else if (commits.length > 1) size = 1
+      else {
+        const error = messageOf(result.error)
+        if (error !== commits[0]!.error)
+          await this.#commit(new Effects(), [this.#heldRow(commits[0]!, error)], () => {})
+        return
+      }
+    }
+  }
+
+  #readHeld(id: string, limit: number): Promise<(StoredCommit & Pick<HeldRow, 'error'>)[]> {
+    const prefix = keys.index(this.#group.key, 'held', id)
+    return this.#group.fetch(async () => {
+      const commits = []
+      let bytes = 0
+      for await (const { key, value } of this.#ports.db.scan<HeldRow>({ prefix, limit })) {
+        bytes += value.commit.length
+        if (commits.length > 0 && bytes > this.#definition.batch.bytes) break
+        commits.push({ id, n: (key as RowKey)[3] as number, bytes: value.commit, error: value.error })
+      }
+      return commits
+    })
+  }
+
+  #heldRow({ id, n, bytes }: StoredCommit, error: string | null): RowWrite {
+    return {
+      key: keys.index(this.#group.key, 'held', id, n),
+      value: encode({ commit: bytes, error } satisfies HeldRow),
+    }
+  }
+
+  /** One step. It waits while the receivers of earlier messages lag. */
+  async #commit(effects: Effects, rows: readonly RowWrite[], record: (t: PartTurn) => void): Promise<void> {
+    const lags = ({ owed }: Machine) => encode([...owed.messages.values()]).length > STEP_MAX.messageBytes
+    while (effects.sends.length > 0 && lags((await this.#resident()).machine!))
+      await this.#waitUntil(this.#nowMs() + 1_000)
+    const step = (t: PartTurn) => {
+      record(t)
+      for (const send of effects.sends) send(t)
+    }
+    const isTaken = (await this.#resident()).step(step, [...effects.rows.values(), ...rows])
+    if (!isTaken) throw new Error('the consumer could not take its step')
+    await this.#group.commits.flushed()
+  }
+
+  async #resident(): Promise<Resident> {
+    const resident = await this.#group.load(this.#id)
+    if (resident.machine !== null) return resident
+    throw new Error(`${this.#definition.kind}/${this.#id} is parked, or can't be loaded`)
+  }
+
+  async #state(): Promise<PartState> {
+    return (await this.#resident()).machine!.state as PartState
+  }
+
+  /** Or until anything changes. Throws once the claim has ended. */
+  async #waitUntil(ms: number): Promise<void> {
+    this.#stop.signal.throwIfAborted()
+    const inMs = Math.min(Math.max(1, ms - this.#nowMs()), HELD_BACKOFF.lastMs)
+    const cancel = this.#ports.clock.setTimer(inMs, () => this.#wake())
+    await new Promise<void>((resolve) => {
+      this.#wake = resolve
+    })
+    cancel()
+    this.#stop.signal.throwIfAborted()
+  }
+
+  #nowMs(): number {
+    return this.#ports.clock.monotonicMs()
+  }
+
+  #warn({ id, n }: CommitName, what: string, error?: unknown): void {
+    const { kind, source } = this.#definition
+    this.#ports.logger.log('warn', `consumer ${kind}: commit ${n} of ${source.kind}/${id} ${what}`, { error })
+  }
+}
+
+function excessOf({ rows, rowBytes, messageBytes }: Effects, more: readonly RowWrite[]): HoldfastError | null {
+  const sizes = [
+    ['rows', rows.size + more.length, STEP_MAX.rows],
+    ['bytes of rows', more.reduce((sum, { value }) => sum + (value?.length ?? 0), rowBytes), STEP_MAX.rowBytes],
+    ['bytes of messages', messageBytes, STEP_MAX.messageBytes],
+  ] as const
+  const [what, size, most] = sizes.find((each) => each[1] > each[2]) ?? []
+  return what === undefined
+    ? null
+    : new HoldfastError('TOO_LARGE', `it makes ${size} ${what}; expected at most ${most}`)
+}

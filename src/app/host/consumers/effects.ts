@@ -1,0 +1,101 @@
+import { expectArgument, wrongArgument } from '../../../common/base/arguments.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import { decodeTuple, encodeTuple } from '../../../common/base/tuple.js'
+import type { ConsumerDefinition } from '../../consumer/consumer.js'
+import type { PartTurn } from '../../consumer/part.js'
+import type { Output } from '../../consumer/types.js'
+import { definitionOf, expectId, type Handler } from '../../entity/definition.js'
+import { type Commit, keys, type RowKey, type RowWrite } from '../../entity/rows.js'
+import { decode, encodeChecked } from '../../entity/values.js'
+import type { Group } from '../owner/group.js'
+import type { StoredCommit } from './source.js'
+
+const KEY_BYTES_MAX = 1_024
+/** The fields of an owed message, besides its receiver and arguments. */
+const MESSAGE_BYTES = 128
+
+/** What one call of a consumer's handler wants to be done. */
+export class Effects {
+  /** By key. */
+  readonly rows = new Map<string, RowWrite>()
+  readonly sends: ((turn: PartTurn) => void)[] = []
+  rowBytes = 0
+  messageBytes = 0
+}
+
+/** @throws what the handler does; HoldfastError DEADLINE, CANCELLED. */
+export async function runHandler(group: Group, commits: readonly StoredCommit[], stop: AbortSignal): Promise<Effects> {
+  const { handler, withinMs } = group.definition as ConsumerDefinition
+  const effects = new Effects()
+  if (commits.length === 0) return effects
+  const batch = commits.map(({ id, n, bytes }) => {
+    const { at, events } = decode<Commit>(bytes)
+    return { id, n, atMs: at, events }
+  })
+  const controller = new AbortController()
+  const { signal } = controller
+  const onStop = () => controller.abort(stop.reason)
+  const cancel = group.host.ports.clock.setTimer(withinMs, () => {
+    controller.abort(new HoldfastError('DEADLINE', `it did not end within ${withinMs} ms`))
+  })
+  let isOver = false
+  const open = () => {
+    if (!isOver) return effects
+    throw new HoldfastError('COMMAND_FAILED', 'this batch is over: use `out` only until the handler has ended')
+  }
+  stop.addEventListener('abort', onStop)
+  try {
+    await new Promise((resolve, reject) => {
+      signal.addEventListener('abort', () => reject(signal.reason))
+      Promise.resolve(handler(batch, outputOf(group, open, signal))).then(resolve, reject)
+    })
+    return effects
+  } finally {
+    isOver = true
+    cancel()
+    stop.removeEventListener('abort', onStop)
+  }
+}
+
+function outputOf(group: Group, open: () => Effects, signal: AbortSignal): Output {
+  const { db, limits } = group.host.ports
+  const locate = (given: RowKey) => {
+    expectArgument('the key', given, 'an array')
+    const slot = encodeTuple(given)
+    if (slot.length === 0 || slot.length > KEY_BYTES_MAX) throw wrongArgument('the key', given, '1 byte to 1 KiB')
+    return { slot, key: keys.index(group.key, 'rows', ...decodeTuple(slot)) }
+  }
+  const write = (given: RowKey, value: Uint8Array | null) => {
+    const { slot, key } = locate(given)
+    const effects = open()
+    const before = effects.rows.get(slot)
+    effects.rowBytes += (value?.length ?? 0) + (before === undefined ? slot.length : -(before.value?.length ?? 0))
+    effects.rows.set(slot, { key, value })
+  }
+  return {
+    part: group.key[2],
+    signal,
+    put: (key, value) => write(key, encodeChecked('a row', value, limits)),
+    delete: (key) => write(key, null),
+    async get<T>(given: RowKey) {
+      const { slot, key } = locate(given)
+      const value = open().rows.get(slot)?.value
+      if (value === undefined) return db.get<T>(key)
+      return value === null ? undefined : decode<T>(value)
+    },
+    send(receiver, id) {
+      const { kind, commands } = definitionOf(receiver, 'the receiver')
+      expectId("the receiver's id", id)
+      const sender = (name: string, ...args: unknown[]) => {
+        const effects = open()
+        // As deeply nested as in the commit, which must not fail.
+        const bytes = encodeChecked('a message', [[[args]], group.key, kind, id, name], limits)
+        effects.messageBytes += MESSAGE_BYTES + bytes.length
+        effects.sends.push((turn) =>
+          (turn.send(receiver, id) as Record<string, Handler>)[name]!(...decode<[[[unknown[]]]]>(bytes)[0][0][0]),
+        )
+      }
+      return Object.fromEntries([...commands.keys()].map((name) => [name, sender.bind(null, name)])) as never
+    },
+  }
+}

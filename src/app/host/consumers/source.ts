@@ -1,0 +1,181 @@
+import { HoldfastError } from '../../../common/base/errors.js'
+import type { Change, Holdfast } from '../../../client/types.js'
+import type { ConsumerDefinition } from '../../consumer/consumer.js'
+import { type CommitName, type Cursor, compareCommits, isConsumed, type Offset, partOf } from '../../consumer/part.js'
+import { type Commit, type GroupKey, type Head, keys, type RowKey } from '../../entity/rows.js'
+import { decode } from '../../entity/values.js'
+import { groupsOf } from '../inspect/lists.js'
+import type { AppPorts } from '../ports.js'
+
+const NOTHING: Cursor = { after: 0, changes: 0 }
+const PAGE_ROWS = 1_000
+/** After these a token is of no use. */
+const EXPIRED: readonly string[] = ['BELOW_FLOOR', 'WRONG_CLUSTER', 'DATA_LOST']
+
+export interface StoredCommit extends CommitName {
+  readonly bytes: Uint8Array
+}
+
+/** What changes in the offset once this and all items before it are consumed. So a batch can end at any item. */
+export interface Item {
+  readonly commit?: StoredCommit
+  readonly cursor?: readonly [group: number, Cursor]
+  readonly token?: string | null
+  /** Commits before this one are no longer kept. */
+  readonly gap?: CommitName
+}
+
+/**
+ * The commits with events of one part, from an offset on. It follows the changes of its groups. Without a token it first
+ * takes one, and then scans each group up to the version that its head has afterwards: so the two overlap, and the
+ * cursors drop what comes twice.
+ */
+export class Source {
+  readonly #ports: AppPorts
+  readonly #groups: readonly GroupKey[]
+  readonly #cursors: Record<number, Cursor>
+  readonly #token: string | null
+
+  constructor(ports: AppPorts, groups: readonly GroupKey[], { token, cursors }: Offset) {
+    this.#ports = ports
+    this.#groups = groups
+    this.#cursors = { ...cursors }
+    this.#token = token
+  }
+
+  async *read(signal: AbortSignal): AsyncGenerator<Item[], never> {
+    const { db } = this.#ports
+    for (let from = this.#token; ; from = null) {
+      if (from === null) {
+        // A cursor within a scan means nothing to a feed, and another replica may still honour the old token.
+        yield [{ token: null }]
+        from = await newToken(db, this.#groups)
+        const oldestFirst = this.#groups.toSorted((a, b) => this.#cursorOf(a[2]).after - this.#cursorOf(b[2]).after)
+        for (const group of oldestFirst) yield* this.#catchUp(group)
+        yield [{ token: from }]
+      }
+      try {
+        for await (const { changes, token } of db.changes<Uint8Array>({
+          ...spanOf(this.#groups),
+          from,
+          signal,
+          asStored: true,
+        })) {
+          yield [...this.#itemsOf(changes), { token }]
+        }
+      } catch (error) {
+        if (!(error instanceof HoldfastError && EXPIRED.includes(error.code))) throw error
+      }
+    }
+  }
+
+  *#itemsOf(changes: readonly Change<Uint8Array>[]): Generator<Item> {
+    const rows = changes.flatMap((change) => {
+      const key = change.key as RowKey
+      // The head is written with every commit, and sorts behind them under this name.
+      const name = key.length === 1 ? { id: '', n: 0 } : commitAt(key)
+      return change.deleted || name === null ? [] : [{ ...change, name, group: (key[0] as GroupKey)[2] }]
+    })
+    rows.sort((a, b) => a.version - b.version || compareCommits(a.name, b.name))
+    for (const { group, name, version, value } of rows) {
+      if (isConsumed(this.#cursorOf(group), name, version)) continue
+      if (name.id === '') yield this.#move(group, { after: version, changes: decode<Head>(value).changes ?? 0 })
+      else yield this.#take(group, { ...name, bytes: value }, { after: version - 1, upTo: version })
+    }
+  }
+
+  async *#catchUp(group: GroupKey): AsyncGenerator<Item[]> {
+    const { partly } = this.#cursorOf(group[2])
+    if (partly !== undefined) yield* this.#scan(group, partly.upTo)
+    const head = await presentCursor(this.#ports.db, group)
+    const { after, changes } = this.#cursorOf(group[2])
+    if (head.after > after && (head.changes !== changes || after === 0)) yield* this.#scan(group, head.after)
+    yield [this.#move(group[2], head)]
+  }
+
+  /** Each page is a scan of its own, so a slow handler holds no history. */
+  async *#scan(group: GroupKey, upTo: number): AsyncGenerator<Item[]> {
+    const { db, limits } = this.#ports
+    const { after, partly } = this.#cursorOf(group[2])
+    let last: CommitName | undefined = partly
+    let end: RowKey = partly === undefined ? [group, []] : keys.commit({ group, id: partly.id }, partly.n)
+    for (let hasMore = true; hasMore; ) {
+      const items: Item[] = []
+      let [rows, bytes] = [0, 0]
+      hasMore = false
+      const page = { start: [group, ''], end, limit: PAGE_ROWS, reverse: true, asStored: true }
+      for await (const { key, value, version } of db.scan<Uint8Array>(page)) {
+        const name = commitAt(key as RowKey)
+        if (name !== null && version > after) {
+          if (name.n !== (last?.id === name.id ? last.n + 1 : 1)) items.push({ gap: name })
+          if (version <= upTo) items.push(this.#take(group[2], { ...name, bytes: value }, { after, upTo }))
+        }
+        last = name ?? last
+        end = key as RowKey
+        bytes += value.length
+        hasMore = ++rows === PAGE_ROWS || limits.exceeds('messageBytesTarget', bytes)
+        if (hasMore) break
+      }
+      yield items
+    }
+    yield [this.#move(group[2], { after: upTo, changes: this.#cursorOf(group[2]).changes })]
+  }
+
+  #take(group: number, commit: StoredCommit, { after, upTo }: { after: number; upTo: number }): Item {
+    const hasEvents = decode<Commit>(commit.bytes).events !== undefined
+    const changes = this.#cursorOf(group).changes + (hasEvents ? 1 : 0)
+    const item = this.#move(group, { after, partly: { id: commit.id, n: commit.n, upTo }, changes })
+    return hasEvents ? { ...item, commit } : item
+  }
+
+  #move(group: number, cursor: Cursor): Item {
+    this.#cursors[group] = cursor
+    return { cursor: [group, cursor] }
+  }
+
+  #cursorOf(group: number): Cursor {
+    return this.#cursors[group] ?? NOTHING
+  }
+}
+
+export function sourceGroups({ source, groups: parts }: ConsumerDefinition, [app, , part]: GroupKey): GroupKey[] {
+  const { kind, groups } = source
+  return groupsOf({ app, kind, groups }).filter((group) => partOf(group[2], { groups, parts }) === part)
+}
+
+export async function readOrigin(db: Holdfast, key: RowKey): Promise<Offset> {
+  return (await db.get<Offset>(key)) ?? { token: null, cursors: {} }
+}
+
+/** Fixes 'now' before `open` resolves: the parts may start much later. */
+export async function writeOrigins(db: Holdfast, app: string, definition: ConsumerDefinition): Promise<void> {
+  for (const part of groupsOf({ app, ...definition })) {
+    const groups = sourceGroups(definition, part)
+    const token = await newToken(db, groups)
+    const cursors = await Promise.all(groups.map(async (group) => [group[2], await presentCursor(db, group)]))
+    const origin: Offset = { token, cursors: Object.fromEntries(cursors) }
+    const key = keys.origin(part, definition.source.kind, definition.groups)
+    await db.put(key, origin, { ifAbsent: true, codec: 'msgpack' }).catch((error) => {
+      if (!(error instanceof HoldfastError) || error.code !== 'CONDITION_FAILED') throw error
+    })
+  }
+}
+
+async function presentCursor(db: Holdfast, group: GroupKey): Promise<Cursor> {
+  const head = await db.getEntry<Head>(keys.head(group))
+  return { after: head?.version ?? 0, changes: head?.value.changes ?? 0 }
+}
+
+async function newToken(db: Holdfast, groups: readonly GroupKey[]): Promise<string> {
+  for await (const { token } of db.changes({ ...spanOf(groups), deadlineMs: 10_000 })) return token
+  throw new HoldfastError('INTERNAL', 'the changes have ended')
+}
+
+function spanOf(groups: readonly GroupKey[]): { start: RowKey; end: RowKey } {
+  const [app, kind, first] = groups[0]!
+  return { start: keys.head([app, kind, first]), end: keys.head([app, kind, first + groups.length]) }
+}
+
+function commitAt([, id, minusN, ...rest]: RowKey): CommitName | null {
+  return typeof id === 'string' && typeof minusN === 'number' && rest.length === 0 ? { id, n: -minusN } : null
+}

@@ -1,0 +1,34 @@
+import type { Holdfast } from '../../../client/types.js'
+import { type HeldRow, type PartState, partDefinition, partId } from '../../consumer/part.js'
+import type { ConsumerStatus } from '../../consumer/types.js'
+import { appLimits } from '../../entity/limits.js'
+import { Machine } from '../../entity/machine.js'
+import { type GroupKey, type KindRow, keys, type RowKey } from '../../entity/rows.js'
+import { readOrigin } from '../consumers/source.js'
+import { readTail } from '../log.js'
+import { groupsOf, readHeads, type StoredKind } from './lists.js'
+
+export async function readConsumer(db: Holdfast, consumer: StoredKind & KindRow): Promise<ConsumerStatus> {
+  const { app, source: of = '', groups: parts } = consumer
+  const { groups } = (await db.get<KindRow>(keys.kinds(app, of)))!
+  const states = await Promise.all(groupsOf(consumer).map((part) => readPart(db, part, of, parts)))
+  const heads = await readHeads(db, { app, kind: of, groups })
+  const sum = (numbers: readonly number[]) => numbers.reduce((a, b) => a + b, 0)
+  const behind = sum(heads.map((head) => head?.changes ?? 0)) - sum(states.flatMap(({ consumed }) => consumed))
+  const setAside = states.flatMap((state) => state.setAside)
+  return { of, parts, behind: Math.max(0, behind), setAside, gaps: sum(states.map(({ gaps }) => gaps)) }
+}
+
+async function readPart(db: Holdfast, group: GroupKey, source: string, parts: number) {
+  const key = { group, id: partId(group[2], parts) }
+  const { tail } = await readTail(db, key)
+  const { offset, held, gaps } = new Machine(partDefinition(group[1], parts), key, tail, appLimits).state as PartState
+  const { cursors } = offset ?? (await readOrigin(db, keys.origin(group, source, parts)))
+  const setAside = []
+  for (const { id, commits } of held) {
+    for await (const { key: row, value } of db.scan<HeldRow>({ prefix: keys.index(group, 'held', id), limit: 1 })) {
+      setAside.push({ id, n: (row as RowKey)[3] as number, commits, error: value.error ?? 'it is being tried' })
+    }
+  }
+  return { consumed: Object.values(cursors).map(({ changes }) => changes), setAside, gaps }
+}

@@ -1,0 +1,142 @@
+/** Reads runs from their rows. Their code is built in, so this needs no host. */
+import type { Holdfast } from '../../../client/types.js'
+import { appLimits } from '../../entity/limits.js'
+import { Machine } from '../../entity/machine.js'
+import {
+  type Commit,
+  compareIds,
+  type EntityKey,
+  type GroupKey,
+  groupNumber,
+  keys,
+  type RowKey,
+  type Snapshot,
+} from '../../entity/rows.js'
+import { decode } from '../../entity/values.js'
+import { notFound } from '../../workflow/commands.js'
+import type { State } from '../../workflow/run.js'
+import { auditOf, graphOf } from '../../workflow/sight.js'
+import type { AuditEntry, RunGraph, RunStatus } from '../../workflow/types.js'
+import { anyWorkflow } from '../../workflow/workflow.js'
+import { readTail, rowsOldestFirst } from '../log.js'
+import type { FoundRun, RunCounts, RunFilter } from '../run-types.js'
+import { groupsOf, readHeads, type StoredKind } from './lists.js'
+
+export const RUN_STATUSES: readonly RunStatus[] = ['running', 'stuck', 'completed', 'cancelled']
+
+const PAGE_ROWS = { first: 16, last: 512 }
+const SCANS_AT_ONCE = 64
+
+type Position = Pick<FoundRun, 'id' | 'sinceMs'>
+
+/** @throws Refused NOT_FOUND */
+export async function readGraph(db: Holdfast, key: EntityKey): Promise<RunGraph> {
+  const [, kind] = key.group
+  const { tail } = await readTail(db, key)
+  const { run } = new Machine(anyWorkflow(kind), key, tail, appLimits).state as State
+  if (run === undefined) throw notFound(key.id)
+  return graphOf(kind, key.id, run)
+}
+
+/** @throws Refused NOT_FOUND */
+export async function readAudit(db: Holdfast, key: EntityKey): Promise<AuditEntry[]> {
+  const entries: AuditEntry[] = []
+  // A log that is being erased begins at a snapshot.
+  let folded = { n: 0, state: {} as State }
+  for await (const { kind, n, bytes } of rowsOldestFirst(db, key)) {
+    if (kind === 'snapshot' && n > folded.n + 1) folded = { n, state: decode<Snapshot>(bytes).state as State }
+    if (kind === 'commit' && n === folded.n + 1)
+      entries.push(...auditOf(folded.state, ++folded.n, decode<Commit>(bytes)))
+  }
+  if (folded.n === 0) throw notFound(key.id)
+  return entries
+}
+
+/** Why a run is stuck; empty for others. */
+export async function readProblem(
+  db: Holdfast,
+  { app, kind, groups }: StoredKind,
+  { id, is }: FoundRun,
+): Promise<string> {
+  if (is !== 'stuck') return ''
+  const { nodes } = await readGraph(db, { group: [app, kind, groupNumber(id, groups)], id })
+  const node = nodes.find((each) => each.is === 'sidelined' || each.isUnserved)
+  return node === undefined ? '' : `${node.name}: ${node.error}`
+}
+
+export async function countRuns(db: Holdfast, kind: StoredKind): Promise<RunCounts> {
+  const sums = new Map<string, number>()
+  for (const head of await readHeads(db, kind)) {
+    for (const [name, count] of Object.entries(head?.counts ?? {})) sums.set(name, (sums.get(name) ?? 0) + count)
+  }
+  const byStatus = Object.fromEntries(RUN_STATUSES.map((is) => [is, sums.get(is) ?? 0])) as Record<RunStatus, number>
+  return { ...byStatus, needs: Object.fromEntries([...sums].filter(([name]) => name.includes('@')).sort()) }
+}
+
+/** Merges the indexes of all groups, newest first. The heads are read first: a mark moves from there to a row. */
+export async function* searchRuns(
+  db: Holdfast,
+  kind: StoredKind,
+  statuses: readonly RunStatus[],
+  { since = 0, until = Number.MAX_SAFE_INTEGER, after, limit = Number.POSITIVE_INFINITY }: Omit<RunFilter, 'of' | 'is'>,
+): AsyncGenerator<FoundRun> {
+  const sinceMs = Math.ceil(Number(since))
+  let last: Position = { sinceMs: Math.ceil(Number(until)), id: '' }
+  if (after !== undefined && compare(after, last) < 0) last = after
+  if (last.sinceMs < sinceMs) return
+  const heads = await readHeads(db, kind)
+  const buffered = heads
+    .flatMap((head) => head?.marks ?? [])
+    .flatMap((mark) => (mark[0] === 'is' ? [foundIn(mark)] : []))
+    .filter((found) => statuses.includes(found.is) && found.sinceMs >= sinceMs)
+  const unread: (Iterator<FoundRun> | AsyncIterator<FoundRun>)[] = groupsOf(kind).flatMap((group) => {
+    const present = statuses.filter((is) => heads[group[2]]?.counts?.[is])
+    return present.map((is) => scanIndex(db, group, { is, sinceMs, before: last }))
+  })
+  unread.push(buffered.sort((a, b) => compare(b, a)).values())
+  /** The next run of each source, oldest first. */
+  const fronts: { found: FoundRun; source: (typeof unread)[number] }[] = []
+  const advance = async (source: (typeof unread)[number]) => {
+    const { value: found, done } = await source.next()
+    if (!done) fronts.splice(fronts.findLastIndex((front) => compare(front.found, found) < 0) + 1, 0, { found, source })
+  }
+  for (let left = limit; left > 0; ) {
+    while (unread.length > 0) await Promise.all(unread.splice(-SCANS_AT_ONCE).map(advance))
+    const front = fronts.pop()
+    if (front === undefined) return
+    unread.push(front.source)
+    if (compare(front.found, last) >= 0) continue
+    last = front.found
+    left--
+    yield front.found
+  }
+}
+
+/** Each page is a scan of its own, so a slow reader holds no history. */
+async function* scanIndex(
+  db: Holdfast,
+  group: GroupKey,
+  { is, sinceMs, before }: { is: RunStatus; sinceMs: number; before: Position },
+): AsyncGenerator<FoundRun> {
+  const start = keys.index(group, 'is', is, sinceMs)
+  for (let limit = PAGE_ROWS.first, last = before; ; limit = Math.min(PAGE_ROWS.last, 2 * limit)) {
+    const end = keys.index(group, 'is', is, last.sinceMs, last.id)
+    const page: FoundRun[] = []
+    for await (const { key } of db.scan({ start, end, limit, reverse: true, keysOnly: true })) {
+      page.push(foundIn(key as RowKey))
+    }
+    yield* page
+    if (page.length < limit) return
+    last = page.at(-1)!
+  }
+}
+
+/** From a mark, or its key. */
+function foundIn(elements: readonly unknown[]): FoundRun {
+  const [is, sinceMs, id] = elements.slice(-3) as [RunStatus, number, string]
+  return { id, is, sinceMs }
+}
+
+function compare(a: Position, b: Position): number {
+  return a.sinceMs - b.sinceMs || compareIds(a.id, b.id)
+}

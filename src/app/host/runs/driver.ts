@@ -1,0 +1,262 @@
+import type { Call, Step } from '../../entity/machine.js'
+import { keys, type RowKey } from '../../entity/rows.js'
+import { decode, decodeArguments, encode } from '../../entity/values.js'
+import type { RunTurn } from '../../workflow/commands.js'
+import { argumentsOf, isNews, isWanted, markUnserved, type Report, reassign, takeReport } from '../../workflow/jobs.js'
+import type { Run, State } from '../../workflow/run.js'
+import { DONE, type Job, type Request, type Respond, type RunRequest, unavailable } from '../messages.js'
+import type { Driver } from '../owner/driver.js'
+import type { Group } from '../owner/group.js'
+import type { Resident } from '../owner/resident.js'
+import type { Dispatcher } from './dispatcher.js'
+import { FairQueue } from './fair-queue.js'
+import { Results } from './results.js'
+import { startRetention } from './retention.js'
+import { type Issuer, isWaiting, type Ticket, type WorkerLink } from './ticket.js'
+
+/** Without a newer proof of its claim a host hands out nothing: after a pause its whole queue may be done or cancelled. */
+const PROOF_MS = 500
+/** Sweeps renew the proof within this time, so a prepared job does not lose its room to a read again and again. */
+const PREPARED_PROOF_MS = 5_000
+const LOADS_AT_ONCE = 8
+const INHERITED = 'the run has a new owner, and the task was waiting or was lost'
+const NONE: readonly never[] = []
+
+/**
+ * Keeps a ticket for each task that the runs of a group owe. A ticket is queued once its step is committed. A new owner
+ * finds the runs by their 'busy' marks, and asks all workers what they have before it hands out anything of theirs.
+ */
+export class RunsDriver implements Driver, Issuer {
+  readonly #group: Group
+  readonly #dispatcher: Dispatcher
+  readonly #results: Results
+  /** By run. */
+  readonly #tickets = new Map<string, readonly Ticket[]>()
+  #surveyed: Promise<unknown> = Promise.resolve()
+  /** Monotonic time at which the claim is known to have stood. */
+  #provenMs = Number.NEGATIVE_INFINITY
+  #stopRetention = () => {}
+
+  constructor(group: Group, dispatcher: Dispatcher) {
+    this.#group = group
+    this.#dispatcher = dispatcher
+    this.#results = new Results(group)
+  }
+
+  start(): void {
+    const hasRuns = this.#group.fence.summary.at > 0
+    const workers = this.#dispatcher.findWorkers()
+    this.#dispatcher.issuers.add(this)
+    this.#stopRetention = startRetention(this.#group)
+    if (!hasRuns) return
+    this.#surveyed = Promise.all(workers.map((worker) => this.survey(worker)))
+    this.#loadBusyRuns().catch(this.#group.end)
+  }
+
+  /** Jobs go on, and report to the next owner. */
+  stop(): void {
+    this.#stopRetention()
+    this.#dispatcher.issuers.delete(this)
+    for (const tickets of this.#tickets.values()) for (const ticket of tickets) this.#dispatcher.close(ticket)
+    this.#tickets.clear()
+  }
+
+  onChange(resident: Resident, step: Step | 'loaded'): void {
+    const { id } = resident.key
+    const run = runOf(resident)
+    const before = this.#tickets.get(id) ?? NONE
+    const kept = before.filter((ticket) => isWanted(run, ticket.of) || this.#close(ticket))
+    const issued = run === undefined ? NONE : this.#issue(id, run, kept, step === 'loaded' ? INHERITED : null)
+    if (kept.length + issued.length === 0) this.#tickets.delete(id)
+    else this.#tickets.set(id, [...kept, ...issued])
+    this.#results.onChange(resident)
+    if (issued.length === 0) return
+    const queue = () => {
+      for (const ticket of issued) this.#dispatcher.queueOf(ticket).push(ticket)
+    }
+    if (step === 'loaded') void this.#surveyed.then(queue)
+    else this.#afterProof(queue)
+  }
+
+  serve(resident: Resident, request: RunRequest, respond: Respond): void {
+    if (request.op === 'result') return this.#results.serve(resident, respond)
+    const report = decode<Report>(request.args)
+    const ticket = this.#tickets.get(request.id)?.find(({ of }) => of.node === report.of.node)
+    const isOwed = ticket !== undefined && isWanted(runOf(resident), report.of) && report.ending.is !== 'late'
+    const others = isOwed ? ticket.holders.filter(({ name }) => name !== report.host) : NONE
+    // The error of a copy that was given up on must not end the one that took its place.
+    const isOvertaken = report.ending.is === 'failed' && others.length > 0 && others.length === ticket!.holders.length
+    if (!isOvertaken && isNews(runOf(resident), report)) {
+      if (isOwed) ticket.holders = others
+      if (!resident.step((t: RunTurn) => takeReport(t, report))) return respond(unavailable('the run takes no step'))
+    }
+    this.#afterProof(() => respond(DONE))
+  }
+
+  isOverloadedBy(request: Request): boolean {
+    const call = request.op === 'calls' ? request.calls[0] : undefined
+    return call?.name === 'start' && this.#dispatcher.isFull(() => fairnessKeyOf(call))
+  }
+
+  sweep(nowMs: number): void {
+    if (this.#results.sweep(nowMs) || this.#tickets.size > 0) this.#afterProof(() => {})
+  }
+
+  maybeJob(ticket: Ticket): Job | null {
+    const resident = this.#group.residents.get(ticket.id)
+    const isProven = this.#isProven(PROOF_MS)
+    return isProven && ticket.doubt === null && resident?.machine ? this.#jobOf(guardedRunOf(resident), ticket) : null
+  }
+
+  prepare(ticket: Ticket, done: (jobOf: () => Job | null) => void): void {
+    this.#withRun(ticket, (resident) => {
+      const run = guardedRunOf(resident)
+      if (isWaiting(ticket)) this.#recordDoubt(resident, ticket)
+      this.#afterProof(() => done(() => (this.#isProven(PREPARED_PROOF_MS) ? this.#jobOf(run, ticket) : null)))
+    })
+  }
+
+  markUnserved(ticket: Ticket): void {
+    if (ticket.isUnserved) return
+    this.#withRun(ticket, (resident) => {
+      if (!isWaiting(ticket) || ticket.isUnserved) return
+      ticket.isUnserved = resident.step((t: RunTurn) => markUnserved(t, ticket.of.node))
+      ticket.doubt = 'a host runs the task again'
+    })
+  }
+
+  survey(worker: WorkerLink): Promise<void> {
+    const [, kind, group] = this.#group.key
+    return new Promise((resolve) => {
+      worker.order({ op: 'list', kind, group }, (reply) => {
+        for (const job of reply.is === 'jobs' && this.#group.phase === 'owned' ? reply.jobs : NONE) {
+          if (this.#tickets.has(job.id)) this.#adopt(worker, job)
+          else this.#group.resident(job.id).whenLoaded(() => this.#adopt(worker, job))
+        }
+        resolve()
+      })
+    })
+  }
+
+  #adopt(worker: WorkerLink, { id, name }: Pick<Job, 'id' | 'name'>): void {
+    const ticket = this.#tickets.get(id)?.find((each) => this.#nameOf(each) === name)
+    // Unless it is the job of a later owner.
+    if (ticket === undefined) return this.#afterProof(() => worker.order({ op: 'abort', name }, () => {}))
+    if (ticket.holders.includes(worker)) return
+    this.#dispatcher.queueOf(ticket).entrust(worker, ticket, { op: 'follow', name })
+    if (ticket.isUnserved) this.#withRun(ticket, (resident) => this.#recordDoubt(resident, ticket))
+  }
+
+  #recordDoubt(resident: Resident, ticket: Ticket): void {
+    const { doubt, of } = ticket
+    if (doubt !== null) resident.step((t: RunTurn) => reassign(t, of.node, doubt))
+    ticket.doubt = null
+    ticket.isUnserved = false
+  }
+
+  #issue(id: string, { nodes, key, startedMs }: Run, kept: readonly Ticket[], doubt: string | null): Ticket[] {
+    const known = kept.length === 0 ? null : new Set(kept.map(({ of }) => of.node))
+    const issued: Ticket[] = []
+    for (let node = 0; node < nodes.length; node++) {
+      const { is, spec, attempt, execution, isUnserved } = nodes[node]!
+      if (is !== 'running' || known?.has(node)) continue
+      const of = { startedMs, node, attempt, execution }
+      issued.push({
+        issuer: this,
+        id,
+        key,
+        task: spec.of,
+        of,
+        isOpen: true,
+        isQueued: true,
+        isUnserved,
+        doubt,
+        holders: NONE,
+      })
+      this.#dispatcher.onOpened(issued.at(-1)!)
+    }
+    return issued
+  }
+
+  #close(ticket: Ticket): false {
+    this.#dispatcher.close(ticket)
+    for (const worker of ticket.holders) {
+      this.#group.commits.afterAll(() => worker.order({ op: 'abort', name: this.#nameOf(ticket) }, () => {}))
+    }
+    return false
+  }
+
+  /** Only if the ticket is still open then. A run that is parked gets new tickets when it is loaded again. */
+  #withRun(ticket: Ticket, action: (resident: Resident) => void): void {
+    if (!ticket.isOpen || this.#group.phase !== 'owned') return
+    const resident = this.#group.resident(ticket.id)
+    resident.whenLoaded(() => {
+      if (resident.machine !== null) return void (ticket.isOpen && action(resident))
+      for (const each of this.#tickets.get(ticket.id) ?? NONE) this.#close(each)
+      this.#tickets.delete(ticket.id)
+    })
+  }
+
+  /** The inputs of an open ticket do not change, so they are committed if its own step is. */
+  #jobOf(run: Run, ticket: Ticket): Job {
+    const { id, task, of } = ticket
+    const [, kind, group] = this.#group.key
+    const node = run.nodes[of.node]!
+    const args = encode(argumentsOf(run, node))
+    return { kind, id, name: this.#nameOf(ticket), group, task, of, try: node.count + 1, args }
+  }
+
+  #nameOf({ id, of }: Ticket): string {
+    return `${this.#group.key[1]}/${id}/${of.startedMs}.${of.node}.${of.attempt}`
+  }
+
+  #isProven(withinMs: number): boolean {
+    return this.#group.phase === 'owned' && this.#nowMs() - this.#provenMs < withinMs
+  }
+
+  #afterProof(action: () => void): void {
+    const askedMs = this.#nowMs()
+    this.#group.settled(() => {
+      this.#provenMs = Math.max(this.#provenMs, askedMs)
+      action()
+    })
+  }
+
+  #nowMs(): number {
+    return this.#group.host.ports.clock.monotonicMs()
+  }
+
+  /** Keys take turns here too. Marks in the head come first: they may become rows during the scan. */
+  async #loadBusyRuns(): Promise<void> {
+    const group = this.#group
+    const { marks = [] } = group.fence.summary.stored
+    const ids = new FairQueue<string>()
+    for (const mark of marks) if (mark[0] === 'busy') ids.push(mark[1], mark[2])
+    await group.fetch(async () => {
+      for await (const { key } of group.host.ports.db.scan({ prefix: keys.index(group.key, 'busy'), keysOnly: true })) {
+        ids.push(...((key as RowKey).slice(2) as [string, string]))
+      }
+    })
+    const loadNext = async () => {
+      while (ids.size > 0) await group.load(ids.shift()!)
+    }
+    await Promise.all(Array.from({ length: LOADS_AT_ONCE }, loadNext))
+  }
+}
+
+/** Wrong arguments are for the command to refuse. */
+function fairnessKeyOf({ args }: Call): string {
+  try {
+    return String(decodeArguments(args)[1] ?? '')
+  } catch {
+    return ''
+  }
+}
+
+function guardedRunOf(resident: Resident): Run {
+  return resident.guard(() => runOf(resident)!)
+}
+
+function runOf({ machine }: Resident): Run | undefined {
+  return (machine!.state as State).run
+}

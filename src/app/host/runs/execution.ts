@@ -1,0 +1,151 @@
+import { HoldfastError } from '../../../common/base/errors.js'
+import { messageOf } from '../../entity/outcome.js'
+import { decodeArguments } from '../../entity/values.js'
+import { sizeOfResult } from '../../workflow/commands.js'
+import type { Ending } from '../../workflow/jobs.js'
+import { CancelPath, GiveUp, type TaskDefinition } from '../../workflow/task.js'
+import type { TaskContext } from '../../workflow/types.js'
+import type { Job, Respond } from '../messages.js'
+import type { AppPorts } from '../ports.js'
+
+/** A function that ignores its signal keeps its place for this long. */
+const ABANDONED_AFTER_MS = 60_000
+
+export interface ExecutionHost {
+  readonly ports: AppPorts
+  readonly app: string
+  report(execution: Execution, ending: Ending, tookMs: number): void
+  /** Called once: the function has ended, was abandoned, or will never be called. */
+  onStopped(execution: Execution): void
+}
+
+/** One call of the function of a task. */
+export class Execution {
+  readonly job: Job
+  /** The owners that wait until the worker no longer has the job. */
+  readonly followers = new Map<object, Respond>()
+  isStopped = false
+  readonly #host: ExecutionHost
+  readonly #task: TaskDefinition
+  #phase: 'waiting' | 'running' | 'timed out' | 'aborted' | 'ended' = 'waiting'
+  #controller: AbortController | null = null
+  #startedMs = 0
+
+  #cancelTimer = () => {}
+
+  constructor(host: ExecutionHost, task: TaskDefinition, job: Job) {
+    this.job = job
+    this.#host = host
+    this.#task = task
+  }
+
+  /** Made on demand, as that takes longer than many a task. */
+  get controller(): AbortController {
+    this.#controller ??= new AbortController()
+    return this.#controller
+  }
+
+  async run(): Promise<void> {
+    if (this.#phase !== 'waiting') return
+    const { clock } = this.#host.ports
+    const { handler, withinMs } = this.#task
+    this.#phase = 'running'
+    this.#startedMs = clock.monotonicMs()
+    this.#cancelTimer = clock.setTimer(withinMs, () => this.#timeOut())
+    let value: unknown
+    try {
+      value = await handler(new Context(this.#host.app, this), ...decodeArguments(this.job.args))
+    } catch (error) {
+      return this.#end(() => this.#endingOf(error))
+    }
+    this.#end(() => resultOf(value))
+  }
+
+  abort(reason: string): void {
+    if (this.#phase === 'running') return this.#signal('aborted', new HoldfastError('CANCELLED', reason))
+    if (this.#phase !== 'waiting') return
+    this.#phase = 'ended'
+    this.stop()
+  }
+
+  /** Gives up its place and its timers. */
+  stop(): void {
+    this.#cancelTimer()
+    if (this.isStopped) return
+    this.isStopped = true
+    this.#host.onStopped(this)
+  }
+
+  #end(endingOf: () => Ending): void {
+    const ending = endingOf()
+    // The function may have held up the timer.
+    if (this.#phase === 'running' && this.#tookMs() > this.#task.withinMs) this.#timeOut()
+    // What an aborted function returns may be half of a result. It is for the audit only.
+    if (this.#phase === 'running') this.#host.report(this, ending, this.#tookMs())
+    else if (ending.is === 'completed') {
+      const why = this.#phase === 'aborted' ? 'it was aborted' : 'the time-out'
+      this.#host.report(this, { ...ending, is: 'late', error: `the result came after ${why}` }, this.#tookMs())
+    }
+    this.#phase = 'ended'
+    this.stop()
+  }
+
+  #timeOut(): void {
+    const error = new HoldfastError('DEADLINE', `it did not end within ${this.#task.withinMs} ms`)
+    this.#host.report(this, this.#endingOf(error), this.#tookMs())
+    this.#signal('timed out', error)
+  }
+
+  #signal(phase: 'timed out' | 'aborted', reason: Error): void {
+    this.#phase = phase
+    this.#cancelTimer()
+    this.#cancelTimer = this.#host.ports.clock.setTimer(ABANDONED_AFTER_MS, () => this.stop())
+    this.controller.abort(reason)
+  }
+
+  #endingOf(error: unknown): Ending {
+    if (error instanceof CancelPath) return { is: 'declined', error: messageOf(error.message) }
+    const { kind, id, task, try: tried } = this.job
+    const tries = error instanceof GiveUp ? 1 : this.#task.tries
+    if (this.#phase === 'running') {
+      const message = `${task} of ${kind}/${id} failed, try ${tried}${tried < tries ? '' : ', the last'}: ${messageOf(error)}`
+      this.#host.ports.logger.log(tried < tries ? 'info' : 'warn', message, error instanceof GiveUp ? {} : { error })
+    }
+    return { is: 'failed', error: messageOf(error), tries }
+  }
+
+  #tookMs(): number {
+    return Math.floor(this.#host.ports.clock.monotonicMs() - this.#startedMs)
+  }
+}
+
+/** Another try would repeat the task's effects, and end the same way. */
+function resultOf(value: unknown): Ending {
+  try {
+    return { is: 'completed', value, bytes: sizeOfResult(value) }
+  } catch (error) {
+    const code = error instanceof HoldfastError ? `${error.code}: ` : ''
+    return { is: 'failed', error: code + messageOf(error), tries: 1 }
+  }
+}
+
+class Context implements TaskContext {
+  readonly workflow: string
+  readonly id: string
+  readonly key: string
+  readonly try: number
+  readonly #execution: Execution
+
+  constructor(app: string, execution: Execution) {
+    const { kind, id, of, try: tried } = execution.job
+    this.workflow = kind
+    this.id = id
+    this.key = `${app}/${kind}/${id}/${of.node}.${of.execution}@${of.startedMs}`
+    this.try = tried
+    this.#execution = execution
+  }
+
+  get signal(): AbortSignal {
+    return this.#execution.controller.signal
+  }
+}

@@ -1,0 +1,182 @@
+import { assertNever } from '../../../common/base/assert.js'
+import type { HostRow } from '../../entity/rows.js'
+import { encode } from '../../entity/values.js'
+import type { Ending, Report } from '../../workflow/jobs.js'
+import type { TaskDefinition } from '../../workflow/task.js'
+import { DONE, type Job, jobNameBytes, type Order, overloaded, type Respond } from '../messages.js'
+import { TimeSlice } from '../owner/time-slice.js'
+import type { AppPorts } from '../ports.js'
+import type { Router } from '../routing/router.js'
+import { backoffMs } from '../timing.js'
+import { Execution, type ExecutionHost } from './execution.js'
+import { Room } from './room.js'
+
+const BACKOFF = { firstMs: 10, lastMs: 1_000 }
+/** After about ten minutes a result is dropped, and its task will run again: else one workflow could fill the worker. */
+const REPORT_TRIES_MAX = 800
+
+/**
+ * Runs the tasks that owners hand to this host. It has a job until the result is committed, by whichever host owns the
+ * run by then, and lists it to new owners. So a task outlives the owner that started it.
+ */
+export class Worker implements ExecutionHost {
+  readonly name: string
+  readonly app: string
+  readonly ports: AppPorts
+  readonly #router: Router
+  readonly #tasks: ReadonlyMap<string, TaskDefinition>
+  readonly #rooms = new Map<string, Room>()
+  readonly #jobs = new Map<string, Execution>()
+  /** Executions that go on although the worker no longer has their job. */
+  readonly #strays = new Set<Execution>()
+  readonly #slice: TimeSlice
+  readonly #reports = { count: 0, bytes: 0 }
+  #unstarted: Execution[] = []
+  #phase: 'open' | 'draining' | 'closed' = 'open'
+  #onIdle = () => {}
+
+  constructor(ports: AppPorts, router: Router, name: string, tasks: ReadonlyMap<string, TaskDefinition>) {
+    this.name = name
+    this.app = router.directory.app
+    this.ports = ports
+    this.#router = router
+    this.#tasks = tasks
+    this.#slice = new TimeSlice(ports.clock)
+    for (const [id, { atOnce }] of tasks)
+      this.#rooms.set(id, new Room(ports.clock, () => (this.#isFull() ? 0 : atOnce)))
+  }
+
+  get offers(): HostRow['tasks'] {
+    const offers = [...this.#tasks].map(([id, { atOnce }]) => [id, { atOnce, running: this.#rooms.get(id)!.used }])
+    return Object.fromEntries(offers)
+  }
+
+  /** `owner` is the same object for all orders of one connection. */
+  serve(owner: object, order: Order, respond: Respond): void {
+    switch (order.op) {
+      case 'room':
+        return this.#rooms.get(order.task)!.ask(owner, order.count, respond)
+      case 'run':
+        if (this.#jobs.has(order.job.name) || this.#maybeAccept(owner, order.job)) {
+          return this.#follow(owner, order.job.name, respond)
+        }
+        return respond(overloaded(order.job.task))
+      case 'follow':
+        return this.#follow(owner, order.name, respond)
+      case 'abort':
+        this.#abort(this.#jobs.get(order.name), 'the result of this task is no longer wanted')
+        return respond(DONE)
+      case 'list':
+        return respond({ is: 'jobs', jobs: this.#list(order) })
+      default:
+        return assertNever(order)
+    }
+  }
+
+  /** The connection has ended. Its jobs go on. */
+  forget(owner: object): void {
+    for (const room of this.#rooms.values()) room.forget(owner)
+    for (const { followers } of this.#jobs.values()) followers.delete(owner)
+  }
+
+  beat(): void {
+    for (const room of this.#rooms.values()) room.beat()
+  }
+
+  /** Takes no more jobs. Those that are not done within this time are aborted, and so start elsewhere. */
+  async close(withinMs: number): Promise<void> {
+    this.#phase = 'draining'
+    if (this.#jobs.size > 0) {
+      const cancel = this.ports.clock.setTimer(withinMs, () => this.#onIdle())
+      await new Promise<void>((resolve) => {
+        this.#onIdle = resolve
+      })
+      cancel()
+    }
+    this.#phase = 'closed'
+    for (const execution of this.#jobs.values()) this.#abort(execution, 'the host stops')
+    for (const execution of this.#strays) execution.stop()
+  }
+
+  report(execution: Execution, ending: Ending, tookMs: number): void {
+    const { clock, random } = this.ports
+    const { kind, id, of } = execution.job
+    const args = encode({ of, host: this.name, tookMs, ending } satisfies Report)
+    const send = (tries: number) => {
+      if (this.#phase === 'closed') return
+      this.#router.send({ op: 'report', kind, id, args }, (reply) => {
+        if (reply.is === 'failure' && tries < REPORT_TRIES_MAX)
+          return void clock.setTimer(backoffMs(random, tries, BACKOFF), () => send(tries + 1))
+        if (this.#isFull()) for (const room of this.#rooms.values()) room.grantSoon()
+        this.#reports.count--
+        this.#reports.bytes -= args.length
+        if (ending.is !== 'late') this.#drop(execution)
+      })
+    }
+    this.#reports.count++
+    this.#reports.bytes += args.length
+    send(0)
+  }
+
+  onStopped(execution: Execution): void {
+    this.#strays.delete(execution)
+    this.#rooms.get(execution.job.task)!.release()
+  }
+
+  #isFull(): boolean {
+    const { limits } = this.ports
+    const { count, bytes } = this.#reports
+    return this.#phase !== 'open' || limits.exceeds('reportsMax', count) || limits.exceeds('hostBytesMax', bytes)
+  }
+
+  #maybeAccept(owner: object, job: Job): boolean {
+    if (this.#phase !== 'open' || !this.#rooms.get(job.task)!.maybeTake(owner)) return false
+    const execution = new Execution(this, this.#tasks.get(job.task)!, job)
+    this.#jobs.set(job.name, execution)
+    if (this.#unstarted.push(execution) === 1) void Promise.resolve().then(() => this.#startSome())
+    return true
+  }
+
+  /** Not all at once, if they compute: a host that answers no ping counts as lost. */
+  #startSome(): void {
+    let count = 0
+    while (count < this.#unstarted.length && !this.#slice.isUsedUp()) void this.#unstarted[count++]!.run()
+    this.#unstarted = this.#unstarted.slice(count)
+    if (this.#unstarted.length > 0) this.ports.clock.setTimer(1, () => this.#startSome())
+  }
+
+  #follow(owner: object, name: string, respond: Respond): void {
+    const followers = this.#jobs.get(name)?.followers
+    if (followers === undefined) return respond(DONE)
+    // That was an earlier claim, or was given up on.
+    followers.get(owner)?.(DONE)
+    followers.set(owner, respond)
+  }
+
+  #abort(execution: Execution | undefined, reason: string): void {
+    if (execution === undefined) return
+    this.#drop(execution)
+    execution.abort(reason)
+  }
+
+  #drop(execution: Execution): void {
+    if (this.#jobs.get(execution.job.name) !== execution) return
+    this.#jobs.delete(execution.job.name)
+    if (!execution.isStopped) this.#strays.add(execution)
+    for (const respond of execution.followers.values()) respond(DONE)
+    if (this.#jobs.size === 0) this.#onIdle()
+  }
+
+  /** A job that is left out is handed out again. */
+  #list({ kind, group }: Pick<Job, 'kind' | 'group'>): Pick<Job, 'id' | 'name'>[] {
+    const jobs = []
+    let bytes = 0
+    for (const { job } of this.#jobs.values()) {
+      if (job.kind !== kind || job.group !== group) continue
+      if (this.ports.limits.exceeds('messageBytesTarget', bytes)) break
+      jobs.push({ id: job.id, name: job.name })
+      bytes += jobNameBytes(job)
+    }
+    return jobs
+  }
+}

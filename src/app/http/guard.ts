@@ -1,0 +1,74 @@
+import type { IncomingMessage } from 'node:http'
+import { ANONYMOUS } from '../../common/access/policy.js'
+import type { Principal } from '../../common/access/principal.js'
+import type { HoldfastError } from '../../common/base/errors.js'
+import { Refused } from '../entity/outcome.js'
+import { hash } from '../entity/rows.js'
+import type { ListenerTls } from '../../common/security/acceptor.js'
+import { type Authenticate, NO_CREDENTIALS, unauthenticated } from '../../common/security/credentials.js'
+import { credentialsOf } from '../../common/security/http.js'
+import { type HostPort, isLoopback } from '../../common/process/addresses.js'
+import type { Route } from './request.js'
+
+/** The right that each method needs over the kind in its path. */
+export const FRONT_RIGHTS = { GET: 'view', HEAD: 'view', POST: 'call' } as const
+
+/** Who may use the front of a cluster with TLS. */
+export class FrontGuard {
+  readonly tls: ListenerTls
+  readonly #admit: Authenticate
+  readonly #app: string
+  /** The app has logins of its own, to which the header Authorization belongs. */
+  readonly #hasOwnLogins: boolean
+  readonly #isInsecure: boolean
+
+  constructor(
+    security: { tls: ListenerTls; admit: Authenticate },
+    options: { app: string; caller?: unknown },
+    { host }: HostPort,
+  ) {
+    // For a proxy on the same machine, whose certificate browsers trust.
+    this.tls = { ...security.tls, takesPlain: isLoopback(host) }
+    this.#admit = security.admit
+    this.#isInsecure = security.tls.takesPlain
+    this.#app = options.app
+    this.#hasOwnLogins = options.caller !== undefined
+  }
+
+  /** @throws HoldfastError UNAUTHENTICATED, NOT_PERMITTED, UNAVAILABLE */
+  async admit(request: IncomingMessage, kind: string): Promise<Principal> {
+    const principal = await this.#identify(request)
+    principal.demandKind(FRONT_RIGHTS[request.method as keyof typeof FRONT_RIGHTS], this.#app, kind)
+    return principal
+  }
+
+  /** The front calls as its host, so the owner of the entity does not learn who it is. */
+  async audited<Reply>(principal: Principal, { kind, id, name }: Route, call: () => Promise<Reply>): Promise<Reply> {
+    if (!principal.isWatched) return call()
+    const tell = (outcome: string) =>
+      principal.changed('call', outcome, { app: this.#app, kind, idHash: hash(id), command: name })
+    const reply = await call().catch((error: unknown) => {
+      tell(error instanceof Refused ? 'REFUSED' : (error as HoldfastError).code)
+      throw error
+    })
+    tell('OK')
+    return reply
+  }
+
+  /** Ends a stream as soon as an update is no longer allowed. */
+  async *watch<Update>(principal: Principal, kind: string, updates: AsyncIterable<Update>): AsyncIterable<Update> {
+    for await (const update of updates) {
+      await principal.identity.renew?.()
+      principal.demandKind('view', this.#app, kind)
+      yield update
+    }
+  }
+
+  #identify(request: IncomingMessage): Promise<Principal> {
+    const shown = { ...credentialsOf(request), ...(this.#hasOwnLogins && { authorization: null }) }
+    if (this.#isInsecure || shown.holder !== null || shown.authorization !== null) return this.#admit(shown)
+    return this.#admit({ ...shown, holder: { kind: 'user', name: ANONYMOUS } }).catch((error: HoldfastError) => {
+      throw error.code === 'UNAUTHENTICATED' ? unauthenticated(NO_CREDENTIALS) : error
+    })
+  }
+}

@@ -1,0 +1,205 @@
+/**
+ * What people and programs can do to a run. The details of each refusal are a sentence. It quotes no stored value, which
+ * the caller may have no right to see.
+ */
+import { expectArgument, shown } from '../../common/base/arguments.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import { expectId } from '../entity/definition.js'
+import { appLimits } from '../entity/limits.js'
+import { Refused } from '../entity/outcome.js'
+import { diff } from '../entity/patch.js'
+import type { Turn } from '../entity/types.js'
+import { encode, encodeChecked } from '../entity/values.js'
+import { checkGraph, type Graph } from './graph.js'
+import {
+  hasFailed,
+  isFinished,
+  type Node,
+  type Run,
+  type reducers,
+  type State,
+  takersOf,
+  VALUES_BYTES_MAX,
+  type Valued,
+} from './run.js'
+
+export type RunTurn = Turn<State, typeof reducers>
+
+const REPLAYS_MAX = 5
+const NAMES_SHOWN = 20
+/** About the year 3000. */
+const TIME_MS_MAX = 32e12
+
+/** `build` is for callers that lack the workflow's code. */
+export function start(t: RunTurn, input: unknown, key: string, build: () => Graph): void {
+  if (t.state.run !== undefined) {
+    if (isEqual(t.state.run.input, input)) return
+    const problem = `${t.id} was started with another input than ${shown(input)}`
+    throw refusal('ALREADY_STARTED', `${problem}; use another id`)
+  }
+  if (key !== '') expectId('fairnessKey', key)
+  const graph = build()
+  checkGraph(graph)
+  const bytes = sizeOf('the graph, with its input,', [graph, input])
+  t.emit('started', { at: t.nowMs, graph, key, value: input, bytes })
+}
+
+export const commands = {
+  post(t: RunTurn, name: string, value: unknown, atMs?: number): void {
+    expectArgument('at', atMs, 'a whole number or nothing')
+    const { run, node, about } = find(t, name, ['event'])
+    if (node.bytes > 0 && node.is !== 'cancelled' && isEqual(node.value, value)) return
+    expectOpen(t, run, `${name} = ${shown(value)} comes too late`)
+    if (node.bytes > 0) throw refusal('ALREADY_POSTED', `${name} has another value; to change it, use amend`)
+    const dueMs = atMs !== undefined && atMs > t.nowMs ? atMs : null
+    if (node.is === 'cancelled' || (dueMs !== null && dueMs > (node.dueMs ?? TIME_MS_MAX))) {
+      throw refusal('EXPIRED', `${name} = ${shown(value)} comes after the time for it is over`)
+    }
+    t.emit('posted', { ...about, ...fitted(run, node, value), ...(dueMs !== null && { dueMs }) })
+  },
+
+  amend(t: RunTurn, name: string, value: unknown): void {
+    const { run, node, about } = find(t, name, ['event', 'task', 'replay'])
+    expectOpen(t, run, `${name} can't be amended`)
+    if (node.bytes === 0)
+      throw refusal(
+        'NOT_NOW',
+        `${name} is ${node.is}, and has no value; amend one of its inputs, or use post or complete`,
+      )
+    const takers = takersOf(run, about.node)
+    const running = takers.find(({ is }) => is === 'running')
+    if (running !== undefined) throw refusal('NOT_NOW', `${running.name} is running with the value of ${name}`)
+    if (node.is !== 'pending' && !takers.some((taker) => taker.is === 'initialized' || hasFailed(taker))) {
+      throw refusal('NOT_NOW', `no task that takes ${name} has yet to run`)
+    }
+    t.emit('amended', { ...about, ...fitted(run, node, value) })
+  },
+
+  replay(t: RunTurn, name: string, value: unknown): void {
+    const { run, node, about } = find(t, name, ['replay'])
+    if (run.is === 'cancelled') expectOpen(t, run, "it can't be replayed")
+    const task = takersOf(run, about.node)[0]!
+    if (task.is !== 'completed' && !hasFailed(task)) {
+      throw refusal('NOT_NOW', `${task.name} is ${task.is}; expected completed, errored or sidelined`)
+    }
+    if (node.count === REPLAYS_MAX) throw refusal('TOO_OFTEN', `${name} was replayed ${REPLAYS_MAX} times already`)
+    t.emit('replayed', { ...about, ...fitted(run, node, value) })
+  },
+
+  /** Without a name: all that have failed. Returns their number. */
+  retry(t: RunTurn, name?: string): number {
+    const { nodes } = runOf(t)
+    const failed = name === undefined ? nodes.filter(hasFailed) : [find(t, name, ['task']).node]
+    for (const node of failed) {
+      if (!hasFailed(node)) throw refusal('NOT_NOW', `${name} is ${node.is}; expected errored or sidelined`)
+      t.emit('retried', { at: t.nowMs, node: nodes.indexOf(node) })
+    }
+    return failed.length
+  },
+
+  complete(t: RunTurn, name: string, value: unknown): void {
+    const { run, node, about } = find(t, name, ['task'])
+    if (!hasFailed(node) && !node.isUnserved) {
+      throw refusal('NOT_NOW', `${name} is ${node.is}; expected errored, sidelined, or a task that no host runs`)
+    }
+    t.emit('completed', { ...about, ...fitted(run, node, value) })
+  },
+
+  cancel(t: RunTurn): void {
+    const run = runOf(t)
+    if (run.is === 'cancelled') return
+    expectOpen(t, run, "it can't be cancelled")
+    t.emit('cancelled', { at: t.nowMs })
+  },
+}
+
+/** The handler of the one timer of a run. */
+export function onDue(t: RunTurn): void {
+  const run = runOf(t)
+  for (let dueMs = nextDueMs(t.state as State); dueMs !== null && dueMs <= t.nowMs; dueMs = nextDueMs({ run })) {
+    t.emit('due', { at: t.nowMs, node: run.nodes.findIndex((node) => node.dueMs === dueMs) })
+  }
+}
+
+/** Takes a step, and leaves the timer at the first time at which something is due. */
+export function timed<T>(t: RunTurn, step: () => T, beforeMs = nextDueMs(t.state as State)): T {
+  const result = step()
+  const dueMs = nextDueMs(t.state as State)
+  if (dueMs !== beforeMs) t.timer('due', dueMs === null ? null : dueMs - t.nowMs)
+  return result
+}
+
+function nextDueMs({ run }: State): number | null {
+  if (run === undefined || isFinished(run.is)) return null
+  let first: number | null = null
+  for (const { dueMs } of run.nodes) if (dueMs !== null && (first === null || dueMs < first)) first = dueMs
+  return first
+}
+
+/**
+ * The size in a run of a value that was decoded, or checked.
+ * @throws HoldfastError INVALID_ARGUMENT, TOO_LARGE.
+ */
+function sizeOf(what: string, value: unknown): number {
+  // As deeply nested as in any row, whose encoding must not fail.
+  const { length } = encodeChecked(what, [[[[[[value]]]]]], UNBOUNDED, encode)
+  if (length > VALUES_BYTES_MAX) throw tooLarge(what, length, VALUES_BYTES_MAX)
+  return length
+}
+
+/** The same for what a task has returned. */
+export function sizeOfResult(value: unknown): number {
+  if (typeof value === 'object') encodeChecked('the result', value, UNBOUNDED)
+  return sizeOf('the result', value)
+}
+
+const UNBOUNDED = { ...appLimits, rowBytesMax: Number.POSITIVE_INFINITY }
+
+/** Null, if the run has room for a value of this size at this node. */
+export function lackOfRoom(run: Run, node: Node, bytes: number): HoldfastError | null {
+  const left = run.nodes.reduce((sum, each) => sum - each.bytes, VALUES_BYTES_MAX - run.bytes + node.bytes)
+  return bytes > left ? tooLarge(`the value of ${node.name}`, bytes, left) : null
+}
+
+function tooLarge(what: string, bytes: number, left: number): HoldfastError {
+  const advice = 'keep large data in the store or elsewhere, and pass its key'
+  return new HoldfastError('TOO_LARGE', `${what} takes ${bytes} bytes, and the run has room for ${left}; ${advice}`)
+}
+
+function fitted(run: Run, node: Node, value: unknown): Valued {
+  const bytes = sizeOf(`the value of ${node.name}`, value)
+  const lack = lackOfRoom(run, node, bytes)
+  if (lack !== null) throw lack
+  return { value, bytes }
+}
+
+export function refusal(code: string, sentence: string): Refused {
+  return new Refused(code, sentence.toWellFormed())
+}
+
+export function notFound(id: string): Refused {
+  return refusal('NOT_FOUND', `the run ${id} was never started, or is no longer kept`)
+}
+
+export function runOf(t: RunTurn): Run {
+  if (t.state.run === undefined) throw notFound(t.id)
+  return t.state.run as Run
+}
+
+function find(t: RunTurn, name: string, types: readonly Node['spec']['type'][]) {
+  const run = runOf(t)
+  const candidates = run.nodes.filter(({ spec }) => types.includes(spec.type))
+  const node = candidates.find((each) => each.name === name)
+  if (node !== undefined) return { run, node, about: { at: t.nowMs, node: run.nodes.indexOf(node) } }
+  const names = candidates.slice(0, NAMES_SHOWN).map((each) => each.name)
+  const what = types.join(' or ').replace('replay', 'replay event')
+  throw refusal('UNKNOWN_NAME', `${t.id} has no ${what} ${shown(name)}; it has ${names.join(', ') || 'none'}`)
+}
+
+function expectOpen(t: RunTurn, { is }: Run, consequence: string): void {
+  if (isFinished(is)) throw refusal('FINISHED', `${t.id} is ${is}, so ${consequence}`)
+}
+
+function isEqual(a: unknown, b: unknown): boolean {
+  return diff(a, b).length === 0
+}

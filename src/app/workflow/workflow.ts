@@ -1,0 +1,73 @@
+import { expectArgument, expectOptions, wrongArgument } from '../../common/base/arguments.js'
+import { builtIn, type Definition, definitionOf, type Handler, retentionMs } from '../entity/definition.js'
+import { appLimits } from '../entity/limits.js'
+import { decode, encodeChecked } from '../entity/values.js'
+import { commands, onDue, type RunTurn, start, timed } from './commands.js'
+import { buildGraph, type Graph } from './graph.js'
+import { listingOf, reducers, type State } from './run.js'
+import type { Builder, Ref, Workflow, WorkflowOptions } from './types.js'
+
+const GROUPS_DEFAULT = 16
+
+/** A `Workflow` as hosts see it: a kind of entity whose commands and reducers are built in. */
+export interface WorkflowDefinition extends Definition {
+  readonly keepMs: number
+  /** Calls the user's function. The graph is not checked yet. */
+  graphOf(input: unknown): Graph
+}
+
+/**
+ * Defines a workflow. `build` is called when a run is started, and never replayed: it may loop and branch over the input.
+ * The run keeps the graph that it leaves, so new code concerns only new runs. It returns the result of the run: a `Ref`,
+ * a value, or nothing.
+ * @throws HoldfastError INVALID_ARGUMENT
+ */
+export function workflow<Input = void, Result = void>(
+  name: string,
+  options: WorkflowOptions,
+  build: (w: Builder, input: Input) => Result,
+): Workflow<Input, Result extends Ref<infer Value> ? Value : Result> {
+  expectOptions(options, {
+    version: 'a whole number from 1 or nothing',
+    keep: 'a string or nothing',
+    groups: 'a whole number from 1 or nothing',
+  })
+  expectArgument('the function of the workflow', build, 'a function')
+  const { version = 1, keep = '30d', groups = GROUPS_DEFAULT } = options
+  const graphOf = (input: unknown) => buildGraph(build as Handler, version, copyOf('the input', input))
+  const all: Record<string, (t: RunTurn, ...args: never[]) => unknown> = {
+    ...commands,
+    start: (t, input: unknown, key: string = '', graph?: Graph) =>
+      start(t, input, key, () => graph ?? copyOf('the graph', graphOf(input))),
+  }
+  const timedCommands = Object.entries(all).map(([command, handler]) => {
+    return [command, (t: RunTurn, ...args: never[]) => timed(t, () => handler(t, ...args))] as const
+  })
+  const definition: WorkflowDefinition = {
+    ...builtIn(
+      'workflow',
+      name,
+      { groups, history: 'forever', initial: (): State => ({}), events: reducers },
+      { commands: Object.fromEntries(timedCommands), timers: { due: (t) => timed(t, () => onDue(t), null) } },
+    ),
+    listing: listingOf as NonNullable<Definition['listing']>,
+    keepMs: retentionMs('keep', keep),
+    graphOf,
+  }
+  return definition
+}
+
+/** The function of a workflow may change its input, which a second start is compared with, or later its plain values. */
+function copyOf<T>(what: string, value: T): T {
+  return typeof value === 'object' ? decode(encodeChecked(what, value, appLimits)) : value
+}
+
+/** Enough to fold the rows of any workflow. */
+export function anyWorkflow(name: string): Definition {
+  return definitionOf(workflow(name, {}, () => {}))
+}
+
+export function workflowOf(value: unknown): WorkflowDefinition {
+  if ((value as Definition | null)?.type === 'workflow') return value as WorkflowDefinition
+  throw wrongArgument('the workflow', value, 'what workflow() returns, or its name')
+}

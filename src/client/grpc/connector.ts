@@ -1,0 +1,145 @@
+import type grpc from '@grpc/grpc-js'
+import { HoldfastError } from '../../common/base/errors.js'
+import type { Clock } from '../../common/base/ports.js'
+import type { ClientConnection, ConnectionEvents, Connector } from '../../common/grpc/connector-port.js'
+import { encodeCancelled, encodePing, encodeRequests } from '../../common/protocol/client-frames.js'
+import type { Request } from '../../common/protocol/requests.js'
+import { decodeServerFrame, type ServerFrame } from '../../common/protocol/server-frames.js'
+import { WireError } from '../../common/protocol/wire/reader.js'
+import { type Dialer, plainDialer } from '../../common/grpc/dialer.js'
+import { FrameWriter } from '../../common/grpc/frame-writer.js'
+import { streamMethods } from '../../common/grpc/methods.js'
+import { Pulse } from '../../common/grpc/pulse.js'
+import { errorFromStatus } from '../../common/grpc/statuses.js'
+
+export { init } from '../../common/grpc/init.js'
+
+/** Interval between pings to the node, on every connection. */
+export const PING_EVERY_MS = 250
+/**
+ * After this many ping intervals without any byte from the node the connection counts as dead: 1.5 s; before the hello,
+ * 2.5 s.
+ */
+const SILENT_BEATS_MAX = 6
+const OPENING_BEATS_MAX = 10
+
+type Timers = Pick<Clock, 'setTimer'>
+
+const realTimers: Timers = {
+  setTimer(delayMs, action) {
+    const timer = setTimeout(action, delayMs)
+    return () => clearTimeout(timer)
+  },
+}
+
+/** Connects the SDK to nodes over gRPC: each call of `connect` opens an HTTP/2 connection with one stream. */
+export class GrpcConnector implements Connector {
+  readonly #timers: Timers
+  readonly #dialer: Dialer
+
+  /** `clock` provides the timers for pings; default: the timers of the process. */
+  constructor(options: { clock?: Timers; dialer?: Dialer } = {}) {
+    this.#dialer = options.dialer ?? plainDialer
+    this.#timers = options.clock ?? realTimers
+  }
+
+  /**
+   * Events are never raised during this call. onClose gets a HoldfastError that names the address: UNAVAILABLE if the
+   * connection was refused or lost, was silent for 1.5 s, or brought no hello within 2.5 s; else the node's error.
+   * After `close()` there are no events.
+   */
+  connect(address: string, events: ConnectionEvents): ClientConnection {
+    return new GrpcConnection(address, events, this.#timers, this.#dialer)
+  }
+}
+
+class GrpcConnection implements ClientConnection {
+  readonly #address: string
+  readonly #events: ConnectionEvents
+  readonly #timers: Timers
+  #client: grpc.Client | null = null
+  #call: grpc.ClientDuplexStream<Buffer, Buffer> | null = null
+  #writer: FrameWriter | null = null
+  #cancelBeat: () => void
+  #isOpen = false
+  #isClosed = false
+  readonly #pulse = new Pulse()
+  #pings = 0
+
+  constructor(address: string, events: ConnectionEvents, timers: Timers, dialer: Dialer) {
+    this.#address = address
+    this.#events = events
+    this.#timers = timers
+    this.#cancelBeat = timers.setTimer(PING_EVERY_MS, () => this.#beat())
+    try {
+      this.#dial(dialer)
+    } catch (error) {
+      const message = `${address}: ${error instanceof Error ? error.message : String(error)}, expected host:port`
+      queueMicrotask(() => this.#fail(new HoldfastError('INVALID_ARGUMENT', message, { cause: error })))
+    }
+  }
+
+  send(requests: readonly Request[]): void {
+    if (this.#isClosed || !this.#isOpen) return
+    for (const frame of encodeRequests(requests)) this.#writer?.write(frame)
+  }
+
+  cancel(ids: readonly number[]): void {
+    if (!this.#isClosed && this.#isOpen) this.#writer?.writeAlone(encodeCancelled(ids))
+  }
+
+  close(): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    this.#cancelBeat()
+    this.#call?.cancel()
+    this.#client?.close()
+  }
+
+  #dial(dialer: Dialer): void {
+    this.#client = dialer.client(this.#address)
+    const { path, requestSerialize, responseDeserialize } = streamMethods.connect
+    const call = this.#client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, dialer.metadata())
+    this.#call = call
+    this.#writer = new FrameWriter(call, () => this.#pulse.progress())
+    call.on('data', (frame: Buffer) => this.#take(frame))
+    call.on('error', (error: grpc.ServiceError) => this.#fail(errorFromStatus(this.#address, error)))
+    call.on('end', () => this.#fail(new HoldfastError('UNAVAILABLE', `${this.#address}: the node ended the stream`)))
+  }
+
+  #take(bytes: Buffer): void {
+    if (this.#isClosed) return
+    this.#pulse.hear()
+    let frame: ServerFrame
+    try {
+      frame = decodeServerFrame(bytes)
+    } catch (error) {
+      if (!(error instanceof WireError)) throw error
+      const message = `${this.#address}: the node sent a malformed frame: ${error.message}`
+      return this.#fail(new HoldfastError('UNAVAILABLE', message, { cause: error }))
+    }
+    if (frame.hello !== null && !this.#isOpen) {
+      this.#isOpen = true
+      this.#events.onOpen(frame.hello)
+    } else if (this.#isOpen) this.#events.onAlive?.()
+    if (frame.replies.length > 0 && !this.#isClosed) this.#events.onReplies(frame.replies)
+  }
+
+  #beat(): void {
+    const silentBeats = this.#pulse.beat()
+    if (silentBeats >= (this.#isOpen ? SILENT_BEATS_MAX : OPENING_BEATS_MAX)) {
+      const waited = `within ${silentBeats * PING_EVERY_MS} ms`
+      const message = this.#isOpen ? `nothing came ${waited}` : `no answer to the connection attempt ${waited}`
+      return this.#fail(new HoldfastError('UNAVAILABLE', `${this.#address}: ${message}`))
+    }
+    if (this.#isOpen && this.#pulse.wantsPing)
+      this.#writer?.writeAlone(encodePing(++this.#pings), this.#pulse.pinging())
+    this.#cancelBeat = this.#timers.setTimer(PING_EVERY_MS, () => this.#beat())
+  }
+
+  #fail(error: HoldfastError): void {
+    if (this.#isClosed) return
+    this.close()
+    this.#events.onClose(error)
+  }
+}

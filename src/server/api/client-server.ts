@@ -1,0 +1,139 @@
+import type grpc from '@grpc/grpc-js'
+import { HoldfastError } from '../../common/base/errors.js'
+import { type Logger, type Metrics, silentMetrics } from '../../common/base/ports.js'
+import type { ReplySink, Request, ServerHello } from '../../common/protocol/requests.js'
+import type { ListenerTls } from '../../common/security/acceptor.js'
+import type { Authenticate } from '../../common/security/credentials.js'
+import { ClientLoad } from '../../common/grpc/client-load.js'
+import { ClientSession } from './client-session.js'
+import { verbsFor } from '../../common/grpc/declared-rights.js'
+import { Health } from './health.js'
+import { listen } from '../../common/grpc/listener.js'
+import { streamMethods } from '../../common/grpc/methods.js'
+import { Reflection } from './reflection.js'
+import { statusOf } from '../../common/grpc/statuses.js'
+import type { AccessHandler } from '../../common/grpc/unary/access.js'
+import type { UnaryHandler } from '../../common/grpc/unary/calls.js'
+import type { CreatedCluster, InitAsked } from '../../common/grpc/unary/init.js'
+import { UnaryService } from './unary/service.js'
+
+export type { CreatedCluster, InitAsked }
+
+/** A client that has been silent for this many ticks, one minute, is disconnected. */
+const WATCH_EVERY_MS = 5_000
+const SILENT_TICKS_MAX = 12
+
+/** What the client port needs from the node. The size and shape of everything passed to it was checked. */
+export interface ClientHandler {
+  /** null: this node belongs to no cluster yet. Until there is a hello, streams are refused with UNAVAILABLE. */
+  hello(): ServerHello | 'starting' | null
+  /** The requests of one message. The sink is the same object for the whole stream. */
+  submit(requests: readonly Request[], sink: ReplySink): void
+  /** The stream has ended, so replies to this sink are no longer read. */
+  closed(sink: ReplySink): void
+  init(request: InitAsked): Promise<CreatedCluster>
+  readonly unary: UnaryHandler
+  readonly access: AccessHandler
+  readonly authenticate: Authenticate
+}
+
+export interface ClientServer {
+  /** The port that is bound, useful if 0 was requested. */
+  readonly port: number
+  /**
+   * Refuses new requests with UNAVAILABLE, which means that they were not applied. Ends each stream once its open
+   * requests are answered, and cuts the remaining ones after `graceMs`.
+   */
+  close(graceMs: number): Promise<void>
+  figures(): ClientFigures
+}
+
+/** The current load of all clients. */
+export interface ClientFigures {
+  readonly connections: number
+  readonly requests: number
+  readonly requestBytes: number
+  readonly replyBytes: number
+}
+
+/** Listens for clients: the SDK's stream, unary calls, health, reflection. Rejects if the port can't be bound. */
+export async function startClientServer(options: {
+  host: string
+  port: number
+  handler: ClientHandler
+  logger: Logger
+  metrics?: Metrics
+  tls?: ListenerTls | null
+}): Promise<ClientServer> {
+  const { handler, logger, metrics = silentMetrics } = options
+  const sessions = new Set<ClientSession>()
+  const load = new ClientLoad()
+  const unary = new UnaryService(logger)
+  const health = new Health()
+  let isStopping = false
+
+  const connect = (call: grpc.ServerDuplexStream<Buffer, Buffer>): void => {
+    const hello = handler.hello()
+    if (isStopping || hello === null || hello === 'starting') {
+      const why = isStopping ? 'the node is stopping' : hello === null ? NOT_INITIALISED : STARTING
+      call.emit('error', statusOf(new HoldfastError('UNAVAILABLE', why)))
+      return
+    }
+    const onGone = (session: ClientSession): void => {
+      sessions.delete(session)
+    }
+    const onOverfull = (): void => largest(sessions)?.cutOff()
+    const cut = (peer: string): void => listener.cut(peer)
+    const parts = { call, hello, handler, logger, metrics, load }
+    sessions.add(new ClientSession({ ...parts, cut, onGone, onOverfull }))
+  }
+
+  const listener = await listen({
+    ...options,
+    async admit(credentials, path) {
+      const principal = await handler.authenticate(credentials)
+      if (principal.identity.kind === 'user') principal.demand(verbsFor(path))
+      return principal
+    },
+    addServices(server) {
+      server.addService(streamMethods, { connect })
+      unary.addTo(server, handler, (request) => handler.init(request))
+      health.addTo(server)
+      new Reflection().addTo(server)
+    },
+  })
+  const watch = setInterval(() => {
+    for (const session of sessions) session.watch(SILENT_TICKS_MAX)
+  }, WATCH_EVERY_MS)
+  watch.unref()
+
+  return {
+    port: listener.port,
+    figures: () => ({
+      connections: listener.connections,
+      requests: load.requests + unary.load.calls,
+      requestBytes: load.requestBytes + unary.load.bytes,
+      replyBytes: load.replyBytes,
+    }),
+    async close(graceMs) {
+      isStopping = true
+      clearInterval(watch)
+      health.stopping()
+      unary.stop()
+      for (const session of [...sessions]) session.stop()
+      await listener.close(graceMs)
+    },
+  }
+}
+
+const STARTING = 'the node is starting'
+const NOT_INITIALISED = 'this node belongs to no cluster yet: run `holdfast init` once, when all its nodes are up'
+
+/** The session that uses the most memory. */
+function largest(sessions: Iterable<ClientSession>): ClientSession | undefined {
+  let found: ClientSession | undefined
+  for (const session of sessions) {
+    if (found === undefined || session.waitingBytes > found.waitingBytes) found = session
+  }
+  return found
+}

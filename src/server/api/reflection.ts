@@ -1,0 +1,85 @@
+import { Worker } from 'node:worker_threads'
+import type grpc from '@grpc/grpc-js'
+import { HoldfastError } from '../../common/base/errors.js'
+import { reflectionMethods } from '../../common/grpc/methods.js'
+import { statusOf } from '../../common/grpc/statuses.js'
+
+/** A message to the worker thread, which returns the encoded answers in order. */
+export interface Question {
+  /** Path of the method that was called. */
+  readonly path: string
+  readonly bytes: Uint8Array
+}
+
+/** null: there is no answer, as the thread has failed. */
+type Answered = (answer: Uint8Array | null) => void
+
+/**
+ * The gRPC reflection service, by which tools like grpcurl learn the services and their messages. Loading its packages
+ * takes 0.1 s of processor time, too long for a start and for an event loop that sends heartbeats. So they are loaded
+ * in a worker thread, which runs only while there are calls.
+ */
+export class Reflection {
+  #thread: Worker | null = null
+  #waiting: Answered[] = []
+  #callers = 0
+
+  addTo(server: grpc.Server): void {
+    const of = ({ path }: { readonly path: string }): grpc.handleBidiStreamingCall<Buffer, Buffer> => {
+      return (call) => this.#serve(call, path)
+    }
+    server.addService(reflectionMethods, { v1: of(reflectionMethods.v1), v1alpha: of(reflectionMethods.v1alpha) })
+  }
+
+  #serve(call: grpc.ServerDuplexStream<Buffer, Buffer>, path: string): void {
+    this.#callers++
+    let isOver = false
+    const over = (): void => {
+      if (isOver) return
+      isOver = true
+      this.#callers--
+      if (this.#callers === 0) this.#end()
+    }
+    call.on('data', (bytes: Buffer) => {
+      // One question at a time; the others wait at the caller.
+      call.pause()
+      this.#ask({ path, bytes }, (answer) => {
+        if (isOver) return
+        if (answer === null) {
+          call.emit('error', statusOf(new HoldfastError('INTERNAL', 'reflection failed')))
+          return
+        }
+        call.write(Buffer.from(answer))
+        call.resume()
+      })
+    })
+    call.on('end', () => {
+      call.end()
+      over()
+    })
+    call.on('cancelled', over)
+    call.on('close', over)
+  }
+
+  #ask(question: Question, answered: Answered): void {
+    this.#thread ??= this.#begin()
+    this.#waiting.push(answered)
+    this.#thread.postMessage(question)
+  }
+
+  #begin(): Worker {
+    const thread = new Worker(new URL('./reflection-worker.js', import.meta.url), { name: 'reflection', execArgv: [] })
+    thread.on('message', (answer: Uint8Array) => this.#waiting.shift()?.(answer))
+    thread.on('error', () => {
+      if (this.#thread === thread) this.#end()
+    })
+    return thread
+  }
+
+  #end(): void {
+    const thread = this.#thread
+    this.#thread = null
+    for (const answered of this.#waiting.splice(0)) answered(null)
+    void thread?.terminate()
+  }
+}

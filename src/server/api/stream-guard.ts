@@ -1,0 +1,119 @@
+import { createHash } from 'node:crypto'
+import type { Principal } from '../../common/access/principal.js'
+import { assertNever } from '../../common/base/assert.js'
+import { type ErrorCode, errorCatalogue, HoldfastError } from '../../common/base/errors.js'
+import type { SessionId } from '../../common/base/ids.js'
+import type { Origin } from '../../common/protocol/origin.js'
+import type { Reply, Request } from '../../common/protocol/requests.js'
+import { verbsFor } from '../../common/grpc/declared-rights.js'
+
+/** Checks the requests of one stream against the rights of its user, and audits them. */
+export class StreamGuard {
+  readonly principal: Principal
+  /** Open requests whose outcome is audited, by id. */
+  readonly #audited = new Map<number, (outcome: string) => void>()
+  readonly #waiting = new Map<number, Request>()
+  #session = { given: '', own: '' as SessionId }
+
+  constructor(principal: Principal) {
+    this.principal = principal
+  }
+
+  /** Returns the request as it is to be executed, or why it is not. */
+  admit(request: Request): Request | HoldfastError {
+    try {
+      this.#check(request)
+      const audit = this.#auditOf(request)
+      if (audit !== null) this.#audited.set(request.id, audit)
+    } catch (error) {
+      return asRefusal(error)
+    }
+    if (request.kind === 'changes' || ('weak' in request && request.weak !== undefined))
+      this.#waiting.set(request.id, request)
+    if (this.principal.identity.kind !== 'user' || !('origin' in request) || request.origin === null) return request
+    return { ...request, origin: this.#own(request.origin) }
+  }
+
+  /** A read that has waited may return what was written after its right was taken. */
+  refusalOf({ id }: Reply): HoldfastError | null {
+    const request = this.#waiting.get(id)
+    if (request === undefined) return null
+    this.#waiting.delete(id)
+    try {
+      this.#check(request)
+      return null
+    } catch (error) {
+      return asRefusal(error)
+    }
+  }
+
+  #check(request: Request): void {
+    const { principal } = this
+    if (principal.identity.kind !== 'user') return
+    principal.demand(verbsFor(request.kind))
+    switch (request.kind) {
+      case 'get':
+        return principal.demandKeys('read', request.keys)
+      case 'scan':
+      case 'changes':
+        return principal.demandSpan(request)
+      case 'write':
+        return principal.demandBatch(request)
+      case 'configure':
+        return principal.demand(request.noWayBack ? ['admin'] : [])
+      case 'split':
+      case 'transfer':
+      case 'placement':
+      case 'routes':
+      case 'status':
+      case 'recover':
+        return
+      default:
+        assertNever(request)
+    }
+  }
+
+  answered(id: number, outcome: ErrorCode | 'OK'): void {
+    const audit = this.#audited.get(id)
+    if (audit === undefined) return
+    this.#audited.delete(id)
+    if (outcome === 'OK' || errorCatalogue[outcome].retry !== 'sdk') audit(outcome)
+  }
+
+  /** Hanging up before the answer does not keep a change out of the audit. */
+  closed(): void {
+    for (const id of this.#audited.keys()) this.answered(id, 'OUTCOME_UNKNOWN')
+  }
+
+  /** A session belongs to its user: under the same id another one can neither see its outcomes nor displace its writes. */
+  #own({ session: given, sequence, firstSent, lowest }: Origin): Origin {
+    if (given !== this.#session.given) {
+      const digest = createHash('sha256').update(`${this.principal.user} ${given}`).digest()
+      this.#session = { given, own: digest.toString('base64url', 0, 16) as SessionId }
+    }
+    return { session: this.#session.own, sequence, firstSent, lowest }
+  }
+
+  #auditOf(request: Request): ((outcome: string) => void) | null {
+    const { principal } = this
+    if (request.kind === 'write')
+      return principal.isWatched ? (outcome) => principal.wrote(request.writes.length, outcome) : null
+    const fields = auditFieldsOf(request)
+    return fields && ((outcome) => principal.changed(request.kind, outcome, fields))
+  }
+}
+
+function auditFieldsOf(request: Request): Record<string, unknown> | null {
+  if (request.kind === 'split') return { range: request.range }
+  if (request.kind === 'transfer') return { range: request.range, to: request.to }
+  if (request.kind === 'recover') return request.order.kind === 'survey' ? null : { order: request.order.kind }
+  if (request.kind !== 'configure') return null
+  const { replicas, deadAfterMs, paused, noWayBack, node } = request
+  const all = { replicas, deadAfterMs, paused, noWayBack, target: node?.id, intent: node?.intent }
+  return Object.fromEntries(Object.entries(all).filter(([, value]) => value != null))
+}
+
+function asRefusal(error: unknown): HoldfastError {
+  if (error instanceof HoldfastError) return error
+  throw error
+}

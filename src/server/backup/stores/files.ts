@@ -1,0 +1,35 @@
+import { HoldfastError } from '../../../common/base/errors.js'
+import { isDiskFull } from '../../../store/storage/disk-full.js'
+import type { Files } from '../../../store/storage/files.js'
+import type { BackupStore } from '../store.js'
+
+/** Backups in the directory `root` of a file system. */
+export function filesStore(files: Files, { root, location }: { root: string; location: string }): BackupStore {
+  let made: Promise<void> | null = null
+  const make = async () => {
+    for (const directory of [root, `${root}/layers`, `${root}/parts`]) await files.makeDirectory(directory)
+  }
+  const explain = (error: Error): never => {
+    made = null
+    const { code = '' } = error as NodeJS.ErrnoException
+    const isWrongPath = ['EACCES', 'EPERM', 'EROFS', 'ENOTDIR', 'EEXIST'].includes(code)
+    const kind = isDiskFull(error) ? 'DISK_FULL' : isWrongPath ? 'NOT_PERMITTED' : 'UNAVAILABLE'
+    throw new HoldfastError(kind, `${location} can't be used: ${error.message}`, { cause: error })
+  }
+  return {
+    location,
+    async list(folder, prefix) {
+      return (await files.list(`${root}/${folder}`).catch(explain)).filter((name) => name.startsWith(prefix))
+    },
+    read: (folder, name) => files.read(`${root}/${folder}/${name}`).catch(explain),
+    write(folder, name, bytes) {
+      made ??= make()
+      return made.then(() => files.replace(`${root}/${folder}/${name}`, bytes)).catch(explain)
+    },
+    async remove(folder, names) {
+      for (const name of names) await files.remove(`${root}/${folder}/${name}`).catch(explain)
+      if (names.length > 0) await files.syncDirectory(`${root}/${folder}`).catch(explain)
+    },
+    async close() {},
+  }
+}

@@ -1,0 +1,167 @@
+import type grpc from '@grpc/grpc-js'
+import { HoldfastError } from '../../common/base/errors.js'
+import type { BootId, NodeId } from '../../common/base/ids.js'
+import { WireError } from '../../common/protocol/wire/reader.js'
+import { helloOf, refusalOf, wordOf } from './handshake-check.js'
+import type { PeerHandler, PeerIdentity } from './peer-types.js'
+import { maybeWiden } from '../../common/grpc/receive-window.js'
+import { holdfastErrorOf, statusOf } from '../../common/grpc/statuses.js'
+import { decodePeerHello, encodePeerAnswer, type PeerHello } from './wire/handshake.js'
+import { decodePeerFrame } from './wire/peer-decoder.js'
+
+/** A peer that sends heartbeats but reads no answers is disconnected at this number. */
+const ANSWERS_WAITING_MAX = 1_000
+/** How much a node may send ahead of what this one has read: several frames, or one large entry. */
+const RECEIVE_WINDOW_BYTES = 4 * 1024 * 1024
+
+/** The node and boot that opened a session. */
+export interface PeerBoot {
+  readonly node: NodeId
+  readonly boot: BootId
+}
+
+/** The accepting side of a session: receives what one node sends on one channel. */
+export class PeerSession {
+  readonly #call: grpc.ServerDuplexStream<Buffer, Buffer>
+  readonly #handler: PeerHandler
+  readonly #report: (from: string, problem: string | null) => void
+  readonly #rivalOf: (who: PeerBoot) => BootId | null
+  readonly #onBegun: (who: PeerBoot) => void
+  readonly #onClosed: (session: PeerSession) => void
+  /** Set once the hello was accepted; from then on frames are. */
+  #from: PeerHello | null = null
+  /** Taken from the hello, set also before that is accepted. */
+  #caller: PeerBoot | null = null
+  #isGreeting = false
+  #answersWaiting = 0
+  #silentTicks = 0
+  #isClosed = false
+
+  constructor(options: {
+    call: grpc.ServerDuplexStream<Buffer, Buffer>
+    handler: PeerHandler
+    /** Called with each refusal, and with null when a session begins. */
+    report: (from: string, problem: string | null) => void
+    /** Another boot of the same node with an open session; null if there is none. */
+    rivalOf: (who: PeerBoot) => BootId | null
+    /** The hello was accepted. */
+    onBegun: (who: PeerBoot) => void
+    onClosed: (session: PeerSession) => void
+  }) {
+    this.#call = options.call
+    this.#handler = options.handler
+    this.#report = options.report
+    this.#rivalOf = options.rivalOf
+    this.#onBegun = options.onBegun
+    this.#onClosed = options.onClosed
+    this.#call.on('data', (frame: Buffer) => this.#take(frame))
+    this.#call.on('end', () => this.#close(() => this.#call.end()))
+    this.#call.on('cancelled', () => this.#close())
+    this.#call.on('close', () => this.#close())
+  }
+
+  watch(ticksMax: number): void {
+    this.#silentTicks++
+    if (this.#silentTicks > ticksMax) this.#refuse(new HoldfastError('DEADLINE', 'no heartbeat came for long'))
+  }
+
+  /** The boot of this session, if it is another boot of that node. */
+  rivalOf({ node, boot }: PeerBoot): BootId | null {
+    return this.#caller === null || this.#caller.node !== node || this.#caller.boot === boot ? null : this.#caller.boot
+  }
+
+  /** Another boot of the same node has opened a session: ends this one, which had been silent. */
+  maybeYield(who: PeerBoot): void {
+    if (this.#from !== null && this.rivalOf(who) !== null)
+      this.#refuse(new HoldfastError('UNAVAILABLE', 'the node was started again'))
+  }
+
+  stop(): void {
+    this.#close(() => this.#call.emit('error', statusOf(new HoldfastError('UNAVAILABLE', 'the node is stopping'))))
+  }
+
+  #take(bytes: Buffer): void {
+    if (this.#isClosed) return
+    this.#silentTicks = 0
+    try {
+      if (this.#isGreeting) throw new WireError('a frame came before the hello was answered')
+      if (this.#from === null) this.#greet(bytes)
+      else this.#frame(bytes, this.#from)
+    } catch (error) {
+      if (error instanceof HoldfastError && error.code === 'NOT_PERMITTED') return this.#refuse(error)
+      if (!(error instanceof WireError)) throw error
+      this.#refuse(new HoldfastError('INVALID_ARGUMENT', `a frame is malformed: ${error.message}`))
+    }
+  }
+
+  #greet(bytes: Buffer): void {
+    const own = this.#handler.identity()
+    if (own === null) return this.#refuse(new HoldfastError('UNAVAILABLE', 'this node belongs to no cluster yet'))
+    const hello = decodePeerHello(bytes)
+    if (hello === null) throw new WireError('the first frame has no hello')
+    if (hello.history.boots.at(-1) !== hello.boot) throw new WireError("a node's history does not end with its boot")
+    const refusal = refusalOf(hello, own, null)
+    if (refusal !== null) return this.#refuse(refusal, hello)
+    this.#isGreeting = true
+    const caller = { node: hello.info.node, boot: hello.boot }
+    this.#caller = caller
+    this.#handler.admit({ ...hello, rival: () => this.#rivalOf(caller) }).then(
+      () => this.#begin(own, hello),
+      (error: unknown) => this.#refuse(wordOf(holdfastErrorOf(error), hello, own), hello),
+    )
+  }
+
+  /**
+   * Frames of a new boot are accepted only when the boot is on disk here. Otherwise this node might later fail to
+   * notice that the other one has lost a vote or acknowledgement that was counted (decision 0009).
+   */
+  #begin(own: PeerIdentity, hello: PeerHello): void {
+    if (this.#isClosed) return
+    this.#isGreeting = false
+    this.#from = hello
+    this.#report(nameOf(hello), null)
+    this.#onBegun({ node: hello.info.node, boot: hello.boot })
+    maybeWiden(this.#call, RECEIVE_WINDOW_BYTES)
+    this.#answer(own, hello)
+    this.#handler.nodeSeen(hello.info, hello.rangeVersion)
+    this.#handler.frame({ from: hello.info.node, boot: hello.boot, wallMs: hello.wallMs, messages: [] })
+  }
+
+  #frame(bytes: Buffer, { info, boot }: PeerHello): void {
+    const { wallMs, batch, messages } = decodePeerFrame(bytes, boot)
+    this.#handler.logReaches({ node: info.node, boot, batch })
+    if (messages.length === 0) this.#answer(null, null)
+    this.#handler.frame({ from: info.node, boot, wallMs, messages })
+  }
+
+  #answer(own: PeerIdentity | null, to: PeerHello | null): void {
+    const hello =
+      own === null || to === null
+        ? null
+        : helloOf(own, { node: to.info.node, channel: to.channel, wallMs: Date.now(), isDialled: false })
+    if (this.#answersWaiting >= ANSWERS_WAITING_MAX) {
+      return this.#refuse(new HoldfastError('OVERLOADED', `${this.#answersWaiting} answers wait to be read`))
+    }
+    this.#answersWaiting++
+    this.#call.write(encodePeerAnswer(hello), () => {
+      this.#answersWaiting--
+    })
+  }
+
+  #refuse(error: HoldfastError, hello = this.#from): void {
+    if (this.#isClosed) return
+    this.#report(hello === null ? this.#call.getPeer() : nameOf(hello), error.message)
+    this.#close(() => this.#call.emit('error', statusOf(error)))
+  }
+
+  #close(last?: () => void): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    last?.()
+    this.#onClosed(this)
+  }
+}
+
+function nameOf(hello: PeerHello): string {
+  return `${hello.info.peerAddress} (${hello.channel})`
+}

@@ -1,0 +1,189 @@
+import { assert } from '../../common/base/assert.js'
+import type { NodeInfo } from '../../common/base/descriptor.js'
+import type { HoldfastError } from '../../common/base/errors.js'
+import type { BootId } from '../../common/base/ids.js'
+import type { Clock, Random } from '../../common/base/ports.js'
+import type { PeerMessage, SnapshotMessage } from '../../store/replicas/ports.js'
+import type { Dialer } from '../../common/grpc/dialer.js'
+import { PeerChannel } from './peer-channel.js'
+import type { PeerIdentity } from './peer-types.js'
+import type { ProblemLog } from './problem-log.js'
+import type { PeerChannelKind } from './wire/handshake.js'
+import { encodePeerMessages, type FrameHeader } from './wire/peer-encoder.js'
+
+/** The messages of a turn with less payload than this are sent as one frame on the control connection. */
+const SMALL_TURN_BYTES = 64 * 1024
+/** If a connection has more unsent bytes than this, the messages of a turn are dropped. */
+const CONTROL_UNSENT_BYTES_MAX = 4 * 1024 * 1024
+const APPENDS_UNSENT_BYTES_MAX = 16 * 1024 * 1024
+/** A chunk is requested only when the last one has arrived, so at most one per snapshot waits here. */
+const SNAPSHOTS_UNSENT_BYTES_MAX = 8 * 1024 * 1024
+
+/**
+ * The connections for large data are opened this long after the control connection, as nodes that have just started
+ * have more urgent work. Until then appends use the control connection, and snapshots are requested again.
+ */
+const OTHERS_AFTER_MS = 1_000
+
+/** Another node: the three connections to it, and the choice between them for each message. */
+export class Peer {
+  readonly info: NodeInfo
+  readonly #identity: PeerIdentity
+  readonly #header: () => FrameHeader
+  readonly #control: PeerChannel
+  readonly #appends: PeerChannel
+  readonly #snapshots: PeerChannel
+  #cancelTimer: () => void = () => {}
+
+  constructor(options: {
+    info: NodeInfo
+    identity: PeerIdentity
+    /** The node's last known boot. */
+    known: () => BootId | null
+    lastBatch: () => number
+    dialer: Dialer
+    clock: Clock
+    random: Random
+    problems: ProblemLog
+    onUp: () => void
+    onDown: () => void
+    onRejected: (error: HoldfastError) => void
+  }) {
+    this.info = options.info
+    this.#identity = options.identity
+    const { info, identity, known, lastBatch, clock, random, problems } = options
+    // Evaluated when a frame is created, so that the batch it names is synced.
+    this.#header = () => ({ wallMs: clock.wallMs(), batch: lastBatch() })
+    const isControlUp = (): boolean => this.#control.isUp
+    const channel = (
+      kind: PeerChannelKind,
+      unsentBytesMax: number,
+      { onUp = () => {}, onDown = () => {}, mayDial = isControlUp },
+    ): PeerChannel => {
+      const subject = `session to node ${info.node} (${kind})`
+      const events = {
+        onUp: () => {
+          problems.maybeLog(subject, null)
+          onUp()
+        },
+        onProblem: (problem: string) => void problems.maybeLog(subject, problem),
+        onDown,
+        onRejected: options.onRejected,
+      }
+      return new PeerChannel({
+        kind,
+        identity,
+        peer: info,
+        known,
+        header: this.#header,
+        dialer: options.dialer,
+        clock,
+        random,
+        unsentBytesMax,
+        events,
+        mayDial,
+      })
+    }
+    // The other connections are useless without this one, so they are dialled after it: a node that is down costs one
+    // attempt at a time.
+    const onUp = (): void => {
+      this.#cancelTimer()
+      this.#cancelTimer = clock.setTimer(OTHERS_AFTER_MS, () => {
+        this.#appends.wake()
+        this.#snapshots.wake()
+      })
+      options.onUp()
+    }
+    const { onDown } = options
+    this.#control = channel('control', CONTROL_UNSENT_BYTES_MAX, { onUp, onDown, mayDial: () => true })
+    // If this connection is lost, Raft repeats the lost appends after the next rejection. The node itself is still
+    // connected.
+    this.#appends = channel('appends', APPENDS_UNSENT_BYTES_MAX, {})
+    this.#snapshots = channel('snapshots', SNAPSHOTS_UNSENT_BYTES_MAX, {})
+  }
+
+  get isConnected(): boolean {
+    return this.#control.isUp
+  }
+
+  get connections(): number {
+    return this.#channels.filter(({ isUp }) => isUp).length
+  }
+
+  get unsentBytes(): number {
+    return this.#channels.reduce((sum, { unsentBytes }) => sum + unsentBytes, 0)
+  }
+
+  get #channels(): readonly PeerChannel[] {
+    return [this.#control, this.#appends, this.#snapshots]
+  }
+
+  send(all: readonly PeerMessage[]): void {
+    if (!this.#control.isUp) return
+    const header = this.#header()
+    const messages = this.#sendSnapshots(all, header)
+    if (messages.length === 0) return
+    const { bytes, appends } = this.#weigh(messages)
+    // Appends stay on one connection until the peer has received all of them: one that overtakes another looks like a
+    // gap.
+    const takesBoth = appends > 0 && this.#appends.isUp && (bytes >= SMALL_TURN_BYTES || !this.#appends.isDrained)
+    if (!takesBoth) {
+      this.#control.maybeSend(encodePeerMessages(messages, header))
+      return
+    }
+    const large = messages.filter(hasEntries)
+    this.#appends.maybeSend(encodePeerMessages(large, header))
+    if (large.length === messages.length) return
+    const rest = messages.filter((message) => !hasEntries(message))
+    this.#control.maybeSend(encodePeerMessages(rest, header))
+  }
+
+  /** Returns the other messages. Snapshots never use another connection: what is dropped is requested again. */
+  #sendSnapshots(messages: readonly PeerMessage[], header: FrameHeader): readonly PeerMessage[] {
+    const snapshots = messages.filter(isOfSnapshot)
+    if (snapshots.length === 0) return messages
+    this.#snapshots.maybeSend(encodePeerMessages(snapshots, header))
+    return messages.filter((message) => !isOfSnapshot(message))
+  }
+
+  /** There was a sign of the node: dials at once. */
+  wake(): void {
+    this.#control.wake()
+  }
+
+  close(): void {
+    this.#cancelTimer()
+    for (const channel of this.#channels) channel.close()
+  }
+
+  #weigh(messages: readonly PeerMessage[]): { bytes: number; appends: number } {
+    let bytes = 0
+    let appends = 0
+    for (const message of messages) {
+      if ('boot' in message) {
+        const own = message.boot === this.#identity.boot
+        assert(own, 'a message of another boot', message.boot, this.#identity.boot)
+      }
+      bytes += 40
+      if (!hasEntries(message)) continue
+      appends++
+      for (const entry of message.entries) bytes += entry.payload.length
+    }
+    return { bytes, appends }
+  }
+}
+
+function hasEntries(message: PeerMessage): message is Extract<PeerMessage, { type: 'append' }> {
+  return message.type === 'append' && message.entries.length > 0
+}
+
+const snapshotTypes: readonly string[] = [
+  'snapshotOffer',
+  'snapshotPull',
+  'snapshotChunk',
+  'snapshotRefused',
+] satisfies SnapshotMessage['type'][]
+
+function isOfSnapshot(message: PeerMessage): message is SnapshotMessage {
+  return snapshotTypes.includes(message.type)
+}

@@ -1,0 +1,33 @@
+import type { Logger } from '../../common/base/ports.js'
+
+const SUBJECTS_MAX = 256
+
+/** Logs a lasting problem once when it changes, not at every retry. */
+export class ProblemLog {
+  readonly #logger: Logger
+  readonly #last = new Map<string, string>()
+
+  constructor(logger: Logger) {
+    this.#logger = logger
+  }
+
+  /** `problem` null: the subject has no problem. Returns whether anything was logged. */
+  maybeLog(subject: string, problem: string | null): boolean {
+    const last = this.#last.get(subject)
+    if (last === (problem ?? undefined)) return false
+    this.#last.delete(subject)
+    if (problem === null) {
+      this.#logger.log('info', `${subject}: works again`, { subject })
+      return true
+    }
+    const [oldest] = this.#last.keys()
+    if (oldest !== undefined && this.#last.size >= SUBJECTS_MAX) this.#last.delete(oldest)
+    this.#last.set(subject, problem)
+    this.#logger.log('warn', `${subject}: ${problem}`, { subject })
+    return true
+  }
+
+  forget(subject: string): void {
+    this.#last.delete(subject)
+  }
+}

@@ -1,0 +1,111 @@
+import type { Descriptor, NodeInfo, Span } from '../../common/base/descriptor.js'
+import type { Key, NodeId } from '../../common/base/ids.js'
+import { KEYSPACES, storedKey } from '../../common/base/keyspace.js'
+import type { NodeIntent, PlacementSettings } from '../../common/base/placement.js'
+
+/**
+ * The contents of the meta range: descriptors by end key (so the range of a key is the first one that ends after it),
+ * nodes by id, settings, the counters that ids are allocated from, and the ids given to joining nodes, by token. Values are JSON
+ * in ASCII: keys are binary strings, and bytes above 126 are escaped.
+ */
+export const DESCRIPTOR_SPAN: Span = { start: metaKey('d'), end: metaKey('e') }
+export const NODE_SPAN: Span = { start: metaKey('n'), end: metaKey('o') }
+export const SETTINGS_KEY = metaKey('s')
+export const SETTINGS_SPAN: Span = { start: SETTINGS_KEY, end: metaKey('t') }
+
+export interface Settings extends PlacementSettings {
+  /** By node id. Default 'active'. */
+  readonly intents: Readonly<Record<number, NodeIntent>>
+  /** By node id, as each has last told an arranger. Release 0.1.0 stores none. */
+  readonly domains?: Readonly<Record<number, readonly string[]>>
+}
+
+export type Counter = 'range' | 'node'
+
+/** The key of a range's descriptor. An `end` of null sorts after every key. */
+export function descriptorKey(end: Key | null): Key {
+  return metaKey(end === null ? 'd\x01' : `d\0${end}`)
+}
+
+export function nodeKey(node: NodeId): Key {
+  return metaKey(
+    `n${String.fromCharCode((node >>> 24) & 0xff, (node >>> 16) & 0xff, (node >>> 8) & 0xff, node & 0xff)}`,
+  )
+}
+
+export function counterKey(counter: Counter): Key {
+  return metaKey(`c${counter}`)
+}
+
+export function isCounterKey(key: Key): boolean {
+  return key === counterKey('range') || key === counterKey('node')
+}
+
+/** `token` may be any string; it is escaped. */
+export function tokenKey(counter: Counter, token: string): Key {
+  return metaKey(`t${counter}\0${asciiJson(token)}`)
+}
+
+export function encodeMeta(value: Descriptor | NodeInfo | number): Uint8Array {
+  return bytesOf(asciiJson(value))
+}
+
+/** Encoded before it is proposed, so the order of fields does not matter. */
+export function encodeSettings(settings: Settings): Uint8Array {
+  return bytesOf(escaped(JSON.stringify(settings)))
+}
+
+export function decodeSettings(value: Uint8Array): Settings {
+  return decode(value) as Settings
+}
+
+function bytesOf(ascii: string): Uint8Array {
+  const bytes = new Uint8Array(ascii.length)
+  for (let at = 0; at < ascii.length; at += 1) bytes[at] = ascii.charCodeAt(at)
+  return bytes
+}
+
+export function decodeDescriptor(value: Uint8Array): Descriptor {
+  return decode(value) as Descriptor
+}
+
+export function decodeNode(value: Uint8Array): NodeInfo {
+  return decode(value) as NodeInfo
+}
+
+/** A counter's next id, or the id allocated for a token. */
+export function decodeId(value: Uint8Array): number {
+  return decode(value) as number
+}
+
+function metaKey(bytes: string): Key {
+  return storedKey(KEYSPACES.meta, bytes)
+}
+
+/**
+ * Fields are listed explicitly, so that equal values have equal bytes on all replicas, whatever the order in which
+ * their objects were built.
+ */
+function asciiJson(value: Descriptor | NodeInfo | number | string): string {
+  return escaped(JSON.stringify(typeof value === 'object' ? ordered(value) : value))
+}
+
+function escaped(json: string): string {
+  return json.replace(/[^\x20-\x7e]/g, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`)
+}
+
+function ordered(value: Descriptor | NodeInfo): Descriptor | NodeInfo {
+  if ('peerAddress' in value) {
+    const { node, clientAddress, peerAddress, pid } = value
+    return { node, clientAddress, peerAddress, pid }
+  }
+  const { range, span, generation, epoch, nextReplica } = value
+  const replicas = value.replicas.map(({ replica, node, role }) => ({ replica, node, role }))
+  return { range, span: { start: span.start, end: span.end }, generation, epoch, replicas, nextReplica }
+}
+
+function decode(value: Uint8Array): unknown {
+  let ascii = ''
+  for (let at = 0; at < value.length; at += 1) ascii += String.fromCharCode(value[at]!)
+  return JSON.parse(ascii)
+}

@@ -1,0 +1,64 @@
+import type { Descriptor, ReplicaDescriptor } from '../../common/base/descriptor.js'
+import { isJoint } from '../../common/base/descriptor.js'
+import { dividesGroup } from '../../common/base/group.js'
+import type { Generation, NodeId, ReplicaId } from '../../common/base/ids.js'
+import { META_RANGE } from '../../common/base/ids.js'
+import { contains } from '../../common/base/span.js'
+import type { Outcome, SplitCommand } from './types.js'
+
+/** The descriptors of both ranges after a split. */
+export interface Halves {
+  readonly parent: Descriptor
+  readonly child: Descriptor
+}
+
+/**
+ * Returns why the split can't be executed, or null. A split must be the last command of its entry, since later ones
+ * would need the new generation.
+ */
+export function splitRefusal(command: SplitCommand, descriptor: Descriptor, endsEntry: boolean): Outcome | null {
+  if (command.generation !== descriptor.generation) return { kind: 'rangeMoved' }
+  if (descriptor.range === META_RANGE) return { kind: 'invalid', reason: 'the meta range never splits' }
+  if (!endsEntry) return { kind: 'invalid', reason: 'a split must be the last command of its entry' }
+  if (command.child === descriptor.range) return { kind: 'invalid', reason: 'a child needs a range id of its own' }
+  if (command.at === descriptor.span.start) {
+    return { kind: 'invalid', reason: `range ${descriptor.range} already begins at this key` }
+  }
+  if (!contains(descriptor.span, command.at))
+    return { kind: 'invalid', reason: 'the split key must lie inside the range' }
+  if (dividesGroup(command.at)) return { kind: 'invalid', reason: 'keys of one group are never separated' }
+  // Checked last: 'notNow' makes the client retry, which is pointless if the split is invalid anyway.
+  if (isJoint(descriptor)) return { kind: 'notNow', reason: 'a range is not split while its voters change' }
+  return null
+}
+
+/**
+ * Both ranges get the same new generation. The child is on the same nodes, with replica ids of its own from 1 on, one
+ * per node: while a lost replica is being replaced, its node has two replica ids in the parent. It becomes a voter of
+ * the child, of which it has lost nothing.
+ */
+export function cut(command: SplitCommand, descriptor: Descriptor): Halves {
+  const { span } = descriptor
+  const replicas = onePerNode(descriptor.replicas)
+  const generation = (descriptor.generation + 1) as Generation
+  return {
+    parent: { ...descriptor, span: { start: span.start, end: command.at }, generation },
+    child: {
+      range: command.child,
+      span: { start: command.at, end: span.end },
+      generation,
+      epoch: 0,
+      replicas: replicas.map(({ node, role }, at) => ({ replica: (at + 1) as ReplicaId, node, role })),
+      nextReplica: (replicas.length + 1) as ReplicaId,
+    },
+  }
+}
+
+/** One replica per node, in their order; a node with a voter and a learner counts as voter. */
+function onePerNode(replicas: readonly ReplicaDescriptor[]): readonly ReplicaDescriptor[] {
+  const isFirst = (at: number): boolean => replicas.findIndex(({ node }) => node === replicas[at]!.node) === at
+  const isVoter = (of: NodeId): boolean => replicas.some(({ node, role }) => node === of && role !== 'learner')
+  return replicas
+    .filter((_, at) => isFirst(at))
+    .map((each) => ({ ...each, role: isVoter(each.node) ? 'voter' : 'learner' }))
+}

@@ -1,0 +1,207 @@
+import { assertNever } from '../../common/base/assert.js'
+import { isSameBytes } from '../../common/base/bytes.js'
+import type { Descriptor } from '../../common/base/descriptor.js'
+import type { Key } from '../../common/base/ids.js'
+import { META_RANGE, NO_VERSION } from '../../common/base/ids.js'
+import { nameOfKey } from '../../common/base/key-name.js'
+import { POLICY_KEY } from '../../common/base/keyspace.js'
+import { contains } from '../../common/base/span.js'
+import type { Codec } from '../../common/protocol/codecs.js'
+import type { Condition, FailedCondition } from '../../common/protocol/conditions.js'
+import type { Add, Result, Results, Write } from '../../common/protocol/writes.js'
+import type { Draft, Present } from './draft.js'
+import { isCounterKey, SETTINGS_KEY } from './meta.js'
+import type { Outcome, WriteCommand } from './types.js'
+
+/** Applies a batch: if every condition holds, all writes are applied, else none. */
+export function applyWrite(command: WriteCommand, descriptor: Descriptor, draft: Draft): Outcome {
+  if (command.generation !== descriptor.generation || !liesIn(command, descriptor)) return { kind: 'rangeMoved' }
+  if (
+    descriptor.range === META_RANGE &&
+    command.writes.some(({ key }) => key !== SETTINGS_KEY && key !== POLICY_KEY) &&
+    !setsCounters(command)
+  ) {
+    return {
+      kind: 'invalid',
+      reason: 'besides its settings, the meta range can only be changed by publishing and allocating',
+    }
+  }
+  if (hasDuplicate(command.writes)) return { kind: 'invalid', reason: 'a batch writes a key twice' }
+  if (draft.lacks(command)) return { kind: 'lost' }
+  const failed = failedConditions(command, draft)
+  if (failed.length > 0) return { kind: 'conditionFailed', version: command.version, failed }
+  // Computed before anything is written: one addition that is impossible refuses the whole command.
+  const sums = new Map<Write, Sum>()
+  for (const write of command.writes) {
+    if (write.kind !== 'add') continue
+    const sum = sumOf(write, draft.present(write.key))
+    if (typeof sum === 'string') return { kind: 'invalid', reason: sum }
+    sums.set(write, sum)
+  }
+  return { kind: 'written', version: command.version, ...write(command, sums, draft) }
+}
+
+function liesIn(command: WriteCommand, descriptor: Descriptor): boolean {
+  for (const { key } of command.writes) if (!contains(descriptor.span, key)) return false
+  for (const { key } of command.conditions) if (!contains(descriptor.span, key)) return false
+  return true
+}
+
+/** A key can be written only once per version, and all writes of a command have the same version. */
+function hasDuplicate(writes: readonly { readonly key: Key }[]): boolean {
+  return writes.length > 1 && new Set(writes.map(({ key }) => key)).size < writes.length
+}
+
+/**
+ * The conditions that do not hold, with the present versions. Values are included up to the size limit of a single
+ * value, and up to a limit for all commands of the entry.
+ */
+function failedConditions(command: WriteCommand, draft: Draft): readonly FailedCondition[] {
+  const failed: FailedCondition[] = []
+  let bytesLeft = command.wantValue ? Math.min(draft.returnableBytesMax, draft.returnableBytes) : -1
+  for (const condition of command.conditions) {
+    const present = draft.present(condition.key)
+    if (holds(condition, present)) continue
+    const { key } = condition
+    if (present === null) {
+      failed.push({ key, version: NO_VERSION, value: null, codec: 'bytes' })
+      continue
+    }
+    const fits = present.value.length <= bytesLeft
+    if (fits) {
+      bytesLeft -= present.value.length
+      draft.returnableBytes -= present.value.length
+    }
+    // A copy: the reply may wait for its client, and must not keep the buffer around the value in memory.
+    const value = fits ? new Uint8Array(present.value) : null
+    failed.push({ key, version: present.version, value, codec: present.codec })
+  }
+  return failed
+}
+
+function holds(condition: Condition, present: Present | null): boolean {
+  switch (condition.kind) {
+    case 'version':
+      return (present?.version ?? NO_VERSION) === condition.version
+    case 'absent':
+      return present === null
+    case 'value':
+      return present !== null && present.codec === condition.codec && isSameBytes(present.value, condition.value)
+    default:
+      return assertNever(condition)
+  }
+}
+
+function write(command: WriteCommand, sums: ReadonlyMap<Write, Sum>, draft: Draft): Results {
+  const results: Result[] = []
+  for (const write of command.writes) {
+    switch (write.kind) {
+      case 'put':
+        draft.put(write.key, command.version, write.codec, write.value)
+        break
+      case 'delete':
+        results.push(draft.delete(write.key, command.version))
+        break
+      case 'add': {
+        const sum = sums.get(write)!
+        draft.put(write.key, command.version, sum.codec, encodeInteger(sum))
+        results.push(sum.sum)
+        break
+      }
+      default:
+        assertNever(write)
+    }
+  }
+  return { results }
+}
+
+interface Sum {
+  readonly sum: number
+  readonly codec: Codec
+  /** Whether the stored value is a bigint; the sum then is one, too, so that readers see no change of type. */
+  readonly isBigint: boolean
+}
+
+/** Returns a string with the reason if the addition is impossible. */
+function sumOf({ key, by, codec }: Add, present: Present | null): Sum | string {
+  const before = present === null ? 0 : decodeInteger(present)
+  const expected = 'expected an integer from -(2^53 - 1) to 2^53 - 1'
+  if (before === null) return `can't add to the value of ${nameOfKey(key)}: ${expected}`
+  const sum = before + by
+  if (!Number.isSafeInteger(sum)) return `${by} can't be added to the ${before} of ${nameOfKey(key)}: ${expected}`
+  const kept = present?.codec ?? codec
+  if (kept === 'bytes') return "codec bytes can't represent an integer"
+  return { sum, codec: kept, isBigint: kept === 'msgpack' && BIGINTS.includes(present?.value[0] ?? 0) }
+}
+
+/** First bytes of MessagePack's 64-bit integers. The SDK uses them for bigints only. */
+const BIGINTS: readonly number[] = [207, 211]
+const TEXT = /^-?\d{1,16}$/
+
+/** Returns null if the value is not an integer, or not a safe one. */
+function decodeInteger({ codec, value }: Present): number | null {
+  const { buffer, byteOffset, length } = value
+  const view = new DataView(buffer, byteOffset, length)
+  const text = (): string => (length > 17 ? '' : String.fromCharCode(...value))
+  const number = codec === 'msgpack' ? decodeMsgpack(view) : TEXT.test(text()) ? Number(text()) : Number.NaN
+  return Number.isSafeInteger(number) ? number : null
+}
+
+/** MessagePack's numbers by their first byte: total length, and how to decode them. */
+const msgpackNumbers: Readonly<Record<number, readonly [number, (view: DataView) => number]>> = {
+  202: [5, (view) => view.getFloat32(1)],
+  203: [9, (view) => view.getFloat64(1)],
+  204: [2, (view) => view.getUint8(1)],
+  205: [3, (view) => view.getUint16(1)],
+  206: [5, (view) => view.getUint32(1)],
+  207: [9, (view) => Number(view.getBigUint64(1))],
+  208: [2, (view) => view.getInt8(1)],
+  209: [3, (view) => view.getInt16(1)],
+  210: [5, (view) => view.getInt32(1)],
+  211: [9, (view) => Number(view.getBigInt64(1))],
+}
+
+function decodeMsgpack(view: DataView): number {
+  if (view.byteLength === 0) return Number.NaN
+  const first = view.getUint8(0)
+  if (view.byteLength === 1 && (first < 0x80 || first >= 0xe0)) return view.getInt8(0)
+  const [length, read] = msgpackNumbers[first] ?? [0, () => Number.NaN]
+  return view.byteLength === length ? read(view) : Number.NaN
+}
+
+/** Encodes exactly as the SDK does, so that `ifValue` treats sums and values that were put alike. */
+function encodeInteger({ sum: value, codec, isBigint }: Sum): Uint8Array {
+  if (codec !== 'msgpack') return Uint8Array.from(String(value), (digit) => digit.charCodeAt(0))
+  const view = new DataView(new ArrayBuffer(9))
+  const whole = (length: number): Uint8Array => new Uint8Array(view.buffer, 0, length)
+  const tagged = (tag: number): void => view.setUint8(0, tag)
+  if (isBigint) {
+    tagged(0xd3)
+    view.setBigInt64(1, BigInt(value))
+    return whole(9)
+  }
+  if (value >= -0x20 && value < 0x80) {
+    view.setInt8(0, value)
+    return whole(1)
+  }
+  if (value >= -(2 ** 31) && value < 2 ** 32) {
+    const size = value < 0 ? sizeOf(-(value + 1) * 2) : sizeOf(value)
+    tagged((value < 0 ? 0xd0 : 0xcc) + Math.log2(size))
+    if (size === 1) view.setUint8(1, value)
+    else if (size === 2) view.setUint16(1, value)
+    else view.setUint32(1, value)
+    return whole(1 + size)
+  }
+  tagged(0xcb)
+  view.setFloat64(1, value)
+  return whole(9)
+}
+
+function sizeOf(value: number): 1 | 2 | 4 {
+  return value < 2 ** 8 ? 1 : value < 2 ** 16 ? 2 : 4
+}
+
+/** A node's own command, with which a recovered meta range begins. */
+function setsCounters({ origin, writes }: WriteCommand): boolean {
+  return origin === null && writes.every(({ key }) => isCounterKey(key))
+}

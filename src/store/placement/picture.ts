@@ -1,0 +1,83 @@
+import type { NodeId, RangeId } from '../../common/base/ids.js'
+import type { NodeHealth, NodeIntent, OrderKind, PlacementRule } from '../../common/base/placement.js'
+
+export interface NodePicture {
+  readonly node: NodeId
+  /** Failure domains, the widest first and the host last. Empty: unknown. */
+  readonly domains: readonly string[]
+  readonly health: NodeHealth
+  readonly intent: NodeIntent
+  /** Size of its disk; null: unknown. */
+  readonly capacityBytes: number | null
+  /** Its disk refuses writes. */
+  readonly isFull: boolean
+  /** Share of time in turns. */
+  readonly busyPercent: number
+}
+
+export interface RangePicture {
+  readonly range: RangeId
+  readonly voters: readonly NodeId[]
+  /** Nodes with a learner that some move has left behind. */
+  readonly learners: readonly NodeId[]
+  /** In a joint configuration, which its leader ends by itself. */
+  readonly isJoint: boolean
+  readonly leader: NodeId | null
+  /** Null: not measured yet. */
+  readonly bytes: number | null
+  readonly load: number
+  /** Nodes whose replica is not moved for balance: it has just arrived, or leads by an operator's wish. */
+  readonly held: readonly NodeId[]
+  /** The same for the lead. */
+  readonly isLeadHeld: boolean
+  /** Nodes that lately did not take the replica or the lead that they were to get. */
+  readonly shunned: readonly NodeId[]
+}
+
+export interface Order {
+  readonly range: RangeId
+  readonly kind: OrderKind
+  /** A move without `from` adds a voter, one without `to` removes one, and one without both only drops learners. */
+  readonly from: NodeId | null
+  readonly to: NodeId | null
+  /** The voters once it is done. */
+  readonly voters: readonly NodeId[]
+  readonly bytes: number
+  readonly rule: PlacementRule
+  /** For people: the numbers by which the rule applies. */
+  readonly why: string
+  /** It may never end, as when the only copy is damaged. It goes on, but takes no slot from other moves. */
+  readonly isLate?: boolean
+}
+
+/** All that placement depends on. Every node that a range names is among `nodes`. */
+export interface Picture {
+  readonly replicas: number
+  readonly nodes: readonly NodePicture[]
+  readonly ranges: readonly RangePicture[]
+  /** Orders that were given and are not done. */
+  readonly open: readonly Order[]
+}
+
+export function isLive({ health }: NodePicture): boolean {
+  return health === 'up' || health === 'young'
+}
+
+export function isLeaving({ intent }: NodePicture): boolean {
+  return intent === 'leaving' || intent === 'left'
+}
+
+/** Why the node gets neither replicas nor leads; null if it does. */
+export function unfitness(node: NodePicture): string | null {
+  if (node.intent !== 'active') return node.intent === 'left' ? 'has left' : `is ${node.intent}`
+  if (!isLive(node)) return `is ${node.health}`
+  return node.isFull ? 'has a full disk' : null
+}
+
+/** The range once the order is done. Where a split cuts can't be foreseen, nor who follows a leader that is removed. */
+export function after(range: RangePicture, { kind, to, voters }: Order): RangePicture {
+  if (kind === 'split') return { ...range, isLeadHeld: true }
+  if (kind === 'lead') return { ...range, leader: to }
+  const leader = range.leader !== null && voters.includes(range.leader) ? range.leader : null
+  return { ...range, voters, learners: [], isJoint: false, leader }
+}

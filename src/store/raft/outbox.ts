@@ -1,0 +1,90 @@
+import { assert } from '../../common/base/assert.js'
+import type { LogIndex, ReplicaId } from '../../common/base/ids.js'
+import type { Message, Ready } from './types.js'
+
+/** Null instead of an empty list, as most are: they are checked for every range with something to do in a turn. */
+type List<T> = T[] | null
+
+/** Effects collected for the next takeReady. */
+export class Outbox {
+  #sendNow: List<Message> = null
+  #sendAfterPersist: List<Message> = null
+  #reads: List<Ready['reads'][number]> = null
+  #failedReads: List<number> = null
+  #snapshots: List<ReplicaId> = null
+  /** Only the highest match index of a turn is acknowledged: it includes the others. */
+  #acknowledgement: { readonly to: ReplicaId; readonly matchIndex: LogIndex } | null = null
+
+  get isEmpty(): boolean {
+    return (
+      this.#sendNow === null &&
+      this.#sendAfterPersist === null &&
+      this.#reads === null &&
+      this.#failedReads === null &&
+      this.#snapshots === null &&
+      this.#acknowledgement === null
+    )
+  }
+
+  sendNow(message: Message): void {
+    this.#sendNow = added(this.#sendNow, message)
+  }
+
+  sendAfterPersist(message: Message): void {
+    this.#sendAfterPersist = added(this.#sendAfterPersist, message)
+  }
+
+  acknowledge(to: ReplicaId, matchIndex: LogIndex): void {
+    const waiting = this.#acknowledgement
+    assert(waiting === null || waiting.to === to, 'two leaders in one term', waiting?.to, to)
+    if (waiting === null || waiting.matchIndex < matchIndex) this.#acknowledgement = { to, matchIndex }
+  }
+
+  takeAcknowledgement(): { readonly to: ReplicaId; readonly matchIndex: LogIndex } | null {
+    const acknowledgement = this.#acknowledgement
+    this.#acknowledgement = null
+    return acknowledgement
+  }
+
+  confirmReads(reads: Ready['reads']): void {
+    for (const read of reads) this.#reads = added(this.#reads, read)
+  }
+
+  failReads(contexts: readonly number[]): void {
+    for (const context of contexts) this.#failedReads = added(this.#failedReads, context)
+  }
+
+  askSnapshot(replica: ReplicaId): void {
+    this.#snapshots = added(this.#snapshots, replica)
+  }
+
+  /** The term changes: votes and acknowledgements of the old term that have not been sent must not be sent any more. */
+  dropPromises(): void {
+    this.#acknowledgement = null
+    this.#sendAfterPersist = null
+  }
+
+  take(): Pick<Ready, 'sendNow' | 'sendAfterPersist' | 'reads' | 'failedReads' | 'snapshots'> {
+    const effects = {
+      sendNow: this.#sendNow ?? NOTHING,
+      sendAfterPersist: this.#sendAfterPersist ?? NOTHING,
+      reads: this.#reads ?? NOTHING,
+      failedReads: this.#failedReads ?? NOTHING,
+      snapshots: this.#snapshots ?? NOTHING,
+    }
+    this.#sendNow = null
+    this.#sendAfterPersist = null
+    this.#reads = null
+    this.#failedReads = null
+    this.#snapshots = null
+    return effects
+  }
+}
+
+const NOTHING: readonly never[] = []
+
+function added<T>(list: List<T>, item: T): T[] {
+  if (list === null) return [item]
+  list.push(item)
+  return list
+}

@@ -1,0 +1,63 @@
+import { assert } from '../../common/base/assert.js'
+import type { ReplicaId } from '../../common/base/ids.js'
+import type { Configuration } from './types.js'
+
+export type VoteResult = 'won' | 'lost' | 'pending'
+
+export function isVoter(configuration: Configuration, replica: ReplicaId): boolean {
+  return configuration.voters.includes(replica) || configuration.outgoing.includes(replica)
+}
+
+/** The voters of both sets, without duplicates. */
+export function allVoters({ voters, outgoing }: Configuration): readonly ReplicaId[] {
+  return outgoing.length === 0 ? voters : [...new Set([...voters, ...outgoing])]
+}
+
+/** The voters of both sets and the learners. */
+export function allReplicas(configuration: Configuration): ReadonlySet<ReplicaId> {
+  return new Set([...configuration.voters, ...configuration.outgoing, ...configuration.learners])
+}
+
+/**
+ * The highest value that a majority of the voters has reached; in a joint configuration, a majority of each set (thesis
+ * 4.3). Values can be match indexes, confirmed read rounds, or the ticks at which a voter was last heard.
+ */
+export function majorityValue(configuration: Configuration, reached: (replica: ReplicaId) => number): number {
+  const value = majorityOf(configuration.voters, reached)
+  return configuration.outgoing.length === 0 ? value : Math.min(value, majorityOf(configuration.outgoing, reached))
+}
+
+function majorityOf(voters: readonly ReplicaId[], reached: (replica: ReplicaId) => number): number {
+  assert(voters.length > 0, 'a majority of nobody')
+  const [first, second, third] = voters as readonly [ReplicaId, ReplicaId, ReplicaId]
+  if (voters.length === 3) {
+    // By far the most frequent case, several times per write.
+    const one = reached(first)
+    const other = reached(second)
+    return Math.max(Math.min(one, other), Math.min(Math.max(one, other), reached(third)))
+  }
+  const ascending = voters.map(reached).sort((a, b) => a - b)
+  return ascending[Math.floor((ascending.length - 1) / 2)]!
+}
+
+/** 'lost' as soon as a majority (in a joint configuration, one of both) is out of reach. Answers of non-voters are ignored. */
+export function voteResult(configuration: Configuration, votes: ReadonlyMap<ReplicaId, boolean>): VoteResult {
+  const result = resultOf(configuration.voters, votes)
+  if (configuration.outgoing.length === 0 || result === 'lost') return result
+  const outgoing = resultOf(configuration.outgoing, votes)
+  return outgoing === 'won' ? result : outgoing
+}
+
+function resultOf(voters: readonly ReplicaId[], votes: ReadonlyMap<ReplicaId, boolean>): VoteResult {
+  assert(voters.length > 0, 'a vote among nobody')
+  const majority = Math.floor(voters.length / 2) + 1
+  let granted = 0
+  let refused = 0
+  for (const voter of voters) {
+    const vote = votes.get(voter)
+    if (vote === true) granted += 1
+    if (vote === false) refused += 1
+  }
+  if (granted >= majority) return 'won'
+  return voters.length - refused < majority ? 'lost' : 'pending'
+}

@@ -1,0 +1,84 @@
+import type { Span } from '../../../common/base/descriptor.js'
+import type { Version } from '../../../common/base/ids.js'
+import { contains, isBefore } from '../../../common/base/span.js'
+import { bytesOfChange, type StoredChange } from '../../../common/protocol/changes.js'
+
+/** Trimming moves the whole list, so it makes room for more than the next change. */
+const KEPT_BY_TRIM = 0.75
+
+/** The latest changes of a range, by ascending version. Shared by all watchers that keep up. */
+export class RecentChanges {
+  readonly #changes: StoredChange[] = []
+  #after: Version
+  #bytes = 0
+
+  constructor(after: Version) {
+    this.#after = after
+  }
+
+  /** All applied changes above this version are here. */
+  get after(): Version {
+    return this.#after
+  }
+
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  add(changes: readonly StoredChange[]): void {
+    for (const change of changes) {
+      // A value may be a view of a much larger buffer, which it would keep alive.
+      this.#changes.push({ ...change, value: change.value === null ? null : new Uint8Array(change.value) })
+      this.#bytes += bytesOfChange(change)
+    }
+  }
+
+  /** Drops the oldest changes if there are more than `bytesMax`. */
+  maybeTrim(bytesMax: number): boolean {
+    if (this.#bytes <= bytesMax) return false
+    let count = 0
+    while (this.#bytes > bytesMax * KEPT_BY_TRIM) this.#bytes -= bytesOfChange(this.#changes[count++]!)
+    this.#after = this.#changes[count - 1]!.version
+    this.#changes.splice(0, count)
+    return true
+  }
+
+  /** The version reached with `count` changes above `after`; null if there are fewer. */
+  reach({ after, count }: { after: Version; count: number }): Version | null {
+    return this.#changes[this.#firstAbove(after) + count - 1]?.version ?? null
+  }
+
+  *between({ after, upTo }: { after: Version; upTo: Version }, span: Span): Iterable<StoredChange> {
+    const end = this.#firstAbove(upTo)
+    for (let at = this.#firstAbove(after); at < end; at++) {
+      if (contains(span, this.#changes[at]!.key)) yield this.#changes[at]!
+    }
+  }
+
+  /** Returns a test whether a span has changes above `after`, which takes logarithmic time. */
+  changedAbove(after: Version): (span: Span) => boolean {
+    const keys = this.#changes
+      .slice(this.#firstAbove(after))
+      .map(({ key }) => key)
+      .sort()
+    return ({ start, end }) => {
+      const first = keys[firstWhere(keys, (key) => key >= start)]
+      return first !== undefined && isBefore(first, end)
+    }
+  }
+
+  #firstAbove(after: Version): number {
+    return firstWhere(this.#changes, ({ version }) => version > after)
+  }
+}
+
+/** Binary search; the length of the list if there is none. */
+function firstWhere<T>(sorted: readonly T[], holds: (item: T) => boolean): number {
+  let low = 0
+  for (let high = sorted.length; low < high; ) {
+    const middle = (low + high) >>> 1
+    if (holds(sorted[middle]!)) high = middle
+    else low = middle + 1
+  }
+  return low
+}

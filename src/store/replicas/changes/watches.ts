@@ -1,0 +1,327 @@
+import { NO_VERSION, type Version } from '../../../common/base/ids.js'
+import { LAST_VERSION, maxVersion, nextVersion } from '../../../common/base/version.js'
+import type { AppliedEntry } from '../../kv/types.js'
+import type { StoredChange } from '../../../common/protocol/changes.js'
+import type { ChangesRequest, ReplyError, ReplySink } from '../../../common/protocol/requests.js'
+import type { Routes } from '../index/routes.js'
+import { isCurrent } from '../is-current.js'
+import type { Outbox } from '../outbox.js'
+import type { Queue } from '../queues.js'
+import type { Replica } from '../replica.js'
+import { errorReply, failure } from '../replies.js'
+import { isSole, stateless } from '../state/lost-state.js'
+import { hasJournalAbove, type JournalPage, type JournalParts, readJournalPage } from './journal-page.js'
+import { type ChangePage, pageOf } from './page.js'
+import { RecentChanges } from './recent.js'
+
+/** A range counts as watched for this many times `changesWaitMs` after the last request. */
+const WATCHED_WAITS = 5
+const RETRY_AFTER_MS = 250
+const EMPTY = new Uint8Array(0)
+const START_AGAIN = 'start again with a snapshot'
+
+export interface WatchParts extends JournalParts {
+  readonly outbox: Outbox
+  readonly routes: Routes
+  /** Makes the range's log reach `to`: proposes an empty entry, or asks the leader to do so. */
+  advance(replica: Replica, to: Version): void
+  monotonicMs(): number
+  /** Schedules another turn. */
+  wake(): void
+}
+
+interface Poll {
+  readonly replica: Replica
+  readonly request: ChangesRequest
+  readonly sink: ReplySink
+  /** The end of its wait, on the monotonic clock. */
+  readonly untilMs: number
+  /** The span has no changes above `request.after` up to this version. */
+  after: Version
+}
+
+interface Watched {
+  /** `recent` and `waiting` are valid as long as the replica has these two. */
+  readonly incarnation: number
+  readonly generation: number
+  readonly recent: RecentChanges
+  /** False: a command may have had changes that are lost, which only the journal names. */
+  isComplete: boolean
+  /** Each has an `after` at or above `clock`. */
+  waiting: Poll[]
+  /** The replica's clock at the end of its last turn, and when it last moved. */
+  clock: Version
+  movedMs: number
+  requestedMs: number
+}
+
+/**
+ * Serves requests for changes, on any replica, from what it has applied (decision 0029). A node keeps nothing for a
+ * watcher between two of its requests.
+ *
+ * A replica that is cut off looks like one of an idle range. So a watched replica that applies nothing requests an empty
+ * entry, and sends its watchers away if that does not come. These entries also keep the position of an idle watcher above
+ * the collection floor, which rises to just above the last write.
+ */
+export class Watches {
+  readonly #parts: WatchParts
+  readonly #watched = new Map<Replica, Watched>()
+  /** Requests that wait for the disk. Apart from other reads, which watchers that catch up must not delay. */
+  #queued: Poll[] = []
+  #reading = 0
+  #isStartingReads = false
+  /** Sum of `waiting` over all ranges. */
+  #waiting = 0
+  #dueTick = 0
+
+  constructor(parts: WatchParts) {
+    this.#parts = parts
+  }
+
+  get queues(): readonly Queue[] {
+    const { changesWaitingMax, changesReadsOpenMax, recentChangesBytesMax } = this.#parts.limits
+    const bytes = [...this.#watched.values()].reduce((sum, { recent }) => sum + recent.bytes, 0)
+    return [
+      { name: 'requests for changes', length: this.#waiting + this.#queued.length, bound: changesWaitingMax },
+      { name: 'reads of changes open', length: this.#reading, bound: changesReadsOpenMax },
+      { name: 'bytes of recent changes', length: bytes, bound: recentChangesBytesMax },
+    ]
+  }
+
+  arrive(replica: Replica, request: ChangesRequest, sink: ReplySink): void {
+    const { after, waitMs, deadlineMs } = request
+    const untilMs = this.#parts.monotonicMs() + Math.min(waitMs, deadlineMs / 2)
+    // Like a scan, a watcher that is catching up keeps the history that it has still to read.
+    const { collectionFloor } = replica.machine.bookkeeping
+    if (hasJournalAbove(replica, after)) replica.retention.readers.read(maxVersion(after, collectionFloor))
+    this.#serve({ replica, request, sink, untilMs, after })
+  }
+
+  applied(replica: Replica, { records, outcomes }: AppliedEntry): void {
+    const watched = this.#watched.size > 0 ? this.#watched.get(replica) : undefined
+    if (watched === undefined) return
+    watched.recent.add(records)
+    if (outcomes.some(({ kind }) => kind === 'lost')) watched.isComplete = false
+  }
+
+  /** Called at the end of the replica's part of a turn: answers the requests whose keys have changed. */
+  turned(replica: Replica): void {
+    const watched = this.#watched.size > 0 ? this.#valid(replica) : undefined
+    if (watched === undefined || watched.clock === replica.clock) return
+    const hasChanged = watched.recent.changedAbove(watched.clock)
+    watched.clock = replica.clock
+    watched.movedMs = this.#parts.monotonicMs()
+    const woken = this.#take(watched, ({ request }) => hasChanged(request))
+    for (const poll of watched.waiting) poll.after = maxVersion(poll.after, watched.clock)
+    for (const poll of woken) this.#serve(poll)
+    this.#trim(watched)
+  }
+
+  isDue(tick: number): boolean {
+    return this.#watched.size > 0 && tick >= this.#dueTick
+  }
+
+  tick(tick: number): void {
+    const { heartbeatTicks, changesIdleMs, changesWaitMs } = this.#parts.limits
+    const nowMs = this.#parts.monotonicMs()
+    this.#dueTick = tick + heartbeatTicks
+    this.#queued = this.#queued.filter(isAwaited)
+    for (const [replica, watched] of [...this.#watched]) {
+      for (const poll of this.#take(watched, (each) => each.untilMs <= nowMs || !isAwaited(each))) this.#serve(poll)
+      if (this.#valid(replica) !== watched) continue
+      if (nowMs - watched.requestedMs > WATCHED_WAITS * changesWaitMs) this.#watched.delete(replica)
+      else if (nowMs - watched.movedMs >= changesIdleMs) this.#parts.advance(replica, nextVersion(replica.clock))
+    }
+  }
+
+  /** Removes and returns the requests that wait at a replica. */
+  takeAll(replica: Replica): readonly Pick<Poll, 'request' | 'sink'>[] {
+    const queued = this.#queued.filter((poll) => poll.replica === replica)
+    this.#queued = this.#queued.filter((poll) => poll.replica !== replica)
+    return [...queued, ...this.#unwatch(replica)]
+  }
+
+  #serve(poll: Poll): void {
+    if (!this.#mayServe(poll)) return
+    const { replica, after } = poll
+    const { limits, monotonicMs } = this.#parts
+    const nowMs = monotonicMs()
+    const watched = this.#valid(replica) ?? this.#watch(replica)
+    watched.requestedMs = nowMs
+    if (after < watched.recent.after) return this.#enqueue(poll)
+    const page = this.#recentPage(watched, poll)
+    if (page.changes.length > 0 || page.upTo < replica.clock) return this.#answer(poll, page)
+    if (nowMs - watched.movedMs > limits.changesIdleMs + limits.changesWaitMs) {
+      return this.#unavailable(poll, 'gets no entries from a leader')
+    }
+    if (nowMs < poll.untilMs) return this.#wait(watched, poll)
+    if (replica.clock < after) return this.#unavailable(poll, `has not reached version ${after}`)
+    this.#answer(poll, page)
+  }
+
+  /** False: the request was cancelled, or is refused. */
+  #mayServe(poll: Poll): boolean {
+    const { replica, request } = poll
+    const { routes } = this.#parts
+    if (!isAwaited(poll)) return false
+    if (replica.hasState && isCurrent(replica, request)) return true
+    const error = replica.hasState
+      ? failure('RANGE_MOVED', 'the range was split', { routes: routes.forKeys([request.start]) })
+      : stateless(replica, routes)
+    this.#refuse(poll, error)
+    return false
+  }
+
+  // ---- from memory ----
+
+  /** The search is limited: many watchers of rare keys may come back in one turn, each far behind. */
+  #recentPage({ recent }: Watched, { replica, request, after }: Poll): ChangePage {
+    const { limits } = this.#parts
+    const upTo = recent.reach({ after, count: limits.recentChangesSearchedMax }) ?? replica.clock
+    const page = pageOf(recent.between({ after, upTo }, request), { upTo, bytesMax: request.bytesMax })
+    if (page.upTo < replica.clock) limits.met(page.upTo < upTo ? 'changesBytesMax' : 'recentChangesSearchedMax')
+    return page
+  }
+
+  #watch(replica: Replica): Watched {
+    const { incarnation, clock, descriptor } = replica
+    const nowMs = this.#parts.monotonicMs()
+    const watched = {
+      incarnation,
+      generation: descriptor.generation,
+      recent: new RecentChanges(clock),
+      isComplete: true,
+      waiting: [],
+      clock,
+      movedMs: nowMs,
+      requestedMs: nowMs,
+    }
+    this.#watched.set(replica, watched)
+    for (const each of this.#watched.values()) this.#trim(each)
+    return watched
+  }
+
+  /** Starts anew after a split, and after a snapshot, which moves the clock past changes that were not applied here. */
+  #valid(replica: Replica): Watched | undefined {
+    const watched = this.#watched.get(replica)
+    if (watched === undefined) return undefined
+    const isSame = watched.incarnation === replica.incarnation && watched.generation === replica.descriptor.generation
+    if (isSame && watched.isComplete) return watched
+    for (const poll of this.#unwatch(replica)) this.#serve(poll)
+    return this.#watched.get(replica)
+  }
+
+  #unwatch(replica: Replica): readonly Poll[] {
+    const watched = this.#watched.get(replica)
+    this.#watched.delete(replica)
+    return watched === undefined ? [] : this.#take(watched, () => true)
+  }
+
+  #trim({ recent }: Watched): void {
+    const { limits } = this.#parts
+    if (recent.maybeTrim(limits.recentChangesBytesMax / this.#watched.size)) limits.met('recentChangesBytesMax')
+  }
+
+  #wait(watched: Watched, poll: Poll): void {
+    if (this.#isFull()) return this.#overloaded(poll)
+    poll.after = maxVersion(poll.after, poll.replica.clock)
+    watched.waiting.push(poll)
+    this.#waiting++
+  }
+
+  #take(watched: Watched, isTaken: (poll: Poll) => boolean): readonly Poll[] {
+    const taken: Poll[] = []
+    const left: Poll[] = []
+    for (const poll of watched.waiting) (isTaken(poll) ? taken : left).push(poll)
+    watched.waiting = left
+    this.#waiting -= taken.length
+    return taken
+  }
+
+  #isFull(): boolean {
+    return this.#parts.limits.exceeds('changesWaitingMax', this.#waiting + this.#queued.length + 1)
+  }
+
+  #overloaded(poll: Poll): void {
+    const message = `${this.#parts.limits.changesWaitingMax} requests for changes are waiting at this node, which is the maximum`
+    this.#refuse(poll, failure('OVERLOADED', message, { retryAfterMs: RETRY_AFTER_MS }))
+  }
+
+  // ---- from disk ----
+
+  /** Idle watchers ask again at once, and could keep every place for ever: one of them gives way to who is behind. */
+  #enqueue(poll: Poll): void {
+    if (this.#isFull()) {
+      const idle = [...this.#watched.values()].find(({ waiting }) => waiting.length > 0)?.waiting.pop()
+      this.#overloaded(idle ?? poll)
+      if (idle === undefined) return
+      this.#waiting--
+    }
+    this.#queued.push(poll)
+    this.#startReads()
+  }
+
+  #startReads(): void {
+    // A read of a known gap ends at once, and there may be thousands: no recursion.
+    if (this.#isStartingReads) return
+    this.#isStartingReads = true
+    while (this.#queued.length > 0 && !this.#parts.limits.exceeds('changesReadsOpenMax', this.#reading + 1)) {
+      const poll = this.#queued.shift()!
+      if (this.#mayServe(poll)) this.#read(poll)
+    }
+    this.#isStartingReads = false
+  }
+
+  #read(poll: Poll): void {
+    const { replica, after } = poll
+    if (!hasJournalAbove(replica, after)) return this.#belowFloor(poll)
+    if (after >= replica.clock) return this.#finish(poll, 'outdated')
+    this.#reading++
+    readJournalPage(this.#parts, poll, (page) => {
+      this.#reading--
+      this.#finish(poll, page)
+      this.#startReads()
+      this.#parts.wake()
+    })
+  }
+
+  #finish(poll: Poll, page: JournalPage): void {
+    if (page === 'collected') return this.#belowFloor(poll)
+    if (page === 'outdated') return this.#unavailable(poll, 'has changed its state during the read')
+    if (page !== 'damaged') return this.#answer(poll, page)
+    if (!isSole(poll.replica)) return this.#unavailable(poll, 'has found its state damaged')
+    const message = `changes of range ${poll.replica.range} are damaged, and no other node has them: ${START_AGAIN}`
+    this.#refuse(poll, failure('DATA_LOST', message))
+  }
+
+  // ---- replies ----
+
+  #answer({ replica, request, sink }: Poll, page: ChangePage): void {
+    const changes = request.keysOnly ? page.changes.map(withoutValue) : page.changes
+    const joinedUpTo =
+      request.start === replica.descriptor.span.start ? (replica.lineage?.to ?? NO_VERSION) : LAST_VERSION
+    this.#parts.outbox.reply(sink, { kind: 'changed', id: request.id, version: page.upTo, changes, joinedUpTo })
+  }
+
+  #belowFloor(poll: Poll): void {
+    const { replica, after } = poll
+    const kept = `range ${replica.range} keeps only those after ${replica.machine.bookkeeping.collectionFloor}`
+    this.#refuse(poll, failure('BELOW_FLOOR', `changes after version ${after} are needed, but ${kept}: ${START_AGAIN}`))
+  }
+
+  #unavailable(poll: Poll, why: string): void {
+    this.#refuse(poll, failure('UNAVAILABLE', `the replica of range ${poll.replica.range} on this node ${why}`))
+  }
+
+  #refuse({ request, sink }: Poll, error: ReplyError): void {
+    this.#parts.outbox.reply(sink, errorReply(request.id, error))
+  }
+}
+
+function isAwaited({ request, sink }: Poll): boolean {
+  return sink.isAwaited(request.id)
+}
+
+function withoutValue(change: StoredChange): StoredChange {
+  return change.value === null ? change : { ...change, value: EMPTY }
+}

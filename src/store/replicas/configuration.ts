@@ -1,0 +1,23 @@
+import type { ReplicaDescriptor } from '../../common/base/descriptor.js'
+import type { Configuration } from '../raft/types.js'
+
+/**
+ * The Raft configuration that a descriptor's replicas stand for: the voters, the old voters during a joint change, and
+ * the learners.
+ */
+export function configurationOf(replicas: readonly ReplicaDescriptor[]): Configuration {
+  const idsOf = (...roles: readonly ReplicaDescriptor['role'][]) =>
+    replicas.filter(({ role }) => roles.includes(role)).map(({ replica }) => replica)
+  const isJoint = replicas.some(({ role }) => role === 'incoming' || role === 'outgoing')
+  return {
+    voters: idsOf('voter', 'incoming'),
+    outgoing: isJoint ? idsOf('voter', 'outgoing') : [],
+    learners: idsOf('learner'),
+  }
+}
+
+/** Whether both have the same voters, outgoing voters and learners, in any order. */
+export function isSameConfiguration(a: Configuration, b: Configuration): boolean {
+  const same = (x: readonly number[], y: readonly number[]) => x.length === y.length && x.every((id) => y.includes(id))
+  return same(a.voters, b.voters) && same(a.outgoing, b.outgoing) && same(a.learners, b.learners)
+}

@@ -1,0 +1,32 @@
+import type { Span } from '../../../common/base/descriptor.js'
+import type { StorageId, Version } from '../../../common/base/ids.js'
+import type { Limits } from '../../../common/base/limits.js'
+import { DESCRIPTOR_SPAN, NODE_SPAN, SETTINGS_SPAN } from '../../kv/meta.js'
+import type { Row } from '../../../common/protocol/rows.js'
+import { intersection, isValid } from '../../../common/range/span.js'
+import type { StateStore } from '../../storage/types.js'
+
+/**
+ * Reads the descriptors, nodes and settings stored in the meta range. Null: a record is damaged. Records that are lost for good
+ * are left out.
+ */
+export function readIndex(
+  { state, limits }: { readonly state: Pick<StateStore, 'scan'>; readonly limits: Limits },
+  from: { storage: StorageId; at: Version; span: Span },
+  done: (rows: readonly Row[] | null) => void,
+): void {
+  const rows: Row[] = []
+  const spans = [DESCRIPTOR_SPAN, NODE_SPAN, SETTINGS_SPAN].flatMap((span) => intersection(span, from.span) ?? [])
+  const load = (span: Span): void => {
+    const page = { storage: from.storage, span, at: from.at, reverse: false, keysOnly: false }
+    state.scan({ ...page, limit: limits.scanRowsMax, bytesMax: limits.scanBytesMax }, (found, next) => {
+      if (found === null && next === null) return done(null)
+      rows.push(...(found ?? []))
+      const left = next === null ? null : { start: next, end: span.end }
+      const rest = left !== null && isValid(left) ? left : spans.shift()
+      if (rest === undefined) done(rows)
+      else load(rest)
+    })
+  }
+  load(spans.shift() ?? DESCRIPTOR_SPAN)
+}

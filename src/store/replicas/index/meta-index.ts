@@ -1,0 +1,114 @@
+import type { Descriptor, NodeInfo } from '../../../common/base/descriptor.js'
+import type { Key, NodeId, RangeId } from '../../../common/base/ids.js'
+import {
+  DESCRIPTOR_SPAN,
+  decodeDescriptor,
+  decodeNode,
+  decodeSettings,
+  NODE_SPAN,
+  SETTINGS_KEY,
+  type Settings,
+} from '../../kv/meta.js'
+import type { StateRecord } from '../../kv/types.js'
+import { RangeMap } from '../../../common/range/range-map.js'
+import { contains } from '../../../common/range/span.js'
+
+/**
+ * The content of the meta range in memory, on the nodes that have a replica of it. Updated when its state machine
+ * applies an entry.
+ */
+export class MetaIndex {
+  #ranges = new RangeMap<Descriptor>((descriptor) => descriptor)
+  readonly #byId = new Map<RangeId, Descriptor>()
+  readonly #nodes = new Map<NodeId, NodeInfo>()
+  /** Null: none are stored yet. */
+  settings: Settings | null = null
+  /** Rises with every change. */
+  revision = 0
+
+  /** Applies a record of the meta range; call it in log order. Returns the node if the record describes one. */
+  applied(record: Pick<StateRecord, 'key' | 'value'>): NodeInfo | null {
+    if (record.value === null) return null
+    this.revision++
+    if (record.key === SETTINGS_KEY) this.settings = decodeSettings(record.value)
+    if (contains(DESCRIPTOR_SPAN, record.key)) {
+      this.#add(decodeDescriptor(record.value))
+    } else if (contains(NODE_SPAN, record.key)) {
+      const node = decodeNode(record.value)
+      this.#nodes.set(node.node, node)
+      return node
+    }
+    return null
+  }
+
+  #add(descriptor: Descriptor): void {
+    this.#ranges.insert(descriptor)
+    // At a start, records come in key order. If a split is only half indexed, the undivided range comes after its own
+    // left half.
+    if (!this.has(descriptor)) this.#byId.set(descriptor.range, descriptor)
+  }
+
+  /**
+   * All of these were published. Usually `applied` has seen them already. But if the only copy of the meta range is
+   * damaged, some records can't be read at a start, and publishing them again changes nothing in the state: without
+   * this, that would be repeated for ever.
+   */
+  published({ ranges, nodes }: { readonly ranges: readonly Descriptor[]; readonly nodes: readonly NodeInfo[] }): void {
+    for (const descriptor of ranges) if (!this.has(descriptor)) this.#add(descriptor)
+    for (const node of nodes) if (!this.#nodes.has(node.node)) this.#nodes.set(node.node, node)
+  }
+
+  /** A snapshot of the meta range was installed: these are its records, in key order. */
+  replace(records: readonly Pick<StateRecord, 'key' | 'value'>[]): void {
+    this.#ranges = new RangeMap<Descriptor>((descriptor) => descriptor)
+    this.#byId.clear()
+    this.#nodes.clear()
+    this.settings = null
+    for (const record of records) this.applied(record)
+  }
+
+  /** True if nothing was ever published. */
+  get isEmpty(): boolean {
+    return this.#byId.size === 0
+  }
+
+  /** Number of ranges. */
+  get size(): number {
+    return this.#ranges.size
+  }
+
+  get nodes(): readonly NodeInfo[] {
+    return [...this.#nodes.values()]
+  }
+
+  /** In key order. There are gaps while half of a split is missing. */
+  get all(): readonly Descriptor[] {
+    return this.#ranges.overlapping({ start: '' as Key, end: null })
+  }
+
+  descriptorOf(range: RangeId): Descriptor | undefined {
+    return this.#byId.get(range)
+  }
+
+  /** Whether the index has this descriptor or a newer one of the same range. */
+  has(descriptor: Descriptor): boolean {
+    const known = this.#byId.get(descriptor.range)
+    if (known === undefined || known.generation < descriptor.generation) return false
+    return known.generation > descriptor.generation || known.epoch >= descriptor.epoch
+  }
+
+  hasNode(info: NodeInfo): boolean {
+    const known = this.#nodes.get(info.node)
+    return (
+      known !== undefined &&
+      known.clientAddress === info.clientAddress &&
+      known.peerAddress === info.peerAddress &&
+      known.pid === info.pid
+    )
+  }
+
+  /** Up to `limit` descriptors that cover [from, …), in key order. */
+  from(from: Key, limit: number): readonly Descriptor[] {
+    return this.#ranges.from(from, limit)
+  }
+}

@@ -1,0 +1,115 @@
+import type { Descriptor, NodeInfo } from '../../../common/base/descriptor.js'
+import type { Key, NodeId, RangeId } from '../../../common/base/ids.js'
+import { META_RANGE, NO_VERSION } from '../../../common/base/ids.js'
+import type { Limits } from '../../../common/base/limits.js'
+import type { Reply, ReplyError, RoutesRequest } from '../../../common/protocol/requests.js'
+import type { Route } from '../../../common/protocol/routes.js'
+import type { Replica } from '../replica.js'
+import { errorReply, failure } from '../replies.js'
+import { isSole } from '../state/lost-state.js'
+import type { MetaIndex } from './meta-index.js'
+import type { ReplicaMap } from './replica-map.js'
+
+/**
+ * What this node knows about which node serves which range: from its own replicas first, then from the meta index.
+ * These are hints; the replicas themselves decide.
+ */
+export class Routes {
+  readonly #replicas: ReplicaMap
+  readonly #index: MetaIndex
+  readonly #nodes: ReadonlyMap<NodeId, NodeInfo>
+  readonly #limits: Limits
+
+  constructor(parts: {
+    replicas: ReplicaMap
+    index: MetaIndex
+    nodes: ReadonlyMap<NodeId, NodeInfo>
+    limits: Limits
+  }) {
+    this.#limits = parts.limits
+    this.#replicas = parts.replicas
+    this.#index = parts.index
+    this.#nodes = parts.nodes
+  }
+
+  /**
+   * The route to the replica's range, for a refusal. Empty if the replica was just created and knows nothing of its
+   * range yet.
+   */
+  of(replica: Replica): readonly Route[] {
+    return replica.descriptor.generation === 0 ? [] : [ownRoute(replica)]
+  }
+
+  /** The refusal of a request that only the range's leader executes. */
+  notLeader(replica: Replica): ReplyError {
+    const { leaderNode, range } = replica
+    const message =
+      leaderNode === null ? `the leader of range ${range} is unknown` : `node ${leaderNode} leads range ${range}`
+    return failure('NOT_LEADER', message, { routes: this.of(replica) })
+  }
+
+  /** One route per range that contains any of the keys, as many as fit into a reply. */
+  forKeys(keys: readonly Key[]): readonly Route[] {
+    const found = new Map<RangeId, Route>()
+    for (const key of keys) {
+      if (this.#limits.exceeds('routesMax', found.size + 1)) break
+      const route = this.#forKey(key)
+      if (route !== null) found.set(route.descriptor.range, route)
+    }
+    return [...found.values()]
+  }
+
+  #forKey(key: Key): Route | null {
+    const [own] = this.#replicas.within({ start: key, end: `${key}\0` as Key }, 1, knowsItsRange)
+    if (own !== undefined) return ownRoute(own)
+    const indexed = this.#index.from(key, 1)[0]
+    return indexed === undefined ? null : this.#route(indexed)
+  }
+
+  #route(descriptor: Descriptor): Route {
+    const replica = this.#replicas.get(descriptor.range)
+    return replica !== undefined && knowsItsRange(replica)
+      ? ownRoute(replica)
+      : { descriptor, leader: replica?.leaderNode ?? null }
+  }
+
+  reply(request: RoutesRequest): Reply {
+    const reply = { kind: 'routes', id: request.id, version: NO_VERSION, nodes: [...this.#nodes.values()] } as const
+    if (request.limit === 0) return { ...reply, routes: [] }
+    const limit = this.#limits.exceeds('routesMax', request.limit) ? this.#limits.routesMax : request.limit
+    const routes = new Map<RangeId, Route>()
+    const indexed = this.#index.from(request.from, limit)
+    for (const descriptor of indexed) routes.set(descriptor.range, this.#route(descriptor))
+    // The index may not show a split yet that this node has applied. What begins behind a full page is not needed.
+    const page = { start: request.from, end: indexed[limit - 1]?.span.end ?? null }
+    for (const replica of this.#replicas.within(page, limit, knowsItsRange))
+      routes.set(replica.range, ownRoute(replica))
+    // The last range has no end, so a node that knows any later range finds one here. If nothing is found, other nodes
+    // know: the client asks them.
+    if (routes.size === 0)
+      return errorReply(request.id, failure('UNAVAILABLE', 'this node has no replica and knows no range'))
+    return { ...reply, routes: [...routes.values()].sort(byStart).slice(0, limit) }
+  }
+
+  /** The node that is believed to lead the meta range. */
+  get metaLeader(): NodeId | null {
+    return this.#replicas.get(META_RANGE)?.leaderNode ?? null
+  }
+}
+
+/**
+ * A replica without a state has its range's last known span, or none if it was just created. But if no other replica
+ * has a state either, the client must hear from this one why the range is not served.
+ */
+function knowsItsRange(replica: Replica): boolean {
+  return replica.hasState || isSole(replica)
+}
+
+function ownRoute({ descriptor, leaderNode }: Replica): Route {
+  return { descriptor, leader: leaderNode }
+}
+
+function byStart(a: Route, b: Route): number {
+  const [x, y] = [a.descriptor.span.start, b.descriptor.span.start]
+  return x < y ? -1 : x > y ? 1 : 0
+}

@@ -1,0 +1,106 @@
+import { type ClockReading, LogClock } from '../../../common/base/hlc.js'
+import type { NodeId, Version } from '../../../common/base/ids.js'
+import { NO_VERSION } from '../../../common/base/ids.js'
+import type { Limits } from '../../../common/base/limits.js'
+import type { Clock } from '../../../common/base/ports.js'
+import { versionAt, versionMs } from '../../../common/base/version.js'
+
+/**
+ * If the wall clock and the monotonic clock differ by more than this between two turns, the other nodes' clocks must be
+ * read anew.
+ */
+const CLOCK_GAP_MS = 1_000
+
+/**
+ * The cluster's time as this node's turns use it, for the versions of commands. It is unknown until the clocks of a
+ * majority of a range's nodes are known: otherwise a node whose clock is an hour ahead would use its own, and versions
+ * never go back. This delays no write, as a leader has heard from a majority before it is elected.
+ */
+export class LogTime {
+  readonly #clock: Pick<Clock, 'wallMs' | 'monotonicMs'>
+  readonly #logClock: LogClock
+  readonly #aheadMsMax: number
+  #last: ClockReading | null = null
+  #now: Version = NO_VERSION
+  #versionMax: Version = NO_VERSION
+  #clusterMs: number | null = null
+  #isSure = false
+
+  constructor(clock: Pick<Clock, 'wallMs' | 'monotonicMs'>, limits: Limits) {
+    this.#clock = clock
+    this.#aheadMsMax = limits.versionAheadMsMax
+    this.#logClock = new LogClock(limits)
+  }
+
+  /** How many clocks, this node's included, must be known: a majority of `nodes`. */
+  needMajorityOf(nodes: number): void {
+    this.#logClock.needMajorityOf(nodes)
+  }
+
+  heard(node: NodeId, reading: ClockReading): void {
+    this.#logClock.heard({ node, ...reading })
+  }
+
+  /** Reads both clocks. Call this once at the start of each turn. */
+  read(): void {
+    const own = { wallMs: this.#clock.wallMs(), monotonicMs: this.#clock.monotonicMs() }
+    this.#distrustAfterGap(own)
+    this.#clusterMs = null
+    this.#isSure = false
+    if (!this.#logClock.isKnown) return
+    this.#clusterMs = this.#logClock.upperMedianMs(own)
+    this.#now = versionAt(this.#logClock.logTimeMs(own))
+    this.#versionMax = this.#logClock.versionMax(own)
+    this.#isSure = !this.#logClock.isInDoubt(own)
+  }
+
+  /** The lowest version for a command proposed now. */
+  get now(): Version {
+    return this.#now
+  }
+
+  /** The highest version accepted from a client. */
+  get versionMax(): Version {
+    return this.#versionMax
+  }
+
+  /**
+   * The highest version to which a log may be advanced for a reader: as far ahead of log time as `versionMax` is ahead of the
+   * clocks.
+   */
+  get horizon(): Version {
+    return versionAt(versionMs(this.#now) + this.#aheadMsMax)
+  }
+
+  /** Whether `versionMax` can be relied on: of the first clocks heard, most may be wrong. */
+  get isSure(): boolean {
+    return this.#isSure
+  }
+
+  /** The cluster's current time in milliseconds since the epoch; null if too few clocks are known. */
+  get clusterMs(): number | null {
+    return this.#clusterMs
+  }
+
+  /**
+   * How far this node's wall clock is ahead of the cluster's time, in milliseconds; negative if behind, 0 if too few
+   * clocks are known.
+   */
+  get aheadMs(): number {
+    if (!this.#logClock.isKnown) return 0
+    return this.#logClock.differenceMs({ wallMs: this.#clock.wallMs(), monotonicMs: this.#clock.monotonicMs() })
+  }
+
+  /**
+   * The wall clock and the monotonic clock differ: the wall clock was set, or the machine was suspended. What is known
+   * of the other nodes' clocks may then be outdated, so everything that needs the current time waits until a majority
+   * was heard again.
+   */
+  #distrustAfterGap(own: ClockReading): void {
+    const last = this.#last
+    this.#last = own
+    if (last === null) return
+    const gapMs = own.wallMs - last.wallMs - (own.monotonicMs - last.monotonicMs)
+    if (Math.abs(gapMs) > CLOCK_GAP_MS) this.#logClock.distrustAll()
+  }
+}

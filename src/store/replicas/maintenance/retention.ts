@@ -1,0 +1,106 @@
+import type { Version } from '../../../common/base/ids.js'
+import { NO_VERSION } from '../../../common/base/ids.js'
+import type { Limits } from '../../../common/base/limits.js'
+import { maxVersion, nextVersion, VERSION_TICKS_PER_MS } from '../../../common/base/version.js'
+import { Past } from '../log/past.js'
+import { Readers } from '../reads/readers.js'
+
+/**
+ * From which version on a range's history and the outcomes of its requests are to be kept, as one of its replicas sees
+ * it.
+ *
+ * This uses the monotonic clock, as log time may start a day behind and then be corrected: ten minutes of log time
+ * could then pass at once. The clock decides only when a floor is proposed. What is dropped depends on the floor in the
+ * command, which all replicas apply alike, and any floor is safe at any time: a request for older data gets an error. A
+ * replica that has just started does not know the time before, and so keeps data longer.
+ */
+export class Retention {
+  readonly readers: Readers
+  readonly #limits: Limits
+  readonly #monotonicMs: () => number
+  readonly #sessions: Past
+  readonly #history: Past
+  /** The longest history that readers can make the range keep. */
+  readonly #heldHistory: Past
+  #written: Version
+  #lookAtMs = 0
+
+  /** `clock`: the range's clock when this replica starts. */
+  constructor(limits: Limits, monotonicMs: () => number, clock: Version) {
+    this.#limits = limits
+    this.#monotonicMs = monotonicMs
+    this.#written = clock
+    this.readers = new Readers(limits.readHeldMs, monotonicMs)
+    this.#sessions = new Past(limits.sessionKeptMs)
+    this.#history = new Past(limits.historyKeptMs)
+    this.#heldHistory = new Past(limits.historyKeptMs + limits.historyHeldMsMax)
+  }
+
+  /**
+   * The range was just split from `parent`. With ascending keys the youngest range splits again and again: if each began
+   * without a past, its floors would never rise.
+   */
+  inherit(parent: Retention): void {
+    this.#sessions.inherit(parent.#sessions)
+    this.#history.inherit(parent.#history)
+    this.#heldHistory.inherit(parent.#heldHistory)
+    const { lowest } = parent.readers
+    if (lowest !== null) this.readers.read(lowest)
+  }
+
+  /** An entry has written records or outcomes of requests. */
+  wrote(version: Version): void {
+    this.#written = maxVersion(this.#written, version)
+    this.#lookAtMs = 0
+  }
+
+  /** Call this often. */
+  look(): void {
+    const nowMs = this.#monotonicMs()
+    if (nowMs < this.#lookAtMs) return
+    const pasts = [this.#sessions, this.#history, this.#heldHistory]
+    this.#lookAtMs = Math.min(...pasts.map((past) => past.look(nowMs, this.#written)))
+  }
+
+  get sessionsFrom(): Version {
+    return behind(this.#sessions.before(this.#monotonicMs()))
+  }
+
+  /** Where the history to be kept begins if nobody reads at old versions. */
+  get historyFrom(): Version {
+    return behind(this.#history.before(this.#monotonicMs()))
+  }
+
+  /** The same with readers, which can extend it by a day at most. */
+  get readHistoryFrom(): Version {
+    const { historyFrom } = this
+    const { lowest } = this.readers
+    if (lowest === null || lowest >= historyFrom) return historyFrom
+    const least = behind(this.#heldHistory.before(this.#monotonicMs()))
+    if (lowest >= least) return lowest
+    if (lowest > NO_VERSION) this.#limits.met('historyHeldMsMax')
+    return least
+  }
+
+  /**
+   * The oldest version that is read here, if other replicas might soon drop it; else null. A replica that started
+   * recently does not know what they drop, and reports any version.
+   */
+  get oldRead(): Version | null {
+    const { lowest } = this.readers
+    if (lowest === null) return null
+    const old = this.#history.before(this.#monotonicMs(), this.#limits.historyKeptMs / 2)
+    return old === null || lowest <= old ? lowest : null
+  }
+
+  /** By how many milliseconds of log time readers extend the history that is kept. */
+  get historyHeldMs(): number {
+    const { lowest } = this.readers
+    if (lowest === null || lowest === NO_VERSION) return 0
+    return Math.max(0, Math.round((this.historyFrom - lowest) / VERSION_TICKS_PER_MS))
+  }
+}
+
+function behind(written: Version | null): Version {
+  return written === null ? NO_VERSION : nextVersion(written)
+}

@@ -1,0 +1,79 @@
+import type { Term } from '../../../common/base/ids.js'
+import type { Limits } from '../../../common/base/limits.js'
+
+/**
+ * Duration of a leader's lease, from when a round of heartbeats was sent that a majority answered: four fifths of the
+ * shortest election timeout, so that clocks may run at speeds that differ by a fifth.
+ */
+export function leaseMsOf({ electionTicksMin, tickMs }: Pick<Limits, 'electionTicksMin' | 'tickMs'>): number {
+  return electionTicksMin * tickMs * 0.8
+}
+
+interface Round {
+  readonly round: number
+  readonly monotonicMs: number
+  readonly wallMs: number
+}
+
+export interface BothClocks {
+  monotonicMs(): number
+  wallMs(): number
+}
+
+/**
+ * A leader's lease (thesis 6.4.1), for reads with `leaderLease`. A replica that answered a round of heartbeats votes
+ * for nobody for an election timeout after its answer, and a restarted voter waits that long before its first vote. So
+ * until slightly less than an election timeout after the round was *sent*, no other leader can be elected, and nobody
+ * else can acknowledge a write.
+ *
+ * Both clocks must agree that the lease is valid: the monotonic clock stops while a machine is suspended, and the wall
+ * clock may jump. A leader that starts a transfer gives up its lease for the rest of its term, as its successor need
+ * not wait for any timeout.
+ */
+export class Lease {
+  readonly #clocks: BothClocks
+  readonly #leaseMs: number
+  #term: Term | null = null
+  #isGivenUp = false
+  /** Rounds that were sent and may still be confirmed, oldest first. */
+  #open: Round[] = []
+  #held: Round | null = null
+
+  constructor(clocks: BothClocks, leaseMs: number) {
+    this.#clocks = clocks
+    this.#leaseMs = leaseMs
+  }
+
+  /** A round is about to be sent, or was confirmed. Rounds are numbered per term. `null`: this replica does not lead. */
+  observe(leading: { term: Term; lastRound: number; confirmedRound: number; mayLease: boolean } | null): void {
+    const term = leading?.term ?? null
+    if (term !== this.#term) this.#reset(term)
+    if (leading === null) return
+    if (!leading.mayLease) this.#isGivenUp = true
+    if (leading.lastRound > (this.#open.at(-1)?.round ?? this.#held?.round ?? 0)) {
+      const { lastRound: round } = leading
+      this.#open.push({ round, monotonicMs: this.#clocks.monotonicMs(), wallMs: this.#clocks.wallMs() })
+    }
+    while (this.#open.length > 0 && this.#open[0]!.round <= leading.confirmedRound) this.#held = this.#open.shift()!
+  }
+
+  /** Reads both clocks. Call this after the frame with the read has arrived, and never keep the result. */
+  isHeld(): boolean {
+    if (this.#held === null || this.#isGivenUp) return false
+    return (
+      this.#isWithin(this.#clocks.monotonicMs() - this.#held.monotonicMs) &&
+      this.#isWithin(this.#clocks.wallMs() - this.#held.wallMs)
+    )
+  }
+
+  #isWithin(elapsedMs: number): boolean {
+    return elapsedMs >= 0 && elapsedMs < this.#leaseMs
+  }
+
+  #reset(term: Term | null): void {
+    this.#term = term
+    this.#isGivenUp = false
+    this.#open = []
+    this.#held = null
+  }
+}

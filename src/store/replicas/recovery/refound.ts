@@ -1,0 +1,109 @@
+import { assert } from '../../../common/base/assert.js'
+import type { Descriptor, Span } from '../../../common/base/descriptor.js'
+import type { LogIndex, RangeId, ReplicaId, Term } from '../../../common/base/ids.js'
+import { META_RANGE, NO_VERSION } from '../../../common/base/ids.js'
+import type { Ids } from '../../../common/base/recovery.js'
+import { maxVersion, nextVersion, versionAt } from '../../../common/base/version.js'
+import { counterKey, encodeMeta } from '../../kv/meta.js'
+import type { Bookkeeping } from '../../kv/types.js'
+import type { Entry } from '../../raft/types.js'
+import type { Checkpoint, LogItem } from '../../storage/types.js'
+import { FRESH, NOTHING, unwritten } from '../factory.js'
+import type { Replica } from '../replica.js'
+import { cutStorages } from '../state/storages.js'
+import type { RecoveryParts } from './parts.js'
+
+export interface Heir {
+  readonly range: RangeId
+  readonly span: Span
+}
+
+/**
+ * Replaces a replica by new ranges over the same stored records, each with its only voter here. Without a source they
+ * are empty. The source's tombstone and their checkpoints are one log batch, so a start finds either it or them.
+ */
+export function refound(
+  parts: RecoveryParts,
+  { source, heirs, next }: { source: Replica | null; heirs: readonly Heir[]; next: Ids },
+  done: () => void,
+): void {
+  const { writer, state, factory, logger } = parts
+  const storages =
+    source?.checkpoint().storages ?? heirs.map(({ span }) => ({ span, storage: writer.allocateStorage() }))
+  const founded = heirs.map((heir) => {
+    const bookkeeping = bookkeepingOf(parts, { source, heir, next })
+    const { replica } = bookkeeping.descriptor.replicas[0]!
+    const own = cutStorages(storages, heir.span)
+    const checkpoint = { replica, bookkeeping, storages: own, applied: NOTHING, truncated: NOTHING }
+    const entry = heir.range === META_RANGE ? countersEntry(parts, bookkeeping, next) : null
+    return { range: heir.range, checkpoint, ...logOf(heir.range, checkpoint, entry) }
+  })
+  const items = founded.flatMap((each) => each.items)
+  const open = (): void => {
+    // The new clock uncovers committed records from an unfinished snapshot, or from before a crash.
+    assert(state.maybeRenew(storages), 'a removed replica has written after a state sync', source?.range)
+    for (const { range, checkpoint, found } of founded) {
+      const replica = factory.recovered(range, found, checkpoint)
+      parts.lifecycle.add(replica)
+      logger.log('warn', 'range recovered', { range, from: source?.range ?? null, keptUpTo: source?.clock ?? null })
+      parts.touch(replica)
+    }
+    done()
+  }
+  if (source !== null) return parts.lifecycle.remove(source, { items, open })
+  writer.append(items)
+  writer.after(open)
+}
+
+/**
+ * The history ends here, as some of it may be missing. With both floors at the present, a write that was first sent
+ * earlier is not executed (it may have been), and watchers and scans that have seen lost writes must start again.
+ */
+function bookkeepingOf(
+  { self, time, clock }: RecoveryParts,
+  { source, heir, next }: { source: Replica | null; heir: Heir; next: Ids },
+): Bookkeeping {
+  const replica = heir.range === META_RANGE ? next.metaReplica : (1 as ReplicaId)
+  const descriptor: Descriptor = {
+    ...heir,
+    generation: next.generation,
+    epoch: 0,
+    replicas: [{ replica, node: self.node, role: 'voter' }],
+    nextReplica: (replica + 1) as ReplicaId,
+  }
+  const now = maxVersion(time.now, versionAt(Math.floor(time.clusterMs ?? clock.wallMs())))
+  const floor = nextVersion(maxVersion(now, source?.raft.lastTimestamp ?? NO_VERSION))
+  const empty = unwritten(descriptor)
+  const { rangeVersion, digest } = source?.machine.bookkeeping ?? empty
+  return { ...empty, rangeVersion, digest, clock: floor, sessionFloor: floor, collectionFloor: floor }
+}
+
+/** The meta range may have missed allocations. As its first entry, this precedes every new one. */
+function countersEntry({ codec }: RecoveryParts, { clock, descriptor }: Bookkeeping, next: Ids): Entry {
+  const version = nextVersion(clock)
+  const writes = (['range', 'node'] as const).map(
+    (counter) => ({ kind: 'put', key: counterKey(counter), codec: 'json', value: encodeMeta(next[counter]) }) as const,
+  )
+  const { generation } = descriptor
+  const payload = codec.encodeCommands([
+    { kind: 'write', version, origin: null, generation, conditions: [], writes, wantValue: false },
+  ])
+  return { index: 1 as LogIndex, term: 1 as Term, timestamp: version, kind: 'commands', payload }
+}
+
+/** What begins the log of a new range, and what a start would find of it. */
+function logOf(range: RangeId, checkpoint: Checkpoint, entry: Entry | null): { items: LogItem[]; found: typeof FRESH } {
+  const items: LogItem[] = [{ kind: 'checkpoint', range, checkpoint }]
+  if (entry === null) return { items, found: FRESH }
+  const hardState = { ...FRESH.hardState, term: entry.term }
+  return {
+    items: [
+      // The meta range keeps its id, so the log may have remains of it.
+      { kind: 'tombstone', range, lowest: checkpoint.replica },
+      ...items,
+      { kind: 'hardState', range, hardState },
+      { kind: 'entries', range, entries: [entry] },
+    ],
+    found: { ...FRESH, hardState, lastIndex: entry.index, lastTerm: entry.term, lastTimestamp: entry.timestamp },
+  }
+}

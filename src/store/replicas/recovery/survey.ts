@@ -1,0 +1,54 @@
+import type { Generation, LogIndex, NodeId, RangeId, ReplicaId } from '../../../common/base/ids.js'
+import { META_RANGE } from '../../../common/base/ids.js'
+import type { Ids, LogPlace, ReplicaSurvey } from '../../../common/base/recovery.js'
+import type { Replica } from '../replica.js'
+import type { RecoveryParts } from './parts.js'
+
+export function surveyOf(replica: Replica, parts: RecoveryParts): ReplicaSurvey {
+  const { id, range, descriptor, raft, clock, truncated, applied } = replica
+  return {
+    replica: id,
+    descriptor,
+    voters: [raft.configuration.voters, raft.configuration.outgoing].filter((set) => set.length > 0),
+    state: stateOf(replica),
+    serves: replica.leads && raft.isReadyToServe(),
+    clock,
+    truncated,
+    applied,
+    reach: reachOf(replica, parts),
+    last: { index: raft.lastIndex, term: raft.termAt(raft.lastIndex) },
+    isLogDamaged: parts.log.damaged(range).some((index) => index > applied),
+  }
+}
+
+function stateOf(replica: Replica): ReplicaSurvey['state'] {
+  if (replica.hasState) return 'intact'
+  if (replica.checkpoint().storages.length === 0) return 'none'
+  return replica.isBeingRepaired ? 'repairing' : 'damaged'
+}
+
+export function reachOf(replica: Replica, { log }: RecoveryParts): LogPlace {
+  const { range, raft, applied } = replica
+  const damaged = log.damaged(range).find((index) => index > applied) ?? Number.POSITIVE_INFINITY
+  const end = replica.hasState ? Math.min(damaged, raft.status().persisted + 1) : applied
+  const index = Math.max(applied, end - 1) as LogIndex
+  return { index, term: raft.termAt(index) }
+}
+
+/** The highest ids that this node has come across. */
+export function highestIds({ replicas, index, log, ids, nodes }: RecoveryParts): Ids {
+  const own = [...replicas.values()].map(({ descriptor }) => descriptor)
+  const descriptors = [...own, ...index.all]
+  const ranges = [...descriptors.map(({ range }) => range), ...log.recovered.keys(), ...log.tombstones.keys()]
+  const meta = replicas.get(META_RANGE)
+  return {
+    node: highest([...nodes.all, ...index.nodes].map(({ node }) => node)) as NodeId,
+    range: highest([...ranges, ...ids.unused]) as RangeId,
+    generation: highest(descriptors.map(({ generation }) => generation)) as Generation,
+    metaReplica: highest([meta?.id, meta?.descriptor.nextReplica, log.tombstones.get(META_RANGE)]) as ReplicaId,
+  }
+}
+
+function highest(ids: readonly (number | undefined)[]): number {
+  return ids.reduce<number>((most, id = 0) => Math.max(most, id), 0)
+}

@@ -1,0 +1,85 @@
+import { assertNever } from '../../common/base/assert.js'
+import type { ErrorCode } from '../../common/base/errors.js'
+import type { Version } from '../../common/base/ids.js'
+import { NO_VERSION } from '../../common/base/ids.js'
+import { nameOfKey } from '../../common/base/key-name.js'
+import type { Outcome } from '../kv/types.js'
+import type { FailedCondition } from '../../common/protocol/conditions.js'
+import type { Reply, ReplyError } from '../../common/protocol/requests.js'
+import type { Route } from '../../common/protocol/routes.js'
+
+/** The result of a proposal: an outcome of apply, or an error. */
+export type Settled = Outcome | { readonly kind: 'failed'; readonly error: ReplyError }
+
+export function failure(
+  code: ErrorCode,
+  message: string,
+  more: { retryAfterMs?: number; routes?: readonly Route[] } = {},
+): ReplyError {
+  return { code, message, retryAfterMs: more.retryAfterMs ?? null, routes: more.routes ?? [], failed: [] }
+}
+
+/** Time after which a client should retry after OVERLOADED. */
+const RETRY_AFTER_MS = 20
+
+export function overloaded(message: string): ReplyError {
+  return failure('OVERLOADED', message, { retryAfterMs: RETRY_AFTER_MS })
+}
+
+export function failed(error: ReplyError): Settled {
+  return { kind: 'failed', error }
+}
+
+export function errorReply(id: number, error: ReplyError, version: Version = NO_VERSION): Reply {
+  return { kind: 'error', id, version, error }
+}
+
+/** The CLI and clients in other languages get this only as part of the message. */
+function presentOf({ key, version }: FailedCondition): string {
+  return version === NO_VERSION ? `${nameOfKey(key)} is absent` : `${nameOfKey(key)} has version ${version}`
+}
+
+/** `movedRoutes` is called only if the range has moved. */
+export function outcomeReply(id: number, settled: Settled, movedRoutes: () => readonly Route[]): Reply {
+  switch (settled.kind) {
+    case 'written':
+      return { kind: 'written', id, version: settled.version, results: settled.results }
+    case 'split':
+      return { kind: 'split', id, version: settled.version, child: settled.child }
+    case 'done':
+    case 'allocated':
+      return { kind: 'written', id, version: settled.version, results: [] }
+    case 'conditionFailed': {
+      const { failed, version } = settled
+      const error = failure(
+        'CONDITION_FAILED',
+        `a condition did not hold, nothing was written: ${presentOf(failed[0]!)}`,
+      )
+      return errorReply(id, { ...error, failed }, version)
+    }
+    case 'rangeMoved':
+      return errorReply(
+        id,
+        failure('RANGE_MOVED', 'the range was split since the client got its route', { routes: movedRoutes() }),
+      )
+    case 'outOfOrder':
+      return errorReply(id, failure('OUT_OF_ORDER', 'an earlier write of this client for the key was not executed yet'))
+    case 'overtaken':
+    case 'sessionExpired':
+      return errorReply(
+        id,
+        failure('SESSION_EXPIRED', 'the range no longer remembers the requests of this session'),
+        settled.version,
+      )
+    case 'notNow':
+      return errorReply(id, failure('UNAVAILABLE', settled.reason))
+    case 'lost':
+      return errorReply(id, failure('DATA_LOST', 'what the write depends on is damaged, and there is no other copy'))
+    case 'invalid':
+      return errorReply(id, failure('INVALID_ARGUMENT', settled.reason))
+    case 'failed':
+      return errorReply(id, settled.error)
+    default:
+      return assertNever(settled)
+  }
+}

@@ -1,0 +1,99 @@
+import type { RangeId, Version } from '../../../common/base/ids.js'
+import type { RangeMachine } from '../../kv/machine.js'
+import type { SessionTable } from '../../kv/sessions.js'
+import type { JournalRecord } from '../../kv/types.js'
+import type { JournalSpan, StateStore } from '../../storage/types.js'
+import { sessionJournal } from '../snapshots/plan.js'
+
+/** Each holds an iterator of LevelDB, with its buffers. */
+const READS_AT_ONCE = 64
+
+type Journals = Pick<StateStore, 'journal'>
+
+interface Reader {
+  readonly machine: RangeMachine
+  /** What it has yet to read, oldest first. */
+  readonly pieces: JournalSpan[]
+}
+
+/**
+ * Rebuilds the session table of a state machine from the journal in the state store. `done(false)`: part of the journal
+ * is damaged, so the table is incomplete, and the caller must not apply entries on top of it.
+ */
+export function restoreSessions(state: Journals, machine: RangeMachine, done: (whole: boolean) => void): void {
+  restoreAllSessions(state, [machine], (incomplete) => done(incomplete.size === 0))
+}
+
+/**
+ * The same for many. A journal is read once for its range and all that were split from it, as soon as each of them has
+ * read its older pieces. That moment comes, as no range is its own ancestor.
+ */
+export function restoreAllSessions(
+  state: Journals,
+  machines: readonly RangeMachine[],
+  done: (incomplete: ReadonlySet<RangeMachine>) => void,
+): void {
+  const all = machines.map((machine): Reader => ({ machine, pieces: [...sessionJournal(machine.bookkeeping)] }))
+  const journals = new Map<RangeId, { wantedBy: number; readonly arrived: Reader[] }>()
+  for (const { range } of all.flatMap(({ pieces }) => pieces)) {
+    journals.set(range, { wantedBy: 1 + (journals.get(range)?.wantedBy ?? 0), arrived: [] })
+  }
+  const incomplete = new Set<RangeMachine>()
+  const ready: Reader[][] = []
+  let [unfinished, reading] = [all.length, 0]
+  // Damage may concern only some of them.
+  const separate = (readers: readonly Reader[]): void => void ready.push(...readers.map((reader) => [reader]))
+  const arrive = (reader: Reader): void => {
+    const journal = reader.pieces[0] && journals.get(reader.pieces[0].range)
+    if (journal === undefined) unfinished--
+    else if (journal.arrived.push(reader) === journal.wantedBy) {
+      if (journal.arrived.some(({ machine }) => incomplete.has(machine))) separate(journal.arrived)
+      else ready.push(journal.arrived)
+    }
+  }
+  const ended = (readers: readonly Reader[], whole: boolean): void => {
+    reading--
+    if (!whole && readers.length > 1) return separate(readers)
+    for (const reader of readers) {
+      if (!whole) incomplete.add(reader.machine)
+      reader.pieces.shift()
+      arrive(reader)
+    }
+  }
+  const goOn = (): void => {
+    if (unfinished === 0) return done(incomplete)
+    while (reading < READS_AT_ONCE && ready.length > 0) {
+      const readers = ready.pop()!
+      reading++
+      const onRead = (whole: boolean): void => {
+        ended(readers, whole)
+        goOn()
+      }
+      const { machine, pieces } = readers[0]!
+      if (readers.length > 1) readTogether(state, readers, onRead)
+      else state.journal(pieces[0]!, (record) => machine.restore(record), onRead)
+    }
+  }
+  for (const reader of all) arrive(reader)
+  goOn()
+}
+
+/**
+ * Their first pieces are of one journal, so they have one past, of which the table with the lowest floor has all. One
+ * table takes the records, and each reader gets a copy where its piece ends, as it did at its split. Nothing changes if
+ * the journal is damaged.
+ */
+function readTogether(state: Journals, readers: readonly Reader[], done: (whole: boolean) => void): void {
+  const oldest = readers.reduce((a, b) => (b.machine.sessions.floor < a.machine.sessions.floor ? b : a))
+  const table = oldest.machine.sessions.clone()
+  const ends = [...new Set(readers.map(({ pieces }) => pieces[0]!.to))].sort((a, b) => b - a)
+  const copies = new Map<Version, SessionTable>()
+  const each = ({ timestamp, outcomes }: JournalRecord): void => {
+    while (ends.at(-1)! < timestamp) copies.set(ends.pop()!, table.clone())
+    for (const { origin, outcome } of outcomes) table.remember(origin, outcome)
+  }
+  state.journal({ ...oldest.pieces[0]!, to: ends[0]! }, each, (whole) => {
+    if (whole) for (const { machine, pieces } of readers) machine.restoreFrom(copies.get(pieces[0]!.to) ?? table)
+    done(whole)
+  })
+}

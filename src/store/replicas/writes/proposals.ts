@@ -1,0 +1,155 @@
+import { assert } from '../../../common/base/assert.js'
+import type { LogIndex, Term, Version } from '../../../common/base/ids.js'
+import type { Limits } from '../../../common/base/limits.js'
+import { maxVersion, nextVersion } from '../../../common/base/version.js'
+import type { Command } from '../../kv/types.js'
+import { failed, failure, type Settled } from '../replies.js'
+
+/** A command to be put into the log. `settle` is called exactly once. */
+export interface Proposal {
+  /** Builds the command when its version is known. */
+  make(version: Version): Command
+  settle(settled: Settled): void
+  readonly bytes: number
+  /** The command's version must be higher than this one. */
+  readonly seen: Version
+  /** In milliseconds of the monotonic clock. After this time the proposal is refused instead of proposed. */
+  readonly expiresAt: number
+  /** Must be the last command of its entry; for splits. */
+  readonly endsEntry: boolean
+}
+
+/** The commands of an entry proposed by this node, in order, with their callers. */
+export interface ProposedEntry {
+  readonly term: Term
+  readonly commands: readonly Command[]
+  readonly proposals: readonly Proposal[]
+  readonly bytes: number
+}
+
+/** The proposals of one range, waiting and in flight, with a common limit in bytes. */
+export class Proposals {
+  readonly #limits: Limits
+  #waiting: Proposal[] = []
+  readonly #inFlight = new Map<LogIndex, ProposedEntry>()
+  #bytes = 0
+
+  constructor(limits: Limits) {
+    this.#limits = limits
+  }
+
+  get waiting(): number {
+    return this.#waiting.length
+  }
+
+  get inFlight(): number {
+    return this.#inFlight.size
+  }
+
+  /** Number of commands waiting or in flight. */
+  get count(): number {
+    let count = this.#waiting.length
+    for (const { proposals } of this.#inFlight.values()) count += proposals.length
+    return count
+  }
+
+  get isEmpty(): boolean {
+    return this.#waiting.length === 0 && this.#inFlight.size === 0
+  }
+
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  /** False: the limit is reached, and the proposal was not accepted. */
+  offer(proposal: Proposal): boolean {
+    if (this.#limits.exceeds('rangeProposalBytesMax', this.#bytes + proposal.bytes)) return false
+    this.#bytes += proposal.bytes
+    this.#waiting.push(proposal)
+    return true
+  }
+
+  /**
+   * Takes waiting proposals for the next entry and assigns their versions: higher than everything proposed, applied or
+   * served in this range (`above`), higher than what the client had seen, and not lower than log time (`now`).
+   */
+  takeEntry(bounds: {
+    above: Version
+    now: Version
+    monotonicMs: number
+    /** Default: the maximum for an entry. */
+    commandsMax?: number
+  }): Omit<ProposedEntry, 'term'> | null {
+    const { commandsMax = this.#limits.entryCommandsMax } = bounds
+    const commands: Command[] = []
+    const proposals: Proposal[] = []
+    let bytes = 0
+    let last = bounds.above
+    let taken = 0
+    for (const proposal of this.#waiting) {
+      if (proposals.length > 0 && this.#limits.exceeds('entryBytesTarget', bytes + proposal.bytes)) break
+      if (proposals.length >= commandsMax) {
+        this.#limits.met('entryCommandsMax')
+        break
+      }
+      taken++
+      if (proposal.expiresAt <= bounds.monotonicMs) {
+        this.#bytes -= proposal.bytes
+        proposal.settle(failed(failure('DEADLINE', 'the deadline passed while the write waited to be proposed')))
+        continue
+      }
+      last = maxVersion(maxVersion(nextVersion(last), bounds.now), nextVersion(proposal.seen))
+      commands.push(proposal.make(last))
+      proposals.push(proposal)
+      bytes += proposal.bytes
+      if (proposal.endsEntry) break
+    }
+    this.#waiting = taken === this.#waiting.length ? [] : this.#waiting.slice(taken)
+    return proposals.length === 0 ? null : { commands, proposals, bytes }
+  }
+
+  proposed(index: LogIndex, entry: ProposedEntry): void {
+    this.#inFlight.set(index, entry)
+  }
+
+  /** The commands of an entry that this node proposed, which saves decoding them. */
+  commandsAt(at: { index: LogIndex; term: Term }): readonly Command[] | null {
+    const entry = this.#inFlight.get(at.index)
+    return entry?.term === at.term ? entry.commands : null
+  }
+
+  /** The proposals of the applied entry, if this node proposed it. Null if another leader's entry is at this index. */
+  takeApplied(at: { index: LogIndex; term: Term }): ProposedEntry | null {
+    const entry = this.#inFlight.get(at.index)
+    if (entry === undefined) return null
+    this.#inFlight.delete(at.index)
+    this.#bytes -= entry.bytes
+    if (entry.term === at.term) return entry
+    const error = failure('NOT_LEADER', 'another leader has written this log index')
+    for (const proposal of entry.proposals) proposal.settle(failed(error))
+    return null
+  }
+
+  /**
+   * This node lost leadership: waiting proposals were never in the log, but those in flight may still be committed by
+   * the next leader.
+   */
+  leadLost(settleWaiting: Settled, settleInFlight: Settled): void {
+    const waiting = this.#waiting
+    const inFlight = [...this.#inFlight.values()].flatMap((entry) => entry.proposals)
+    // `settle` may offer new proposals at once.
+    this.#waiting = []
+    this.#inFlight.clear()
+    this.#bytes = 0
+    for (const proposal of waiting) proposal.settle(settleWaiting)
+    for (const proposal of inFlight) proposal.settle(settleInFlight)
+  }
+}
+
+export function settleAll(
+  proposals: readonly { settle(settled: Settled): void }[],
+  outcomes: readonly Settled[],
+): void {
+  assert(proposals.length === outcomes.length, 'one outcome per command', proposals.length, outcomes.length)
+  for (let at = 0; at < proposals.length; at++) proposals[at]!.settle(outcomes[at]!)
+}

@@ -1,0 +1,107 @@
+import { assert } from '../../../common/base/assert.js'
+import type { Descriptor, ReplicaDescriptor } from '../../../common/base/descriptor.js'
+import type { ReplicaId, Version } from '../../../common/base/ids.js'
+import { maxVersion, nextVersion } from '../../../common/base/version.js'
+import type { Command } from '../../kv/types.js'
+import type { Raft } from '../../raft/raft.js'
+import { configurationOf, isSameConfiguration } from '../configuration.js'
+import type { ReplicaHost } from '../replica-parts.js'
+import type { AppliedState } from '../state/applied-state.js'
+import type { Proposals } from './proposals.js'
+
+const NO_PAYLOAD = new Uint8Array(0)
+
+interface ProposerParts {
+  readonly host: ReplicaHost
+  readonly raft: Raft
+  readonly state: AppliedState
+  readonly proposals: Proposals
+}
+
+/**
+ * Puts entries into a range's log and assigns their versions. These are higher than everything proposed or applied in
+ * this range, and higher than every timestamp in the log, including uncommitted entries: so entry timestamps strictly
+ * increase along the log.
+ */
+export class Proposer {
+  readonly #host: ReplicaHost
+  readonly #raft: Raft
+  readonly #state: AppliedState
+  readonly #proposals: Proposals
+  /** The highest version that this node has assigned to a command of this range. */
+  #lastProposed: Version
+
+  constructor({ host, raft, state, proposals }: ProposerParts) {
+    this.#host = host
+    this.#raft = raft
+    this.#state = state
+    this.#proposals = proposals
+    this.#lastProposed = this.#clock
+  }
+
+  get #descriptor(): Descriptor {
+    return this.#state.machine.bookkeeping.descriptor
+  }
+
+  get #clock(): Version {
+    return this.#state.machine.bookkeeping.clock
+  }
+
+  /** From now on only higher versions are assigned. */
+  raiseTo(version: Version): void {
+    this.#lastProposed = maxVersion(this.#lastProposed, version)
+  }
+
+  /** Proposes waiting commands, in one entry per call. */
+  propose(): void {
+    if (this.#proposals.waiting === 0 || !this.#raft.canPropose()) return
+    const above = maxVersion(maxVersion(this.#lastProposed, this.#raft.lastTimestamp), this.#clock)
+    const commandsMax = this.#host.buggify('short entry') ? 1 : this.#host.limits.entryCommandsMax
+    const now = this.#host.now()
+    const taken = this.#proposals.takeEntry({ above, commandsMax, now, monotonicMs: this.#host.monotonicMs() })
+    if (taken === null) return
+    const { commands, proposals, bytes } = taken
+    const timestamp = commands.at(-1)!.version
+    const payload = this.#host.codec.encodeCommands(commands)
+    const at = this.#raft.propose({ kind: 'commands', timestamp, payload })
+    assert(at !== null, 'a leader takes proposals', this.#descriptor.range)
+    this.#lastProposed = timestamp
+    this.#proposals.proposed(at.index, { term: at.term, commands, proposals, bytes })
+    this.#state.warm(commands)
+  }
+
+  /** Whether a membership change may be proposed: the last one is applied, and the core would accept one. */
+  get mayChangeReplicas(): boolean {
+    if (this.#state.storages.length === 0 || !this.#raft.canChangeConfiguration()) return false
+    return isSameConfiguration(configurationOf(this.#descriptor.replicas), this.#raft.configuration)
+  }
+
+  /** Proposes a membership change in an entry of its own. False: not possible now. */
+  proposeReplicas(change: { replicas: readonly ReplicaDescriptor[]; nextReplica: ReplicaId }): boolean {
+    if (!this.mayChangeReplicas) return false
+    const above = maxVersion(maxVersion(this.#lastProposed, this.#raft.lastTimestamp), this.#clock)
+    const version = maxVersion(nextVersion(above), this.#host.now())
+    const { replicas, nextReplica } = change
+    const command: Command = { kind: 'replicas', version, epoch: this.#descriptor.epoch + 1, replicas, nextReplica }
+    const payload = this.#host.codec.encodeCommands([command])
+    if (this.#raft.propose({ kind: 'configuration', timestamp: version, payload }) === null) return false
+    this.#lastProposed = version
+    return true
+  }
+
+  /** Timestamp for an entry that the core itself writes, such as the no-op of a new term. */
+  timestampAbove(above: Version): Version {
+    const floor = maxVersion(maxVersion(above, this.#lastProposed), this.#clock)
+    this.#lastProposed = maxVersion(nextVersion(floor), this.#host.now())
+    return this.#lastProposed
+  }
+
+  /** Makes the log's timestamps reach `version`, with an empty entry unless one is in flight: the replicas' clocks follow. */
+  advanceTo(version: Version): void {
+    if (!this.#raft.canPropose() || this.#raft.lastTimestamp >= version) return
+    const timestamp = maxVersion(this.timestampAbove(this.#raft.lastTimestamp), version)
+    this.#lastProposed = timestamp
+    const at = this.#raft.propose({ kind: 'noop', timestamp, payload: NO_PAYLOAD })
+    assert(at !== null, 'a leader takes proposals', this.#descriptor.range)
+  }
+}

@@ -1,0 +1,166 @@
+import { crc32 } from 'node:zlib'
+import { assertNever } from '../../../common/base/assert.js'
+import type { Key, RangeId, SessionId, Version } from '../../../common/base/ids.js'
+import type { JournalRecord, Outcome } from '../../kv/types.js'
+import { codecNumber, storedCodecOf } from '../../../common/protocol/codecs.js'
+import type { FailedCondition } from '../../../common/protocol/conditions.js'
+import { ByteReader, ByteWriter } from '../../../common/protocol/log/bytes.js'
+import { DamagedError, UnknownFormatError } from '../../../common/protocol/log/errors.js'
+import { loggedResults, logResults } from '../../../common/protocol/writes.js'
+import { readHead, writeHead } from './head.js'
+import { readOrigin, SessionNames, writeOrigin } from './parts.js'
+
+// Journal value: head (head.ts), timestamp, outcomes, changes, then a crc32 of the physical key and everything before
+// it.
+
+const CHECKSUM_BYTES = 4
+
+/** Numbers as stored; they never change. */
+const Kind = {
+  written: 1,
+  conditionFailed: 2,
+  split: 3,
+  done: 4,
+  allocated: 5,
+  rangeMoved: 6,
+  sessionExpired: 7,
+  invalid: 8,
+  notNow: 9,
+  lost: 10,
+  outOfOrder: 11,
+  overtaken: 12,
+} as const
+
+const writer = new ByteWriter()
+const sessions = new SessionNames()
+
+/**
+ * The stored value of a journal record under `physicalKey`. Equal records have equal bytes. Short values share Node's 8 KiB
+ * pool, so they should not be kept for long.
+ */
+export function encodeJournal(physicalKey: Uint8Array, record: JournalRecord): Uint8Array {
+  writer.reset()
+  sessions.reset()
+  writeHead(writer, 0)
+  writer.uint56(record.timestamp)
+  writer.varint(record.outcomes.length)
+  for (const { origin, outcome } of record.outcomes) {
+    writeOrigin(writer, sessions, origin)
+    writeOutcome(outcome)
+  }
+  writer.varint(record.changes.length)
+  for (const change of record.changes) {
+    writer.binary(change.key)
+    writer.uint56(change.version)
+  }
+  const body = writer.view()
+  const stored = Buffer.allocUnsafe(body.length + CHECKSUM_BYTES)
+  stored.set(body)
+  stored.writeUInt32BE(crc32(body, crc32(physicalKey)), body.length)
+  return stored
+}
+
+/** Throws DamagedError or UnknownFormatError. The result owns its memory. */
+export function decodeJournal(physicalKey: Uint8Array, stored: Uint8Array): JournalRecord {
+  const end = stored.length - CHECKSUM_BYTES
+  if (end < 0) throw new DamagedError(`a journal record of ${stored.length} bytes`)
+  const actual = crc32(stored.subarray(0, end), crc32(physicalKey))
+  if (new ByteReader(stored, end).uint32() !== actual) throw new DamagedError('a journal record has a wrong checksum')
+  const reader = new ByteReader(stored, 0, end)
+  readHead(reader, 'a journal record', 0)
+  const timestamp = reader.uint56() as Version
+  const names: SessionId[] = []
+  const outcomes = []
+  for (let left = reader.count(); left > 0; left--) {
+    outcomes.push({ origin: readOrigin(reader, names), outcome: readOutcome(reader) })
+  }
+  const changes = []
+  for (let left = reader.count(); left > 0; left--) {
+    changes.push({ key: reader.binary() as Key, version: reader.uint56() as Version })
+  }
+  if (reader.left > 0) throw new DamagedError(`a journal record with ${reader.left} bytes too many`)
+  return { timestamp, outcomes, changes }
+}
+
+function writeOutcome(outcome: Outcome): void {
+  writer.uint8(Kind[outcome.kind])
+  switch (outcome.kind) {
+    case 'written':
+      writer.uint56(outcome.version)
+      logResults(writer, outcome)
+      return
+    case 'conditionFailed':
+      writer.uint56(outcome.version)
+      writer.varint(outcome.failed.length)
+      for (const failed of outcome.failed) writeFailed(failed)
+      return
+    case 'split':
+      writer.uint56(outcome.version)
+      writer.varint(outcome.child)
+      return
+    case 'allocated':
+      writer.uint56(outcome.version)
+      writer.varint(outcome.first)
+      return
+    case 'done':
+    case 'overtaken':
+    case 'sessionExpired':
+      writer.uint56(outcome.version)
+      return
+    case 'outOfOrder':
+    case 'rangeMoved':
+    case 'lost':
+      return
+    case 'invalid':
+    case 'notNow':
+      writer.text(outcome.reason)
+      return
+    default:
+      assertNever(outcome)
+  }
+}
+
+function writeFailed(failed: FailedCondition): void {
+  writer.binary(failed.key)
+  writer.uint56(failed.version)
+  writer.uint8(codecNumber(failed.codec))
+  writer.uint8(failed.value === null ? 0 : 1)
+  if (failed.value !== null) writer.blob(failed.value)
+}
+
+function readOutcome(reader: ByteReader): Outcome {
+  const kind = reader.uint8()
+  if (kind === Kind.rangeMoved) return { kind: 'rangeMoved' }
+  if (kind === Kind.outOfOrder) return { kind: 'outOfOrder' }
+  if (kind === Kind.lost) return { kind: 'lost' }
+  if (kind === Kind.invalid) return { kind: 'invalid', reason: reader.text() }
+  if (kind === Kind.notNow) return { kind: 'notNow', reason: reader.text() }
+  if (kind < Kind.written || kind > Kind.overtaken) throw new UnknownFormatError(`an outcome of kind ${kind}`)
+  const version = reader.uint56() as Version
+  switch (kind) {
+    case Kind.written:
+      return { kind: 'written', version, ...loggedResults(reader) }
+    case Kind.conditionFailed: {
+      const failed: FailedCondition[] = []
+      for (let left = reader.count(); left > 0; left--) failed.push(readFailed(reader))
+      return { kind: 'conditionFailed', version, failed }
+    }
+    case Kind.split:
+      return { kind: 'split', version, child: reader.varint() as RangeId }
+    case Kind.allocated:
+      return { kind: 'allocated', version, first: reader.varint() }
+    case Kind.overtaken:
+      return { kind: 'overtaken', version }
+    case Kind.sessionExpired:
+      return { kind: 'sessionExpired', version }
+    default:
+      return { kind: 'done', version }
+  }
+}
+
+function readFailed(reader: ByteReader): FailedCondition {
+  const key = reader.binary() as Key
+  const version = reader.uint56() as Version
+  const codec = storedCodecOf(reader.uint8())
+  return { key, version, codec, value: reader.uint8() === 0 ? null : reader.blobCopy() }
+}

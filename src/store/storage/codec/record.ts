@@ -1,0 +1,59 @@
+import { crc32 } from 'node:zlib'
+import type { StateRecord } from '../../kv/types.js'
+import type { Codec } from '../../../common/protocol/codecs.js'
+import { codecNumber, storedCodecOf } from '../../../common/protocol/codecs.js'
+import { ByteReader } from '../../../common/protocol/log/bytes.js'
+import { DamagedError } from '../../../common/protocol/log/errors.js'
+import { FORMAT, readHead } from './head.js'
+
+// Record value: head (head.ts; required flag 1 = tombstone), codec tag (1), value, then a crc32 (4) of the physical key
+// and everything before it.
+
+const TOMBSTONE = 1
+const HEAD_BYTES = 4
+const CHECKSUM_BYTES = 4
+
+export function recordValueLength(record: StateRecord): number {
+  return HEAD_BYTES + (record.value === null ? 0 : record.value.length) + CHECKSUM_BYTES
+}
+
+/**
+ * Writes the stored value of `record` at `valueAt`, directly after its physical key, which begins at `keyAt`. Because
+ * both are in one buffer, one call computes the checksum. Returns the end of the value.
+ */
+export function writeRecordValue(
+  bytes: Buffer,
+  { keyAt, valueAt }: { keyAt: number; valueAt: number },
+  record: StateRecord,
+): number {
+  bytes[valueAt] = FORMAT
+  bytes[valueAt + 1] = record.value === null ? TOMBSTONE : 0
+  bytes[valueAt + 2] = 0
+  bytes[valueAt + 3] = codecNumber(record.codec)
+  let at = valueAt + HEAD_BYTES
+  if (record.value !== null) {
+    bytes.set(record.value, at)
+    at += record.value.length
+  }
+  return bytes.writeUInt32BE(crc32(bytes.subarray(keyAt, at)), at)
+}
+
+export interface RecordValue {
+  readonly codec: Codec
+  /** A view of the decoded bytes; null for a tombstone. */
+  readonly value: Uint8Array | null
+}
+
+/** Throws DamagedError or UnknownFormatError. Nothing of a record is used before checksum and format were checked. */
+export function decodeRecordValue(physicalKey: Uint8Array, stored: Uint8Array): RecordValue {
+  const end = stored.length - CHECKSUM_BYTES
+  if (end < 0) throw new DamagedError(`a state record of ${stored.length} bytes`)
+  const actual = crc32(stored.subarray(0, end), crc32(physicalKey))
+  const checksum = ((stored[end]! << 24) | (stored[end + 1]! << 16) | (stored[end + 2]! << 8) | stored[end + 3]!) >>> 0
+  if (checksum !== actual) throw new DamagedError('a state record has a wrong checksum')
+  const reader = new ByteReader(stored, 0, end)
+  const flags = readHead(reader, 'a state record', TOMBSTONE)
+  const codec = storedCodecOf(reader.uint8())
+  const value = reader.bytesView(reader.left)
+  return { codec, value: (flags & TOMBSTONE) !== 0 ? null : value }
+}

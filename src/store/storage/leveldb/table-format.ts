@@ -1,0 +1,80 @@
+import { DamagedError } from '../../../common/protocol/log/errors.js'
+import { uncompress } from './snappy.js'
+import { readUint32, readVarint } from './varint.js'
+
+// The format of LevelDB's table files (its doc/table_format.md): data blocks, filter block, metaindex block, index
+// block, footer (48 bytes). Each block is followed by its compression type (1: 0 none, 1 snappy) and the masked crc32c
+// (4) of both. A block has entries: shared, unshared and value length, the rest of the key, value; then the restart
+// points (4 bytes each) and their number.
+
+export const TRAILER_BYTES = 5
+export const FOOTER_BYTES = 48
+const MAGIC_AT = FOOTER_BYTES - 8
+const MAGIC = [0x8b80_fb57, 0xdb47_7524] as const
+
+/** The position of a block, without its trailer. */
+export interface Block {
+  readonly offset: number
+  readonly size: number
+}
+
+export interface Entry {
+  readonly key: Uint8Array
+  readonly value: Uint8Array
+}
+
+/** Reads the last bytes of a table of `fileBytes`. Throws DamagedError. */
+export function readFooter(footer: Uint8Array, fileBytes: number): { metaindex: Block; index: Block } {
+  if (readUint32(footer, MAGIC_AT) !== MAGIC[0] || readUint32(footer, MAGIC_AT + 4) !== MAGIC[1]) {
+    throw new DamagedError('its footer is not that of a table')
+  }
+  const metaindex = handleAt(footer, 0)
+  const index = handleAt(footer, metaindex.end)
+  const { offset, size } = index.block
+  if (offset + size + TRAILER_BYTES !== fileBytes - FOOTER_BYTES) throw new DamagedError('its footer is wrong')
+  if (footer.subarray(index.end, MAGIC_AT).some((byte) => byte !== 0)) throw new DamagedError('its footer is wrong')
+  return { metaindex: metaindex.block, index: index.block }
+}
+
+export function writeFooter(metaindex: Uint8Array, index: Uint8Array): Buffer {
+  const footer = Buffer.alloc(FOOTER_BYTES)
+  footer.set(metaindex)
+  footer.set(index, metaindex.length)
+  footer.writeUInt32LE(MAGIC[0], MAGIC_AT)
+  footer.writeUInt32LE(MAGIC[1], MAGIC_AT + 4)
+  return footer
+}
+
+function handleAt(bytes: Uint8Array, at: number): { block: Block; end: number } {
+  const { value: offset, end: sizeAt } = readVarint(bytes, at)
+  const { value: size, end } = readVarint(bytes, sizeAt)
+  return { block: { offset, size }, end }
+}
+
+/** `found`: a block with its compression byte. */
+export function unpacked(found: Uint8Array): Uint8Array {
+  const bytes = found.subarray(0, -1)
+  return found.at(-1) === 0 ? bytes : uncompress(bytes)
+}
+
+/** Throws DamagedError. */
+export function* entriesOf(block: Uint8Array): Generator<Entry> {
+  const end = block.length - 4 - 4 * readUint32(block, block.length - 4)
+  let before: Uint8Array = new Uint8Array()
+  for (let at = 0; at < end; ) {
+    const shared = readVarint(block, at)
+    const unshared = readVarint(block, shared.end)
+    const { value: length, end: keyAt } = readVarint(block, unshared.end)
+    const valueAt = keyAt + unshared.value
+    if (shared.value > before.length || valueAt + length > end) throw new DamagedError('an entry ends behind its block')
+    const key = Buffer.concat([before.subarray(0, shared.value), block.subarray(keyAt, valueAt)])
+    yield { key, value: block.subarray(valueAt, valueAt + length) }
+    before = key
+    at = valueAt + length
+  }
+}
+
+/** The blocks to which an index refers. */
+export function* blocksOf(index: Uint8Array): Generator<Block> {
+  for (const { value } of entriesOf(index)) yield handleAt(value, 0).block
+}

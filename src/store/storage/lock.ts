@@ -1,0 +1,156 @@
+import { closeSync, fstatSync, openSync, readdirSync } from 'node:fs'
+import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { ClassicLevel } from 'classic-level'
+import { HoldfastError } from '../../common/base/errors.js'
+
+const NAME = 'LOCK'
+/** Not `lock`: on file systems that ignore case (macOS) that is the same name as `LOCK`. */
+const DATABASE = 'lock.db'
+/** Lists the open files of this process, in all threads. */
+const OPEN_FILES = '/dev/fd'
+
+/**
+ * Locks a directory for this process. The lock is a kernel lock on a file: it ends with the process, however that ends,
+ * and also works between containers. Node has no API for such locks, but LevelDB takes one on each database, so this
+ * opens an empty database in `lock.db/`. The file `LOCK` only shows who holds the lock, by process id and start time.
+ * Returns the function that releases the lock.
+ *
+ * Throws NOT_PERMITTED, with the process, if a running process holds the lock, and if the system refuses access.
+ */
+export async function takeLock(directory: string): Promise<() => Promise<void>> {
+  const name = join(directory, NAME)
+  const path = join(directory, DATABASE)
+  const leave = await enter(path).catch((error: Error) => {
+    throw refused(directory, error)
+  })
+  if (leave === null) throw inUse(directory, `process ${process.pid}`)
+  let database: ClassicLevel | null = null
+  const release = async () => {
+    await database?.close()
+    leave()
+  }
+  try {
+    database = await openDatabase(path)
+    await writeFile(name, `${process.pid} ${await startTime(process.pid)}\n`, { mode: 0o600 })
+    return () => rm(name, { force: true }).finally(release)
+  } catch (error) {
+    await release()
+    throw isLocked(error as Error) ? inUse(directory, await holderOf(name)) : refused(directory, error as Error)
+  }
+}
+
+/**
+ * Prevents a second attempt to lock within this process. A kernel lock excludes only other processes, and a process
+ * loses it as soon as it closes any handle of the file. LevelDB, asked a second time, would open and close the file
+ * before it refuses. A variable in memory can't prevent that, as this module and LevelDB may be loaded several times,
+ * for instance in worker threads. So the list of the process's open files is used: each caller opens `lock.db/` first
+ * and then looks for another handle of it. Of two callers, at least the later one finds the other.
+ *
+ * Resolves to a function that ends this; null: another caller in this process was first.
+ */
+async function enter(path: string): Promise<(() => void) | null> {
+  await mkdir(path, { recursive: true, mode: 0o700 })
+  // Synchronous from here on: of several attempts in one thread the first one succeeds.
+  const own = openSync(path, 'r')
+  try {
+    if (!isOpenTwice(own)) return () => closeSync(own)
+  } catch (error) {
+    closeSync(own)
+    throw error
+  }
+  closeSync(own)
+  return null
+}
+
+function isOpenTwice(file: number): boolean {
+  const { dev, ino } = fstatSync(file, { bigint: true })
+  return readdirSync(OPEN_FILES).some((name) => {
+    const other = Number(name) === file ? null : statOpen(Number(name))
+    return other !== null && other.dev === dev && other.ino === ino
+  })
+}
+
+/** null: the file was closed meanwhile. */
+function statOpen(file: number): { readonly dev: bigint; readonly ino: bigint } | null {
+  try {
+    return fstatSync(file, { bigint: true })
+  } catch {
+    return null
+  }
+}
+
+/** The content of this database is irrelevant, so a damaged one is recreated. Throws LevelDB's error. */
+async function openDatabase(path: string): Promise<ClassicLevel> {
+  try {
+    return await openLevel(path)
+  } catch (error) {
+    if (isLocked(error as Error)) throw error
+    await clear(path)
+    return await openLevel(path)
+  }
+}
+
+async function openLevel(path: string): Promise<ClassicLevel> {
+  const level = new ClassicLevel(path)
+  await level.open().catch((error: Error) => {
+    throw error.cause ?? error
+  })
+  return level
+}
+
+/** LevelDB uses the same code if the file system does not support locks. */
+function isLocked({ code, message }: NodeJS.ErrnoException): boolean {
+  return code === 'LEVEL_LOCKED' && /temporarily unavailable|Permission denied|already held/.test(message)
+}
+
+/**
+ * Another process may have taken the lock meanwhile. It needs only the inode of `LOCK`, so all other files may be
+ * deleted. `LOCK` must stay, as a third process would otherwise lock a new file in its place; that is why DestroyDB
+ * can't be used.
+ */
+async function clear(path: string): Promise<void> {
+  for (const name of await readdir(path)) {
+    if (name !== 'LOCK') await rm(join(path, name), { recursive: true, force: true })
+  }
+}
+
+/** Read from `LOCK`, which may still name an earlier owner until the new one has written its own line. */
+async function holderOf(name: string): Promise<string> {
+  const [, pid, start] = /^(\d{1,10}) (\S+)\n$/.exec((await readOrNull(name)) ?? '') ?? []
+  if (pid === undefined) return 'another process'
+  if (Number(pid) !== process.pid && (await startTime(Number(pid))) === start) return `process ${pid}`
+  return `a process in another container or on another machine (process ${pid} there)`
+}
+
+/**
+ * Distinguishes a process from an earlier one with the same id: the machine's boot id and the start time of the process
+ * (field 22 of /proc/pid/stat). '-' if the system does not provide them (macOS); then only the process id counts.
+ */
+async function startTime(pid: number): Promise<string> {
+  const stat = await readOrNull(`/proc/${pid}/stat`)
+  const boot = await readOrNull('/proc/sys/kernel/random/boot_id')
+  if (stat === null || boot === null) return '-'
+  // The second field is the program's name in brackets, which may contain anything.
+  const ticks = stat.slice(stat.lastIndexOf(')') + 2).split(' ')[19]
+  return `${boot.trim()}:${ticks}`
+}
+
+async function readOrNull(path: string): Promise<string | null> {
+  try {
+    return await readFile(path, 'utf8')
+  } catch {
+    return null
+  }
+}
+
+function inUse(directory: string, holder: string): HoldfastError {
+  const what = `the data directory ${directory} is in use by ${holder}`
+  return new HoldfastError('NOT_PERMITTED', `${what}: stop that process, or use another directory`)
+}
+
+function refused(directory: string, cause: Error): HoldfastError {
+  const what = `the data directory ${directory} cannot be written or locked: ${cause.message}`
+  const advice = 'Use a directory that belongs to this user, on a file system that supports locks'
+  return new HoldfastError('NOT_PERMITTED', `${what}. ${advice}`, { cause })
+}

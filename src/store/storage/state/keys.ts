@@ -1,0 +1,148 @@
+import { assert } from '../../../common/base/assert.js'
+import type { Key, RangeId, StorageId, Version } from '../../../common/base/ids.js'
+import { readUint56, writeUint56 } from '../../../common/protocol/log/bytes.js'
+import { DamagedError } from '../../../common/protocol/log/errors.js'
+
+// The physical key of a record: storage id (4 bytes, big endian), user key with every 00 written as 00 FF, terminator
+// 00 01, then 2^53-1 - version (7 bytes, big endian). So keys are in their order, and the versions of a key from newest
+// to oldest. Journal records: storage id 0, range id (7 bytes), timestamp (7 bytes). See
+// docs/internals/decisions/0003-state-keys.md.
+
+const STORAGE_BYTES = 4
+const TERMINATOR_BYTES = 2
+const VERSION_BYTES = 7
+const ESCAPE = 0xff
+const TERMINATOR = 0x01
+export const JOURNAL_STORAGE = 0
+export const JOURNAL_KEY_BYTES = STORAGE_BYTES + 2 * VERSION_BYTES
+/** Storage ids from here on are not used for records: the last one is for the database's own keys (see own-keys.ts). */
+export const STORAGE_LIMIT = 0xffff_ffff
+const NEWEST = Number.MAX_SAFE_INTEGER
+
+export function recordKeyLength(key: string): number {
+  let length = STORAGE_BYTES + key.length + TERMINATOR_BYTES + VERSION_BYTES
+  for (let i = 0; i < key.length; i++) if (key.charCodeAt(i) === 0) length++
+  return length
+}
+
+/** Returns the end of the key. */
+export function writeRecordKey(
+  bytes: Uint8Array,
+  at: number,
+  record: { storage: StorageId; key: string; version: Version },
+): number {
+  const end = writeKeyPart(bytes, at, record)
+  writeUint56(bytes, end, NEWEST - record.version)
+  return end + VERSION_BYTES
+}
+
+function writeKeyPart(bytes: Uint8Array, at: number, { storage, key }: { storage: StorageId; key: string }): number {
+  let end = writeStorage(bytes, at, storage)
+  for (let i = 0; i < key.length; i++) {
+    const char = key.charCodeAt(i)
+    bytes[end++] = char
+    if (char === 0) bytes[end++] = ESCAPE
+  }
+  bytes[end++] = 0
+  bytes[end++] = TERMINATOR
+  return end
+}
+
+function writeStorage(bytes: Uint8Array, at: number, storage: number): number {
+  bytes[at] = storage >>> 24
+  bytes[at + 1] = storage >>> 16
+  bytes[at + 2] = storage >>> 8
+  bytes[at + 3] = storage
+  return at + STORAGE_BYTES
+}
+
+/** The physical key of `key` at `version`: that version and all older ones are at or after it. */
+export function recordKey(storage: StorageId, key: string, version: Version): Uint8Array {
+  const bytes = new Uint8Array(recordKeyLength(key))
+  writeRecordKey(bytes, 0, { storage, key, version })
+  return bytes
+}
+
+/** Before every version of `key`, after all lower keys. */
+export function startOfKey(storage: StorageId, key: string): Uint8Array {
+  const bytes = new Uint8Array(recordKeyLength(key) - VERSION_BYTES)
+  writeKeyPart(bytes, 0, { storage, key })
+  return bytes
+}
+
+/** After every version of `key`, before all higher keys. */
+export function endOfKey(storage: StorageId, key: string): Uint8Array {
+  const bytes = startOfKey(storage, key)
+  bytes[bytes.length - 1] = TERMINATOR + 1
+  return bytes
+}
+
+/** Before every record of `storage`. */
+export function startOfStorage(storage: number): Uint8Array {
+  const bytes = new Uint8Array(STORAGE_BYTES)
+  writeStorage(bytes, 0, storage)
+  return bytes
+}
+
+/** After every record of `storage`. */
+export function endOfStorage(storage: StorageId): Uint8Array {
+  assert(storage > JOURNAL_STORAGE && storage < STORAGE_LIMIT, 'storage id out of range', storage)
+  return startOfStorage(storage + 1)
+}
+
+/** Throws DamagedError if the bytes are no record key. */
+export function decodeRecordKey(bytes: Uint8Array): { key: Key; version: Version } {
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  const end = buffer.length - VERSION_BYTES - TERMINATOR_BYTES
+  if (end < STORAGE_BYTES || buffer[end] !== 0 || buffer[end + 1] !== TERMINATOR) {
+    throw new DamagedError(`${buffer.length} bytes are no key of a state record`)
+  }
+  const escaped = buffer.toString('latin1', STORAGE_BYTES, end)
+  const key = (escaped.includes('\0') ? escaped.replaceAll('\0\xff', '\0') : escaped) as Key
+  return { key, version: versionOf(bytes) }
+}
+
+export function versionOf(recordKey: Uint8Array): Version {
+  return (NEWEST - readUint56(recordKey, recordKey.length - VERSION_BYTES)) as Version
+}
+
+/** The position after this version of the key. */
+export function behind(storage: StorageId, { key, version }: { key: string; version: Version }): Uint8Array {
+  return version === 0 ? endOfKey(storage, key) : recordKey(storage, key, (version - 1) as Version)
+}
+
+/** The key to whose records this position belongs. The bytes need not be a complete record key. */
+export function keyAt(bytes: Uint8Array): Key {
+  const text = Buffer.from(bytes.subarray(STORAGE_BYTES)).toString('latin1')
+  const end = text.search(/\0[^\xff]/)
+  return (end < 0 ? text : text.slice(0, end)).replaceAll('\0\xff', '\0') as Key
+}
+
+/** After every journal record. */
+export const JOURNALS_END = Uint8Array.from([0, 0, 0, 1])
+
+/** 0 for a journal record. */
+export function storageOf(key: Uint8Array): number {
+  return ((key[0]! << 24) | (key[1]! << 16) | (key[2]! << 8) | key[3]!) >>> 0
+}
+
+export function rangeOfJournal(key: Uint8Array): RangeId {
+  return readUint56(key, STORAGE_BYTES) as RangeId
+}
+
+export function timestampOfJournal(key: Uint8Array): Version {
+  return readUint56(key, STORAGE_BYTES + VERSION_BYTES) as Version
+}
+
+/** `timestamp` may be one above the highest version, as the end of a half-open span. */
+export function journalKey(range: RangeId, timestamp: number): Uint8Array {
+  return writeJournalKey(new Uint8Array(JOURNAL_KEY_BYTES), range, timestamp)
+}
+
+/** Fills and returns `bytes`, whose length is JOURNAL_KEY_BYTES. */
+export function writeJournalKey(bytes: Uint8Array, range: RangeId, timestamp: number): Uint8Array {
+  writeStorage(bytes, 0, JOURNAL_STORAGE)
+  writeUint56(bytes, STORAGE_BYTES, range)
+  writeUint56(bytes, STORAGE_BYTES + VERSION_BYTES, timestamp)
+  return bytes
+}

@@ -1,0 +1,37 @@
+import type { Descriptor, NodeInfo, Span } from '../../common/base/descriptor.js'
+import type { Generation, Key, NodeId, RangeId, ReplicaId } from '../../common/base/ids.js'
+import { META_RANGE } from '../../common/base/ids.js'
+import { DATA_SPAN, META_SPAN } from '../../common/base/keyspace.js'
+import type { Birth } from '../../store/replicas/factory.js'
+
+interface Initial {
+  readonly nodes: number
+  /** Of each range, on the first nodes. Default: one per node. */
+  readonly replicas?: number
+  /** Where the data ranges begin, besides the first one. Default: there is one. */
+  readonly splitAt?: readonly Key[]
+}
+
+/** The initial state of a simulated cluster: its nodes, the meta range and the data ranges. */
+export function birthOf({ nodes, replicas = nodes, splitAt = [] }: Initial): Birth {
+  const infos = Array.from({ length: nodes }, (_, at) => infoOf(at + 1))
+  return { nodes: infos, ranges: birthRanges(infos.slice(0, replicas), splitAt) }
+}
+
+export function infoOf(id: number): NodeInfo {
+  return { node: id as NodeId, clientAddress: `node${id}:7400`, peerAddress: `node${id}:7500`, pid: id }
+}
+
+/** The meta range and the data ranges, each with a replica on all of these nodes. */
+function birthRanges(nodes: readonly NodeInfo[], splitAt: readonly Key[]): Descriptor[] {
+  const starts = [DATA_SPAN.start, ...splitAt]
+  const spans: Span[] = [META_SPAN, ...starts.map((start, at) => ({ start, end: starts[at + 1] ?? DATA_SPAN.end }))]
+  return spans.map((span, at) => ({
+    range: (META_RANGE + at) as RangeId,
+    span,
+    generation: 1 as Generation,
+    epoch: 0,
+    replicas: nodes.map(({ node }, place) => ({ replica: (place + 1) as ReplicaId, node, role: 'voter' })),
+    nextReplica: (nodes.length + 1) as ReplicaId,
+  }))
+}

@@ -1,0 +1,77 @@
+import type { Span } from '../../../common/base/descriptor.js'
+import type { Key, Version } from '../../../common/base/ids.js'
+import type { StateRecord } from '../../../store/kv/types.js'
+import type { GetRequest, Reply, ScanRequest } from '../../../common/protocol/requests.js'
+import type { Row } from '../../../common/protocol/rows.js'
+import { isSameRecord, type RecordsModel } from './records.js'
+import type { Violations } from './violations.js'
+
+/**
+ * Checks each reply to a read when the node sends it, whatever the read's consistency: it must show exactly what was
+ * written up to the version that the reply names. Whether that version is new enough is checked by the clients.
+ */
+export class AnswerChecker {
+  readonly #violations: Violations
+  readonly #records: Pick<RecordsModel, 'newest' | 'visible'>
+
+  constructor(violations: Violations, records: Pick<RecordsModel, 'newest' | 'visible'>) {
+    this.#violations = violations
+    this.#records = records
+  }
+
+  answered(place: string, request: GetRequest | ScanRequest, reply: Reply): void {
+    const how = `${place} answered a ${request.weak?.kind ?? 'linearizable'} ${request.kind} of range ${request.range}`
+    const { version } = reply
+    if (request.kind === 'get' && reply.kind === 'rows') {
+      // The client asks for the rest again.
+      request.keys.slice(0, reply.rows.length).forEach((key, at) => {
+        const written = this.#records.newest(key, version)
+        const expected = written === undefined || written.value === null ? undefined : written
+        this.#compare(how, { key, version, row: reply.rows[at] ?? undefined, expected })
+      })
+    }
+    if (request.kind === 'scan' && reply.kind === 'page') {
+      const covered = coveredBy(request, reply)
+      const expected = this.#records.visible(covered, version)
+      const rows = new Map(reply.rows.map((row) => [row.key, row]))
+      for (const key of new Set([...expected.keys(), ...rows.keys()])) {
+        const row = rows.get(key)
+        const record = expected.get(key)
+        const shown =
+          row === undefined || record === undefined || !request.keysOnly
+            ? row
+            : { ...record, ...row, value: record.value! }
+        this.#compare(how, { key, version, row: shown, expected: record })
+      }
+    }
+  }
+
+  #compare(
+    how: string,
+    {
+      key,
+      version,
+      row,
+      expected,
+    }: { key: Key; version: Version; row: Row | undefined; expected: StateRecord | undefined },
+  ): void {
+    const isRight =
+      row === undefined || expected === undefined
+        ? row === expected
+        : row.version === expected.version && isSameRecord(row, expected)
+    this.#violations.require(
+      isRight,
+      () =>
+        `${how} at version ${version}: of ${JSON.stringify(key)} it has ${nameOf(row)}; written up to then is ${nameOf(expected)}`,
+    )
+  }
+}
+
+function coveredBy({ start, end, reverse }: ScanRequest, { next }: Reply & { kind: 'page' }): Span {
+  if (next === null) return { start, end }
+  return reverse ? { start: next, end } : { start, end: next }
+}
+
+function nameOf(found: { readonly version: Version } | undefined): string {
+  return found === undefined ? 'nothing' : `version ${found.version}`
+}

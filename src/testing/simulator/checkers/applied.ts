@@ -1,0 +1,117 @@
+import type { LogIndex, NodeId, RangeId, Term, Version } from '../../../common/base/ids.js'
+import type { Violations } from './violations.js'
+
+/** The state of a replica directly after it has applied an entry. */
+export interface AppliedState {
+  readonly range: RangeId
+  readonly index: LogIndex
+  readonly term: Term
+  readonly clock: Version
+  /** Digest of everything that the range has ever written. */
+  readonly digest: number
+  readonly generation: number
+  /** Incremented with each new state of the replica: with a snapshot its applied index jumps. */
+  readonly incarnation: number
+}
+
+/**
+ * State machine safety (thesis 3.2): no two replicas ever apply different entries at the same index, which also means
+ * that committed entries never change; and equal entries lead to equal states. The applied index of a replica rises by
+ * one each time, except that a restart may repeat entries.
+ */
+export class AppliedChecker {
+  readonly #violations: Violations
+  readonly #states = new Map<RangeId, AppliedState[]>()
+  readonly #applied = new Map<string, LogIndex>()
+  /** Replicas whose state was altered by a test, so it can't be compared. */
+  readonly #altered = new Set<string>()
+
+  constructor(violations: Violations) {
+    this.#violations = violations
+  }
+
+  /** Number of different entries applied. */
+  get count(): number {
+    return [...this.#states.values()].reduce((sum, states) => sum + Object.keys(states).length, 0)
+  }
+
+  /** The highest index of a range that any replica has applied; 0: none. */
+  highest(range: RangeId): LogIndex {
+    return Math.max(0, (this.#states.get(range)?.length ?? 0) - 1) as LogIndex
+  }
+
+  /** Returns whether this is the first replica that applies the entry. */
+  applied(node: NodeId, state: AppliedState): boolean {
+    const { range, index } = state
+    const place = placeOf(node, state)
+    const before = this.#applied.get(place)
+    this.#violations.require(
+      before === undefined || index === before + 1,
+      () => `node ${node} applied entry ${index} of range ${range} after ${before}`,
+    )
+    this.#applied.set(place, index)
+    if (this.isAltered(node, state)) return false
+    let states = this.#states.get(range)
+    if (states === undefined) {
+      states = []
+      this.#states.set(range, states)
+    }
+    const known = states[index]
+    if (known !== undefined) {
+      this.#violations.require(
+        isSame(known, state),
+        () => `node ${node} differs: ${show(state)}, others have ${show(known)}`,
+      )
+      return false
+    }
+    states[index] = state
+    this.#ascends(node, state, states[index - 1])
+    return true
+  }
+
+  /** Neither the term nor the clock decreases along a log. */
+  #ascends(node: NodeId, state: AppliedState, before: AppliedState | undefined): void {
+    if (before === undefined) return
+    this.#violations.require(
+      state.term >= before.term && state.clock > before.clock,
+      () => `node ${node} went back: ${show(state)} after ${show(before)}`,
+    )
+  }
+
+  /** Term of the applied entry at this index; null: none was applied. */
+  termAt(range: RangeId, index: LogIndex): Term | null {
+    return this.#states.get(range)?.[index]?.term ?? null
+  }
+
+  /** A test alters the replica's state before the node starts again: the product must detect that. */
+  altered(node: NodeId, range: RangeId): void {
+    this.#altered.add(placeOf(node, { range, incarnation: 0 }))
+  }
+
+  isAltered(node: NodeId, state: Pick<AppliedState, 'range' | 'incarnation'>): boolean {
+    return this.#altered.has(placeOf(node, state))
+  }
+
+  /** The node starts again. The entries that it replays are compared, but it may begin at any index. */
+  restarted(node: NodeId, only?: RangeId): void {
+    const prefix = only === undefined ? `${node}/` : `${node}/${only}/`
+    for (const place of [...this.#applied.keys()]) if (place.startsWith(prefix)) this.#applied.delete(place)
+  }
+
+  /** The highest applied entry of an earlier term than `term`: the leader of `term` must have it. */
+  lastBefore(range: RangeId, term: Term): AppliedState | undefined {
+    return this.#states.get(range)?.findLast((state) => state !== undefined && state.term < term)
+  }
+}
+
+function isSame(a: AppliedState, b: AppliedState): boolean {
+  return a.term === b.term && a.clock === b.clock && a.digest === b.digest && a.generation === b.generation
+}
+
+function show({ range, index, term, clock, digest, generation }: AppliedState): string {
+  return `range ${range} index ${index} term ${term} clock ${clock} digest ${digest} generation ${generation}`
+}
+
+function placeOf(node: NodeId, { range, incarnation }: Pick<AppliedState, 'range' | 'incarnation'>): string {
+  return `${node}/${range}/${incarnation}`
+}

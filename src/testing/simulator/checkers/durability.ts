@@ -1,0 +1,115 @@
+import type { Descriptor, ReplicaDescriptor } from '../../../common/base/descriptor.js'
+import type { LogIndex, NodeId, RangeId, ReplicaId, Term } from '../../../common/base/ids.js'
+import type { LogChecker } from './logs.js'
+import type { Violations } from './violations.js'
+
+interface Committed {
+  readonly index: LogIndex
+  readonly term: Term
+  readonly descriptor: Descriptor
+}
+
+/**
+ * Acknowledged writes survive on every majority. An applied entry is committed, and nothing is acknowledged before it
+ * is applied. So when an entry is first applied, a majority of the voters (in a joint configuration, of both sets) must
+ * have it durably, and from then on the replicas that lack it must never be able to elect a leader.
+ */
+export class DurabilityChecker {
+  readonly #violations: Violations
+  readonly #logs: Pick<LogChecker, 'holds' | 'held' | 'lowest'>
+  readonly #newest = new Map<RangeId, Committed>()
+  /** Replicas that have lost votes or data and must never vote again. */
+  readonly #gone = new Set<string>()
+
+  constructor(violations: Violations, logs: Pick<LogChecker, 'holds' | 'held' | 'lowest'>) {
+    this.#violations = violations
+    this.#logs = logs
+  }
+
+  /** The entry was applied for the first time; `descriptor` is the one at that time. */
+  committed({ index, term, descriptor }: Committed): void {
+    const { range } = descriptor
+    // Once the joint entry is applied, the one that leaves it may be appended, and from then on only the new voters count.
+    const last = this.#newest.get(range)
+    const mayBeLeft = last !== undefined && last.descriptor.epoch === descriptor.epoch
+    for (const voters of voterSets(descriptor).slice(0, mayBeLeft ? 1 : 2)) {
+      const holders = voters.filter(({ node }) => this.#logs.held(node, range, { index, term }))
+      this.#violations.require(
+        isMajority(holders.length, voters),
+        () =>
+          `entry ${index} of term ${term} of range ${range} was applied when ${namesOf(holders)} of ${namesOf(voters)} held it`,
+      )
+    }
+    this.#newest.set(range, { index, term, descriptor })
+  }
+
+  /** A range was split: a node that has lost its data of the parent has also lost that of the child. */
+  split(parent: Descriptor, child: Descriptor): void {
+    if (this.#newest.has(child.range)) return
+    for (const { node, replica } of child.replicas) {
+      const of = parent.replicas.find((each) => each.node === node)
+      if (of !== undefined && this.#isGone(parent.range, of)) this.#gone.add(nameOf(child.range, replica))
+    }
+    this.#newest.set(child.range, { index: 0 as LogIndex, term: 0 as Term, descriptor: child })
+  }
+
+  /** The node has lost all its data, or that of one range. */
+  forgot(node: NodeId, only?: RangeId): void {
+    for (const [range, { descriptor }] of this.#newest) {
+      if (only !== undefined && only !== range) continue
+      for (const each of descriptor.replicas) if (each.node === node) this.#gone.add(nameOf(range, each.replica))
+    }
+  }
+
+  /**
+   * A node drops its data of the range, as replica ids below `lowest` were removed. None of them may still be a voter,
+   * unless it had lost its data.
+   */
+  tombstoned(node: NodeId, range: RangeId, lowest: ReplicaId): void {
+    const replicas = this.#newest.get(range)?.descriptor.replicas ?? []
+    const lost = replicas.find((each) => each.node === node && each.replica < lowest && each.role !== 'learner')
+    this.#violations.require(
+      lost === undefined || this.#gone.has(nameOf(range, lost.replica)),
+      () => `node ${node} gives up replica ${lost!.replica} of range ${range}, a voter that had forgotten nothing`,
+    )
+  }
+
+  /** Checks whether a leader without the last committed entries could be elected. */
+  look(): void {
+    for (const [range, { index, term, descriptor }] of this.#newest) {
+      if (index === 0) continue
+      const lacks = (voter: ReplicaDescriptor) =>
+        !this.#isGone(range, voter) && !this.#logs.holds(voter.node, range, { index, term })
+      this.#violations.require(
+        !voterSets(descriptor).every((voters) => isMajority(voters.filter(lacks).length, voters)),
+        () => {
+          const missing = descriptor.replicas.filter(lacks)
+          return `entry ${index} of term ${term} of range ${range} is missing on a majority: ${namesOf(missing)}`
+        },
+      )
+    }
+  }
+
+  #isGone(range: RangeId, { node, replica }: ReplicaDescriptor): boolean {
+    return this.#gone.has(nameOf(range, replica)) || this.#logs.lowest(node, range) > replica
+  }
+}
+
+/** The sets of voters; in a joint configuration the new and the old one. */
+function voterSets({ replicas }: Descriptor): ReplicaDescriptor[][] {
+  const now = replicas.filter(({ role }) => role === 'voter' || role === 'incoming')
+  const before = replicas.filter(({ role }) => role === 'voter' || role === 'outgoing')
+  return now.length === before.length && now.every((each, at) => each === before[at]) ? [now] : [now, before]
+}
+
+function isMajority(count: number, of: readonly unknown[]): boolean {
+  return 2 * count > of.length
+}
+
+function nameOf(range: RangeId, replica: ReplicaId): string {
+  return `${range}/${replica}`
+}
+
+function namesOf(replicas: readonly ReplicaDescriptor[]): string {
+  return `[${replicas.map(({ replica, node }) => `replica ${replica} on node ${node}`).join(', ')}]`
+}

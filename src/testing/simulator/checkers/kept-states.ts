@@ -1,0 +1,47 @@
+import type { NodeId, StorageId } from '../../../common/base/ids.js'
+import { contains } from '../../../common/range/span.js'
+import { decodeRecordKey } from '../../../store/storage/state/keys.js'
+import { JOURNAL, storageOf } from '../faults/state-damage.js'
+import type { LogChecker } from './logs.js'
+import type { RecordsModel } from './records.js'
+import type { Violations } from './violations.js'
+
+/**
+ * The state that a node's log refers to is used by the next start, and may be the last copy of some data. So none of
+ * its visible records may be deleted as long as the log refers to it, even if it is damaged.
+ */
+export class KeptStateChecker {
+  readonly #violations: Violations
+  readonly #logs: Pick<LogChecker, 'checkpoints'>
+  readonly #records: Pick<RecordsModel, 'at' | 'newest'>
+
+  constructor(
+    violations: Violations,
+    { logs, records }: { logs: Pick<LogChecker, 'checkpoints'>; records: Pick<RecordsModel, 'at' | 'newest'> },
+  ) {
+    this.#violations = violations
+    this.#logs = logs
+    this.#records = records
+  }
+
+  /** A node deletes records from its state database, with these physical keys. */
+  deletes(node: NodeId, keys: readonly Uint8Array[]): void {
+    const named = this.#logs.checkpoints(node)
+    for (const physical of keys) {
+      const storage = storageOf(physical) as StorageId
+      if (storage === JOURNAL) continue
+      const { key, version } = decodeRecordKey(physical)
+      const record = this.#records.at(key, version)
+      if (record === undefined || record.value === null) continue
+      for (const { bookkeeping, storages } of named) {
+        if (!storages.some((each) => each.storage === storage && contains(each.span, key))) continue
+        const newest = this.#records.newest(key, bookkeeping.clock)
+        this.#violations.require(
+          newest !== undefined && version < newest.version,
+          () =>
+            `node ${node} deletes ${JSON.stringify(key)} of version ${version} from the state of range ${bookkeeping.descriptor.range}, which its log still names`,
+        )
+      }
+    }
+  }
+}

@@ -1,0 +1,34 @@
+import type { RangeId, StorageId, Version } from '../../../common/base/ids.js'
+import { contains } from '../../../common/range/span.js'
+import { decodeRecordKey, rangeOfJournal, timestampOfJournal } from '../../../store/storage/state/keys.js'
+import { JOURNAL, storageOf } from '../faults/state-damage.js'
+import type { SimNode } from '../node.js'
+
+/**
+ * Data in a node's store that is older than the configured time to keep it: outcomes of requests, and replaced
+ * versions. Must be null even under constant writes. `old`: returns the range's clock at the time before which
+ * everything should be gone.
+ */
+export function keptTooLongOn({ disk, store, place }: SimNode, old: (range: RangeId) => Version): string | null {
+  const replicas = [...(store?.replicas ?? [])]
+  let newer = null as { readonly storage: StorageId; readonly key: string; readonly version: Version } | null
+  for (const physical of disk.db.keys()) {
+    const storage = storageOf(physical) as StorageId
+    if (storage === JOURNAL) {
+      const range = rangeOfJournal(physical)
+      const timestamp = timestampOfJournal(physical)
+      if (timestamp <= old(range)) return `${place} has outcomes of range ${range} as old as ${timestamp}`
+      continue
+    }
+    const { key, version } = decodeRecordKey(physical)
+    const isReplaced = newer?.storage === storage && newer.key === key
+    const holder = replicas.find(({ storages }) =>
+      storages.some((each) => each.storage === storage && contains(each.span, key)),
+    )
+    if (isReplaced && holder !== undefined && newer!.version <= old(holder.range)) {
+      return `${place} has version ${version} of ${JSON.stringify(key)}, which was replaced long ago`
+    }
+    newer = { storage, key, version }
+  }
+  return null
+}

@@ -1,0 +1,77 @@
+import { type Descriptor, voterNodes } from '../../../common/base/descriptor.js'
+import type { Key, NodeId, RangeId, ReplicaId } from '../../../common/base/ids.js'
+import { decodeSettings, SETTINGS_KEY } from '../../../store/kv/meta.js'
+import type { AppliedEntry } from '../../../store/kv/types.js'
+import type { PeerMessage } from '../../../store/replicas/ports.js'
+import type { Violations } from './violations.js'
+
+/**
+ * What moves must keep true. A key is written by one range at a time. A replica id is used only once it is assigned,
+ * and on one node. No change takes a range below the fewest voters that were ever asked for, where a new voter counts
+ * only if it has acknowledged entries.
+ */
+export class MoveChecker {
+  readonly #violations: Violations
+  readonly #descriptors = new Map<RangeId, Descriptor>()
+  readonly #writers = new Map<Key, { readonly range: RangeId; readonly generation: number }>()
+  /** By range and replica id. */
+  readonly #senders: { node: NodeId; hasAcknowledged: boolean }[][] = []
+  #replicasMin = Number.POSITIVE_INFINITY
+
+  constructor(violations: Violations) {
+    this.#violations = violations
+  }
+
+  sent(node: NodeId, messages: readonly PeerMessage[]): void {
+    for (const message of messages) {
+      if (message.type === 'place') this.#isAssigned(node, message.descriptor.range, message.replica)
+      if (!('boot' in message)) continue
+      const { range, from, type } = message
+      this.#senders[range] ??= []
+      const senders = this.#senders[range]
+      if (senders[from] === undefined) this.#isAssigned(node, range, from)
+      senders[from] ??= { node, hasAcknowledged: false }
+      const sender = senders[from]
+      sender.hasAcknowledged ||= type === 'appendAccepted'
+      if (sender.node !== node)
+        this.#violations.report(`replica ${from} of range ${range} is on nodes ${sender.node} and ${node}`)
+    }
+  }
+
+  #isAssigned(node: NodeId, range: RangeId, id: ReplicaId): void {
+    this.#violations.require(
+      id < (this.#descriptors.get(range)?.nextReplica ?? Number.POSITIVE_INFINITY),
+      () => `node ${node} uses id ${id} of range ${range} before the entry that assigns it is applied`,
+    )
+  }
+
+  /** An entry was applied for the first time, and has led to this descriptor. */
+  applied(descriptor: Descriptor, { records, replicas, split }: AppliedEntry): void {
+    const { range } = descriptor
+    // The writes of an entry come before its split.
+    const generation = descriptor.generation - (split === null ? 0 : 1)
+    const writer = { range, generation }
+    for (const { key, value } of records) {
+      if (key === SETTINGS_KEY) this.#replicasMin = Math.min(this.#replicasMin, decodeSettings(value!).replicas)
+      const last = this.#writers.get(key) ?? writer
+      this.#writers.set(key, writer)
+      if (last.range === range || last.generation < generation) continue
+      this.#violations.report(`range ${range} writes ${JSON.stringify(key)}, which has gone to range ${last.range}`)
+    }
+    const before = this.#descriptors.get(range)
+    this.#descriptors.set(range, descriptor)
+    if (replicas !== null && before !== undefined) this.#changed(before, descriptor)
+  }
+
+  #changed(before: Descriptor, { range, replicas }: Descriptor): void {
+    const live = replicas.filter(
+      ({ role, replica }) =>
+        role === 'voter' || (role === 'incoming' && this.#senders[range]?.[replica]?.hasAcknowledged),
+    )
+    const least = Math.min(voterNodes(before).length, this.#replicasMin)
+    this.#violations.require(
+      live.length >= least,
+      () => `a change leaves range ${range} ${live.length} of ${least} voters`,
+    )
+  }
+}

@@ -1,0 +1,59 @@
+import { decodeRecordKey } from '../../../store/storage/state/keys.js'
+import { readRecord } from '../../../store/storage/state/read-record.js'
+import { JOURNAL, storageOf } from '../faults/state-damage.js'
+import type { SimNode } from '../node.js'
+
+/** Limit for an idle log: the current segment, the spare one, and some whose remaining entries are yet to be copied. */
+const SEGMENTS_MAX = 8
+/** A segment is four times as large as its first records, which take up to half a KiB per range. */
+const RANGE_BYTES = 2 * 1024
+
+/**
+ * Data that a node should have deleted, some time after the last write: replaced versions, journals, outcomes of
+ * requests, log entries that all replicas have, and anything that still waits. Null: nothing.
+ */
+export function remainsOf(nodes: readonly SimNode[], limits: { readonly logSegmentBytes: number }): string | null {
+  for (const node of nodes) {
+    const remains = ofState(node) ?? ofLog(node, limits) ?? ofMemory(node)
+    if (remains !== null) return `${node.place} still has ${remains}`
+  }
+  return null
+}
+
+function ofState({ disk }: SimNode): string | null {
+  let last = ''
+  for (const put of disk.db.all()) {
+    const storage = storageOf(put.key)
+    if (storage === JOURNAL) return 'records of a journal'
+    const { key } = decodeRecordKey(put.key)
+    const name = `${JSON.stringify(key)} under storage id ${storage}`
+    if (name === last) return `an old version of ${name}`
+    if (readRecord(put).value === null) return `the tombstone of ${name}`
+    last = name
+  }
+  return null
+}
+
+function ofLog({ store }: SimNode, { logSegmentBytes }: { readonly logSegmentBytes: number }): string | null {
+  const { logBytes } = store!.figures()
+  const segmentBytes = Math.max(logSegmentBytes, RANGE_BYTES * [...store!.replicas].length)
+  return logBytes > SEGMENTS_MAX * segmentBytes ? `${logBytes} bytes of log` : null
+}
+
+function ofMemory({ store }: SimNode): string | null {
+  for (const { range, machine } of store!.replicas) {
+    if (machine.sessions.size > 0) return `${machine.sessions.size} outcomes of requests to range ${range}`
+  }
+  const waits = store!.queues().find(({ length }) => length > 0)
+  return waits === undefined ? null : `${waits.length} ${waits.name}`
+}
+
+/** Size of the largest state database, in keys and values. */
+export function stateBytesOf(nodes: readonly SimNode[]): number {
+  const held = nodes.map(({ disk }) => {
+    let bytes = 0
+    for (const { key, value } of disk.db.all()) bytes += key.length + value.length
+    return bytes
+  })
+  return Math.max(...held)
+}

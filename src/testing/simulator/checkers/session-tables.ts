@@ -1,0 +1,104 @@
+import type { LogIndex, NodeId, RangeId, SessionId, Version } from '../../../common/base/ids.js'
+import type { SessionTable } from '../../../store/kv/sessions.js'
+import type { AppliedEntry } from '../../../store/kv/types.js'
+import type { Violations } from './violations.js'
+
+/** A request that was executed by a range, or by one that it was split from. */
+interface Executed {
+  /** Index of the entry; 0 if an ancestor has executed it. */
+  readonly index: LogIndex
+  readonly session: SessionId
+  readonly sequence: number
+  readonly lowest: number
+  readonly version: Version
+}
+
+/** The part of a replica that is checked. */
+interface Remembering {
+  readonly range: RangeId
+  readonly applied: LogIndex
+  readonly incarnation: number
+  readonly machine: { readonly sessions: Pick<SessionTable, 'image' | 'floor'> }
+}
+
+/**
+ * A replica remembers the outcome of every request that its range has executed and that may still be repeated: all from
+ * the session's lowest open sequence on, except those below the floor. This must hold whether the replica got there by
+ * applying entries, replay, a snapshot or a split.
+ */
+export class SessionTableChecker {
+  readonly #violations: Violations
+  readonly #executed = new Map<RangeId, Executed[]>()
+  /** Session tables that were already checked since they were created. */
+  readonly #looked = new Set<string>()
+
+  constructor(violations: Violations) {
+    this.#violations = violations
+  }
+
+  /** The entry was applied for the first time. */
+  applied({ range, index }: { range: RangeId; index: LogIndex }, { journal, split }: AppliedEntry): void {
+    const executed = this.#executed.get(range) ?? []
+    this.#executed.set(range, executed)
+    for (const { origin, outcome } of journal?.outcomes ?? []) {
+      const { session, sequence, lowest } = origin
+      // Refused requests are not in the journal.
+      if ('version' in outcome) executed.push({ index, session, sequence, lowest, version: outcome.version })
+    }
+    if (split === null) return
+    const child = split.bookkeeping.descriptor.range
+    const inherited = executed.map((each) => ({ ...each, index: 0 as LogIndex }))
+    if (!this.#executed.has(child)) this.#executed.set(child, inherited)
+  }
+
+  /** The node's session tables were recreated. */
+  restarted(node: NodeId, only?: RangeId): void {
+    const prefix = only === undefined ? `${node}/` : `${node}/${only}/`
+    for (const table of [...this.#looked]) if (table.startsWith(prefix)) this.#looked.delete(table)
+  }
+
+  /** Checks the session table when the replica has applied the first entry after it was created. */
+  maybeLook(node: NodeId, replica: Remembering): void {
+    const table = `${node}/${replica.range}/${replica.incarnation}`
+    if (this.#looked.has(table)) return
+    this.#looked.add(table)
+    this.look(node, replica)
+  }
+
+  look(node: NodeId, { range, applied, machine }: Remembering): void {
+    const { sessions } = machine
+    const expected = this.#expected(range, applied, sessions.floor)
+    const held = new Map(sessions.image().map(({ session, lowest, outcomes }) => [session, { lowest, outcomes }]))
+    for (const session of new Set([...expected.keys(), ...held.keys()])) {
+      const should = describe(expected.get(session))
+      const does = describe(held.get(session))
+      this.#violations.require(
+        should === does,
+        () =>
+          `node ${node} at entry ${applied} of range ${range} remembers ${does} of session ${session}, not ${should}`,
+      )
+    }
+  }
+
+  #expected(range: RangeId, upTo: LogIndex, floor: Version): Map<SessionId, { lowest: number; outcomes: Executed[] }> {
+    const expected = new Map<SessionId, { lowest: number; outcomes: Executed[] }>()
+    for (const executed of this.#executed.get(range) ?? []) {
+      if (executed.index > upTo || executed.version < floor) continue
+      const { session, lowest } = executed
+      const known = expected.get(session) ?? { lowest: 0, outcomes: [] }
+      known.lowest = Math.max(known.lowest, lowest)
+      known.outcomes.push(executed)
+      expected.set(session, known)
+    }
+    for (const each of expected.values()) {
+      each.outcomes = each.outcomes.filter(({ sequence }) => sequence >= each.lowest)
+    }
+    return expected
+  }
+}
+
+function describe(table: { lowest: number; outcomes: readonly { sequence: number }[] } | undefined): string {
+  if (table === undefined) return 'nothing'
+  const sequences = table.outcomes.map(({ sequence }) => sequence).sort((a, b) => a - b)
+  return `${sequences.join(', ')} from ${table.lowest} on`
+}

@@ -1,0 +1,47 @@
+import { describeOrder } from '../../../common/base/placement.js'
+import type { PlacementReport } from '../../../common/protocol/placement.js'
+import type { SimCluster } from '../cluster.js'
+import { descriptorsOf } from '../wholeness.js'
+
+const ASK_EVERY_TICKS = 50
+/** All ranges are measured and told of in this time. */
+const WATCHED_TICKS = 750
+
+/** Without faults, placement must come to an end with all its work done, and then move nothing. */
+export async function checkSettles(cluster: SimCluster, withinMs: number): Promise<void> {
+  const db = cluster.client()
+  const { tickMs } = cluster.limits
+  const untilMs = cluster.nowMs + withinMs
+  const layout = () => [...descriptorsOf(cluster.nodes).values()].map(({ range, epoch }) => `${range}:${epoch}`).sort()
+  const ask = () => cluster.run(() => db.cluster.placement().catch(String))
+  while (cluster.violations.length === 0) {
+    const report = await ask()
+    const work = (typeof report === 'string' ? report : workOf(report)) ?? cluster.lack
+    if (work !== null && cluster.nowMs > untilMs) cluster.report(`${withinMs} ms after the last fault ${work}`)
+    // The meta range's learners follow the settings with the next survey.
+    await cluster.runFor(2 * ASK_EVERY_TICKS * tickMs)
+    if (work !== null) continue
+    const before = layout()
+    await cluster.runFor(WATCHED_TICKS * tickMs)
+    const after = layout()
+    if (after.join() === before.join()) break
+    // A split by size is a reason for moves. So is a new size, when history has been collected.
+    if (after.length > before.length || (cluster.nowMs < untilMs && bytesOf(await ask()) !== bytesOf(report))) continue
+    cluster.report(`a settled cluster has moved: epochs ${before} became ${after}`)
+  }
+  await db.close()
+}
+
+function workOf({ settled, open, nodes, problems }: PlacementReport): string | null {
+  if (!settled) return `placement goes on: ${open.map((order) => `range ${order.range}: ${describeOrder(order)}`)}`
+  const silent = nodes.find(({ health, intent }) => intent !== 'left' && (health === 'quiet' || health === 'dead'))
+  if (silent !== undefined) return `node ${silent.id} is ${silent.health}`
+  // A drain that could not be cancelled may take away the place that was counted on.
+  if (nodes.some(({ intent }) => intent === 'draining') && problems.length > 0) return null
+  const leaving = nodes.find(({ intent }) => intent === 'leaving')
+  return problems[0]?.why ?? (leaving === undefined ? null : `node ${leaving.id} is still leaving`)
+}
+
+function bytesOf(report: PlacementReport | string): number {
+  return typeof report === 'string' ? 0 : report.nodes.reduce((sum, { bytes }) => sum + bytes, 0)
+}

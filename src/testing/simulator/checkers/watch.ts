@@ -1,0 +1,114 @@
+import type { Span } from '../../../common/base/descriptor.js'
+import type { Key, RangeId, Version } from '../../../common/base/ids.js'
+import { contains } from '../../../common/base/span.js'
+import type { StoredBatch } from '../../../client/changes/ports.js'
+import { type Position, positionOf } from '../../../client/changes/token.js'
+import type { StoredChange } from '../../../common/protocol/changes.js'
+import { isSameRecord, type RecordsModel } from './records.js'
+import type { Violations } from './violations.js'
+
+/**
+ * Compares what one watcher gets, over all its calls, with what was applied. These are the guarantees of etcd's watch,
+ * with one history for each range. Ordered, unique, reliable: each change is the next one of its range. Atomic: no batch
+ * ends within a command. Bookmarkable: nothing at or below a token comes after it. Resumable: all this also holds across
+ * calls that continue from a token. Create it before the first call.
+ */
+export class WatchChecker {
+  readonly #violations: Violations
+  readonly #records: RecordsModel
+  readonly #span: Span
+  /** Length of the history before the first call, and how much of it was looked at. */
+  readonly #before: number
+  #known = 0
+  #first: Position | null = null
+  /** Rows of the snapshot; null: it has ended, or there is none. */
+  #rows: StoredChange[] | null
+  /** Applied and not yet delivered, by the range that wrote them. */
+  readonly #owed = new Map<RangeId, StoredChange[]>()
+  readonly #delivered = new Map<Key, Version>()
+
+  constructor(violations: Violations, records: RecordsModel, asked: Span & { readonly snapshot: boolean }) {
+    this.#violations = violations
+    this.#records = records
+    this.#span = asked
+    this.#before = records.history.length
+    this.#rows = asked.snapshot ? [] : null
+  }
+
+  /** What the watcher has still to get; null: nothing. */
+  get lack(): string | null {
+    if (this.#first === null || this.#rows !== null) return 'its beginning'
+    this.#learn(this.#first)
+    const owed = [...this.#owed.values()].find((changes) => changes.length > 0)
+    return owed === undefined ? null : nameOf(owed[0]!)
+  }
+
+  got({ changes, token, snapshot }: StoredBatch): void {
+    const position = positionOf(token)
+    this.#first ??= position
+    this.#learn(this.#first)
+    if (snapshot) {
+      this.#require(this.#rows !== null, 'got a snapshot among its changes')
+      this.#rows?.push(...changes)
+      return
+    }
+    if (this.#rows !== null) this.#checkSnapshot(this.#rows, this.#first.marks[0]!.after)
+    this.#rows = null
+    const rests = changes.map((change) => this.#deliver(change))
+    for (const [at, change] of changes.entries()) {
+      this.#require(rests[at]![0]?.version !== change.version, 'got only a part of the command with', change)
+      this.#require(isBehind(position, change), 'got a token that would repeat', change)
+    }
+    const skipped = [...this.#owed.values()].flat().find((change) => isBehind(position, change))
+    this.#require(skipped === undefined, 'got a token that skips', skipped)
+  }
+
+  #learn(first: Position): void {
+    const { history } = this.#records
+    for (; this.#known < history.length; this.#known++) {
+      const { range, record } = history[this.#known]!
+      if (!contains(this.#span, record.key)) continue
+      if (isBehind(first, record)) continue
+      this.#require(this.#known >= this.#before, 'began in the past, before', record)
+      if (!this.#owed.has(range)) this.#owed.set(range, [])
+      this.#owed.get(range)!.push(record)
+    }
+  }
+
+  /** Returns what the change's range still owes. */
+  #deliver(change: StoredChange): readonly StoredChange[] {
+    const { key, version } = change
+    this.#require(version > (this.#delivered.get(key) ?? 0), 'got twice or too late', change)
+    this.#delivered.set(key, version)
+    for (const owed of this.#owed.values()) {
+      const at = owed[0]?.version === version ? owed.findIndex((each) => isSame(each, change)) : -1
+      if (at < 0) continue
+      owed.splice(at, 1)
+      return owed
+    }
+    this.#require(false, 'got what is not the next change of any range:', change)
+    return []
+  }
+
+  #checkSnapshot(rows: readonly StoredChange[], at: Version): void {
+    const expected = [...this.#records.visible(this.#span, at).values()].sort((a, b) => (a.key < b.key ? -1 : 1))
+    const isRight = rows.length === expected.length && rows.every((row, place) => isSame(row, expected[place]!))
+    this.#require(isRight, `got a snapshot that is not the state at version ${at}`)
+  }
+
+  #require(holds: boolean, what: string, change?: StoredChange): void {
+    this.#violations.require(holds, () => `a watcher ${what}${change === undefined ? '' : ` ${nameOf(change)}`}`)
+  }
+}
+
+function isBehind({ marks }: Position, { key, version }: StoredChange): boolean {
+  return version <= (marks.findLast(({ start }) => start <= key)?.after ?? 0)
+}
+
+function isSame(a: StoredChange, b: StoredChange): boolean {
+  return a.key === b.key && a.version === b.version && isSameRecord(a, b)
+}
+
+function nameOf({ key, version }: StoredChange): string {
+  return `version ${version} of ${JSON.stringify(key)}`
+}

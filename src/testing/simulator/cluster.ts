@@ -1,0 +1,483 @@
+import type { ClusterId, Key, NodeId, RangeId, Term } from '../../common/base/ids.js'
+import { checkLimits, type LimitName, type Limits, type LimitValues, limits } from '../../common/base/limits.js'
+import type { RarePath } from '../../common/base/ports.js'
+import type { ClientCore } from '../../client/core.js'
+import { HoldfastClient } from '../../client/holdfast.js'
+import type { Holdfast } from '../../client/types.js'
+import { birthOf } from './birth.js'
+import { CallChecker } from './checkers/calls.js'
+import { ClusterCheckers } from './checkers/cluster.js'
+import { keptTooLongOn } from './checkers/kept-too-long.js'
+import { leftoverOn } from './checkers/leftovers.js'
+import { checkAllStored, checkMoment, checkRest } from './checkers/moments.js'
+import type { RecordsModel } from './checkers/records.js'
+import { remainsOf, stateBytesOf } from './checkers/remains.js'
+import type { SimClusterOptions } from './cluster-options.js'
+import { Phases } from './faults/phases.js'
+import { type Restore, SimNode } from './node.js'
+import { observerOf } from './observer.js'
+import { simulatedLimits } from './plans/draw-limits.js'
+import { Trace } from './trace.js'
+import { lackOf, unrestOf } from './wholeness.js'
+import type { ClientTally } from './workload/client-tally.js'
+import { SimClients } from './workload/clients.js'
+import type { SimListener } from './world/connector.js'
+import type { DiskCopy } from './world/disk.js'
+import { calmLink, SimNetwork } from './world/network.js'
+import { PeerWires } from './world/peer-wires.js'
+import type { SimProcess } from './world/process.js'
+import { SeededRandom } from './world/random.js'
+import { Scheduler } from './world/scheduler.js'
+
+export type { SimClusterOptions }
+
+/** Both ends close a connection on which nothing was transferred for this long. */
+const SILENCE_MS = 3_000
+
+/**
+ * A whole cluster in one process, in virtual time: the real store, consensus, state machine, storage and client, with a
+ * simulated clock, network and disk. The same seed and calls give the same run, event by event (`trace.hash`). Checkers
+ * observe it all the time; they report to `violations`, and the first violation stops the run.
+ *
+ * Time passes only inside `run`, `runFor` and `runWhile`.
+ */
+export class SimCluster {
+  readonly scheduler = new Scheduler()
+  readonly trace: Trace
+  readonly network: SimNetwork
+  /** What the cluster is busy with. */
+  readonly phases: Phases
+  readonly random: SeededRandom
+  readonly #options: SimClusterOptions
+  readonly #limits: Limits
+  readonly #cluster: ClusterId
+  readonly #nodes: SimNode[]
+  readonly #wires: PeerWires
+  readonly #clients: SimClients
+  readonly #checkers: ClusterCheckers
+  /** Whether rare code paths are taken without need, as often as `rare` says. */
+  mayBuggify = true
+  readonly #rarePaths: Partial<Record<RarePath, number>> = {}
+  readonly #limitsMet: Partial<Record<LimitName, number>> = {}
+  /** Called when a node was refused, by others or at its start, because its disk may have lost votes. Default: a violation. */
+  onRejected: (node: SimNode, why: string) => void = (node, why) => this.report(`${node.place} was kept out: ${why}`)
+
+  constructor(options: SimClusterOptions) {
+    this.#options = options
+    this.random = new SeededRandom(options.seed)
+    this.trace = new Trace({ keep: options.keepEvents ?? 0 })
+    this.network = new SimNetwork({ scheduler: this.scheduler, random: this.random.fork('network'), trace: this.trace })
+    this.network.quality = options.quality ?? calmLink
+    const met = (limit: LimitName): void => {
+      this.#limitsMet[limit] = (this.#limitsMet[limit] ?? 0) + 1
+    }
+    this.#limits = { ...limits, ...simulatedLimits, ...options.limits, met }
+    checkLimits(this.#limits)
+    const { entryBytesMax, historyKeptMs, sessionKeptMs, sessionOutcomesMax } = this.#limits
+    const mayBeTooMany = sessionOutcomesMax < limits.sessionOutcomesMax
+    this.#checkers = new ClusterCheckers({
+      kept: { historyMs: historyKeptMs, sessionsMs: mayBeTooMany ? null : sessionKeptMs },
+      entryBytesMax,
+      nowMs: () => this.scheduler.nowMs,
+      onFirst: () => this.scheduler.stop(),
+      termAt: (node, range, index) => this.node(node).store?.replica(range)?.termAt(index) ?? null,
+    })
+    this.#clients = new SimClients({
+      limits: this.#limits,
+      scheduler: this.scheduler,
+      network: this.network,
+      random: this.random,
+      nodes: () => this.#nodes,
+      freeze: options.freeze ?? false,
+      silenceMs: SILENCE_MS,
+      report: (violation) => this.report(violation),
+      answered: (place, request, reply) => this.#checkers.answers.answered(place, request, reply),
+    })
+    const { scheduler, trace, network } = this
+    this.#wires = new PeerWires({ scheduler, trace, network, node: (id) => this.node(id) })
+    const draw = this.random.fork('cluster')
+    this.#cluster = Array.from({ length: 32 }, () => draw.below(16).toString(16)).join('') as ClusterId
+    this.#nodes = this.#makeNodes(options.nodes ?? 3)
+    this.phases = new Phases(this.#nodes)
+  }
+
+  get nodes(): readonly SimNode[] {
+    return this.#nodes
+  }
+
+  /** The places of the clients in the network. */
+  get clientPlaces(): readonly string[] {
+    return this.#clients.places
+  }
+
+  /** Counts of what the clients have encountered. */
+  get tally(): ClientTally {
+    return this.#clients.tally
+  }
+
+  /** How often each rare code path was taken without need. */
+  get rarePaths(): Readonly<Partial<Record<RarePath, number>>> {
+    return this.#rarePaths
+  }
+
+  /** How often nodes and clients reached each limit. */
+  get limitsMet(): Readonly<Partial<Record<LimitName, number>>> {
+    return this.#limitsMet
+  }
+
+  #buggify(path: RarePath, random: SeededRandom): boolean {
+    const chance = this.#options.rare?.[path]
+    if (chance === undefined || !this.mayBuggify || !random.chance(chance)) return false
+    this.#rarePaths[path] = (this.#rarePaths[path] ?? 0) + 1
+    return true
+  }
+
+  /** What the checkers have reported. */
+  get violations(): readonly string[] {
+    return this.#checkers.violations.found
+  }
+
+  /** Number of leader changes: terms with a leader, except the first one of each range. */
+  get leaderChanges(): number {
+    return this.#checkers.leaders.changes
+  }
+
+  /** Number of entries applied, each counted once for the whole cluster. */
+  get entriesApplied(): number {
+    return this.#checkers.applied.count
+  }
+
+  /** Creates a checker that compares replies with what was written. `keyOf`: the stored key for a name in the history. */
+  callChecker(keyOf: (name: string) => Key): CallChecker {
+    return new CallChecker(this.#checkers.violations, this.#checkers.records, keyOf)
+  }
+
+  /** Everything that was ever written. */
+  get records(): RecordsModel {
+    return this.#checkers.records
+  }
+
+  get bornCuts(): readonly Key[] {
+    return this.#options.splitAt ?? []
+  }
+
+  /** Adds a violation, for checks outside the cluster. */
+  report(violation: string): void {
+    this.#checkers.violations.report(violation)
+  }
+
+  node(id: number): SimNode {
+    const node = this.#nodes[id - 1]
+    if (node === undefined) throw new RangeError(`there is no node ${id}`)
+    return node
+  }
+
+  // ---- life of the nodes ----
+
+  /** Starts all nodes and runs until each range has a leader. Throws after 30 seconds of virtual time. */
+  async start(restore?: Restore): Promise<void> {
+    const failed = (error: Error) => this.report(`a node was not restored: ${error.stack}`)
+    for (const node of this.#nodes) node.format(restore).then(() => node.start(), failed)
+    const led = await this.runWhile(() => !this.#isLed(), 30_000)
+    if (!led && this.violations.length === 0) throw new Error('the cluster did not come up')
+  }
+
+  /** Asks the leader of the meta range to admit one more node, which starts if it does. Ask again until `nodes` has it. */
+  join(): void {
+    const leader = this.leaderOf(1)
+    if (leader === null) return
+    this.node(leader).admit(this.#nodes.length + 1, (node) => {
+      if (node.id <= this.#nodes.length) return
+      this.#nodes.push(node)
+      void node.enrol().then(() => node.start())
+    })
+  }
+
+  crash(id: number): void {
+    const node = this.node(id)
+    const { listener } = node
+    if (listener === null) return
+    this.trace.event(this.scheduler.nowMs, node.place, 'crash')
+    node.crash()
+    this.#connectionsEnd(node, listener)
+  }
+
+  /** Ends the process as kill -9 does. The operating system continues and writes what it was given. */
+  kill(id: number): void {
+    const node = this.node(id)
+    const { listener } = node
+    if (listener === null) return
+    this.trace.event(this.scheduler.nowMs, node.place, 'kill')
+    node.kill()
+    this.#connectionsEnd(node, listener)
+  }
+
+  /** Like a crash, but the whole machine is off: its connections are not closed, and the other ends notice only its silence. */
+  switchOff(id: number): void {
+    const node = this.node(id)
+    const { listener } = node
+    if (listener === null) return
+    this.trace.event(this.scheduler.nowMs, node.place, 'off')
+    node.switchOff()
+    this.#clients.silenceLater(listener)
+  }
+
+  /** Crashes the node, if it is running, and replaces its disk by an empty one. It rejoins before its next start. */
+  wipe(id: number): void {
+    this.crash(id)
+    const node = this.node(id)
+    this.trace.event(this.scheduler.nowMs, node.place, 'wipe')
+    node.wipe()
+    this.#checkers.wiped(node.id)
+  }
+
+  /** Call this before altering the state of a replica of a node that is down: see `putUnwritten`. */
+  alters(id: number, range: RangeId): void {
+    this.#checkers.applied.altered(this.node(id).id, range)
+  }
+
+  /** Crashes the node, if it is running, and replaces its disk by an older copy. */
+  rollBack(id: number, copy: DiskCopy): void {
+    this.crash(id)
+    const node = this.node(id)
+    this.trace.event(this.scheduler.nowMs, node.place, 'roll back')
+    node.disk.putBack(copy)
+    this.#checkers.wiped(node.id)
+  }
+
+  /** Does what `holdfast node rejoin` does for a node that is down, and starts it without its former replicas. */
+  async rejoin(id: number): Promise<void> {
+    const node = this.node(id)
+    this.trace.event(this.scheduler.nowMs, node.place, 'rejoin')
+    this.#checkers.wiped(node.id)
+    await node.rejoin()
+    this.restart(id)
+  }
+
+  /** Closes all connections of a node; both ends notice at once. */
+  resetConnections(id: number): void {
+    const node = this.node(id)
+    const { listener } = node
+    if (listener === null) return
+    this.#clients.reset(listener)
+    for (const other of this.#nodes) {
+      if (other === node) continue
+      node.forgetConnection(other.id)
+      other.forgetConnection(node.id)
+      node.connectionLost(other.id)
+      other.connectionLost(node.id)
+    }
+  }
+
+  /** A node forgets all connections that others have opened to it; the other ends are not notified. */
+  forgetConnections(id: number): void {
+    const node = this.node(id)
+    const { listener } = node
+    if (listener === null) return
+    this.#clients.silenceLater(listener)
+    for (const other of this.#nodes) if (other !== node) node.forgetConnection(other.id)
+  }
+
+  #connectionsEnd(node: SimNode, listener: SimListener): void {
+    this.#clients.listenerEnded(listener)
+    for (const other of this.#nodes) if (other !== node) this.#wires.tellDown(other, node)
+  }
+
+  restart(id: number): void {
+    const node = this.node(id)
+    if (node.isUp) return
+    if (node.isBlank) return void this.rejoin(id)
+    this.trace.event(this.scheduler.nowMs, node.place, 'start')
+    node.start()
+  }
+
+  /** `suspended`: the monotonic clock stops too. */
+  pause(id: number, how: { readonly suspended?: boolean } = {}): void {
+    const node = this.node(id)
+    const { listener } = node
+    if (listener === null || node.isPaused) return
+    this.trace.event(this.scheduler.nowMs, node.place, 'pause')
+    node.pause(how)
+    this.scheduler.schedule(SILENCE_MS, () => {
+      if (node.isPaused && node.listener === listener) this.#clients.listenerSilent(listener)
+    })
+  }
+
+  resume(id: number): void {
+    const node = this.node(id)
+    if (!node.isPaused) return
+    this.trace.event(this.scheduler.nowMs, node.place, 'resume')
+    node.resume()
+  }
+
+  /** The node that leads the range in the highest term, according to the running nodes; null if there is none. */
+  leaderOf(range: number): NodeId | null {
+    let best: { node: NodeId; term: Term } | null = null
+    for (const node of this.#nodes) {
+      const replica = node.store?.replica(range as RangeId)
+      if (replica?.leads !== true) continue
+      if (best === null || replica.raft.term > best.term) best = { node: node.id, term: replica.raft.term }
+    }
+    return best?.node ?? null
+  }
+
+  /** The running node that leads the most ranges; null if none leads any. */
+  busiestNode(): NodeId | null {
+    let best: { node: NodeId; leads: number } | null = null
+    for (const node of this.#nodes) {
+      const leads = [...(node.store?.replicas ?? [])].filter((replica) => replica.leads).length
+      if (leads > (best?.leads ?? 0)) best = { node: node.id, leads }
+    }
+    return best?.node ?? null
+  }
+
+  // ---- clients ----
+
+  /** A new client with the interface of the SDK. Its calls make progress only while time passes: see `run`. */
+  client(): Holdfast {
+    return new HoldfastClient(this.clientCore().core, 'msgpack')
+  }
+
+  /** The core of the SDK in a new process, by default at a new place. `onAcknowledged` gets each acknowledged write. */
+  clientCore(...options: Parameters<SimClients['make']>): { core: ClientCore; process: SimProcess } {
+    return this.#clients.make(...options)
+  }
+
+  // ---- time ----
+
+  get nowMs(): number {
+    return this.scheduler.nowMs
+  }
+
+  /** Advances virtual time by `ms`. */
+  async runFor(ms: number): Promise<void> {
+    await this.scheduler.runUntil(this.scheduler.nowMs + ms)
+  }
+
+  /** Runs while `condition` is true, for at most `limitMs`. Returns whether it ended because the condition became false. */
+  runWhile(condition: () => boolean, limitMs: number): Promise<boolean> {
+    return this.scheduler.runWhile(condition, this.scheduler.nowMs + limitMs)
+  }
+
+  /** Runs until the promise of `body` settles, and returns its result. Throws after `limitMs`, default 60,000. */
+  async run<T>(body: () => Promise<T>, limitMs = 60_000): Promise<T> {
+    let settled = false
+    const result = body().finally(() => {
+      settled = true
+    })
+    result.catch(() => {})
+    const ended = await this.runWhile(() => !settled, limitMs)
+    if (!ended && !settled) throw new Error(`not settled after ${limitMs} ms of virtual time${this.#violationText()}`)
+    return result
+  }
+
+  /** Whether every range has a leader and all its replicas have applied everything committed. */
+  get isQuiet(): boolean {
+    return this.unrest === null
+  }
+
+  /** Why `isQuiet` is false; null if it is true. */
+  get unrest(): string | null {
+    return unrestOf(this.#nodes)
+  }
+
+  /** Why the cluster has not fully recovered: a replica is missing, is no voter, or lacks data. Null: it has. */
+  get lack(): string | null {
+    return lackOf(this.#nodes)
+  }
+
+  /** Data that a node has stored but no longer needs; null if there is none. Reads every record. */
+  get leftover(): string | null {
+    for (const node of this.#nodes) {
+      const found = leftoverOn(node)
+      if (found !== null) return found
+    }
+    return null
+  }
+
+  /** Data older than `ms` that is stored although nobody may request it any more; null if there is none. Reads every record. */
+  oldOf(ms: number): string | null {
+    const old = (range: RangeId) => this.#checkers.floors.appliedBefore(range, ms)
+    for (const node of this.#nodes) {
+      const found = keptTooLongOn(node, old)
+      if (found !== null) return found
+    }
+    return null
+  }
+
+  /** Size of the largest state database, in keys and values. */
+  get stateBytes(): number {
+    return stateBytesOf(this.#nodes)
+  }
+
+  /** Data that nodes should have deleted, if nobody has written for a long time. Null: nothing. */
+  get remains(): string | null {
+    return remainsOf(this.#nodes, this.#limits)
+  }
+
+  get limits(): LimitValues {
+    return this.#limits
+  }
+
+  /** Runs the checks that hold at any time and compare all nodes. */
+  checkNow(): void {
+    checkMoment(this.#checkers, this.#nodes)
+  }
+
+  /** Runs the checks for a cluster without faults and calls in progress: replicas are equal, and ranges partition the keys. */
+  checkQuiet(): void {
+    checkRest(this.#checkers, this.#nodes)
+  }
+
+  /** At such a time, checks everything that each replica has stored. Reading all of it takes some virtual time. */
+  async checkStored(): Promise<void> {
+    const unread = checkAllStored(this.#checkers, this.#nodes)
+    const ended = await this.runWhile(() => unread() > 0, 10_000)
+    if (!ended && this.violations.length === 0) this.report(`${unread()} replicas could not be read in 10 s`)
+  }
+
+  // ---- composition ----
+
+  #makeNodes(count: number): SimNode[] {
+    const birth = birthOf({ ...this.#options, nodes: count })
+    const observer = observerOf({
+      scheduler: this.scheduler,
+      trace: this.trace,
+      checkers: this.#checkers,
+      freeze: this.#options.freeze ?? false,
+      phases: () => this.phases,
+      report: (violation) => this.report(violation),
+      kill: (id) => this.kill(id),
+      crash: (id) => this.crash(id),
+      onRejected: (node, why) => this.onRejected(node, why),
+    })
+    const { syncMsMax = 1, clockOffsetsMs = [], logger } = this.#options
+    return birth.nodes.map(
+      (info, at) =>
+        new SimNode({
+          cluster: this.#cluster,
+          info,
+          birth,
+          scheduler: this.scheduler,
+          random: this.random,
+          observer,
+          wire: (node) => this.#wires.of(node),
+          syncMsMax,
+          clockOffsetMs: clockOffsetsMs[at] ?? 0,
+          limits: this.#limits,
+          stateWithout: this.#options.stateWithout ?? [],
+          buggify: (path, random) => this.#buggify(path, random),
+          ...(logger === undefined ? {} : { logger }),
+        }),
+    )
+  }
+
+  #isLed(): boolean {
+    const ranges = 2 + (this.#options.splitAt?.length ?? 0)
+    return Array.from({ length: ranges }, (_, at) => this.leaderOf(at + 1)).every((leader) => leader !== null)
+  }
+
+  #violationText(): string {
+    return this.violations.length === 0 ? '' : `; ${this.violations.join('; ')}`
+  }
+}

@@ -1,0 +1,139 @@
+import type { Version } from '../../../common/base/ids.js'
+import { damageOf, healed, union, type Written } from '../../../store/storage/damage.js'
+import { rangeOfJournal, startOfStorage } from '../../../store/storage/state/keys.js'
+import type { DbPut, Gap, Healed, StateDamage } from '../../../store/storage/types.js'
+import type { SeededRandom } from '../world/random.js'
+import type { SortedRecords } from '../world/sorted-records.js'
+import { JOURNAL, storageOf } from './state-damage.js'
+
+/** Part of the damage that is a single flipped bit, which can be corrected. */
+const ONE_BIT = 0.3
+
+/**
+ * A damaged record. It may be written again even after its journal counts as repaired. That only means that the range
+ * itself no longer needs the damaged records; a snapshot of a range split from it may still bring an older one, below
+ * the session floor.
+ */
+interface Damaged extends DbPut {
+  /** The original record, if a single flipped bit is the only damage; null: it can't be restored. */
+  readonly right: DbPut | null
+}
+
+export function isDamaged(put: DbPut): boolean {
+  return 'right' in put
+}
+
+/** Tracks the damage in a simulated state database, and what the product knows of it. Keys are binary strings. */
+export class StateRot {
+  /** Damaged or hidden records that were not replaced yet and must be detected. */
+  readonly keys = new Set<string>()
+  /** Those of them that were detected. */
+  readonly #found = new Set<string>()
+  /** The damage that is recorded in the database. */
+  #damage: StateDamage | null = null
+
+  get damage(): StateDamage | null {
+    return this.#damage
+  }
+
+  get gaps(): readonly Gap[] {
+    return this.#damage?.gaps ?? NONE
+  }
+
+  /** Damages the value of one of these records. */
+  rot(records: SortedRecords, right: DbPut, random: SeededRandom): string {
+    const value = new Uint8Array(right.value)
+    value[random.below(value.length)]! ^= 1 << random.below(8)
+    const damaged: Damaged = { key: right.key, value, right: random.chance(ONE_BIT) ? right : null }
+    const key = nameOf(right.key)
+    records.put(key, damaged)
+    this.keys.add(key)
+    return key
+  }
+
+  /** Makes the record impossible to find. */
+  hide(records: SortedRecords, key: string): void {
+    records.remove(key)
+    this.keys.add(key)
+  }
+
+  find(key: string): void {
+    if (this.keys.has(key)) this.#found.add(key)
+  }
+
+  /** Detects the damage in these keys. False: there is none. */
+  locate(gte: string, lt: string): boolean {
+    const found = [...this.keys].filter((key) => key >= gte && key < lt)
+    for (const key of found) this.#found.add(key)
+    return found.length > 0
+  }
+
+  /** Corrects records with a single flipped bit. The other detected ones are lost; returns them as damage. */
+  mend(records: SortedRecords, written: Omit<Written, 'highest'>): StateDamage | null {
+    const lost: string[] = []
+    for (const key of this.#found) {
+      if (!this.keys.delete(key)) continue
+      const damaged = records.remove(key) as Damaged | null
+      if (damaged?.right == null) lost.push(key)
+      else records.put(key, damaged.right)
+    }
+    this.#found.clear()
+    if (lost.length === 0) return null
+    const last = records.range({ gte: '', lt: '\xff', reverse: true, limit: 1, bytesMax: 1 }).map(({ key }) => key)
+    const highest = Math.max(...[...last, ...lost.map(bytesOf)].map(storageOf))
+    const damage = lost
+      .map((key) => damageOf(gapAt(records, key, written.newest), 'a block is damaged', { ...written, highest }))
+      .reduce(union)
+    this.note(damage)
+    return damage
+  }
+
+  /** Records the damage. */
+  note(damage: StateDamage): void {
+    this.#damage = this.#damage === null ? damage : union(this.#damage, damage)
+  }
+
+  healed(what: Healed): void {
+    for (const name of this.keys) if (isHealed(bytesOf(name), what)) this.keys.delete(name)
+    this.#damage = this.#damage && healed(this.#damage, what)
+  }
+
+  clear(): void {
+    this.keys.clear()
+    this.#found.clear()
+    this.#damage = null
+  }
+
+  /** As it is on disk. */
+  copy(): StateRot {
+    const copy = new StateRot()
+    for (const key of this.keys) copy.keys.add(key)
+    copy.#damage = this.#damage
+    return copy
+  }
+}
+
+const NONE: readonly Gap[] = []
+
+function isHealed(key: Uint8Array, what: Healed): boolean {
+  if ('storage' in what) return storageOf(key) === what.storage
+  if ('journal' in what) return storageOf(key) === JOURNAL && rangeOfJournal(key) === what.journal
+  return what.filled.some(({ gte, lt }) => Buffer.compare(key, gte) >= 0 && Buffer.compare(key, lt) < 0)
+}
+
+/** From the previous record to the next one. */
+function gapAt(records: SortedRecords, key: string, upTo: Version): Gap {
+  const beside = { gte: '', lt: '\xff', limit: 1, bytesMax: 1 }
+  const [before] = records.range({ ...beside, lt: key, reverse: true })
+  const [behind] = records.range({ ...beside, gte: key, reverse: false })
+  const storage = storageOf(bytesOf(key))
+  return { from: before?.key ?? startOfStorage(storage), to: behind?.key ?? startOfStorage(storage + 1), upTo }
+}
+
+function nameOf(key: Uint8Array): string {
+  return Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1')
+}
+
+function bytesOf(name: string): Uint8Array {
+  return Buffer.from(name, 'latin1')
+}

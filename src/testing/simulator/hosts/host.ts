@@ -1,0 +1,158 @@
+import { expectArgument, expectOptions } from '../../../common/base/arguments.js'
+import type { LogLevel } from '../../../common/base/ports.js'
+import { HoldfastClient } from '../../../client/holdfast.js'
+import type { Holdfast } from '../../../client/types.js'
+import { appLimits } from '../../../app/entity/limits.js'
+import type { Entity } from '../../../app/entity/types.js'
+import { openApp } from '../../../app/host/app.js'
+import { type AppPorts, noWatchdog } from '../../../app/host/ports.js'
+import { persist } from '../../../app/host/timing.js'
+import type { App, AppOptions } from '../../../app/host/types.js'
+import type { Place } from '../world/network.js'
+import type { SimProcess } from '../world/process.js'
+import type { SimHosts } from './hosts.js'
+import type { PartitionedFrom, SimulatedAppOptions, SimulatedHost } from './types.js'
+
+/** A machine on which one process after another opens an app: a host, or without `runs` a caller. */
+export class SimHost implements SimulatedHost {
+  readonly place: Place
+  readonly logs: string[] = []
+  options: SimulatedAppOptions
+  state: 'starting' | 'up' | 'stopping' | 'stopped' | 'crashed' = 'stopped'
+  /** Of its last start. */
+  process!: SimProcess
+  db!: Holdfast
+  #app!: App
+  readonly #hosts: SimHosts
+  #starts = 0
+  #skewMs = 0
+  /** Resolves when the present process ends, whose own promises then never do. */
+  #ended = Promise.resolve()
+  #onEnd = () => {}
+
+  constructor(hosts: SimHosts, place: Place, options: SimulatedAppOptions) {
+    this.#hosts = hosts
+    this.place = place
+    this.options = options
+  }
+
+  get host(): string | null {
+    return this.#app.host
+  }
+
+  readonly entity: App['entity'] = (of: unknown, id: string) => this.#app.entity(of as string, id) as never
+
+  readonly start: App['start'] = (of: unknown, options: object, input?: unknown) =>
+    this.#app.start(of as string, options, input) as never
+  readonly run: App['run'] = (of: unknown, id: string) => this.#app.run(of as string, id) as never
+  readonly runs: App['runs'] = (filter) => this.#app.runs(filter)
+  readonly consumer: App['consumer'] = (of) => this.#app.consumer(of)
+
+  unpark(of: Entity | string, id: string): Promise<void> {
+    return this.#app.unpark(of, id)
+  }
+
+  nowMs(): number {
+    return this.#app.nowMs()
+  }
+
+  idempotencyKey(): string {
+    return this.#app.idempotencyKey()
+  }
+
+  async close(): Promise<void> {
+    if (this.state === 'stopping') return this.#ended
+    if (this.state !== 'up') return void this.#end('stopped')
+    const { process } = this
+    this.#become('stopping')
+    await Promise.race([this.#ended, new Promise((resolve) => process.enter(() => resolve(this.#app.close())))])
+    if (process.isAlive && this.#end('stopped') > 0) this.#hosts.cluster.report(`${this.place} left connections open`)
+  }
+
+  crash(): void {
+    if (this.state !== 'stopped') this.#end('crashed')
+  }
+
+  async restart(changed: Pick<AppOptions, 'runs'> = {}): Promise<void> {
+    expectOptions(changed, { runs: 'an array or nothing' })
+    this.crash()
+    this.options = { ...this.options, runs: changed.runs ?? this.options.runs }
+    const { limits: _, ...options } = this.options
+    const ports = this.#spawn()
+    const { process } = this
+    const open = async () => {
+      const isAlive = () => process.isAlive
+      // As under a supervisor, if the store can't be reached.
+      this.#app = await persist(ports, isAlive, () => openApp(ports, options))
+      if (isAlive()) this.#become('up')
+    }
+    await Promise.race([this.#ended, open()]).catch((error) => {
+      this.#end('stopped')
+      throw error
+    })
+  }
+
+  pause(): void {
+    this.#trace('pause')
+    this.process.pause()
+  }
+
+  resume(): void {
+    this.#trace('resume')
+    this.process.resume()
+  }
+
+  partition(from: PartitionedFrom = 'everything'): () => void {
+    return this.#hosts.partition(this, from)
+  }
+
+  skewClock(ms: number): void {
+    expectArgument('ms', ms, 'a number')
+    this.#skewMs = this.process.wallOffsetMs = ms
+  }
+
+  #spawn(): AppPorts {
+    const { cluster, wires, onAcknowledged } = this.#hosts
+    const { core, process } = cluster.clientCore(onAcknowledged, this.place)
+    process.wallOffsetMs = this.#skewMs
+    this.process = process
+    this.db = new HoldfastClient(core, 'msgpack')
+    this.#ended = new Promise((resolve) => {
+      this.#onEnd = resolve
+    })
+    this.#become('starting')
+    return {
+      db: this.db,
+      versions: core,
+      clock: process.clock,
+      random: cluster.random.fork(`${this.place} ${++this.#starts}`),
+      network: wires.of(this.place, process),
+      watchdog: noWatchdog,
+      logger: { log: (level, message) => this.#log(level, message) },
+      limits: { ...appLimits, ...this.options.limits },
+    }
+  }
+
+  /** Returns the number of connections that were still open. */
+  #end(state: 'stopped' | 'crashed'): number {
+    this.#become(state)
+    this.process.end()
+    this.#onEnd()
+    return this.#hosts.wires.closeAll(this.process)
+  }
+
+  #become(state: SimHost['state']): void {
+    this.state = state
+    this.#trace(state)
+  }
+
+  #log(level: LogLevel, message: string): void {
+    this.logs.push(`${level}: ${message}`)
+    this.#trace(`${level}: ${message}`)
+  }
+
+  #trace(what: string): void {
+    const { trace, nowMs } = this.#hosts.cluster
+    trace.event(nowMs, this.place, what)
+  }
+}

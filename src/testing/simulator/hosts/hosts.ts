@@ -1,0 +1,124 @@
+import { wrongArgument } from '../../../common/base/arguments.js'
+import type { Holdfast } from '../../../client/types.js'
+import { type Definition, definitionsIn } from '../../../app/entity/definition.js'
+import { check } from '../../../app/host/inspect/check.js'
+import type { SimCluster } from '../cluster.js'
+import type { OnAcknowledged } from '../workload/observed-core.js'
+import type { Place } from '../world/network.js'
+import { describeBug } from '../world/process.js'
+import { SimHost } from './host.js'
+import { HostWires } from './network.js'
+import type { PartitionedFrom, SimulatedAppOptions } from './types.js'
+
+type Role = 'node' | 'host' | 'caller'
+
+const ROLES: Readonly<Record<PartitionedFrom, readonly Role[]>> = {
+  everything: ['node', 'host', 'caller'],
+  nodes: ['node'],
+  apps: ['host', 'caller'],
+  hosts: ['host'],
+  callers: ['caller'],
+}
+
+interface Partition {
+  readonly place: Place
+  readonly roles: readonly Role[]
+  readonly blocked: Place[]
+}
+
+/** The hosts and callers of a simulated cluster. */
+export class SimHosts {
+  readonly cluster: SimCluster
+  readonly wires: HostWires
+  readonly onAcknowledged: OnAcknowledged | undefined
+  readonly all: SimHost[] = []
+  readonly #roles = new Map<Place, Role>()
+  readonly #partitions = new Set<Partition>()
+
+  constructor(cluster: SimCluster, onAcknowledged?: OnAcknowledged) {
+    this.cluster = cluster
+    this.wires = new HostWires(cluster)
+    this.onAcknowledged = onAcknowledged
+  }
+
+  /** Resolves once its app is open. */
+  async add(role: 'host' | 'caller', options: SimulatedAppOptions): Promise<SimHost> {
+    const number = [...this.#roles.values()].filter((each) => each === role).length + 1
+    const host = new SimHost(this, `${role} ${number}`, options)
+    this.all.push(host)
+    this.#roles.set(host.place, role)
+    for (const partition of this.#partitions) this.#extend(partition)
+    await host.restart().catch((error) => {
+      this.all.splice(this.all.indexOf(host), 1)
+      throw error
+    })
+    return host
+  }
+
+  partition({ place }: SimHost, from: PartitionedFrom): () => void {
+    if (!Object.hasOwn(ROLES, from)) throw wrongArgument('from', from, Object.keys(ROLES).join(', '))
+    const partition = { place, roles: ROLES[from], blocked: [] }
+    this.cluster.trace.event(this.cluster.nowMs, place, 'partitioned from', from)
+    this.#partitions.add(partition)
+    this.#extend(partition)
+    return () => this.#mend(partition)
+  }
+
+  /** Restarts a host without waiting for it. */
+  revive(host: SimHost): void {
+    host.restart().catch((error) => this.cluster.report(`${host.place} did not start again: ${describeBug(error)}`))
+  }
+
+  /** Ends all faults of hosts. Those that were stopped in order stay so. */
+  heal(): void {
+    for (const partition of this.#partitions) this.#mend(partition)
+    for (const host of this.all) {
+      host.skewClock(0)
+      host.resume()
+      if (host.state === 'crashed') this.revive(host)
+    }
+  }
+
+  /** Hosts write all the time, so the store comes to rest only while they are paused. */
+  async whilePaused(body: () => Promise<void>): Promise<void> {
+    for (const host of this.all) host.pause()
+    try {
+      await body()
+    } finally {
+      for (const host of this.all) host.resume()
+    }
+  }
+
+  /** Checks the rows of every app, with the highest shape of each kind. */
+  async check(db: Holdfast): Promise<void> {
+    const apps = new Map<string, Map<string, Definition>>()
+    for (const { app, runs = [] } of this.all.map(({ options }) => options)) {
+      const kinds = apps.get(app) ?? new Map<string, Definition>()
+      for (const [kind, definition] of definitionsIn(runs)) {
+        if (definition.shape >= (kinds.get(kind)?.shape ?? 0)) apps.set(app, kinds.set(kind, definition))
+      }
+    }
+    for (const [app, kinds] of apps) {
+      const { problems } = await check(db, app, { runs: [...kinds.values()] })
+      for (const problem of problems) this.cluster.report(`in the app ${app}, ${problem}`)
+    }
+  }
+
+  #extend({ place, roles, blocked }: Partition): void {
+    for (const node of this.cluster.nodes) this.#roles.set(node.place, 'node')
+    for (const [other, role] of this.#roles) {
+      if (other === place || !roles.includes(role) || blocked.includes(other)) continue
+      blocked.push(other)
+      this.cluster.network.block(place, other)
+      this.cluster.network.block(other, place)
+    }
+  }
+
+  #mend(partition: Partition): void {
+    if (!this.#partitions.delete(partition)) return
+    for (const other of partition.blocked) {
+      this.cluster.network.unblock(partition.place, other)
+      this.cluster.network.unblock(other, partition.place)
+    }
+  }
+}

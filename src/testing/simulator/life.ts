@@ -1,0 +1,245 @@
+import { assert } from '../../common/base/assert.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import type { BootId } from '../../common/base/ids.js'
+import { Overload } from '../../common/base/overload.js'
+import { type Buggify, silentLogger, silentMetrics } from '../../common/base/ports.js'
+import type { RecoveryRecord } from '../../common/base/recovery.js'
+import type { Birth } from '../../store/replicas/factory.js'
+import { knownState } from '../../store/replicas/state/known-state.js'
+import { Store } from '../../store/replicas/store.js'
+import { BootsSeen } from '../../store/storage/boots-seen.js'
+import { replicaCodec } from '../../store/storage/codec/replica-codec.js'
+import type { Files } from '../../store/storage/files.js'
+import { historyOf, type Identity, readIdentity } from '../../store/storage/identity.js'
+import { openOwnLog } from '../../store/storage/own-log.js'
+import { openStateStore } from '../../store/storage/state/state-store.js'
+import type { NodeLog, StateStore } from '../../store/storage/types.js'
+import type { SimNode, SimNodeOptions } from './node.js'
+import { ObservedLog } from './observed-log.js'
+import type { SimListener } from './world/connector.js'
+import { PeerSessions } from './world/peer-sessions.js'
+import { describeBug, ProcessEnded, SimProcess } from './world/process.js'
+import type { SeededRandom } from './world/random.js'
+
+/** Delay between the first input for a turn and its start: inputs that arrive until then are part of the same turn. */
+const TURN_MS = 0.2
+/**
+ * Much shorter than in production: an old copy of a disk is used in a run only when the other nodes can recognise it
+ * from what is on their own disks.
+ */
+const BOOTS_WRITTEN_EVERY_MS = 1_000
+/** Computing takes no virtual time. A node counts as half busy at a hundred requests a second. */
+const BUSY_MS_PER_REQUEST = 5
+
+/** One process of a node, until it stops or crashes. Composed like the real one, but with simulated clock, disk and network. */
+export class NodeLife {
+  readonly process: SimProcess
+  readonly listener: SimListener
+  readonly #node: SimNode
+  readonly #options: SimNodeOptions
+  readonly #random: SeededRandom
+  readonly #boot: BootId
+  /** The disk, as this process sees it. */
+  readonly #files: Files
+  #log: NodeLog | null = null
+  #state: StateStore | null = null
+  #store: Store | null = null
+  #peers: PeerSessions | null = null
+  #bootsSeen: BootsSeen | null = null
+  #serves = false
+  #requests = 0
+  #isOver = false
+
+  /** `random`: the node's generator. */
+  constructor(node: SimNode, options: SimNodeOptions, random: SeededRandom) {
+    this.#node = node
+    this.#options = options
+    this.#boot = random.id() as BootId
+    this.#random = random.fork(`life ${this.#boot}`)
+    this.process = new SimProcess({
+      scheduler: options.scheduler,
+      settles: false,
+      deferMs: TURN_MS,
+      onFatal: (reason) => this.#failed(reason),
+      onBug: (error) => this.#failed(describeBug(error)),
+    })
+    this.process.wallOffsetMs = options.clockOffsetMs
+    this.#files = node.disk.files.mount()
+    this.listener = {
+      place: node.place,
+      process: this.process,
+      hello: () => (this.#serves ? (this.#store?.hello() ?? null) : null),
+      submit: (requests, sink) => {
+        this.#requests += requests.length
+        this.#store?.submit(requests, sink)
+      },
+    }
+  }
+
+  get log(): NodeLog | null {
+    return this.#log
+  }
+
+  /** null: the process is still opening its files. */
+  get store(): Store | null {
+    return this.#store
+  }
+
+  /** The state store of that store. */
+  get state(): StateStore | null {
+    return this.#state
+  }
+
+  /** null: the process does not listen to other nodes yet. */
+  get peers(): PeerSessions | null {
+    return this.#peers
+  }
+
+  get recoveries(): readonly RecoveryRecord[] {
+    return this.#bootsSeen?.durableRecords ?? []
+  }
+
+  /** Whether the process answers clients. */
+  get serves(): boolean {
+    return this.#serves
+  }
+
+  /** Ends the process: it does nothing more. */
+  end(): void {
+    this.#isOver = true
+    this.process.end()
+  }
+
+  async open(): Promise<void> {
+    try {
+      await this.#open()
+    } catch (error) {
+      if (error instanceof HoldfastError && error.code === 'NOT_PERMITTED') this.#rejected(error)
+      else this.#failed(error instanceof ProcessEnded ? error.message : describeBug(error))
+    }
+  }
+
+  async #open(): Promise<void> {
+    const { observer, logger = silentLogger } = this.#options
+    const { clock, fatal } = this.process
+    const files = this.#files
+    const found = await readIdentity(files)
+    assert(found !== null, 'nobody told the node who it is', this.#node.id)
+    const bootsSeen = await BootsSeen.open(files, { clock, logger, writeEveryMs: BOOTS_WRITTEN_EVERY_MS })
+    const { log, identity } = await openOwnLog({
+      dataDirectory: this.#node.place,
+      identity: found,
+      hasPeers: bootsSeen.knowsAny,
+      putAside: (names) => this.#putAside(names),
+      newToken: () => this.#random.id().toString(16),
+      limits: this.#options.limits,
+      buggify: this.#buggify(),
+      ...{ files, boot: this.#boot, clock, fatal, logger },
+    })
+    this.#log = log
+    this.#bootsSeen = bootsSeen
+    observer.opened(this.#node, log)
+    const peers = this.#connect(identity, bootsSeen, log)
+    const store = this.#compose(log, identity.birth ?? { nodes: [], ranges: [] }, peers, bootsSeen)
+    this.#store = store
+    this.process.enter(() => {
+      for (const node of identity.birth?.nodes ?? []) peers.setPeer(node)
+      store.start(() => {
+        this.#serves = true
+        observer.serves(this.#node)
+      })
+      this.#peers = peers
+    })
+  }
+
+  #connect(identity: Identity, bootsSeen: BootsSeen, log: NodeLog): PeerSessions {
+    const { cluster, info, wire } = this.#options
+    const { rangeVersion } = this.#node
+    return new PeerSessions({
+      identity: { cluster, node: info.node, boot: this.#boot, info, history: historyOf(identity), rangeVersion },
+      lastBatch: () => log.lastBatch,
+      bootsSeen,
+      process: this.process,
+      random: this.#random.fork('peers'),
+      wire: wire(this.#node),
+      frame: (frame) => this.#store?.receive(frame),
+      nodeSeen: (node, rangeVersion) => this.#store?.nodeSeen(node, rangeVersion),
+      up: (node) => this.#store?.peerUp(node),
+      down: (node) => this.#store?.peerDown(node),
+      rejected: (error) => this.#rejected(error),
+    })
+  }
+
+  #compose(log: NodeLog, birth: Birth, peers: PeerSessions, roster: BootsSeen): Store {
+    const { cluster, info, limits, observer, logger = silentLogger } = this.#options
+    const { clock, fatal } = this.process
+    const { disk, stateMarker: marker } = log.node
+    const { db } = this.#node.disk
+    db.onBatch = (keys) => observer.stores(this.#node, keys)
+    db.onRemove = (keys) => observer.deletes(this.#node, keys)
+    const known = knownState(log)
+    const stateVerdict = db.open({ disk, marker, written: known })
+    const overload = new Overload(clock, limits, silentMetrics)
+    const state = openStateStore({
+      db,
+      limits,
+      newest: known.newest,
+      backoff: overload,
+      onDamage: (damage) => this.#store?.stateDamaged(damage),
+      ...{ clock, fatal, logger },
+    })
+    this.#state = state
+    return new Store({
+      limits,
+      cluster,
+      self: info,
+      site: { domains: [`host=node${info.node}`], capacityBytes: null },
+      boot: this.#boot,
+      birth,
+      log: new ObservedLog(log, (items) => observer.logs(this.#node, items)),
+      state,
+      stateVerdict,
+      roster,
+      codec: { ...replicaCodec, rangeVersion: this.#node.rangeVersion },
+      transport: {
+        send: (to, messages) => {
+          observer.sends(this.#node, messages)
+          peers.send(to, messages)
+        },
+      },
+      busyMs: () => this.#requests * BUSY_MS_PER_REQUEST,
+      overload,
+      random: this.#random.fork('store'),
+      buggify: this.#buggify(),
+      onNode: (node) => peers.setPeer(node),
+      onApplied: (replica, applied) => observer.applied(this.#node, replica, applied),
+      ...{ clock, fatal, logger },
+    })
+  }
+
+  #buggify(): Buggify {
+    const random = this.#random.fork('buggify')
+    return (path) => this.#options.buggify(path, random)
+  }
+
+  /** The real one moves files aside for the operator; here they are deleted. */
+  async #putAside(names: readonly string[]): Promise<string | null> {
+    const { db, files } = this.#node.disk
+    if (names.includes('state')) db.wipe()
+    const had = names.filter((name) => files.drop(name))
+    if (had.includes('log')) this.#options.observer.forgot(this.#node)
+    return had.length === 0 ? null : 'aside-1'
+  }
+
+  #rejected(error: HoldfastError): void {
+    if (this.#isOver) return
+    this.end()
+    this.#options.observer.rejected(this.#node, error.message)
+  }
+
+  #failed(reason: string): void {
+    if (this.#isOver) return
+    this.end()
+    this.#options.observer.failed(this.#node, reason)
+  }
+}

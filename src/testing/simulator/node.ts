@@ -1,0 +1,389 @@
+import type { RestoreTarget } from '../../server/backup/restore.js'
+import { assert } from '../../common/base/assert.js'
+import type { NodeInfo } from '../../common/base/descriptor.js'
+import type { ClusterId, NodeId } from '../../common/base/ids.js'
+import type { Limits } from '../../common/base/limits.js'
+import { type Logger, type RarePath, silentLogger } from '../../common/base/ports.js'
+import { RANGE_VERSION } from '../../common/base/range-version.js'
+import type { RecoveryRecord } from '../../common/base/recovery.js'
+import { versionMs } from '../../common/base/version.js'
+import type { AppliedEntry } from '../../store/kv/types.js'
+import type { Birth } from '../../store/replicas/factory.js'
+import type { PeerMessage } from '../../store/replicas/ports.js'
+import type { Replica } from '../../store/replicas/replica.js'
+import { knownState } from '../../store/replicas/state/known-state.js'
+import type { Store } from '../../store/replicas/store.js'
+import { type Identity, newIdentity, readIdentity, rejoined, writeIdentity } from '../../store/storage/identity.js'
+import { openNodeLog } from '../../store/storage/log/log.js'
+import { rejoinMark } from '../../store/storage/rejoin-mark.js'
+import type { LogItem, NodeLog, StateStore } from '../../store/storage/types.js'
+import { infoOf } from './birth.js'
+import { NodeLife } from './life.js'
+import { ObservedLog } from './observed-log.js'
+import type { SimListener } from './world/connector.js'
+import { type DiskCopy, SimDisk } from './world/disk.js'
+import type { Place } from './world/network.js'
+import type { Packet, PeerWire } from './world/peer-sessions.js'
+import { EPOCH_MS, SimProcess } from './world/process.js'
+import type { SeededRandom } from './world/random.js'
+import type { Scheduler } from './world/scheduler.js'
+import type { StateGuard } from './world/state-db.js'
+
+/** Applies when most clocks are right. */
+const LOG_TIME_BEHIND_MS_MAX = 3_000
+
+export type Restore = (target: RestoreTarget) => Promise<unknown>
+
+/** Is informed of what a node does. All calls are made during the node's turn. */
+export interface NodeObserver {
+  /** The log is open, and nothing in it was used yet. */
+  opened(node: SimNode, log: NodeLog): void
+  /** Returns a function to be called when the items are durable. */
+  logs(node: SimNode, items: readonly LogItem[]): () => void
+  sends(node: SimNode, messages: readonly PeerMessage[]): void
+  applied(node: SimNode, replica: Replica, applied: AppliedEntry): void
+  /** The node writes records with these physical keys to its state database. */
+  stores(node: SimNode, keys: readonly Uint8Array[]): void
+  /** The node deletes records with these physical keys from its state database. */
+  deletes(node: SimNode, keys: readonly Uint8Array[]): void
+  serves(node: SimNode): void
+  /**
+   * The node has noticed that its log may lack votes or acknowledgements: it moves the log aside and starts with an
+   * empty one.
+   */
+  forgot(node: SimNode): void
+  /** The process has ended itself (`fatal`), or its code has thrown. */
+  failed(node: SimNode, reason: string): void
+  /**
+   * The node must not continue: it has noticed itself, or was told by another node, that its disk may lack votes or
+   * acknowledgements.
+   */
+  rejected(node: SimNode, why: string): void
+}
+
+export interface SimNodeOptions {
+  readonly cluster: ClusterId
+  readonly info: NodeInfo
+  readonly birth: Birth
+  readonly scheduler: Scheduler
+  readonly random: SeededRandom
+  readonly observer: NodeObserver
+  readonly wire: (node: SimNode) => PeerWire
+  /** Maximum duration of a log sync, in milliseconds. */
+  readonly syncMsMax: number
+  readonly clockOffsetMs: number
+  readonly limits: Limits
+  /** Protections of the simulated state database that are switched off. */
+  readonly stateWithout: readonly StateGuard[]
+  /** Whether to take a rare code path without need. Uses the random numbers of the process. */
+  buggify(path: RarePath, random: SeededRandom): boolean
+  readonly logger?: Logger
+}
+
+/** A node: its disk, which persists, and its process, which can stop and start. The code that runs in it is the real one. */
+export class SimNode {
+  readonly id: NodeId
+  readonly place: Place
+  readonly #options: SimNodeOptions
+  readonly #random: SeededRandom
+  readonly disk: SimDisk
+  /** The newest range version that the program supports which the next process runs. */
+  rangeVersion = RANGE_VERSION
+  #life: NodeLife | null = null
+  /** The whole machine is off: not even its operating system responds. */
+  #isOff = false
+  #isBlank = false
+  #rejoining: Promise<void> | null = null
+
+  constructor(options: SimNodeOptions) {
+    this.#options = options
+    this.id = options.info.node
+    this.place = `node ${this.id}`
+    this.#random = options.random.fork(this.place)
+    const { scheduler, syncMsMax, stateWithout } = options
+    this.disk = new SimDisk({ scheduler, random: this.#random, syncMsMax, stateWithout })
+  }
+
+  /** Creates a second node with the same id on a copy of the disk, as when a data directory is copied and started. */
+  beside(copy: DiskCopy, { random, observer }: Pick<SimNodeOptions, 'random' | 'observer'>): SimNode {
+    const node = new SimNode({ ...this.#options, random, observer })
+    node.disk.putBack(copy)
+    return node
+  }
+
+  /** Does what a node does for `start --join` of another. `joined` gets the new node, if this one could give it its id. */
+  admit(id: number, joined: (node: SimNode) => void): void {
+    const info = infoOf(id)
+    const { store } = this
+    this.#life?.process.enter(() =>
+      store?.join({ ...info, token: `node ${id}` }, (result) => {
+        if (result.kind !== 'joined') return
+        assert(result.node === id, 'a token gets another node id', result.node, id)
+        const birth = { nodes: store.hello().nodes, ranges: [] }
+        joined(new SimNode({ ...this.#options, info, birth, clockOffsetMs: 0 }))
+      }),
+    )
+  }
+
+  /** Like `format`, in a cluster that runs: the node can't be started meanwhile. */
+  enrol(): Promise<void> {
+    return this.#prepare(() => this.format())
+  }
+
+  /** Sends a message that its store has not made. */
+  send(to: NodeId, message: PeerMessage): void {
+    const life = this.#life
+    life?.process.enter(() => life.peers?.send(to, [message]))
+  }
+
+  get info(): NodeInfo {
+    return this.#options.info
+  }
+
+  get isUp(): boolean {
+    return this.#life !== null
+  }
+
+  get isPaused(): boolean {
+    return this.#life?.process.isPaused === true
+  }
+
+  /** Whether the node answers clients. */
+  get serves(): boolean {
+    return this.#life?.serves === true
+  }
+
+  /** Whether all other nodes accept the current process. */
+  get isLetInByAll(): boolean {
+    return this.#life?.peers?.isLetInByAll === true
+  }
+
+  /** The last synced batch of the log; null: the log is not open. */
+  get lastBatch(): number | null {
+    return this.#life?.log?.lastBatch ?? null
+  }
+
+  /**
+   * What the node lacks to be fully functional: that it serves, a responsive disk, the time, a state in each replica,
+   * the repair of damaged entries. Null: nothing.
+   */
+  get lack(): string | null {
+    const life = this.#life
+    if (life === null || !life.serves || this.isPaused) return 'does not serve'
+    if (this.disk.hangs) return 'waits for its disk'
+    if (this.disk.db.isRotten) return 'has a damaged record'
+    const behindMs = EPOCH_MS + this.#options.scheduler.nowMs - versionMs(life.store!.now)
+    if (behindMs > LOG_TIME_BEHIND_MS_MAX) return `is ${Math.round(behindMs)} ms behind in log time`
+    for (const { range, applied, hasState } of life.store!.replicas) {
+      if (!hasState) return `has no state of range ${range}`
+      // If the entry was applied before it was damaged, the state includes it.
+      const damaged = life.log!.damaged(range).find((index) => index > applied)
+      if (damaged !== undefined) return `has damaged entry ${damaged} of range ${range}`
+    }
+    return null
+  }
+
+  /** null: there is no process, or it is still opening its files. */
+  get store(): Store | null {
+    return this.#life?.store ?? null
+  }
+
+  /** The state store of that store. */
+  get state(): StateStore | null {
+    return this.#life?.state ?? null
+  }
+
+  /** The records of recoveries that the running process has on disk. */
+  get recoveries(): readonly RecoveryRecord[] {
+    return this.#life?.recoveries ?? []
+  }
+
+  get listener(): SimListener | null {
+    return this.#life?.listener ?? null
+  }
+
+  /** Writes the node's identity and the initial state of the cluster to its empty disk; `restore` fills its replicas. */
+  async format(restore?: Restore): Promise<void> {
+    const { files, db } = this.disk
+    const identity = { ...this.#born(), hasLog: restore !== undefined }
+    if (restore !== undefined) {
+      const { birth, limits, observer, scheduler } = this.#options
+      const failed = (reason: string) => observer.failed(this, reason)
+      const { clock, fatal } = new SimProcess({
+        scheduler,
+        settles: true,
+        onFatal: failed,
+        onBug: (bug) => failed(String(bug)),
+      })
+      const opened = await openNodeLog({ files, limits, clock, fatal, logger: silentLogger })
+      const log = new ObservedLog(opened, (items) => observer.logs(this, items))
+      db.open({ disk: identity.token, marker: 0, written: knownState(log) })
+      await restore({ node: this.id, ranges: birth.ranges, disk: identity.token, log, db, limits })
+      await log.close()
+    }
+    await writeIdentity(files, identity)
+  }
+
+  /** Starts a process with the current content of the disk. It serves when `observer.serves` was called. */
+  start(): void {
+    if (this.#life !== null || this.#rejoining !== null) return
+    this.#isOff = false
+    const life = new NodeLife(this, this.#options, this.#random)
+    this.#life = life
+    this.disk.serve(life.process)
+    void life.open()
+  }
+
+  #born(): Identity {
+    const { cluster, info, birth } = this.#options
+    return { ...newIdentity(this.#newToken()), cluster, node: info.node, birth: { ...birth, tokens: [] } }
+  }
+
+  /** Changes the wall clock. A process started later has the right time again. Returns a function that undoes the change. */
+  jumpClock(byMs: number): () => void {
+    const process = this.#life?.process
+    if (process === undefined) return () => {}
+    process.wallOffsetMs += byMs
+    return () => {
+      process.wallOffsetMs -= byMs
+    }
+  }
+
+  /** Delays the node's turns by this factor. A process started later is not affected. Returns a function that ends the delay. */
+  slowDown(factor: number): () => void {
+    const process = this.#life?.process
+    if (process === undefined) return () => {}
+    process.slowness = factor
+    return () => {
+      process.slowness = 1
+    }
+  }
+
+  /**
+   * Makes both clocks run faster by this part. Returns a function that ends this and corrects the wall clock; the
+   * monotonic clock keeps its lead.
+   */
+  drift(rate: number): () => void {
+    const process = this.#life?.process
+    if (process === undefined) return () => {}
+    process.rate = rate
+    return () => {
+      process.rate = 0
+      process.correctWallClock()
+    }
+  }
+
+  /** The process ends together with the power: unsynced writes are lost, completely or in part. */
+  crash(): void {
+    if (this.#end()) this.disk.crash()
+  }
+
+  /** Only the process ends: the operating system writes what it was given, and refuses connections. */
+  kill(): void {
+    if (this.#end()) this.disk.kill()
+  }
+
+  /** Nothing responds until the next start: other ends of connections are not notified. */
+  switchOff(): void {
+    this.crash()
+    this.#isOff = true
+  }
+
+  #end(): boolean {
+    const life = this.#life
+    if (life === null) return false
+    this.#life = null
+    life.end()
+    return true
+  }
+
+  get isOff(): boolean {
+    return this.#isOff
+  }
+
+  /** Replaces the disk of the node, which must be down, by an empty one. An operator must make the node rejoin. */
+  wipe(): void {
+    this.#mustBeDown()
+    this.disk.wipe()
+    this.#isBlank = true
+  }
+
+  /** The disk has no identity of a node. */
+  get isBlank(): boolean {
+    return this.#isBlank
+  }
+
+  /** Deletes the state database of a node that is down; its log stays intact. */
+  loseState(): void {
+    this.#mustBeDown()
+    this.disk.loseState()
+  }
+
+  /** Does what `holdfast node rejoin` does: the node comes back with the same identity but without its replicas. */
+  rejoin(): Promise<void> {
+    return this.#prepare(() => this.#rejoin())
+  }
+
+  #prepare(write: () => Promise<void>): Promise<void> {
+    this.#rejoining ??= write().finally(() => {
+      this.#rejoining = null
+    })
+    return this.#rejoining
+  }
+
+  async #rejoin(): Promise<void> {
+    this.#mustBeDown()
+    this.disk.serve(null)
+    const { files, db } = this.disk
+    const found = (await readIdentity(files)) ?? this.#born()
+    files.drop('log')
+    db.wipe()
+    const { scheduler, clockOffsetMs } = this.#options
+    const mark = rejoinMark(EPOCH_MS + scheduler.nowMs + clockOffsetMs, this.#random.id())
+    await writeIdentity(files, rejoined(found, { token: this.#newToken(), mark }))
+    this.#isBlank = false
+  }
+
+  #mustBeDown(): void {
+    assert(this.#life === null, 'a disk is changed under a running node', this.id)
+  }
+
+  #newToken(): string {
+    return this.#random.id().toString(16)
+  }
+
+  pause(how: { readonly suspended?: boolean } = {}): void {
+    this.#life?.process.pause(how)
+  }
+
+  resume(): void {
+    this.#life?.process.resume()
+  }
+
+  /** A packet arrives from another node. False: nothing listens, and the operating system reports that. */
+  receive(from: NodeId, packet: Packet): boolean {
+    const life = this.#life
+    if (life === null || life.peers === null) return this.#isOff || life?.process.isPaused === true
+    const { peers } = life
+    life.process.enter(() => peers.take(from, packet))
+    return true
+  }
+
+  /** Whether a heartbeat in a session opened by another node would be answered. */
+  answers(session: number): boolean {
+    const life = this.#life
+    return life !== null && !life.process.isPaused && life.peers?.accepts(session) === true
+  }
+
+  /** The connection to another node was lost, and this node is notified. */
+  connectionLost(node: NodeId): void {
+    const life = this.#life
+    life?.process.enter(() => life.peers?.reset(node))
+  }
+
+  /** This node forgets a connection that `node` has opened, and `node` is not notified. */
+  forgetConnection(node: NodeId): void {
+    const life = this.#life
+    life?.process.enter(() => life.peers?.forget(node))
+  }
+}

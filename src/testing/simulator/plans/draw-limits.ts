@@ -1,0 +1,168 @@
+import type { LimitName, LimitValues } from '../../../common/base/limits.js'
+import type { SeededRandom } from '../world/random.js'
+
+const KiB = 1024
+
+/**
+ * Limits for simulated clusters that differ from those in production, in bytes. They are small, so that a run of a
+ * minute reaches them.
+ */
+export const simulatedLimits: Partial<LimitValues> = {
+  logSegmentBytes: 256 * KiB,
+  logReachBytes: 16 * KiB,
+  snapshotChunkBytes: 4 * KiB,
+  latestCacheBytes: 1 * KiB,
+  latestCacheValueBytesMax: 256,
+  overlayBytesMax: 4 * KiB,
+  tailBytesMax: 1 * KiB,
+  logKeptForSlowBytes: 512 * KiB,
+  logKeptForSnapshotsBytes: 1024 * KiB,
+  stateSyncEveryBytes: 256 * KiB,
+  scanReadBytesMax: 8 * KiB,
+  coldReadsOpenMax: 2,
+  readHeldMs: 2_000,
+}
+
+/** Limits that are independent of the others, with the values that a run may use. */
+const small: { readonly [Name in LimitName]?: readonly number[] } = {
+  appendBytesMax: [1 * KiB, 16 * KiB],
+  appendMessagesInFlightMax: [1, 4],
+  appendBytesInFlightMax: [1 * KiB, 64 * KiB],
+  deferredBytesMax: [0, 64, 1 * KiB],
+  applyBytesPerTurn: [1, 1 * KiB],
+  entryBytesTarget: [1, 1 * KiB],
+  entryCommandsMax: [1, 3],
+  tailBytesMax: [0, 64 * KiB],
+  overlayBytesMax: [1 * KiB, 64 * KiB],
+  stateBatchBytesTarget: [1, 4 * KiB],
+  journalPageBytes: [1, 4 * KiB],
+  latestCacheBytes: [0, 64 * KiB],
+  latestCacheValueBytesMax: [0, 8, 64 * KiB],
+  logSegmentBytes: [64 * KiB, 1024 * KiB],
+  logReachBytes: [1 * KiB, 64 * KiB],
+  logItemsLazyMax: [0, 16],
+  snapshotChunkBytes: [1 * KiB, 32 * KiB],
+  snapshotBytesPerSecond: [64 * KiB],
+  snapshotIdleMs: [1_500],
+  snapshotMsMax: [1_000],
+  logKeptForSnapshotsBytes: [0, 64 * KiB],
+  snapshotsInMax: [1],
+  snapshotsOutMax: [1],
+  coldReadsOpenMax: [1, 4],
+  getBytesMax: [1, 200],
+  scanRowsMax: [2, 5],
+  scanBytesMax: [1, 200],
+  scanReadBytesMax: [1, 64 * KiB],
+  reportBytesMax: [1, 1 * KiB],
+  routesMax: [2, 5],
+  sessionOutcomesMax: [2, 4],
+  digestEveryMs: [1_000, 10_000],
+}
+
+/** Apart from the others, whose values do not change with these. */
+const smallReads: { readonly [Name in LimitName]?: readonly number[] } = {
+  stateReadRowsMax: [8, 64],
+  // With less, a busy database would delete one large record at a time, for longer than a run rests at its end.
+  stateReadBytesMax: [16 * KiB, 64 * KiB],
+  collectPassRowsMax: [8, 64],
+  collectPassKeysMax: [1, 4],
+}
+
+/** Likewise. */
+const smallRepairs: { readonly [Name in LimitName]?: readonly number[] } = {
+  repairsMax: [1],
+  repairIdleMs: [300, 2_000],
+}
+
+/** Likewise. */
+const smallMemories: { readonly [Name in LimitName]?: readonly number[] } = {
+  logReadBytesMax: [1, 256],
+  emptySpansMax: [1, 2],
+  unsyncedSpansMax: [1, 2],
+  splitsRememberedMax: [1, 2],
+}
+
+/** For runs with watchers. */
+const smallWatches: { readonly [Name in LimitName]?: readonly number[] } = {
+  changesBytesMax: [1, 400],
+  changesJournalBytes: [1, 1 * KiB],
+  changesReadsOpenMax: [1],
+  changesWaitingMax: [4],
+  recentChangesBytesMax: [0, 4 * KiB],
+  changesWaitMs: [300],
+  changesIdleMs: [500],
+}
+
+const DRAWN = 0.3
+
+export function drawWatchLimits(random: SeededRandom): Partial<LimitValues> {
+  return { ...drawFrom(smallWatches, random), ...drawFrom({ recentChangesSearchedMax: [1, 8] }, random.fork('search')) }
+}
+
+/** Chooses small values for some of the limits, independently of each other. */
+export function drawLimits(random: SeededRandom): Partial<LimitValues> {
+  const repairs = drawFrom(smallRepairs, random.fork('repairs'))
+  return {
+    ...drawFrom(small, random),
+    ...drawElections(random),
+    ...drawFrom(smallReads, random.fork('reads')),
+    ...repairs,
+    ...drawFrom({ snapshotPacedBytesPerSecond: [512 * KiB] }, random.fork('pace')),
+    ...drawFrom(smallMemories, random.fork('memories')),
+    ...drawFrom({ promptDeferralsMax: [0, 1] }, random.fork('deferrals')),
+    ...drawFrom({ wakingMax: [4] }, random.fork('rest')),
+    // A single pause of the process is enough then.
+    ...drawFrom({ overloadLagMs: [5] }, random.fork('overload')),
+  }
+}
+
+function drawFrom(values: typeof small, random: SeededRandom): Partial<LimitValues> {
+  const names = (Object.keys(values) as LimitName[]).filter(() => random.chance(DRAWN))
+  return Object.fromEntries(names.map((name) => [name, random.pick(values[name]!)]))
+}
+
+function drawElections(random: SeededRandom): Partial<LimitValues> {
+  const electionTicksMin = random.pick([25, 25, 35])
+  return { electionTicksMin, electionTicksMax: electionTicksMin * random.pick([2, 2, 3]) }
+}
+
+/** Size of a key of the workload, including what a scan adds to it. */
+const KEY_BYTES = 24
+/** Bytes per range and node in the first command to the meta range, and in what is reported meanwhile. */
+const PUBLISHED_BYTES = 1 * KiB
+
+/**
+ * Chooses small limits for keys, values and batches, and queues that have room for only a few of them, as the maximum
+ * size of a call determines the minimum size of a queue. Only for callers that know of these limits.
+ */
+export function drawItemLimits(
+  random: SeededRandom,
+  { nodes, ranges }: { readonly nodes: number; readonly ranges: number },
+): Partial<LimitValues> {
+  const valueBytesMax = random.pick([256, 1 * KiB, 4 * KiB])
+  const batchOperationsMax = random.pick([4, 16])
+  // At most two keys are written at once, each with a condition that may contain the value to be replaced. So some of
+  // these batches are too large.
+  const batchBytesMax = 3 * (valueBytesMax + KEY_BYTES)
+  const publishedBytes = PUBLISHED_BYTES * (nodes + ranges + 3)
+  const entryBytesMax = Math.max(batchBytesMax + 1 * KiB, publishedBytes)
+  const askedBytesMax = batchOperationsMax * KEY_BYTES
+  return {
+    keyBytesMax: KEY_BYTES,
+    valueBytesMax,
+    batchOperationsMax,
+    batchBytesMax,
+    entryBytesTarget: random.pick([1, batchBytesMax]),
+    entryBytesMax,
+    messageBytesMax: entryBytesMax + 1,
+    routesMax: Math.floor(entryBytesMax / (2 * KEY_BYTES + 256)),
+    getBytesMax: random.pick([1, entryBytesMax]),
+    rangeProposalBytesMax: Math.max(batchBytesMax + 64, publishedBytes) + 1,
+    rangeReadBytesMax: askedBytesMax + 65 + random.pick([0, 200]),
+    coldReadKeyBytesMax: askedBytesMax + 256 * batchOperationsMax,
+    clientRequestsInFlightMax: random.pick([2, 8]),
+    clientBytesInFlightMax: random.pick([200, 64 * KiB]),
+    clientRequestsWaitingMax: random.pick([1, 64]),
+    clientBytesWaitingMax: random.pick([1 * KiB, 64 * KiB]),
+  }
+}

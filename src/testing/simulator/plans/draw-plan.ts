@@ -1,0 +1,180 @@
+import { type Expected, expectOptions, wrongArgument } from '../../../common/base/arguments.js'
+import type { LimitValues } from '../../../common/base/limits.js'
+import { SeededRandom } from '../world/random.js'
+import { drawDirected } from './directed.js'
+import { drawItemLimits, drawLimits } from './draw-limits.js'
+import { drawAction, drawQuality, type FaultGroup, groups } from './fault-groups.js'
+import type { Fault, FaultPlan } from './fault-plan.js'
+import { drawRareChances } from './rare-paths.js'
+
+const KiB = 1024
+const DAY_MS = 86_400_000
+/** Probability of five nodes in a run, which takes twice the time. */
+const FIVE = 0.1
+/** Probability that these five nodes hold only three replicas of each range, as in production. */
+const SPARE = 0.5
+/** Usual duration of an election that a crash has caused. */
+const ELECTION_MS = 1_500
+
+export interface PlanBounds {
+  /** Default: random, usually 3, sometimes 5. */
+  readonly nodes?: number
+  /** Number of data ranges at the start. Default 3. */
+  readonly ranges?: number
+  /** Default 5. */
+  readonly clients?: number
+  /** Maximum pause of a client between two calls, in milliseconds. Default: random, from 30 to 90. */
+  readonly thinkMsMax?: number
+  /** Faults begin at `fromMs` or later, and the last one ends by `untilMs`. */
+  readonly fromMs: number
+  readonly untilMs: number
+  /** Plans with consecutive numbers cover all faults in all phases. Default: no fault of the plan waits for a phase. */
+  readonly turn?: number
+  /** Factor by which faults come later and last longer. Default 1. */
+  readonly tempo?: number
+  /** Sometimes limit the size of calls and queues to small values, for callers that know of it. Default false. */
+  readonly hasSmallItems?: boolean
+}
+
+const expected = {
+  nodes: 'a whole number from 1 or nothing',
+  ranges: 'a whole number from 1 or nothing',
+  clients: 'a whole number from 1 or nothing',
+  thinkMsMax: 'a number or nothing',
+  fromMs: 'a number',
+  untilMs: 'a number',
+  turn: 'a number or nothing',
+  tempo: 'a number or nothing',
+  hasSmallItems: 'true or false or nothing',
+} satisfies Readonly<Record<keyof PlanBounds, Expected>>
+
+interface Stretch {
+  readonly nodes: number
+  readonly fromMs: number
+  readonly untilMs: number
+  readonly tempo: number
+}
+
+/**
+ * Combines two kinds of faults. Some are random: which groups of faults a run has, and how often, is itself random
+ * (swarm testing, Groce et al. 2012). Others are meant for a certain phase, which another fault is to cause, so that
+ * every fault occurs in every phase.
+ */
+export function drawFaultPlan(random: SeededRandom, bounds: PlanBounds): FaultPlan {
+  if (!(random instanceof SeededRandom)) throw wrongArgument('random', random, 'a SeededRandom')
+  expectOptions(bounds, expected)
+  const { ranges = 3, fromMs, untilMs, turn, tempo = 1 } = bounds
+  const nodes = bounds.nodes ?? (random.fork('nodes').chance(FIVE) ? 5 : 3)
+  const stretch = { nodes, fromMs, untilMs, tempo }
+  const directed = turn === undefined ? [] : drawDirected(random.fork('directed'), { ...stretch, turn })
+  const faults = [...drawSwarm(random.fork('swarm'), stretch), ...directed]
+  return {
+    nodes,
+    ...(nodes > 3 && random.fork('replicas').chance(SPARE) ? { replicas: 3 } : {}),
+    ranges,
+    ...drawClients(random.fork('clients'), bounds),
+    thinkMsMax: bounds.thinkMsMax ?? random.fork('think').between(30, 90),
+    faults: faults.sort((a, b) => a.atMs - b.atMs),
+    healedMs: untilMs,
+    clockOffsetsMs: drawClocks(random, { nodes, faults }),
+    syncMsMax: random.pick([0.5, 1, 5, 20]),
+    quality: drawQuality(random, 0.3),
+    ...drawOddities(random.fork('tuning'), { nodes, ranges, hasSmallItems: bounds.hasSmallItems ?? false }),
+  }
+}
+
+/**
+ * Offsets of the wall clocks. In some runs one clock is off by a day, as on a node that had no time source when it
+ * started. That is not combined with faults that change other clocks: with two wrong clocks of three the right time
+ * can't be known.
+ */
+function drawClocks(
+  random: SeededRandom,
+  { nodes, faults }: { readonly nodes: number; readonly faults: readonly Fault[] },
+): readonly number[] {
+  const offsetsMs = Array.from({ length: nodes }, () => Math.floor(random.between(-400, 401)))
+  const wrong = random.fork('wrong clock')
+  const isOnly = nodes > 1 && faults.every(({ kind }) => kind !== 'clock')
+  if (isOnly && wrong.chance(0.5)) offsetsMs[wrong.below(nodes)]! += wrong.pick([-DAY_MS, -DAY_MS, DAY_MS])
+  return offsetsMs
+}
+
+/**
+ * The number of simultaneous calls stays the same, but sometimes they belong to one client, which then has to
+ * distinguish them.
+ */
+function drawClients(random: SeededRandom, { clients = 5 }: PlanBounds): Pick<FaultPlan, 'clients' | 'callers'> {
+  const callers = random.pick([1, 1, 2, 4])
+  return callers === 1 ? { clients } : { clients: Math.max(1, Math.round(clients / callers)), callers }
+}
+
+/**
+ * Half of all runs have the usual limits, except how long data is kept. In the others each limit and each rare code
+ * path is random.
+ */
+function drawOddities(
+  random: SeededRandom,
+  { hasSmallItems, ...cluster }: { nodes: number; ranges: number; hasSmallItems: boolean },
+): Partial<FaultPlan> {
+  const kept = drawKept(random.fork('kept'))
+  if (random.chance(0.5)) return { limits: kept }
+  const limits = { ...drawLimits(random.fork('limits')), ...kept }
+  const rare = drawRareChances(random.fork('rare'))
+  if (!hasSmallItems || random.chance(0.5)) return { limits, rare }
+  const items = drawItemLimits(random.fork('items'), cluster)
+  // Some values are too large.
+  const fillBytesMax = Math.round(1.02 * items.valueBytesMax!)
+  // Enough simultaneous calls to fill the small queues.
+  return { limits: { ...limits, ...items }, rare, fillBytesMax, clients: 4, callers: 4 }
+}
+
+function drawKept(random: SeededRandom): Partial<LimitValues> {
+  return {
+    logKeptForSlowBytes: random.pick([0, 16, 64, 512]) * KiB,
+    stateSyncEveryBytes: random.pick([64, 256, 1024]) * KiB,
+    historyKeptMs: random.pick([2_000, 10_000, 600_000]),
+    sessionKeptMs: random.pick([3_000, 8_000, 20_000, 600_000]),
+    historyHeldMsMax: random.pick([1_000, 60_000]),
+    scanPauseMsMax: random.pick([500, 60_000]),
+    replayCommandsTarget: random.pick([20, 200, 1_000]),
+  }
+}
+
+function drawSwarm(random: SeededRandom, stretch: Stretch): Fault[] {
+  const enabled = groups.filter(({ chance }) => random.chance(chance))
+  const gapMs = random.between(800, 6_000) * stretch.tempo
+  const faults: Fault[] = []
+  let atMs = stretch.fromMs
+  for (;;) {
+    atMs += random.between(0.2, 1.8) * gapMs
+    const forMs = Math.round(random.between(100, 4_000) * stretch.tempo)
+    if (atMs + forMs >= stretch.untilMs) return faults
+    const fault = drawFault(random, random.pick(enabled), { atMs: Math.round(atMs), forMs, nodes: stretch.nodes })
+    faults.push(fault)
+    if (fault.kind === 'crash' && atMs + ELECTION_MS < stretch.untilMs) {
+      faults.push(...drawAfterCrash(random, fault, stretch.nodes))
+    }
+    // Some faults overlap with the next one.
+    if (random.chance(0.7)) atMs += fault.forMs
+  }
+}
+
+function drawFault(
+  random: SeededRandom,
+  group: FaultGroup,
+  { atMs, forMs, nodes }: { atMs: number; forMs: number; nodes: number },
+): Fault {
+  const { action, isMomentary } = drawAction(random.pick(Object.keys(group.faults)), { random, nodes })
+  return { atMs, forMs: isMomentary ? 0 : forMs, ...action }
+}
+
+/** Adds short crashes while the others elect a leader, as terms and votes must survive them. */
+function drawAfterCrash(random: SeededRandom, { atMs }: Fault, nodes: number): Fault[] {
+  const count = random.chance(0.5) ? 0 : 1 + random.below(3)
+  return Array.from({ length: count }, () => ({
+    atMs: Math.round(atMs + random.between(0, ELECTION_MS - 200)),
+    forMs: 1 + random.below(150),
+    kind: 'crash',
+    targets: [1 + random.below(nodes)],
+  }))
+}

@@ -1,0 +1,214 @@
+import { z } from 'zod'
+import { expectArgument, shown } from '../../../common/base/arguments.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import { checkLimits, LIMIT_NAMES, limits } from '../../../common/base/limits.js'
+import { RARE_PATHS } from '../../../common/base/ports.js'
+import { PHASES } from '../faults/phases.js'
+import { simulatedLimits } from './draw-limits.js'
+import type { Fault, FaultAction, FaultPlan, Target } from './fault-plan.js'
+import { PLACEMENT_ACTS } from './placement-acts.js'
+
+const FORMAT = 2
+
+/** A run saved as a file, from which the same code can replay it. */
+export interface PlanFile {
+  /** Determines everything random that is not in the plan. */
+  readonly seed: number
+  readonly plan: FaultPlan
+  /** Why the file is kept: the problem that it once showed. */
+  readonly reason?: string
+}
+
+const whole = z.number().int().min(0).max(Number.MAX_SAFE_INTEGER)
+const count = whole.min(1)
+const ms = z.number().min(0).max(Number.MAX_SAFE_INTEGER)
+const chance = z.number().min(0).lt(1)
+const node = count
+const target = z.union([node, z.literal('leader')], { error: "expected a node's number or 'leader'" })
+const targets = z.array(target).min(1)
+
+const way = z.enum(['in', 'out'])
+const quality = z.strictObject({
+  delayMs: ms,
+  jitterMs: ms,
+  loss: chance,
+  duplicate: chance,
+  straggle: chance,
+  straggleMs: ms,
+})
+
+const when = {
+  atMs: ms,
+  forMs: ms,
+  during: z.enum(PHASES).exactOptional(),
+  waitMs: ms.exactOptional(),
+}
+
+/** A fault without a schema here does not compile. */
+const kinds = {
+  crash: z.strictObject({ kind: z.literal('crash'), ...when, targets }),
+  kill: z.strictObject({ kind: z.literal('kill'), ...when, targets }),
+  off: z.strictObject({ kind: z.literal('off'), ...when, target }),
+  'crash after': z.strictObject({ kind: z.literal('crash after'), ...when, target, operations: count }),
+  'torn tail': z.strictObject({ kind: z.literal('torn tail'), ...when, target }),
+  pause: z.strictObject({ kind: z.literal('pause'), ...when, targets, suspended: z.boolean() }),
+  partition: z.strictObject({
+    kind: z.literal('partition'),
+    ...when,
+    shape: z.enum(['isolate', 'peers', 'clients', 'deaf', 'mute', 'pair', 'halves', 'bridge', 'ring']),
+    targets,
+    flapMs: ms.min(1).exactOptional(),
+  }),
+  harm: z.strictObject({
+    kind: z.literal('harm'),
+    ...when,
+    harm: z.enum([
+      'wiped',
+      'state lost',
+      'entry rotten',
+      'log rotten',
+      'record rotten',
+      'record hidden',
+      'snapshot rotten',
+      'rolled back',
+    ]),
+    target,
+    isEverywhere: z.literal(true).exactOptional(),
+  }),
+  full: z.strictObject({ kind: z.literal('full'), ...when, target }),
+  hang: z.strictObject({
+    kind: z.literal('hang'),
+    ...when,
+    target,
+    part: z.enum(['all', 'state']).exactOptional(),
+  }),
+  fsync: z.strictObject({ kind: z.literal('fsync'), ...when, target }),
+  'logs swapped': z.strictObject({ kind: z.literal('logs swapped'), ...when, target }),
+  slow: z.strictObject({ kind: z.literal('slow'), ...when, target, factor: z.number().min(1) }),
+  drift: z.strictObject({ kind: z.literal('drift'), ...when, target, rate: z.number().gt(-1) }),
+  link: z.strictObject({ kind: z.literal('link'), ...when, target, way, quality }),
+  clog: z.strictObject({ kind: z.literal('clog'), ...when, target, way }),
+  connections: z.strictObject({ kind: z.literal('connections'), ...when, target, how: z.enum(['reset', 'half open']) }),
+  'slow reader': z.strictObject({
+    kind: z.literal('slow reader'),
+    ...when,
+    target: z.union([target, z.literal('clients')]),
+    everyMs: ms,
+  }),
+  transfer: z.strictObject({ kind: z.literal('transfer'), ...when, target }),
+  drain: z.strictObject({ kind: z.literal('drain'), ...when, target }),
+  placement: z.strictObject({ kind: z.literal('placement'), ...when, target, act: z.enum(PLACEMENT_ACTS) }),
+  clock: z.strictObject({ kind: z.literal('clock'), ...when, target, byMs: z.number() }),
+  links: z.strictObject({ kind: z.literal('links'), ...when, quality }),
+  split: z.strictObject({ kind: z.literal('split'), ...when, key: z.string().min(1) }),
+} satisfies { readonly [Kind in Fault['kind']]: z.ZodType<Fault & { readonly kind: Kind }> }
+
+const fault = z.discriminatedUnion(
+  'kind',
+  Object.values(kinds) as [(typeof kinds)['crash'], ...(typeof kinds)[Fault['kind']][]],
+  { error: `expected one of ${Object.keys(kinds).join(', ')}` },
+)
+
+const planSchema: z.ZodType<FaultPlan> = z
+  .strictObject({
+    nodes: count.max(9),
+    replicas: count.exactOptional(),
+    ranges: count,
+    clients: whole,
+    callers: count.exactOptional(),
+    readers: whole.exactOptional(),
+    watchers: whole.exactOptional(),
+    backups: z.boolean().exactOptional(),
+    thinkMsMax: ms,
+    registers: count.exactOptional(),
+    fillBytesMax: whole.exactOptional(),
+    faults: z.array(fault),
+    healedMs: ms,
+    clockOffsetsMs: z.array(z.number()),
+    syncMsMax: ms,
+    quality,
+    limits: z.partialRecord(z.enum(LIMIT_NAMES), whole).exactOptional(),
+    rare: z.partialRecord(z.enum(RARE_PATHS), chance).exactOptional(),
+  })
+  .superRefine(({ faults, limits: own = {}, nodes }, context) => {
+    try {
+      checkLimits({ ...limits, ...simulatedLimits, ...own })
+    } catch (error) {
+      context.addIssue({ code: 'custom', path: ['limits'], message: (error as Error).message })
+    }
+    for (const [at, fault] of faults.entries()) {
+      for (const named of targetsOf(fault)) {
+        if (named === 'leader' || named <= nodes) continue
+        context.addIssue({ code: 'custom', path: ['faults', at], message: `there is no node ${named} of ${nodes}` })
+      }
+    }
+  })
+
+const fileSchema = z.strictObject({
+  format: z.literal(FORMAT),
+  reason: z.string().exactOptional(),
+  seed: whole,
+  plan: planSchema,
+})
+
+export function targetsOf(fault: FaultAction): readonly Target[] {
+  if ('targets' in fault) return fault.targets
+  return 'target' in fault && fault.target !== 'clients' ? [fault.target] : []
+}
+
+/** The run as the text of a file. */
+export function formatPlanFile({ seed, plan, reason }: PlanFile): string {
+  const file = { format: FORMAT, ...(reason === undefined ? {} : { reason }), seed, plan }
+  return `${JSON.stringify(file, null, 2)}\n`
+}
+
+/** Throws an error that lists each invalid place in the file with its content and what was expected. */
+export function parsePlanFile(text: string): PlanFile {
+  const json = parseJson(text)
+  const parsed = fileSchema.safeParse(json)
+  if (parsed.success) {
+    const { format: _, ...file } = parsed.data
+    return file
+  }
+  throw new Error(`this is no plan file:\n  ${describeIssues(parsed.error, json).join('\n  ')}`)
+}
+
+/** @throws HoldfastError INVALID_ARGUMENT, which lists each invalid place with its content and what was expected. */
+export function expectPlan(plan: unknown): void {
+  expectShape(planSchema, plan, 'plan')
+}
+
+/** The same for a fault without its time. */
+export function expectAction(action: unknown): void {
+  expectArgument('the fault', action, 'an object')
+  expectShape(fault, { ...(action as object), atMs: 0, forMs: 0 }, 'fault')
+}
+
+function expectShape(schema: z.ZodType, value: unknown, what: string): void {
+  const parsed = schema.safeParse(value)
+  if (parsed.success) return
+  throw new HoldfastError('INVALID_ARGUMENT', `this is no ${what}: ${describeIssues(parsed.error, value).join('; ')}`)
+}
+
+function describeIssues({ issues }: z.ZodError, value: unknown): string[] {
+  return issues.map(({ path, message }) => `${placeOf(path)}: ${message}, found ${found(value, path)}`)
+}
+
+function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text)
+  } catch (error) {
+    throw new Error(`this is no plan file: ${(error as Error).message}`)
+  }
+}
+
+/** As in code: `plan.faults[2].targets[0]`. */
+function placeOf(path: readonly PropertyKey[]): string {
+  const place = path.map((step) => (typeof step === 'number' ? `[${step}]` : `.${String(step)}`)).join('')
+  return place === '' ? 'all of it' : place.replace(/^\./, '')
+}
+
+function found(json: unknown, path: readonly PropertyKey[]): string {
+  const value = path.reduce<unknown>((from, step) => (from as Record<PropertyKey, unknown> | undefined)?.[step], json)
+  return value === undefined ? 'nothing' : shown(value)
+}

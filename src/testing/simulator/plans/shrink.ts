@@ -1,0 +1,169 @@
+import type { LimitName } from '../../../common/base/limits.js'
+import { calmLink } from '../world/network.js'
+import type { Fault, FaultPlan } from './fault-plan.js'
+
+export interface ShrinkOptions {
+  readonly plan: FaultPlan
+  /** When the plan failed, in milliseconds of virtual time: later faults are dropped at once. */
+  readonly failedAtMs: number
+  /** Runs a plan and returns whether it fails in the same way (see `kindOfViolation`). */
+  fails(plan: FaultPlan): Promise<boolean>
+  /** Maximum number of runs. Default 150. */
+  readonly triesMax?: number
+  /** Checked before each run: true if there is no time left. Default: there always is. */
+  isOver?(): boolean
+}
+
+/** A plan from which hardly anything can be removed. */
+export interface Shrunk {
+  readonly plan: FaultPlan
+  readonly tries: number
+}
+
+/**
+ * Looks for a smaller plan that fails in the same way: with fewer faults (delta debugging, Zeller and Hildebrandt
+ * 2002), fewer clients and ranges, a shorter run, a calm network and correct clocks. The given plan must fail.
+ */
+export async function shrinkPlan(options: ShrinkOptions): Promise<Shrunk> {
+  const shrinker = new Shrinker(options)
+  await shrinker.run()
+  return { plan: shrinker.best, tries: shrinker.tries }
+}
+
+/** The part of a violation that is equal in different runs with the same bug: the first line without its numbers and values. */
+export function kindOfViolation(violation: string): string {
+  const [first = ''] = violation.split('\n', 1)
+  return first.replace(/\b(?:\d[\w./]*|null|true|false)/g, '#').slice(0, KIND_LENGTH_MAX)
+}
+
+const TRIES_MAX = 150
+const KIND_LENGTH_MAX = 80
+/** Maximum duration of a generated fault. */
+const FAULT_MS_MAX = 4_000
+/** Faults need not be shorter than this for a readable run. */
+const SHORTEST_MS = 50
+
+class Shrinker {
+  best: FaultPlan
+  tries = 0
+  readonly #options: ShrinkOptions
+
+  constructor(options: ShrinkOptions) {
+    this.#options = options
+    this.best = options.plan
+  }
+
+  async run(): Promise<void> {
+    await this.#endWhereItFailed()
+    let before: FaultPlan
+    do {
+      before = this.best
+      await this.#dropFaults()
+      await this.#again(fewerClients)
+      await this.#again(fewerRanges)
+      await this.#once({ quality: calmLink })
+      await this.#once({ rare: {} })
+      await this.#again(fewerCallers)
+      await this.#dropLimits()
+      await this.#once({ clockOffsetsMs: this.best.clockOffsetsMs.map(() => 0) })
+      await this.#shorten()
+    } while (this.best !== before)
+  }
+
+  async #endWhereItFailed(): Promise<void> {
+    const { plan, failedAtMs } = this.#options
+    await this.#once({ faults: plan.faults.filter(({ atMs }) => atMs <= failedAtMs) })
+    // Faults that would last longer than the faulty part of the run are omitted.
+    await this.#once({ healedMs: Math.min(plan.healedMs, Math.ceil(failedAtMs) + FAULT_MS_MAX) })
+  }
+
+  /** Tries to remove halves, then quarters, and so on down to single faults. */
+  async #dropFaults(): Promise<void> {
+    for (let size = this.best.faults.length; size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
+      for (let at = 0; at < this.best.faults.length; ) {
+        const { faults } = this.best
+        const dropped = await this.#keeps({
+          ...this.best,
+          faults: [...faults.slice(0, at), ...faults.slice(at + size)],
+        })
+        if (!dropped) at += size
+      }
+    }
+  }
+
+  /** Tries to reset each limit to its value in other simulated clusters. */
+  async #dropLimits(): Promise<void> {
+    for (const name of Object.keys(this.best.limits ?? {}) as LimitName[]) {
+      const { [name]: _, ...limits } = this.best.limits ?? {}
+      await this.#keeps({ ...this.best, limits })
+    }
+  }
+
+  /** Tries to reduce the targets and the duration of each fault, and then the whole run. */
+  async #shorten(): Promise<void> {
+    for (let at = 0; at < this.best.faults.length; at++) {
+      for (const edit of [withoutPhase, fewerTargets, shorterFault]) {
+        await this.#again((plan) => {
+          const smaller = edit(plan.faults[at]!)
+          return smaller === null ? null : { ...plan, faults: plan.faults.with(at, smaller) }
+        })
+      }
+    }
+    await this.#again(shorterRun)
+  }
+
+  async #once(edit: Partial<FaultPlan>): Promise<void> {
+    const plan = { ...this.best, ...edit }
+    if (JSON.stringify(plan) !== JSON.stringify(this.best)) await this.#keeps(plan)
+  }
+
+  async #again(edit: (plan: FaultPlan) => FaultPlan | null): Promise<void> {
+    for (;;) {
+      const plan = edit(this.best)
+      if (plan === null || !(await this.#keeps(plan))) return
+    }
+  }
+
+  /** Replaces the plan by this one if that fails in the same way. */
+  async #keeps(plan: FaultPlan): Promise<boolean> {
+    const { triesMax = TRIES_MAX, isOver } = this.#options
+    if (this.tries >= triesMax || isOver?.() === true) return false
+    this.tries++
+    if (!(await this.#options.fails(plan))) return false
+    this.best = plan
+    return true
+  }
+}
+
+function fewerClients(plan: FaultPlan): FaultPlan | null {
+  return plan.clients === 1 ? null : { ...plan, clients: plan.clients >> 1 }
+}
+
+function fewerCallers(plan: FaultPlan): FaultPlan | null {
+  return (plan.callers ?? 1) === 1 ? null : { ...plan, callers: 1 }
+}
+
+function fewerRanges(plan: FaultPlan): FaultPlan | null {
+  return plan.ranges === 1 ? null : { ...plan, ranges: plan.ranges >> 1 }
+}
+
+/** Then the fault that was meant to cause the phase can be removed too. */
+function withoutPhase(fault: Fault): Fault | null {
+  const { during, waitMs: _, ...rest } = fault
+  return during === undefined ? null : rest
+}
+
+function fewerTargets(fault: Fault): Fault | null {
+  if (!('targets' in fault) || fault.targets.length === 1) return null
+  return { ...fault, targets: fault.targets.slice(0, fault.targets.length >> 1) }
+}
+
+function shorterFault(fault: Fault): Fault | null {
+  return fault.forMs <= SHORTEST_MS ? null : { ...fault, forMs: Math.floor(fault.forMs / 2) }
+}
+
+/** Ends the faulty part directly after the last fault, or else gradually earlier. */
+function shorterRun(plan: FaultPlan): FaultPlan | null {
+  const lastEndsMs = Math.max(SHORTEST_MS, ...plan.faults.map(({ atMs, forMs, waitMs = 0 }) => atMs + waitMs + forMs))
+  return lastEndsMs >= plan.healedMs ? null : { ...plan, healedMs: Math.max(lastEndsMs, plan.healedMs >> 1) }
+}

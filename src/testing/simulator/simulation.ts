@@ -1,0 +1,483 @@
+import { type Expected, expectArgument, expectOptions } from '../../common/base/arguments.js'
+import { type LimitName, limits } from '../../common/base/limits.js'
+import type { CallChecker } from './checkers/calls.js'
+import { checkOneFault } from './checkers/one-fault.js'
+import { checkSettles } from './checkers/settled.js'
+import { SimCluster, type SimClusterOptions } from './cluster.js'
+import type { CoverageTable } from './coverage.js'
+import { FaultInjector } from './faults/fault-injector.js'
+import { checkLinearizability, describeOperations } from './histories/linearizability.js'
+import { LogTally } from './log-tally.js'
+import { describePlan, type FaultPlan } from './plans/fault-plan.js'
+import { drawPlanOf, kindOf } from './plans/kinds.js'
+import { expectPlan } from './plans/plan-file.js'
+import { checkRestores } from './restore.js'
+import { descriptorsOf } from './wholeness.js'
+import { Backups } from './workload/backups.js'
+import { History } from './workload/history.js'
+import { type Keys, keysOf, namesOf, REGISTERS, rawKey, registerAt } from './workload/registers.js'
+import { Watcher } from './workload/watcher.js'
+import { WorkloadClient } from './workload/workload.js'
+import { SeededRandom } from './world/random.js'
+import { RESEND_MS } from './world/stream.js'
+
+export interface SimulationOptions {
+  readonly seed: number
+  /**
+   * Length of the faulty part in milliseconds of virtual time; the run is then of kind 'minute'. Default: depends on
+   * the seed's kind (src/testing/simulator/plans/kinds.ts).
+   */
+  readonly faultyMs?: number
+  /** Maximum pause of a client between two calls, in milliseconds. Default: random. */
+  readonly thinkMsMax?: number
+  /** Used instead of a plan generated from the seed. Everything random that is not in the plan still depends on the seed. */
+  readonly plan?: FaultPlan
+  /** See SimClusterOptions. */
+  readonly stateWithout?: SimClusterOptions['stateWithout']
+  /** Freeze all messages, so that changing one throws. Default false. */
+  readonly freeze?: boolean
+  /** Number of last events to return as text. Default 0. */
+  readonly keepEvents?: number
+  /** Called when the cluster is up, before the first fault: to observe it, or to break something on purpose. */
+  readonly prepare?: (cluster: SimCluster) => void
+}
+
+const expected = {
+  seed: 'a number',
+  faultyMs: 'a number or nothing',
+  thinkMsMax: 'a number or nothing',
+  plan: 'an object or nothing',
+  stateWithout: 'an array of strings or nothing',
+  freeze: 'true or false or nothing',
+  keepEvents: 'a number or nothing',
+  prepare: 'a function or nothing',
+} satisfies Readonly<Record<keyof SimulationOptions, Expected>>
+
+/** The results of a run. */
+export interface SimulationResult {
+  readonly seed: number
+  readonly plan: FaultPlan
+  /** Empty if there were none. */
+  readonly violations: readonly string[]
+  /** Equal for the same seed, options and code. */
+  readonly hash: string
+  readonly events: number
+  readonly virtualMs: number
+  /** Number of successful calls, and of writes whose outcome stayed unknown. */
+  readonly acknowledged: number
+  readonly unknown: number
+  readonly faults: number
+  /** Number of faults that took effect, by name. */
+  readonly faultsByKind: Readonly<Record<string, number>>
+  /** The same by the phases that the cluster was in. */
+  readonly coverage: CoverageTable
+  /** How often each rare code path was taken without need. */
+  readonly rarePaths: Readonly<Record<string, number>>
+  /** How often nodes and clients reached each limit. */
+  readonly limitsMet: Readonly<Partial<Record<LimitName, number>>>
+  /** Number of the nodes' log messages by text, such as snapshots installed, entries repaired, replicas placed. */
+  readonly happened: Readonly<Record<string, number>>
+  /** How often clients encountered each event: error codes from nodes, repeated requests, abandoned calls. */
+  readonly met: Readonly<Record<string, number>>
+  readonly restarts: number
+  readonly leaderChanges: number
+  /** Number of data ranges at the end. */
+  readonly ranges: number
+  readonly entries: number
+  readonly lastEvents: readonly string[]
+}
+
+/**
+ * Additional time if transfers of snapshots are limited to a short time: a range may need two of them before it has a
+ * majority.
+ */
+const BEGUN_ANEW_MS = 10_000
+/** Then a large state takes several snapshots, each of which continues the one before after at most this pause. */
+const PAUSED_MS = 2_000
+/** The workload continues for this long after the last fault. */
+const CALM_MS = 3_000
+/** After that, everything must be readable within this time. */
+const RECOVERY_MS = 10_000
+/** Watchers may take this many times as long, as their pages may have room for one command only. */
+const CATCH_UP = 3
+/** All replicas must be complete within this time: ten of them may have to be replaced, two at a time. */
+const WHOLE_MS = 30_000
+/** Placement must end within this time: an order may be given up first, and its target shunned. */
+const SETTLED_MS = 120_000
+/** Data that is no longer needed must be deleted within this time. */
+const CLEANED_MS = 20_000
+/** Collection runs every 250 ticks and deletes after a state sync. */
+const REST_TICKS = 1_000
+/** If data is kept for longer than this, the run does not wait for its deletion, unless the run itself was longer. */
+const REST_MS_MAX = 100_000
+/** Up to this time for keeping data, a run also checks the deletion under constant writes. */
+const RESTLESS_KEPT_MS_MAX = 3_000
+/**
+ * Allowed age of data besides the time for which it is kept: floors rise in steps, the state must be synced, and
+ * collection runs at intervals.
+ */
+const COLLECTED_MS = 15_000
+const CHECK_EVERY_MS = 100
+/** How often every key is written while a disk is full. This is more than the node may keep in memory. */
+const FULL_ROUNDS = 4
+const WRITE_EVERY_MS = 40
+/**
+ * Part of the runs with stalls of the state database, which cost time; then the number and length of the stalls, and
+ * the number of clients that write meanwhile.
+ */
+const STALLED = 0.25
+const STALLS = 6
+const STALL_MS = 250
+const STALLED_CALLERS = 8
+const MESSAGES_PER_READ = 4
+/** Links with at most this delay do not slow down a run. */
+const SWIFT_MS = 20
+/**
+ * Clients pause longer if more calls than this have succeeded so far, and shorter otherwise, so that a run is
+ * meaningful but not too expensive. For long runs the total number of calls is limited instead.
+ */
+const ENOUGH_CALLS_PER_MS = 0.028
+const ENOUGH_CALLS = 6_000
+const LEISURE = 4
+const HASTE = 0.1
+/** Ids of clients that only read begin here. */
+const READERS_FROM = 1_000
+
+/**
+ * One run: a cluster with a workload, the planned faults, and splits. Afterwards all faults are healed, everything is
+ * read, and the whole history is checked. Never throws because of what it finds: that is in `violations`.
+ */
+export async function simulateSeed(options: SimulationOptions): Promise<SimulationResult> {
+  expectOptions(options, expected)
+  if (options.plan !== undefined) expectPlan(options.plan)
+  const run = new Simulation(options)
+  await run.run()
+  return run.result()
+}
+
+class Simulation {
+  readonly #options: SimulationOptions
+  readonly #plan: FaultPlan
+  readonly #random: SeededRandom
+  readonly #keys: Keys
+  /** Factor for all times that depend on elections, as some runs have longer ticks. */
+  readonly #slowness: number
+  readonly #cluster: SimCluster
+  readonly #injector: FaultInjector
+  readonly #calls: CallChecker
+  readonly #history: History
+  readonly #logTally = new LogTally()
+
+  constructor(options: SimulationOptions) {
+    this.#options = options
+    this.#random = new SeededRandom(options.seed).fork('simulation')
+    this.#plan = options.plan ?? planOf(options)
+    const { nodes, replicas = nodes, ranges, registers = REGISTERS, limits: own = {}, rare = {} } = this.#plan
+    this.#keys = keysOf(registers)
+    this.#slowness = (own.tickMs ?? limits.tickMs) / limits.tickMs
+    this.#cluster = new SimCluster({
+      seed: options.seed,
+      nodes,
+      replicas,
+      splitAt: Array.from({ length: ranges - 1 }, (_, at) =>
+        rawKey(registerAt(Math.round(((at + 1) * registers) / ranges), registers)),
+      ),
+      quality: this.#plan.quality,
+      syncMsMax: this.#plan.syncMsMax,
+      clockOffsetsMs: this.#plan.clockOffsetsMs,
+      limits: own,
+      logger: this.#logTally,
+      stateWithout: options.stateWithout ?? [],
+      rare,
+      freeze: options.freeze ?? false,
+      keepEvents: options.keepEvents ?? 0,
+    })
+    this.#calls = this.#cluster.callChecker(rawKey)
+    this.#history = new History(this.#calls)
+    this.#injector = new FaultInjector(this.#cluster, this.#plan, this.#random.fork('harm'))
+  }
+
+  async run(): Promise<void> {
+    try {
+      await this.#runAll()
+    } catch (error) {
+      // Errors after a violation are its consequences.
+      if (this.#cluster.violations.length === 0) this.#cluster.report(`the run failed: ${(error as Error).stack}`)
+    }
+  }
+
+  async #runAll(): Promise<void> {
+    const cluster = this.#cluster
+    await cluster.start()
+    this.#options.prepare?.(cluster)
+    this.#injector.begin()
+    const { callers = 1, readers: readerCount = 0 } = this.#plan
+    const clients = Array.from({ length: this.#plan.clients }, (_, at) =>
+      this.#clients(1 + at * callers, callers),
+    ).flat()
+    // These reads are not counted as calls of the workload.
+    const apart = new History(this.#calls)
+    const readers = Array.from({ length: readerCount }, (_, at) =>
+      this.#clients(READERS_FROM + at, 1, { history: apart }),
+    ).flat()
+    const loops = Promise.all([...clients.map((client) => client.run()), ...readers.map((reader) => reader.watch())])
+    const watchers = Array.from({ length: this.#plan.watchers ?? 0 }, (_, at) => this.#startWatcher(at))
+    const backups = this.#plan.backups ? new Backups(cluster, this.#random.fork('backups')) : null
+    const backedUp = backups?.run().catch((error: Error) => cluster.report(`a backup failed: ${error.stack}`))
+    await this.#runChecked(this.#plan.healedMs)
+    backups?.stop()
+    for (const watcher of watchers) watcher.hurry()
+    const recoveryMs = this.#recoveryMs() + this.#sendingMs
+    const [server] = this.#clients(clients.length + 2, 1)
+    const served = server!.readAll(recoveryMs)
+    // The error is reported below.
+    served.catch(() => {})
+    await this.#runChecked(CALM_MS * this.#slowness)
+    for (const client of [...clients, ...readers]) client.stop()
+    await cluster.run(() => loops, recoveryMs)
+    await cluster.run(() => served, recoveryMs)
+    const [last] = this.#clients(clients.length + 1, 1)
+    await cluster.run(() => last!.readAll(recoveryMs), recoveryMs)
+    await this.#endWatchers(watchers, CATCH_UP * recoveryMs)
+    if (backups !== null) {
+      await cluster.run(() => backedUp!.then(() => backups.backup().picture()), CATCH_UP * recoveryMs)
+      await checkRestores(cluster, backups, this.#random.fork('restores'))
+    }
+    const hasSpareNodes = cluster.nodes.length > (this.#plan.replicas ?? this.#plan.nodes)
+    if (hasSpareNodes) await checkSettles(cluster, SETTLED_MS * this.#slowness + this.#sendingMs)
+    await this.#becomeWhole()
+    if (this.#random.fork('stalls').chance(STALLED)) {
+      await this.#writeBesideStalls(this.#clients(clients.length + 3, STALLED_CALLERS, { pace: () => HASTE }))
+    }
+    await this.#writeBesideFullDisk(last!)
+    await this.#writeWithoutPause(last!)
+    await this.#becomeWhole()
+    cluster.checkQuiet()
+    await this.#awaitCleaned()
+    await cluster.checkStored()
+    await this.#checkRemains()
+    this.#calls.finish(namesOf(this.#keys))
+    this.#checkHistory()
+    await checkOneFault(cluster, this.#random.fork('one fault'))
+  }
+
+  #startWatcher(at: number): Watcher {
+    const cluster = this.#cluster
+    const parts = { random: this.#random.fork(`watcher ${at}`), keys: this.#keys, calls: this.#calls }
+    const watcher = new Watcher({ ...cluster.clientCore(), ...parts, tally: cluster.tally })
+    watcher.run().catch((error: Error) => cluster.report(`a watcher failed: ${error.stack}`))
+    return watcher
+  }
+
+  async #endWatchers(watchers: readonly Watcher[], withinMs: number): Promise<void> {
+    for (const watcher of watchers) {
+      const hasAll = await this.#cluster.runWhile(() => watcher.lack !== null, withinMs)
+      if (!hasAll) this.#cluster.report(`${withinMs} ms after the last call a watcher still lacks ${watcher.lack}`)
+      watcher.stop()
+    }
+  }
+
+  async #becomeWhole(): Promise<void> {
+    const cluster = this.#cluster
+    const wholeMs = WHOLE_MS * this.#slowness + this.#sendingMs
+    const whole = await cluster.runWhile(() => (cluster.unrest ?? cluster.lack) !== null, wholeMs)
+    if (!whole) cluster.report(`${wholeMs} ms after the last call ${cluster.unrest ?? cluster.lack}`)
+  }
+
+  /** Repeatedly stops the state database of the node that leads the most ranges, while more is written than fits into memory. */
+  async #writeBesideStalls(clients: readonly WorkloadClient[]): Promise<void> {
+    const cluster = this.#cluster
+    const { disk } = cluster.node(cluster.busiestNode() ?? 1)
+    const loops = Promise.all(clients.map((client) => client.run()))
+    for (let stall = 0; stall < STALLS && cluster.violations.length === 0; stall++) {
+      await cluster.runFor(STALL_MS / 2)
+      disk.hang('state')
+      await cluster.runFor(STALL_MS)
+      disk.release()
+    }
+    for (const client of clients) client.stop()
+    await cluster.run(() => loops, this.#recoveryMs())
+  }
+
+  /**
+   * Writes while the disk of the node that leads the most ranges is full. As the other nodes have room, all writes must
+   * succeed.
+   */
+  async #writeBesideFullDisk(client: WorkloadClient): Promise<void> {
+    const cluster = this.#cluster
+    const { nodes, replicas = nodes } = this.#plan
+    if (replicas === 1) return
+    const { disk } = cluster.node(cluster.busiestNode() ?? 1)
+    const recoveryMs = this.#recoveryMs()
+    disk.isFull = true
+    for (let round = 0; round < FULL_ROUNDS && cluster.violations.length === 0; round++) {
+      await cluster.run(() => client.writeAll(recoveryMs), this.#keys.registers.length * recoveryMs)
+      cluster.checkNow()
+    }
+    disk.isFull = false
+  }
+
+  /** Old data must be deleted even while one client writes without a pause. */
+  async #writeWithoutPause(client: WorkloadClient): Promise<void> {
+    const cluster = this.#cluster
+    const { historyKeptMs, sessionKeptMs } = cluster.limits
+    const keptMs = Math.max(historyKeptMs, sessionKeptMs)
+    const recoveryMs = this.#recoveryMs()
+    if (keptMs > RESTLESS_KEPT_MS_MAX || recoveryMs > RECOVERY_MS) return
+    const oldMs = 1.2 * keptMs + COLLECTED_MS
+    const untilMs = cluster.nowMs + oldMs + 2 * keptMs
+    while (cluster.nowMs < untilMs && cluster.violations.length === 0) {
+      await cluster.run(() => client.writeAll(recoveryMs, WRITE_EVERY_MS), this.#keys.registers.length * recoveryMs)
+    }
+    const old = cluster.oldOf(oldMs)
+    if (old !== null) cluster.report(`though nothing is kept for longer than ${keptMs} ms, ${old}`)
+  }
+
+  /** Data that is no longer needed must be deleted in the background. */
+  async #awaitCleaned(): Promise<void> {
+    const cluster = this.#cluster
+    const cleanedMs = CLEANED_MS * this.#slowness
+    const untilMs = cluster.nowMs + cleanedMs
+    // After a violation time stands still.
+    const goesOn = () => cluster.nowMs < untilMs && cluster.violations.length === 0
+    while (cluster.leftover !== null && goesOn()) await cluster.runFor(cleanedMs / 10)
+    const { leftover } = cluster
+    if (leftover !== null) cluster.report(`${cleanedMs} ms after all was whole ${leftover}`)
+  }
+
+  /** On slow links, and on those that lose messages, consecutive reads take longer. */
+  #recoveryMs(): number {
+    const { delayMs, jitterMs, loss } = this.#plan.quality
+    const readMs = 10 * Math.max(0, delayMs + jitterMs - SWIFT_MS) + MESSAGES_PER_READ * loss * RESEND_MS
+    return RECOVERY_MS * this.#slowness + namesOf(this.#keys).length * readMs
+  }
+
+  /**
+   * Time for sending states to replicas without one: in the worst case the whole state to one node after another. Each
+   * chunk is requested when the one before it has arrived.
+   */
+  get #sendingMs(): number {
+    const { limits = {}, nodes, quality } = this.#plan
+    const { snapshotBytesPerSecond = Number.POSITIVE_INFINITY, snapshotMsMax } = limits
+    const [begunAnewMs, pauses] = snapshotMsMax === undefined ? [0, 1] : [BEGUN_ANEW_MS, 1 + PAUSED_MS / snapshotMsMax]
+    const bytes = this.#cluster.stateBytes * (nodes - 1)
+    const roundTripMs = 2 * (quality.delayMs + quality.jitterMs + quality.loss * RESEND_MS)
+    const chunks = bytes / this.#cluster.limits.snapshotChunkBytes
+    return begunAnewMs + pauses * ((bytes * 1_000) / snapshotBytesPerSecond + chunks * roundTripMs)
+  }
+
+  async #runChecked(ms: number): Promise<void> {
+    const untilMs = this.#cluster.nowMs + ms
+    while (this.#cluster.nowMs < untilMs && this.#cluster.violations.length === 0) {
+      await this.#cluster.runFor(Math.min(CHECK_EVERY_MS * this.#slowness, untilMs - this.#cluster.nowMs))
+      this.#cluster.checkNow()
+    }
+  }
+
+  #pace(callers: number): () => number {
+    const enoughPerMs = Math.min(ENOUGH_CALLS_PER_MS, ENOUGH_CALLS / this.#plan.healedMs)
+    return () => (this.#history.acknowledged > this.#cluster.nowMs * enoughPerMs ? LEISURE * callers : HASTE)
+  }
+
+  /** Creates one client process with this many simultaneous callers. */
+  #clients(
+    firstId: number,
+    callers: number,
+    { history = this.#history, pace = this.#pace(callers) } = {},
+  ): WorkloadClient[] {
+    const { core, process } = this.#cluster.clientCore()
+    return Array.from({ length: callers }, (_, at) => {
+      const id = firstId + at
+      return new WorkloadClient({
+        id,
+        core,
+        process,
+        random: this.#random.fork(`client ${id}`),
+        history,
+        keys: this.#keys,
+        thinkMsMax: this.#plan.thinkMsMax,
+        fillBytesMax: this.#plan.fillBytesMax ?? 0,
+        tally: this.#cluster.tally,
+        writtenAt: (name, version) => this.#calls.textAt(name, version),
+        pace,
+        report: (violation) => this.#cluster.report(violation),
+      })
+    })
+  }
+
+  /** After the last write, waits until everything kept for a limited time has expired, and checks that nothing else remains. */
+  async #checkRemains(): Promise<void> {
+    const cluster = this.#cluster
+    const { historyKeptMs, sessionKeptMs, readHeldMs, tickMs } = cluster.limits
+    const restMs = 1.2 * Math.max(historyKeptMs, sessionKeptMs) + 2 * readHeldMs + REST_TICKS * tickMs
+    if (restMs > Math.max(REST_MS_MAX, this.#plan.healedMs)) return
+    let untilMs = cluster.nowMs + restMs
+    while (cluster.nowMs < untilMs && cluster.violations.length === 0) {
+      const ranges = descriptorsOf(cluster.nodes).size
+      await cluster.runFor(restMs / 20)
+      // A range that has split off by itself counts these times from its start.
+      if (descriptorsOf(cluster.nodes).size !== ranges) untilMs = cluster.nowMs + restMs
+      if (cluster.remains === null) return
+    }
+    cluster.report(`${restMs} ms after the last call ${cluster.remains}`)
+  }
+
+  #checkHistory(): void {
+    const verdict = checkLinearizability(this.#history.operations)
+    if (verdict.kind === 'illegal') {
+      this.#cluster.report(`key ${verdict.key} was not linearizable:\n${describeOperations(verdict.piece)}`)
+    }
+    if (verdict.kind === 'undecided') this.#cluster.report(`undecided: keys ${verdict.keys.join(', ')}`)
+  }
+
+  result(): SimulationResult {
+    const { trace, violations, leaderChanges, entriesApplied, nowMs } = this.#cluster
+    return {
+      seed: this.#options.seed,
+      plan: this.#plan,
+      violations,
+      hash: trace.hash,
+      events: trace.events,
+      virtualMs: nowMs,
+      acknowledged: this.#history.acknowledged,
+      unknown: this.#history.unknown,
+      faults: this.#injector.tookEffect,
+      faultsByKind: this.#injector.byKind,
+      coverage: this.#injector.coverage,
+      rarePaths: this.#cluster.rarePaths,
+      limitsMet: this.#cluster.limitsMet,
+      happened: this.#logTally.counts,
+      met: this.#cluster.tally.counts,
+      restarts: this.#injector.restarts,
+      leaderChanges,
+      ranges: descriptorsOf(this.#cluster.nodes).size - 1,
+      entries: entriesApplied,
+      lastEvents: trace.last,
+    }
+  }
+}
+
+/** For people: what was found, the plan, and the command that replays the run. */
+export function describeFailure(result: SimulationResult, replay?: string): string {
+  expectArgument('the result', result, 'an object')
+  expectArgument('seed', result.seed, 'a number')
+  expectArgument('virtualMs', result.virtualMs, 'a number')
+  expectArgument('violations', result.violations, 'an array of strings')
+  expectArgument('lastEvents', result.lastEvents, 'an array of strings')
+  expectArgument('replay', replay, 'a string or nothing')
+  return [
+    `seed ${result.seed} at ${result.virtualMs.toFixed(3)} ms:`,
+    ...result.violations.slice(0, 3),
+    'plan:',
+    describePlan(result.plan),
+    ...(result.lastEvents.length > 0 ? ['last events:', ...result.lastEvents] : []),
+    `replay: ${replay ?? `npm run sim -- --seed ${result.seed}`} --verbose`,
+  ].join('\n')
+}
+
+/** The plan that belongs to a seed. */
+export function planOf({ seed, faultyMs, thinkMsMax }: SimulationOptions): FaultPlan {
+  const bounds = thinkMsMax === undefined ? {} : { thinkMsMax }
+  if (faultyMs === undefined) return drawPlanOf(kindOf(seed), seed, bounds)
+  return drawPlanOf('minute', seed, { ...bounds, untilMs: faultyMs })
+}

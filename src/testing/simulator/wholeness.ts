@@ -1,0 +1,61 @@
+import { type Descriptor, type ReplicaDescriptor, voterNodes } from '../../common/base/descriptor.js'
+import { type LogIndex, META_RANGE, type RangeId } from '../../common/base/ids.js'
+import type { SimNode } from './node.js'
+
+/** The newest descriptor of each range that a running node has applied. */
+export function descriptorsOf(nodes: readonly SimNode[]): Map<RangeId, Descriptor> {
+  const descriptors = new Map<RangeId, Descriptor>()
+  for (const node of nodes) {
+    for (const { range, descriptor, hasState } of node.store?.replicas ?? []) {
+      const known = descriptors.get(range)
+      if (hasState && (known === undefined || isNewer(descriptor, known))) descriptors.set(range, descriptor)
+    }
+  }
+  return descriptors
+}
+
+function isNewer(a: Descriptor, b: Descriptor): boolean {
+  return a.generation > b.generation || (a.generation === b.generation && a.epoch > b.epoch)
+}
+
+/** Whether the replica has its role only during a change. The meta range keeps learners on the nodes without a voter. */
+export function isPassing({ node, role }: Omit<ReplicaDescriptor, 'replica'>, of: Descriptor): boolean {
+  if (role !== 'learner') return role !== 'voter'
+  return of.range !== META_RANGE || voterNodes(of).includes(node)
+}
+
+/** Why the cluster has not fully recovered: a replica is missing, is no voter, or lacks data. Null: it has. */
+export function lackOf(nodes: readonly SimNode[]): string | null {
+  for (const { place, lack } of nodes) if (lack !== null) return `${place} ${lack}`
+  for (const [range, descriptor] of descriptorsOf(nodes)) {
+    for (const { id, store } of nodes) {
+      const isStray = store!.replica(range) !== undefined && !descriptor.replicas.some(({ node }) => node === id)
+      if (isStray) return `node ${id} keeps a replica of range ${range} that was removed`
+    }
+    for (const { replica, node, role } of descriptor.replicas) {
+      const here = nodes[node - 1]!.store!.replica(range)?.id
+      if (isPassing({ node, role }, descriptor))
+        return `replica ${replica} of range ${range} on node ${node} is ${role}`
+      if (here !== replica) return `node ${node} has replica ${here} of range ${range} and not ${replica}`
+    }
+  }
+  return null
+}
+
+/** Why the cluster is not idle: a range has no leader, or a replica has not applied all entries. Null: it is. */
+export function unrestOf(nodes: readonly SimNode[]): string | null {
+  const last = new Map<RangeId, LogIndex>()
+  for (const { place, serves, store } of nodes) {
+    if (!serves) return `${place} does not serve`
+    for (const { range, raft, applied } of store!.replicas) {
+      const known = last.get(range) ?? applied
+      last.set(range, known)
+      if (raft.leader === null) return `${place} knows no leader of range ${range}`
+      if (applied !== raft.lastIndex || applied !== known) {
+        return `${place} applied ${applied} of ${raft.lastIndex} of range ${range}, another ${known}`
+      }
+      if (raft.spareBytes > 0) return `${place} holds entries of range ${range} in memory that all have on disk`
+    }
+  }
+  return null
+}

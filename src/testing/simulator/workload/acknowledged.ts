@@ -1,0 +1,70 @@
+import type { Key, Version } from '../../../common/base/ids.js'
+import { contains } from '../../../common/base/span.js'
+import type { Written } from '../../../client/core.js'
+import { decodeKey } from '../../../client/data/keys.js'
+import type { Write } from '../../../common/protocol/writes.js'
+import { isSameRecord, type RecordsModel } from '../checkers/records.js'
+import type { SimNode } from '../node.js'
+
+/**
+ * The writes that were acknowledged to clients. They must exist at that time. When everything is idle, no replica may
+ * have a lower clock than them; what a replica has stored up to its clock is checked by `checkStored`.
+ */
+export class Acknowledged {
+  readonly #records: RecordsModel
+  readonly #report: (violation: string) => void
+  /** The newest acknowledged version of each key. */
+  readonly #newest = new Map<Key, Version>()
+
+  constructor(records: RecordsModel, report: (violation: string) => void) {
+    this.#records = records
+    this.#report = report
+  }
+
+  /** `results`: one per delete or addition, in order. */
+  wrote(writes: readonly Write[], { version, results }: Written): void {
+    let at = 0
+    for (const write of writes) {
+      const { key } = write
+      // Only a delete that found nothing writes nothing.
+      const isWritten = write.kind === 'put' || results[at++] !== false
+      if (isWritten ? !this.#isThere(write, version) : !this.#isAbsent(key, version)) {
+        const what = isWritten
+          ? `that its ${write.kind} of ${nameOf(key)} is written`
+          : `that there was no ${nameOf(key)}`
+        this.#report(`a client was told ${what} under version ${version}; it is not so`)
+      }
+      if (isWritten && version > (this.#newest.get(key) ?? 0)) this.#newest.set(key, version)
+    }
+  }
+
+  #isThere(write: Write, version: Version): boolean {
+    const record = this.#records.at(write.key, version)
+    if (record === undefined) return false
+    if (write.kind === 'put') return isSameRecord(record, { ...write, version })
+    return (record.value === null) === (write.kind === 'delete')
+  }
+
+  #isAbsent(key: Key, version: Version): boolean {
+    const newest = this.#records.recordsOf(key).findLast((record) => record.version <= version)
+    return newest === undefined || newest.value === null
+  }
+
+  /** Call this when everything is idle. */
+  checkHeld(nodes: readonly Pick<SimNode, 'place' | 'store'>[]): void {
+    for (const { place, store } of nodes) {
+      for (const { range, descriptor, clock } of store?.replicas ?? []) {
+        for (const [key, version] of this.#newest) {
+          if (version <= clock || !contains(descriptor.span, key)) continue
+          this.#report(
+            `range ${range} on ${place} is at version ${clock} and lacks ${nameOf(key)} of version ${version}, which was acknowledged`,
+          )
+        }
+      }
+    }
+  }
+}
+
+function nameOf(key: Key): string {
+  return JSON.stringify(decodeKey(key))
+}

@@ -1,0 +1,85 @@
+import { Backup, isPassing } from '../../../server/backup/backup.js'
+import { Repository } from '../../../server/backup/repository.js'
+import { DATA_SPAN } from '../../../common/base/keyspace.js'
+import { LAST_VERSION } from '../../../common/base/version.js'
+import type { ClientCore } from '../../../client/core.js'
+import type { SimCluster } from '../cluster.js'
+import { MemoryBackupStore } from '../world/backup-store.js'
+import type { SimProcess } from '../world/process.js'
+import type { SeededRandom } from '../world/random.js'
+
+const NO_USERS = '{"users":[],"roles":[]}'
+const DEADLINE_MS = 8_000
+/** A backup reads many ranges at once. */
+const ROOMY = { clientRequestsWaitingMax: 1_000, clientBytesWaitingMax: 1_000_000 }
+
+/** An operator's backups: full and incremental ones, followed changes and pruning, beside each other and often cut short. */
+export class Backups {
+  readonly store: MemoryBackupStore
+  readonly repository: Repository
+  readonly #cluster: SimCluster
+  readonly #random: SeededRandom
+  readonly #client: ReturnType<SimCluster['clientCore']>
+  readonly #stop = new AbortController()
+
+  constructor(cluster: SimCluster, random: SeededRandom) {
+    this.#cluster = cluster
+    this.#random = random
+    this.#client = cluster.clientCore(undefined, undefined, ROOMY)
+    this.store = new MemoryBackupStore(this.#clock, random.fork('store'))
+    this.repository = new Repository(this.store)
+  }
+
+  get core(): ClientCore {
+    return this.#client.core
+  }
+
+  get #clock(): SimProcess['clock'] {
+    return this.#client.process.clock
+  }
+
+  /** `signal` ends it. */
+  backup(signal?: AbortSignal): Backup {
+    const { limits, tally } = this.#cluster
+    const call = { deadlineMs: DEADLINE_MS, signal }
+    return new Backup({
+      source: { core: this.core, clock: this.#clock, call, limits, policy: async () => NO_USERS },
+      repository: this.repository,
+      random: this.#random,
+      note: (text) => tally.count(`backup: ${text.replace(/.*[;:] /, '')}`),
+      partBytes: this.#random.pick([1_000, 4_000, 100_000]),
+    })
+  }
+
+  /** Resolves after `stop`. Rejects with errors that a backup must not get. */
+  async run(): Promise<void> {
+    const { signal } = this.#stop
+    const followed = this.backup(signal).follow(this.#random.pick([500, 3_000]), () =>
+      this.#cluster.tally.count('backup followed'),
+    )
+    const pictures = async () => {
+      while (!signal.aborted) {
+        await this.#round(signal).catch((error: unknown) => (isPassing(error) ? null : Promise.reject(error)))
+        this.store.operationsLeft = Number.POSITIVE_INFINITY
+      }
+    }
+    await Promise.all([followed, pictures()])
+  }
+
+  stop(): void {
+    this.#stop.abort()
+  }
+
+  async #round(signal: AbortSignal): Promise<void> {
+    const random = this.#random
+    const { records, tally } = this.#cluster
+    await new Promise<void>((resolve) => this.#clock.setTimer(random.between(0, 5_000), resolve))
+    if (random.chance(0.3)) this.store.operationsLeft = random.below(20)
+    const applied = [...records.visible(DATA_SPAN, LAST_VERSION).values()]
+    const { layer } = await this.backup(signal).picture({ isFull: random.chance(0.25) })
+    tally.count(`backup ${layer.kind}`)
+    const missed = applied.find(({ version }) => version > layer.to)
+    if (missed !== undefined) this.#cluster.report(`a backup at ${layer.to} lacks the earlier write ${missed.version}`)
+    if (random.chance(0.2)) await this.repository.prune(random.pick([10_000, 30_000]))
+  }
+}

@@ -1,0 +1,20 @@
+import { ClientCore, type ClientCoreOptions, type Written } from '../../../client/core.js'
+import type { Write } from '../../../common/protocol/writes.js'
+
+export type OnAcknowledged = (writes: readonly Write[], result: Written) => void
+
+/** A client that reports each acknowledged write; not those that failed or have an unknown outcome. */
+export class ObservedCore extends ClientCore {
+  readonly #onAcknowledged: OnAcknowledged
+
+  constructor(options: ClientCoreOptions, onAcknowledged: OnAcknowledged) {
+    super(options)
+    this.#onAcknowledged = onAcknowledged
+  }
+
+  override async write(...args: Parameters<ClientCore['write']>): Promise<Written> {
+    const result = await super.write(...args)
+    this.#onAcknowledged(args[0].writes, result)
+    return result
+  }
+}

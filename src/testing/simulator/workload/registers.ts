@@ -1,0 +1,35 @@
+import type { Key } from '../../../common/base/ids.js'
+import { KEYSPACES, storedKey } from '../../../common/base/keyspace.js'
+
+/** Default number of registers in a simulation's workload. */
+export const REGISTERS = 16
+
+/** Name of the register at this position, from 0, of `count`. Names sort in the order of the positions. */
+export function registerAt(at: number, count = REGISTERS): string {
+  return String(at).padStart(Math.max(2, String(count - 1).length), '0')
+}
+
+/** Names of registers, and of pairs whose keys are always written together: the pair `05` has the keys `05/a` and `05/b`. */
+export interface Keys {
+  readonly registers: readonly string[]
+  readonly pairs: readonly string[]
+}
+
+export function keysOf(count: number): Keys {
+  const registers = Array.from({ length: count }, (_, at) => registerAt(at, count))
+  return { registers, pairs: registers.filter((_, at) => at % 4 === 1) }
+}
+
+/** All keys that a workload writes. */
+export function namesOf({ registers, pairs }: Keys): string[] {
+  return [...registers, ...pairs.flatMap(halvesOf)]
+}
+
+/** The two keys of a pair. */
+export function halvesOf(pair: string): [string, string] {
+  return [`${pair}/a`, `${pair}/b`]
+}
+
+export function rawKey(name: string): Key {
+  return storedKey(KEYSPACES.raw, name)
+}

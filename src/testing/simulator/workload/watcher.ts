@@ -1,0 +1,108 @@
+import { type ErrorCode, HoldfastError } from '../../../common/base/errors.js'
+import type { FeedAsked } from '../../../client/changes/ports.js'
+import type { ClientCore } from '../../../client/core.js'
+import type { CallChecker } from '../checkers/calls.js'
+import type { WatchChecker } from '../checkers/watch.js'
+import type { SimProcess } from '../world/process.js'
+import type { SeededRandom } from '../world/random.js'
+import type { ClientTally } from './client-tally.js'
+import { type Keys, rawKey } from './registers.js'
+
+/** Probabilities after each batch: the watcher ends its call and continues from the token; it does not read for a while. */
+const RESUMES = 0.05
+const SLEEPS = 0.02
+const SLEEP_MS_MAX = [100, 1_000, 6_000]
+/** Probability that it begins anew, with other keys, instead of continuing. */
+const BEGINS_ANEW = 0.1
+const AGAIN_MS = 100
+/** Errors after which it continues from its token. The last one occurs while clocks are wrong. */
+const TRANSIENT: readonly ErrorCode[] = ['UNAVAILABLE', 'DEADLINE', 'OVERLOADED', 'CANCELLED', 'VERSION_TOO_FAR']
+
+interface WatcherOptions {
+  readonly core: ClientCore
+  readonly process: SimProcess
+  readonly random: SeededRandom
+  readonly keys: Keys
+  readonly tally: ClientTally
+  readonly calls: Pick<CallChecker, 'watcher'>
+}
+
+interface Watch extends Pick<FeedAsked, 'start' | 'end'> {
+  from: FeedAsked['from']
+  readonly checker: WatchChecker
+}
+
+/** A client that follows the changes of some keys, with pauses and interruptions, until it is stopped. */
+export class Watcher {
+  readonly #options: WatcherOptions
+  readonly #stop = new AbortController()
+  #watch: Watch
+  #isHurried = false
+
+  constructor(options: WatcherOptions) {
+    this.#options = options
+    this.#watch = this.#draw()
+  }
+
+  /** What was applied and has not been delivered; null: nothing. */
+  get lack(): string | null {
+    return this.#watch.checker.lack
+  }
+
+  /** From now on it only reads. */
+  hurry(): void {
+    this.#isHurried = true
+  }
+
+  stop(): void {
+    this.#stop.abort()
+  }
+
+  /** Resolves after `stop`. Rejects with errors that a watcher must not get. */
+  async run(): Promise<void> {
+    while (!this.#stop.signal.aborted) {
+      try {
+        await this.#follow(this.#watch)
+        if (this.#happens(BEGINS_ANEW)) this.#watch = this.#draw()
+      } catch (error) {
+        if (!(error instanceof HoldfastError)) throw error
+        if (error.code === 'BELOW_FLOOR') this.#watch = this.#draw()
+        else if (!TRANSIENT.includes(error.code)) throw error
+        this.#options.tally.count(`watch ended ${error.code}`)
+        await this.#pause(AGAIN_MS)
+      }
+    }
+  }
+
+  #draw(): Watch {
+    const { random, keys, calls } = this.#options
+    const [first, last] = random.chance(0.5)
+      ? ['', '~']
+      : [random.pick(keys.registers), random.pick(keys.registers)].sort()
+    const span = { start: rawKey(first!), end: rawKey(`${last}/~`) }
+    const snapshot = random.chance(0.5)
+    return { ...span, from: snapshot ? 'snapshot' : 'now', checker: calls.watcher({ ...span, snapshot }) }
+  }
+
+  async #follow(watch: Watch): Promise<void> {
+    const { core, random, tally } = this.#options
+    const { start, end, from } = watch
+    const size = { changesMax: random.pick([1, 3, 1_000]), bytesMax: random.pick([300, 100_000]) }
+    const asked = { start, end, from, ...size, keysOnly: false, lingerMs: random.pick([0, 0, 200]) }
+    for await (const batch of core.changes(asked, { deadlineMs: 8_000, signal: this.#stop.signal })) {
+      watch.checker.got(batch)
+      watch.from = { token: batch.token }
+      if (batch.changes.length > 0) tally.count(batch.snapshot ? 'watched a snapshot' : 'watched changes')
+      if (this.#happens(SLEEPS)) await this.#pause(random.between(0, random.pick(SLEEP_MS_MAX)))
+      if (this.#happens(RESUMES)) return tally.count('watch interrupted')
+    }
+  }
+
+  #happens(probability: number): boolean {
+    return !this.#isHurried && this.#options.random.chance(probability)
+  }
+
+  #pause(ms: number): Promise<void> {
+    return new Promise((resolve) => this.#options.process.clock.setTimer(ms, resolve))
+  }
+}

@@ -1,0 +1,430 @@
+import type { HoldfastError } from '../../../common/base/errors.js'
+import type { Key, Version } from '../../../common/base/ids.js'
+import type { CallOptions, ClientCore } from '../../../client/core.js'
+import { encodeKey } from '../../../client/data/keys.js'
+import type { Condition } from '../../../common/protocol/conditions.js'
+import type { Row } from '../../../common/protocol/rows.js'
+import type { Write } from '../../../common/protocol/writes.js'
+import type { SimProcess } from '../world/process.js'
+import type { SeededRandom } from '../world/random.js'
+import type { ClientTally } from './client-tally.js'
+import { filled } from './filled.js'
+import type { Call, History } from './history.js'
+import { type AnyReplica, type Found, NotedCalls, textIn, type Written } from './noted-calls.js'
+import { halvesOf, type Keys, namesOf, rawKey } from './registers.js'
+
+/** Pauses of a reader that takes long between two pages. */
+const LONG_PAUSE_MS_MAX = 800
+/**
+ * Probability that a caller does not wait for the end of its call, and the maximum time that it waits: until the call
+ * was sent, is in progress, or has a problem.
+ */
+const GIVEN_UP = 0.04
+const PATIENCE_MS_MAX = [1, 10, 500]
+/** Probability that a client sleeps after a call, and for how long: longer than some ranges remember its session's requests. */
+const SLEEPS = 1 / 250
+const SLEEP_MS_MIN = 1_500
+const SLEEP_MS_MAX = 9_000
+/**
+ * For clients that read everything: the maximum duration of a read, the maximum age of the data, and the pause before
+ * the next read.
+ */
+const WATCHED_MS_MAX = 10_000
+const WATCH_PAUSE_MS_MAX = 20
+/** For writes that must succeed: the time for one attempt, and the pause before the next. */
+const TRY_MS = 1_000
+const AGAIN_MS = 50
+
+/**
+ * Clients share counters, and each of them adds at its own digits, so that the sum shows how often each has added. The
+ * number of clients per counter, and of additions per client.
+ */
+const ADDERS = 5
+const ADDITIONS_MAX = 1_000
+const DIGITS = 1_024
+
+/** Probability that a client makes several calls for one key at once, and the maximum number of them. */
+const BURSTS = 0.04
+const BURST_MAX = 8
+
+interface Known {
+  readonly value: string | null
+  readonly version: Version
+}
+
+/**
+ * A key of a batch. `guard`: it has only a condition and is not written. `expected`: the value that the key must have;
+ * null: no condition.
+ */
+interface BatchPart {
+  readonly name: string
+  readonly kind: 'put' | 'delete' | 'guard'
+  readonly expected: Known | null
+}
+
+export interface WorkloadClientOptions {
+  readonly id: number
+  readonly core: ClientCore
+  readonly process: SimProcess
+  readonly random: SeededRandom
+  readonly history: History
+  readonly keys: Keys
+  readonly tally: ClientTally
+  /** Maximum pause between two calls, in milliseconds. */
+  readonly thinkMsMax: number
+  /** Maximum size to which values are padded, in bytes. */
+  readonly fillBytesMax: number
+  /** The current factor for pauses. */
+  pace(): number
+  /** The value written to the key at this version, null for a delete; undefined: there is no such record. */
+  writtenAt(name: string, version: Version): string | null | undefined
+  /** Called if the result of a single call is impossible. */
+  report(violation: string): void
+}
+
+/** A client that makes calls until it is stopped. Each value is written only once. */
+export class WorkloadClient {
+  readonly #options: WorkloadClientOptions
+  readonly #random: SeededRandom
+  readonly #calls: NotedCalls
+  /** What the client believes to be the current values, used for conditions. */
+  readonly #known = new Map<string, Known>()
+  #written = 0
+  /** Number of its additions that were acknowledged, and of those with unknown outcome. */
+  readonly #added = { done: 0, unknown: 0 }
+  #stopping = false
+  #endPause: () => void = () => {}
+
+  constructor(options: WorkloadClientOptions) {
+    this.#options = options
+    this.#random = options.random
+    this.#calls = new NotedCalls({ ...options, client: options.id, saw: (name, row) => this.#saw(name, row) })
+  }
+
+  /** Also ends a pause between two calls. */
+  stop(): void {
+    this.#stopping = true
+    this.#endPause()
+  }
+
+  /** Resolves after `stop`, when the last call has ended. */
+  async run(): Promise<void> {
+    while (!this.#stopping) {
+      if (this.#random.chance(BURSTS)) await this.#burst(this.#someName())
+      else await this.#withPatience((call) => this.#callOnce(this.#someName(), call))
+      await this.#rest(this.#random.between(0, this.#options.thinkMsMax) * this.#options.pace())
+      if (this.#random.chance(SLEEPS)) await this.#sleep()
+    }
+  }
+
+  /** Only reads everything repeatedly, from any replica. Resolves after `stop`, when the last read has ended. */
+  async watch(): Promise<void> {
+    while (!this.#stopping) {
+      const call = { deadlineMs: WATCHED_MS_MAX }
+      await this.#calls.getAnywhere(this.#options.keys.registers, call, { kind: 'stale', maxStaleMs: WATCHED_MS_MAX })
+      await this.#rest(this.#random.between(0, WATCH_PAUSE_MS_MAX))
+    }
+  }
+
+  /** Reads every key once. Throws if that takes longer than `deadlineMs` in total. */
+  async readAll(deadlineMs: number): Promise<void> {
+    const { clock } = this.#options.process
+    const untilMs = clock.monotonicMs() + deadlineMs
+    for (const name of namesOf(this.#options.keys)) {
+      const ended = await this.#calls.get([name], { deadlineMs: Math.max(1, untilMs - clock.monotonicMs()) })
+      if (ended !== null)
+        throw new Error(`${name} could not be read within ${deadlineMs} ms of all being healed`, { cause: ended })
+    }
+    const [sum] = await this.#options.core.get([this.#counter], { deadlineMs })
+    this.#checkSum(Number(textIn(sum ?? null)))
+  }
+
+  /**
+   * Writes every register, one after another. Throws if one can't be written within `deadlineMs`, after any number of
+   * attempts.
+   */
+  async writeAll(deadlineMs: number, pauseMs = 0): Promise<void> {
+    const { clock } = this.#options.process
+    for (const name of this.#options.keys.registers) {
+      const untilMs = clock.monotonicMs() + deadlineMs
+      while (!(await this.#putOnce(name, { deadlineMs: TRY_MS }))) {
+        if (clock.monotonicMs() > untilMs) throw new Error(`${name} could not be written within ${deadlineMs} ms`)
+        await this.#pause(AGAIN_MS)
+      }
+      if (pauseMs > 0) await this.#pause(pauseMs)
+    }
+  }
+
+  /** Makes several calls without waiting for the previous ones: they must still take effect in this order. */
+  async #burst(name: string): Promise<void> {
+    const calls = Array.from({ length: 2 + this.#random.below(BURST_MAX - 1) }, () =>
+      this.#withPatience((call) => this.#callInBurst(name, call)),
+    )
+    await Promise.all(calls)
+    this.#options.tally.count('asked at once')
+  }
+
+  async #callInBurst(name: string, call: CallOptions): Promise<void> {
+    const dice = this.#random.below(10)
+    if (dice < 5) return this.#put(name, call)
+    if (dice < 6) return this.#delete([name], call)
+    if (dice < 7) return this.#conditionalPut(name, call)
+    if (dice < 8) return this.#mixedBatch([name, this.#neighbourOf(name)], call)
+    return void (await this.#calls.get([name], call))
+  }
+
+  /** Some callers abandon a call before its deadline. */
+  async #withPatience(act: (call: CallOptions) => Promise<void>): Promise<void> {
+    const { process, tally } = this.#options
+    const deadlineMs = this.#random.between(500, 6_000)
+    if (!this.#random.chance(GIVEN_UP)) return act({ deadlineMs })
+    const patience = new AbortController()
+    const patienceMs = this.#random.between(0, this.#random.pick(PATIENCE_MS_MAX))
+    const cancel = process.clock.setTimer(patienceMs, () => patience.abort())
+    await act({ deadlineMs, signal: patience.signal })
+    cancel()
+    if (patience.signal.aborted) tally.count('given up')
+  }
+
+  /**
+   * The first call after sleeping must be a write: a read would bring the client up to date, and its session would no
+   * longer count as old.
+   */
+  async #sleep(): Promise<void> {
+    await this.#rest(this.#random.between(SLEEP_MS_MIN, SLEEP_MS_MAX))
+    this.#options.tally.count('slept')
+    await this.#withPatience((call) => this.#put(this.#someName(), call))
+  }
+
+  /** Some keys are used more often, as conditions and the order of calls matter most when writes coincide. */
+  #someName(): string {
+    const { registers } = this.#options.keys
+    return this.#random.chance(0.4) ? registers[5]! : this.#random.pick(registers)
+  }
+
+  async #callOnce(name: string, call: CallOptions): Promise<void> {
+    const pair = this.#random.pick(this.#options.keys.pairs)
+    const dice = this.#random.below(100)
+    if (dice < 24) return this.#put(name, call)
+    if (dice < 27) return this.#add(call)
+    if (dice < 41) return void (await this.#calls.get(this.#someNames(name), call))
+    if (dice < 42) return void (await this.#calls.get(this.#options.keys.registers, call))
+    if (dice < 47) return void (await this.#calls.get(this.#someNames(name), call, { weak: { kind: 'leaderLease' } }))
+    if (dice < 52) return this.#calls.getAnywhere(this.#someNames(name), call, this.#someWeakness())
+    if (dice < 72) return this.#conditionalPut(name, call)
+    if (dice < 76) return this.#delete([name], call)
+    if (dice < 77) return this.#delete(halvesOf(pair), call)
+    if (dice < 83) return this.#scan(call)
+    if (dice < 87) return this.#mixedBatch([name, this.#neighbourOf(name)], call)
+    if (dice < 93) return this.#putBoth(halvesOf(pair), call)
+    // A read of both keys that one range answers never sees half a batch.
+    return void (await this.#calls.get(halvesOf(pair), call, { isOneView: true }))
+  }
+
+  #someNames(first: string): string[] {
+    const names = new Set([first])
+    while (this.#random.chance(0.3)) names.add(this.#random.pick(this.#options.keys.registers))
+    return [...names]
+  }
+
+  /** Usually in the same range. */
+  #neighbourOf(name: string): string {
+    const { registers } = this.#options.keys
+    return registers[(registers.indexOf(name) + 1) % registers.length]!
+  }
+
+  #someWeakness(): AnyReplica {
+    if (this.#random.chance(0.7)) return { kind: 'follower' }
+    return { kind: 'stale', maxStaleMs: this.#random.pick([0, 100, 5_000]) }
+  }
+
+  #newValue(): string {
+    return `${this.#options.id}.${++this.#written}`
+  }
+
+  async #put(name: string, call: CallOptions): Promise<void> {
+    await this.#putOnce(name, call)
+  }
+
+  /** Returns whether the write was acknowledged. */
+  async #putOnce(name: string, call: CallOptions): Promise<boolean> {
+    const value = this.#newValue()
+    const written = await this.#calls.write([this.#putOf(name, value)], [], call, () => [
+      { op: 'put', key: name, value },
+    ])
+    this.#knows(name, written === null ? undefined : { value, version: written.version })
+    return written !== null
+  }
+
+  get #counter(): Key {
+    return encodeKey(['counter', Math.floor(this.#options.id / ADDERS)])
+  }
+
+  async #add(call: CallOptions): Promise<void> {
+    const added = this.#added
+    if (added.done + added.unknown >= ADDITIONS_MAX) return this.#put(this.#someName(), call)
+    const by = DIGITS ** (this.#options.id % ADDERS)
+    const write: Write = { kind: 'add', key: this.#counter, by, codec: 'utf8' }
+    try {
+      const { results } = await this.#options.core.write({ conditions: [], writes: [write], wantValue: false }, call)
+      added.done += 1
+      this.#checkSum(Number(results[0]))
+    } catch (error) {
+      const { code, mayHaveBeenApplied } = error as HoldfastError
+      if (mayHaveBeenApplied) added.unknown += 1
+      if (code === 'INVALID_ARGUMENT') throw error
+    }
+  }
+
+  /** Checks that each addition was executed exactly once: all acknowledged ones, and possibly those with unknown outcome. */
+  #checkSum(sum: number): void {
+    const { id, report } = this.#options
+    const { done, unknown } = this.#added
+    const counted = Math.floor(sum / DIGITS ** (id % ADDERS)) % DIGITS
+    if (counted >= done && counted <= done + unknown) return
+    report(`client ${id} has added ${done} times, perhaps ${unknown} more: the sum ${sum} says ${counted}`)
+  }
+
+  async #delete(names: readonly string[], call: CallOptions): Promise<void> {
+    const writes = names.map((name): Write => ({ kind: 'delete', key: rawKey(name) }))
+    const written = await this.#calls.write(writes, [], call, (result) =>
+      names.map((key, at) => ({
+        op: 'delete',
+        key,
+        ...(result === null ? {} : { result: result.results[at] === true }),
+      })),
+    )
+    for (const name of names) this.#knows(name, written === null ? undefined : { value: null, version: 0 as Version })
+  }
+
+  async #conditionalPut(name: string, call: CallOptions): Promise<void> {
+    const known = this.#known.get(name) ?? { value: null, version: 0 as Version }
+    const value = this.#newValue()
+    const cas = { op: 'cas', key: name, expect: known.value, value } as const
+    const conditions = [this.#conditionOn(name, known)]
+    const written = await this.#calls.write([this.#putOf(name, value)], conditions, call, (result, found): Call[] => [
+      { ...cas, result: result !== null, ...(found === null ? {} : { found: found.value }) },
+    ])
+    this.#knows(name, written === null ? undefined : { value, version: written.version })
+  }
+
+  #conditionOn(name: string, { value, version }: Known): Condition {
+    const key = rawKey(name)
+    if (value === null) return { kind: 'absent', key }
+    if (this.#random.chance(0.5)) return { kind: 'version', key, version }
+    return { kind: 'value', key, codec: 'utf8', value: filled(value, this.#options.fillBytesMax) }
+  }
+
+  /** One batch, sometimes with conditions on the expected current values. */
+  #putBoth(names: readonly string[], call: CallOptions): Promise<void> {
+    return this.#batch(
+      names.map((name) => this.#part(name, 'put', 0.5)),
+      call,
+    )
+  }
+
+  /** Puts, deletes, and keys with only a condition. If the two registers are in different ranges, the batch is refused. */
+  #mixedBatch(names: readonly [string, string], call: CallOptions): Promise<void> {
+    const parts = names.map((name) => this.#part(name, this.#random.pick(['put', 'put', 'delete', 'guard']), 0.7))
+    return this.#batch(
+      parts.every(({ kind }) => kind === 'guard') ? parts.map((part) => ({ ...part, kind: 'put' })) : parts,
+      call,
+    )
+  }
+
+  #part(name: string, kind: BatchPart['kind'], conditionChance: number): BatchPart {
+    const expected = this.#random.chance(conditionChance) ? (this.#known.get(name) ?? null) : null
+    return { name, expected, kind: kind === 'guard' && expected === null ? 'put' : kind }
+  }
+
+  async #batch(parts: readonly BatchPart[], call: CallOptions): Promise<void> {
+    const value = this.#newValue()
+    const conditions = parts.flatMap(({ name, expected }) =>
+      expected === null ? [] : [this.#conditionOn(name, expected)],
+    )
+    const writes = parts.flatMap(({ name, kind }): Write[] => {
+      if (kind === 'guard') return []
+      return [kind === 'put' ? this.#putOf(name, value) : { kind: 'delete', key: rawKey(name) }]
+    })
+    const written = await this.#calls.write(writes, conditions, call, (result, found) =>
+      found === null ? callsOf(parts, value, result) : [readOf(found)],
+    )
+    for (const { name, kind } of parts) {
+      if (written === null) this.#knows(name, undefined)
+      else if (kind === 'put') this.#knows(name, { value, version: written.version })
+      else if (kind === 'delete') this.#knows(name, { value: null, version: 0 as Version })
+    }
+  }
+
+  async #scan(call: CallOptions): Promise<void> {
+    const { registers } = this.#options.keys
+    const [first, last] = [this.#random.pick(registers), this.#random.pick(registers)].sort() as [string, string]
+    const pauseMsMax = this.#random.chance(0.1) ? LONG_PAUSE_MS_MAX : 0
+    const weak = this.#random.chance(0.2) ? this.#someWeakness() : undefined
+    await this.#calls.scan(
+      {
+        weak,
+        start: first,
+        end: `${last}/~`,
+        reverse: this.#random.chance(0.3),
+        keysOnly: this.#random.chance(0.2),
+        limit: () => 1 + this.#random.below(Math.min(12, this.#options.core.pageRowsMax)),
+        pause: async () => {
+          if (pauseMsMax > 0) await this.#rest(this.#random.between(0, pauseMsMax))
+        },
+      },
+      call,
+    )
+  }
+
+  #saw(name: string, row: Row | null): void {
+    this.#knows(name, row === null ? undefined : { value: textIn(row), version: row.version })
+  }
+
+  #knows(name: string, known: Known | undefined): void {
+    if (known === undefined) this.#known.delete(name)
+    else this.#known.set(name, known)
+  }
+
+  #putOf(name: string, value: string): Write {
+    return { kind: 'put', key: rawKey(name), codec: 'utf8', value: filled(value, this.#options.fillBytesMax) }
+  }
+
+  /** Ends early when the client is stopped. */
+  #rest(ms: number): Promise<void> {
+    if (this.#stopping) return Promise.resolve()
+    return new Promise((resolve) => {
+      const cancel = this.#options.process.clock.setTimer(ms, resolve)
+      this.#endPause = () => {
+        cancel()
+        resolve()
+      }
+    })
+  }
+
+  #pause(ms: number): Promise<void> {
+    return new Promise((resolve) => this.#options.process.clock.setTimer(ms, resolve))
+  }
+}
+
+/**
+ * The effect of a batch on each key if it was written, or may have been. A condition that was met counts as a read of
+ * the expected value.
+ */
+function callsOf(parts: readonly BatchPart[], value: string, written: Written | null): Call[] {
+  const results = [...(written?.results ?? [])]
+  return parts.flatMap(({ name: key, kind, expected }): Call[] => {
+    const held: Call[] = written === null || expected === null ? [] : [{ op: 'get', key, result: expected.value }]
+    if (kind === 'guard') return held
+    if (kind === 'delete') {
+      return [...held, { op: 'delete', key, ...(written === null ? {} : { result: results.shift() === true }) }]
+    }
+    if (expected === null) return [{ op: 'put', key, value }]
+    return [{ op: 'cas', key, expect: expected.value, value, result: written !== null }]
+  })
+}
+
+/** A condition that was not met shows the actual value. */
+function readOf({ key, value }: Found): Call {
+  return { op: 'get', key, result: value }
+}

@@ -1,0 +1,238 @@
+import { NO_VERSION } from '../../../common/base/ids.js'
+import type { ClientConnection, ConnectionEvents, Connector } from '../../../common/grpc/connector-port.js'
+import type { GetRequest, Reply, ReplySink, Request, ScanRequest, ServerHello } from '../../../common/protocol/requests.js'
+import { deepFreeze } from '../freeze.js'
+import type { ClientTally } from '../workload/client-tally.js'
+import type { Place, SimNetwork } from './network.js'
+import type { SimProcess } from './process.js'
+import type { Scheduler } from './scheduler.js'
+import { Pipe } from './stream.js'
+
+/** The client port of a node, for one process of it. */
+export interface SimListener {
+  readonly place: Place
+  readonly process: SimProcess
+  /** null: the node does not serve yet. */
+  hello(): ServerHello | null
+  submit(requests: readonly Request[], sink: ReplySink): void
+}
+
+export interface ConnectorOptions {
+  readonly scheduler: Scheduler
+  readonly network: SimNetwork
+  /** The client's place in the network, and its process. */
+  readonly place: Place
+  readonly process: SimProcess
+  /** The node that listens at an address now; null: none, so the connection is refused. */
+  listener(address: string): SimListener | null
+  /** Freeze frames, so that changing one after it was sent throws. Costs time. */
+  readonly freeze: boolean
+  /** A connection that does not open, or on which something is stuck, is closed after this time, in milliseconds. */
+  readonly silenceMs: number
+  readonly tally: ClientTally
+  /** A node has answered a read; the reply may not reach the client. */
+  answered(place: Place, request: GetRequest | ScanRequest, reply: Reply): void
+}
+
+/** The client's access to the simulated network. */
+export class SimConnector implements Connector {
+  readonly #options: ConnectorOptions
+  readonly #open = new Set<SimConnection>()
+
+  constructor(options: ConnectorOptions) {
+    this.#options = options
+  }
+
+  connect(address: string, events: ConnectionEvents): ClientConnection {
+    const connection = new SimConnection(this.#options, address, events, () => this.#open.delete(connection))
+    this.#open.add(connection)
+    return connection
+  }
+
+  /** The node's process has ended: the operating system closes its connections, if it is running. */
+  listenerEnded(listener: SimListener): void {
+    for (const connection of [...this.#open]) connection.listenerEnded(listener)
+  }
+
+  /** Both ends are notified at once; whatever is in flight is lost. */
+  reset(listener: SimListener): void {
+    for (const connection of [...this.#open]) connection.reset(listener)
+  }
+
+  /** The node's end disappears without notice: the client closes its end after `silenceMs` without an answer. */
+  silenceLater(listener: SimListener): void {
+    for (const connection of [...this.#open]) connection.silenceLater(listener)
+  }
+
+  /** The node's process has not responded for `silenceMs`. */
+  listenerSilent(listener: SimListener): void {
+    for (const connection of [...this.#open]) connection.listenerSilent(listener)
+  }
+}
+
+class SimConnection implements ClientConnection, ReplySink {
+  readonly #options: ConnectorOptions
+  readonly #events: ConnectionEvents
+  readonly #gone: () => void
+  #listener: SimListener | null = null
+  #toServer: Pipe | null = null
+  #toClient: Pipe | null = null
+  /** Ids of requests that have arrived and were not answered yet. */
+  readonly #awaited = new Set<number>()
+  /** Reads that were not answered yet, by id. */
+  readonly #reads = new Map<number, GetRequest | ScanRequest>()
+  #greeted = false
+  #closed = false
+
+  constructor(options: ConnectorOptions, address: string, events: ConnectionEvents, gone: () => void) {
+    this.#options = options
+    this.#events = events
+    this.#gone = gone
+    options.scheduler.schedule(options.network.drawDelayMs(options.place, address), () => this.#dial(address), true)
+  }
+
+  send(requests: readonly Request[]): void {
+    if (this.#closed) return
+    if (this.#options.freeze) deepFreeze(requests)
+    this.#options.tally.sends(requests)
+    for (const request of requests)
+      if (request.kind === 'get' || request.kind === 'scan') this.#reads.set(request.id, request)
+    this.#toServer!.send(() => {
+      const listener = this.#listener!
+      for (const { id } of requests) this.#awaited.add(id)
+      listener.process.enter(() => listener.submit(requests, this))
+    })
+  }
+
+  cancel(ids: readonly number[]): void {
+    if (this.#closed) return
+    this.#toServer!.send(() => {
+      const error = { code: 'CANCELLED', message: 'given up', retryAfterMs: null, routes: [], failed: [] } as const
+      const awaited = ids.filter((id) => this.#awaited.has(id))
+      this.replies(awaited.map((id) => ({ kind: 'error', id, version: NO_VERSION, error })))
+    })
+  }
+
+  /** No callbacks after this. Requests in flight still arrive, but their replies are dropped. */
+  close(): void {
+    if (this.#closed) return
+    this.#toServer?.send(() => this.#awaited.clear())
+    this.#end()
+  }
+
+  /** Called by the node. */
+  replies(replies: readonly Reply[]): void {
+    const due = replies.filter(({ id }) => this.#awaited.delete(id))
+    if (due.length === 0) return
+    if (this.#options.freeze) deepFreeze(due)
+    for (const reply of due) this.#answered(reply)
+    this.#toClient?.send(() => this.#atClient(() => this.#hear(due)))
+  }
+
+  /** Called by the node. */
+  isAwaited(id: number): boolean {
+    return this.#awaited.has(id)
+  }
+
+  #answered(reply: Reply): void {
+    const read = this.#reads.get(reply.id)
+    if (read === undefined) return
+    this.#reads.delete(reply.id)
+    this.#options.answered(this.#listener!.place, read, reply)
+  }
+
+  #hear(replies: readonly Reply[]): void {
+    this.#options.tally.hears(replies)
+    this.#events.onReplies(replies)
+  }
+
+  listenerEnded(listener: SimListener): void {
+    if (this.#listener !== listener || this.#closed) return
+    this.#toClient!.send(() => this.#fail('the connection was reset'))
+  }
+
+  reset(listener: SimListener): void {
+    if (this.#listener !== listener || this.#closed) return
+    this.#toServer!.close()
+    this.#fail('the connection was reset')
+  }
+
+  silenceLater(listener: SimListener): void {
+    if (this.#listener !== listener || this.#closed) return
+    this.#toServer!.close()
+    this.#toClient!.close()
+    const { scheduler, silenceMs } = this.#options
+    scheduler.schedule(silenceMs, () => this.#broken(listener, true), true)
+  }
+
+  #dial(address: string): void {
+    if (this.#closed) return
+    const { network, scheduler, place, silenceMs } = this.#options
+    const listener = this.#options.listener(address)
+    if (listener === null) {
+      this.#fail(`connection to ${address} refused`)
+      return
+    }
+    if (!network.isOpen(place, listener.place) || !network.isOpen(listener.place, place)) {
+      scheduler.schedule(silenceMs, () => this.#fail(`no answer from ${address}`), true)
+      return
+    }
+    this.#listener = listener
+    this.#toServer = this.#pipe(place, listener.place, false)
+    this.#toClient = this.#pipe(listener.place, place, true)
+    this.#greet(listener, address)
+    scheduler.schedule(silenceMs, () => this.#broken(listener, !this.#greeted), true)
+  }
+
+  #greet(listener: SimListener, address: string): void {
+    listener.process.enter(() => {
+      const hello = listener.hello()
+      this.#toClient!.send(() => {
+        if (hello === null) this.#fail(`${address} does not serve yet`)
+        else this.#atClient(() => this.#open(hello))
+      })
+    })
+  }
+
+  #open(hello: ServerHello): void {
+    this.#greeted = true
+    this.#events.onOpen(hello)
+  }
+
+  #pipe(from: Place, to: Place, settles: boolean): Pipe {
+    const { scheduler, network, silenceMs } = this.#options
+    const onSilence = () => this.listenerSilent(this.#listener!)
+    return new Pipe({ scheduler, network, from, to, settles, silenceMs, onSilence })
+  }
+
+  /** In the real transport, heartbeats notify both ends of this. */
+  listenerSilent(listener: SimListener): void {
+    this.#broken(listener, true)
+  }
+
+  #broken(listener: SimListener, broken: boolean): void {
+    if (!broken || this.#listener !== listener || this.#closed) return
+    this.#toServer!.close()
+    this.#fail('the connection fell silent')
+  }
+
+  #atClient(action: () => void): void {
+    this.#options.process.enter(() => {
+      if (!this.#closed) action()
+    })
+  }
+
+  #fail(reason: string): void {
+    this.#options.process.enter(() => {
+      if (this.#closed) return
+      this.#end()
+      this.#events.onClose(new Error(reason))
+    })
+  }
+
+  #end(): void {
+    this.#closed = true
+    this.#toClient?.close()
+    this.#gone()
+  }
+}

@@ -1,0 +1,157 @@
+import type { Clock, Fatal } from '../../../common/base/ports.js'
+import type { Scheduler } from './scheduler.js'
+
+/** Thrown by `fatal` of a simulated process. It is caught outside the process's code, and ends the process. */
+export class ProcessEnded extends Error {
+  override readonly name = 'ProcessEnded'
+}
+
+/** Virtual time zero, in milliseconds since the Unix epoch. */
+export const EPOCH_MS = 1_800_000_000_000
+
+/**
+ * A simulated operating-system process. Everything that it waits for (timers, disk, network) comes through `enter`: a
+ * process that has ended gets nothing, and a paused one gets it when it is resumed.
+ */
+export class SimProcess {
+  readonly clock: Clock
+  readonly fatal: Fatal
+  /** Added to the wall clock, but not to the monotonic clock. */
+  wallOffsetMs = 0
+  /** Factor by which deferred actions are delayed. */
+  slowness = 1
+  readonly #scheduler: Scheduler
+  readonly #deferMs: number
+  readonly #onFatal: (reason: string) => void
+  readonly #onBug: (error: unknown) => void
+  #alive = true
+  #waiting: (() => void)[] | null = null
+  /** The time at which the monotonic clock has stopped; null: it runs. */
+  #suspendedAtMs: number | null = null
+  /** Total time for which the monotonic clock was stopped. */
+  #suspendedMs = 0
+  /** How much faster both clocks run, since when, and how much they had gained before. */
+  #rate = 0
+  #rateSinceMs = 0
+  #gainedMs = 0
+  #correctedMs = 0
+
+  /**
+   * `settles`: promises wait for the process's timers (clients). `deferMs`: delay of deferred actions, as in a busy
+   * event loop. Default 0.
+   */
+  constructor(options: {
+    scheduler: Scheduler
+    settles: boolean
+    deferMs?: number
+    onFatal(reason: string): void
+    onBug(error: unknown): void
+  }) {
+    this.#scheduler = options.scheduler
+    this.#deferMs = options.deferMs ?? 0
+    this.#onFatal = options.onFatal
+    this.#onBug = options.onBug
+    this.fatal = (reason, cause) => {
+      // Passed through by code that calls `fatal` for every error: the first reason counts.
+      if (cause instanceof ProcessEnded) throw cause
+      throw new ProcessEnded(cause === undefined ? reason : `${reason}: ${describeBug(cause)}`)
+    }
+    this.clock = this.#makeClock(options.settles)
+  }
+
+  get isAlive(): boolean {
+    return this.#alive
+  }
+
+  get isPaused(): boolean {
+    return this.#waiting !== null
+  }
+
+  /** Both clocks run faster by this part from now on. They keep what they have gained before. */
+  set rate(rate: number) {
+    this.#gainedMs = this.#gainMs
+    this.#rateSinceMs = this.#scheduler.nowMs
+    this.#rate = rate
+  }
+
+  /** Resets what the wall clock has gained by running faster. */
+  correctWallClock(): void {
+    this.wallOffsetMs -= this.#gainMs - this.#correctedMs
+    this.#correctedMs = this.#gainMs
+  }
+
+  get #gainMs(): number {
+    return this.#gainedMs + (this.#scheduler.nowMs - this.#rateSinceMs) * this.#rate
+  }
+
+  /** Runs `action` inside the process: now, when it is resumed, or never. */
+  enter(action: () => void): void {
+    if (!this.#alive) return
+    if (this.#waiting !== null) {
+      this.#waiting.push(action)
+      return
+    }
+    try {
+      action()
+    } catch (error) {
+      if (error instanceof ProcessEnded) this.#onFatal(error.message)
+      else this.#onBug(error)
+    }
+  }
+
+  /** Like kill -9: nothing enters the process any more. */
+  end(): void {
+    this.#alive = false
+    this.#waiting = null
+  }
+
+  /** Like SIGSTOP; `suspended`: like a suspended virtual machine, whose monotonic clock stops. */
+  pause({ suspended = false } = {}): void {
+    this.#waiting ??= []
+    if (suspended) this.#suspendedAtMs ??= this.clock.monotonicMs()
+  }
+
+  /** Like SIGCONT: everything that waited runs at once, in order. */
+  resume(): void {
+    const waiting = this.#waiting ?? []
+    this.#waiting = null
+    // Independent of changes of the rate in between.
+    if (this.#suspendedAtMs !== null) this.#suspendedMs += this.clock.monotonicMs() - this.#suspendedAtMs
+    this.#suspendedAtMs = null
+    if (waiting.length > 0) this.#scheduler.settle()
+    for (const action of waiting) this.enter(action)
+  }
+
+  #makeClock(settles: boolean): Clock {
+    const scheduler = this.#scheduler
+    return {
+      wallMs: () => EPOCH_MS + Math.floor(scheduler.nowMs + this.#gainMs + this.wallOffsetMs),
+      monotonicMs: () => scheduler.nowMs + this.#gainMs - this.#suspendedMs,
+      setTimer: (delayMs, action) => this.#cancellable(Math.max(0, delayMs) / (1 + this.#rate), action, settles),
+      defer: (action) => {
+        scheduler.schedule(this.#deferMs * this.slowness, () => this.enter(action), settles)
+      },
+    }
+  }
+
+  #cancellable(delayMs: number, action: () => void, settles: boolean): () => void {
+    let cancelled = false
+    const enter = () =>
+      this.enter(() => {
+        // It may have been cancelled while the process was paused, after the timer had fired.
+        if (!cancelled) action()
+      })
+    // The clock of a client that was suspended is rounded differently: it may wait for a rest too small to pass.
+    const leastMs = settles && this.#suspendedMs > 0 ? 0.001 : 0
+    const cancel = this.#scheduler.schedule(Math.max(leastMs, delayMs), enter, settles)
+    return () => {
+      cancelled = true
+      cancel()
+    }
+  }
+}
+
+/** The description of a failed assertion or an unexpected error in the simulated code. */
+export function describeBug(error: unknown): string {
+  return error instanceof Error ? (error.stack ?? error.message) : String(error)
+}

@@ -1,0 +1,465 @@
+import { assert } from '../../../common/base/assert.js'
+import { isSameBytes } from '../../../common/base/bytes.js'
+import type { Random } from '../../../common/base/ports.js'
+import type { Written } from '../../../store/storage/damage.js'
+import type { DbPut, Gap, Healed, ScrubStatus, StateDamage, StateDb, StateVerdict } from '../../../store/storage/types.js'
+import { isOf } from '../faults/state-damage.js'
+import { isDamaged, StateRot } from '../faults/state-rot.js'
+import type { SeededRandom } from './random.js'
+import { SortedRecords } from './sorted-records.js'
+
+export type Schedule = (latencyMs: number, action: () => void) => void
+
+/** Damage that occurs while the database is in use is found within this time, in milliseconds. */
+const SCRUB_MS_MAX = 5_000
+
+/** LevelDB collects this much in memory before it writes a table. Meanwhile the next memtable is filled. */
+const MEMTABLE_BYTES = 8 * 1024
+const TABLE_MS = 100
+/** Without the read barrier: LevelDB holds the snapshot of a read for this much longer than the reader expects. */
+const READ_LINGERS_MS = 20
+
+/**
+ * Protections against LevelDB's weaknesses, which can be switched off to test that they are necessary:
+ *
+ * - 'sync of all files': without it, a sync covers only the newest log file.
+ * - 'wait for the sync': without it, data counts as synced before it is on disk.
+ * - 'read barrier': without it, deletes run while reads are open.
+ * - 'walk over the files': without it, records hidden by a damaged index are silently missing.
+ */
+export type StateGuard = 'sync of all files' | 'wait for the sync' | 'read barrier' | 'walk over the files'
+
+export interface MemoryStateDbOptions {
+  readonly schedule: Schedule
+  readonly random: Random
+  /** Duration of a write or read in milliseconds. Default 1. */
+  readonly latencyMs?: number
+  /** Duration of a sync in milliseconds. Default 5. */
+  readonly syncLatencyMs?: number
+  /** Probability that the database reports to be busy with compactions. Default 0. */
+  readonly busyChance?: number
+  /** The database is busy for this time after each write, so under constant writes it always is. Default 0. */
+  readonly busyMs?: number
+  /** Protections that are switched off. Default: none. */
+  readonly without?: readonly StateGuard[]
+}
+
+/** A batch that was not synced yet. */
+interface Unsynced {
+  readonly puts: readonly DbPut[]
+  readonly removed: readonly string[]
+  /** The former records, in the order of the changes. */
+  undo: { readonly key: string; readonly before: DbPut | null; readonly wasRotten: boolean }[]
+  /** The memtable to which the batch was written. */
+  table: number
+}
+
+/**
+ * LevelDB in memory, with its behaviour for unsynced writes: in a crash each batch since the last sync is preserved or
+ * lost as a whole, independently of the others. The object stands for the disk: after `crash()` or `close()` it is used
+ * again as the same database, opened anew.
+ */
+export class MemoryStateDb implements StateDb {
+  readonly #schedule: Schedule
+  readonly #random: Random
+  readonly #latencyMs: number
+  readonly #syncLatencyMs: number
+  readonly #busyChance: number
+  readonly #busyMs: number
+  /** Number of writes during the last `busyMs`. */
+  #lately = 0
+  readonly #without: readonly StateGuard[]
+  #records = new SortedRecords()
+  /** Finished but unsynced batches, in order. */
+  #unsynced: Unsynced[] = []
+  #begun: Unsynced[] = []
+  #table = 0
+  #tableBytes = 0
+  /** Number of times that the database was opened: operations from before are never finished. */
+  #opening = 0
+  #open = 0
+  #reads = 0
+  #removing = false
+  #whenIdle: (() => void)[] = []
+  #disk: string | null = null
+  #marker = 0
+  #rot = new StateRot()
+  /** The disk is full: every write fails. */
+  isFull = false
+  /**
+   * A test has added a record that no entry wrote. So later records may differ from those of other replicas, and a
+   * snapshot replaces them under the same keys.
+   */
+  isAltered = false
+  /** When set, every sync fails with this error. */
+  syncFailure: Error | null = null
+  /** Set by tests to make the database busy. */
+  isMadeBusy = false
+  onFlaw: () => void = () => {}
+  /** Called for each batch when it is started, with the physical keys that it writes. */
+  onBatch: (keys: readonly Uint8Array[]) => void = () => {}
+  /** The same for deletes. */
+  onRemove: (keys: readonly Uint8Array[]) => void = () => {}
+
+  constructor({
+    schedule,
+    random,
+    latencyMs = 1,
+    syncLatencyMs = 5,
+    busyChance = 0,
+    busyMs = 0,
+    without = [],
+  }: MemoryStateDbOptions) {
+    this.#busyChance = busyChance
+    this.#busyMs = busyMs
+    this.#without = without
+    this.#schedule = schedule
+    this.#random = random
+    this.#latencyMs = latencyMs
+    this.#syncLatencyMs = syncLatencyMs
+  }
+
+  get isBusy(): boolean {
+    return this.isMadeBusy || this.#lately > 0 || (this.#busyChance > 0 && this.#random.next() < this.#busyChance)
+  }
+
+  get marker(): number {
+    return this.#marker
+  }
+
+  get scrub(): ScrubStatus {
+    return { tables: 0, unwalked: 0, damagedTables: 0 }
+  }
+
+  /** Checks, like `openStateDb`, whether the database belongs to our log and is complete. */
+  open({ disk, marker, written }: { disk: string; marker: number; written: Omit<Written, 'highest'> }): StateVerdict {
+    const what =
+      this.#disk !== null && this.#disk !== disk
+        ? `it belongs to disk ${this.#disk}, not to ${disk}`
+        : this.#marker < marker
+          ? `it does not hold the state as of sync ${marker}`
+          : null
+    if (what !== null) this.wipe()
+    this.#disk = disk
+    if (what !== null) return { kind: 'lost', what }
+    if (this.#lacks('walk over the files')) return { kind: 'whole' }
+    // Damage that the scrub may find later is in files that are not checked at the start. Hidden records are not among
+    // them: a damaged record is detected by its checksum when it is read, but a record missing from the index is not.
+    for (const key of this.#rot.keys) {
+      if (!this.#records.has(key) || this.#random.next() < 0.5) this.#rot.find(key)
+      else this.#scrubLater(key)
+    }
+    this.#rot.mend(this.#records, written)
+    const { damage } = this.#rot
+    return damage === null ? { kind: 'whole' } : { kind: 'damaged', damage }
+  }
+
+  /** Whether a record is damaged that will be detected. */
+  get isRotten(): boolean {
+    return this.#rot.keys.size > 0 && !this.#lacks('walk over the files')
+  }
+
+  /** Damages the value of some record; with `storage`, one of this storage id. False: there is none. */
+  rot(random: SeededRandom, storage?: number): boolean {
+    const found = this.all().filter(({ key, value }) => value.length > 0 && isOf(key, storage))
+    if (found.length === 0) return false
+    this.#scrubLater(this.#rot.rot(this.#records, random.pick(found), random))
+    return true
+  }
+
+  /**
+   * Makes some record impossible to find, the newest one of a key that has several; with `isWanted`, one of these
+   * physical keys. False: there is none.
+   */
+  hide(random: SeededRandom, isWanted: (key: Uint8Array) => boolean = () => true): boolean {
+    const keys = this.keys().filter(isWanted).map(stringOf)
+    const newest = keys.filter((key, at) => at === 0 || withoutVersion(key) !== withoutVersion(keys[at - 1]!))
+    if (newest.length === 0) return false
+    const key = random.pick(newest)
+    this.#rot.hide(this.#records, key)
+    this.#scrubLater(key)
+    return true
+  }
+
+  /** The keys of all records, ascending. */
+  keys(): Uint8Array[] {
+    return this.all().map(({ key }) => key)
+  }
+
+  /** The scrub finds the damage at some time, unless it is read before or the database is closed. */
+  #scrubLater(key: string): void {
+    if (this.#lacks('walk over the files')) return
+    this.#schedule(this.#random.next() * SCRUB_MS_MAX, () => {
+      if (!this.#rot.keys.has(key)) return
+      this.#rot.find(key)
+      this.onFlaw()
+    })
+  }
+
+  /** The disk was replaced by an empty one. */
+  wipe(): void {
+    this.#records = new SortedRecords()
+    this.#rot.clear()
+    this.#unsynced = []
+    this.#begun = []
+    this.#disk = null
+    this.#marker = 0
+  }
+
+  /** A batch becomes visible when it is done, but a crash before that may preserve it too. */
+  batch(puts: readonly DbPut[], done: (error: Error | null) => void): void {
+    this.onBatch(puts.map(({ key }) => key))
+    this.#change({ puts: puts.map(copyOf), removed: [], undo: [], table: 0 }, done)
+  }
+
+  remove(keys: readonly Uint8Array[], done: (error: Error | null) => void): void {
+    if (this.#reads > 0) {
+      assert(this.#lacks('read barrier'), 'a delete beside a read: LevelDB may lose other keys (google/leveldb#320)')
+      this.#loseNeighbour(keys.at(-1)!)
+    }
+    assert(!this.#removing, 'two deletes at once')
+    this.onRemove(keys)
+    this.#removing = true
+    this.#change({ puts: [], removed: keys.map(stringOf), undo: [], table: 0 }, (error) => {
+      this.#removing = false
+      done(error)
+    })
+  }
+
+  seek(
+    seeks: readonly { gte: Uint8Array; lt: Uint8Array }[],
+    done: (error: Error | null, found: readonly (DbPut | null)[]) => void,
+  ): void {
+    const found = seeks.map(({ gte, lt }) => {
+      const bounds = { gte: stringOf(gte), lt: stringOf(lt), reverse: false, limit: 1, bytesMax: 1 }
+      return this.#records.range(bounds)[0] ?? null
+    })
+    this.#read(() => done(null, found))
+  }
+
+  range(
+    bounds: { gte: Uint8Array; lt: Uint8Array; reverse: boolean; limit: number; bytesMax: number },
+    done: (error: Error | null, rows: readonly DbPut[]) => void,
+  ): void {
+    const rows = this.#records.range({ ...bounds, gte: stringOf(bounds.gte), lt: stringOf(bounds.lt) })
+    this.#read(() => done(null, rows))
+  }
+
+  size({ gte, lt }: { gte: Uint8Array; lt: Uint8Array }, done: (error: Error | null, bytes: number) => void): void {
+    const all = Number.POSITIVE_INFINITY
+    this.range({ gte, lt, reverse: false, limit: all, bytesMax: all }, (error, rows) => {
+      done(
+        error,
+        rows.reduce((sum, { key, value }) => sum + key.length + value.length, 0),
+      )
+    })
+  }
+
+  sync(done: (error: Error | null, marker: number) => void): void {
+    if (this.isFull) return this.#after(this.#latencyMs, () => done(diskFull(), 0))
+    const covered = new Set(this.#covered())
+    this.#after(this.#syncLatencyMs, () => {
+      if (this.syncFailure !== null) return done(this.syncFailure, 0)
+      this.#unsynced = this.#unsynced.filter((batch) => !covered.has(batch))
+      this.#marker++
+      done(null, this.#marker)
+    })
+  }
+
+  reopen(written: Omit<Written, 'highest'>, done: (error: Error | null, damage: StateDamage | null) => void): void {
+    this.#after(this.#latencyMs, () =>
+      this.isFull ? done(diskFull(), null) : done(null, this.#rot.mend(this.#records, written)),
+    )
+  }
+
+  locate({ gte, lt }: { gte: Uint8Array; lt: Uint8Array }, done: (isFound: boolean) => void): void {
+    this.#after(this.#latencyMs, () => done(this.#rot.locate(stringOf(gte), stringOf(lt))))
+  }
+
+  get gaps(): readonly Gap[] {
+    return this.#rot.gaps
+  }
+
+  markDamaged(damage: StateDamage, done: (error: Error | null) => void): void {
+    this.#rot.note(damage)
+    this.#after(this.#latencyMs, () => done(null))
+  }
+
+  healed(what: Healed): void {
+    this.#rot.healed(what)
+  }
+
+  /** Resolves when all operations in progress are done. */
+  close(): Promise<void> {
+    if (this.#open === 0) return Promise.resolve()
+    return new Promise((resolve) => this.#whenIdle.push(resolve))
+  }
+
+  /** The process ends: finished writes are preserved, and any part of those in progress. */
+  kill(): void {
+    this.#end()
+    for (const batch of this.#begun.splice(0)) {
+      if (this.#random.next() < 0.5) continue
+      this.#unsynced.push(batch)
+      this.#apply(batch)
+    }
+  }
+
+  /** A copy of what is on disk now, including unsynced data. */
+  copy(): MemoryStateDb {
+    const copy = new MemoryStateDb({
+      schedule: this.#schedule,
+      random: this.#random,
+      latencyMs: this.#latencyMs,
+      syncLatencyMs: this.#syncLatencyMs,
+      busyChance: this.#busyChance,
+      busyMs: this.#busyMs,
+      without: this.#without,
+    })
+    for (const put of this.all()) copy.#records.put(stringOf(put.key), put)
+    copy.#rot = this.#rot.copy()
+    copy.#disk = this.#disk
+    copy.#marker = this.#marker
+    return copy
+  }
+
+  /** All records, in order. */
+  all(): DbPut[] {
+    return this.#records.range({ gte: '', lt: '\xff', reverse: false, limit: Infinity, bytesMax: Infinity })
+  }
+
+  #end(): void {
+    this.#opening++
+    this.#open = 0
+    this.#reads = 0
+    this.#removing = false
+    this.#lately = 0
+    this.#whenIdle = []
+  }
+
+  /** Power loss: operations in progress are never finished, and any selection of the unsynced batches is lost. */
+  crash(): void {
+    this.#end()
+    const unsynced = [...this.#unsynced, ...this.#begun]
+    for (const { undo } of this.#unsynced.toReversed()) {
+      for (const { key, before, wasRotten } of undo.toReversed()) {
+        if (before === null) this.#records.remove(key)
+        else this.#records.put(key, before)
+        if (wasRotten) this.#rot.keys.add(key)
+        else this.#rot.keys.delete(key)
+      }
+    }
+    this.#unsynced = []
+    this.#begun = []
+    for (const batch of unsynced) if (this.#random.next() < 0.5) this.#apply(batch)
+  }
+
+  #change(batch: Unsynced, done: (error: Error | null) => void): void {
+    if (this.isFull) return this.#after(this.#latencyMs, () => done(diskFull()))
+    this.#begun.push(batch)
+    this.#after(this.#latencyMs, () => {
+      this.#begun.splice(this.#begun.indexOf(batch), 1)
+      this.#unsynced.push(batch)
+      this.#apply(batch)
+      this.#intoMemory(batch)
+      done(null)
+    })
+  }
+
+  /** A full memtable is written to a table file, which is synced, while the next one is being filled. */
+  #intoMemory(batch: Unsynced): void {
+    batch.table = this.#table
+    this.#isWrittenTo()
+    for (const { key, value } of batch.puts) this.#tableBytes += key.length + value.length
+    if (this.#tableBytes < MEMTABLE_BYTES) return
+    this.#tableBytes = 0
+    const full = this.#table++
+    const opening = this.#opening
+    this.#schedule(TABLE_MS, () => {
+      if (opening === this.#opening) this.#unsynced = this.#unsynced.filter(({ table }) => table !== full)
+    })
+  }
+
+  #isWrittenTo(): void {
+    if (this.#busyMs === 0) return
+    this.#lately++
+    const opening = this.#opening
+    this.#schedule(this.#busyMs, () => {
+      if (opening === this.#opening) this.#lately--
+    })
+  }
+
+  /** The batches that a sync makes durable. */
+  #covered(): readonly Unsynced[] {
+    if (this.#lacks('wait for the sync')) return []
+    if (!this.#lacks('sync of all files')) return this.#unsynced
+    return this.#unsynced.filter(({ table }) => table === this.#table)
+  }
+
+  #lacks(guard: StateGuard): boolean {
+    return this.#without.length > 0 && this.#without.includes(guard)
+  }
+
+  /** What a compaction does later: the record after a deleted one is lost too (google/leveldb#320). */
+  #loseNeighbour(key: Uint8Array): void {
+    const bounds = { gte: stringOf(key), lt: '\xff', reverse: false, limit: 2, bytesMax: Infinity }
+    const next = this.#records.range(bounds).at(-1)
+    if (next !== undefined) this.#records.remove(stringOf(next.key))
+  }
+
+  #apply(batch: Unsynced): void {
+    batch.undo = []
+    for (const put of batch.puts) {
+      const key = stringOf(put.key)
+      const before = this.#records.put(key, put)
+      const wasRotten = this.#rot.keys.delete(key)
+      batch.undo.push({ key, before, wasRotten })
+      if (before !== null && !isDamaged(before) && !this.isAltered) {
+        assert(isSameBytes(before.value, put.value), 'a record was written twice with two contents', key)
+      }
+    }
+    for (const key of batch.removed) {
+      const before = this.#records.remove(key)
+      const wasRotten = this.#rot.keys.delete(key)
+      if (before !== null || wasRotten) batch.undo.push({ key, before, wasRotten })
+    }
+  }
+
+  #read(answer: () => void): void {
+    assert(!this.#removing, 'a read beside a delete: LevelDB may lose other keys (google/leveldb#320)')
+    this.#reads++
+    this.#after(this.#latencyMs, () => {
+      if (this.#lacks('read barrier')) this.#after(READ_LINGERS_MS, () => this.#reads--)
+      else this.#reads--
+      answer()
+    })
+  }
+
+  #after(latencyMs: number, action: () => void): void {
+    const opening = this.#opening
+    this.#open++
+    this.#schedule(latencyMs, () => {
+      if (opening !== this.#opening) return
+      this.#open--
+      action()
+      if (this.#open > 0) return
+      for (const resolve of this.#whenIdle.splice(0)) resolve()
+    })
+  }
+}
+
+function withoutVersion(key: string): string {
+  return key.slice(0, -7)
+}
+
+function diskFull(): Error {
+  return Object.assign(new Error('no space left on the simulated disk'), { code: 'ENOSPC' })
+}
+
+function copyOf({ key, value }: DbPut): DbPut {
+  return { key: new Uint8Array(key), value: new Uint8Array(value) }
+}
+
+function stringOf(bytes: Uint8Array): string {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1')
+}

@@ -1,0 +1,201 @@
+import { existsSync } from 'node:fs'
+import { delimiter, join } from 'node:path'
+import { type Browser, chromium, type Page } from 'playwright-core'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { Counter } from '../../../examples/entities/counter.js'
+import * as sellers from '../../../examples/workflows/sellers.js'
+import { totals } from '../../../examples/workflows/totals.js'
+import { type App, consumer, open } from '../../../src/app/index.js'
+import { silentLogger } from '../../../src/common/base/ports.js'
+import { connect } from '../../../src/client/index.js'
+import { type RunningConsole, startConsole } from '../../../src/app/console/console.js'
+import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
+import { Harness } from '../../cli/harness.js'
+import { errorOf, upTo } from '../host/fixtures.js'
+
+const PATIENT = { timeout: 120_000 }
+const executablePath = process.env.PATH?.split(delimiter)
+  .map((folder) => join(folder, 'chromium'))
+  .find(existsSync)
+const picky = consumer('picky', { of: Counter, parallel: 1, tries: 1 }, (batch) => {
+  if (batch.some(({ id }) => id.startsWith('odd'))) throw new Error('not this one')
+})
+
+let cluster: LocalCluster
+let shop: App
+let running: RunningConsole
+const ports = () => ({ db: cluster.db, open: (app: string) => open(cluster.db, { app, deadlineMs: PATIENT.timeout }) })
+beforeAll(async () => {
+  cluster = await startLocalCluster()
+  const settings = { deadlineMs: PATIENT.timeout, watchdogMs: 0, logger: silentLogger }
+  shop = await open(cluster.db, { app: 'shop', runs: [sellers, Counter, totals, picky], ...settings })
+  running = await startConsole(ports(), '127.0.0.1:0')
+})
+afterAll(async () => {
+  running.close()
+  await shop.close()
+  await cluster.stop()
+})
+
+/** A name with a space gets stuck. */
+async function verify(id: string, name: string): Promise<void> {
+  const run = await shop.start(sellers.verifySeller, { id }, name)
+  await Promise.all([run.post('verdict', { ok: true }), errorOf(run.result())])
+}
+
+const setAside = async () => (await shop.consumer(picky).status()).setAside.length
+
+describe.skipIf(executablePath === undefined)('the console in a browser (needs chromium)', () => {
+  let browser: Browser
+  let page: Page
+  beforeAll(async () => {
+    browser = await chromium.launch({ executablePath: executablePath!, ...PATIENT })
+    page = await browser.newPage({ viewport: { width: 1_100, height: 400 } })
+    page.setDefaultTimeout(PATIENT.timeout)
+    await page.goto(running.url)
+  })
+  afterAll(() => browser.close())
+
+  const text = (selector = 'main') => page.locator(selector).innerText()
+  const click = (role: 'link' | 'button', name: string) =>
+    Promise.all([page.waitForEvent('load'), page.getByRole(role, { name }).first().click()])
+  const follow = async (...names: string[]) => {
+    for (const name of names) await click('link', name)
+  }
+  const submit = (field: string, value: string, button: string) =>
+    page
+      .getByLabel(field)
+      .fill(value)
+      .then(() => click('button', button))
+  const picture = async (name: string) => {
+    const folder = process.env.HOLDFAST_PICTURES
+    if (folder !== undefined) await page.screenshot({ path: join(folder, `${name}.png`), fullPage: true })
+  }
+
+  it('shows nodes, ranges and hosts', async () => {
+    expect(await text()).toMatch(/nodes answer.*the meta range/s)
+    await follow('hosts')
+    expect(await text()).toMatch(new RegExp(`${shop.host}.*verify-seller.*notify@1: 0 of 10`, 's'))
+  })
+
+  it('follows placement by itself, and explains a range', async () => {
+    await follow('placement')
+    await cluster.db.cluster.configure({ deadAfterMs: 777_000 }, { deadlineMs: PATIENT.timeout })
+    await page.getByText('dead after 777 s').waitFor()
+    // A click could meet a reload.
+    await expect
+      .poll(() => page.goto(`${running.url}/range?id=2`).then(() => text()), PATIENT)
+      .toMatch(/range 2: .*voters/)
+  })
+
+  it('finds a stuck run, shows why, and repairs it', async () => {
+    await Promise.all([
+      verify('s-1', 'ann'),
+      verify('s-2', 'bob'),
+      verify('s-3', 'van dam'),
+      shop.start(sellers.verifySeller, { id: 's-4' }, 'eve'),
+    ])
+    const run = shop.run(sellers.verifySeller, 's-3')
+    await follow('runs', 'verify-seller')
+    await picture('runs')
+    await page.getByLabel('Status').selectOption('stuck')
+    await click('button', 'Search')
+    expect((await text()).match(/\bs-\d/g)).toEqual(['s-3'])
+    await click('button', 'Retry the failed tasks of all stuck runs (1)')
+    expect(await text('[role=status]')).toBe('Runs retried: 1.')
+    await errorOf(run.result())
+    await page.reload()
+    await follow('s-3')
+    await picture('run')
+    expect(await page.locator('[data-node=notify] rect').getAttribute('stroke')).toBe('#cf222e')
+    expect(await text('[role=alert]')).toMatch(/^notify: .* is no address/)
+    await submit('New value of fetch-seller', '{oops', 'Amend fetch-seller, and try notify again')
+    expect(await text()).toMatch(/data is "{oops"; expected JSON/)
+    await submit('New value of fetch-seller', '{"name":"v","email":"v@x"}', 'Amend fetch-seller')
+    expect(await run.result()).toMatch(/^to v@x/)
+    await submit('Data of clause', '"no fees"', 'Replay: run make-contract and all behind it again')
+    await run.result()
+    await page.reload()
+    expect(await text()).toMatch(/^verify-seller\/s-3\s+completed.*Result: .*no fees.*amended.*replayed/s)
+    expect((await run.log()).filter(({ what }) => what === 'replayed')).toHaveLength(1)
+  })
+
+  it('cancels a run, shows the event that comes too late, and takes no markup from data', async () => {
+    const id = '"><b id=x>&/?#'
+    const run = await shop.start(sellers.verifySeller, { id }, id)
+    await follow('runs', 'verify-seller', id)
+    await page.getByLabel("This can't be undone").check()
+    await click('button', 'Cancel the run')
+    await errorOf(run.post('verdict', id))
+    await page.reload()
+    expect([await text('#status'), await page.locator('#x').count()]).toEqual(['cancelled', 0])
+    expect(await text()).toMatch(/refused\s+post: FINISHED/)
+  })
+
+  it('shows an entity at any step', async () => {
+    for (const amount of [5, 10, 20]) await shop.entity(Counter, 'visits').as('ann').add(amount)
+    await follow('entities', 'counter', 'visits')
+    expect(await text('#state')).toBe('{"count":35}')
+    await follow('Before')
+    expect(await text('#state')).toBe('{"count":15}')
+    await picture('entity')
+    await expect.poll(() => shop.entity(Counter, 'all').look('count'), PATIENT).toBe(35)
+  })
+
+  it('lets a consumer go on without a commit', async () => {
+    await shop.entity(Counter, 'odd').add(1)
+    await expect.poll(setAside, PATIENT).toBe(1)
+    await follow('consumers')
+    expect(await text()).toMatch(/counter\/odd\s+Error: not this one/)
+    await page.getByLabel("This can't be undone").check()
+    await click('button', 'Go on without commit 1')
+    await expect.poll(setAside, PATIENT).toBe(0)
+  })
+
+  it('pages through data', async () => {
+    await cluster.db.batch([
+      ...upTo(52).map((n) => ({ put: ['user', n], value: `u${n}` })),
+      { put: ['v'], value: 'u0' },
+    ])
+    await follow('data')
+    await submit('Keys that begin with', '["user"]', 'Show')
+    await follow('More keys')
+    expect((await text()).match(/u\d+/g)).toEqual(['u51', 'u52'])
+  })
+})
+
+it('the console keeps to loopback and its own origin, and says what is wrong with a request', async () => {
+  const status = async (path: string, init = {}) => (await fetch(running.url + path, init)).status
+  const run = '/run?app=shop&kind=verify-seller&id=nobody'
+  expect(await errorOf(startConsole(ports(), '0.0.0.0:0'))).toMatch(/^NOT_PERMITTED/)
+  expect(await status(`${run}&do=cancel`, { method: 'POST', headers: { origin: 'http://example.com' } })).toBe(403)
+  const paths = [run, '/nowhere', '/run?app=shop', '/data?prefix=[', '/data?prefix=[]']
+  expect(await Promise.all(paths.map((path) => status(path)))).toEqual([404, 404, 400, 400, 200])
+})
+
+it('the command line does the same', async () => {
+  const cli = new Harness((options) => connect({ ...options, endpoints: cluster.endpoints }))
+  const holdfast = (line: string) => cli.run([...line.split(' '), '--deadline', '120000'])
+  const run = (rest: string) => holdfast(`run verify-seller/c-1 ${rest}`)
+  expect(await run('--log')).toMatchObject({ exit: 1, err: expect.stringContaining('never started') })
+  expect((await run('start "a\\u0020b"')).out).toMatch(/is running.*verdict +event +pending/s)
+  expect(await run('post verdict {"ok":false} --result')).toMatchObject({
+    exit: 5,
+    err: expect.stringMatching(/^refused: STUCK: notify/),
+  })
+  expect((await holdfast('runs --is stuck --since 1h')).out).toMatch(
+    /^\S+ +stuck +verify-seller\/c-1 +notify: .* no address\n$/,
+  )
+  expect((await holdfast('runs')).out).toMatch(/shop +verify-seller +\d +1 /)
+  expect((await holdfast('runs --needs')).out).toContain('notify@1')
+  expect([(await holdfast('runs verify-seller --cancel')).exit, (await run('amend verdict')).exit]).toEqual([2, 2])
+  expect((await run('complete notify 7 --result')).json).toEqual([7])
+  expect((await run('--log')).out).toMatch(/declined approve\n.*\n +approve → cancelled, notify → running/)
+  expect((await run('--svg')).out).toMatch(/^<svg /)
+  await shop.entity(Counter, 'odd#2').add(1)
+  await expect
+    .poll(async () => (await holdfast('consumers')).out, PATIENT)
+    .toMatch(/picky +odd#2#1 +Error: not this one/)
+  await holdfast('consumers picky --skip odd#2#1')
+  await expect.poll(setAside, PATIENT).toBe(0)
+})

@@ -1,0 +1,110 @@
+import fc from 'fast-check'
+import { describe, expect, it } from 'vitest'
+import { applyPatch, entity } from '../../../src/app/index.js'
+import { boundedDiff, diff } from '../../../src/app/entity/patch.js'
+import { groupNumber } from '../../../src/app/entity/rows.js'
+import { testEntity } from '../../../src/testing/index.js'
+import { List } from '../host/fixtures.js'
+
+const model = { initial: () => ({ value: null as unknown }), events: {} }
+
+describe('a definition', () => {
+  it.each([
+    [() => entity('a/b', model, { commands: {} }), /the kind is "a\/b"; expected 1 to 64 letters/],
+    [() => entity('a', model, { commands: { watch() {} } }), /a command of a is "watch"; expected a name other/],
+    [() => entity('a', { ...model, groups: 70_000 }, { commands: {} }), /groups is 70000; expected at most 65536/],
+    [() => entity('a', { ...model, history: '1w' as '1h' }, { commands: {} }), /history is "1w"; expected 'forever'/],
+    [() => entity('a', { ...model, from: { 1: () => ({}) } }, { commands: {} }), /expected a shape below 1/],
+    [() => testEntity(entity('a', { initial: () => 0, events: {} }, { commands: {} })), /expected an object/],
+  ])('is refused with the reason (%#)', (define, expected) => expect(define).toThrow(expected))
+
+  it('types commands, events and views', () => {
+    const list = testEntity(List)
+    expect(list.call.add('x') satisfies number).toBe(1)
+    // @ts-expect-error: no such view
+    expect(() => list.look('all')).toThrow(/no view "all"/)
+    // @ts-expect-error: a delay is a number
+    expect(() => list.call.ring('bell', '1s')).toThrow(/the delay of the timer bell is "1s"/)
+    // @ts-expect-error: no such event
+    const Odd = entity('odd', model, { commands: { go: (t) => t.emit('went') } })
+    expect(() => testEntity(Odd).call.go()).toThrow(/no event "went"/)
+  })
+
+  it('keeps its entities in the groups in which they are stored', () => {
+    expect(['a', 't-17', 'änn'].map((id) => groupNumber(id, 65_536))).toEqual([45491, 18352, 39151])
+  })
+})
+
+describe('an entity alone', () => {
+  it('fires timers when they are due, and lists events and messages', () => {
+    const list = testEntity(List)
+    list.call.ring('bell', 1_000)
+    list.call.tell('b', 'add', [1])
+    list.advance(999)
+    expect(list.events).toEqual([])
+    list.advance(10_000)
+    expect(list.events).toEqual([['added', expect.any(Number)]])
+    expect(list.messages).toEqual([{ kind: 'list', to: 'b', name: 'add', args: [1] }])
+    list.refuseLast('NO')
+    expect(list.messages).toEqual([])
+  })
+
+  let count = 0
+  const Careless = entity(
+    'careless',
+    {
+      ...model,
+      events: {
+        counted: (s) => void Object.assign(s, { value: count++ }),
+        mapped: (s) => void Object.assign(s, { value: new Map() }),
+        shared: (s) => void Object.assign(s, { value: Array(2).fill({}) }),
+        copied: (s) => ({ ...s, value: 1 }),
+        broke(s) {
+          s.value = 'half'
+          throw new Error('a bug')
+        },
+      },
+    },
+    {
+      commands: {
+        assign: (t) => void Object.assign(t.state, { value: 1 }),
+        count: (t) => t.emit('counted'),
+        map: (t) => t.emit('mapped'),
+        share: (t) => t.emit('shared'),
+        copy: (t) => t.emit('copied'),
+        hide: (t) => void expect(() => t.emit('broke')).toThrow(),
+      },
+    },
+  )
+
+  it.each([
+    ['assign', /would differ at \/value: only reducers may change it/],
+    ['count', /would differ at \/value/],
+    ['map', /can't be stored: .*class Map/],
+    ['share', /the same object at \/value\/0 and \/value\/1/],
+    ['copy', /returned a new state, which would be dropped/],
+    ['hide', /the reducer broke failed: Error: a bug/],
+  ] as const)('reports what would go wrong after a restart: %s', (command, expected) => {
+    const careless = testEntity(Careless)
+    expect(careless.call[command]).toThrow(expected)
+    expect(careless.state).toEqual({ value: null })
+  })
+})
+
+describe('a patch', () => {
+  it('replaces the whole value if its paths would be far larger', () => {
+    const [before, after] = [0, 1].map((item) => ({ ['x'.repeat(10_000)]: Array(1_000).fill(item) }))
+    expect(boundedDiff(before, after).length).toBe(1)
+  })
+
+  it('leads from any value to any other, and leaves the first as it was', () => {
+    const leaves = [fc.constantFrom(null, undefined, 0, -0, 1n, 'x', new Date(0), new Date(1)), fc.uint8Array()]
+    const value = fc.anything({ key: fc.constantFrom('', 'a', '0', '~1', '/', 'length'), values: leaves, maxDepth: 3 })
+    const leads = (before: unknown, after: unknown) => {
+      const copy = structuredClone(before)
+      expect(applyPatch(before, diff(before, after))).toStrictEqual(after)
+      expect(diff(before, copy)).toEqual([])
+    }
+    fc.assert(fc.property(value, value, leads), { numRuns: 500, seed: 1 })
+  })
+})

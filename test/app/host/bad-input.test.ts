@@ -1,0 +1,139 @@
+import { describe, expect, it } from 'vitest'
+import { check, entity } from '../../../src/app/index.js'
+import { groupNumber, keys } from '../../../src/app/entity/rows.js'
+import { errorOf, List, listKind, scenario, upTo } from './fixtures.js'
+
+describe('a command that has emitted an event', () => {
+  it.each([
+    ['throws', /^COMMAND_FAILED: the command "misbehave" of list\/a failed, and changed nothing: TypeError: a bug/],
+    ['refuses', /^LATE/],
+    ['waits', /^COMMAND_FAILED: .*returned a promise; it must be synchronous/],
+    ['replies with a Map', /^COMMAND_FAILED: .*the reply can't be stored: .*class Map.*use plain objects/],
+    ['replies too much', /^TOO_LARGE: .*the reply would take 1000012 bytes; expected at most 921600/],
+  ] as const)('and %s is undone, and the calls around it are not', (how, expected) =>
+    scenario({}, async ({ app }) => {
+      const list = app.entity(List, 'a')
+      expect(await errorOf(list.misbehave(how))).toMatch(expected)
+      const results = await Promise.all([list.add(1), errorOf(list.misbehave(how)), list.add(2)])
+      expect(results).toEqual([1, expect.stringMatching(expected), 2])
+      expect(await list.look('items')).toEqual([1, 2])
+    }),
+  )
+})
+
+describe('an entity is parked', () => {
+  it('after five failures in a row, on every host, until it is unparked; its neighbours go on', () =>
+    scenario({ runs: [listKind({ groups: 1 })] }, async ({ app, hosts }) => {
+      const list = app.entity(List, 'a')
+      await list.add(1)
+      for (const _ of upTo(5)) expect(await errorOf(list.misbehave('throws'))).toMatch(/^COMMAND_FAILED/)
+      await hosts[0]!.restart()
+      expect(await app.entity(List, 'b').add(1)).toBe(1)
+      expect(await errorOf(list.add(2))).toMatch(/^PARKED: .*a bug.*holdfast entity list\/a --app test --unpark/)
+      await app.unpark(List, 'a')
+      expect(await list.add(2)).toBe(2)
+    }))
+
+  it('only for a while, if a watchdog suspected it and never came back to that', () =>
+    scenario({}, async ({ app, cluster }) => {
+      const list = app.entity(List, 'a')
+      await list.add(1)
+      await cluster.db.put(keys.entity({ group: ['test', 'list', groupNumber('a', 4)], id: 'a' }), {
+        reason: 'slow',
+        forMs: 5_000,
+      })
+      await errorOf(list.misbehave('throws'))
+      expect(await errorOf(list.add(2))).toMatch(/^PARKED/)
+      await cluster.clock.sleep(7_500)
+      expect(await list.add(2)).toBe(2)
+    }))
+
+  it('if its timer keeps failing', () =>
+    scenario({}, async ({ app, cluster }) => {
+      await app.entity(List, 'a').ring('bomb', 0)
+      await cluster.clock.sleep(16_000)
+      expect((await check(cluster.db, 'test')).warnings).toEqual([expect.stringMatching(/list\/a: parked: .*bang/)])
+      await app.entity(List, 'b').tell('a', 'add', [1])
+      await cluster.clock.sleep(22_000)
+      expect((await check(cluster.db, 'test')).warnings.join()).toMatch(/add to list\/a of commit 1 is not delivered/)
+    }))
+
+  it('as long as its host does not know one of its events', () =>
+    scenario({}, async ({ app, hosts }) => {
+      const list = app.entity(List, 'a')
+      await Promise.all([list.add(1), list.add(2)])
+      await hosts[0]!.restart({
+        runs: [entity('list', { groups: 4, initial: () => ({}), events: {} }, { commands: {} })],
+      })
+      expect(await errorOf(list.look('items'))).toMatch(/^PARKED: .*has no event "added".*run a version that can/)
+      await hosts[0]!.restart({ runs: [List] })
+      expect(await list.add(3)).toBe(3)
+    }))
+})
+
+describe('an error says what to do', () => {
+  it('if the state would exceed its bound; it can still shrink', () =>
+    scenario({ limits: { rowBytesMax: 10_000 } }, async ({ app }) => {
+      const list = app.entity(List, 'a')
+      for (const _ of upTo(3)) await list.add('x'.repeat(3_000))
+      expect(await errorOf(list.add('x'.repeat(3_000)))).toMatch(/^TOO_LARGE: .*the state.*several entities/)
+      expect(await list.look('items')).toHaveLength(3)
+      await list.clear()
+    }))
+
+  it('if nobody runs the kind, or it has no such command or view', () =>
+    scenario({}, async ({ app, hosts }) => {
+      expect(await errorOf(app.entity('lost', 'a').add!())).toMatch(/^INVALID_ARGUMENT: .*"lost", only list; start a/)
+      expect(await errorOf(app.entity('list', 'a').sub!())).toMatch(
+        /^INVALID_ARGUMENT: .*no command "sub"; expected add/,
+      )
+      expect(await errorOf(app.entity('list', 'a').look('all'))).toMatch(/^INVALID_ARGUMENT: .*; expected items/)
+      await hosts[0]!.close()
+      expect(await errorOf(app.entity(List, 'a').add(1))).toMatch(/^UNAVAILABLE: no host .* runs list.*; start a/)
+    }))
+
+  it('if a kind is stored with another number of groups', () =>
+    scenario({}, async ({ cluster }) => {
+      const opened = cluster.host({ app: 'test', runs: [listKind({ groups: 8 })] })
+      expect(await errorOf(opened)).toMatch(/^INVALID_ARGUMENT: .*in 4 groups, not 8; say groups: 4/)
+    }))
+})
+
+describe('a host', () => {
+  it('warns of a new field under the old shape', () =>
+    scenario({}, async ({ cluster }) => {
+      const model = { groups: 4, initial: () => ({ items: [], size: 0 }), events: {} }
+      const { logs } = await cluster.host({ app: 'test', runs: [entity('list', model, { commands: {} })] })
+      expect(logs).toEqual([expect.stringMatching(/^warn: list has a new field size, but still shape 1; say shape: 2/)])
+    }))
+
+  it.each([3_600_000, -3_600_000])("whose clock is %i ms off keeps the cluster's time, and says so", (skewMs) =>
+    scenario({}, async ({ app, cluster, hosts }) => {
+      const list = app.entity(List, 'a')
+      await list.ring('bell', 5_000)
+      hosts[0]!.skewClock(skewMs)
+      await cluster.clock.sleep(4_900)
+      expect(await list.look('items')).toEqual([])
+      await cluster.clock.sleep(200)
+      expect(await list.look('items')).toEqual([expect.closeTo(cluster.clock.now(), -3)])
+      expect(hosts[0]!.logs).toEqual([expect.stringMatching(/clock of this machine is 3600 s (ahead of|behind)/)])
+    }),
+  )
+
+  it('that comes back from a pause of a minute shows nothing old, and does nothing twice', () =>
+    scenario({ hosts: 2 }, async ({ app, cluster, hosts }) => {
+      const ids = upTo(12).map(String)
+      const lookAt = (id: string) => hosts[0]!.entity(List, id).look('items')
+      await Promise.all(ids.map((id) => app.entity(List, id).ring('bell', 20_000)))
+      await Promise.all(ids.map(lookAt))
+      hosts[0]!.pause()
+      await Promise.all(ids.map((id) => app.entity(List, id).add('once')))
+      await cluster.clock.sleep(60_000)
+      const looks = Promise.all(ids.map(lookAt))
+      hosts[0]!.resume()
+      expect(await looks).toEqual(ids.map(() => ['once', expect.any(Number)]))
+      await cluster.clock.sleep(3_000)
+      expect(await Promise.all(ids.map(lookAt))).toEqual(await looks)
+      expect(hosts[0]!.logs).toContainEqual(expect.stringMatching(/did not report for 6\d s/))
+    }))
+})

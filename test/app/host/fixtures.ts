@@ -1,0 +1,101 @@
+import { type App, type EntityModel, entity, Refused } from '../../../src/app/index.js'
+import type { HoldfastError } from '../../../src/client/index.js'
+import {
+  type SimulatedAppOptions,
+  type SimulatedCluster,
+  type SimulatedHost,
+  simulate,
+} from '../../../src/testing/index.js'
+
+type Settings = Pick<EntityModel<unknown, unknown>, 'groups' | 'history' | 'shape'>
+
+/** A list, with a command for everything that can go wrong. */
+export function listKind(settings: Settings = {}) {
+  const List = entity(
+    'list',
+    {
+      groups: 4,
+      ...settings,
+      initial: () => ({ items: [] as unknown[] }),
+      events: {
+        added(s, item: unknown) {
+          s.items.push(item)
+        },
+        cleared(s) {
+          s.items = []
+        },
+      },
+    },
+    {
+      commands: {
+        add(t, item: unknown) {
+          t.emit('added', item)
+          return t.state.items.length
+        },
+        clear: (t) => t.emit('cleared'),
+        ring: (t, name: string, inMs: number | null) => t.timer(name, inMs),
+        tell(t, to: string, command: 'add' | 'refuse', items: unknown[]): void {
+          for (const item of items) t.send(List, to)[command](item)
+        },
+        refuse(_, details: unknown): void {
+          throw new Refused('NO', details)
+        },
+        misbehave(t, how: 'throws' | 'refuses' | 'waits' | 'replies with a Map' | 'replies too much'): unknown {
+          t.emit('added', 'half')
+          if (how === 'throws') throw new TypeError('a bug')
+          if (how === 'refuses') throw new Refused('LATE')
+          if (how === 'waits') return Promise.reject(new Error('later'))
+          return how === 'replies with a Map' ? new Map() : 'x'.repeat(1_000_000)
+        },
+      },
+      timers: {
+        bell: (t) => t.emit('added', t.nowMs),
+        bomb() {
+          throw new Error('bang')
+        },
+      },
+      views: { items: (s) => s.items },
+    },
+  )
+  return List
+}
+
+export const List = listKind()
+
+interface Scene {
+  readonly cluster: SimulatedCluster
+  readonly hosts: readonly SimulatedHost[]
+  readonly app: App
+}
+
+/** Runs a test on virtual time, with hosts of the app 'test' and a caller, and checks all rows afterwards. */
+export async function scenario(
+  options: Pick<SimulatedAppOptions, 'runs' | 'limits'> & { readonly hosts?: number },
+  body: (scene: Scene) => Promise<void>,
+): Promise<void> {
+  const { hosts: count = 1, runs = [List], limits = {} } = options
+  const cluster = simulate({ seed: 1, nodes: 1 })
+  const run = async () => {
+    const hosts: SimulatedHost[] = []
+    while (hosts.length < count) hosts.push(await cluster.host({ app: 'test', runs, limits }))
+    await body({ cluster, hosts, app: await cluster.app({ app: 'test', limits }) })
+  }
+  await cluster.run(run, { limitMs: 600_000 })
+  await cluster.verify()
+}
+
+/** `CODE: message` of a call that must fail. */
+export function errorOf(call: Promise<unknown>): Promise<string> {
+  return call.then(
+    () => 'no error',
+    ({ code, message }: HoldfastError) => `${code}: ${message}`,
+  )
+}
+
+export const upTo = (count: number) => Array.from({ length: count }, (_, at) => at + 1)
+
+export async function take<T>(count: number, items: AsyncIterable<T>): Promise<T[]> {
+  const taken: T[] = []
+  for await (const item of items) if (taken.push(item) === count) break
+  return taken
+}

@@ -1,0 +1,42 @@
+import fc from 'fast-check'
+import { Packr } from 'msgpackr'
+import { expect, it } from 'vitest'
+import { encode } from '../../../src/app/entity/values.js'
+import { isPlain } from '../../../src/app/host/routing/well-formed.js'
+import { errorOf, scenario, take, upTo } from './fixtures.js'
+
+const kinds = { withDate: true, withBigInt: false, stringUnit: 'grapheme', key: fc.constantFrom('a', 'ä', '') } as const
+const leaves = [new Uint8Array(300), new Uint8Array(70_000), 'x'.repeat(70_000), 2n ** 63n, -0, upTo(70_000)]
+
+it('every value that can be stored is plain, and no longer if it lacks its last byte', () => {
+  fc.assert(
+    fc.property(fc.anything(kinds), fc.constantFrom(...leaves), (value, leaf) => {
+      const bytes = encode([value, leaf, 'end'])
+      expect([isPlain(bytes, 'value'), isPlain(bytes.subarray(0, -1), 'value')]).toEqual([true, false])
+    }),
+    { numRuns: 50 },
+  )
+})
+
+it.each<[string, unknown, object]>([
+  ['a reference', Array(2).fill([]), { structuredClone: true }],
+  ['a pattern', /a/, { moreTypes: true }],
+  ['a set', new Set(), { moreTypes: true }],
+  ['a huge integer', 2n ** 99n, { useBigIntExtension: true }],
+  ['a bundle of strings', ['one string', 'another'], { bundleStrings: true }],
+  ['a record', { a: 1 }, { useRecords: true }],
+])('a value with %s is not plain', (_, value, options) => {
+  expect(isPlain(new Packr({ useRecords: false, ...options }).pack(value), 'value')).toBe(false)
+})
+
+it('the arguments of watchers are bounded, also once they have left', () =>
+  scenario({ limits: { hostBytesMax: 10_000 } }, async ({ app, cluster }) => {
+    const watch = (id: number) => {
+      const list = app.entity('list', String(id)).with({ deadlineMs: 500 })
+      return take(1, list.watch({ view: ['items', 'x'.repeat(2_000)] }))
+    }
+    for (const id of upTo(2)) await watch(id)
+    expect(await errorOf(watch(3))).toMatch(/^OVERLOADED/)
+    await cluster.clock.sleep(30_000)
+    expect(await watch(3)).toHaveLength(1)
+  }))

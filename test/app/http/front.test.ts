@@ -1,0 +1,277 @@
+import { once } from 'node:events'
+import { type IncomingMessage, request } from 'node:http'
+import { text } from 'node:stream/consumers'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { type App, applyPatch, entity, type OpenedApp, open, Refused } from '../../../src/app/index.js'
+import { type ErrorCode, HoldfastError } from '../../../src/common/base/errors.js'
+import { silentLogger } from '../../../src/common/base/ports.js'
+import { realClock } from '../../../src/client/real-ports.js'
+import { RESERVED_NAMES } from '../../../src/app/entity/definition.js'
+import { Front } from '../../../src/app/http/front.js'
+import { type FrontLimits, frontLimits } from '../../../src/app/http/limits.js'
+import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
+
+const Box = entity(
+  'box',
+  {
+    initial: () => ({ value: null as unknown, count: 0 }),
+    events: { set: (s, value: unknown) => void Object.assign(s, { value, count: s.count + 1 }) },
+    groups: 1,
+  },
+  {
+    commands: {
+      set(t, value: unknown) {
+        t.emit('set', value)
+        return [t.caller, t.state.count]
+      },
+      refuse() {
+        throw new Refused('NO', { max: 1n })
+      },
+      crash() {
+        throw new Error('a bug')
+      },
+    },
+    views: {
+      value(s) {
+        if (s.value === 'secret') throw new Refused('HIDDEN')
+        return s.value
+      },
+      echo: (_, ...args: unknown[]) => args,
+    },
+  },
+)
+
+const LONG = { timeout: 60_000, interval: 5 }
+const STREAM = { accept: 'text/event-stream' }
+let cluster: LocalCluster
+let app: OpenedApp
+
+beforeAll(async () => {
+  cluster = await startLocalCluster({ nodes: 1 })
+  app = await open(cluster.db, {
+    app: 'front',
+    runs: [Box],
+    http: '127.0.0.1:0',
+    deadlineMs: LONG.timeout,
+    watchdogMs: 0,
+    logger: silentLogger,
+    async caller({ headers: { from = null } }) {
+      if (from === 'banned') throw new Refused('BANNED')
+      if (from === 'bug') throw new Error('a bug')
+      return from
+    },
+    fallback: ({ url }, response) => (url === '/bug' ? Promise.reject(new Error('a bug')) : response.end(`"${url}"`)),
+  })
+})
+afterAll(async () => {
+  await app.close()
+  await cluster.stop()
+})
+
+interface Given {
+  readonly url?: string | null
+  readonly body?: string | Buffer
+  readonly headers?: Record<string, string>
+}
+
+async function send(line: string, { url = app.url, body, headers = {} }: Given = {}): Promise<IncomingMessage> {
+  const [method, path] = line.split(' ')
+  const options = { method, path, headers: { connection: 'keep-alive', ...headers }, agent: false }
+  return (await once(request(url!, options).end(body), 'response'))[0]
+}
+
+async function ask(line: string, given?: Given) {
+  const response = await send(line, given)
+  return { status: response.statusCode, json: JSON.parse(await text(response)), headers: response.headers }
+}
+
+async function listen(path: string, headers = {}) {
+  const response = await send(`GET ${path}`, { headers: { ...STREAM, ...headers } })
+  let all = ''
+  response.on('data', (chunk) => {
+    all += chunk
+  })
+  const events = () => [...all.matchAll(/id: ?(.*)\ndata: (.*)\n\n/g)].map(([, id, data]) => [id, JSON.parse(data!)])
+  return (count: number) => vi.waitUntil(() => events().length >= count && events(), LONG)
+}
+
+/** A front before one made-up handle, with timers that fire only on request. */
+async function frontOf(methods: object, limits: Partial<FrontLimits> = {}) {
+  const handle: object = { with: () => handle, look: () => 0, ...methods }
+  const timers = new Set<() => void>()
+  const setTimer = (_: number, action: () => void) => {
+    timers.add(action)
+    return () => void timers.delete(action)
+  }
+  const ports = { clock: { ...realClock, setTimer }, logger: silentLogger, limits: { ...frontLimits, ...limits } }
+  const front = new Front({ ...ports, app: { entity: () => handle, nowMs: () => 0 } as unknown as App }, {})
+  onTestFinished(() => front.close())
+  return { front, timers, url: await front.listen({ host: '127.0.0.1', port: 0 }) }
+}
+
+async function* silence({ signal }: { signal: AbortSignal }) {
+  yield { n: 1, value: 0 }
+  if (!signal.aborted) await once(signal, 'abort')
+}
+
+describe('commands and views over HTTP', () => {
+  it('runs a call once per idempotency key and caller', async () => {
+    const key = `k@${(await ask('GET /')).headers['holdfast-time']}`
+    const set = async (from: string) => {
+      return (await ask('POST /box/a%2Fb/set', { body: '[7]', headers: { from, 'idempotency-key': key } })).json.join()
+    }
+    expect([await set('ann'), await set('ann'), await set('bob')]).toEqual(['ann,1', 'ann,1', 'bob,2'])
+    expect(await app.entity(Box, 'a/b').look('value')).toBe(7)
+  })
+
+  it('puts the caller before the arguments of a view', async () => {
+    expect((await ask('GET /box/a/echo?args=["bob"]', { headers: { from: 'ann' } })).json).toEqual(['ann', 'bob'])
+    expect((await ask('GET /box/a/echo?args=["bob"]')).json).toEqual([null, 'bob'])
+  })
+
+  it('keeps values that JSON lacks', async () => {
+    await ask('POST /box/odd/set', { body: '[[9007199254740993, {"$bytes":"AQ=="}, {"$number":"NaN"}]]' })
+    const { json } = await ask('GET /box/odd/value')
+    expect(json).toEqual([{ $bigint: '9007199254740993' }, { $bytes: 'AQ==' }, { $number: 'NaN' }])
+    expect((await ask('POST /box/odd/refuse')).json).toMatchObject({ code: 'NO', details: { max: { $bigint: '1' } } })
+  })
+
+  it('keeps the text of an exception from the browser', async () => {
+    expect((await ask('POST /box/a/crash')).json).toMatchObject({
+      code: 'COMMAND_FAILED',
+      message: "see the server's log",
+    })
+  })
+
+  it('leaves other paths to the fallback', async () => {
+    expect((await ask('GET /assets/images/a.png')).json).toBe('/assets/images/a.png')
+    expect((await ask('GET /bug')).status).toBe(500)
+    expect((await ask('GET /', await frontOf({}))).status).toBe(404)
+  })
+
+  type Case = [status: number, line: string, given?: Given]
+  const SET = 'POST /box/bad/set'
+  const bodies = ['5', '[', '[0.12345678901234567890123]', '[{"a":1,"a":2}]', Buffer.from('["\xff"]', 'latin1')]
+  const monsters = ['['.repeat(1e5) + ']'.repeat(1e5), `[${'0,'.repeat(2e5)}0]`]
+  it.each<Case>([
+    ...[...RESERVED_NAMES, '__proto__', 'nothing'].map((name): Case => [400, `POST /box/bad/${name}`]),
+    ...[...bodies, ...monsters].map((body): Case => [400, SET, { body }]),
+    [400, 'GET /box/bad/at'],
+    [400, 'GET /box/%zz/value'],
+    [400, 'GET /box/bad/echo?args=["%ff"]'],
+    [400, 'GET /nothing/bad/value', { headers: STREAM }],
+    [400, 'GET /box/bad/value?as=events', { headers: STREAM }],
+    [400, 'GET /box/bad/value', { headers: { ...STREAM, 'last-event-id': 'x' } }],
+    [400, 'GET /box/bad/value', { headers: { from: 'box/other' } }],
+    [400, SET, { headers: { 'idempotency-key': 'without-time' } }],
+    [403, SET, { headers: { from: 'banned' } }],
+    [403, SET, { headers: { origin: 'http://127.0.0.1:1' } }],
+    [403, SET, { headers: { origin: 'null' } }],
+    [403, 'GET /', { headers: { host: '127.0.0.1.example.com' } }],
+    [405, 'PUT /box/bad/set'],
+    [409, 'POST /box/bad/refuse'],
+    [413, SET, { body: '[1]'.padEnd(frontLimits.bodyBytesMax + 1) }],
+    [500, 'POST /box/bad/crash'],
+    [503, SET, { headers: { from: 'bug' } }],
+  ])('answers %i to %s (%#)', async (...[status, line, given]) => {
+    expect(await ask(line, given)).toMatchObject({ status, json: { mayHaveBeenApplied: false } })
+    expect((await app.entity(Box, 'bad').at()).state.count).toBe(0)
+  })
+
+  it('tells an unknown outcome from a definite failure', async () => {
+    const { url } = await frontOf({ fail: (code: ErrorCode) => Promise.reject(new HoldfastError(code, '')) })
+    const fail = (code: ErrorCode) => ask('POST /a/b/fail', { url, body: `["${code}"]` })
+    expect(await fail('OUTCOME_UNKNOWN')).toMatchObject({ status: 504, json: { mayHaveBeenApplied: true } })
+    expect(await fail('DEADLINE')).toMatchObject({ status: 503, json: { mayHaveBeenApplied: false } })
+  })
+
+  it('listens only on a free address of loopback, until the app is closed', async () => {
+    const at = (http: string) => open(cluster.db, { app: 'front', http })
+    await expect(at('0.0.0.0:0')).rejects.toMatchObject({ code: 'NOT_PERMITTED' })
+    await expect(at(new URL(app.url!).host)).rejects.toThrow('EADDRINUSE')
+    const gateway = await at('127.0.0.1:0')
+    const stream = await send('GET /box/a/value', { url: gateway.url, headers: STREAM })
+    await gateway.close()
+    expect(await text(stream)).toMatch(/^retry/)
+  })
+})
+
+describe('server-sent events', () => {
+  it('resume after the last event', async () => {
+    const first = await listen('/box/resumed/value')
+    expect(await first(1)).toEqual([['0', null]])
+    for (const value of 'abc') await app.entity(Box, 'resumed').set(value)
+    const second = await listen('/box/resumed/value', { 'last-event-id': '1' })
+    expect((await second(2)).join(' ')).toBe('2,b 3,c')
+  })
+
+  it('have deltas that apply to the JSON form', async () => {
+    const events = await listen('/box/deltas/value?as=deltas')
+    await events(1)
+    for (const value of [{ a: 1 }, { a: 1, $b: 1n }, { a: 2, $b: 1n }]) await app.entity(Box, 'deltas').set(value)
+    const patches = (await events(4)).map(([, patch]) => patch)
+    expect(patches[3]).toEqual([{ op: 'replace', path: '/$object/a', value: 2 }])
+    expect(applyPatch(undefined, patches.flat())).toEqual((await ask('GET /box/deltas/value')).json)
+  })
+
+  it('end with a failure that clears the id, and the next try has its status', async () => {
+    const events = await listen('/box/hidden/value')
+    await events(1)
+    await app.entity(Box, 'hidden').set('secret')
+    expect((await events(2))[1]).toMatchObject(['', { code: 'HIDDEN' }])
+    expect((await ask('GET /box/hidden/value', { headers: STREAM })).status).toBe(409)
+  })
+
+  it('have status 200 if the server is to blame, so that browsers try again', async () => {
+    const { url } = await frontOf({ look: () => Promise.reject(new HoldfastError('UNAVAILABLE', '')) })
+    const response = await send('GET /a/b/c', { url, headers: STREAM })
+    expect([response.statusCode, await text(response)]).toEqual([200, expect.stringContaining('event: failure')])
+  })
+})
+
+describe('the bounds of the front', () => {
+  it('takes no updates for a reader that does not read, and then drops it', async () => {
+    let taken = 0
+    const { url, timers } = await frontOf({
+      async *watch({ signal }: { signal: AbortSignal }) {
+        while (!signal.aborted && taken < 100) yield { n: ++taken, value: 'x'.repeat(1e6) }
+      },
+    })
+    await send('GET /a/b/c', { url, headers: STREAM })
+    await vi.waitUntil(() => {
+      for (const fire of [...timers]) if (timers.delete(fire)) fire()
+      return timers.size === 0
+    }, LONG)
+    expect(taken).toBeLessThan(100)
+  })
+
+  it.each([
+    [{ heldBytesMax: frontLimits.requestBytes * 1.5 }, 'OVERLOADED'],
+    [{ connectionsMax: 1 }, 'closed'],
+  ])('refuses requests beyond %o until a watcher has gone', async (limits, refusal) => {
+    const { url } = await frontOf({ watch: silence }, limits)
+    const look = async () => (await ask('GET /a/b/c', { url }).catch(() => ({ json: { code: 'closed' } }))).json
+    const stream = await send('GET /a/b/c', { url, headers: STREAM })
+    expect((await look()).code).toBe(refusal)
+    stream.destroy()
+    await vi.waitUntil(async () => (await look()) === 0, LONG)
+  })
+
+  it('answers open calls when it closes, and does not wait for bodies', async () => {
+    let reply: ((value: number) => void) | undefined
+    const slow = () =>
+      new Promise((resolve) => {
+        reply = resolve
+      })
+    const { url, front } = await frontOf({ slow })
+    const unfinished = request(`${url}/a/b/slow`, { method: 'POST', headers: { expect: '100-continue' } })
+    await once(unfinished, 'continue')
+    const answer = ask('POST /a/b/slow', { url })
+    await vi.waitUntil(() => reply !== undefined, LONG)
+    const closed = front.close()
+    expect((await once(unfinished, 'response'))[0].statusCode).toBe(503)
+    reply!(7)
+    expect(await answer).toMatchObject({ json: 7, headers: { connection: 'close' } })
+    await closed
+  })
+})

@@ -1,0 +1,174 @@
+import { describe, expect, it } from 'vitest'
+import { defineBenchmark, expectedValues } from '../../../../bench/lib/flux.js'
+import type { App, Run, TaskStatus, Workflow } from '../../../../src/app/index.js'
+import { type SimulatedCluster, simulate } from '../../../../src/testing/index.js'
+import { errorOf, upTo } from '../../host/fixtures.js'
+import { isComplete } from '../../../support/volume.js'
+import * as graphs from './graphs.js'
+import { calmAndKilled, endOf } from './stage.js'
+
+const start = (app: App, id = 'x') => app.start('flow', { id }, id)
+const valuesOf = async (run: Run) => Object.fromEntries((await endOf(run)).map(({ name, value }) => [name, value]))
+
+/** The names of the tasks of a completed run, by status or execution. */
+async function tasksBy(field: 'is' | 'execution', run: Run) {
+  const names: Record<string, string> = {}
+  for (const node of await endOf(run)) {
+    if (node.type === 'task') names[node[field]] = `${names[node[field]] ?? ''} ${node.name}`.trim()
+  }
+  return names
+}
+
+async function until(cluster: SimulatedCluster, run: Run, name: string, is: TaskStatus) {
+  while ((await run.graph()).nodes.find((node) => node.name === name)!.is !== is) await cluster.clock.sleep(100)
+}
+
+describe("Flux's workflows, calm and while hosts and leaders are killed", () => {
+  it('SimpleWorkflow: the input and two results reach the last task', () =>
+    calmAndKilled(graphs.simple, async ({ app }) => {
+      const run = await start(app)
+      expect(await valuesOf(run)).toEqual({ text: 'text(x)', number: 2, both: 'both(text(x),2)' })
+      return [run]
+    }))
+
+  it('CancelPathWorkflow: a join runs unless all its inputs are cancelled', () =>
+    calmAndKilled(graphs.cancelPath, async ({ app }) => {
+      const run = await start(app)
+      expect(await tasksBy('is', run)).toEqual({
+        completed: 'task1 task3 task4 task10',
+        cancelled: 'task2 task5 task6 task7 task8 task9',
+      })
+      expect((await valuesOf(run)).task10).toBe('task10(task4(-,task3(task1())),-)')
+      return [run]
+    }))
+
+  it('TestReplayEventTriggerWorkflow: a replay raises the execution of all behind it', () =>
+    calmAndKilled(graphs.replayTrigger, async ({ app }) => {
+      const run = await start(app)
+      const first = { t1: 1, t2: 2, t3: 3, t4: 4, t5: 5, t6: 6, t8: 8, t9: 9 }
+      expect(await valuesOf(run)).toEqual(first)
+      await run.replay('RE1', 42)
+      expect(await tasksBy('execution', run)).toEqual({ 0: 't1 t2 t8', 1: 't5 t3 t4 t6 t7 t9 t10' })
+      await run.replay('RE2', 50)
+      expect(await tasksBy('execution', run)).toEqual({ 0: 't1 t2 t8', 1: 't5 t3 t4 t6 t7', 2: 't9 t10' })
+      // With the input these are the 11 events of Flux.
+      expect(await valuesOf(run)).toEqual({ ...first, RE1: 42, t5: 42, RE2: 50, t9: 50 })
+      return [run]
+    }))
+
+  it('ReplayEventWorkflow: two replays meet in the last task', () =>
+    calmAndKilled(graphs.replay, async ({ app }) => {
+      const run = await start(app)
+      await run.result()
+      await run.replay('RE1', 'a')
+      expect(await tasksBy('execution', run)).toEqual({ 0: 'task1 task6', 1: 'task2 task3 task4 task5 task7' })
+      await run.replay('RE2', 'b')
+      expect(await tasksBy('execution', run)).toEqual({ 0: 'task1', 1: 'task2 task3 task4 task5', 2: 'task6 task7' })
+      expect((await valuesOf(run)).task7).toBe(
+        'task7(task4(task2(a,task1(x)),task3(task2(a,task1(x)))),task6(b,task1(x)))',
+      )
+      return [run]
+    }))
+
+  it('ReplayEventWorkflow2: the result of a task that a replay overtook is discarded', () =>
+    calmAndKilled(graphs.slowReplay, async ({ app, cluster, isCalm }) => {
+      const run = await start(app)
+      await until(cluster, run, 't3', 'running')
+      await run.replay('RE1', 42)
+      await until(cluster, run, 't10', 'sidelined')
+      await run.replay('RE2', 50)
+      expect(await valuesOf(run)).toMatchObject({ t3: 44, t6: 42, t9: 50 })
+      const log = (await run.log()).filter(({ node }) => node === 't3')
+      expect(log.filter(({ what }) => what === 'completed')).toMatchObject([{ execution: 1, value: 44 }])
+      // Under kills the late result may die with its host.
+      if (isCalm) expect(log.filter(({ what }) => what === 'discarded')).toMatchObject([{ execution: 0, value: 12 }])
+      return [run]
+    }))
+
+  it.each([
+    ['the replay event RE1 belongs to task2 and task3', graphs.sharedReplay],
+    ['task2 has the replay events RE1 and RE2', graphs.doubleReplay],
+  ])('refuses a graph where %s', async (problem, define) => {
+    const cluster = simulate({ seed: 1, nodes: 3 })
+    await cluster.run(async () => {
+      const runs = define(() => undefined)
+      const host = await cluster.host({ app: 'flux', runs })
+      const app = await cluster.app({ app: 'flux' })
+      expect(await errorOf(app.start(runs[0] as Workflow<string>, { id: 'x' }, 'x'))).toContain(
+        `INVALID_ARGUMENT: ${problem}`,
+      )
+      // By name, it is the host that builds the graph.
+      const calm = await errorOf(start(app))
+      cluster.crash('leader')
+      const [killed] = await Promise.all([errorOf(start(app)), host.restart()])
+      for (const error of [calm, killed]) expect(error).toMatch(new RegExp(`^COMMAND_FAILED: .*${problem}`))
+      expect(await errorOf(app.run('flow', 'x').graph())).toMatch(/^NOT_FOUND/)
+    })
+    await cluster.verify()
+  })
+
+  it('EventUpdateWorkflow: amend repairs two tasks that timed out, but not while one runs', () =>
+    calmAndKilled(graphs.eventUpdate, async ({ app, cluster }) => {
+      const run = await start(app)
+      await until(cluster, run, 'task1', 'completed')
+      // If a kill delays the first until both have timed out, it starts them again, and the second is refused.
+      const errors = await Promise.all(upTo(2).map(() => errorOf(run.amend('task1', 'bad'))))
+      expect(errors.join()).toMatch(/NOT_NOW: .*task[24] is running/)
+      for (const name of ['task2', 'task4']) await until(cluster, run, name, 'sidelined')
+      expect(await errorOf(run.result())).toMatch(/^STUCK/)
+      await run.amend('task1', 'good')
+      expect((await valuesOf(run)).task6).toBe('task6(task3(task2(good)),task5(task4(good)))')
+      return [run]
+    }))
+
+  it('ManualSellerVerificationFlow: waits for a verdict', () =>
+    calmAndKilled(graphs.seller, async ({ app, cluster }) => {
+      const runs = [await start(app, 'ann'), await start(app, 'bob')]
+      for (const run of runs) {
+        await until(cluster, run, 'askSupport', 'completed')
+        expect((await run.graph()).nodes.slice(2).map(({ is }) => is)).toEqual([
+          'pending',
+          'initialized',
+          'initialized',
+        ])
+        await run.post('verdict', run.id === 'ann')
+      }
+      expect(await Promise.all(runs.map(valuesOf))).toMatchObject([{ confirm: 'welcome' }, { confirm: 'no mail' }])
+      return runs
+    }))
+
+  it('UserVerificationWorkflow: decides in a task', () =>
+    calmAndKilled(graphs.user, async ({ app }) => {
+      const runs = [await start(app, 'ann'), await start(app, 'bob')]
+      expect(await Promise.all(runs.map(valuesOf))).toMatchObject([{ decide: 'welcome' }, { decide: 'to support' }])
+      return runs
+    }))
+
+  it('EmailMarketingWorkflow: a task per address, side by side', () =>
+    calmAndKilled(graphs.marketing, async ({ app }) => {
+      const addresses = upTo(10).map((n) => `${n}@example.com`)
+      const run = await app.start('flow', { id: 'x' }, addresses)
+      expect(Object.values(await valuesOf(run))).toEqual(addresses.map((address) => `sent to ${address}`))
+      expect(Object.values((await run.log())[0]!.changes)).toEqual(addresses.map(() => 'running'))
+      return [run]
+    }))
+
+  it.each([
+    ['WorkFlowA', 20],
+    ['WorkFlowAExtended', 22],
+    ['WorkflowLatentSimulation', 20],
+    ['PaymentGatewayWF', 25],
+  ] as const)('%s: %i tasks, each counted once', (name, tasks) =>
+    calmAndKilled(
+      (work) => defineBenchmark(name, work, { slowOneIn: 13, groups: 2 }),
+      async ({ app }) => {
+        const runs = await Promise.all(upTo(isComplete ? 8 : 2).map((n) => app.start(name, { id: `${n}` }, n)))
+        for (const run of runs) expect(Object.values(await valuesOf(run))).toEqual(expectedValues(name, Number(run.id)))
+        const log = (await Promise.all(runs.map((run) => run.log()))).flat()
+        expect(log.filter(({ what }) => what === 'completed')).toHaveLength(tasks * runs.length)
+        expect(log.some(({ what }) => what === 'failed')).toBe(name === 'WorkflowLatentSimulation')
+        return runs
+      },
+    ),
+  )
+})

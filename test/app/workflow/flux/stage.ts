@@ -1,0 +1,72 @@
+import { deepStrictEqual, ok } from 'node:assert'
+import type { Work } from '../../../../bench/lib/flux.js'
+import type { App, Run } from '../../../../src/app/index.js'
+import { type SimulatedCluster, type SimulatedHost, simulate } from '../../../../src/testing/index.js'
+import { upTo } from '../../host/fixtures.js'
+import { isComplete } from '../../../support/volume.js'
+
+const TASK_MS = 20
+/** From the beginning of a task: while it works, or while its result is being stored. */
+const KILL_AFTER_MS = [TASK_MS / 2, TASK_MS + 1, TASK_MS / 2, TASK_MS + 3]
+const DOWN_MS = 100
+
+export type Define = (work: Work) => object[]
+type Script = (scene: { app: App; cluster: SimulatedCluster; isCalm: boolean }) => Promise<Run[]>
+
+/** Plays the script calm and under kills. The runs that it returns must complete with the same graphs. */
+export async function calmAndKilled(define: Define, script: Script): Promise<void> {
+  const calm = await play(define, script, { seed: 0, isCalm: true })
+  for (const seed of upTo(isComplete ? 3 : 1)) {
+    const { graphs, kills, repeated } = await play(define, script, { seed, isCalm: false })
+    deepStrictEqual(graphs, calm.graphs)
+    ok(
+      kills > 0 && repeated > calm.repeated,
+      `seed ${seed}: ${kills} leaders were killed, and ${repeated} tries began again`,
+    )
+  }
+}
+
+/** Unless calm, each new try of a task kills its host and the leading node, if the last victims are back. */
+async function play(define: Define, script: Script, { seed, isCalm }: { seed: number; isCalm: boolean }) {
+  const cluster = simulate({ seed, nodes: 3 })
+  const hosts: SimulatedHost[] = []
+  const begun = new Set<string>()
+  const counts = { kills: 0, repeated: 0 }
+  let striking: Promise<void> | null = null
+  const strike = async (host: SimulatedHost) => {
+    await cluster.clock.sleep(KILL_AFTER_MS[counts.kills % KILL_AFTER_MS.length]!)
+    host.crash()
+    const node = cluster.crash('leader')
+    ok(node !== null)
+    counts.kills++
+    await cluster.clock.sleep(DOWN_MS)
+    cluster.restart(node)
+    await host.restart()
+    striking = null
+  }
+  const workAt =
+    (at: number): Work =>
+    (context, ms) => {
+      const name = `${context.key}/${context.try}`
+      if (begun.has(name)) counts.repeated++
+      else if (!isCalm) striking ??= strike(hosts[at]!)
+      begun.add(name)
+      return cluster.clock.sleep(Math.max(ms, TASK_MS))
+    }
+  const body = async () => {
+    for (const at of [0, 1]) hosts.push(await cluster.host({ app: 'flux', runs: define(workAt(at)) }))
+    const app = await cluster.app({ app: 'flux', deadlineMs: 120_000 })
+    const graphs = await Promise.all((await script({ app, cluster, isCalm })).map(endOf))
+    await striking
+    return graphs
+  }
+  const graphs = await cluster.run(body, { limitMs: 300_000 })
+  await cluster.verify()
+  return { graphs, ...counts }
+}
+
+/** Waits until the run is completed, and returns its nodes without their times. */
+export async function endOf(run: Run) {
+  await run.result()
+  return (await run.graph()).nodes.map(({ name, type, is, value, execution }) => ({ name, type, is, value, execution }))
+}

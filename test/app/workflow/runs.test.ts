@@ -1,0 +1,263 @@
+import { describe, expect, expectTypeOf, it } from 'vitest'
+import {
+  type Builder,
+  CancelPath,
+  entity,
+  GiveUp,
+  type Ref,
+  type Run,
+  task,
+  toMermaid,
+  toSvg,
+  workflow,
+} from '../../../src/app/index.js'
+import { checkGraph, type NodeSpec } from '../../../src/app/workflow/graph.js'
+import { errorOf, scenario, take, upTo } from '../host/fixtures.js'
+
+const double = task('double', {}, (_, n: number) => 2 * n)
+const text = task('text', {}, async (_, length: number) => 'x'.repeat(length))
+const positive = task('positive', {}, (_, n: number) => {
+  if (n === 0) throw new CancelPath()
+  if (n < 0) throw new GiveUp(`${n} is negative`)
+  return n
+})
+const chain = workflow('chain', { groups: 2 }, (w, n: number) => w.run(double, w.run(positive, w.run(double, n))))
+const waits = workflow('waits', { groups: 2 }, (w) => w.run(positive, w.event<number>('n', { within: '20s' })))
+const texts = workflow('texts', { groups: 1 }, (w, lengths: number[]) => void lengths.map((n) => w.run(text, n)))
+const runs = [double, text, positive, chain, waits, texts]
+
+const all = <T>(items: AsyncIterable<T>) => take(Number.POSITIVE_INFINITY, items)
+const statuses = async (run: Run) => (await run.graph()).nodes.map(({ name, is }) => `${name} ${is}`).join(', ')
+
+describe('a run', () => {
+  it('is started once by its id, and keeps its result, graph and log', () =>
+    scenario({ runs }, async ({ app, hosts }) => {
+      const [run] = await Promise.all([app.start(chain, { id: 'a' }, 3), app.start('chain', { id: 'a' }, 3)])
+      expectTypeOf(run).toEqualTypeOf<Run<number>>()
+      expect(await run.result()).toBe(12)
+      await hosts[0]!.restart()
+      expect(await app.run(chain, 'a').result()).toBe(12)
+      expect(await errorOf(app.start(chain, { id: 'a' }, 4))).toMatch(/^ALREADY_STARTED.* with another input than 4/)
+      await hosts[0]!.close()
+      expect(await run.log()).toMatchObject([
+        { what: 'started', value: 3, changes: { double: 'running' } },
+        { what: 'completed', node: 'double', try: 1, value: 6, changes: { positive: 'running' } },
+        { what: 'completed', node: 'positive' },
+        { what: 'completed', node: 'double#2' },
+        { what: 'refused', error: expect.stringContaining('ALREADY_STARTED') },
+      ])
+      expect(toMermaid(await run.graph())).toContain('n2["double#35;2<br>completed"]:::completed\n  n0 --> n1')
+    }))
+
+  it('has types that the compiler checks between tasks', () => {
+    const typed = workflow('typed', {}, (w, n: number) => {
+      // @ts-expect-error a string is no number
+      w.run(double, w.run(text, n))
+      // @ts-expect-error it may be undefined
+      w.run(double, w.maybe(w.run(double, n)))
+      // @ts-expect-error so may a replay event
+      w.run(double, w.replay<number>('again'))
+      // @ts-expect-error an input is missing
+      w.run(double)
+      expectTypeOf(w.run(text, w.event<number>('n'))).toEqualTypeOf<Ref<string>>()
+    })
+    expect(typed.kind).toBe('typed')
+  })
+
+  it('tries again after 1, 2 and 4 s under one key, is sidelined, and goes on after retry', () => {
+    const keys: string[] = []
+    const flaky = task('flaky', { tries: 4 }, ({ key, try: tried }) => {
+      if (keys.push(key) < 5) throw new Error(`down at try ${tried}`, { cause: { status: 503 } })
+    })
+    const flow = workflow('flow', {}, (w) => w.run(flaky))
+    return scenario({ runs: [flaky, flow] }, async ({ app }) => {
+      const run = await app.start(flow, {})
+      expect(await errorOf(run.result())).toMatch(/^STUCK.*flaky .* down at try 4 \({"status":503}\)/)
+      const times = (await run.log()).filter(({ what }) => what === 'failed').map(({ atMs }) => atMs)
+      expect(times.map((ms) => Math.floor((ms - times[0]!) / 1_000))).toEqual([0, 1, 3, 7])
+      expect(await run.retry()).toBe(1)
+      await run.result()
+      expect(keys).toEqual(Array(5).fill(keys[0]))
+    })
+  })
+
+  it('takes an event once, now or at a time, until it expires', () =>
+    scenario({ runs }, async ({ app, hosts }) => {
+      const [now, later, never] = (await Promise.all(upTo(3).map(() => app.start(waits, {})))) as [Run, Run, Run]
+      const at = app.nowMs() + 5_000
+      await Promise.all([now.post('n', 1), now.post('n', 1), later.post('n', 2, { at: new Date(at) })])
+      expect(await errorOf(later.post('n', 3))).toMatch(/^ALREADY_POSTED.*amend/)
+      expect(await errorOf(never.post('n', 3, { at: at + 60_000 }))).toMatch(/^EXPIRED/)
+      expect(await errorOf(never.post('m', 3))).toMatch(/^UNKNOWN_NAME.*no event "m"; it has n/)
+      await later.amend('n', 3)
+      await hosts[0]!.restart()
+      expect([await now.result(), await later.result()]).toEqual([1, 3])
+      expect((await later.graph()).sinceMs).toBeGreaterThanOrEqual(at)
+      expect(await errorOf(never.result({ deadlineMs: 100 }))).toMatch(/^DEADLINE.*holdfast run waits\//)
+      expect(await errorOf(never.result({ deadlineMs: Number.POSITIVE_INFINITY }))).toMatch(/^PATH_CANCELLED/)
+      expect(await errorOf(never.post('n', 4))).toMatch(/^FINISHED.*n = 4 comes too late/)
+    }))
+
+  it('sleeps from the moment at which what it follows is done', () => {
+    const flow = workflow('flow', {}, (w) => w.after(w.after(w.event('go')).sleep('3s')).run(double, 1))
+    return scenario({ runs: [flow, double] }, async ({ app, cluster }) => {
+      const run = await app.start(flow, {})
+      await cluster.clock.sleep(4_000)
+      await run.post('go')
+      expect(await run.result()).toBe(2)
+      const [go, sleep] = (await run.graph()).nodes
+      expect(Math.floor((sleep!.sinceMs - go!.sinceMs) / 100)).toBe(30)
+    })
+  })
+
+  it('is started by a message of an entity, and is no entity for callers', () => {
+    const Starter = entity(
+      'starter',
+      { initial: () => ({}), events: {} },
+      { commands: { go: (t) => t.send(chain, 'sent').start(1) } },
+    )
+    return scenario({ runs: [...runs, Starter] }, async ({ app, cluster }) => {
+      expect(await errorOf(app.run(chain, 'sent').result())).toMatch(/^NOT_FOUND/)
+      expect(await errorOf(app.entity('chain', 'sent').as('ann').start!(2))).toMatch(/^NOT_AN_ENTITY/)
+      expect(await errorOf(app.run('starter', 'a').cancel())).toMatch(/^INVALID_ARGUMENT.*chain, texts, waits/)
+      await app.entity(Starter, 'a').go()
+      await cluster.clock.sleep(500)
+      expect(await app.run(chain, 'sent').result()).toBe(4)
+    })
+  })
+
+  it('is erased also if memory keeps nothing', () => {
+    const flow = workflow('flow', { keep: '1s', groups: 1 }, (w) => w.run(text, 5_000))
+    return scenario(
+      { runs: [flow, text], limits: { wakePeriodMs: 1_000, recentCallsMs: 0.2 } },
+      async ({ app, cluster }) => {
+        await app.start(flow, {})
+        await cluster.clock.sleep(2_500)
+        expect(await all(app.runs({ of: flow }))).toEqual([])
+      },
+    )
+  })
+
+  it('is erased when its time is over, however long its log, and its id is free again', () => {
+    const flow = workflow('flow', { keep: '5s', groups: 1 }, (w, n: number) => w.run(double, n))
+    return scenario({ runs: [flow, double], limits: { wakePeriodMs: 1_000 } }, async ({ app, cluster }) => {
+      const [short, long] = [await app.start(flow, { id: 'short' }, 1), await app.start(flow, { id: 'long' }, 1)]
+      await Promise.all([...upTo(1_000).map(() => long.retry()), errorOf(app.run(flow, 'absent').cancel())])
+      await cluster.clock.sleep(3_000)
+      expect(await short.result()).toBe(2)
+      await cluster.clock.sleep(6_000)
+      expect(await all(cluster.db.scan({ prefix: [['test', 'flow', 0]] }))).toMatchObject([{ value: { marks: [] } }])
+      expect(await (await app.start(flow, { id: 'long' }, 2)).result()).toBe(4)
+    })
+  })
+})
+
+describe('many runs', () => {
+  it('are counted, searched newest first, retried and cancelled together', () =>
+    scenario({ runs }, async ({ app }) => {
+      const start = (n: number) => app.start(chain, { id: `${n}` }, n).then((run) => errorOf(run.result()))
+      await Promise.all(upTo(40).map(start))
+      const since = (await take(1, app.runs({ of: chain })))[0]!.sinceMs + 1
+      await Promise.all(upTo(300).map((n) => start(-n)))
+      const needs = { 'double@1': 300, 'positive@1': 300 }
+      expect(await app.runs({ of: chain }).counts()).toEqual({
+        running: 0,
+        stuck: 300,
+        completed: 40,
+        cancelled: 0,
+        needs,
+      })
+      const found = await all(app.runs({ of: chain }))
+      expect(found.map(({ is }) => is)).toEqual([...Array(300).fill('stuck'), ...Array(40).fill('completed')])
+      expect(await all(app.runs({ of: chain, after: found[99], limit: 50 }))).toEqual(found.slice(100, 150))
+      expect(await all(app.runs({ of: chain, until: since }))).toEqual(found.slice(300))
+      expect(await app.runs({ of: chain, is: 'stuck', since }).retry()).toBe(300)
+      await Promise.all(upTo(300).map((n) => errorOf(app.run(chain, `${-n}`).result())))
+      await app.run(chain, '-1').amend('double', 5)
+      expect(await app.run(chain, '-1').result()).toBe(10)
+      expect(await app.runs({ of: chain }).cancel()).toBe(299)
+      expect(await app.runs({ of: chain }).counts()).toEqual({
+        running: 0,
+        stuck: 0,
+        completed: 41,
+        cancelled: 299,
+        needs: {},
+      })
+    }))
+
+  it('that are short write one row per step, and one for the index', () =>
+    scenario({ runs }, async ({ app, cluster }) => {
+      const changes = cluster.db
+        .changes({ start: [['test', 'chain', 0]], end: [['test', 'chain', 2]] })
+        [Symbol.asyncIterator]()
+      await changes.next()
+      await (await app.start(chain, {}, 1)).result()
+      const written: { key: unknown[] }[] = (await changes.next()).value.changes
+      expect(written.filter(({ key }) => key.length > 1)).toHaveLength(5)
+      await changes.return!()
+    }))
+})
+
+describe('bad input', () => {
+  it('a graph that cannot run is refused by name, and nothing is stored', () =>
+    scenario({ runs }, async ({ app }) => {
+      const any = task('any', {}, (_, ..._args: unknown[]) => {})
+      let foreign: unknown
+      const cases: [(w: Builder) => unknown, RegExp][] = [
+        [
+          (w) => {
+            foreign = w.replay('fix')
+          },
+          /replay event fix belongs to no task/,
+        ],
+        [(w) => w.run(any, foreign), /nothing in this run makes the input fix/],
+        [(w) => [w.event('e'), w.event('e')].length, /name e is used twice/],
+        [(w) => w.run(any, { nested: w.event('e') }), /Ref.* an argument of its own/],
+        [(w) => `${w.event('e')}`, /a Ref has no value/],
+        [(w) => Reflect.get(w.event('e'), 'field'), /a Ref has no value/],
+        [async (w) => w.run(any), /returned a promise/],
+        [(w) => upTo(1_001).map(() => w.run(any)), /more than 1000 nodes/],
+        [(w) => w.sleep('soon' as never), /the sleep is "soon"/],
+      ]
+      for (const [build, message] of cases)
+        expect(await errorOf(app.start(workflow('chain', {}, build), {}))).toMatch(message)
+      expect(await all(app.runs({ of: chain }))).toEqual([])
+    }))
+
+  it('so is a cycle or a loose input, which the builder cannot even express', () => {
+    const needing = (of: string, node: number): NodeSpec => ({ type: 'task', of: `${of}@1`, inputs: [{ node }] })
+    const check =
+      (...nodes: NodeSpec[]) =>
+      () =>
+        checkGraph({ version: 1, nodes, result: { value: 0 } })
+    expect(check(needing('a', 1), needing('b', 0))).toThrow(/a needs b, .* cycle/)
+    expect(check(needing('a', 7))).toThrow(/a has an input that nothing makes/)
+  })
+
+  it('a result over the bound, alone or with the others, sidelines its task, which can be completed by hand', () =>
+    scenario({ runs }, async ({ app, cluster }) => {
+      const run = await app.start(texts, {}, [2_000_000, 300_000, 300_000])
+      await cluster.clock.sleep(2_000)
+      expect(await errorOf(run.result())).toMatch(/^STUCK.*TOO_LARGE: the result takes 20000\d\d bytes/)
+      expect(await statuses(run)).toBe('text sidelined, text#2 completed, text#3 sidelined')
+      expect(await errorOf(run.complete('text', 'x'.repeat(300_000)))).toMatch(/^TOO_LARGE/)
+      await Promise.all([run.complete('text', ''), run.complete('text#3', '')])
+      expect(await run.result()).toBeUndefined()
+    }))
+})
+
+it('draws small and large graphs, and escapes their names', async () => {
+  for (const count of [0, 3, 1_000]) {
+    const inputs = (n: number) => (n === 1 ? [] : [{ from: '<1>', isOptional: false }])
+    const nodes = upTo(count).map((n) => ({
+      name: `<${n}>`,
+      type: 'task',
+      is: 'running',
+      execution: 0,
+      inputs: inputs(n),
+    }))
+    const svg = await toSvg({ nodes } as never)
+    expect(new Set(svg.match(/translate\(\d+ \d+\)/g)).size).toBe(count)
+    expect(svg).not.toMatch(/<\d|NaN|Infinity/)
+  }
+})

@@ -1,0 +1,150 @@
+import { describe, expect, it } from 'vitest'
+import { type App, type Run, type TaskContext, type TaskOptions, task, workflow } from '../../../src/app/index.js'
+import type { SimulatedAppOptions, SimulatedCluster, SimulatedHost } from '../../../src/testing/index.js'
+import { errorOf, scenario, upTo } from '../host/fixtures.js'
+
+const declared = (version: number) => task('nap', { version }, (_, _ms: number) => '')
+const naps = workflow('naps', { groups: 4 }, (w, { ms, version = 1 }: { ms: number; version?: number }) =>
+  w.run(declared(version), ms),
+)
+
+interface Scene {
+  readonly cluster: SimulatedCluster
+  readonly app: App
+  readonly hosts: readonly SimulatedHost[]
+  readonly calls: { readonly worker: string; readonly atMs: number; readonly context: TaskContext }[]
+  /** A host with only the task, which sleeps and returns this name. */
+  worker(name: string, options?: TaskOptions): Promise<SimulatedHost>
+}
+
+function withWorkers(
+  options: { hosts?: number } & Pick<SimulatedAppOptions, 'limits'>,
+  body: (scene: Scene) => Promise<void>,
+) {
+  return scenario({ runs: [naps], ...options }, (scene) => {
+    const { cluster } = scene
+    const calls: Scene['calls'] = []
+    const worker: Scene['worker'] = async (name, settings = {}) => {
+      const nap = task('nap', settings, async (context, ms: number) => {
+        calls.push({ worker: name, atMs: cluster.clock.now(), context })
+        await cluster.clock.sleep(ms)
+        return name
+      })
+      const host = await cluster.host({ app: 'test', runs: [nap] })
+      await cluster.clock.sleep(500)
+      return host
+    }
+    return body({ ...scene, calls, worker })
+  })
+}
+
+const steps = async (run: Run) => (await run.log()).map(({ what }) => what).join(' ')
+
+describe('a task', () => {
+  it.each([
+    ['crash', 100],
+    ['pause', 1_300],
+    ['close', 3_200],
+  ] as const)('starts elsewhere after the %s of its worker within %i ms, under the same key', (fault, withinMs) =>
+    withWorkers({}, async ({ app, calls, cluster, worker }) => {
+      const first = await worker('first', { tries: 1 })
+      const run = await app.start(naps, {}, { ms: 5_000 })
+      await worker('second', { tries: 1 })
+      const faultMs = cluster.clock.now()
+      await first[fault]()
+      expect(await run.result()).toBe('second')
+      expect(calls[1]!.atMs - faultMs).toBeLessThan(withinMs)
+      expect(calls[1]!.context.key).toBe(calls[0]!.context.key)
+      expect(await steps(run)).toBe('started reassigned completed')
+    }),
+  )
+
+  it('outlives the owner of its run, and the next one can abort it', () =>
+    withWorkers({}, async ({ app, calls, cluster, hosts, worker }) => {
+      await worker('first')
+      const [kept, cancelled] = [await app.start(naps, {}, { ms: 4_000 }), await app.start(naps, {}, { ms: 4_000 })]
+      await worker('second')
+      await hosts[0]!.restart()
+      await cluster.clock.sleep(1_000)
+      await cancelled.cancel()
+      expect(await kept.result()).toBe('first')
+      await cluster.clock.sleep(500)
+      expect(calls.map(({ context }) => context.signal.aborted)).toEqual([false, true])
+      expect([await steps(kept), await steps(cancelled)]).toEqual(['started completed', 'started cancelled discarded'])
+    }))
+
+  it('that is done after its time-out has failed, and its result is in the log', () =>
+    withWorkers({}, async ({ app, calls, cluster, worker }) => {
+      await worker('slow', { within: '1s', tries: 1 })
+      const run = await app.start(naps, {}, { ms: 1_500 })
+      await cluster.clock.sleep(2_000)
+      expect(await errorOf(run.result())).toMatch(/^STUCK.*did not end within 1000 ms/)
+      expect(calls[0]!.context.signal.reason.code).toBe('DEADLINE')
+      const late = (await run.log()).at(-1)!
+      expect(late).toMatchObject({ what: 'discarded', error: 'the result came after the time-out' })
+      await run.complete('nap', late.value)
+      expect(await run.result()).toBe('slow')
+    }))
+
+  it('that no host runs in its version makes the run stuck, until one does', () =>
+    withWorkers({}, async ({ app, cluster, worker }) => {
+      await worker('new', { version: 2 })
+      const old = await app.start(naps, {}, { ms: 1 })
+      expect(await (await app.start(naps, {}, { ms: 1, version: 2 })).result()).toBe('new')
+      await cluster.clock.sleep(11_000)
+      expect(await app.runs({ of: naps }).counts()).toMatchObject({ stuck: 1, needs: { 'nap@1': 1 } })
+      expect((await old.graph()).nodes[0]!.error).toMatch(/no host runs the task nap@1/)
+      await worker('old')
+      expect(await old.result()).toBe('old')
+    }))
+
+  it('that kills every host is sidelined in the end', () => {
+    let kill = () => {}
+    const poison = task('nap', {}, () => kill())
+    return scenario({ runs: [naps, poison] }, async ({ app, cluster, hosts }) => {
+      kill = () => {
+        hosts[0]!.crash()
+        cluster.clock.setTimer(10, () => void hosts[0]!.restart())
+      }
+      const run = await app.start(naps, {}, { ms: 0 })
+      expect(await errorOf(run.result({ deadlineMs: 60_000 }))).toMatch(/^STUCK.*lost with its host more than 10 times/)
+    })
+  })
+
+  it('is not handed out by an owner that wakes from a pause in which it was cancelled', () =>
+    withWorkers({}, async ({ app, calls, cluster, hosts, worker }) => {
+      const run = await app.start(naps, {}, { ms: 1 })
+      hosts[0]!.pause()
+      await cluster.host({ app: 'test', runs: [naps] })
+      await run.cancel()
+      await worker('late')
+      hosts[0]!.resume()
+      await cluster.clock.sleep(3_000)
+      expect(calls).toEqual([])
+    }))
+})
+
+describe('a worker', () => {
+  it('runs no more than atOnce for all owners, and a key with ten tasks does not wait for one with many', () =>
+    withWorkers({ hosts: 2 }, async ({ app, calls, hosts, worker }) => {
+      const start = (fairnessKey: string, count: number) =>
+        Promise.all(upTo(count).map(() => app.start(naps, { fairnessKey }, { ms: 200 })))
+      await worker('only', { atOnce: 4 })
+      await start('large', 600)
+      for (const isTakenOver of [false, true]) {
+        const small = await start('small', 10)
+        const before = calls.length
+        if (isTakenOver) hosts[0]!.crash()
+        await Promise.all(small.map((run) => run.result()))
+        expect(calls.length - before).toBeLessThan(45)
+      }
+      expect(Math.min(...calls.slice(4).map(({ atMs }, at) => atMs - calls[at]!.atMs))).toBeGreaterThanOrEqual(199)
+    }))
+
+  it('that lags makes owners refuse new runs of the key that has most', () =>
+    withWorkers({ limits: { owedTasksMax: 3 } }, async ({ app }) => {
+      const start = (fairnessKey: string) => errorOf(app.start(naps, { fairnessKey }, { ms: 1 }))
+      for (const _ of upTo(4)) await start('large')
+      expect([await start('large'), await start('small')]).toEqual([expect.stringMatching(/^OVERLOADED/), 'no error'])
+    }))
+})

@@ -1,0 +1,96 @@
+import fc from 'fast-check'
+import { describe, expect, it } from 'vitest'
+import { checkPolicy, withoutRole } from '../../../src/common/access/policy.js'
+import { Rights } from '../../../src/common/access/rights.js'
+import { POLICY_KEY } from '../../../src/common/base/keyspace.js'
+import { encodeKey } from '../../../src/client/data/keys.js'
+import { storedSpan } from '../../../src/client/scans/spans.js'
+import { keys } from '../../../src/app/entity/rows.js'
+import { rightsIn } from '../../../src/common/grpc/declared-rights.js'
+
+const word = fc.string({ unit: fc.constantFrom('a', 'b', '\0', 'ÿ'), minLength: 1, maxLength: 2 })
+const elements = fc.array(fc.constantFrom('a', 'a\0', 'ab', '', null, 1, 1.5, 256), { minLength: 1, maxLength: 3 })
+const begins = (all: unknown[], prefix: unknown[]) => prefix.every((element, at) => all[at] === element)
+const open = (prefix: unknown[]) => `${JSON.stringify(prefix).slice(0, -1)},*]`
+const RUNS = { numRuns: 2_000 }
+
+describe('a right over keys', () => {
+  it('covers exactly the strings that it names', () => {
+    const property = fc.property(word, word, (own, key) => {
+      const rights = new Rights([`read:${own}*`, `write:${own}`])
+      expect(rights.overKey('read', encodeKey(key))).toBe(key.startsWith(own))
+      expect(rights.overSpan('read', storedSpan({ prefix: key }))).toBe(key.startsWith(own))
+      expect(rights.overKey('write', encodeKey(key))).toBe(key === own)
+    })
+    fc.assert(property, RUNS)
+  })
+
+  it('covers exactly the tuples and groups that it names', () => {
+    const property = fc.property(elements, elements, (own, key) => {
+      const rights = new Rights([`read:${open(own)}`, `write:[${open(own)}]`])
+      expect(rights.overKey('read', encodeKey(key))).toBe(begins(key, own))
+      expect(rights.overKey('write', encodeKey([key, 'x']))).toBe(begins(key, own))
+      expect(rights.overKey('write', encodeKey(key))).toBe(false)
+    })
+    fc.assert(property, RUNS)
+  })
+
+  it('covers neither a span without an end, nor the gap between two rights', () => {
+    const rights = new Rights(['read:a*', 'read:b*', 'read:d*'])
+    expect(rights.overSpan('read', storedSpan({ start: 'a', end: 'c' }))).toBe(true)
+    expect(rights.overSpan('read', storedSpan({ start: 'a', end: 'e' }))).toBe(false)
+    expect(rights.overSpan('read', { start: encodeKey('d'), end: null })).toBe(false)
+  })
+
+  it('never reaches the key that signs tokens', () => {
+    expect(new Rights(['admin', 'backup', 'read:*']).overKey('read', POLICY_KEY)).toBe(false)
+  })
+})
+
+it('a right over an app reaches the rows that it needs, and no others', () => {
+  const rows = [
+    keys.hosts('a', 'h'),
+    keys.head(['a', 'k', 0]),
+    keys.head(['a', 'kk', 0]),
+    keys.head(['ab', 'k', 0]),
+    keys.apps('b'),
+  ]
+  const reach = (right: string, verb: 'read' | 'write') =>
+    rows.map((key) => Number(new Rights([right]).overKey(verb, encodeKey(key)))).join('')
+  expect(
+    ['call:a/k', 'inspect:a/k', 'repair:a/*', 'host:a'].map((right) => [reach(right, 'read'), reach(right, 'write')]),
+  ).toEqual([
+    ['10001', '00000'],
+    ['11001', '00000'],
+    ['11101', '00000'],
+    ['11101', '11100'],
+  ])
+})
+
+it.each([
+  'read',
+  'read:',
+  'raed:*',
+  'read:a*b',
+  'read:[1',
+  'read:[1,[2,*]]',
+  'call:game',
+  'call:*/*',
+  'host:a/b',
+  'admin:x',
+])('%s is not a right', (text) => expect(() => new Rights([text])).toThrow('expected read: or write:'))
+
+it('a policy has no user root, and no user with an unknown role', () => {
+  const user = { name: 'ann', roles: ['r'], hash: null, stamp: 's' }
+  const roles = [{ name: 'r', rights: [] }]
+  expect(() => checkPolicy({ users: [user], roles: [] })).toThrow('a role of ann is "r"')
+  expect(() => checkPolicy({ users: [{ ...user, name: 'root' }], roles })).toThrow('root is built in')
+  expect(() => withoutRole({ users: [user], roles }, 'r')).toThrow('still that of ann')
+})
+
+it.each([
+  'service S {\n  rpc A(B) returns (C);\n}',
+  'service S {\n  rpc A(B)\n    returns (C) {}\n}',
+  'service S {\n  rpc A(B) returns (C); // right: reed\n}',
+  'message Request {\n  oneof kind {\n    Get get = 6; // right: read\n    Put put = 7;\n  }\n}',
+])('a call without a right is refused: %j', (proto) => expect(() => rightsIn(proto)).toThrow('names no right'))

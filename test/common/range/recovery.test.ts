@@ -1,0 +1,177 @@
+import fc from 'fast-check'
+import { describe, expect, it } from 'vitest'
+import type { Span } from '../../../src/common/base/descriptor.js'
+import type { Key, Version } from '../../../src/common/base/ids.js'
+import { DATA_SPAN, META_SPAN } from '../../../src/common/base/keyspace.js'
+import { knownOf, type NodeSurvey, type RecoveryRecord, type ReplicaSurvey } from '../../../src/common/base/recovery.js'
+import { contains } from '../../../src/common/base/span.js'
+import { parseRecord } from '../../../src/common/protocol/recover.js'
+import { planRecovery } from '../../../src/common/range/recovery/plan.js'
+import { canElect } from '../../../src/common/range/recovery/quorum.js'
+import { recordOf } from '../../../src/common/range/recovery/record.js'
+import { times } from '../../support/property.js'
+
+const key = (name: string) => (DATA_SPAN.start + name) as Key
+const span = (start: string, end?: string): Span => ({ start: key(start), end: end === undefined ? null : key(end) })
+const usual = {
+  range: 2,
+  span: DATA_SPAN,
+  generation: 1,
+  voters: [[1, 2, 3, 4, 5]],
+  term: 1,
+  index: 9,
+  unapplied: 0,
+  state: 'intact',
+  serves: false,
+}
+
+/** Its id is that of its node. */
+function on(node: number, changes: Partial<typeof usual> = {}): ReplicaSurvey {
+  const { range, span, generation, voters, term, index, unapplied, state, serves } = { ...usual, ...changes }
+  const replicas = voters[0]!.map((id) => ({ replica: id, node: id, role: 'voter' }))
+  const descriptor = { range, span, generation, epoch: 0, replicas, nextReplica: 9 }
+  const log = {
+    truncated: 0,
+    applied: index - unapplied,
+    reach: { index, term },
+    last: { index, term },
+    isLogDamaged: false,
+  }
+  return { replica: node, descriptor, voters, state, serves, clock: 7, ...log } as unknown as ReplicaSurvey
+}
+
+/** The meta range is healthy. */
+function planOf(...replicas: readonly ReplicaSurvey[]) {
+  const all = [on(1, { range: 1, span: META_SPAN, voters: [[1]], serves: true }), ...replicas]
+  const highest = { node: 5, range: 9, generation: 9, metaReplica: 1 }
+  const surveys = [1, 2, 3].map((node) => ({
+    node,
+    replicas: all.filter(({ replica }) => replica === node),
+    highest,
+    peers: [],
+  }))
+  const plan = planRecovery(surveys as unknown as NodeSurvey[])
+  return { ...plan, brief: plan.steps.map(({ node, step }) => `${step.kind} ${step.source?.range} on ${node}`) }
+}
+
+it('unknown node ids are given up only with the meta range, in a record of the usual form', () => {
+  const surveys = [{ node: 1, highest: { node: 1 }, peers: [], records: [] }] as unknown as NodeSurvey[]
+  const recordFor = (lost: Span) =>
+    recordOf(surveys, { nowMs: 1, lost: [], losses: [{ span: lost, after: 0 as Version }] })
+  expect(recordFor(DATA_SPAN).lost).toEqual([])
+  expect(parseRecord(JSON.stringify(recordFor(META_SPAN))).lost).toHaveLength(9)
+})
+
+it('each recovery gives up further node ids, reports none of them, and counts on above them', () => {
+  const records: RecoveryRecord[] = []
+  const surveys = () => {
+    const peers = (records.at(-1)?.lost ?? [{ node: 2 }, { node: 3 }]).map(({ node }) => ({ node, rejoins: [] }))
+    return [{ node: 1, replicas: [], highest: { node: 3 }, peers, records }] as unknown as NodeSurvey[]
+  }
+  for (const next of [13, 22]) {
+    const record = recordOf(surveys(), { nowMs: 1, lost: [], losses: planRecovery(surveys()).losses })
+    records.push(record)
+    expect(record.lost).toHaveLength(next - 2)
+    expect(knownOf(record.lost)).toEqual([2, 3])
+    expect(planRecovery(surveys()).next.node).toBe(next)
+  }
+})
+
+describe('a range can elect a leader', () => {
+  it('only with majorities of both sets of a joint change, even if a survivor has missed it', () => {
+    const old = { voters: [[1, 2, 3]] }
+    const joint = {
+      voters: [
+        [1, 3, 4],
+        [1, 2, 3],
+      ],
+      index: 10,
+    }
+    expect(canElect([on(1, old), on(2, old)])).toBe(true)
+    expect(canElect([on(1, joint), on(2, old)])).toBe(false)
+    expect(canElect([on(1, joint), on(4, joint)])).toBe(false)
+    expect(canElect([on(1, joint), on(2, old), on(4, old)])).toBe(true)
+  })
+
+  it('only if a survivor has a state', () => {
+    const none = { state: 'none' }
+    expect(canElect([on(1, none), on(2, none), on(3)])).toBe(true)
+    expect(canElect([on(1, none), on(2, none), on(3, none)])).toBe(false)
+  })
+})
+
+describe('the plan of a recovery', () => {
+  it('replays the log with the highest term, discards the other, and only then refounds', () => {
+    expect(planOf(on(1, { index: 20, unapplied: 15 }), on(2, { term: 2, unapplied: 6 })).brief).toEqual([
+      'replay 2 on 2',
+    ])
+    expect(planOf(on(1, { index: 20, unapplied: 15 }), on(2, { term: 2 })).brief).toEqual(['discard 2 on 1'])
+    expect(planOf(on(2, { term: 2 })).brief).toEqual(['refound 2 on 2'])
+  })
+
+  it('cuts a range that serves out of a replica that has missed its splits', () => {
+    const child = on(2, { range: 3, span: span('g', 'p'), generation: 3, voters: [[2]], serves: true })
+    expect(planOf(on(1), child).steps).toMatchObject([{ node: 1, step: { spans: [span('', 'g'), span('p')] } }])
+  })
+
+  it('keeps a lagging replica that has the only copy of a child, and takes it second', () => {
+    const plan = planOf(on(1, { unapplied: 2 }), on(2, { span: span('', 'g'), generation: 2, index: 20 }))
+    expect(plan.losses.map(({ source }) => source?.node)).toEqual([2, 1])
+    expect(plan.brief).toEqual(['refound 2 on 2'])
+  })
+
+  it('waits for a voter that a healthy parent has yet to create', () => {
+    const voters = [[1, 2, 3]]
+    const parent = on(1, { voters, span: span('', 'g'), generation: 2, index: 20, serves: true })
+    const child = on(1, { voters, range: 3, span: span('g'), generation: 2 })
+    expect(planOf(parent, child, on(2, { voters }))).toMatchObject({ losses: [], steps: [], awaited: [2] })
+  })
+
+  it('prefers an intact state to a damaged one, and that to none', () => {
+    const damaged = on(1, { state: 'damaged', index: 20 })
+    expect(planOf(damaged, on(2)).losses).toMatchObject([{ after: 7, source: { node: 2 } }])
+    expect(planOf(damaged, on(2, { state: 'none' })).losses).toMatchObject([{ after: 0, source: { node: 1 } }])
+  })
+
+  it('gives every key to exactly one source, of the highest generation that has it', () => {
+    const bounds = fc.subarray([...'abcdef'], { minLength: 1, maxLength: 2 }).map(([start, end]) => span(start!, end))
+    const drawn = fc.array(fc.record({ span: bounds, generation: fc.integer({ min: 1, max: 4 }), index: fc.nat(9) }))
+    const holds = fc.property(drawn, (ranges) => {
+      const { losses } = planOf(...ranges.map((each, at) => on(1 + (at % 3), { ...each, range: at + 2 })))
+      for (const each of ['', ...'abcdef'].map(key)) {
+        const newest = Math.max(
+          0,
+          ...ranges.filter((range) => contains(range.span, each)).map((range) => range.generation),
+        )
+        const sources = losses.filter((loss) => contains(loss.span, each))
+        expect(sources.map(({ source }) => source?.descriptor.generation ?? 0)).toEqual([newest])
+      }
+    })
+    fc.assert(holds, times(100, 1))
+  })
+})
+
+describe('the record of a recovery', () => {
+  it('fits into a message with any number of ranges, and still names every loss', () => {
+    const name = (at: number) => `${1_000 + at}`.padEnd(4_000, '\0')
+    const losses = Array.from({ length: 101 }, (_, at) => ({
+      span: span(name(at), name(at + 1)),
+      after: ((at * 37) % 101) as Version,
+    }))
+    const text = JSON.stringify(recordOf([], { nowMs: 1, lost: [], losses }))
+    expect(text.length).toBeLessThan(300_000)
+    const recorded = parseRecord(text).losses
+    for (const loss of losses) {
+      expect(recorded.find((each) => contains(each.span, loss.span.start))!.after).toBeLessThanOrEqual(loss.after)
+    }
+  })
+
+  it.each([
+    '{',
+    'null',
+    '{"atMs":1,"lost":[]}',
+    '{"atMs":1,"lost":[],"losses":[{"span":{"start":"b","end":"a"},"after":0}]}',
+  ])('is not %s', (text) => {
+    expect(() => parseRecord(text)).toThrow('expected a recovery record')
+  })
+})

@@ -1,0 +1,91 @@
+import { webcrypto } from 'node:crypto'
+import { once } from 'node:events'
+import { mkdir, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import type grpc from '@grpc/grpc-js'
+import { afterAll, afterEach, expect, it, vi } from 'vitest'
+import { silentLogger } from '../../../src/common/base/ports.js'
+import { issue, type KeyPair, newAuthority } from '../../../src/common/security/authority.js'
+import { Certificates } from '../../../src/common/security/certificates.js'
+import { Dialer } from '../../../src/common/grpc/dialer.js'
+import { listen } from '../../../src/common/grpc/listener.js'
+import { streamMethods } from '../../../src/common/grpc/methods.js'
+import { Bench } from '../../server/support.js'
+
+const x509 = await import('@peculiar/x509')
+const NODE = { kind: 'node', name: 'n', hosts: ['127.0.0.1'] } as const
+const HOUR_MS = 3_600_000
+const UNTIL_MS = Date.now() + 9 * HOUR_MS
+const [old, next] = [await newAuthority('c', UNTIL_MS), await newAuthority('c', UNTIL_MS)]
+const bench = new Bench()
+let folders = 0
+afterEach(() => vi.useRealTimers())
+afterAll(() => bench.clear())
+
+async function certificatesOf({ cert, key }: KeyPair, ca: string): Promise<Certificates> {
+  const folder = join(await bench.folder(), String(++folders))
+  await mkdir(folder)
+  for (const [name, text] of Object.entries({ 'ca.crt': ca, 'tls.crt': cert, 'tls.key': key }))
+    await writeFile(join(folder, name), text)
+  return Certificates.open(folder)
+}
+
+/** A stream between two nodes that stays open. `cut` resolves when it ends. */
+async function connection(server: Certificates, client: Certificates) {
+  const connect = (call: grpc.ServerDuplexStream<Buffer, Buffer>) => call.write(Buffer.of(1))
+  const listener = await listen({
+    ...{ host: '127.0.0.1', port: 0, logger: silentLogger },
+    tls: { certificates: server, takesPlain: false, isForNodes: true, audit: { refused() {} } },
+    addServices: (grpcServer) => grpcServer.addService(streamMethods, { connect }),
+  })
+  bench.atEnd(() => listener.close(0))
+  const { path, requestSerialize, responseDeserialize } = streamMethods.connect
+  const dialled = new Dialer({ certificates: client }).client(`127.0.0.1:${listener.port}`)
+  const call = dialled.makeBidiStreamRequest(path, requestSerialize, responseDeserialize)
+  await once(call, 'data')
+  return { cut: once(call, 'error').finally(() => dialled.close()) }
+}
+
+/** A certificate of an authority that has these names and this key, signed by a key that nobody trusts. */
+async function lookalike(of: KeyPair, issuer: KeyPair, untilMs: number): Promise<string> {
+  const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' }
+  const { privateKey: signingKey } = await webcrypto.subtle.generateKey(algorithm, false, ['sign'])
+  const { subjectName: subject, publicKey, extensions, notBefore } = new x509.X509Certificate(of.cert)
+  const made = await x509.X509CertificateGenerator.create({
+    ...{ subject, publicKey, extensions, notBefore, signingKey, signingAlgorithm: algorithm },
+    issuer: new x509.X509Certificate(issuer.cert).subjectName,
+    notAfter: new Date(untilMs),
+  })
+  return `${made.toString('pem')}\n`
+}
+
+const CUT = [{ code: 14 }]
+
+it.concurrent('who has dialled hangs up once it no longer trusts the authority of the other end', async () => {
+  const both = old.cert + next.cert
+  const client = await certificatesOf(await issue(next, NODE, UNTIL_MS), both)
+  const { cut } = await connection(await certificatesOf(await issue(old, NODE, UNTIL_MS), both), client)
+  await writeFile(join(client.folder, 'ca.crt'), next.cert)
+  expect(await cut).toMatchObject(CUT)
+})
+
+it.concurrent('a chain that only names the new authority does not keep a connection of the old one open', async () => {
+  const both = old.cert + next.cert
+  const server = await certificatesOf(await issue(next, NODE, UNTIL_MS), both)
+  const stolen = await issue(old, NODE, UNTIL_MS)
+  const cert = stolen.cert + (await lookalike(old, next, UNTIL_MS)) + old.cert
+  const { cut } = await connection(server, await certificatesOf({ ...stolen, cert }, both))
+  await writeFile(join(server.folder, 'ca.crt'), next.cert)
+  expect(await cut).toMatchObject(CUT)
+})
+
+it('a connection ends when its authority expires, though its certificate lasts longer', async () => {
+  const brief = await newAuthority('c', Date.now() + HOUR_MS)
+  // `issue` would end it with the authority.
+  const lasting = await issue({ ...brief, cert: await lookalike(brief, brief, UNTIL_MS) }, NODE, UNTIL_MS)
+  const both = brief.cert + next.cert
+  const server = await certificatesOf(await issue(next, NODE, UNTIL_MS), both)
+  const { cut } = await connection(server, await certificatesOf(lasting, both))
+  vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 2 * HOUR_MS })
+  expect(await cut).toMatchObject(CUT)
+})

@@ -1,0 +1,130 @@
+import { readFileSync } from 'node:fs'
+import type { IncomingMessage } from 'node:http'
+import { request } from 'node:https'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { fillCertFolder } from '../../../cli/admin/cert-folder.js'
+import { entity, GiveUp, type OpenOptions, open, task, workflow } from '../../../src/app/index.js'
+import { dialingAs } from '../../../src/client/credentials.js'
+import { type ConnectOptions, connect, type Holdfast, initCluster } from '../../../src/client/index.js'
+import { Dialer } from '../../../src/common/grpc/dialer.js'
+import { Harness } from '../../cli/harness.js'
+import { Bench, eventually, Lines, serving } from '../../server/support.js'
+
+export const SECRET = 'a secret that is long enough'
+export const DEADLINE_MS = 120_000
+
+export const Box = entity(
+  'box',
+  { initial: () => ({ n: 0 }), events: { added: (state) => void state.n++ } },
+  {
+    commands: {
+      add(turn) {
+        turn.emit('added')
+        return [turn.state.n, turn.caller]
+      },
+    },
+    views: { n: (state) => state.n },
+  },
+)
+export const fails = task('fails', {}, () => {
+  throw new GiveUp('as it should')
+})
+export const waiting = workflow('waiting', {}, (w, isStuck: boolean) => (isStuck ? w.run(fails) : w.event('go')))
+
+type RightsByUser = Readonly<Record<string, readonly string[]>>
+
+/** A cluster with TLS in this process. */
+export class Stage extends Bench {
+  root!: Holdfast
+  readonly hostLines = new Lines()
+  #certs = ''
+
+  /** Each user gets a certificate, and a role of its name with these rights. The user `app` hosts the app `app`. */
+  async start(count: number, users: RightsByUser): Promise<void> {
+    await this.certify(users)
+    while (this.nodes.length < count) await this.node()
+    for (const node of this.nodes) node.join = this.nodes.map(({ peer }) => peer)
+    await Promise.all(this.nodes.map((node) => node.start({ certs: this.certs('node-all'), http: '127.0.0.1:0' })))
+    await initCluster(this.endpoints, { certs: this.certs('user-root') })
+    await this.makeUsers(users)
+  }
+
+  async certify(users: RightsByUser): Promise<void> {
+    this.#certs = join(await this.folder(), 'certs')
+    const hosts = ['127.0.0.1']
+    const servers = [
+      { kind: 'node', name: 'all', hosts },
+      { kind: 'host', name: 'app', hosts },
+    ] as const
+    const applicants = [...servers, ...Object.keys(users).map((name) => ({ kind: 'user', name, hosts: [] }) as const)]
+    await fillCertFolder(this.#certs, { applicants, days: 1 })
+  }
+
+  async makeUsers(users: RightsByUser): Promise<void> {
+    this.root = await this.as('user-root')
+    await serving(this.root, { nodes: this.nodes.length, ranges: 2 })
+    const roles = Object.entries({ ...users, app: ['host:app'] }).map(([name, rights]) => ({ name, rights }))
+    const all = roles.map(({ name }) => ({ name, roles: [name], hash: null, stamp: name }))
+    await this.root.access.load(Buffer.from(JSON.stringify({ users: all, roles })))
+  }
+
+  get endpoints(): string[] {
+    return this.nodes.map(({ client }) => client)
+  }
+
+  certs(holder = ''): string {
+    return join(this.#certs, holder)
+  }
+
+  async as(holder: string, options: ConnectOptions = {}): Promise<Holdfast> {
+    const db = await connect({
+      endpoints: this.endpoints,
+      certs: this.certs(holder),
+      deadlineMs: DEADLINE_MS,
+      ...options,
+    })
+    this.atEnd(() => db.close())
+    return db
+  }
+
+  async dialer(holder: string, options: ConnectOptions = {}): Promise<Dialer> {
+    return new Dialer({ ...(await dialingAs({ certs: this.certs(holder), ...options })), expects: ['node', 'host'] })
+  }
+
+  async open(db: Holdfast, options: Partial<OpenOptions> = {}) {
+    const app = await open(db, { app: 'app', logger: this.hostLines, deadlineMs: 60_000, watchdogMs: 0, ...options })
+    this.atEnd(() => app.close())
+    return app
+  }
+
+  cli(holder: string, line: string, input = '') {
+    const harness = new Harness(connect)
+    harness.env = { HOLDFAST_ENDPOINTS: this.endpoints.join(), HOLDFAST_CERTS: this.certs(holder) }
+    return harness.run([...line.split(' '), '--deadline', '60000'], input)
+  }
+
+  /** For node:tls. */
+  files(holder: string) {
+    const read = (name: string) => readFileSync(join(this.certs(holder), name))
+    return { ca: read('ca.crt'), ...(holder !== 'client' && { cert: read('tls.crt'), key: read('tls.key') }) }
+  }
+
+  /** Repeats it while the rights can't be read in time. */
+  https(holder: string, url: string, options: { method?: string; headers?: Record<string, string> } = {}) {
+    return eventually(async () => {
+      const response = await new Promise<IncomingMessage>((resolve, reject) => {
+        request(url, { ...this.files(holder), ...options, agent: false }, resolve)
+          .on('error', reject)
+          .end()
+      })
+      const answer = { status: response.statusCode, location: response.headers.location, body: await text(response) }
+      return answer.status === 503 ? null : answer
+    })
+  }
+
+  logged(message: 'audit' | 'refused'): Record<string, unknown>[] {
+    const all = [...this.nodes.map(({ lines }) => lines), this.hostLines].flatMap(({ whole }) => whole)
+    return all.filter((line) => line.message === message).map(({ fields }) => fields as Record<string, unknown>)
+  }
+}

@@ -1,0 +1,183 @@
+import { randomBytes, X509Certificate } from 'node:crypto'
+import { once } from 'node:events'
+import { cp, readFile, writeFile } from 'node:fs/promises'
+import net from 'node:net'
+import { join } from 'node:path'
+import { Duplex } from 'node:stream'
+import tls from 'node:tls'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { serveConsole } from '../../../cli/admin/apps.js'
+import { fillCertFolder } from '../../../cli/admin/cert-folder.js'
+import { Audit } from '../../../src/common/access/audit.js'
+import { realClock } from '../../../src/client/real-ports.js'
+import { issue, newAuthority } from '../../../src/common/security/authority.js'
+import { Certificates } from '../../../src/common/security/certificates.js'
+import { callIdentify } from '../../../src/server/peers/peer-calls.js'
+import { eventually, freeAddress, Lines, serving } from '../../server/support.js'
+import { isComplete } from '../../support/volume.js'
+import { Box, DEADLINE_MS, Stage } from './stage.js'
+import { STREAM, send } from './wire.js'
+
+const NODE = { kind: 'node', name: 'all', hosts: ['127.0.0.1'] } as const
+const stage = new Stage()
+const consoleLines = new Lines()
+let ports: Record<'client' | 'peer' | 'metrics' | 'host' | 'front' | 'console', string>
+
+beforeAll(async () => {
+  await stage.start(3, { ann: ['read:*', 'write:*'], gone: ['admin'] })
+  const { client, peer, http } = stage.nodes[0]!
+  ports = {
+    client,
+    peer,
+    metrics: http!,
+    host: await freeAddress(),
+    front: await freeAddress(),
+    console: await freeAddress(),
+  }
+  await stage.open(await stage.as('host-app'), { runs: [Box], listen: ports.host, http: ports.front })
+  const own = {
+    certificates: await Certificates.open(stage.certs('host-app')),
+    takesPlain: false,
+    audit: new Audit(consoleLines, realClock),
+  }
+  const served = await serveConsole(stage.root, ports.console, {
+    tls: own,
+    connect: (login) => stage.as('client', login),
+  })
+  stage.atEnd(async () => served.close())
+})
+afterAll(() => stage.clear())
+
+const at = (address: string) => ({ host: '127.0.0.1', port: Number(address.split(':')[1]) })
+const secure = (address: string, files: object) =>
+  tls.connect({ ...at(address), ...stage.files('client'), ...files, ALPNProtocols: ['h2', 'http/1.1'] })
+
+/** Resolves when the other end has hung up, with what it said. */
+function heardOn(socket: net.Socket): Promise<string> {
+  let heard = ''
+  socket.on('data', (bytes: Buffer) => (heard += bytes.toString('latin1'))).on('error', () => {})
+  return new Promise((resolve) => socket.on('close', () => resolve(heard)))
+}
+
+async function intruders(): Promise<((address: string) => Promise<unknown>)[]> {
+  const [cert, key] = await Promise.all(
+    ['ca.crt', 'ca.key'].map((name) => readFile(join(stage.certs('authority'), name), 'utf8')),
+  )
+  const soon = Date.now() + 3_600_000
+  const pairs = [
+    await issue({ cert: cert!, key: key! }, NODE, Date.now() - 60_000),
+    await issue(await newAuthority('holdfast', soon), NODE, soon),
+  ]
+  const hello = await new Promise<Buffer>((write) => tls.connect({ socket: new Duplex({ write, read() {} }) }))
+  const bytes = [
+    () => randomBytes(999),
+    () => Buffer.concat([hello.subarray(0, 5), randomBytes(999)]),
+    () => hello.subarray(0, 99),
+    () => hello,
+  ]
+  return [
+    ...bytes.map((make) => (address: string) => heardOn(net.connect(at(address)).end(make()))),
+    ...pairs.map((pair) => async (address: string) => expect(await heardOn(secure(address, pair))).toBe('')),
+  ]
+}
+
+function usedBytes(): number {
+  setFlagsFromString('--expose-gc')
+  runInNewContext('gc(); gc()')
+  const { heapUsed, external } = process.memoryUsage()
+  return heapUsed + external
+}
+
+describe('random bytes, half handshakes, expired and foreign certificates', () => {
+  it('are one line each', async () => {
+    const all = await intruders()
+    for (const [lines, address] of [
+      [stage.nodes[1]!.lines, stage.nodes[1]!.peer],
+      [stage.hostLines, ports.host],
+      [consoleLines, ports.console],
+    ] as const) {
+      for (const intrude of all) await intrude(address)
+      await lines.reach(/refused$/, all.length)
+      const told = lines.whole
+        .filter(({ message }) => message === 'refused')
+        .map(({ fields }) => fields as { from: string })
+      expect(new Set(told.map(({ from }) => from)).size).toBe(told.length)
+      expect(JSON.stringify(told)).toContain('CERT_HAS_EXPIRED')
+    }
+  })
+
+  it('and replayed tokens get nothing on any port, and leave no memory behind', async () => {
+    const { token } = await (await stage.as('user-gone')).access.login()
+    await stage.root.access.deleteUser('gone')
+    const [all, dialer] = [await intruders(), await stage.dialer('client', { token })]
+    const round = async () => {
+      await Promise.all(Object.values(ports).flatMap((address) => all.map((intrude) => intrude(address))))
+      for (const [address, path] of [
+        [ports.client, STREAM],
+        [ports.host, '/holdfast.app.v1.Host/Connect'],
+      ] as const) {
+        expect(await send(dialer, address, { path, message: {} })).toMatch(/^(UNAUTHENTICATED|UNAVAILABLE)$/)
+      }
+      for (const url of [`${ports.metrics}/metrics`, `${ports.front}/box/x/n`, ports.console]) {
+        expect(
+          (await stage.https('client', `https://${url}`, { headers: { authorization: `Bearer ${token}` } })).status,
+        ).toBe(401)
+      }
+    }
+    for (let n = 0; n < (isComplete ? 20 : 2); n++) await round()
+    const before = usedBytes()
+    for (let n = 0; n < (isComplete ? 100 : 3); n++) await round()
+    // At CI's volume, 4,100 connections: one that is kept takes 3 KB and more.
+    expect(usedBytes() - before).toBeLessThan(8 * 2 ** 20)
+    await serving(stage.root, { nodes: 3, ranges: 2 })
+  })
+})
+
+it("a certificate must be a node's, and name the address that is dialled", async () => {
+  const how = { dialer: await stage.dialer('node-all'), deadlineMs: DEADLINE_MS }
+  await expect(callIdentify(ports.peer.replace('127.0.0.1', 'localhost'), how)).rejects.toThrow(
+    /not for localhost|ECONNREFUSED ::1/,
+  )
+  const node = await stage.node()
+  await expect(node.start({ certs: stage.certs('node-all'), advertise: 'db:1' })).rejects.toThrow(
+    'is for IP Address:127.0.0.1, not for db',
+  )
+  await expect(node.start({ certs: stage.certs('host-app') })).rejects.toThrow('is that of a host')
+  stage.nodes.pop()
+})
+
+it('certificates, and then the authority, are replaced without a restart or a failed call', async () => {
+  const ann = await stage.as('user-ann')
+  let [added, isOver] = [0, false]
+  const load = (async () => {
+    while (!isOver) expect(await ann.add('n')).toBe(++added)
+  })()
+  const shows = async (folder: string) => {
+    const { fingerprint } = new X509Certificate(await readFile(join(folder, 'node-all/tls.crt')))
+    for (const { client } of stage.nodes) {
+      await eventually(async () => {
+        const socket = secure(client, { rejectUnauthorized: false })
+        await once(socket, 'secureConnect')
+        const isNew = socket.getPeerCertificate().fingerprint === fingerprint
+        return socket.destroy() && isNew
+      })
+    }
+  }
+  await writeFile(join(stage.certs('node-all'), 'tls.key'), 'half written')
+  await stage.nodes[0]!.lines.find(/The former ones stay in use/)
+  const applicants = await fillCertFolder(stage.certs(), { applicants: [], days: 2, renew: true })
+  await shows(stage.certs())
+
+  const old = secure(ports.client, stage.files('user-root'))
+  await once(old, 'data')
+  const [isCut, next] = [heardOn(old), join(await stage.folder(), 'next')]
+  await fillCertFolder(next, { applicants, days: 1 })
+  await cp(next, stage.certs(), { recursive: true })
+  await Promise.all([shows(next), isCut])
+  const seen = added
+  await Promise.race([load, eventually(() => added > seen + 10)])
+  isOver = true
+  await load
+})

@@ -1,0 +1,83 @@
+import { afterAll, expect, it } from 'vitest'
+import type { OpenOptions } from '../../../src/app/index.js'
+import type { Holdfast } from '../../../src/client/index.js'
+import type { NodeOptions } from '../../../src/server/index.js'
+import { eventually, serving } from '../../server/support.js'
+import { isComplete } from '../../support/volume.js'
+import { Box, DEADLINE_MS, Stage } from './stage.js'
+
+const USERS = { ann: ['read:*', 'write:*', 'call:app/box'] }
+const BOXES = ['a', 'b', 'c', 'd']
+const HOST = { runs: [Box], http: '127.0.0.1:0' }
+const stage = new Stage()
+afterAll(() => stage.clear())
+
+/** What a process with `open` has. */
+async function program(connecting: Promise<Holdfast>, options: Partial<OpenOptions> = {}) {
+  const db = await connecting
+  const app = await stage.open(db, { deadlineMs: DEADLINE_MS, ...options })
+  return { db, app, stop: () => app.close().then(() => db.close()) }
+}
+
+it.runIf(isComplete)(
+  'a plain cluster gets TLS in three steps, and no call fails or runs twice (slow: in CI)',
+  async () => {
+    await Promise.all([stage.cluster(3), stage.certify(USERS)])
+    const hosts = [await program(stage.connect(stage.nodes), HOST), await program(stage.connect(stage.nodes), HOST)]
+    let caller = await program(stage.connect(stage.nodes))
+
+    let [rounds, isOver] = [0, false]
+    const load = (async () => {
+      while (!isOver) {
+        const boxes = BOXES.map(async (id) => (await caller.app.entity(Box, id).add())[0])
+        const counts = await Promise.all([caller.db.add('n', 1, { deadlineMs: DEADLINE_MS }), ...boxes])
+        expect(new Set(counts)).toEqual(new Set([++rounds]))
+      }
+    })()
+    const goesOn = (from = rounds) => Promise.race([load, eventually(() => rounds > from + 2)])
+    const restartNodes = async (watcher: Holdfast, options: Partial<NodeOptions>) => {
+      for (const node of stage.nodes) {
+        await node.stop()
+        await node.start({ certs: stage.certs('node-all'), ...options })
+        await serving(watcher, { nodes: 3, ranges: 2 })
+        await goesOn()
+      }
+    }
+    const restartPrograms = async (options: Partial<OpenOptions>) => {
+      const before = caller
+      caller = await program(stage.as('user-ann'), options)
+      await goesOn()
+      await before.stop()
+      const keyed = caller.app.entity(Box, 'keyed').with({ idempotencyKey: caller.app.idempotencyKey() })
+      const first = await keyed.add()
+      for (const at of hosts.keys()) {
+        await hosts[at]!.stop()
+        hosts[at] = await program(stage.as('host-app'), { ...HOST, ...options })
+        await goesOn()
+      }
+      expect(await keyed.add()).toEqual(first)
+    }
+    const postPlain = () =>
+      eventually(async () => {
+        const response = await fetch(`${hosts[0]!.app.url!.replace('https', 'http')}/box/front/add`, { method: 'POST' })
+        return response.ok ? response.json() : response.status !== 503 && response.status
+      })
+    const modes = async () => (await stage.root.cluster.status()).nodes.map(({ security }) => security)
+
+    await restartNodes(caller.db, { insecure: true })
+
+    await stage.makeUsers(USERS)
+    await restartPrograms({ insecure: true })
+    const late = await program(stage.connect(stage.nodes))
+    expect(await late.app.entity(Box, 'front').add()).toEqual([1, null])
+    expect(await postPlain()).toEqual([2, null])
+    await late.stop()
+    await restartPrograms({})
+    expect(await postPlain()).toBe(401)
+
+    await restartNodes(stage.root, {})
+    isOver = true
+    await load
+    await eventually(async () => (await modes()).join() === 'tls,tls,tls')
+  },
+)

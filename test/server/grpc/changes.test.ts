@@ -1,0 +1,40 @@
+import { once } from 'node:events'
+import type grpc from '@grpc/grpc-js'
+import { expect, onTestFinished, test } from 'vitest'
+import type { Key, Version } from '../../../src/common/base/ids.js'
+import { eventually } from '../../support/eventually.js'
+import { foreignChanges } from '../foreign.js'
+import { handlerOf, serve } from './support.js'
+
+test('a caller of Changes that does not read stops its source, misses nothing later, and is told when the node stops', async () => {
+  const change = { key: 'k' as Key, version: 1 as Version, codec: 'bytes', value: new Uint8Array(64 * 1024) } as const
+  let produced = 0
+  let closed = 0
+  const { handler } = handlerOf({
+    unary: {
+      async *changes({ from }) {
+        try {
+          for (produced = typeof from === 'object' ? Number(from.token) : 0; ; ) {
+            yield { changes: [change], token: String(++produced), snapshot: false }
+          }
+        } finally {
+          closed++
+        }
+      },
+    },
+  })
+  const server = await serve(handler)
+  onTestFinished(() => server.close(0))
+  const stream = foreignChanges(server.address, {})
+  // Before its first read, a client of grpc-js buffers without a limit.
+  stream.read(0)
+  await eventually(() => closed > 0)
+  expect(produced).toBeLessThan(50)
+
+  const tokens: number[] = []
+  stream.on('data', ({ token }) => tokens.push(Number(token)))
+  await eventually(() => tokens.length > 60)
+  const [[error]] = await Promise.all([once(stream, 'error'), server.close(30_000)])
+  expect((error as grpc.ServiceError).details).toMatch(/the node is stopping/)
+  expect(tokens).toEqual(tokens.map((_, at) => at + 1))
+})

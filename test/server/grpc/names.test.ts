@@ -1,0 +1,37 @@
+import type { LookupAddress } from 'node:dns'
+import dns from 'node:dns/promises'
+import { afterEach, expect, it, vi } from 'vitest'
+import { plainDialer } from '../../../src/common/grpc/dialer.js'
+import { callIdentify } from '../../../src/server/peers/peer-calls.js'
+import { whoFailed } from '../../../src/common/grpc/statuses.js'
+import { Bench } from '../support.js'
+
+const bench = new Bench()
+afterEach(async () => {
+  vi.restoreAllMocks()
+  await bench.clear()
+})
+
+const identify = (address: string, deadlineMs = 60_000) => callIdentify(address, { deadlineMs, dialer: plainDialer })
+
+it('attempts to connect share one lookup while the name server is silent, and do not keep its answer', async () => {
+  const node = await (await bench.node()).start()
+  const address = node.peer.replace('127.0.0.1', 'node.test')
+  let answer = (_: LookupAddress[]) => {}
+  const lookup = vi.spyOn(dns, 'lookup').mockReturnValue(
+    new Promise<LookupAddress[]>((resolve) => {
+      answer = resolve
+    }) as never,
+  )
+  for (let attempt = 0; attempt < 5; attempt++) await expect(identify(address, 20)).rejects.toThrow(/Deadline/)
+  const patient = identify(address)
+  await vi.waitUntil(() => lookup.mock.calls.length > 0, 60_000)
+  expect(lookup).toHaveBeenCalledTimes(1)
+  answer([{ address: '127.0.0.1', family: 4 }])
+  expect(await patient).toMatchObject({ peerAddress: node.peer })
+
+  lookup.mockRejectedValue(Object.assign(new Error('unknown'), { code: 'ENOTFOUND' }))
+  const error = await identify(address).catch((thrown) => thrown)
+  expect(error.message).toMatch(/node\.test: ENOTFOUND/)
+  expect(whoFailed(error)).toBe('connection')
+})

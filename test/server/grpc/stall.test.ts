@@ -1,0 +1,35 @@
+import { once } from 'node:events'
+import { Worker } from 'node:worker_threads'
+import { expect, test } from 'vitest'
+import type { Key } from '../../../src/common/base/ids.js'
+import { limits } from '../../../src/common/base/limits.js'
+import { ClientCore } from '../../../src/client/core.js'
+import { newSessionId, realRandom } from '../../../src/client/real-ports.js'
+import { GrpcConnector } from '../../../src/client/grpc/connector.js'
+import { HandClock, key } from './support.js'
+
+const CALLS = 2_000
+const DEADLINE_MS = 300
+
+test('a process that was blocked past the deadlines of its calls gets the answers that arrived meanwhile', async () => {
+  const shared = new Int32Array(new SharedArrayBuffer(12))
+  const [came, mayAnswer, answered] = [0, 1, 2]
+  const node = new Worker(new URL('./answering-worker.js', import.meta.url), { workerData: shared.buffer })
+  const [address] = (await once(node, 'message')) as [string]
+  const clock = new HandClock()
+  const parts = { limits, connector: new GrpcConnector(), random: realRandom, newSessionId }
+  const core = new ClientCore({ ...parts, endpoints: [address], clock, defaultDeadlineMs: DEADLINE_MS })
+  const put = (name: Key) => ({ kind: 'put', key: name, codec: 'bytes', value: new Uint8Array(0) }) as const
+  const calls = Array.from({ length: CALLS }, (_, at) =>
+    core.write({ conditions: [], writes: [put(key(`${at}`))], wantValue: false }),
+  )
+  const ends = Promise.allSettled(calls)
+  while (Atomics.load(shared, came) < CALLS) await new Promise((resolve) => setImmediate(resolve))
+  Atomics.store(shared, mayAnswer, 1)
+  Atomics.wait(shared, answered, 0)
+  clock.nowMs += 2 * DEADLINE_MS
+  clock.fire()
+  expect((await ends).filter(({ status }) => status === 'rejected').length).toBe(0)
+  core.close()
+  await node.terminate()
+})

@@ -1,0 +1,256 @@
+import { describe, expect, it } from 'vitest'
+import type { RangeId } from '../../../src/common/base/ids.js'
+import { limits as usual } from '../../../src/common/base/limits.js'
+import { LAST_VERSION } from '../../../src/common/base/version.js'
+import type { Bookkeeping } from '../../../src/store/kv/types.js'
+import type { Replica } from '../../../src/store/replicas/replica.js'
+import { Collector } from '../../../src/store/replicas/maintenance/collector.js'
+import { k, v } from './requests.js'
+
+const range = 2 as RangeId
+/** Every sweep reads all keys. */
+const limits = { ...usual, collectPassKeysMax: 0 }
+
+describe('collection', () => {
+  type State = ConstructorParameters<typeof Collector>[0]['state']
+  const idle: State = {
+    collect: (_, done) => done({ read: 0, deleted: 0, next: null, left: [] }),
+    collectJournal: (_, done) => done(0, false),
+    readJournal: (_, done) => done(null, false),
+    findJournals: (done) => done(),
+    journals: new Set(),
+  }
+
+  it('of a journal stops if a new replica may need the rest', () => {
+    const durable = { collectionFloor: v(90), sessionFloor: v(90), clock: v(99) }
+    const parent = { range, incarnation: 0, durable, lineage: null, hasState: true, storages: [] }
+    const replicas = new Map([[range, parent as unknown as Replica]])
+    const passes: { readonly of: string; readonly more: () => void }[] = []
+    const collectJournal: State['collectJournal'] = (work, done) => {
+      passes.push({ of: `${work.range} up to ${work.upTo}`, more: () => done(500, true) })
+    }
+    const lifecycle = {
+      get all() {
+        return [...replicas.values()]
+      },
+      arrivals: 0,
+      isUnborn: () => false,
+    }
+    new Collector({
+      limits,
+      state: { ...idle, collectJournal },
+      replicas,
+      lifecycle,
+      snapshots: () => [],
+      sync: () => {},
+      monotonicMs: () => 0,
+    }).look()
+    passes[0]!.more()
+    const needs = { ...durable, collectionFloor: v(40), sessionFloor: v(40) }
+    const child = { ...parent, range: 3, durable: needs, lineage: { range, to: v(80), before: null } }
+    replicas.set(3 as RangeId, child as unknown as Replica)
+    lifecycle.arrivals++
+    passes[1]!.more()
+    expect(passes.map(({ of }) => of)).toEqual(['2 up to 89', '2 up to 89'])
+  })
+
+  interface Fake {
+    readonly range: number
+    readonly durable: { collectionFloor: number; sessionFloor: number; clock: number } | null
+    readonly cutFrom?: { readonly range: number; readonly to: number }
+    readonly storages?: readonly number[]
+  }
+
+  /** `left`: ranges of which only the journal exists here. */
+  function collecting(fakes: readonly Fake[], left: readonly number[] = []) {
+    const span = { start: k('a'), end: k('z') }
+    const snapshots: Bookkeeping[] = []
+    const replicas = fakes.map((fake) => ({
+      ...fake,
+      incarnation: 0,
+      hasState: true,
+      storages: (fake.storages ?? [fake.range]).map((storage) => ({ span, storage })),
+      lineage: fake.cutFrom === undefined ? null : { ...fake.cutFrom, before: null },
+    }))
+    const clock = { nowMs: 0 }
+    const passes: string[] = []
+    const journals: string[] = []
+    const present = new Set<RangeId>()
+    const held = { isSo: false }
+    /** Storage ids for which the next pass leaves some records. */
+    const tombstones = new Set<number>()
+    const syncs: (() => void)[] = []
+    const state: State = {
+      collect: ({ storage, span: part, floor, durable }, done) => {
+        passes.push(`${storage} from ${part.start.slice(4)} below ${floor} as of ${durable}`)
+        const left = tombstones.delete(storage) ? [k('b')] : []
+        done({ read: 2, deleted: 1, next: part.start === span.start ? k('m') : null, left })
+      },
+      collectJournal: ({ range: of, upTo }, done) => {
+        journals.push(`${of} up to ${upTo === LAST_VERSION ? 'the end' : upTo}`)
+        if (!held.isSo) present.delete(of)
+        done(0, held.isSo)
+      },
+      readJournal: (_, done) => done(null, false),
+      findJournals: (done) => {
+        for (const each of left) present.add(each as RangeId)
+        done()
+      },
+      journals: present,
+    }
+    const map = new Map(replicas.map((each) => [each.range as RangeId, each as unknown as Replica]))
+    const lifecycle = { all: [...map.values()], arrivals: 0, isUnborn: (of: RangeId) => of === 13 }
+    const sync = (done: () => void) => syncs.push(done)
+    const monotonicMs = () => clock.nowMs
+    const collector = new Collector({
+      limits,
+      state,
+      replicas: map,
+      lifecycle,
+      snapshots: () => snapshots,
+      sync,
+      monotonicMs,
+    })
+    return { collector, snapshots, passes, journals, replicas, held, tombstones, syncs, clock }
+  }
+
+  it('uses the floor of the last checkpoint, in passes of limited size to the end of the span, once per floor', () => {
+    const { collector, passes } = collecting([
+      { range: 2, durable: { collectionFloor: 7, sessionFloor: 0, clock: 9 } },
+      { range: 3, durable: null },
+    ])
+    collector.look()
+    collector.look()
+    expect(passes).toEqual(['2 from a below 7 as of 9', '2 from m below 7 as of 9'])
+  })
+
+  it('of a large range pauses in proportion to its size, however often the floor rises, and completes when it stops rising', () => {
+    const durable = { collectionFloor: 1, sessionFloor: 0, clock: 99 }
+    const { collector, passes, clock } = collecting([{ range: 2, durable }])
+    for (; clock.nowMs < 2_000; clock.nowMs += 10) {
+      if (clock.nowMs < 1_200) durable.collectionFloor++
+      collector.look()
+    }
+    // Two passes each time, with 120 ms in between.
+    expect(passes).toHaveLength(2 * 11)
+    expect(passes.at(-1)).toContain(`below ${durable.collectionFloor} `)
+  })
+
+  it('the journals are reached although the floors rise all the time', () => {
+    const replica = {
+      range,
+      hasState: true,
+      incarnation: 1,
+      lineage: null,
+      storages: [{ span: { start: k('a'), end: k('z') }, storage: 2 }],
+    }
+    let floor = 10
+    const moving = Object.defineProperty(replica, 'durable', {
+      get: () => ({ collectionFloor: v(++floor), sessionFloor: v(floor), clock: v(99) }),
+    }) as unknown as Replica
+    const turns: string[] = []
+    let nowMs = 0
+    const collector = new Collector({
+      limits,
+      state: {
+        ...idle,
+        collect: (_, done) => {
+          if (turns.push('values') < 99) done({ read: 2, deleted: 1, next: null, left: [] })
+        },
+        collectJournal: (_, done) => {
+          turns.push('journal')
+          done(1, false)
+        },
+      },
+      replicas: new Map([[range, moving]]),
+      lifecycle: { all: [moving], arrivals: 0, isUnborn: () => false },
+      snapshots: () => [],
+      sync: () => {},
+      monotonicMs: () => (nowMs += 1_000),
+    })
+    collector.look()
+    collector.look()
+    expect(turns).toEqual(['values', 'journal', 'values', 'journal'])
+  })
+
+  it('returns to tombstones that waited for a sync, even if the range is pausing', () => {
+    const { collector, passes, tombstones, syncs, clock } = collecting([
+      { range: 2, durable: { collectionFloor: 7, sessionFloor: 0, clock: 9 } },
+    ])
+    tombstones.add(2)
+    collector.look()
+    collector.look()
+    expect([passes.length, syncs.length]).toEqual([2, 1])
+    syncs[0]!()
+    clock.nowMs += 1_000
+    collector.look()
+    collector.look()
+    expect([passes.length, syncs.length]).toEqual([4, 1])
+  })
+
+  it('processes a state from a snapshot although the previous one was done at the same floor', () => {
+    const { collector, passes, replicas } = collecting([
+      { range: 2, durable: { collectionFloor: 7, sessionFloor: 0, clock: 9 } },
+    ])
+    collector.look()
+    Object.assign(replicas[0]!, { incarnation: 1, storages: [{ ...replicas[0]!.storages[0]!, storage: 5 }] })
+    collector.look()
+    collector.look()
+    expect(passes.map((pass) => pass[0])).toEqual(['2', '2', '5', '5'])
+  })
+
+  it('of a journal ends where sessions of its range or of one split from it need it', () => {
+    const { collector, journals } = collecting([
+      { range: 2, durable: { collectionFloor: 50, sessionFloor: 40, clock: 60 } },
+      { range: 3, durable: { collectionFloor: 50, sessionFloor: 30, clock: 60 }, cutFrom: { range: 2, to: 35 } },
+    ])
+    collector.look()
+    expect(journals).toEqual(['3 up to 29', '2 up to 29'])
+    const young = collecting([
+      { range: 2, durable: { collectionFloor: 50, sessionFloor: 40, clock: 60 } },
+      { range: 3, durable: null, cutFrom: { range: 2, to: 35 } },
+    ])
+    young.collector.look()
+    expect(young.journals).toEqual([])
+  })
+
+  it('of a journal ends where an incoming snapshot needs it, even if the range has left this node', () => {
+    const incoming = {
+      descriptor: { range: 3 },
+      collectionFloor: 50,
+      sessionFloor: 30,
+      lineage: { range: 2, to: 35, before: null },
+    }
+    const { collector, journals, snapshots } = collecting([], [2])
+    snapshots.push(incoming as unknown as Bookkeeping)
+    collector.look()
+    expect(journals).toEqual(['3 up to 29', '2 up to 29'])
+  })
+
+  it('a pausing range does not keep journal records written after its split', () => {
+    const { collector, journals } = collecting([
+      { range: 2, durable: { collectionFloor: 50, sessionFloor: 40, clock: 60 } },
+      { range: 3, durable: { collectionFloor: 30, sessionFloor: 30, clock: 31 }, cutFrom: { range: 2, to: 20 } },
+    ])
+    collector.look()
+    expect(journals).toEqual(['3 up to 29', '2 up to 39'])
+  })
+
+  it('deletes the journal of a removed range completely when there are no snapshots, but not that of one yet to be created', () => {
+    const own = { collectionFloor: 30, sessionFloor: 30, clock: 31 }
+    const { collector, journals, held } = collecting(
+      [
+        { range: 3, durable: own, cutFrom: { range: 5, to: 35 } },
+        { range: 4, durable: own, cutFrom: { range: 9, to: 25 } },
+      ],
+      [3, 4, 5, 7, 9, 13],
+    )
+    held.isSo = true
+    collector.look()
+    expect(journals.splice(0)).toEqual(['3 up to 29', '5 up to 29', '4 up to 29', '7 up to the end', '9 up to the end'])
+    held.isSo = false
+    collector.look()
+    collector.look()
+    expect(journals).toEqual(['3 up to 29', '5 up to 29', '4 up to 29', '7 up to the end', '9 up to the end'])
+  })
+})

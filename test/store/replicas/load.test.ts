@@ -1,0 +1,121 @@
+import { describe, expect, it } from 'vitest'
+import type { Key, RangeId } from '../../../src/common/base/ids.js'
+import { KEYSPACES, storedKey } from '../../../src/common/base/keyspace.js'
+import { limits } from '../../../src/common/base/limits.js'
+import { encodeTuple } from '../../../src/common/base/tuple.js'
+import type { Request } from '../../../src/common/protocol/requests.js'
+import { Busy } from '../../../src/store/replicas/load/busy.js'
+import { Splitter } from '../../../src/store/replicas/maintenance/splitter.js'
+import { Bench } from './bench.js'
+import { Client, DATA, get, k, put, putWrite, write } from './requests.js'
+
+const scattered = (n: number) => String(100 + ((n * 37) % 100))
+const tuple = (...parts: Parameters<typeof encodeTuple>[0]) => storedKey(KEYSPACES.tuple, encodeTuple(parts))
+
+async function open(ranges = 1) {
+  const bench = await Bench.open({ splitAt: Array.from({ length: ranges - 1 }, (_, at) => String(1_000 + at)) })
+  const replica = await bench.leads(DATA)
+  const warnings: unknown[] = []
+  const disk = { bytes: 0, asked: 0 }
+  const splitter = new Splitter({
+    limits,
+    replicas: new Map([...bench.store.replicas].map((each) => [each.range, each])),
+    state: {
+      halve({ aboveBytes }, done) {
+        disk.asked++
+        done({ bytes: disk.bytes, cut: disk.bytes > aboveBytes ? { at: k('a'), smallerBytes: 0 } : null })
+      },
+    },
+    ids: {
+      take({ use }) {
+        use(99 as RangeId)
+        return true
+      },
+    },
+    room: { isFullHere: false },
+    clock: bench.clock,
+    logger: { log: (_level, _message, fields) => warnings.push(fields) },
+    touch() {},
+  })
+  /** Twenty requests a second, under an order to split. Returns where the range ends. */
+  async function ordered(seconds: number, requestAt: (n: number) => Request): Promise<Key | null> {
+    for (let n = 0; n < 20 * seconds; n++) {
+      if (n % 20 === 0) splitter.splitByLoad(replica)
+      bench.submit(new Client(), requestAt(n))
+      await bench.runFor(50)
+    }
+    return replica.descriptor.span.end
+  }
+  return { bench, replica, splitter, warnings, disk, ordered }
+}
+
+it('the load of a range is right soon after its lead began, and halves in ten quiet seconds', async () => {
+  const { bench, replica, ordered } = await open()
+  await ordered(2, (n) => (n % 2 === 0 ? get(['a']) : put('a', 'x'.repeat(8_000))))
+  expect(replica.load.perSecond / 40).toBeCloseTo(1, 1)
+  await bench.runFor(60_000)
+  const before = replica.load.perSecond
+  await bench.runFor(10_000)
+  expect(replica.load.perSecond / before).toBeCloseTo(0.5, 1)
+})
+
+it.each([100, 20_000])('how busy a node is does not depend on being asked every %i ms', (everyMs) => {
+  let nowMs = 0
+  const busy = new Busy({ monotonicMs: () => nowMs, busyMs: () => 0.7 * nowMs })
+  const shares: number[] = []
+  for (; nowMs <= 20_000; nowMs += everyMs) shares.push(busy.share)
+  expect(shares.at(-1)).toBeCloseTo(0.7)
+})
+
+describe('a split by load', () => {
+  it('halves the requests, and the load is counted anew', async () => {
+    const { replica, ordered } = await open()
+    const end = await ordered(14, (n) => get([scattered(n)]))
+    expect(end! > k('144') && end! < k('156')).toBe(true)
+    expect(replica.load.perSecond).toBe(0)
+  })
+
+  it('cuts between groups', async () => {
+    const { ordered } = await open()
+    expect(await ordered(14, (n) => ({ ...get([]), keys: [tuple(['g', n % 2], scattered(n))] }))).toBe(tuple(['g', 1]))
+  })
+
+  it.each<[string, number, (n: number) => Request]>([
+    ['one hot key', 80, (n) => get([n % 5 === 0 ? scattered(n) : '151'])],
+    ['one hot group', 100, (n) => ({ ...get([]), keys: [tuple(['g'], scattered(n))] })],
+    ['ascending keys', 0, (n) => get([String(1_000 + n)])],
+    [
+      'batches over all keys',
+      1,
+      (n) => (n % 100 ? get([scattered(n)]) : write([putWrite('0', ''), putWrite('9', '')])),
+    ],
+  ])('is not made for %s, which is reported once', async (_, hottestPercent, requestAt) => {
+    const { replica, warnings, ordered } = await open()
+    const { end } = replica.descriptor.span
+    expect(await ordered(30, requestAt)).toBe(end)
+    expect(warnings).toEqual([{ range: DATA, hottestPercent }])
+  })
+})
+
+describe('the size of a range', () => {
+  it('is measured again though nothing is written, a few ranges at a time', async () => {
+    const { bench, replica, splitter, disk } = await open(99)
+    await bench.runFor(2_000)
+    expect(splitter.bytesOf(replica)).toBeNull()
+    splitter.look()
+    Object.assign(disk, { bytes: 7, asked: 0 })
+    splitter.look()
+    expect(disk.asked).toBe(50)
+    splitter.look()
+    expect([...bench.store.replicas].map((each) => splitter.bytesOf(each))).toEqual(Array(100).fill(7))
+  })
+
+  it('is reported whenever it has doubled, if there is no cut', async () => {
+    const { splitter, warnings, disk } = await open()
+    for (const times of [1, 2, 3, 4, 5]) {
+      disk.bytes = times * limits.splitBytes
+      splitter.look()
+    }
+    expect(warnings).toEqual([2, 4].map((times) => ({ range: DATA, bytes: times * limits.splitBytes })))
+  })
+})

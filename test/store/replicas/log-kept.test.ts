@@ -1,0 +1,59 @@
+import { describe, expect, it } from 'vitest'
+import type { LogIndex } from '../../../src/common/base/ids.js'
+import { LogKept, type Truncatable, truncationPoints } from '../../../src/store/replicas/log/log-kept.js'
+
+const at = (index: number) => index as LogIndex
+
+/** A range with `bytes` per entry. */
+function range(parts: { applied: number; all: number; bytes: number; pinned?: number }): Truncatable {
+  const { applied, all, bytes, pinned } = parts
+  return {
+    applied: at(applied),
+    allPersisted: at(all),
+    pinned: pinned === undefined ? null : at(pinned),
+    keptAbove: (index) => (applied - index) * bytes,
+  }
+}
+
+describe('the log of a range is truncated', () => {
+  it('up to what all its replicas have, and never beyond what is applied', () => {
+    const ranges = [range({ applied: 100, all: 60, bytes: 1 }), range({ applied: 50, all: 90, bytes: 1 })]
+    expect(truncationPoints(ranges, { forSlow: 1_000, forSnapshots: 1_000 })).toEqual([60, 50])
+  })
+
+  it('up to what is applied if slow replicas would keep too much, beginning with the largest logs', () => {
+    const ranges = [
+      range({ applied: 100, all: 0, bytes: 1 }),
+      range({ applied: 100, all: 0, bytes: 10 }),
+      range({ applied: 100, all: 0, bytes: 5 }),
+    ]
+    expect(truncationPoints(ranges, { forSlow: 700, forSnapshots: 1_000 })).toEqual([0, 100, 0])
+    expect(truncationPoints(ranges, { forSlow: 200, forSnapshots: 1_000 })).toEqual([0, 100, 100])
+    expect(truncationPoints(ranges, { forSlow: 0, forSnapshots: 1_000 })).toEqual([100, 100, 100])
+  })
+
+  it('at most up to the index of a snapshot being sent, unless that keeps too much', () => {
+    const ranges = [range({ applied: 100, all: 0, bytes: 10, pinned: 40 }), range({ applied: 100, all: 0, bytes: 1 })]
+    expect(truncationPoints(ranges, { forSlow: 0, forSnapshots: 1_000 })).toEqual([40, 100])
+    expect(truncationPoints(ranges, { forSlow: 0, forSnapshots: 599 })).toEqual([100, 100])
+  })
+})
+
+describe('how much log a range keeps', () => {
+  const entries = (count: number) => Array.from({ length: count }, () => ({ payload: new Uint8Array(36) }))
+
+  it('is estimated from recorded positions, and decreases with truncation', () => {
+    const kept = new LogKept(at(10), 500)
+    expect(kept.above(at(10))).toBe(500)
+    kept.added(entries(10))
+    kept.note(at(20))
+    kept.added(entries(5))
+    kept.note(at(25))
+    expect(kept.above(at(10))).toBe(2_000)
+    expect(kept.above(at(20))).toBe(500)
+    expect(kept.above(at(22))).toBe(500)
+    expect(kept.above(at(30))).toBe(0)
+    kept.truncated(at(22))
+    expect(kept.above(at(22))).toBe(500)
+  })
+})

@@ -1,0 +1,87 @@
+import { describe, expect, it } from 'vitest'
+import type { Descriptor } from '../../../src/common/base/descriptor.js'
+import type { Generation, NodeId, RangeId, ReplicaId } from '../../../src/common/base/ids.js'
+import { META_RANGE } from '../../../src/common/base/ids.js'
+import { limits } from '../../../src/common/base/limits.js'
+import type { PublishCommand } from '../../../src/store/kv/types.js'
+import { MetaDuties } from '../../../src/store/replicas/index/meta-duties.js'
+import { MetaIndex } from '../../../src/store/replicas/index/meta-index.js'
+import type { Replica } from '../../../src/store/replicas/replica.js'
+import type { Proposal } from '../../../src/store/replicas/writes/proposals.js'
+import { replicaCodec } from '../../../src/store/storage/codec/replica-codec.js'
+import { Bench } from './bench.js'
+import { Client, k, v } from './requests.js'
+
+const node = { node: 1 as NodeId, clientAddress: 'a:1', peerAddress: 'a:2', pid: 1 }
+
+function rangeOf(range: number, start: string, end: string): Descriptor {
+  const replicas = [{ replica: 1 as ReplicaId, node: 1 as NodeId, role: 'voter' as const }]
+  const place = { generation: 1 as Generation, epoch: 1, nextReplica: 2 as ReplicaId }
+  return { range: range as RangeId, span: { start: k(start), end: k(end) }, replicas, ...place }
+}
+
+const long = (at: number) => String(at).padStart(4, '0').padEnd(1_000, '.')
+
+describe('the ranges of a cluster whose keys are long', () => {
+  const reportBytesMax = 10_000
+
+  /** Everything that was written to the meta range's log. */
+  function publishes(bench: Bench): readonly { readonly bytes: number; readonly ranges: readonly number[] }[] {
+    const items = bench.batches.flatMap((batch) => batch.items)
+    const entries = items.flatMap((item) => (item.kind === 'entries' && item.range === META_RANGE ? item.entries : []))
+    return entries.flatMap(({ kind, payload }) => {
+      if (kind !== 'commands') return []
+      const commands = replicaCodec
+        .decodeCommands(payload)
+        .filter((each): each is PublishCommand => each.kind === 'publish')
+      const ranges = commands.flatMap(({ descriptors }) => descriptors.map(({ range }) => range))
+      return ranges.length === 0 ? [] : [{ bytes: payload.length, ranges }]
+    })
+  }
+
+  it('are published in portions after the initial ones, however many other nodes report at once', async () => {
+    const bench = await Bench.open({ limits: { reportBytesMax }, splitAt: [long(1), long(2)] })
+    await bench.leads(META_RANGE)
+    const reported = Array.from({ length: 60 }, (_, at): Descriptor => {
+      return rangeOf(100 + at, long(at + 10), long(at + 11))
+    })
+    for (let from = 0; from < reported.length; from += 20) {
+      bench.receive(1, { type: 'report', descriptors: reported.slice(from, from + 20), nodes: [] })
+    }
+    await bench.runFor(2_000)
+    const [first, ...others] = publishes(bench)
+    expect(first!.ranges).toEqual([1, 2, 3, 4])
+    expect(Math.max(...others.map(({ bytes }) => bytes))).toBeLessThan(reportBytesMax + 100)
+    expect(others.flatMap(({ ranges }) => ranges)).toEqual(reported.map(({ range }) => range))
+  })
+
+  it('are returned to clients in portions that fit into a reply', async () => {
+    const bench = await Bench.open({ limits: { routesMax: 3 }, splitAt: [long(1), long(2), long(3), long(4)] })
+    const client = new Client()
+    const request = { kind: 'routes', id: 1, deadlineMs: 1_000, from: k(''), limit: 100 } as const
+    await bench.ask(client, request)
+    expect(client.reply(request)).toMatchObject({ routes: [{}, {}, {}] })
+  })
+})
+
+describe('an index that could not be read at a start', () => {
+  it('is published again until that has succeeded, although nothing changes in the state', () => {
+    const birth = { ranges: [rangeOf(META_RANGE, '', '1'), rangeOf(2, '1', '2')], nodes: [node] }
+    const settle: (() => void)[] = []
+    const replicas = birth.ranges.map((descriptor) => ({
+      ...{ descriptor, leads: true },
+      proposals: { offer: (proposal: Proposal) => settle.push(() => proposal.settle({ kind: 'done', version: v(9) })) },
+    }))
+    const duties = new MetaDuties({
+      ...{ limits, birth, self: () => node, index: new MetaIndex(), others: () => [], send: () => {}, touch: () => {} },
+      isKeptOut: () => false,
+      replicas: new Map(replicas.map((each) => [each.descriptor.range, each as unknown as Replica])),
+    })
+    for (let tick = 1; tick <= 10; tick++) {
+      duties.report(tick, replicas as unknown as Replica[])
+      settle.at(-1)!()
+    }
+    // First all initial ranges and nodes, then the node that was reported meanwhile.
+    expect(settle).toHaveLength(2)
+  })
+})

@@ -1,0 +1,51 @@
+import { expect, it } from 'vitest'
+import type { BootId, RangeId } from '../../../src/common/base/ids.js'
+import { limits } from '../../../src/common/base/limits.js'
+import { silentLogger } from '../../../src/common/base/ports.js'
+import type { Lineage } from '../../../src/store/kv/types.js'
+import type { Replica } from '../../../src/store/replicas/replica.js'
+import { neededBy } from '../../../src/store/replicas/state/needed.js'
+import { StateRepair, type StateRepairParts } from '../../../src/store/replicas/maintenance/state-repair.js'
+import { v } from './requests.js'
+
+/** Each range was split from the one before. */
+function chain(count: number): readonly Replica[] {
+  let lineage: Lineage | null = null
+  return Array.from({ length: count }, (_, at) => {
+    const range = (at + 2) as RangeId
+    const floor = v(10 - at)
+    const bookkeeping = { descriptor: { range }, clock: v(99), sessionFloor: floor, collectionFloor: floor, lineage }
+    lineage = { range, to: v(20 + at), before: lineage }
+    const rest = { held: [], readable: [], durable: null, isMendable: true, isCheckpointed: false }
+    return { range, machine: { bookkeeping }, ...rest } as unknown as Replica
+  })
+}
+
+it('what many ranges need of the journal of a common ancestor is listed once, as far as it overlaps', () => {
+  expect(neededBy(chain(3))).toEqual([
+    { kind: 'journal', range: 2, from: 7, to: 99 },
+    { kind: 'journal', range: 3, from: 20, to: 99 },
+    { kind: 'journal', range: 4, from: 21, to: 99 },
+  ])
+  const [first, , third] = chain(3)
+  const { bookkeeping } = first!.machine
+  const late = { ...first!, machine: { bookkeeping: { ...bookkeeping, sessionFloor: v(50), collectionFloor: v(50) } } }
+  expect(
+    neededBy([third!, late as unknown as Replica]).filter((piece) => 'range' in piece && piece.range === 2),
+  ).toEqual([
+    { kind: 'journal', range: 2, from: 7, to: 20 },
+    { kind: 'journal', range: 2, from: 49, to: 99 },
+  ])
+})
+
+it('replicas that wait for their repair are not compared with all others again and again', () => {
+  const replicas = chain(20)
+  let compared = 0
+  const mending = { isBarred: () => ++compared < 0 }
+  const parts = { limits, mending, replicas: new Map(replicas.map((each) => [each.range, each])) }
+  const rest = { boot: 1 as BootId, monotonicMs: () => 0, logger: silentLogger }
+  const repair = new StateRepair({ ...parts, ...rest } as unknown as StateRepairParts)
+  for (const replica of replicas) repair.watch(replica)
+  repair.look()
+  expect(compared).toBe(limits.repairsMax)
+})

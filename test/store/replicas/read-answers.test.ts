@@ -1,0 +1,134 @@
+import { describe, expect, it } from 'vitest'
+import type { Version } from '../../../src/common/base/ids.js'
+import { type Limits, limits } from '../../../src/common/base/limits.js'
+import { neverBuggify } from '../../../src/common/base/ports.js'
+import type { GetRequest, Reply, ScanRequest } from '../../../src/common/protocol/requests.js'
+import type { Routes } from '../../../src/store/replicas/index/routes.js'
+import type { Outbox } from '../../../src/store/replicas/outbox.js'
+import { ReadAnswers } from '../../../src/store/replicas/reads/read-answers.js'
+import type { Replica } from '../../../src/store/replicas/replica.js'
+import type { Lookup, StateStore } from '../../../src/store/storage/types.js'
+import { Client, get, scan, v } from './requests.js'
+
+/** A range at version 50 with the collection floor `floor`, and a disk that answers on request. */
+function reading(over: { state?: StateStore; replies?: Reply[]; limits?: Limits } = {}) {
+  const due: (() => void)[] = []
+  const replies = over.replies ?? []
+  /** The storage ids that were read. */
+  const read: number[] = []
+  const bookkeeping = { collectionFloor: v(10) }
+  const state = {
+    peek: () => undefined,
+    prepareFetch: ([{ storage }]: [Lookup]) => ({
+      start: (done: (found: readonly unknown[]) => void) => {
+        read.push(storage)
+        due.push(() => done([null]))
+      },
+    }),
+    scan: ({ storage }: Lookup, done: (rows: readonly never[], more: boolean) => void) => {
+      read.push(storage)
+      due.push(() => done([], false))
+    },
+  } as unknown as StateStore
+  const span = { start: '', end: null }
+  const replica = {
+    hasState: true,
+    incarnation: 1,
+    clock: v(50),
+    descriptor: { span, generation: 1 },
+    machine: { bookkeeping },
+    storageOf: () => replica.incarnation,
+    raft: { configuration: { voters: [1, 2], outgoing: [] } },
+    retention: { readers: { read: () => {} } },
+  }
+  const answers = new ReadAnswers({
+    limits: over.limits ?? limits,
+    state: over.state ?? state,
+    outbox: { reply: (_: unknown, reply: Reply) => replies.push(reply) } as unknown as Outbox,
+    routes: { of: () => [], forKeys: () => [] } as unknown as Routes,
+    buggify: neverBuggify,
+    monotonicMs: () => 0,
+    touch: () => {},
+  })
+  const ask = (request: GetRequest | ScanRequest) =>
+    answers.serve(replica as unknown as Replica, { request, sink: new Client(), bytes: 1, expiresAt: 1 })
+  const answered = () => {
+    for (const answer of due.splice(0)) answer()
+    return replies.splice(0).map((reply) => (reply.kind === 'error' ? reply.error.code : reply.kind))
+  }
+  const raiseFloor = (to: Version) => {
+    bookkeeping.collectionFloor = to
+  }
+  return { ask, answered, raiseFloor, replica, read }
+}
+
+const page = (at: Version | null): ScanRequest => ({ ...scan('a', 'z'), at })
+const key = get(['a'])
+
+describe('a read that waits for the disk', () => {
+  it('is answered while its version is kept', () => {
+    const { ask, answered, raiseFloor } = reading()
+    for (const request of [page(v(20)), page(null), key]) ask(request)
+    raiseFloor(v(20))
+    expect(answered()).toEqual(['page', 'page', 'rows'])
+  })
+
+  it('is refused when its version is no longer kept, as records may have been deleted before they were read', () => {
+    const { ask, answered, raiseFloor } = reading()
+    ask(page(v(20)))
+    raiseFloor(v(21))
+    expect(answered()).toEqual(['BELOW_FLOOR'])
+    // The client did not choose the version for these, so it may repeat them at a newer one.
+    for (const request of [page(null), key]) ask(request)
+    raiseFloor(v(51))
+    expect(answered()).toEqual(['UNAVAILABLE', 'UNAVAILABLE'])
+  })
+
+  it('is repeated if the state that it read has been replaced', () => {
+    const { ask, answered, replica, read } = reading()
+    for (const request of [page(null), key]) ask(request)
+    replica.incarnation = 2
+    expect(answered()).toEqual([])
+    expect(read).toEqual([1, 1, 2, 2])
+    expect(answered()).toEqual(['page', 'rows'])
+  })
+
+  it('is refused if its replica has lost its state or keys, or is gone, as the data was being deleted', () => {
+    const given = reading()
+    for (const request of [page(null), key]) given.ask(request)
+    Object.assign(given.replica, { incarnation: 2, hasState: false })
+    expect(given.answered()).toEqual(['NOT_LEADER', 'NOT_LEADER'])
+    const split = reading()
+    for (const request of [page(null), key]) split.ask(request)
+    split.replica.descriptor.generation = 2
+    expect(split.answered()).toEqual(['RANGE_MOVED', 'RANGE_MOVED'])
+  })
+
+  it('is refused immediately below the floor', () => {
+    const { ask, answered } = reading()
+    ask(page(v(9)))
+    expect(answered()).toEqual(['BELOW_FLOOR'])
+  })
+})
+
+describe('a get whose result does not fit into a reply', () => {
+  it('returns the first keys, at least one, whatever is in memory', () => {
+    const replies: Reply[] = []
+    const value = new Uint8Array(60)
+    const stored = { version: v(5), codec: 'bytes', value } as const
+    const isOnDisk = (key: string) => key.slice(-1) < 'c'
+    const state = {
+      peek: ({ key }: { key: string }) => (isOnDisk(key) ? undefined : stored),
+      prepareFetch: (lookups: readonly unknown[]) => ({
+        start: (done: (found: readonly (typeof stored)[]) => void) => done(lookups.map(() => stored)),
+      }),
+    } as unknown as StateStore
+    const { ask } = reading({ state, replies, limits: { ...limits, getBytesMax: 200 } })
+    for (const keys of [['a', 'c', 'b', 'd'], ['d', 'e'], ['a']]) ask(get(keys))
+    expect(replies.map((reply) => reply.kind === 'rows' && reply.rows.map((row) => row?.key.slice(-1)))).toEqual([
+      ['a', 'c'],
+      ['d', 'e'],
+      ['a'],
+    ])
+  })
+})

@@ -1,0 +1,73 @@
+import fc from 'fast-check'
+import { expect, it } from 'vitest'
+import type { RangeId, Version } from '../../../src/common/base/ids.js'
+import { limits } from '../../../src/common/base/limits.js'
+import { RANGE_VERSION } from '../../../src/common/base/range-version.js'
+import { RangeMachine } from '../../../src/store/kv/machine.js'
+import type { JournalRecord, Lineage } from '../../../src/store/kv/types.js'
+import { unknownRange } from '../../../src/store/replicas/factory.js'
+import { restoreAllSessions } from '../../../src/store/replicas/state/sessions-restore.js'
+import type { StateStore } from '../../../src/store/storage/types.js'
+
+const step = fc.record({
+  range: fc.nat(),
+  act: fc.constantFrom('write', 'write', 'write', 'split', 'split', 'floor', 'checkpoint', 'damage'),
+  session: fc.constantFrom('a', 'b'),
+  back: fc.nat(8),
+})
+
+/** Ranges that write and split. A start finds each at its checkpoint, and a record may be damaged. */
+function historyOf(steps: readonly (typeof step extends fc.Arbitrary<infer Step> ? Step : never)[]) {
+  const first = { range: 2 as RangeId, lineage: null as Lineage | null, clock: 0, floor: 0, isFixed: false }
+  const ranges = [first]
+  const records: (JournalRecord & { range: RangeId; isDamaged: boolean })[] = []
+  const lowest = { a: 0, b: 0 }
+  for (const [at, { range: drawn, act, session, back }] of steps.entries()) {
+    const [own, version] = [ranges[drawn % ranges.length]!, (at + 1) as Version]
+    const { range } = own
+    lowest[session] = Math.max(lowest[session], version - back)
+    const origin = { session, sequence: version, lowest: lowest[session], firstSent: at }
+    const outcomes = [{ origin, outcome: { kind: 'written', version, results: [] } }] as never
+    records.push({ range, timestamp: version, outcomes, changes: [], isDamaged: act === 'damage' && back < 2 })
+    if (!own.isFixed) own.clock = version
+    if (!own.isFixed && act === 'floor') own.floor = Math.max(own.floor, version - back)
+    own.isFixed ||= act === 'checkpoint'
+    const lineage = { range, to: version, before: own.lineage }
+    if (act === 'split') ranges.push({ ...own, range: (at + 3) as RangeId, lineage, clock: version, isFixed: false })
+  }
+  return { ranges, records }
+}
+
+it('ranges that are restored together get the sessions that each gets alone, whatever is damaged', () =>
+  fc.assert(
+    fc.property(fc.array(step, { maxLength: 60, size: 'max' }), fc.infiniteStream(fc.nat()), (steps, draws) => {
+      const { ranges, records } = historyOf(steps)
+      const reads: (() => void)[] = []
+      const journal: StateStore['journal'] = ({ range, from, to }, each, done) =>
+        void reads.push(() => {
+          for (const record of records) {
+            if (record.range !== range || record.timestamp <= from || record.timestamp > to) continue
+            if (record.isDamaged) return done(false)
+            each(record)
+          }
+          done(true)
+        })
+      const restore = (some: typeof ranges) => {
+        const machines = some.map(({ range, lineage, clock, floor }) => {
+          const bookkeeping = { ...unknownRange(range), lineage, clock, sessionFloor: floor }
+          return new RangeMachine(range, bookkeeping as never, { limits, rangeVersion: RANGE_VERSION } as never)
+        })
+        const results: unknown[] = []
+        restoreAllSessions({ journal }, machines, (incomplete) => {
+          results.push(...machines.map((machine) => [incomplete.has(machine), machine.sessions.image()]))
+        })
+        while (reads.length > 0) reads.splice(draws.next().value % reads.length, 1)[0]!()
+        return results
+      }
+      const here = ranges.filter(() => draws.next().value % 4 > 0)
+      const together = restore(here)
+      expect(together).toHaveLength(here.length)
+      expect(together).toEqual(here.flatMap((range) => restore([range])))
+    }),
+    { numRuns: 300 },
+  ))

@@ -1,0 +1,209 @@
+import { describe, expect, it } from 'vitest'
+import type { Descriptor } from '../../../src/common/base/descriptor.js'
+import type { Generation, LogIndex, RangeId, ReplicaId, Term } from '../../../src/common/base/ids.js'
+import { SkippedSplits, vacatedBy, vacatedByRemoval } from '../../../src/store/replicas/membership/skipped-splits.js'
+import type { Replica } from '../../../src/store/replicas/replica.js'
+import type { RecoveredRange, Vacated } from '../../../src/store/storage/types.js'
+import { Bench } from './bench.js'
+import { append, heartbeat, preVote, vote } from './followers.js'
+import { DATA, k } from './requests.js'
+import { sendSnapshot } from './snapshots.js'
+
+const ONE = 1 as ReplicaId
+const TWO = 2 as ReplicaId
+const CHILD = 9 as RangeId
+
+function descriptorOf(parts: {
+  start: string
+  end: string | null
+  generation: number
+  replicas?: number[]
+}): Descriptor {
+  const { start, end, generation, replicas = [1, 2, 3] } = parts
+  return {
+    range: CHILD,
+    span: { start: k(start), end: end === null ? null : k(end) },
+    generation: generation as Generation,
+    epoch: 0,
+    replicas: replicas.map((id) => ({ replica: id as ReplicaId, node: id as never, role: 'voter' })),
+    nextReplica: 9 as ReplicaId,
+  }
+}
+
+describe('the span vacated by a snapshot', () => {
+  const before = descriptorOf({ start: 'a', end: null, generation: 3 })
+  const after = descriptorOf({ start: 'a', end: 'm', generation: 4 })
+
+  it('is the one that the replica had as a member; a state older than its own id proves nothing', () => {
+    expect(vacatedBy(ONE, { before, after })).toEqual({ span: before.span, generation: 3 })
+    expect(vacatedBy(4 as ReplicaId, { before, after })).toBeNull()
+  })
+
+  it('is none if the span has not changed', () => {
+    expect(vacatedBy(ONE, { before, after: { ...before, epoch: 7 } })).toBeNull()
+  })
+})
+
+it('a voter of a later range is created if its parent was removed here as a member, and it never had a replica here', () => {
+  const child = descriptorOf({ start: 'm', end: 'z', generation: 4 })
+  const creates = ({ id = 1, generation = 3, lowest = 0 }) => {
+    const descriptor = descriptorOf({ start: 'a', end: null, generation })
+    const vacated = vacatedByRemoval({ id: id as ReplicaId, descriptor, vacated: null })
+    const log = { recovered: new Map(), vacated: new Map(vacated === null ? [] : [[DATA, vacated]]) }
+    const skipped = new SkippedSplits({ replicas: new Map(), log, lowestAllowed: () => lowest as ReplicaId })
+    return skipped.mayHaveCreated(CHILD) && skipped.haveCreated(child, TWO)
+  }
+  expect([{}, { id: 4 }, { generation: 4 }, { lowest: 3 }].map(creates)).toEqual([true, false, false, false])
+})
+
+describe('a range was created by a split that this node skipped', () => {
+  const vacated = { span: { start: k('a'), end: null }, generation: 3 as Generation }
+  const child = descriptorOf({ start: 'm', end: 'z', generation: 4 })
+
+  function skippedBy(parts: { vacated?: Vacated | null; end?: string; knows?: RangeId; lowest?: number }) {
+    const { end = 'm' } = parts
+    const parent = { range: DATA, vacated: parts.vacated === undefined ? vacated : parts.vacated }
+    const descriptor = descriptorOf({ start: 'a', end, generation: 5 })
+    const known = parts.knows === undefined ? [] : [[parts.knows, {} as RecoveredRange] as const]
+    return new SkippedSplits({
+      replicas: new Map([[DATA, { ...parent, descriptor } as unknown as Replica]]),
+      log: { recovered: new Map(known), vacated: new Map() },
+      lowestAllowed: () => (parts.lowest ?? 0) as ReplicaId,
+    })
+  }
+
+  it('if it is within a span vacated by a snapshot, with a higher generation', () => {
+    const skipped = skippedBy({})
+    expect([skipped.mayHaveCreated(CHILD), skipped.haveCreated(child)]).toEqual([true, true])
+    expect(skipped.haveCreated({ ...child, generation: 3 as Generation })).toBe(false)
+    expect(skippedBy({ vacated: { ...vacated, span: { start: k('a'), end: k('m') } } }).haveCreated(child)).toBe(false)
+  })
+
+  it('but not while the parent has the keys, or without such a snapshot', () => {
+    expect(skippedBy({ end: 'n' }).haveCreated(child)).toBe(false)
+    const none = skippedBy({ vacated: null })
+    expect([none.mayHaveCreated(CHILD), none.haveCreated(child)]).toEqual([false, false])
+  })
+
+  it.each([
+    ['lives here', { range: DATA }],
+    ['is in the log, were it only by a vote', { knows: CHILD }],
+    ['left a tombstone', { lowest: 1 }],
+  ])('but not if a replica of it %s', (_, parts: { range?: RangeId; knows?: RangeId; lowest?: number }) => {
+    const { range = CHILD } = parts
+    const skipped = skippedBy(parts)
+    expect([skipped.mayHaveCreated(range), skipped.haveCreated({ ...child, range })]).toEqual([false, false])
+  })
+})
+
+/** Node 1 after a snapshot of the data range has skipped a split: [m, ...) belongs to the child now. */
+async function past(): Promise<Bench> {
+  const bench = await Bench.open({ nodes: 3 })
+  const { span } = bench.replica(DATA).descriptor
+  await sendSnapshot(bench, { span: { ...span, end: k('m') }, generation: 2 as Generation })
+  await bench.runWhile(() => bench.messagesTo(2, 'snapshotPull').length < 2)
+  return bench
+}
+
+/** Node 2, which has applied the child's descriptor and may lead or not, tells where replica 1 must be. */
+function place(bench: Bench): void {
+  const descriptor = descriptorOf({ start: 'm', end: null, generation: 2 })
+  bench.receive(2, { type: 'place', replica: ONE, descriptor, nonce: null })
+}
+
+async function placed(): Promise<Bench> {
+  const bench = await past()
+  place(bench)
+  await bench.runWhile(() => bench.store.replica(CHILD) === undefined)
+  return bench
+}
+
+const of = { range: CHILD }
+/** Time until a replica that has just started may vote. */
+const FREE_MS = 600
+
+describe('the voter of a range that a skipped split has created', () => {
+  it('is reported as missing to a candidate and created on the first request, even after a restart', async () => {
+    const bench = await past()
+    bench.receive(2, preVote(2, 1, of))
+    await bench.runFor(5)
+    expect(bench.messagesTo(2, 'absent')).toEqual([{ type: 'absent', range: CHILD, replica: ONE }])
+    bench.crash()
+    await bench.start()
+    place(bench)
+    await bench.runWhile(() => bench.store.replica(CHILD) === undefined)
+    expect(bench.replica(CHILD)).toMatchObject({ id: ONE, hasState: false })
+    expect(bench.messagesTo(2, 'vacant')).toEqual([])
+  })
+
+  it.each([
+    ['before the split', () => Bench.open({ nodes: 3 })],
+    ['after the snapshot', past],
+  ])('is created after a restart, if its parent was removed here %s', async (_, open) => {
+    const bench = await open()
+    bench.receive(2, { type: 'removed', range: DATA, replica: ONE, committed: [] })
+    await bench.runWhile(() => bench.store.replica(DATA) !== undefined)
+    await bench.runFor(100)
+    bench.crash()
+    await bench.start()
+    place(bench)
+    await bench.runFor(100)
+    expect([bench.store.replica(CHILD)?.id, bench.messagesTo(2, 'vacant')]).toEqual([ONE, []])
+  })
+
+  it('does not vote for one election timeout, and then votes without a state', async () => {
+    const bench = await placed()
+    bench.receive(2, vote(2, 1, of))
+    await bench.runFor(400)
+    expect(bench.messagesTo(2, 'voteReply')).toEqual([])
+    await bench.runFor(FREE_MS)
+    bench.receive(2, vote(2, 1, { ...of, lastIndex: 7 as LogIndex, lastTerm: 1 as Term }))
+    await bench.runFor(20)
+    expect(bench.messagesTo(2, 'voteReply')).toMatchObject([{ range: CHILD, granted: true, term: 1 }])
+  })
+
+  it('acknowledges nothing before it has a state, and requests one', async () => {
+    const bench = await placed()
+    bench.receive(2, append(2, 1, [], of), heartbeat(2, 1, CHILD))
+    await bench.runFor(20)
+    expect(bench.messagesTo(2, 'appendAccepted').filter((each) => 'range' in each && each.range === CHILD)).toEqual([])
+    expect(bench.messagesTo(2, 'appendRejected')).toMatchObject([{ range: CHILD, needsSnapshot: true }])
+    expect(bench.messagesTo(2, 'heartbeatReply').at(-1)).toMatchObject({ range: CHILD, needsSnapshot: true })
+  })
+
+  it('still has its vote after a crash before its snapshot arrived', async () => {
+    const bench = await placed()
+    await bench.runFor(FREE_MS)
+    bench.receive(2, vote(2, 4, of))
+    await bench.runFor(20)
+    bench.crash()
+    await bench.start()
+    expect(bench.replica(CHILD)).toMatchObject({ id: ONE, hasState: false })
+    await bench.runFor(FREE_MS)
+    bench.receive(3, vote(3, 4, of))
+    bench.receive(3, vote(3, 5, of))
+    await bench.runFor(20)
+    expect(bench.messagesTo(3, 'voteReply')).toMatchObject([
+      { term: 4, granted: false },
+      { term: 5, granted: true },
+    ])
+  })
+
+  it('is not created again after its removal, however often it is requested', async () => {
+    const bench = await placed()
+    bench.receive(2, { type: 'removed', range: CHILD, replica: ONE, committed: [] })
+    await bench.runWhile(() => bench.store.replica(CHILD) !== undefined)
+    for (const restarted of [false, true]) {
+      if (restarted) {
+        await bench.runFor(100)
+        bench.crash()
+        await bench.start()
+      }
+      bench.receive(2, preVote(2, 1, of), { ...heartbeat(2, 1, CHILD), to: TWO })
+      place(bench)
+      await bench.runFor(50)
+      expect(bench.store.replica(CHILD)).toBeUndefined()
+    }
+    expect(bench.failures).toEqual([])
+  })
+})

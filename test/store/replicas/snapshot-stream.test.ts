@@ -1,0 +1,830 @@
+import { describe, expect, it } from 'vitest'
+import type { Span } from '../../../src/common/base/descriptor.js'
+import type { BootId, LogIndex, NodeId, RangeId, ReplicaId, StorageId, Term } from '../../../src/common/base/ids.js'
+import { limits } from '../../../src/common/base/limits.js'
+import { noBackoff } from '../../../src/common/base/overload.js'
+import { neverBuggify, silentLogger } from '../../../src/common/base/ports.js'
+import type { JournalRecord, StateRecord } from '../../../src/store/kv/types.js'
+import type { Held, PeerMessage, SnapshotChunkMessage, SnapshotOfferMessage } from '../../../src/store/replicas/ports.js'
+import type { Replica } from '../../../src/store/replicas/replica.js'
+import { Pace } from '../../../src/store/replicas/snapshots/pace.js'
+import { NOTHING_HELD } from '../../../src/store/replicas/snapshots/plan.js'
+import { SnapshotReceiver } from '../../../src/store/replicas/snapshots/receiver.js'
+import { SnapshotSender } from '../../../src/store/replicas/snapshots/sender.js'
+import { hasSlot, URGENCY } from '../../../src/store/replicas/snapshots/urgency.js'
+import type { RecordName, StateBatch, StateStore } from '../../../src/store/storage/types.js'
+import { k, v } from './requests.js'
+
+const range = 2 as RangeId
+const [leader, learner] = [1 as ReplicaId, 4 as ReplicaId]
+const [from, to] = [1 as NodeId, 3 as NodeId]
+const storage = 5 as StorageId
+
+const records = Array.from(
+  { length: 10 },
+  (_, at): StateRecord => ({ key: k(`k${at}`), version: v(at + 1), codec: 'bytes', value: Uint8Array.of(at) }),
+)
+
+/** Returns three records per page. Can hold back its answers until they are released. */
+class FakeState {
+  reads = 0
+  isDamaged = false
+  hasJournal = false
+  /** Records removed by a deletion that was started before the snapshot. */
+  gone = new Set<string>()
+  /** Reads that are held back; null: reads are answered immediately. */
+  slow: (() => void)[] | null = null
+
+  readSnapshot(
+    page: { after: { key: string } | null },
+    done: (records: readonly StateRecord[] | null, more: boolean) => void,
+  ) {
+    this.reads++
+    if (this.isDamaged) return done(null, false)
+    const rest = records.filter(({ key }) => key > (page.after?.key ?? '') && !this.gone.has(key))
+    const answer = () => done(rest.slice(0, 3), rest.length > 3)
+    if (this.slow === null) answer()
+    else this.slow.push(answer)
+  }
+
+  /** One journal record for each data record, two per page. */
+  readJournal(
+    { from: above, to: upTo }: { from: number; to: number },
+    done: (found: readonly JournalRecord[], more: boolean) => void,
+  ) {
+    if (!this.hasJournal) return done([], false)
+    const rest = records.filter(({ version }) => version > above && version <= upTo)
+    const found = rest.slice(0, 2).map(({ key, version }) => ({
+      timestamp: version,
+      outcomes: [],
+      changes: [{ key, version }],
+    }))
+    done(found, rest.length > 2)
+  }
+
+  /** Returns one record, as if there were no room for more. */
+  readNamed(names: readonly RecordName[], _: unknown, done: (found: readonly StateRecord[]) => void) {
+    done(records.filter(({ key }) => key === names[0]!.key))
+  }
+}
+
+const bookkeeping = {
+  descriptor: { range, span: { start: k('a'), end: k('z') }, generation: 1, replicas: [] },
+  clock: v(10),
+  sessionFloor: v(0),
+  collectionFloor: v(3),
+  lineage: null,
+  splits: [],
+  digest: 6,
+}
+
+/** Sums by metric name and labels. */
+function counting() {
+  const counted: Record<string, number> = {}
+  const metrics = {
+    count(name: string, by: number, label = '') {
+      const sum = `${name} ${label}`
+      counted[sum] = (counted[sum] ?? 0) + by
+    },
+  }
+  return { counted, metrics }
+}
+
+function sending({ bytesPerSecond = 1e9, boot = 0, progress = [] as object[], voters = [] as number[] } = {}) {
+  const { counted, metrics } = counting()
+  const state = new FakeState()
+  const sent: PeerMessage[] = []
+  const results: (number | null)[] = []
+  let nowMs = 0
+  const replica = {
+    range,
+    id: leader,
+    hasState: true,
+    applied: 7,
+    appliedTerm: 2,
+    machine: { bookkeeping },
+    storages: [{ span: bookkeeping.descriptor.span, storage: 1 }],
+    nodeOf: () => to,
+    takeTicks: () => {},
+    raft: {
+      term: 3,
+      status: () => ({ progress, configuration: { voters, outgoing: [] } }),
+      snapshotSent: (_: ReplicaId, done: { index: LogIndex } | null) => results.push(done?.index ?? null),
+    },
+  } as unknown as Replica
+  const sender = new SnapshotSender({
+    pace: new Pace(limits, () => 0, noBackoff),
+    boot: boot as BootId,
+    state: state as unknown as StateStore,
+    encodeChunk: (chunk) => Uint8Array.from(Buffer.from(JSON.stringify(chunk.records.map(({ key }) => key)))),
+    send: (_, message) => sent.push(message),
+    monotonicMs: () => nowMs,
+    touch: () => {},
+    logger: silentLogger,
+    metrics,
+    limits: { ...limits, snapshotChunkBytes: 1_000, snapshotBytesPerSecond: bytesPerSecond },
+  })
+  const pull = (sequence: number, id = 1, held: Held | null = null, hasCallers = false) =>
+    sender.pulled(to, { type: 'snapshotPull', range, from: learner, to: leader, id, sequence, held, hasCallers })
+  const chunks = () => sent.filter((message): message is SnapshotChunkMessage => message.type === 'snapshotChunk')
+  const pass = (ms: number) => {
+    nowMs += ms
+    sender.look()
+  }
+  return { state, sent, results, replica, sender, pull, chunks, pass, counted }
+}
+
+describe('snapshots are counted', () => {
+  it('when sent, by result and with the size of their chunks', () => {
+    const { sender, replica, pull, counted, pass, chunks } = sending()
+    sender.start(replica, learner)
+    for (let sequence = 1; sequence <= 5; sequence++) pull(sequence)
+    sender.start(replica, learner)
+    sender.refused(to, { type: 'snapshotRefused', range, from: learner, to: leader, id: 2, reason: 'has it' })
+    sender.start(replica, learner)
+    pass(limits.snapshotIdleMs + 1)
+    expect(counted).toEqual({
+      'snapshot_bytes_total out': chunks().reduce((sum, { bytes }) => sum + bytes.length, 0),
+      'snapshots_total out done': 1,
+      'snapshots_total out refused': 1,
+      'snapshots_total out failed': 1,
+    })
+  })
+
+  it('when received, too', () => {
+    const { offer, allocated, chunk, written, installs, counted, pass } = receiving()
+    offer()
+    allocated()
+    chunk(1, true)
+    written()
+    installs[0]!(true)
+    offer({ to: 5 as ReplicaId })
+    offer({ id: 2 })
+    allocated()
+    pass(limits.snapshotIdleMs + 1)
+    expect(counted).toEqual({
+      'snapshot_bytes_total in': 1,
+      'snapshots_total in done': 1,
+      'snapshots_total in refused': 1,
+      'snapshots_total in failed': 1,
+    })
+  })
+})
+
+describe('a snapshot being sent', () => {
+  it.each([
+    ['all voters are there', {}, 1],
+    ['a voter does not answer', { quietTicks: limits.electionTicksMin }, 4],
+    ['a voter is being probed', { state: 'probe' }, 4],
+    ['a voter has its log but no state', { needsSnapshot: true }, 4],
+    ['a voter is gone, and a learner is there', { replica: 14 }, 4],
+  ])('costs less only as a repair: %s', (_, third, speed) => {
+    const sound = { replica: 12, state: 'replicate', quietTicks: 0, needsSnapshot: false }
+    const progress = [sound, { ...sound, replica: 13, ...third }]
+    const { sender, replica, pull, chunks } = sending({ progress, voters: [leader, 12, 13] })
+    sender.start(replica, learner)
+    pull(1, 1, null, true)
+    const { cost, bytes } = chunks()[0]!
+    expect(Math.round((bytes.length + 3 * 512) / cost)).toBe(speed)
+  })
+
+  it('is read only when it is pulled, chunk by chunk, and is done when the chunk after the last is requested', () => {
+    const { sender, replica, state, pull, chunks, results } = sending()
+    sender.start(replica, learner)
+    expect(state.reads).toBe(0)
+    for (let sequence = 1; sequence <= 4; sequence++) pull(sequence)
+    expect(chunks().map(({ sequence, last }) => [sequence, last])).toEqual([
+      [1, false],
+      [2, false],
+      [3, false],
+      [4, true],
+    ])
+    expect(chunks().flatMap(({ bytes }) => JSON.parse(Buffer.from(bytes).toString()))).toEqual(
+      records.map(({ key }) => key),
+    )
+    expect([results, sender.needs]).toEqual([[], [bookkeeping]])
+    pull(5)
+    expect([results, sender.needs, sender.open]).toEqual([[7], [], 0])
+  })
+
+  it('repeats a lost chunk unchanged, but not one that is too early or too late', () => {
+    const { sender, replica, pull, chunks } = sending()
+    sender.start(replica, learner)
+    pull(1)
+    pull(2)
+    pull(2)
+    expect(chunks()[2]).toEqual(chunks()[1])
+    pull(1)
+    pull(4)
+    expect(chunks()).toHaveLength(3)
+  })
+
+  it('repeats the same chunk even if records were deleted meanwhile', () => {
+    const { sender, replica, state, pull, chunks } = sending()
+    sender.start(replica, learner)
+    pull(1)
+    pull(2)
+    state.gone = new Set([k('k4')])
+    pull(2)
+    expect(chunks()[2]).toEqual(chunks()[1])
+    pull(3)
+    expect(JSON.parse(Buffer.from(chunks()[3]!.bytes).toString())[0]).toBe(k('k6'))
+  })
+
+  it('does not answer a repeated pull with the following chunk', () => {
+    const { sender, replica, state, pull, chunks, pass } = sending()
+    sender.start(replica, learner)
+    pull(1)
+    state.slow = []
+    pull(2)
+    pull(1)
+    state.slow.shift()!()
+    state.slow = null
+    pass(100)
+    for (let sequence = 3; sequence <= 5; sequence++) pull(sequence)
+    const keys = chunks().flatMap(({ bytes }) => JSON.parse(Buffer.from(bytes).toString()) as string[])
+    expect(chunks().map(({ sequence }) => sequence)).toEqual([1, 2, 3, 4])
+    expect(keys).toEqual(records.map(({ key }) => key))
+  })
+
+  it('waits for the common rate limit', () => {
+    const { sender, replica, pull, chunks, pass } = sending({ bytesPerSecond: 40 })
+    sender.start(replica, learner)
+    for (let sequence = 1; sequence <= 3; sequence++) pull(sequence)
+    expect(chunks().length).toBeLessThan(3)
+    pass(5_000)
+    pull(3)
+    pass(5_000)
+    expect(chunks().length).toBe(3)
+  })
+
+  it('is offered again while there is no answer, and given up when there is no progress', () => {
+    const { sender, replica, sent, results, pass } = sending()
+    sender.start(replica, learner)
+    pass(1_000)
+    expect(sent.filter(({ type }) => type === 'snapshotOffer')).toHaveLength(2)
+    pass(limits.snapshotIdleMs)
+    expect([results, sender.open]).toEqual([[null], 0])
+  })
+
+  it("is offered again after its last chunk, as the receiver's final message may be lost", () => {
+    const { sender, replica, pull, sent, pass, results } = sending()
+    sender.start(replica, learner)
+    for (let sequence = 1; sequence <= 3; sequence++) pull(sequence)
+    const offers = () => sent.filter(({ type }) => type === 'snapshotOffer').length
+    pass(1_500)
+    expect(offers()).toBe(1)
+    pull(4)
+    pass(500)
+    expect(offers()).toBe(1)
+    pass(1_000)
+    expect(offers()).toBe(2)
+    sender.refused(to, { type: 'snapshotRefused', range, from: learner, to: leader, id: 1, reason: 'has it' })
+    expect(results).toEqual([null])
+  })
+
+  it('starts over for a receiver that has restarted and has none of it', () => {
+    const all = sending()
+    all.sender.start(all.replica, learner)
+    for (let sequence = 1; sequence <= 4; sequence++) all.pull(sequence)
+    all.pull(1)
+    expect([all.results, all.sender.open]).toEqual([[null], 0])
+    expect(all.sent.at(-1)).toMatchObject({ type: 'snapshotRefused', id: 1 })
+
+    const broken = sending()
+    broken.sender.start(broken.replica, learner)
+    broken.pull(1)
+    broken.sender.peerDown(2 as NodeId)
+    expect(broken.results).toEqual([])
+    broken.sender.peerDown(to)
+    expect([broken.results, broken.sender.open]).toEqual([[null], 0])
+  })
+
+  it('sends a receiver with part of the state what was written since, and then the rest', () => {
+    const { sender, replica, state, pull, chunks } = sending()
+    state.hasJournal = true
+    sender.start(replica, learner)
+    const held = { upTo: v(3), after: { key: k('k4'), version: v(5) } }
+    for (let sequence = 1; sequence <= 4; sequence++) pull(sequence, 1, sequence === 1 ? held : null)
+    const keys = chunks().map(({ bytes }) => JSON.parse(Buffer.from(bytes).toString()))
+    expect(keys.slice(0, 3)).toEqual([[k('k3')], [k('k4')], []])
+    expect(chunks().map((each) => each.held)).toEqual([
+      { upTo: v(4), after: held.after },
+      { upTo: v(6), after: held.after },
+      { upTo: v(8), after: held.after },
+      { upTo: v(10), after: held.after },
+    ])
+    for (let sequence = 5; sequence <= 6; sequence++) pull(sequence)
+    const rest = chunks().slice(4)
+    expect(rest.flatMap(({ bytes }) => JSON.parse(Buffer.from(bytes).toString()))).toEqual(
+      records.slice(5).map(({ key }) => key),
+    )
+    expect(rest.map((each) => each.held)).toEqual([
+      { upTo: v(10), after: { key: k('k7'), version: v(8) } },
+      { upTo: v(10), after: null },
+    ])
+  })
+
+  it('starts over if the receiver has something else than when it first asked', () => {
+    const { sender, replica, state, pull, sent, results, chunks } = sending()
+    state.hasJournal = true
+    sender.start(replica, learner)
+    const held = { upTo: v(9), after: null }
+    pull(1, 1, held)
+    pull(1, 1, { ...held })
+    expect(chunks().map(({ sequence, last, since }) => [sequence, last, since])).toEqual([
+      [1, true, held],
+      [1, true, held],
+    ])
+    pull(1, 1, NOTHING_HELD)
+    expect([chunks().length, sent.at(-1)!.type, results]).toEqual([2, 'snapshotRefused', [null]])
+  })
+
+  it('keeps its storages until the last read is done, even if it has ended', () => {
+    const { sender, replica, state, pull } = sending()
+    sender.start(replica, learner)
+    state.slow = []
+    pull(1)
+    sender.drop(replica)
+    expect([sender.open, sender.needs, sender.storages]).toEqual([0, [bookkeeping], replica.storages])
+    state.slow[0]!()
+    expect([sender.needs, sender.storages]).toEqual([[], []])
+  })
+
+  it("is refused if the receiver's state is too old for it", () => {
+    const { sender, replica, pull, sent, results } = sending()
+    sender.start(replica, learner)
+    pull(1, 1, { upTo: v(2), after: null })
+    expect([sent.at(-1)!.type, results]).toEqual(['snapshotRefused', [null]])
+  })
+
+  it('ends if it takes long and its sender no longer leads, unless it is being installed', () => {
+    const { sender, replica, pull, pass, results } = sending()
+    sender.start(replica, learner)
+    const pullFor = (ms: number, sequence: number) => {
+      for (let passed = 0; passed < ms; passed += 5_000) {
+        pull(sequence)
+        pass(5_000)
+      }
+    }
+    pullFor(limits.snapshotMsMax, 1)
+    expect(results).toEqual([])
+    // A repeated pull may have crossed its chunk, which the receiver is writing now.
+    pullFor(10_000, 1)
+    expect(results).toEqual([])
+    pull(2)
+    expect(results).toEqual([null])
+    sender.start(replica, learner)
+    for (let sequence = 1; sequence <= 4; sequence++) pull(sequence, 2)
+    for (let passed = 0; passed < limits.snapshotMsMax + 10_000; passed += 5_000) {
+      pull(4, 2)
+      pass(5_000)
+    }
+    expect(results).toEqual([null])
+  })
+
+  it('is limited in number: more are refused, and the core asks again later', () => {
+    const { sender, replica, results } = sending()
+    for (let at = 0; at < limits.snapshotsOutMax + 1; at++) sender.start(replica, (learner + at) as ReplicaId)
+    expect([sender.open, results]).toEqual([limits.snapshotsOutMax, [null]])
+  })
+
+  it('is the only one to its receiver: one from before a loss of leadership ends without a report to the core', () => {
+    const { sender, replica, sent, results, pull, pass } = sending()
+    sender.start(replica, learner)
+    pull(1)
+    sender.start(replica, learner)
+    expect([sender.open, results]).toEqual([1, []])
+    pull(2)
+    expect(sent.at(-1)).toMatchObject({ type: 'snapshotRefused', id: 1 })
+    pull(1, 2)
+    pass(limits.snapshotIdleMs)
+    expect(results).toEqual([])
+    pass(1)
+    expect(results).toEqual([null])
+  })
+
+  it('has an id that no earlier start of the node has used', () => {
+    const ids = [11, 12].flatMap((boot) => {
+      const { sender, replica, sent } = sending({ boot })
+      for (let n = 0; n < 3; n++) sender.start(replica, learner)
+      return sent.map((message) => (message as SnapshotOfferMessage).id)
+    })
+    expect(new Set(ids).size).toBe(ids.length)
+  })
+
+  it('ends if its state is damaged or its replica is gone, and nothing more is sent', () => {
+    const { sender, replica, state, pull, chunks, results } = sending()
+    sender.start(replica, learner)
+    state.isDamaged = true
+    pull(1)
+    sender.start(replica, learner)
+    sender.drop(replica)
+    expect([chunks(), results]).toEqual([[], [null, null]])
+  })
+
+  it('is refused if the requested one does not exist', () => {
+    const { pull, sent } = sending()
+    pull(1, 99)
+    expect(sent).toMatchObject([{ type: 'snapshotRefused', id: 99 }])
+  })
+})
+
+function receiving() {
+  const { counted, metrics } = counting()
+  const sent: PeerMessage[] = []
+  const ingested: StateBatch[] = []
+  const dropped: StorageId[] = []
+  const cut: Span[] = []
+  const installs: ((installed: boolean) => void)[] = []
+  const allocations: (() => void)[] = []
+  let ingest: (() => void)[] = []
+  let nowMs = 0
+  let other: Replica | null = null
+  const disk = { isFull: false }
+  const next = { cost: 0, pauseMs: 0 }
+  const pace = new Pace(limits, () => 0, next)
+  const fake = { range, id: learner, hasState: false, held: [], applied: 0, goesOnBefore: () => false }
+  const replica = { ...fake, descriptor: bookkeeping.descriptor } as unknown as Replica
+  const replicas = new Map([[range, replica]])
+  const diverged: Replica[] = []
+  const receiver = new SnapshotReceiver({
+    pace,
+    limits,
+    replicas,
+    state: {
+      ingest: (chunk, done) => {
+        ingested.push(chunk)
+        ingest.push(done)
+      },
+      dropStorage: (id, span) => void (span === undefined ? dropped.push(id) : cut.push(span)),
+      lacksJournal: () => false,
+    },
+    decodeChunk: (bytes) => (bytes.length === 0 ? null : { records: records.slice(0, 1), journals: [] }),
+    rangeVersion: 1,
+    recordDigest: ({ version }) => version,
+    onDivergence: (of) => diverged.push(of),
+    allocateStorage: (done) => allocations.push(() => done(storage)),
+    overlapping: () => other,
+    isFull: () => disk.isFull,
+    install: (_, __, ___, done) => installs.push(done),
+    send: (_, message) => sent.push(message),
+    monotonicMs: () => nowMs,
+    touch: () => {},
+    buggify: neverBuggify,
+    logger: silentLogger,
+    metrics,
+  })
+  const offer = (parts: Partial<SnapshotOfferMessage> = {}) =>
+    receiver.offered(from, {
+      type: 'snapshotOffer',
+      range,
+      from: leader,
+      to: learner,
+      id: 1,
+      term: 3 as Term,
+      index: 7 as LogIndex,
+      entryTerm: 2 as Term,
+      timestamp: v(10),
+      bookkeeping,
+      urgency: 0,
+      ...parts,
+    } as unknown as SnapshotOfferMessage)
+  const chunk = (sequence: number, last = false, bytes = Uint8Array.of(1), id = 1, since = pulledWith()!) =>
+    receiver.chunk(from, {
+      ...{ type: 'snapshotChunk', range, from: leader, to: learner, id, sequence, last, since, cost: next.cost, bytes },
+      held: { upTo: v(10), after: last ? null : { key: k('k3'), version: v(4) } },
+    })
+  const written = () => {
+    const done = ingest
+    ingest = []
+    for (const each of done) each()
+  }
+  const pulls = () => sent.flatMap((message) => (message.type === 'snapshotPull' ? [message.sequence] : []))
+  const pulledWith = () => sent.flatMap((message) => (message.type === 'snapshotPull' && message.held) || []).at(-1)
+  const refusals = () => sent.filter(({ type }) => type === 'snapshotRefused').length
+  const pass = (ms: number) => {
+    nowMs += ms
+    receiver.look()
+  }
+  const allocated = () => {
+    for (const each of allocations.splice(0)) each()
+  }
+  const overlap = (by: Replica | null) => {
+    other = by
+  }
+  return {
+    receiver,
+    disk,
+    next,
+    pace,
+    replica,
+    replicas,
+    ingested,
+    dropped,
+    cut,
+    installs,
+    offer,
+    chunk,
+    written,
+    pulls,
+    refusals,
+    pass,
+    allocated,
+    overlap,
+    counted,
+    pulledWith,
+    diverged,
+  }
+}
+
+describe('a snapshot being received', () => {
+  it('waits a second at most after a chunk that costs a minute, and keeps no other snapshot waiting longer', () => {
+    const { offer, allocated, chunk, written, pulls, pass, next, pace } = receiving()
+    offer()
+    allocated()
+    next.cost = 60 * limits.snapshotPacedBytesPerSecond
+    chunk(1)
+    written()
+    pass(999)
+    expect([pulls(), pace.out.hasSome(999)]).toEqual([[1], true])
+    pass(2)
+    expect([pulls(), pace.in.hasSome(1_001)]).toEqual([[1, 2], true])
+  })
+
+  it.each([
+    ['waits on an overloaded node if it is a move', false, [1]],
+    ['goes on there if the move has become a repair', true, [1, 2]],
+  ])('%s', (_, isRepair, expected) => {
+    const { offer, allocated, chunk, written, pulls, next } = receiving()
+    offer()
+    allocated()
+    Object.assign(next, { cost: isRepair ? 2_500 : 10_000, pauseMs: 1_000 })
+    chunk(1, false, new Uint8Array(8_000).fill(1))
+    written()
+    expect(pulls()).toEqual(expected)
+  })
+
+  it('pulls nothing before its storage id is durable in our log, and the next chunk only when the last is written', () => {
+    const { offer, allocated, chunk, written, pulls, ingested, installs } = receiving()
+    offer()
+    expect(pulls()).toEqual([])
+    allocated()
+    chunk(1)
+    chunk(1)
+    chunk(2)
+    expect([pulls(), ingested.length]).toEqual([[1], 1])
+    written()
+    chunk(2, true)
+    expect([pulls(), installs.length]).toEqual([[1, 2], 0])
+    written()
+    expect(installs).toHaveLength(1)
+    // A pull after the last chunk means that everything is durable.
+    expect(pulls()).toEqual([1, 2])
+    installs[0]!(true)
+    expect(pulls()).toEqual([1, 2, 3])
+  })
+
+  it('leaves nothing if it fails or its replica is gone, even while a chunk is being written', () => {
+    const removed = receiving()
+    removed.offer()
+    removed.allocated()
+    removed.chunk(1)
+    removed.replicas.clear()
+    removed.receiver.drop(removed.replica)
+    expect(removed.dropped).toEqual([])
+    removed.written()
+    expect(removed.dropped).toEqual([storage])
+
+    const overtaken = receiving()
+    overtaken.offer()
+    overtaken.allocated()
+    overtaken.chunk(1, true)
+    overtaken.written()
+    overtaken.installs[0]!(false)
+    expect([overtaken.dropped, overtaken.refusals(), overtaken.receiver.open]).toEqual([[storage], 1, 0])
+  })
+
+  it('that ended early is continued by the next one, whichever node sends it', () => {
+    const { offer, allocated, chunk, written, receiver, pulledWith, dropped, installs, ingested } = receiving()
+    offer()
+    allocated()
+    expect(pulledWith()).toEqual(NOTHING_HELD)
+    chunk(1)
+    receiver.refused(from, { type: 'snapshotRefused', range, from: leader, to: learner, id: 1, reason: '' })
+    // A chunk that is being written is finished first.
+    offer({ id: 2 })
+    expect(receiver.open).toBe(1)
+    written()
+    expect([receiver.open, receiver.needs]).toEqual([0, [bookkeeping]])
+    offer({ id: 2, timestamp: v(20), bookkeeping: { ...bookkeeping, clock: v(20) } as never })
+    expect(pulledWith()).toEqual({ upTo: v(10), after: { key: k('k3'), version: v(4) } })
+    chunk(1, true, Uint8Array.of(1), 2)
+    written()
+    expect(ingested.map(({ records: [first] }) => first!.storage)).toEqual([storage, storage])
+    installs[0]!(true)
+    expect([dropped, receiver.needs]).toEqual([[], []])
+  })
+
+  it("that ended early is deleted if the next one can't continue it; an older one is refused", () => {
+    const interrupted = () => {
+      const all = receiving()
+      all.offer()
+      all.allocated()
+      all.chunk(1)
+      all.written()
+      all.pass(limits.snapshotIdleMs + 1)
+      expect([all.receiver.open, all.dropped]).toEqual([0, []])
+      return all
+    }
+    const behind = interrupted()
+    behind.offer({ id: 2, bookkeeping: { ...bookkeeping, clock: v(9) } as never })
+    expect([behind.refusals(), behind.dropped]).toEqual([1, []])
+    behind.offer({ id: 3 })
+    behind.offer({ id: 2, bookkeeping: { ...bookkeeping, clock: v(9) } as never })
+    expect([behind.refusals(), behind.receiver.open]).toEqual([2, 1])
+    const collected = interrupted()
+    collected.offer({ id: 2, bookkeeping: { ...bookkeeping, collectionFloor: v(11), clock: v(20) } as never })
+    collected.allocated()
+    expect([collected.dropped, collected.pulledWith()]).toEqual([[storage], NOTHING_HELD])
+    const late = interrupted()
+    late.pass(limits.historyKeptMs)
+    expect([late.dropped, late.receiver.isWaiting]).toEqual([[storage], false])
+    const caughtUp = interrupted()
+    Object.assign(caughtUp.replica, { hasState: true, clock: v(10) })
+    caughtUp.pass(0)
+    expect(caughtUp.dropped).toEqual([storage])
+  })
+
+  it('that ended early is continued after a split of the range, without the keys that are in another one now', () => {
+    const { offer, allocated, chunk, written, pass, pulledWith, dropped, cut } = receiving()
+    offer()
+    allocated()
+    chunk(1)
+    written()
+    pass(limits.snapshotIdleMs + 1)
+    const descriptor = { ...bookkeeping.descriptor, span: { start: k('a'), end: k('k2') }, generation: 2 }
+    offer({ id: 2, bookkeeping: { ...bookkeeping, clock: v(20), descriptor } as never })
+    expect(pulledWith()).toEqual({ upTo: v(10), after: { key: k('k3'), version: v(4) } })
+    expect([dropped, cut]).toEqual([[], [{ start: k('k2'), end: k('z') }]])
+  })
+
+  it('ends if a later one has some of its keys, from a range that was split from it; an earlier one is refused', () => {
+    const { offer, allocated, chunk, written, replicas, replica, receiver, refusals, dropped } = receiving()
+    const child = 9 as RangeId
+    replicas.set(child, { ...replica, range: child } as unknown as Replica)
+    const descriptor = { range: child, span: { start: k('m'), end: k('z') }, generation: 2, replicas: [] }
+    const offerChild = () => offer({ range: child, id: 2, bookkeeping: { ...bookkeeping, descriptor } as never })
+    offer()
+    allocated()
+    chunk(1)
+    offerChild()
+    // A chunk that is being written is finished first.
+    expect([receiver.needs[0]!.descriptor.range, refusals()]).toEqual([range, 1])
+    written()
+    offerChild()
+    expect([receiver.open, refusals(), dropped]).toEqual([1, 1, []])
+    offer({ id: 3 })
+    expect([receiver.open, refusals()]).toEqual([1, 2])
+  })
+
+  it('that ended early is not continued by an older one, which needs outcomes that the first one no longer had', () => {
+    const { offer, allocated, chunk, written, pass, refusals, receiver } = receiving()
+    offer({ bookkeeping: { ...bookkeeping, clock: v(20) } as never })
+    allocated()
+    chunk(1)
+    written()
+    pass(limits.snapshotIdleMs + 1)
+    offer({ id: 2, bookkeeping: { ...bookkeeping, clock: v(19) } as never })
+    expect([refusals(), receiver.open]).toEqual([1, 0])
+    offer({ id: 3, bookkeeping: { ...bookkeeping, clock: v(20) } as never })
+    expect([refusals(), receiver.open]).toEqual([1, 1])
+  })
+
+  it('lacks the journals that came with another range, unless the replica has had a state: both may have diverged', () => {
+    const lineage = { range: 7 as RangeId, to: v(5), before: null }
+    const pulled = (held: Replica['held']) => {
+      const { offer, allocated, replicas, replica, pulledWith } = receiving()
+      const machine = { bookkeeping: { ...bookkeeping, descriptor: { range: 7 } } }
+      replicas.set(7 as RangeId, { hasState: true, machine } as unknown as Replica)
+      Object.assign(replica, { held })
+      offer({ bookkeeping: { ...bookkeeping, lineage } as never })
+      allocated()
+      return pulledWith()
+    }
+    expect(pulled([])).toEqual({ ...NOTHING_HELD, upTo: v(5) })
+    expect(pulled([{ span: bookkeeping.descriptor.span, storage }])).toEqual(NOTHING_HELD)
+  })
+
+  it('brings a replica with a state only what was written since, until that advances by itself', () => {
+    const own = { span: bookkeeping.descriptor.span, storage: 3 as StorageId }
+    const state = {
+      machine: { bookkeeping: { digest: 5 } },
+      hasState: true,
+      applied: 4,
+      clock: v(6),
+      incarnation: 1,
+      storages: [own],
+    }
+    const follower = () => {
+      const all = receiving()
+      Object.assign(all.replica, state)
+      return all
+    }
+    const { offer, chunk, written, pulledWith, ingested, installs, dropped } = follower()
+    offer()
+    expect(pulledWith()).toEqual({ upTo: v(6), after: null })
+    chunk(1, true)
+    written()
+    expect(ingested[0]!.records.map((each) => each.storage)).toEqual([3])
+    installs[0]!(false)
+    expect(dropped).toEqual([])
+
+    for (const change of [{ clock: v(7) }, { incarnation: 2 }]) {
+      const all = follower()
+      all.offer()
+      Object.assign(all.replica, change)
+      all.chunk(1)
+      expect([all.ingested, all.refusals(), all.receiver.open]).toEqual([[], 1, 0])
+    }
+    const other = follower()
+    Object.assign(other.replica, { machine: { bookkeeping: { digest: 4 } } })
+    other.offer()
+    other.chunk(1, true)
+    other.written()
+    expect([other.installs, other.refusals(), other.diverged]).toEqual([[], 1, [other.replica]])
+
+    const past = follower()
+    past.offer({ bookkeeping: { ...bookkeeping, collectionFloor: v(7) } as never })
+    past.allocated()
+    expect(past.pulledWith()).toEqual(NOTHING_HELD)
+  })
+
+  it('refuses a chunk that continues from an earlier state, as the same snapshot may have started over', () => {
+    const { offer, allocated, chunk, ingested } = receiving()
+    offer()
+    allocated()
+    chunk(1, true, Uint8Array.of(1), 1, { upTo: v(6), after: null })
+    expect(ingested).toEqual([])
+    chunk(1, true)
+    expect(ingested).toHaveLength(1)
+  })
+
+  it('requests a chunk again that is lost or damaged', () => {
+    const { offer, allocated, chunk, pulls, pass, ingested } = receiving()
+    offer()
+    allocated()
+    chunk(1, false, new Uint8Array(0))
+    pass(1_000)
+    expect([pulls(), ingested]).toEqual([[1, 1], []])
+  })
+
+  it('is refused while the disk is full: unanswered, the offer would block snapshots for nodes with room', () => {
+    const { offer, disk, refusals, receiver } = receiving()
+    disk.isFull = true
+    offer()
+    expect([refusals(), receiver.open]).toEqual([1, 0])
+    disk.isFull = false
+    offer()
+    expect([refusals(), receiver.open]).toEqual([1, 1])
+  })
+
+  it('is refused without its replica, if that is as far or has entries to apply, if another range overlaps, or above the limit', () => {
+    const { offer, replica, replicas, refusals, overlap, receiver } = receiving()
+    offer({ to: 5 as ReplicaId })
+    offer({ range: 9 as RangeId })
+    overlap({ range: 8 } as unknown as Replica)
+    offer()
+    overlap(null)
+    Object.assign(replica, { hasState: true, applied: 7 })
+    offer()
+    expect([refusals(), receiver.open]).toEqual([4, 0])
+    Object.assign(replica, { hasState: true, applied: 3, goesOnBefore: () => true })
+    offer()
+    expect([refusals(), receiver.open]).toEqual([5, 0])
+    for (let at = 0; at < limits.snapshotsInMax + 1; at++) {
+      const other = (10 + at) as RangeId
+      replicas.set(other, { ...replica, range: other, goesOnBefore: () => false } as unknown as Replica)
+      const descriptor = { ...bookkeeping.descriptor, range: other, span: { start: k(`m${at}`), end: k(`m${at + 1}`) } }
+      offer({ range: other, id: at, bookkeeping: { ...bookkeeping, descriptor } as never })
+    }
+    expect([refusals(), receiver.open]).toEqual([6, limits.snapshotsInMax])
+  })
+})
+
+it.each([
+  ['move', 'move repair outage'],
+  ['move move', 'repair outage'],
+  ['move repair', 'outage'],
+  ['move move move', 'outage'],
+  ['move outage', ''],
+  ['move move move repair', ''],
+])('a node that receives "%s" has a slot for "%s"', (open, expected) => {
+  const offers = open
+    .split(' ')
+    .map((name) => ({ offer: { urgency: URGENCY[name as 'move'] } as SnapshotOfferMessage }))
+  const admitted = Object.entries(URGENCY).filter(([, urgency]) =>
+    hasSlot(urgency, new Map(offers.entries()), { limits, limit: 'snapshotsInMax' }),
+  )
+  expect(admitted.map(([name]) => name).join(' ')).toBe(expected)
+})

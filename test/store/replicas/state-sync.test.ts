@@ -1,0 +1,79 @@
+import { describe, expect, it } from 'vitest'
+import type { LogIndex, RangeId } from '../../../src/common/base/ids.js'
+import { limits } from '../../../src/common/base/limits.js'
+import { neverBuggify } from '../../../src/common/base/ports.js'
+import type { LogWriter } from '../../../src/store/replicas/log/log-writer.js'
+import type { Replica } from '../../../src/store/replicas/replica.js'
+import { StateSync } from '../../../src/store/replicas/state/state-sync.js'
+import type { NodeLog, StateStore } from '../../../src/store/storage/types.js'
+
+function replicaOf(range: number) {
+  return {
+    range: range as RangeId,
+    incarnation: 0,
+    isCheckpointable: true,
+    truncatable: { applied: 5 as LogIndex, allPersisted: 5 as LogIndex, keptAbove: () => 0 },
+    needsCheckpoint: () => true,
+    checkpoint: () => ({ range }),
+    checkpointLeaves: () => {},
+    checkpointWritten() {
+      this.written++
+    },
+    written: 0,
+  }
+}
+
+function parts() {
+  const replicas = new Map([2, 3, 4].map((range) => [range as RangeId, replicaOf(range)]))
+  const written: number[][] = []
+  let synced: () => void = () => {}
+  let durable: () => void = () => {}
+  const stateSync = new StateSync({
+    log: { appendedBytes: 0 } as NodeLog,
+    state: { marker: 9, sync: (done: () => void) => (synced = done) } as unknown as StateStore,
+    writer: {
+      node: () => {},
+      checkpoints: (list: readonly { range: RangeId }[], done: () => void) => {
+        written.push(list.map(({ range }) => range))
+        durable = done
+      },
+    } as unknown as LogWriter,
+    replicas: replicas as unknown as ReadonlyMap<RangeId, Replica>,
+    wake: () => {},
+    buggify: neverBuggify,
+    limits: { ...limits, logKeptForSlowBytes: 1_000, stateSyncEveryBytes: 1_000 },
+    pinned: () => null,
+  })
+  return { stateSync, replicas, written, synced: () => synced(), durable: () => durable() }
+}
+
+describe('a state sync', () => {
+  it('a checkpoint taken before a snapshot was installed is not written after it, nor that of a removed replica', () => {
+    const { stateSync, replicas, written, synced } = parts()
+    stateSync.start(() => {})
+    replicas.get(3 as RangeId)!.incarnation++
+    replicas.delete(4 as RangeId)
+    synced()
+    expect(written).toEqual([[2]])
+  })
+
+  it('starts immediately after a split, as the child has no checkpoint before it', () => {
+    const { stateSync, written, synced, durable } = parts()
+    expect(stateSync.maybeStart()).toBe(false)
+    stateSync.wantForChild()
+    expect(stateSync.maybeStart()).toBe(true)
+    synced()
+    durable()
+    expect([written, stateSync.maybeStart()]).toEqual([[[2, 3, 4]], false])
+  })
+
+  it('such a checkpoint does not count either if that happened while it was being written', () => {
+    const { stateSync, replicas, synced, durable } = parts()
+    stateSync.start(() => {})
+    synced()
+    const [two, three] = [replicas.get(2 as RangeId)!, replicas.get(3 as RangeId)!]
+    three.incarnation++
+    durable()
+    expect([two.written, three.written]).toEqual([1, 0])
+  })
+})

@@ -1,0 +1,51 @@
+import { expect, test } from 'vitest'
+import type { RangeId, StorageId } from '../../../src/common/base/ids.js'
+import { limits } from '../../../src/common/base/limits.js'
+import type { Bookkeeping, JournalRecord, Lineage } from '../../../src/store/kv/types.js'
+import { type SweepParts, sweep } from '../../../src/store/replicas/maintenance/sweep.js'
+import { k, v } from './requests.js'
+
+const span = { start: k('a'), end: k('b') }
+const replica = { storages: [{ storage: 2 as StorageId, span }] }
+
+/** What a range of 160 records reads after its first sweep. Each page of a journal names `keys`. */
+function secondSweep({ keys, ancestors = 0, pages = 1 }: { keys: string[]; ancestors?: number; pages?: number }) {
+  let lineage: Lineage | null = null
+  for (let at = 0; at < ancestors; at++) lineage = { range: (10 + at) as RangeId, to: v(10 + at), before: lineage }
+  const read = { pages: 0, keys: 0 as number | 'all' }
+  const state: SweepParts['state'] = {
+    collect(work, done) {
+      read.keys = work.keys?.length ?? 'all'
+      done({ read: 160, deleted: 0, next: null, left: [] })
+    },
+    readJournal({ from }, done) {
+      const record = { timestamp: from + 1, changes: keys.map((key) => ({ key: k(key) })) }
+      done([record as unknown as JournalRecord], ++read.pages < pages)
+    },
+  }
+  const upTo = (floor: number) => {
+    const durable = { descriptor: { range: 2, span }, lineage, collectionFloor: floor, clock: floor } as Bookkeeping
+    return { replica, durable, floor: v(floor) }
+  }
+  sweep({ state, limits }, { ...upTo(1), last: null }, ({ swept }) =>
+    sweep({ state, limits }, { ...upTo(5_000), last: swept }, () => {}),
+  )
+  return read
+}
+
+function numbered(prefix: string, length: number): string[] {
+  return Array.from({ length }, (_, at) => `${prefix}${at}`)
+}
+
+test('a sweep seeks the changed keys while they are at most one in 16', () => {
+  expect(secondSweep({ keys: numbered('a', 10) })).toEqual({ pages: 1, keys: 10 })
+  expect(secondSweep({ keys: numbered('a', 11) })).toEqual({ pages: 1, keys: 'all' })
+})
+
+test('a small range is read instead of the journals of many ancestors', () => {
+  expect(secondSweep({ keys: ['a'], ancestors: 1_000 })).toEqual({ pages: 0, keys: 'all' })
+})
+
+test('a small range is read instead of a long journal about other keys', () => {
+  expect(secondSweep({ keys: numbered('z', 100), pages: 500 })).toEqual({ pages: 2, keys: 'all' })
+})

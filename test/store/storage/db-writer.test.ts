@@ -1,0 +1,43 @@
+import { expect, it } from 'vitest'
+import { NO_VERSION } from '../../../src/common/base/ids.js'
+import { silentLogger } from '../../../src/common/base/ports.js'
+import { DbWriter } from '../../../src/store/storage/state/db-writer.js'
+import { ReadBarrier } from '../../../src/store/storage/state/read-barrier.js'
+import type { StateDb } from '../../../src/store/storage/types.js'
+import { Steps } from './steps.js'
+
+type Done = (error: Error | null) => void
+
+it('a write that succeeded after one on a full disk counts only when it was repeated', () => {
+  const steps = new Steps()
+  const writer = new DbWriter({
+    db: {
+      reopen: (_: unknown, done: (error: Error | null, damage: null) => void) => done(null, null),
+    } as unknown as StateDb,
+    barrier: new ReadBarrier(steps.clock),
+    clock: steps.clock,
+    fatal: (reason) => {
+      throw new Error(reason)
+    },
+    logger: silentLogger,
+    written: () => ({ newest: NO_VERSION, journals: [] }),
+    onDamage: () => {},
+  })
+  const open: { what: string; done: Done }[] = []
+  const ended: string[] = []
+  const attempt = (what: string) =>
+    writer.attempt({ alone: false, write: (done) => open.push({ what, done }), done: () => ended.push(what) })
+  const answer = (error: Error | null) => open.shift()!.done(error)
+  attempt('batch')
+  attempt('sync')
+  answer(Object.assign(new Error('full'), { code: 'ENOSPC' }))
+  // Half a record of the failed batch may be in front of its marker, so that it is not found when the database is
+  // opened again.
+  answer(null)
+  expect([ended, writer.isFull]).toEqual([[], true])
+  steps.runAll()
+  expect(open.map(({ what }) => what)).toEqual(['batch', 'sync'])
+  answer(null)
+  answer(null)
+  expect([ended, writer.isFull]).toEqual([['batch', 'sync'], false])
+})

@@ -1,0 +1,635 @@
+import { execFileSync } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
+import fs, { constants, cpSync, existsSync, readdirSync, readFileSync } from 'node:fs'
+import promises, { cp, mkdir, mkdtemp, open, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises'
+import { syncBuiltinESMExports } from 'node:module'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { ClassicLevel } from 'classic-level'
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
+import type { Key, NodeId, RangeId, StorageId, Version } from '../../../src/common/base/ids.js'
+import { LAST_VERSION } from '../../../src/common/base/version.js'
+import { crc32c } from '../../../src/store/storage/leveldb/crc32c.js'
+import { openLevel, WRITE_BUFFER_BYTES, writeBufferBytesOf } from '../../../src/store/storage/leveldb/database.js'
+import { ManifestTail, readManifest } from '../../../src/store/storage/leveldb/manifest.js'
+import { openStateDb } from '../../../src/store/storage/leveldb/open.js'
+import { markerKey } from '../../../src/store/storage/leveldb/own-keys.js'
+import { Scrub } from '../../../src/store/storage/leveldb/scrub.js'
+import { realSyncer } from '../../../src/store/storage/leveldb/sync-files.js'
+import { onlyKey } from '../../../src/store/storage/state/bounds.js'
+import { encodeBatch } from '../../../src/store/storage/state/encode-batch.js'
+import { Gaps } from '../../../src/store/storage/state/gaps.js'
+import { endOfStorage, startOfKey } from '../../../src/store/storage/state/keys.js'
+import type { DbPut, OpenedStateDb, StateBatch, StateDamage, StateDb } from '../../../src/store/storage/types.js'
+import { seededRandom } from './steps.js'
+
+const DISK = 'disk 1'
+const STORAGES = [1, 2, 3] as StorageId[]
+const VALUE_BYTES = 300
+const WRITTEN = { newest: LAST_VERSION, journals: [9 as RangeId] }
+
+let root: string
+let directory: string
+beforeEach(async () => {
+  root = await mkdtemp(join(tmpdir(), 'holdfast-leveldb-'))
+  directory = join(root, 'state')
+})
+afterEach(() => rm(root, { recursive: true, force: true }))
+
+interface Asked {
+  readonly marker?: number
+  readonly suspect?: boolean
+  readonly disk?: string
+}
+
+function opened(at = directory, { marker = 0, suspect = true, disk = DISK }: Asked = {}): Promise<OpenedStateDb> {
+  const options = { disk, marker, suspect, nextStorage: 4 as StorageId, writeBufferBytes: 64 * 1024 }
+  return openStateDb(at, { ...options, ...WRITTEN })
+}
+
+function put(storage: StorageId, i: number): DbPut {
+  const value = Buffer.alloc(VALUE_BYTES)
+  const random = seededRandom(storage * 1_000_000 + i)
+  // The values of the second storage id can be compressed, and so can the indexes of their tables.
+  for (let at = 0; at < (storage === 2 ? 30 : VALUE_BYTES); at++) value[at] = random.next() * 256
+  const record = {
+    key: `key ${String(i).padStart(6, '0')}` as Key,
+    version: 7 as Version,
+    codec: 'bytes',
+    value,
+  } as const
+  return encoded({ records: [{ storage, record }], journals: [] })
+}
+
+function encoded(batch: StateBatch): DbPut {
+  return encodeBatch(batch, null, Buffer.alloc).puts[0]!
+}
+
+async function written(db: StateDb, puts: readonly DbPut[]): Promise<void> {
+  expect(await new Promise((resolve) => db.batch(puts, resolve))).toBeNull()
+}
+
+function synced(db: StateDb): Promise<number> {
+  return new Promise((resolve, reject) => db.sync((error, marker) => (error ? reject(error) : resolve(marker))))
+}
+
+/** Writes one storage id after another, so that each table has few of them; then a journal. */
+async function fill(db: StateDb, perStorage = 1500): Promise<void> {
+  for (const storage of STORAGES) {
+    for (let i = 0; i < perStorage; i += 20) {
+      await written(
+        db,
+        Array.from({ length: 20 }, (_, j) => put(storage, i + j)),
+      )
+    }
+  }
+  const record = { timestamp: 1 as Version, outcomes: [], changes: [] }
+  await written(db, [encoded({ records: [], journals: [{ range: 9 as RangeId, record }] })])
+}
+
+async function keysOf(db: StateDb, storage: StorageId): Promise<Map<string, string>> {
+  const bounds = { gte: startOfKey(storage, '' as Key), lt: endOfStorage(storage), reverse: false, limit: 99_999 }
+  const rows = await new Promise<readonly DbPut[]>((resolve, reject) =>
+    db.range({ ...bounds, bytesMax: 1 << 30 }, (error, found) => (error ? reject(error) : resolve(found))),
+  )
+  return new Map(rows.map(({ key, value }) => [hex(key), hex(value)]))
+}
+
+const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex')
+
+/** Checks that all missing records are reported as damaged, and returns their number. */
+async function missingOf(
+  { db, verdict }: OpenedStateDb,
+  expected: Map<StorageId, Map<string, string>>,
+): Promise<number> {
+  let missing = 0
+  for (const storage of STORAGES) {
+    const found = await keysOf(db, storage)
+    for (const [key, value] of expected.get(storage)!) {
+      if (found.get(key) === value) continue
+      missing++
+      expect(found.has(key)).toBe(false)
+      const bytes = Buffer.from(key, 'hex')
+      if (verdict.kind === 'whole') expect.fail(`${key} is missing silently`)
+      if (verdict.kind === 'lost') continue
+      expect(verdict.damage.storages).toContain(storage)
+      expect(new Gaps(db).hide(onlyKey(bytes))).toBe(true)
+    }
+  }
+  await db.close()
+  return missing
+}
+
+test('crc32c uses the Castagnoli polynomial', () => {
+  expect(crc32c(Buffer.from('123456789'), 0, 9)).toBe(0xe306_9283)
+  expect(crc32c(Buffer.alloc(32), 0, 32)).toBe(0x8a91_36aa)
+})
+
+describe('the files of a state database', () => {
+  let marker: number
+  let expected: Map<StorageId, Map<string, string>>
+  beforeEach(async () => {
+    const { db } = await opened()
+    await fill(db)
+    marker = await synced(db)
+    expected = new Map()
+    for (const storage of STORAGES) expected.set(storage, await keysOf(db, storage))
+    await db.close()
+  })
+
+  test('intact files are recognised: tables, log files and the others', async () => {
+    const manifest = await readManifest(directory)
+    expect(manifest!.tables.length).toBeGreaterThan(3)
+    const { db, verdict } = await opened(directory, { marker })
+    expect(verdict).toEqual({ kind: 'whole' })
+    for (const storage of STORAGES) expect(await keysOf(db, storage)).toEqual(expected.get(storage))
+    await db.close()
+  })
+
+  async function harmed(name: string, harm: (bytes: Buffer) => Buffer): Promise<{ verdict: string; missing: number }> {
+    const copy = join(root, 'copy')
+    await cp(directory, copy, { recursive: true })
+    const bytes = await readFile(join(copy, name))
+    await writeFile(join(copy, name), harm(bytes) ?? bytes)
+    const found = await opened(copy, { marker })
+    const missing = await missingOf(found, expected)
+    for (const each of await readdir(root)) if (each.startsWith('copy')) await rm(join(root, each), { recursive: true })
+    return { verdict: found.verdict.kind, missing }
+  }
+
+  function flipped(bytes: Buffer, bit: number): Buffer {
+    bytes[bit >>> 3]! ^= 1 << (bit & 7)
+    return bytes
+  }
+
+  const tableFile = (number: number): string => `${String(number).padStart(6, '0')}.ldb`
+
+  test('a flipped bit in any of them costs nothing', async () => {
+    const { tables, logNumber } = (await readManifest(directory))!
+    const live = new Set([...tables.map(({ number }) => number), logNumber])
+    const random = seededRandom(7)
+    const below = (limit: number): number => Math.floor(random.next() * limit)
+    const kinds = new Set<string>()
+    for (const name of await readdir(directory)) {
+      const kind = /^(CURRENT|MANIFEST)/.exec(name)?.[1] ?? /\.(ldb|log)$/.exec(name)?.[1]
+      if (kind === undefined || (/^\d/.test(name) && !live.has(Number.parseInt(name, 10)))) continue
+      if (kind === 'ldb' && kinds.has(kind) && random.next() < 0.8) continue
+      kinds.add(kind)
+      const { length } = await readFile(join(directory, name))
+      const offsets = [0, 5, length >>> 1, length - 60, length - 45, length - 9, length - 1]
+      for (const at of new Set(offsets.filter((offset) => offset >= 0 && offset < length))) {
+        const outcome = await harmed(name, (bytes) => flipped(bytes, at * 8 + below(8)))
+        expect({ name, at, ...outcome }).toEqual({ name, at, verdict: 'whole', missing: 0 })
+      }
+    }
+    expect([...kinds].sort()).toEqual(['CURRENT', 'MANIFEST', 'ldb', 'log'])
+  })
+
+  test('damage to a table costs only the affected blocks, and the lost records are reported', async () => {
+    const [table] = (await readManifest(directory))!.tables
+    const name = tableFile(table!.number)
+    const middle = await harmed(name, (bytes) => bytes.fill(7, bytes.length >>> 1, (bytes.length >>> 1) + 512))
+    expect(middle.verdict).toBe('damaged')
+    expect(middle.missing).toBeGreaterThan(0)
+    expect(middle.missing).toBeLessThan((3 * 4096) / VALUE_BYTES)
+    // Without the index, the blocks are found one after another.
+    const cut = await harmed(name, (bytes) => bytes.subarray(0, bytes.length - 4096))
+    expect(cut.missing).toBeLessThan((4 * 4096) / VALUE_BYTES)
+  })
+
+  test('for a missing table all its records are reported, from the first key to the last', async () => {
+    // After opening, the content of the log files is in tables, including the last sync marker.
+    await (await opened(directory, { marker })).db.close()
+    const { tables } = (await readManifest(directory))!
+    for (const { number } of tables) {
+      const copy = join(root, 'copy')
+      await cp(directory, copy, { recursive: true })
+      await rm(join(copy, tableFile(number)))
+      const found = await opened(copy, { marker })
+      expect(found.verdict.kind, `without table ${number}`).toBe('damaged')
+      await missingOf(found, expected)
+      // The next start must not take it for an outdated state.
+      const again = await opened(copy, { marker })
+      expect(again.verdict.kind).toBe('damaged')
+      await again.db.close()
+      await rm(copy, { recursive: true })
+    }
+  })
+
+  test('losses are recorded until each of them is repaired, and the damaged blocks are kept as long', async () => {
+    const [table] = (await readManifest(directory))!.tables
+    await rm(join(directory, tableFile(table!.number)))
+    const found = await opened(directory, { marker })
+    if (found.verdict.kind !== 'damaged') return expect.fail(found.verdict.kind)
+    await missingOf(found, expected)
+    const again = await opened(directory, { marker })
+    const { storages, journals } = found.verdict.damage
+    expect(again.verdict).toMatchObject({ kind: 'damaged', damage: { storages, journals } })
+    for (const storage of storages) again.db.healed({ storage })
+    for (const journal of journals) again.db.healed({ journal })
+    await again.db.close()
+    const last = await opened(directory, { marker })
+    expect(last.verdict).toEqual({ kind: 'whole' })
+    await last.db.close()
+  })
+
+  test('a missing file that leads to others is noticed: the log, the MANIFEST, all of them', async () => {
+    const { logNumber, name } = (await readManifest(directory))!
+    const log = `${String(logNumber).padStart(6, '0')}.log`
+    for (const gone of [[log], [name], await readdir(directory)]) {
+      const copy = join(root, 'copy')
+      await cp(directory, copy, { recursive: true })
+      for (const each of gone) await rm(join(copy, each))
+      const { db, verdict } = await opened(copy, { marker })
+      expect(verdict.kind).toBe('lost')
+      expect((await keysOf(db, 1 as StorageId)).size).toBe(0)
+      await db.close()
+      await rm(copy, { recursive: true })
+    }
+  })
+
+  test("an older copy of the directory, or another disk's, is refused", async () => {
+    const old = join(root, 'old')
+    await cp(directory, old, { recursive: true })
+    const { db } = await opened()
+    await written(db, [put(3 as StorageId, 99_999)])
+    const later = await synced(db)
+    expect(later).toBeGreaterThan(marker)
+    await db.close()
+    const back = await opened(old, { marker: later })
+    expect(back.verdict.kind).toBe('lost')
+    await back.db.close()
+    const swapped = await opened(directory, { marker: later, disk: 'disk 2' })
+    expect(swapped.verdict).toMatchObject({ kind: 'lost', what: expect.stringContaining('disk 1') })
+    await swapped.db.close()
+    // From now on the new, empty database belongs to this disk.
+    const again = await opened(directory, { disk: 'disk 2' })
+    expect(again.verdict).toEqual({ kind: 'whole' })
+    await again.db.close()
+  })
+
+  test('after a failed write it is reopened with all finished writes; if they are missing, reopening fails', async () => {
+    const { db } = await opened(directory, { marker })
+    const once = put(3 as StorageId, 300_000)
+    const lent = { key: Uint8Array.from(once.key), value: once.value }
+    await written(db, [lent])
+    // After the write the caller may reuse its memory.
+    lent.key.fill(7)
+    expect(await new Promise((resolve) => db.reopen(WRITTEN, resolve))).toBeNull()
+    expect((await keysOf(db, 3 as StorageId)).has(hex(put(3 as StorageId, 300_000).key))).toBe(true)
+    await written(db, [put(3 as StorageId, 300_001)])
+    for (const name of logsIn(directory)) await truncate(join(directory, name), 0)
+    const error = await new Promise<Error | null>((resolve) => db.reopen(WRITTEN, resolve))
+    expect(error?.message).toMatch(/what was written last is not there/)
+    await db.close()
+  })
+
+  test('reopening does not miss the last written record if it was deleted since', async () => {
+    const { db } = await opened(directory, { marker })
+    const last = put(3 as StorageId, 300_000)
+    await written(db, [last])
+    expect(await new Promise((resolve) => db.remove([last.key], resolve))).toBeNull()
+    expect(await new Promise((resolve) => db.reopen(WRITTEN, resolve))).toBeNull()
+    await db.close()
+  })
+
+  test('after reopening to repair a table, the marker of the last sync still exists', async () => {
+    await (await opened(directory, { marker })).db.close()
+    const { db } = await opened(directory, { marker })
+    const { tables } = (await readManifest(directory))!
+    const holding = tables.find(({ largest }) => hex(largest).startsWith(hex(markerKey(marker))))
+    const name = join(directory, tableFile(holding!.number))
+    const bytes = await readFile(name)
+    await writeFile(name, bytes.fill(7, 0, bytes.length - 60))
+    const all = { gte: new Uint8Array(), lt: Uint8Array.of(0xff, 0xff, 0xff, 0xff, 0xff, 0xff) }
+    expect(await new Promise((resolve) => db.locate(all, resolve))).toBe(true)
+    await new Promise((resolve) => db.reopen(WRITTEN, resolve))
+    await db.close()
+    const again = await opened(directory, { marker })
+    expect(again.verdict.kind).toBe('damaged')
+    await again.db.close()
+  })
+
+  test('if the disk becomes full while it is closed, it is opened as soon as there is room', async () => {
+    const { db } = await opened(directory, { marker })
+    await written(db, [put(3 as StorageId, 300_000)])
+    const cause = new Error(`IO error: ${directory}/LOG: No space left on device`)
+    const native = ClassicLevel.prototype as unknown as { _open(): Promise<void> }
+    const opening = vi.spyOn(native, '_open').mockRejectedValueOnce(cause)
+    expect(await new Promise((resolve) => db.reopen(WRITTEN, resolve))).toBeNull()
+    expect(opening.mock.calls.length).toBeGreaterThan(1)
+    opening.mockRestore()
+    expect((await keysOf(db, 3 as StorageId)).has(hex(put(3 as StorageId, 300_000).key))).toBe(true)
+    await db.close()
+  })
+
+  test('an unreadable sector of a table costs its block', async () => {
+    const [table] = (await readManifest(directory))!.tables
+    const bad = join(directory, tableFile(table!.number))
+    const unreadable = (): Promise<never> => Promise.reject(Object.assign(new Error('i/o error'), { code: 'EIO' }))
+    const { readFile: readWhole, open: openFile } = promises
+    vi.spyOn(promises, 'readFile').mockImplementation((path, ...options) =>
+      path === bad ? unreadable() : readWhole(path, ...options),
+    )
+    vi.spyOn(promises, 'open').mockImplementation(async (path, ...options) => {
+      const handle = await openFile(path, ...options)
+      if (path !== bad) return handle
+      const read = handle.read.bind(handle) as (...asked: unknown[]) => Promise<never>
+      handle.read = ((buffer: Buffer, offset: number, length: number, position: number) =>
+        position <= 9_000 && position + length > 9_000
+          ? unreadable()
+          : read(buffer, offset, length, position)) as unknown as typeof handle.read
+      return handle
+    })
+    syncBuiltinESMExports()
+    const found = await opened(directory, { marker })
+    vi.restoreAllMocks()
+    syncBuiltinESMExports()
+    expect(found.verdict.kind).toBe('damaged')
+    expect(await missingOf(found, expected)).toBeLessThan((4 * 4096) / VALUE_BYTES)
+  })
+
+  test.each(['MANIFEST-', '.log'])(
+    'an unreadable sector of a file that leads to others costs the state, but the node can start: %s',
+    async (name) => {
+      const { readFile: read } = promises
+      const { createReadStream: stream } = fs
+      const error = Object.assign(new Error('i/o error'), { code: 'EIO' })
+      // Files that are created again can be read.
+      const isBad = (path: unknown) => String(path).includes(name) && !existsSync(`${directory}.lost`)
+      vi.spyOn(promises, 'readFile').mockImplementation((path, ...options) =>
+        isBad(path) ? Promise.reject(error) : read(path, ...options),
+      )
+      vi.spyOn(fs, 'createReadStream').mockImplementation((path, options) =>
+        isBad(path) ? stream(path).destroy(error) : stream(path, options),
+      )
+      syncBuiltinESMExports()
+      const { db, verdict } = await opened(directory, { marker })
+      vi.restoreAllMocks()
+      syncBuiltinESMExports()
+      expect(verdict).toMatchObject({ kind: 'lost', what: expect.stringMatching(/cannot be read$/) })
+      expect(readdirSync(`${directory}.lost`)).toContain('CURRENT')
+      await db.close()
+    },
+  )
+
+  test('it counts as busy while it is reopened, so that no delete begins', async () => {
+    const { db } = await opened(directory, { marker })
+    let isOpen = false
+    const reopening = new Promise((resolve) => db.reopen(WRITTEN, resolve)).finally(() => {
+      isOpen = true
+    })
+    const busy: boolean[] = []
+    while (!isOpen) {
+      busy.push(db.isBusy)
+      await new Promise(setImmediate)
+    }
+    expect(await reopening).toBeNull()
+    expect(busy).toContain(true)
+    expect(db.isBusy).toBe(false)
+    await db.close()
+  })
+
+  test('any number of failed syncs preserve the marker of the last successful one', async () => {
+    let fails = false
+    const syncer = {
+      syncData: (path: string) => (fails ? Promise.reject(new Error('EIO')) : realSyncer.syncData(path)),
+      syncDirectory: realSyncer.syncDirectory,
+    }
+    const options = { disk: DISK, suspect: true, nextStorage: 4 as StorageId, syncer }
+    const { db } = await openStateDb(directory, { ...options, marker })
+    const last = await synced(db)
+    fails = true
+    for (let i = 0; i < 20; i++) await expect(synced(db)).rejects.toThrow('syncing')
+    const { key } = put(3 as StorageId, 0)
+    expect(await new Promise((resolve) => db.remove([key], resolve))).toBeNull()
+    await db.close()
+    const again = await openStateDb(directory, { ...options, syncer: realSyncer, marker: last })
+    expect(again.verdict).toEqual({ kind: 'whole' })
+    await again.db.close()
+  })
+
+  test('a new database is durable in its parent directory before anything in it counts', async () => {
+    const synced: string[] = []
+    const syncDirectory = (path: string): Promise<void> => {
+      synced.push(path)
+      return realSyncer.syncDirectory(path)
+    }
+    const at = join(root, 'new', 'state')
+    const syncer = { syncData: realSyncer.syncData, syncDirectory }
+    await mkdir(join(root, 'new'))
+    const { db } = await openStateDb(at, { disk: DISK, marker: 0, suspect: false, nextStorage: 1 as StorageId, syncer })
+    expect(synced[0]).toBe(join(root, 'new'))
+    await db.close()
+  })
+
+  test('the scrub reports new damage of an open database once; reopening loses no more than a block', async () => {
+    const { db } = await opened(directory, { marker })
+    await written(db, [put(3 as StorageId, 200_000)])
+    const [victim] = (await readManifest(directory))!.tables
+    const path = join(directory, tableFile(victim!.number))
+    const bytes = await readFile(path)
+    await writeFile(path, bytes.fill(7, bytes.length >>> 1, (bytes.length >>> 1) + 64))
+    const told: number[] = []
+    const scrub = new Scrub({
+      directory,
+      manifest: new ManifestTail(directory),
+      walked: [],
+      onFlaw: (table) => told.push(table),
+      sleep: async () => {},
+    })
+    for (let i = 0; i < 99; i++) await scrub.tick()
+    expect(scrub.status).toMatchObject({ unwalked: 0, damagedTables: 1 })
+    vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 7 * 60 * 60 * 1_000)
+    for (let i = 0; i < 99; i++) await scrub.tick()
+    vi.restoreAllMocks()
+    expect(told).toEqual([victim!.number])
+    const all = { gte: new Uint8Array(), lt: Uint8Array.of(0xff) }
+    expect(await new Promise((resolve) => db.locate(all, resolve))).toBe(true)
+    const damage = await new Promise<StateDamage | null>((resolve) => db.reopen(WRITTEN, (_, lost) => resolve(lost)))
+    expect(damage?.storages).toContain(victim!.smallest[3])
+    const missing = await missingOf({ db, verdict: { kind: 'damaged', damage: damage! } }, expected)
+    expect(missing).toBeGreaterThan(0)
+    expect(missing).toBeLessThan((3 * 4096) / VALUE_BYTES)
+  })
+})
+
+describe('the scrub of a table of 4 MiB', () => {
+  beforeEach(async () => {
+    const level = await openLevel(directory, WRITE_BUFFER_BYTES)
+    for (let i = 0; i < 256; i++) await level.put(Uint8Array.of(i), randomBytes(16 * 1024))
+    await level.close()
+    // Opening turns the log into one table.
+    await level.open()
+    await level.close()
+  })
+
+  test('is spread over half a second', async () => {
+    const pauses: number[] = []
+    const scrub = new Scrub({
+      directory,
+      manifest: new ManifestTail(directory),
+      walked: [],
+      onFlaw: () => {},
+      sleep: async (ms) => void pauses.push(ms),
+    })
+    await scrub.tick()
+    expect(scrub.status).toEqual({ tables: 1, unwalked: 0, damagedTables: 0 })
+    expect(pauses.reduce((a, b) => a + b, 0)).toBeCloseTo(530, -2)
+    expect(Math.max(...pauses)).toBeLessThan(50)
+  })
+
+  test('pauses for longer on an overloaded node', async () => {
+    const sleep = vi.fn(async () => {})
+    const manifest = new ManifestTail(directory)
+    await new Scrub({ directory, manifest, walked: [], onFlaw: () => {}, backoff: { pauseMs: 700 }, sleep }).tick()
+    expect(sleep).toHaveBeenCalledWith(700)
+  })
+
+  test('does not delay a stop by its pauses', async () => {
+    const sleep = vi.fn((): Promise<void> => scrub.stop())
+    const scrub = new Scrub({ directory, manifest: new ManifestTail(directory), walked: [], onFlaw: () => {}, sleep })
+    await scrub.tick()
+    expect(sleep).toHaveBeenCalledOnce()
+  })
+})
+
+test.each([1, 4, 1_000])('five nodes from id %i on fill their write buffers at different times', (first) => {
+  const shares = [0, 1, 2, 3, 4].map((n) => writeBufferBytesOf((first + n) as NodeId) / WRITE_BUFFER_BYTES).sort()
+  expect(shares[0]).toBeGreaterThan(0.75)
+  expect(shares[4]).toBeLessThanOrEqual(1)
+  for (let at = 1; at < 5; at++) expect(shares[at]! - shares[at - 1]!).toBeGreaterThan(0.03)
+})
+
+describe('the log files', () => {
+  async function opening(rows: number): Promise<{ db: StateDb; path: string; marker: number }> {
+    const { db } = await openStateDb(directory, { disk: DISK, marker: 0, suspect: false, nextStorage: 4 as StorageId })
+    let marker = 0
+    for (let i = 0; i < rows; i++) {
+      await written(db, [put(1 as StorageId, i)])
+      if (i === rows / 2) marker = await synced(db)
+    }
+    const { logNumber } = (await readManifest(directory))!
+    return { db, path: join(directory, `${String(logNumber).padStart(6, '0')}.log`), marker }
+  }
+
+  async function verdictOf(marker: number): Promise<string> {
+    const { db, verdict } = await opened(directory, { marker })
+    await db.close()
+    return verdict.kind
+  }
+
+  test("a gap before the last sync is noticed, whether its bytes are zero or another batch's; a single flipped bit is corrected", async () => {
+    const { db, path, marker } = await opening(400)
+    await db.close()
+    const whole = await readFile(path)
+    const saved = join(root, 'saved')
+    await cp(directory, saved, { recursive: true })
+    const outcomes: string[] = []
+    for (const harm of [
+      (bytes: Buffer) => bytes.fill(0, 32_768, 36_864),
+      (bytes: Buffer) => bytes.fill(0, 0, 32_768),
+      (bytes: Buffer) => bytes.writeUInt8(bytes[40_000]! ^ 1, 40_000),
+      // A block with correct checksums in the wrong place: only the sequence numbers of its batches reveal that.
+      (bytes: Buffer) => bytes.copyWithin(0, 32_768, 65_536),
+      (bytes: Buffer) => bytes.copyWithin(32_768, 65_536, 98_304),
+    ]) {
+      await rm(directory, { recursive: true })
+      await cp(saved, directory, { recursive: true })
+      const bytes = Buffer.from(whole)
+      harm(bytes)
+      await writeFile(path, bytes)
+      outcomes.push(await verdictOf(marker))
+    }
+    expect(outcomes).toEqual(['lost', 'lost', 'whole', 'lost', 'lost'])
+  })
+
+  test('anything that a power cut does after the last sync is no damage: torn, zero, or missing', async () => {
+    const { db, path, marker } = await opening(400)
+    await db.close()
+    const whole = await readFile(path)
+    const saved = join(root, 'saved')
+    await cp(directory, saved, { recursive: true })
+    const { length } = whole
+    for (const bytes of [
+      whole.subarray(0, length - 5),
+      whole.subarray(0, Math.ceil(length * 0.6)),
+      Buffer.concat([whole.subarray(0, length - 4096), Buffer.alloc(4096)]),
+      Buffer.concat([whole.subarray(0, length - 40_000), Buffer.alloc(4096), whole.subarray(length - 35_904)]),
+    ]) {
+      await rm(directory, { recursive: true })
+      await cp(saved, directory, { recursive: true })
+      await writeFile(path, bytes)
+      expect(await verdictOf(marker)).toBe('whole')
+    }
+  })
+
+  /**
+   * LevelDB creates the tables of all databases of a process on one thread. This blocks that thread with a table of
+   * another database, whose file name belongs to a pipe that nobody reads. Until the returned function is called, no
+   * memtable becomes a table.
+   */
+  async function holdTables(): Promise<() => Promise<void>> {
+    const at = join(root, 'holder')
+    const { db } = await opened(at, { suspect: false })
+    const pipes = Array.from({ length: 30 }, (_, i) => join(at, `${String(i + 1).padStart(6, '0')}.ldb`))
+    execFileSync('mkfifo', pipes)
+    // The values can be compressed, so the table fits into the pipe.
+    for (let i = 0; logsIn(at).length < 2; i++) await written(db, [put(2 as StorageId, i)])
+    return async () => {
+      const ends = await Promise.all(pipes.map((path) => open(path, constants.O_RDONLY | constants.O_NONBLOCK)))
+      await db.close()
+      for (const end of ends) await end.close()
+    }
+  }
+
+  /**
+   * The power fails when a sync ends: only the synced part of the log files is left, while tables and MANIFEST, which
+   * LevelDB syncs itself, are complete. A memtable was replaced and is not a table yet, so two log files are needed.
+   */
+  test('a sync covers every log file: no finished write is lost, even if a memtable was just replaced', async () => {
+    const durable = new Map<string, Buffer>()
+    const copy = join(root, 'cut')
+    const syncer = {
+      async syncData(path: string): Promise<void> {
+        await realSyncer.syncData(path)
+        durable.set(path, readFileSync(path))
+      },
+      async syncDirectory(path: string): Promise<void> {
+        await realSyncer.syncDirectory(path)
+        if (path === directory && durable.size > 0) cpSync(directory, copy, { recursive: true })
+      },
+    }
+    const options = { disk: DISK, marker: 0, suspect: false, nextStorage: 4 as StorageId, syncer }
+    const { db } = await openStateDb(directory, { ...options, writeBufferBytes: 512 * 1024 })
+    durable.clear()
+    let count = 0
+    const release = await holdTables()
+    let marker: number
+    try {
+      for (; logsIn(directory).length < 2; count += 20) {
+        const from = count
+        await written(
+          db,
+          Array.from({ length: 20 }, (_, j) => put(1 as StorageId, from + j)),
+        )
+      }
+      marker = await synced(db)
+    } finally {
+      await release()
+    }
+    await db.close()
+    const { logNumber } = (await readManifest(copy))!
+    const needed = logsIn(copy).filter((name) => Number.parseInt(name, 10) >= logNumber)
+    expect(needed).toHaveLength(2)
+    for (const name of needed) {
+      await writeFile(join(copy, name), durable.get(join(directory, name)) ?? Buffer.alloc(0))
+    }
+    const after = await opened(copy, { marker, suspect: false })
+    expect(after.verdict).toEqual({ kind: 'whole' })
+    expect((await keysOf(after.db, 1 as StorageId)).size).toBe(count)
+    await after.db.close()
+  })
+})
+
+const logsIn = (path: string): string[] => readdirSync(path).filter((name) => name.endsWith('.log'))

@@ -1,0 +1,106 @@
+import { appendFile, cp, mkdtemp, readFile, rm, truncate, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
+import { openLevel, WRITE_BUFFER_BYTES } from '../../../src/store/storage/leveldb/database.js'
+import { BLOCK_BYTES, writeLogFile } from '../../../src/store/storage/leveldb/log-format.js'
+import { ManifestTail, PART_BYTES, readManifest, Tag } from '../../../src/store/storage/leveldb/manifest.js'
+import { mendLogs } from '../../../src/store/storage/leveldb/mend-logs.js'
+import { Scrub } from '../../../src/store/storage/leveldb/scrub.js'
+
+const root = await mkdtemp(join(tmpdir(), 'holdfast-manifest-'))
+const original = join(root, 'original')
+let directory: string
+let path: string
+let file: Buffer
+
+beforeAll(async () => {
+  const level = await openLevel(original, WRITE_BUFFER_BYTES)
+  for (const byte of [1, 2, 3, 1, 2, 4]) {
+    // Edits contain keys: with these they cross blocks.
+    const key = Buffer.alloc(7_000, byte)
+    await level.put(key, key)
+    await level.compactRange(key, key)
+  }
+  await level.close()
+})
+beforeEach(async () => {
+  directory = await mkdtemp(join(root, 'copy-'))
+  await cp(original, directory, { recursive: true })
+  path = join(directory, (await readManifest(directory))!.name)
+  file = await readFile(path)
+  expect(file.length).toBeGreaterThan(3 * BLOCK_BYTES)
+})
+afterAll(() => rm(root, { recursive: true, force: true }))
+
+async function expectAsIfReadWhole(tail: ManifestTail): Promise<void> {
+  const { tables } = (await readManifest(directory))!
+  for (const overlapping of await Promise.all([tail.tables(), tail.tables()])) {
+    expect([...overlapping.keys()]).toEqual(tables.map(({ number }) => number))
+  }
+}
+
+test.each([3_001, BLOCK_BYTES, BLOCK_BYTES + 1])('follows a MANIFEST that grows by %i bytes', async (step) => {
+  const tail = new ManifestTail(directory)
+  await truncate(path)
+  for (let at = 0; at < file.length; at += step) {
+    await appendFile(path, file.subarray(at, at + step))
+    await expectAsIfReadWhole(tail)
+  }
+})
+
+test('changes to the MANIFEST of a reopened database', async () => {
+  const tail = new ManifestTail(directory)
+  const { size } = await tail.tables()
+  const level = await openLevel(directory, WRITE_BUFFER_BYTES)
+  await level.put(Buffer.of(9), Buffer.of(9))
+  await level.compactRange(Buffer.of(9), Buffer.of(9))
+  await level.close()
+  expect((await tail.tables()).size).toBe(size + 1)
+  await expectAsIfReadWhole(tail)
+})
+
+test('a flipped bit is mended in a MANIFEST whose number has seven digits', async () => {
+  const late = join(directory, 'MANIFEST-1000000')
+  await writeFile(late, file.with(20, file[20]! ^ 1))
+  await mendLogs(directory)
+  expect(file.equals(await readFile(late))).toBe(true)
+})
+
+/** An edit that fills whole blocks, and only sets what later edits set again. */
+function filler(bytes: number): Uint8Array {
+  const headers = writeLogFile(Uint8Array.of()).length * (bytes / BLOCK_BYTES)
+  return writeLogFile(Buffer.alloc(bytes - headers, Tag.logNumber))
+}
+
+test.each([PART_BYTES - 2 * BLOCK_BYTES, PART_BYTES, 3 * PART_BYTES])(
+  'edits after one of %i bytes are read, and mended',
+  async (bytes) => {
+    const expected = await readManifest(directory)
+    const long = Buffer.concat([filler(bytes), file])
+    for (const at of [20, PART_BYTES - 1, bytes + 20]) {
+      await writeFile(path, long.with(at, long[at]! ^ 1))
+      await expect(readManifest(directory)).rejects.toThrow('a wrong checksum')
+      await mendLogs(directory)
+      expect(long.equals(await readFile(path))).toBe(true)
+    }
+    expect(await readManifest(directory)).toEqual(expected)
+    await expectAsIfReadWhole(new ManifestTail(directory))
+  },
+)
+
+test('the scrub does not go back to the edits that it has seen', async () => {
+  const { tables } = (await readManifest(directory))!
+  const scrub = new Scrub({
+    directory,
+    manifest: new ManifestTail(directory),
+    walked: [],
+    onFlaw: () => {},
+    sleep: async () => {},
+  })
+  await truncate(path, 2 * BLOCK_BYTES)
+  await scrub.tick()
+  await writeFile(path, file.fill(0, 0, BLOCK_BYTES))
+  await scrub.tick()
+  expect(scrub.status.tables).toBe(tables.length)
+})

@@ -1,0 +1,699 @@
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { crc32 } from 'node:zlib'
+import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import type { Span } from '../../../src/common/base/descriptor.js'
+import type { Key, RangeId, StorageId, Version } from '../../../src/common/base/ids.js'
+import { limits } from '../../../src/common/base/limits.js'
+import { silentLogger } from '../../../src/common/base/ports.js'
+import { LAST_VERSION } from '../../../src/common/base/version.js'
+import type { Stored } from '../../../src/store/kv/types.js'
+import type { Row } from '../../../src/common/protocol/rows.js'
+import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+import { MemoryStateDb } from '../../../src/testing/simulator/world/state-db.js'
+import { openStateDb } from '../../../src/store/storage/leveldb/open.js'
+import { journalKey, startOfStorage } from '../../../src/store/storage/state/keys.js'
+import { Overlay } from '../../../src/store/storage/state/overlay.js'
+import { openStateStore, type StateStoreOptions } from '../../../src/store/storage/state/state-store.js'
+import type { DbPut, Gap, ScrubStatus, StateBatch, StateDamage, StateDb, StateStore } from '../../../src/store/storage/types.js'
+import { RANGE } from './state-model.js'
+import { Steps, seededRandom } from './steps.js'
+
+const storage = 3 as StorageId
+const OPENING = { disk: 'test', marker: 0, suspect: false, nextStorage: 100 as StorageId }
+const ALL = { start: '' as Key, end: null }
+const PAGE = { storage, span: ALL, at: 9 as Version, reverse: false, limit: 10, bytesMax: 1 << 20, keysOnly: false }
+const text = (found: Stored | null | undefined): string | null | undefined =>
+  found?.value ? Buffer.from(found.value).toString() : found && null
+
+function batchOf(key: string, version: number, value: string | null): StateBatch {
+  const record = {
+    key: key as Key,
+    version: version as Version,
+    codec: 'utf8' as const,
+    value: value === null ? null : Buffer.from(value),
+  }
+  const changes = [{ key: record.key, version: record.version }]
+  return {
+    records: [{ storage, record }],
+    journals: [{ range: RANGE, record: { timestamp: record.version, outcomes: [], changes } }],
+  }
+}
+
+/** Passes calls on, counts them, and can be made to fail or to return damaged data. */
+class Watched implements StateDb {
+  readonly inner: StateDb
+  readonly batches: number[] = []
+  rowsRead = 0
+  inFlight = 0
+  inFlightMost = 0
+  damage: ((put: DbPut) => DbPut) | null = null
+  failure: Error | null = null
+
+  constructor(inner: StateDb) {
+    this.inner = inner
+  }
+
+  batch(puts: readonly DbPut[], done: (error: Error | null) => void): void {
+    this.batches.push(puts.length)
+    this.inFlight++
+    this.inFlightMost = Math.max(this.inFlightMost, this.inFlight)
+    this.inner.batch(puts, (error) => {
+      this.inFlight--
+      done(this.failure ?? error)
+    })
+  }
+
+  readonly size: StateDb['size'] = (bounds, done) => this.inner.size(bounds, done)
+
+  seek(
+    seeks: readonly { gte: Uint8Array; lt: Uint8Array }[],
+    done: (error: Error | null, found: readonly (DbPut | null)[]) => void,
+  ): void {
+    this.inner.seek(seeks, (error, found) => {
+      this.rowsRead += found.length
+      done(
+        this.failure ?? error,
+        found.map((put) => put && (this.damage?.(put) ?? put)),
+      )
+    })
+  }
+
+  range(
+    bounds: { gte: Uint8Array; lt: Uint8Array; reverse: boolean; limit: number; bytesMax: number },
+    done: (error: Error | null, rows: readonly DbPut[]) => void,
+  ): void {
+    this.inner.range(bounds, (error, rows) => {
+      this.rowsRead += rows.length
+      done(
+        this.failure ?? error,
+        rows.map((put) => this.damage?.(put) ?? put),
+      )
+    })
+  }
+
+  sync(done: (error: Error | null, marker: number) => void): void {
+    this.inner.sync((error, marker) => done(this.failure ?? error, marker))
+  }
+
+  remove(keys: readonly Uint8Array[], done: (error: Error | null) => void): void {
+    this.inner.remove(keys, (error) => done(this.failure ?? error))
+  }
+
+  get marker(): number {
+    return this.inner.marker
+  }
+
+  get isBusy(): boolean {
+    return this.inner.isBusy
+  }
+
+  get scrub(): ScrubStatus {
+    return this.inner.scrub
+  }
+
+  get gaps(): readonly Gap[] {
+    return this.inner.gaps
+  }
+
+  set onFlaw(action: () => void) {
+    this.inner.onFlaw = action
+  }
+
+  reopen(...asked: Parameters<StateDb['reopen']>): void {
+    this.inner.reopen(...asked)
+  }
+
+  locate(...asked: Parameters<StateDb['locate']>): void {
+    this.inner.locate(...asked)
+  }
+
+  markDamaged(damage: StateDamage, done: (error: Error | null) => void): void {
+    this.inner.markDamaged(damage, done)
+  }
+
+  healed(what: { storage: StorageId } | { journal: RangeId }): void {
+    this.inner.healed(what)
+  }
+
+  close(): Promise<void> {
+    return this.inner.close()
+  }
+}
+
+class Fatal extends Error {}
+
+let steps: Steps
+beforeEach(() => {
+  steps = new Steps()
+})
+
+function openWith(
+  db: StateDb,
+  { cacheBytes = 0, onDamage = () => {} }: Partial<Pick<StateStoreOptions, 'onDamage'>> & { cacheBytes?: number } = {},
+): StateStore {
+  return openStateStore({
+    clock: steps.clock,
+    onDamage,
+    db,
+    limits: { ...limits, latestCacheBytes: cacheBytes, latestCacheValueBytesMax: 100 },
+    logger: silentLogger,
+    fatal: (reason) => {
+      throw new Fatal(reason)
+    },
+  })
+}
+
+describe('the state store', () => {
+  let db: Watched
+  let store: StateStore
+  beforeEach(() => {
+    db = new Watched(new MemoryStateDb({ schedule: steps.schedule, random: seededRandom(1) }))
+    store = openWith(db)
+  })
+
+  function fetched(key: string, upTo = Number.MAX_SAFE_INTEGER): Stored | null | undefined {
+    let answer: Stored | null | undefined
+    store.fetch([{ storage, key, upTo: upTo as Version }], (found) => {
+      answer = found?.[0]
+    })
+    steps.runAll()
+    return answer
+  }
+
+  function scanned(page: { at: number; reverse?: boolean; limit?: number; span?: Span }): {
+    rows: readonly Row[]
+    next: Key | null
+  } {
+    let answer: { rows: readonly Row[]; next: Key | null } | null = null
+    const at = page.at as Version
+    const { reverse = false, limit = 10, span = ALL } = page
+    store.scan({ storage, span, at, reverse, limit, bytesMax: 1 << 20, keysOnly: false }, (rows, next) => {
+      answer = { rows: rows!, next }
+    })
+    steps.runAll()
+    return answer!
+  }
+
+  test('records are written to the database when their log batch is durable, and in order', () => {
+    store.write(batchOf('a', 1, 'x'), 2)
+    store.write(batchOf('b', 2, 'y'), 1)
+    store.logDurable(1)
+    steps.runAll()
+    expect(db.batches).toEqual([])
+    expect(store.overlayBytes).toBeGreaterThan(0)
+    expect(text(store.peek({ storage, key: 'a' }))).toBe('x')
+    store.logDurable(2)
+    steps.runAll()
+    expect(db.batches).toEqual([4])
+    expect(store.overlayBytes).toBe(0)
+  })
+
+  test('there is one database batch at a time; waiting ones are combined, up to about a mebibyte', () => {
+    for (let i = 1; i <= 20; i++) store.write(batchOf(`key ${i}`, i, 'v'.repeat(100_000)), 0)
+    steps.runAll()
+    expect(db.inFlightMost).toBe(1)
+    expect(db.batches).toEqual([20, 20])
+  })
+
+  test('small batches go together after a while, at once where something waits for them', () => {
+    const write = (at: number): void => store.write(batchOf(`key ${at}`, at, 'x'), 0)
+    for (let at = 1; at <= 3; at++) write(at)
+    expect(db.batches).toEqual([])
+    steps.runAll()
+    expect(db.batches).toEqual([6])
+    write(4)
+    store.sync(() => {})
+    expect(db.batches).toEqual([6, 2])
+  })
+
+  test('a storage id is dropped with what is not in the database yet, also behind another one', () => {
+    store.dropStorage(8 as StorageId)
+    store.write(batchOf('a', 1, 'x'), 0)
+    store.dropStorage(storage)
+    steps.runAll()
+    expect(scanned({ at: 9 }).rows).toEqual([])
+  })
+
+  test('a journal that nobody needs is deleted with what is not in the database yet', () => {
+    store.write(batchOf('a', 1, 'x'), 0)
+    store.collectJournal({ range: RANGE, upTo: LAST_VERSION, may: () => true }, () => {})
+    steps.runAll()
+    const left: Version[] = []
+    const all = { range: RANGE, from: 0 as Version, to: LAST_VERSION }
+    store.journal(
+      all,
+      ({ timestamp }) => left.push(timestamp),
+      () => {},
+    )
+    steps.runAll()
+    expect(left).toEqual([])
+  })
+
+  test('a sync is done when everything written before is in the database and synced', () => {
+    let synced = false
+    store.write(batchOf('a', 1, 'x'), 1)
+    store.sync(() => {
+      synced = true
+    })
+    steps.runAll()
+    expect(synced).toBe(false)
+    store.logDurable(1)
+    steps.runAll()
+    expect(synced).toBe(true)
+  })
+
+  test('a read that began before a write does not put the older value into the cache', () => {
+    store = openWith(db, { cacheBytes: 32 + 60 })
+    store.write(batchOf('a', 1, 'old'), 0)
+    steps.runAll()
+    store.write(batchOf('other', 2, 'evicts a'), 0)
+    steps.runAll()
+    const answers: (string | null | undefined)[] = []
+    store.fetch([{ storage, key: 'a', upTo: 2 as Version }], (found) => answers.push(text(found![0])))
+    store.write(batchOf('a', 3, 'new'), 0)
+    store.write(batchOf('other', 4, 'evicts a again'), 0)
+    steps.runAll()
+    expect(answers).toEqual(['old'])
+    expect(store.peek({ storage, key: 'a' })).toBeUndefined()
+    expect(text(fetched('a'))).toBe('new')
+    expect(text(store.peek({ storage, key: 'a' }))).toBe('new')
+  })
+
+  test('a value too large for the cache is read from the overlay, then from the database', () => {
+    store = openWith(db, { cacheBytes: 10_000 })
+    store.write(batchOf('a', 1, 'small'), 0)
+    store.write(batchOf('a', 2, 'x'.repeat(101)), 1)
+    expect(text(store.peek({ storage, key: 'a' }))).toHaveLength(101)
+    store.logDurable(1)
+    steps.runAll()
+    expect(store.peek({ storage, key: 'a' })).toBeUndefined()
+    expect(text(fetched('a'))).toHaveLength(101)
+  })
+
+  test('a key that was looked up and is absent is cached as absent until it is written', () => {
+    store = openWith(db, { cacheBytes: 10_000 })
+    expect(store.peek({ storage, key: 'a' })).toBeUndefined()
+    expect(fetched('a')).toBeNull()
+    expect(store.peek({ storage, key: 'a' })).toBeNull()
+    store.write(batchOf('a', 1, 'x'), 0)
+    expect(text(store.peek({ storage, key: 'a' }))).toBe('x')
+  })
+
+  test('records written above the applied version become the newest on request, but not before earlier writes are in the database', () => {
+    store = openWith(db, { cacheBytes: 10_000 })
+    store.write(batchOf('a', 1, 'old'), 0)
+    steps.runAll()
+    store.write(batchOf('b', 2, 'old'), 1)
+    const { records } = batchOf('a', 5, 'new')
+    store.ingest({ records, journals: [] }, () => {})
+    steps.runAll()
+    expect([fetched('a', 4), store.peek({ storage, key: 'a' })].map(text)).toEqual(['old', 'old'])
+    expect(store.maybeRenew([{ storage, span: ALL }])).toBe(false)
+    expect(text(store.peek({ storage, key: 'a' }))).toBe('old')
+    // The other half of a split, which shares the storage id, may write all the time.
+    expect(store.maybeRenew([{ storage, span: { start: 'a' as Key, end: 'b' as Key } }])).toBe(true)
+    expect(store.peek({ storage, key: 'a' })).toBeUndefined()
+    expect(text(fetched('a', 5))).toBe('new')
+    expect(text(store.peek({ storage, key: 'b' }))).toBe('old')
+  })
+
+  test('a key with thousands of versions costs a scan one read, not all of them', () => {
+    for (let i = 1; i <= 5000; i++) store.write(batchOf('hot', i, `${i}`), 0)
+    store.write(batchOf('z', 5001, 'last'), 0)
+    store.write(batchOf('zz', 5002, null), 0)
+    steps.runAll()
+    for (const [at, hot] of [
+      [5001, '5000'],
+      [40, '40'],
+      [2500, '2500'],
+    ] as const) {
+      for (const reverse of [false, true]) {
+        db.rowsRead = 0
+        const { rows, next } = scanned({ at, reverse })
+        const expected = at === 5001 ? [hot, 'last'] : [hot]
+        expect(rows.map(text)).toEqual(reverse ? expected.reverse() : expected)
+        expect(next).toBeNull()
+        expect(db.rowsRead).toBeLessThan(200)
+      }
+    }
+  })
+
+  test.each([false, true])(
+    'a page costs what it shows and a budget, however much is deleted in front of that: it says where to go on',
+    (reverse) => {
+      const name = (i: number) => `${i}`.padStart(5, '0')
+      const count = 20_000
+      for (let i = 1; i <= count; i++) store.write(batchOf(name(i), i, i === 1 || i === count ? 'there' : null), 0)
+      steps.runAll()
+      const found: string[] = []
+      let span: Span = ALL
+      let pages = 0
+      for (let next: Key | null = '' as Key; next !== null; pages++) {
+        db.rowsRead = 0
+        const page = scanned({ at: count, reverse, span })
+        expect(db.rowsRead).toBeLessThan(limits.scanReadBytesMax / 512 + 512)
+        found.push(...page.rows.map(({ key }) => key))
+        next = page.next
+        if (next !== null) span = reverse ? { ...span, end: next } : { ...span, start: next }
+      }
+      expect(found).toEqual(reverse ? [name(count), name(1)] : [name(1), name(count)])
+      expect(pages).toBeGreaterThan(2)
+    },
+  )
+
+  test('reading a queue from its first key is as fast as if nothing had ever been removed', () => {
+    const name = (i: number) => `${i}`.padStart(5, '0')
+    const count = 10_000
+    for (let i = 1; i <= count; i++) store.write(batchOf(name(i), i, i < count ? null : 'first'), 0)
+    steps.runAll()
+    const first = (at: number): (string | null | undefined)[] => {
+      for (let span: Span = ALL; ; ) {
+        const { rows, next } = scanned({ at, limit: 1, span })
+        if (rows.length > 0 || next === null) return rows.map(text)
+        span = { ...span, start: next }
+      }
+    }
+    expect(first(count)).toEqual(['first'])
+    db.rowsRead = 0
+    expect(first(count)).toEqual(['first'])
+    store.write(batchOf(name(count), count + 1, null), 0)
+    store.write(batchOf(name(count + 1), count + 2, 'second'), 0)
+    expect(first(count + 2)).toEqual(['second'])
+    // A new key is added before all others, and removed again.
+    store.write(batchOf(name(7), count + 3, 'late'), 0)
+    expect(first(count + 3)).toEqual(['late'])
+    store.write(batchOf(name(7), count + 4, null), 0)
+    expect(first(count + 4)).toEqual(['second'])
+    expect(db.rowsRead).toBeLessThan(1_000)
+  })
+
+  test('a page has its limit of rows despite tombstones and old versions, and all pages together are complete', () => {
+    const name = (i: number): string => `k${String(i).padStart(4, '0')}`
+    for (let i = 0; i < 700; i++) {
+      store.write(batchOf(name(i), 3 * i + 1, 'old'), 0)
+      if (i % 3 !== 0) store.write(batchOf(name(i), 3 * i + 2, i % 3 === 1 ? null : `${i}`), 0)
+    }
+    steps.runAll()
+    const expected = Array.from({ length: 700 }, (_, i) => name(i)).filter((_, i) => i % 3 !== 1)
+    for (const limit of [1, 7, 100, 300]) {
+      const found: string[] = []
+      for (let start: Key | null = '' as Key; start !== null; ) {
+        store.scan(
+          {
+            storage,
+            span: { start, end: null },
+            at: 9999 as Version,
+            reverse: false,
+            limit,
+            bytesMax: 1 << 20,
+            keysOnly: false,
+          },
+          (page, next) => {
+            const rows = page!
+            expect(rows.length).toBe(Math.min(limit, expected.length - found.length))
+            found.push(...rows.map((row) => row.key))
+            start = next
+          },
+        )
+        steps.runAll()
+      }
+      expect(found).toEqual(expected)
+    }
+  })
+
+  test.each([true, false])('a named record that is missing is damage only if it had to be kept (%s)', (isKept) => {
+    const told: StateDamage[] = []
+    const answered: unknown[] = []
+    store = openWith(db, { onDamage: (found) => told.push(found) })
+    const name = { storage, key: 'a' as Key, version: 1 as Version }
+    store.readNamed([name], { bytesMax: 999, isKept: () => isKept }, (found) => answered.push(found))
+    steps.runAll()
+    expect([answered, told.length]).toEqual(isKept ? [[null], 1] : [[[]], 0])
+  })
+
+  test.each([
+    ['the value', (put: DbPut): DbPut => ({ ...put, value: flipped(put.value, put.value.length - 5) })],
+    ['the checksum', (put: DbPut): DbPut => ({ ...put, value: flipped(put.value, put.value.length - 1) })],
+    ['the version in the key', (put: DbPut): DbPut => ({ ...put, key: flipped(put.key, put.key.length - 1) })],
+  ])(
+    'a flipped byte in %s is never served: fetch, scan, snapshot and journal answer nothing and tell it',
+    (_where, damage) => {
+      const told: StateDamage[] = []
+      store = openWith(db, { onDamage: (found) => told.push(found) })
+      store.write(batchOf('a', 1, 'x'), 0)
+      steps.runAll()
+      db.damage = damage
+      const answered: unknown[] = []
+      const answer = (found: unknown): void => void answered.push(found)
+      store.fetch([{ storage, key: 'a', upTo: 9 as Version }], answer)
+      for (const reverse of [false, true]) {
+        store.scan({ ...PAGE, at: 9 as Version, reverse }, answer)
+      }
+      store.readSnapshot({ storage, span: ALL, after: null, upTo: 9 as Version, bytesMax: 999 }, answer)
+      store.digest({ storage, span: ALL, at: 9 as Version }, answer)
+      store.journal({ range: RANGE, from: 0 as Version, to: 9 as Version }, answer, answer)
+      store.readJournal({ range: RANGE, from: 0 as Version, to: 9 as Version, bytesMax: 999 }, answer)
+      steps.runAll()
+      expect(answered.filter((found) => found !== null && found !== false)).toEqual([])
+      expect(answered).toHaveLength(7)
+      // Once for each place, and recorded for the next opening.
+      expect(told.map(({ storages, journals }) => ({ storages, journals }))).toEqual([
+        { storages: [storage], journals: [] },
+        { storages: [], journals: [RANGE] },
+      ])
+      expect(
+        (db.inner as MemoryStateDb).open({
+          disk: 'd',
+          marker: 0,
+          written: { newest: 9 as Version, journals: [RANGE] },
+        }),
+      ).toMatchObject({
+        kind: 'damaged',
+        damage: { storages: [storage], journals: [RANGE] },
+      })
+      store.healedJournal(RANGE)
+      db.damage = null
+      store.dropStorage(storage)
+      steps.runAll()
+      expect(
+        (db.inner as MemoryStateDb).open({
+          disk: 'd',
+          marker: 0,
+          written: { newest: 9 as Version, journals: [RANGE] },
+        }),
+      ).toEqual({ kind: 'whole' })
+    },
+  )
+
+  test("a fetch reports which keys are lost if damage can't be repaired, and each damage is reported", () => {
+    const told: StateDamage[] = []
+    store = openWith(db, { onDamage: (found) => told.push(found) })
+    for (const [at, key] of ['a', 'b', 'c'].entries()) store.write(batchOf(key, at + 1, key), 0)
+    steps.runAll()
+    const bad = new Set<string>()
+    db.damage = (put) => (bad.has(String.fromCharCode(put.key[4]!)) ? { ...put, value: flipped(put.value, 5) } : put)
+    const lookups = ['a', 'b', 'c'].map((key) => ({ storage, key, upTo: 9 as Version }))
+    const fetched = (): string => {
+      let said = ''
+      store.fetch(lookups, (found, lost = []) => {
+        said = found === null ? `lost ${lost.map(({ key }) => key).join()}` : found.map(text).join()
+      })
+      steps.runAll()
+      return said
+    }
+    expect(fetched()).toBe('a,b,c')
+    for (const [key, all] of [
+      ['b', 'b'],
+      ['a', 'a,b'],
+    ] as const) {
+      bad.add(key)
+      for (let times = 0; times < 3; times++) expect(fetched()).toBe(`lost ${all}`)
+    }
+    expect(told).toHaveLength(2)
+    expect(db.gaps).toHaveLength(2)
+  })
+
+  test('of a journal with missing records, everything written since can be sent', () => {
+    const gap = { from: journalKey(RANGE, 2), to: startOfStorage(storage + 1), upTo: 3 as Version }
+    db.markDamaged({ what: '', storages: [storage], journals: [RANGE], gaps: [gap] }, () => {})
+    for (let version = 1; version <= 6; version++) store.write(batchOf('a', version, 'x'), 0)
+    const sent = new Map<number, number[] | null>()
+    for (const from of [0, 2, 3, 5]) {
+      const page = { range: RANGE, from: from as Version, to: 6 as Version, bytesMax: 999 }
+      store.readJournal(page, (records) => sent.set(from, records?.map(({ timestamp }) => timestamp) ?? null))
+    }
+    steps.runAll()
+    expect([...sent].sort()).toEqual([
+      [0, null],
+      [2, null],
+      [3, [4, 5, 6]],
+      [5, [6]],
+    ])
+  })
+
+  test('a read that meets damage in several places has all of it repaired', () => {
+    const answers = new Set<string>()
+    for (let seed = 1; seed <= 60; seed++) {
+      const inner = new MemoryStateDb({ schedule: steps.schedule, random: seededRandom(seed) })
+      store = openWith(inner)
+      for (const [at, key] of ['a', 'b'].entries()) store.write(batchOf(key, at + 1, key), 0)
+      steps.runAll()
+      const random = new SeededRandom(seed)
+      for (const key of ['a', 'b']) inner.rot(only(key, random), storage)
+      const lookups = ['a', 'b'].map((key) => ({ storage, key, upTo: 9 as Version }))
+      store.fetch(lookups, (found) => answers.add(found === null ? 'damaged' : found.map(text).join()))
+      steps.runAll()
+    }
+    expect([...answers].sort()).toEqual(['a,b', 'damaged'])
+  })
+
+  test('a read for which damage was removed does not return what was hidden before', () => {
+    const shown = new Set<string>()
+    for (let seed = 1; seed <= 12; seed++) {
+      const inner = new MemoryStateDb({ schedule: steps.schedule, random: seededRandom(seed) })
+      store = openWith(inner)
+      store.write(batchOf('a', 1, 'old'), 0)
+      store.write(batchOf('a', 2, null), 0)
+      steps.runAll()
+      expect(inner.rot(new SeededRandom(seed), storage)).toBe(true)
+      store.scan(PAGE, (rows) => shown.add(rows === null ? 'damaged' : rows.map(text).join()))
+      store.readSnapshot({ storage, span: ALL, after: null, upTo: 9 as Version, bytesMax: 999 }, (records) =>
+        shown.add(records === null ? 'damaged' : `${records.length} records`),
+      )
+      steps.runAll()
+    }
+    // A single flipped bit is corrected.
+    expect([...shown].sort()).toEqual(['', '2 records', 'damaged'])
+  })
+
+  test('a record of an unknown format stops the node with its name', () => {
+    const unknown = Buffer.from('01020000cafe', 'hex')
+    store.write(batchOf('a', 1, 'x'), 0)
+    steps.runAll()
+    db.damage = ({ key }) => withChecksum(key, unknown)
+    store.fetch([{ storage, key: 'a', upTo: 9 as Version }], () => {})
+    expect(() => steps.runAll()).toThrow(/UnknownFormatError: a state record with required flags 0x2/)
+  })
+
+  test("a database that can't write, read or sync stops the node", () => {
+    db.failure = new Error('disk full')
+    store.write(batchOf('a', 1, 'x'), 0)
+    expect(() => steps.runAll()).toThrow(/writing .*disk full/)
+    store = openWith(db)
+    store.fetch([{ storage, key: 'a', upTo: 1 as Version }], () => {})
+    expect(() => steps.runAll()).toThrow(/read of .*disk full/)
+    store.sync(() => {})
+    expect(() => steps.runAll()).toThrow(/writing .*disk full/)
+    store = openWith(db)
+    expect(() => scanned({ at: 1 })).toThrow(/scan .*disk full/)
+  })
+
+  test('a value does not depend on the memory from which it came', () => {
+    store = openWith(db, { cacheBytes: 10_000 })
+    const batch = batchOf('a', 1, 'x'.repeat(50))
+    store.write(batch, 1)
+    batch.records[0]!.record.value!.fill(0)
+    expect(text(store.peek({ storage, key: 'a' }))).toBe('x'.repeat(50))
+    store.logDurable(1)
+    steps.runAll()
+    expect(text(fetched('a'))).toBe('x'.repeat(50))
+  })
+
+  test('after close there are no answers and no writes', async () => {
+    store.write(batchOf('a', 1, 'x'), 0)
+    steps.runAll()
+    store.write(batchOf('b', 2, 'y'), 1)
+    let answered = 0
+    store.fetch([{ storage, key: 'c', upTo: 1 as Version }], () => answered++)
+    const closed = store.close()
+    store.logDurable(1)
+    steps.runAll()
+    await closed
+    expect(answered).toBe(0)
+    expect(db.batches).toEqual([2])
+  })
+})
+
+test('a record that has left the overlay is not kept in memory by newer ones of its key', () => {
+  const overlay = new Overlay()
+  const records = [1, 2, 3].map((version) => {
+    const { record } = batchOf('a', version, 'x').records[0]!
+    return overlay.add(storage, record, record.value)
+  })
+  overlay.remove(records[0]!)
+  overlay.remove(records[1]!)
+  expect(records[2]!.older).toBeNull()
+  expect(overlay.upTo({ storage, key: 'a', upTo: 2 as Version })).toBeUndefined()
+  expect(overlay.latest({ storage, key: 'a' })?.version).toBe(3)
+  overlay.remove(records[2]!)
+  expect(overlay.latest({ storage, key: 'a' })).toBeUndefined()
+})
+
+describe('the state store over LevelDB', () => {
+  let directory: string
+  beforeEach(async () => {
+    directory = await mkdtemp(join(tmpdir(), 'holdfast-state-'))
+  })
+  afterEach(() => rm(directory, { recursive: true, force: true }))
+
+  test('written data is found after a sync and a restart, by entry order, by version and in the journal', async () => {
+    let store = openWith((await openStateDb(directory, OPENING)).db, { cacheBytes: 10_000 })
+    store.write(batchOf('a', 1, 'first'), 0)
+    store.write(batchOf('a', 2, 'second'), 0)
+    store.write(batchOf('b', 3, null), 0)
+    await new Promise<void>((resolve) => store.sync(resolve))
+    await store.close()
+    store = openWith((await openStateDb(directory, OPENING)).db, { cacheBytes: 10_000 })
+    const lookups = [
+      ['a', 1],
+      ['a', 9],
+      ['b', 9],
+      ['c', 9],
+    ] as const
+    const found = await new Promise<readonly (Stored | null)[] | null>((resolve) =>
+      store.fetch(
+        lookups.map(([key, upTo]) => ({ storage, key, upTo: upTo as Version })),
+        resolve,
+      ),
+    )
+    expect(found!.map(text)).toEqual(['first', 'second', null, null])
+    expect(found![2]?.version).toBe(3)
+    const page = { storage, span: ALL, at: 1 as Version, reverse: false, limit: 9, bytesMax: 999, keysOnly: false }
+    const rows = await new Promise<readonly Row[] | null>((resolve) => store.scan(page, resolve))
+    expect(rows!.map(text)).toEqual(['first'])
+    const timestamps: number[] = []
+    await new Promise<void>((resolve) =>
+      store.journal(
+        { range: RANGE, from: 1 as Version, to: 3 as Version },
+        ({ timestamp }) => timestamps.push(timestamp),
+        () => resolve(),
+      ),
+    )
+    expect(timestamps).toEqual([2, 3])
+    await store.close()
+  })
+})
+
+function flipped(bytes: Uint8Array, at: number): Uint8Array {
+  const copy = new Uint8Array(bytes)
+  copy[at]! ^= 0x10
+  return copy
+}
+
+function withChecksum(key: Uint8Array, body: Uint8Array): DbPut {
+  const value = Buffer.alloc(body.length + 4)
+  value.set(body)
+  value.writeUInt32BE(crc32(body, crc32(key)), body.length)
+  return { key, value }
+}
+
+/** Makes the random choice select the record of this key. */
+function only(key: string, random: SeededRandom): SeededRandom {
+  return {
+    pick: (puts: readonly DbPut[]) => puts.find((put) => put.key[4] === key.charCodeAt(0)),
+    below: (limit: number) => random.below(limit),
+    chance: (part: number) => random.chance(part),
+  } as unknown as SeededRandom
+}

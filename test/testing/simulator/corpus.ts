@@ -1,0 +1,25 @@
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { parseHistory } from '../../../src/testing/simulator/histories/history-file.js'
+import type { Operation } from '../../../src/testing/simulator/histories/linearizability.js'
+import { root } from '../../conventions/project.js'
+
+export interface Case {
+  readonly name: string
+  readonly verdict: 'legal' | 'illegal'
+  readonly text: string
+  readonly history: readonly Operation[]
+}
+
+const folder = join(root, 'test/testing/simulator/histories')
+
+/** Small histories whose verdict is obvious: `legal.NAME.jsonl` and `illegal.NAME.jsonl`. */
+export function corpus(): Case[] {
+  return readdirSync(folder)
+    .sort()
+    .map((file) => {
+      const [verdict, name] = file.split('.') as ['legal' | 'illegal', string]
+      const text = readFileSync(join(folder, file), 'utf8')
+      return { name: name.replaceAll('-', ' '), verdict, text, history: parseHistory(text) }
+    })
+}

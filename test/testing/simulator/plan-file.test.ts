@@ -1,0 +1,50 @@
+import { describe, expect, it } from 'vitest'
+import { CELLS } from '../../../src/testing/simulator/plans/directed.js'
+import { FAULT_NAMES } from '../../../src/testing/simulator/plans/fault-groups.js'
+import { type FaultPlan, nameOf } from '../../../src/testing/simulator/plans/fault-plan.js'
+import { PLACEMENT_ACTS } from '../../../src/testing/simulator/plans/placement-acts.js'
+import { formatPlanFile, parsePlanFile } from '../../../src/testing/simulator/plans/plan-file.js'
+import { planOf } from '../../../src/testing/simulator/simulation.js'
+
+const some = planOf({ seed: 5 })
+const parse = (plan: unknown) => () => parsePlanFile(JSON.stringify({ format: 2, seed: 5, plan }))
+
+describe('a plan file', () => {
+  it('can hold any generated plan, with every kind of fault', () => {
+    const seen = new Set<string>()
+    for (let seed = 1; seed <= CELLS.length; seed++) {
+      const plan = planOf({ seed })
+      expect(parsePlanFile(formatPlanFile({ seed, plan, reason: 'a test' }))).toEqual({
+        seed,
+        plan,
+        reason: 'a test',
+      })
+      for (const fault of plan.faults) seen.add(nameOf(fault))
+    }
+    expect([...seen].sort()).toEqual([...FAULT_NAMES, ...PLACEMENT_ACTS.map((act) => `placement ${act}`)].sort())
+  })
+
+  it('is refused with the position, the value found and the expected one', () => {
+    expect(parse({ ...some, nodes: 'three' })).toThrow(
+      /^this is no plan file:\n {2}plan\.nodes: .*expected number.*, found "three"$/,
+    )
+    expect(parse({ ...some, extra: 1 })).toThrow(/plan: .*extra/)
+    expect(parse(withFault({ kind: 'flood' }))).toThrow(
+      /plan\.faults\[0\]\.kind: expected one of crash, .*, found "flood"/,
+    )
+    expect(parse(withFault({ kind: 'crash', targets: ['lader'] }))).toThrow(
+      /plan\.faults\[0\]\.targets\[0\]: expected a node's number or 'leader', found "lader"/,
+    )
+    expect(parse(withFault({ kind: 'full', target: 4 }))).toThrow(/plan\.faults\[0\]: there is no node 4 of 3/)
+    expect(parse(withFault({ kind: 'full', target: 1, during: 'lunch' }))).toThrow(
+      /faults\[0\]\.during: .*, found "lunch"/,
+    )
+    expect(parse(undefined)).toThrow(/plan: .*, found nothing/)
+    expect(() => parsePlanFile('{')).toThrow(/^this is no plan file: /)
+    expect(() => parsePlanFile('{"format":1}')).toThrow(/format: .*2.*, found 1/)
+  })
+})
+
+function withFault(fault: object): FaultPlan {
+  return { ...some, faults: [{ atMs: 1, forMs: 1, ...fault }] } as unknown as FaultPlan
+}

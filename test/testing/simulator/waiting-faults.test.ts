@@ -1,0 +1,79 @@
+import { describe, expect, it } from 'vitest'
+import type { Phase } from '../../../src/testing/simulator/faults/phases.js'
+import { WaitingFaults } from '../../../src/testing/simulator/faults/waiting-faults.js'
+import type { Fault } from '../../../src/testing/simulator/plans/fault-plan.js'
+import { Scheduler } from '../../../src/testing/simulator/world/scheduler.js'
+
+function setUp(strikes: (fault: Fault, phases: Set<Phase>) => boolean) {
+  const scheduler = new Scheduler()
+  const phases = new Set<Phase>()
+  const struck: string[] = []
+  const waiting = new WaitingFaults({
+    scheduler,
+    isIn: (phase) => phases.has(phase),
+    strike: (fault) => {
+      const tookEffect = strikes(fault, phases)
+      if (tookEffect) struck.push(`${fault.forMs} at ${scheduler.nowMs}`)
+      return tookEffect
+    },
+  })
+  const enter = (phase: Phase, { atMs, forMs }: { atMs: number; forMs: number }) => {
+    scheduler.schedule(atMs, () => phases.add(phase))
+    scheduler.schedule(atMs + forMs, () => phases.delete(phase))
+  }
+  return { scheduler, waiting, struck, enter }
+}
+
+/** `forMs` distinguishes the faults. */
+function fault(forMs: number, during?: Phase): Fault {
+  return { kind: 'transfer', target: 'leader', atMs: 0, forMs, ...(during === undefined ? {} : { during }) }
+}
+
+describe('a fault that waits for a phase', () => {
+  it('starts once, when its phase begins, even if that begins again', async () => {
+    const { scheduler, waiting, struck, enter } = setUp(() => true)
+    waiting.add(fault(1, 'split'), 100)
+    enter('split', { atMs: 11, forMs: 5 })
+    enter('split', { atMs: 51, forMs: 5 })
+    await scheduler.runUntil(200)
+    expect(struck).toEqual(['1 at 12'])
+  })
+
+  it('is retried in the same phase, and in the next one, until it takes effect', async () => {
+    let tries = 0
+    const { scheduler, waiting, struck, enter } = setUp(() => ++tries > 3)
+    waiting.add(fault(1, 'split'), 100)
+    enter('split', { atMs: 11, forMs: 5 })
+    enter('split', { atMs: 51, forMs: 5 })
+    await scheduler.runUntil(200)
+    expect(struck).toEqual(['1 at 54'])
+  })
+
+  it('does not start after its last possible time', async () => {
+    const { scheduler, waiting, struck, enter } = setUp(() => true)
+    waiting.add(fault(1, 'split'), 10)
+    enter('split', { atMs: 11, forMs: 5 })
+    await scheduler.runUntil(200)
+    expect(struck).toEqual([])
+  })
+
+  it('checks the phase again if an earlier fault has ended it', async () => {
+    const { scheduler, waiting, struck, enter } = setUp((_, phases) => phases.delete('split'))
+    waiting.add(fault(1, 'split'), 100)
+    waiting.add(fault(2, 'split'), 100)
+    enter('split', { atMs: 11, forMs: 5 })
+    await scheduler.runUntil(200)
+    expect(struck).toEqual(['1 at 12'])
+  })
+
+  it('without a phase is retried until it takes effect', async () => {
+    let isWhole = false
+    const { scheduler, waiting, struck } = setUp(() => isWhole)
+    waiting.add(fault(1), 100)
+    scheduler.schedule(31, () => {
+      isWhole = true
+    })
+    await scheduler.runUntil(200)
+    expect(struck).toEqual(['1 at 32'])
+  })
+})
