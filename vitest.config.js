@@ -1,23 +1,22 @@
+import { existsSync } from 'node:fs'
 import { defineConfig } from 'vitest/config'
+import { SHARED_PROCESS, SLOW, TIERS, UNIT } from './tools/lib/tiers.mjs'
 
-/** Folders whose tests run on virtual time, and leave nothing behind in their process. */
-const virtual = [
-  'common/access',
-  'common/base',
-  'client',
-  'app/entity',
-  'app/workflow',
-  'app/host',
-  'store/kv',
-  'store/raft',
-  'common/range',
-  'store/replicas',
-  'sim',
-  'store/placement',
-  'testing',
-].map((folder) => `**/test/${folder}/**/*.test.js`)
+const tier = process.env.HOLDFAST_TIER ?? 'default'
+if (!TIERS.includes(tier)) throw new Error(`HOLDFAST_TIER is '${tier}'; expected one of ${TIERS.join(', ')}`)
 
-// Tests run as compiled JavaScript: what is tested is what is shipped, and worker threads find their files.
+/** The glob that matches the compiled tests of a source file or folder. */
+function toGlob(path) {
+  if (!existsSync(new URL(path, import.meta.url))) throw new Error(`tools/lib/tiers.mjs lists a missing path: ${path}`)
+  return path.endsWith('.ts') ? path.replace(/\.ts$/, '.js') : `${path}/**/*.test.js`
+}
+
+const shared = (tier === 'unit' ? UNIT : SHARED_PROCESS).map(toGlob)
+const excluded = tier === 'unit' || tier === 'default' ? SLOW.map(toGlob) : []
+const projects = [{ name: 'shared', include: shared, exclude: excluded, isolate: false }]
+if (tier !== 'unit') projects.push({ name: 'isolated', include: ['**/*.test.js'], exclude: [...shared, ...excluded] })
+
+// Tests run against the compiled JavaScript, which is what ships and where worker threads find their entry points.
 export default defineConfig({
   test: {
     dir: 'dist',
@@ -25,23 +24,18 @@ export default defineConfig({
       'dist/test/support/bytes-equality.js',
       ...(process.env.HOLDFAST_FIRST_FAILURE === '1' ? ['dist/test/mutants/first-failure.js'] : []),
     ],
-    // As many test files at once as there are cores; the default leaves one idle, which on two is half the machine.
+    // Vitest's default leaves one core idle, which is half of a small CI machine.
     maxWorkers: '100%',
-    // Only what hangs meets these: a slow machine must not, nor a thousand runs of a property.
-    testTimeout: process.env.HOLDFAST_CI === '1' ? 900_000 : 300_000,
+    // The timeouts only catch hangs. A slow machine must never reach them.
+    testTimeout: tier === 'full' ? 900_000 : 300_000,
     hookTimeout: 300_000,
-    // Node loads what it can load: only the test files themselves need Vitest for it.
+    // Only test files go through Vitest's transformer. Node loads everything else natively, which is faster.
     server: { deps: { external: [/\/dist\/(?!.*\.test\.js$)/] } },
-    projects: [
-      {
-        extends: true,
-        // One process runs many files: starting one costs more than most files do, and simulated minutes are faster in code that is warm.
-        test: { name: 'virtual', include: virtual, isolate: false },
-      },
-      {
-        extends: true,
-        test: { name: 'real', include: ['**/*.test.js'], exclude: ['**/node_modules/**', ...virtual] },
-      },
-    ],
+    coverage: {
+      include: ['dist/src/**/*.js', 'dist/cli/**/*.js'],
+      exclude: ['**/generated/**'],
+      reporter: ['text-summary', 'lcov'],
+    },
+    projects: projects.map((test) => ({ extends: true, test })),
   },
 })

@@ -5,6 +5,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { build } from './lib/build.mjs'
 import { install } from './lib/install.mjs'
 import { withLock } from './lib/lock.mjs'
+import { run } from './lib/processes.mjs'
 import { test } from './lib/tests.mjs'
 import { verify } from './lib/verify.mjs'
 
@@ -19,7 +20,7 @@ const tasks = {
     about: 'a cluster of three processes on this machine',
     run: (args) => enter('holdfast/main.js', ['dev', ...args]),
   },
-  test: { about: 'all tests; further arguments go to vitest', run: (args) => test({ root, args }) },
+  docs: { about: 'generate the API reference in docs/reference/api', run: (args) => run(process.execPath, [join(root, 'node_modules/typedoc/bin/typedoc'), ...args], { cwd: root }) }, test: { about: 'run a tier of tests (unit, default, all, full); further arguments go to Vitest', run: (args) => test({ root, args }) },
   verify: {
     about: 'format, lint, dead code, package shape, public API',
     run: (args) => verify({ root, args }),

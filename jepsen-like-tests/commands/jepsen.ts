@@ -28,19 +28,20 @@ await runCommand(
         value: '',
         about: 'folder for history, faults, logs, timeline and summary; default: .holdfast/jepsen/<process id>',
       },
+      mixes: { value: ciMixes.length, min: 1, max: ciMixes.length, about: 'with --ci: run only the first N mixes' },
       list: 'list all workloads and nemeses',
       ci: `${ciMixes.length} fixed combinations, each until it has enough operations and faults`,
     },
     secondsMax: ({ ci, time }) => (ci ? ciMixes.length * (ciBars.secondsMax + 180) : 300 + time * 6),
   },
-  async ({ workload, nemesis, time, seed, nodes, out, list, ci }, scope) => {
+  async ({ workload, nemesis, time, seed, nodes, out, list, ci, mixes }, scope) => {
     if (list) {
       console.log(listing())
       process.exit(0)
     }
     if (nodes === 4) throw new Usage('--nodes: expected 3 or 5, got 4')
     const folder = out === '' ? join('.holdfast', 'jepsen', String(process.pid)) : out
-    if (ci) return ciRuns({ seed, folder }, scope)
+    if (ci) return ciRuns({ seed, folder, mixes }, scope)
     const options = optionsOf({ workload, nemesis, nodes }, seed)
     const bars = { ...FEW, faultSeconds: time, secondsMax: Math.max(120, 4 * time) }
     const say = (line: string): void => console.log(line)
@@ -57,10 +58,10 @@ function optionsOf({ workload, nemesis, nodes }: Mix, seed: number): Omit<RunOpt
   return { name, workloads, nemeses: findNemeses(nemesis), nodes, seed, makeNetwork }
 }
 
-async function ciRuns({ seed, folder }: { seed: number; folder: string }, scope: Scope): Promise<string[]> {
+async function ciRuns({ seed, folder, mixes }: { seed: number; folder: string; mixes: number }, scope: Scope): Promise<string[]> {
   const results: RunResult[] = []
   const violations: string[] = []
-  for (const [at, mix] of ciMixes.entries()) {
+  for (const [at, mix] of ciMixes.slice(0, mixes).entries()) {
     const out = join(folder, `${at + 1}`)
     const options = optionsOf(mix, seed + at)
     // A group stands for those of its members that are possible with this number of nodes.
@@ -76,7 +77,7 @@ async function ciRuns({ seed, folder }: { seed: number; folder: string }, scope:
 
 /** A CI machine must be able to run everything else. */
 function wronglySkipped({ skipped }: RunResult): string[] {
-  if (process.env.HOLDFAST_CI !== '1') return []
+  if (process.env.HOLDFAST_NO_SKIP !== '1') return []
   const wrong = skipped.filter(({ nemesis }) => !skipsAllowed.has(nemesis))
-  return wrong.map(({ nemesis, why }) => `${nemesis} was skipped: ${why} (with HOLDFAST_CI=1 a failure)`)
+  return wrong.map(({ nemesis, why }) => `${nemesis} was skipped: ${why} (with HOLDFAST_NO_SKIP=1 a failure)`)
 }

@@ -60,7 +60,7 @@ export class Usage extends Error {}
  * Runs a black-box command: parses its settings, handles `--help`, enforces the time limit, and cleans up in all cases.
  * `main` resolves to the violations found, or to null if it only measures. Then the process ends: with 0 if there were
  * none, 1 after violations or a failure, 2 after a usage error, 130 after Ctrl-C. If the command was skipped it ends
- * with 0, but with 1 if HOLDFAST_CI=1.
+ * with 0, but with 1 if HOLDFAST_NO_SKIP=1.
  */
 export async function runCommand<const S extends Settings>(
   spec: CommandSpec<S>,
@@ -92,8 +92,8 @@ export async function runCommand<const S extends Settings>(
       )
   } catch (error) {
     if (error instanceof Skip) {
-      const isFailure = process.env.HOLDFAST_CI === '1'
-      await end(isFailure ? 1 : 0, `skipped: ${error.message}${isFailure ? ' (with HOLDFAST_CI=1 a failure)' : ''}`)
+      const isFailure = process.env.HOLDFAST_NO_SKIP === '1'
+      await end(isFailure ? 1 : 0, `skipped: ${error.message}${isFailure ? ' (with HOLDFAST_NO_SKIP=1 a failure)' : ''}`)
     } else if (error instanceof Usage) await end(2, `${spec.name}: ${error.message}`)
     else await end(1, `${spec.name}: ${detailsOf(error)}`)
   }

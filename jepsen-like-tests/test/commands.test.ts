@@ -12,7 +12,7 @@ afterEach(async () => {
   scope = new Scope()
 })
 
-const noDisks = process.env.HOLDFAST_CI === '1' ? await noLoopDisks() : 'half a minute: with HOLDFAST_CI=1 only'
+const noDisks = await noLoopDisks()
 
 describe('short runs of the black-box commands', () => {
   it('nothing is lost or repeated while one in five replies is lost', async () => {

@@ -66,7 +66,7 @@ it('registers stay linearizable and a set complete while processes are killed an
 const PASSED_OVER =
   'a node that ends by itself, what a nemesis is told, and a nemesis that never takes effect are not passed over'
 
-it.runIf(process.env.HOLDFAST_CI === '1')(`${PASSED_OVER} (half a minute: with HOLDFAST_CI=1 only)`, async () => {
+it(PASSED_OVER, async () => {
   let isDone = false
   const fell = nemesis('fell', async ({ cluster, failed }): Promise<Strike | null> => {
     if (isDone) return null
@@ -88,8 +88,8 @@ it.runIf(process.env.HOLDFAST_CI === '1')(`${PASSED_OVER} (half a minute: with H
   expect(summaryTable([result])).toContain('a run for this test is undecided: after 20 s: never never took effect')
 })
 
-it.runIf(process.env.HOLDFAST_CI === '1')(
-  'a node that ends of a fault only at the last look is started again, and that is no finding (with HOLDFAST_CI=1 only)',
+it(
+  'a node that ends of a fault only at the last look is started again, and that is no finding',
   async () => {
     let struck: NodeProcess | null = null
     const late = nemesis('late', async ({ cluster }): Promise<Strike> => {

@@ -10,7 +10,7 @@ import { freePorts } from '../../jepsen-like-tests/cluster/free-ports.js'
 import { NodeProcess, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
 import { connect, type Holdfast } from '../../src/client/index.js'
 import { eventually } from '../support/eventually.js'
-import { isComplete } from '../support/volume.js'
+import { isFullVolume } from '../support/volume.js'
 import { holdfastOnce, Spawned } from './spawned.js'
 
 async function stage(options: Parameters<typeof ProcessCluster.start>[0]) {
@@ -111,7 +111,7 @@ it('a cluster with TLS comes back on other nodes as of a moment, with its users,
 })
 
 // It needs root, for a file system of its own.
-if (isComplete) {
+if (isFullVolume) {
   it('a power cut, a full disk or a kill leave a whole backup or none, and no half node', async () => {
     const { folder, cluster, db } = await stage({})
     const disk = await LoopDisk.make({ directory: folder, name: 'disk', mebibytes: 320 })

@@ -17,7 +17,7 @@ describe('a planted bug', () => {
     await expect(run('git', ['apply', '--check', path], { cwd: root, env })).resolves.toBeDefined()
   })
 
-  it.runIf(process.env.HOLDFAST_CI === '1')('still compiles (only in full builds, as it takes a while)', async () => {
+  it('still compiles', async () => {
     const copy = new WorkingCopy(root)
     onTestFinished(() => copy.remove())
     for (const round of rounds()) expect.soft(await copy.plant(...round)).toBeNull()

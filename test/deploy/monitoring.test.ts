@@ -5,7 +5,6 @@ import { afterEach, describe, expect, it } from 'vitest'
 import { parse } from 'yaml'
 import { root } from '../conventions/project.js'
 import { Bench } from '../server/support.js'
-import { isComplete } from '../support/volume.js'
 import { shipped } from './manifests.js'
 
 const bench = new Bench()
@@ -41,7 +40,7 @@ function promtool(...args: string[]) {
   return { status, said: `${stdout}${stderr}` }
 }
 
-describe.skipIf(!isComplete && promtool('--version').status !== 0)('Prometheus (needs promtool)', () => {
+describe.skipIf(promtool('--version').status !== 0)('Prometheus (needs promtool)', () => {
   it('fires each alert beyond its threshold, and not below', () => {
     expect(promtool('test', 'rules', 'test/deploy/alerts.yaml')).toMatchObject({ status: 0 })
   })

@@ -107,7 +107,7 @@ async function runSuite(folder: string, suite: Suite): Promise<{ where: string; 
   try {
     const { code, output } = await runNode(
       [vitest, 'run', '--bail=1', '--testTimeout=0', '--reporter=json', `--outputFile=${report}`, ...named, file],
-      { cwd: folder, msMax: SUITE_MS_MAX, env: { HOLDFAST_CI: '1', HOLDFAST_FIRST_FAILURE: '1' } },
+      { cwd: folder, msMax: SUITE_MS_MAX, env: { HOLDFAST_TIER: 'full', HOLDFAST_FIRST_FAILURE: '1' } },
     )
     if (code === 0) return null
     if (code === null) return { where: suite.file, said: 'does not end' }

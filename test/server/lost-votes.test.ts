@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { afterEach, describe, expect, test } from 'vitest'
 import { rejoinNode } from '../../src/server/index.js'
 import { holdfastOnce, Spawned } from '../cli/spawned.js'
-import { isComplete } from '../support/volume.js'
+import { isFullVolume } from '../support/volume.js'
 import { Bench, eventually, ifNobodyAnswers, refusal, serving, type TestNode } from './support.js'
 
 const bench = new Bench()
@@ -196,7 +196,7 @@ async function blankFirstBlocks(node: TestNode): Promise<void> {
 }
 
 describe('a node whose log may lack votes starts without its replicas by itself', () => {
-  test.each(isComplete ? harms : harms.slice(-1))(
+  test.each(isFullVolume ? harms : harms.slice(-1))(
     '%s: they come back under new ids, and the old ids are out',
     async (_, harm, why) => {
       const nodes = await bench.cluster(3)
@@ -219,7 +219,7 @@ describe('a node whose log may lack votes starts without its replicas by itself'
 })
 
 describe('a node with the only replicas of its cluster whose log may lack data', () => {
-  test.each(isComplete ? harms : harms.slice(0, 1))(
+  test.each(isFullVolume ? harms : harms.slice(0, 1))(
     'does not start, and nothing is touched: %s',
     async (_, harm, why) => {
       const [node] = await bench.cluster(1)
@@ -298,7 +298,7 @@ describe('a lost disk', () => {
     ['FORMAT damaged', 'FORMAT', 'holdfast', 'its file FORMAT is damaged', false],
     ['FORMAT gone', 'FORMAT', null, 'it has no file FORMAT but holds', false],
   ] as const
-  test.each(isComplete ? damages : damages.slice(0, 1))(
+  test.each(isFullVolume ? damages : damages.slice(0, 1))(
     '%s: the refusal names the command, and it brings the node back',
     async (_, file, contents, expected, needsPeer) => {
       const nodes = await bench.cluster(3)

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { RangeId } from '../../src/common/base/ids.js'
 import { SimCluster } from '../../src/testing/simulator/cluster.js'
-import { isComplete } from '../support/volume.js'
+import { isFullVolume } from '../support/volume.js'
 import { expectAll, fill, replicasOf } from './data.js'
 
 const DATA = 2
@@ -71,7 +71,7 @@ describe('a node that was down during a split, and gets a later state by a snaps
     },
   )
 
-  it.each(isComplete ? [1, 2, 3, 4] : [1])(
+  it.each(isFullVolume ? [1, 2, 3, 4] : [1])(
     'also does so if it crashes at any time, with one vote per term (seed %i)',
     async (seed) => {
       const cluster = await started(`crashes ${seed}`)

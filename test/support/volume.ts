@@ -1,5 +1,2 @@
-/**
- * Whether tests run at full volume, with all seeds, all bytes, and a thousand runs of each property. This takes minutes
- * instead of seconds.
- */
-export const isComplete = process.env.HOLDFAST_CI === '1'
+/** True in `npm test -- full`, where tests try every seed and byte position, and run each property 1,000 times. */
+export const isFullVolume = process.env.HOLDFAST_TIER === 'full'

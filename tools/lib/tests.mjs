@@ -1,42 +1,49 @@
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { readFileSync, rmSync } from 'node:fs'
+import { join, relative } from 'node:path'
 import { run } from './processes.mjs'
+import { TIERS } from './tiers.mjs'
 
-/** Runs all test runners, prints the total as the last line and resolves to the exit code. */
+const SLOWEST_FILES_SHOWN = 10
+
+/**
+ * Implements `npm test -- [tier] [file filters and Vitest options]`. Prints the slowest files, then the totals as the
+ * last line, and resolves to the exit code.
+ */
 export async function test({ root, args }) {
-  const total = { passed: 0, failed: 0, skipped: 0 }
-  for (const runner of [vitest]) {
-    const counts = await runner({ root, args })
-    for (const kind of Object.keys(total)) total[kind] += counts[kind]
-  }
-  const skipsFail = process.env.HOLDFAST_CI === '1' && total.skipped > 0
-  if (skipsFail) console.log('with HOLDFAST_CI=1 a skipped test is a failure')
-  const skipped = total.skipped > 0 ? `, ${total.skipped} skipped` : ''
-  console.log(`${total.passed} passed, ${total.failed} failed${skipped}`)
-  return total.failed > 0 || skipsFail || total.passed === 0 ? 1 : 0
+  const { tier, vitestArgs } = selectTier(args)
+  const reportPath = join(root, 'dist', `test-report-${process.pid}.json`)
+  const vitest = join(root, 'node_modules', 'vitest', 'vitest.mjs')
+  const reporters = ['--reporter=default', '--reporter=json', `--outputFile.json=${reportPath}`]
+  const code = await run(process.execPath, [vitest, 'run', ...reporters, ...vitestArgs], {
+    cwd: root,
+    env: { ...process.env, HOLDFAST_TIER: tier },
+  })
+  const report = readReport(reportPath)
+  rmSync(reportPath, { force: true })
+  if (code > 128) return code
+
+  printSlowestFiles(root, report?.testResults ?? [])
+  const { passed, failed, skipped } = countVitest({ report, code })
+  const hasForbiddenSkips = process.env.HOLDFAST_NO_SKIP === '1' && skipped > 0
+  if (hasForbiddenSkips) console.log('HOLDFAST_NO_SKIP=1 is set, so a skipped test counts as a failure')
+  console.log(`${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ''}`)
+  return failed > 0 || hasForbiddenSkips || passed === 0 ? 1 : 0
 }
 
-async function vitest({ root, args }) {
-  const folder = mkdtempSync(join(tmpdir(), 'holdfast-tests-'))
-  const report = join(folder, 'vitest.json')
-  try {
-    const code = await run(
-      process.execPath,
-      [
-        join(root, 'node_modules', 'vitest', 'vitest.mjs'),
-        'run',
-        '--reporter=default',
-        '--reporter=json',
-        `--outputFile.json=${report}`,
-        ...args,
-      ],
-      { cwd: root },
-    )
-    if (code > 128) process.exit(code)
-    return countVitest({ report: readReport(report), code })
-  } finally {
-    rmSync(folder, { recursive: true, force: true })
+/** A file filter without a tier searches all files, so that `npm test -- python` finds a slow test too. */
+function selectTier(args) {
+  const [first, ...others] = args
+  if (TIERS.includes(first)) return { tier: first, vitestArgs: others }
+  return { tier: first === undefined || first.startsWith('-') ? 'default' : 'all', vitestArgs: args }
+}
+
+function printSlowestFiles(root, files) {
+  if (files.length <= SLOWEST_FILES_SHOWN) return
+  const seconds = ({ startTime, endTime }) => (endTime - startTime) / 1000
+  console.log('Slowest test files:')
+  for (const file of files.toSorted((a, b) => seconds(b) - seconds(a)).slice(0, SLOWEST_FILES_SHOWN)) {
+    const source = relative(join(root, 'dist'), file.name).replace(/\.js$/, '.ts')
+    console.log(`${seconds(file).toFixed(1).padStart(7)} s  ${source}`)
   }
 }
 

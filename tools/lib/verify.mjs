@@ -13,6 +13,7 @@ const checksFor = (updatesApi) => [
     args: ['--pack', '.', '--ignore-rules', 'cjs-resolves-to-esm'],
   },
   { name: 'public API', script: '../dist/test/conventions/api-report.js', args: updatesApi ? ['--update'] : [] },
+  { name: 'docstrings of the public API', script: 'typedoc/bin/typedoc', args: ['--emit', 'none'] },
 ]
 
 /** All checks that don't run the code. Runs all of them, then resolves to 1 if any has failed. */

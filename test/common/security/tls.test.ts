@@ -16,7 +16,7 @@ import { issue, newAuthority } from '../../../src/common/security/authority.js'
 import { Certificates } from '../../../src/common/security/certificates.js'
 import { callIdentify } from '../../../src/server/peers/peer-calls.js'
 import { eventually, freeAddress, Lines, serving } from '../../server/support.js'
-import { isComplete } from '../../support/volume.js'
+import { isFullVolume } from '../../support/volume.js'
 import { Box, DEADLINE_MS, Stage } from './stage.js'
 import { STREAM, send } from './wire.js'
 
@@ -126,9 +126,9 @@ describe('random bytes, half handshakes, expired and foreign certificates', () =
         ).toBe(401)
       }
     }
-    for (let n = 0; n < (isComplete ? 20 : 2); n++) await round()
+    for (let n = 0; n < (isFullVolume ? 20 : 2); n++) await round()
     const before = usedBytes()
-    for (let n = 0; n < (isComplete ? 100 : 3); n++) await round()
+    for (let n = 0; n < (isFullVolume ? 100 : 3); n++) await round()
     // At CI's volume, 4,100 connections: one that is kept takes 3 KB and more.
     expect(usedBytes() - before).toBeLessThan(8 * 2 ** 20)
     await serving(stage.root, { nodes: 3, ranges: 2 })

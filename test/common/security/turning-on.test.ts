@@ -3,7 +3,6 @@ import type { OpenOptions } from '../../../src/app/index.js'
 import type { Holdfast } from '../../../src/client/index.js'
 import type { NodeOptions } from '../../../src/server/index.js'
 import { eventually, serving } from '../../server/support.js'
-import { isComplete } from '../../support/volume.js'
 import { Box, DEADLINE_MS, Stage } from './stage.js'
 
 const USERS = { ann: ['read:*', 'write:*', 'call:app/box'] }
@@ -19,7 +18,7 @@ async function program(connecting: Promise<Holdfast>, options: Partial<OpenOptio
   return { db, app, stop: () => app.close().then(() => db.close()) }
 }
 
-it.runIf(isComplete)(
+it(
   'a plain cluster gets TLS in three steps, and no call fails or runs twice (slow: in CI)',
   async () => {
     await Promise.all([stage.cluster(3), stage.certify(USERS)])

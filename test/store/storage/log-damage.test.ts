@@ -3,7 +3,7 @@ import type { Generation } from '../../../src/common/base/ids.js'
 import type { Entry } from '../../../src/store/raft/types.js'
 import type { LogItem } from '../../../src/store/storage/types.js'
 import { k } from '../replicas/requests.js'
-import { isComplete } from '../../support/volume.js'
+import { isFullVolume } from '../../support/volume.js'
 import {
   type Contents,
   change,
@@ -41,7 +41,7 @@ import {
 vi.setConfig({ testTimeout: 600_000 })
 
 /** With HOLDFAST_CI=1 every byte is tried; otherwise every 31st, a prime number, which covers every kind of position. */
-const STEP = isComplete ? 1 : 31
+const STEP = isFullVolume ? 1 : 31
 
 const noop: Entry = { ...entry(1, 1, ''), kind: 'noop' }
 

@@ -1,5 +1,5 @@
 import { beforeAll, describe, expect, it, vi } from 'vitest'
-import { isComplete } from '../../support/volume.js'
+import { isFullVolume } from '../../support/volume.js'
 import {
   change,
   FIRST,
@@ -18,7 +18,7 @@ import { contentsOf, entriesItem, entry, nodeItem, openLog } from './log-support
 // The full volume takes minutes on a busy machine.
 vi.setConfig({ testTimeout: 600_000 })
 
-const STEP = isComplete ? 1 : 31
+const STEP = isFullVolume ? 1 : 31
 
 describe('a log that only seems to be damaged', () => {
   let written: Written

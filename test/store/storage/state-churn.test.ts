@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { churn } from '../../../bench/lib/churn.js'
-import { isComplete } from '../../support/volume.js'
+import { isFullVolume } from '../../support/volume.js'
 
-const BATCHES = isComplete ? 100_000 : 10_000
+const BATCHES = isFullVolume ? 100_000 : 10_000
 
 /** The rule for deletes itself is tested in state-collect.test.ts. For three million batches run node dist/bench/store/churn.js. */
 test(`${BATCHES} batches, collected while reads are open all the time, lose no key and bring none back`, async () => {

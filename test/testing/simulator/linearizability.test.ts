@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { checkLinearizability, type Operation } from '../../../src/testing/simulator/histories/linearizability.js'
 import { condenseClusters } from '../../../src/testing/simulator/histories/linearizability-clusters.js'
-import { isComplete } from '../../support/volume.js'
+import { isFullVolume } from '../../support/volume.js'
 import { isExplainable } from './brute-force.js'
 import { corpus } from './corpus.js'
 
@@ -190,7 +190,7 @@ describe('limited work', () => {
   })
 
   it('is enough for many thousand operations of five clients on one key, some of unknown outcome', () => {
-    const history = longRun(isComplete ? 50_000 : 10_000)
+    const history = longRun(isFullVolume ? 50_000 : 10_000)
     expect(checkLinearizability(history).kind).toBe('legal')
     const stale = history.findLast((operation) => operation.op === 'get' && operation.status === 'ok')!
     const mutated = history.map((operation) =>

@@ -3,7 +3,6 @@ import type { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import type { FaultPlan } from '../../../src/testing/simulator/plans/fault-plan.js'
 import { kindOfViolation, shrinkPlan } from '../../../src/testing/simulator/plans/shrink.js'
 import { planOf, type SimulationResult, simulateSeed } from '../../../src/testing/simulator/simulation.js'
-import { isComplete } from '../../support/volume.js'
 
 const plan = planOf({ seed: 5 })
 const failedAtMs = plan.healedMs
@@ -41,8 +40,8 @@ describe('shrinking a plan', () => {
     expect((await shrinkPlan({ plan, failedAtMs, fails, isOver: () => left-- <= 0 })).tries).toBe(5)
   })
 
-  it.runIf(isComplete)(
-    'finds the two faults that trigger a planted bug together (slow: with HOLDFAST_CI=1 only)',
+  it(
+    'finds the two faults that trigger a planted bug together',
     async () => {
       const failed = await firstFailure()
       const run = (each: FaultPlan) => simulateSeed({ seed: failed.seed, plan: each, prepare: plantBug })

@@ -3,7 +3,7 @@ import { defineBenchmark, expectedValues } from '../../../../bench/lib/flux.js'
 import type { App, Run, TaskStatus, Workflow } from '../../../../src/app/index.js'
 import { type SimulatedCluster, simulate } from '../../../../src/testing/index.js'
 import { errorOf, upTo } from '../../host/fixtures.js'
-import { isComplete } from '../../../support/volume.js'
+import { isFullVolume } from '../../../support/volume.js'
 import * as graphs from './graphs.js'
 import { calmAndKilled, endOf } from './stage.js'
 
@@ -162,7 +162,7 @@ describe("Flux's workflows, calm and while hosts and leaders are killed", () => 
     calmAndKilled(
       (work) => defineBenchmark(name, work, { slowOneIn: 13, groups: 2 }),
       async ({ app }) => {
-        const runs = await Promise.all(upTo(isComplete ? 8 : 2).map((n) => app.start(name, { id: `${n}` }, n)))
+        const runs = await Promise.all(upTo(isFullVolume ? 8 : 2).map((n) => app.start(name, { id: `${n}` }, n)))
         for (const run of runs) expect(Object.values(await valuesOf(run))).toEqual(expectedValues(name, Number(run.id)))
         const log = (await Promise.all(runs.map((run) => run.log()))).flat()
         expect(log.filter(({ what }) => what === 'completed')).toHaveLength(tasks * runs.length)

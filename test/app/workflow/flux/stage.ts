@@ -3,7 +3,7 @@ import type { Work } from '../../../../bench/lib/flux.js'
 import type { App, Run } from '../../../../src/app/index.js'
 import { type SimulatedCluster, type SimulatedHost, simulate } from '../../../../src/testing/index.js'
 import { upTo } from '../../host/fixtures.js'
-import { isComplete } from '../../../support/volume.js'
+import { isFullVolume } from '../../../support/volume.js'
 
 const TASK_MS = 20
 /** From the beginning of a task: while it works, or while its result is being stored. */
@@ -16,7 +16,7 @@ type Script = (scene: { app: App; cluster: SimulatedCluster; isCalm: boolean }) 
 /** Plays the script calm and under kills. The runs that it returns must complete with the same graphs. */
 export async function calmAndKilled(define: Define, script: Script): Promise<void> {
   const calm = await play(define, script, { seed: 0, isCalm: true })
-  for (const seed of upTo(isComplete ? 3 : 1)) {
+  for (const seed of upTo(isFullVolume ? 3 : 1)) {
     const { graphs, kills, repeated } = await play(define, script, { seed, isCalm: false })
     deepStrictEqual(graphs, calm.graphs)
     ok(

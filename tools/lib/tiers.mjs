@@ -1,0 +1,68 @@
+// Assigns test files to tiers. Each tier includes the ones before it; CONTRIBUTING.md says when to run which.
+// An entry is a file or a folder. A test file that no list mentions belongs to the default tier.
+
+export const TIERS = ['unit', 'default', 'all', 'full']
+
+/** Tests of pure modules, and the checks of the project's conventions. */
+export const UNIT = [
+  'test/app/entity',
+  'test/common/access',
+  'test/common/base',
+  'test/common/range',
+  'test/conventions',
+  'test/store/kv',
+  'test/store/placement',
+  'test/store/raft',
+]
+
+/** Tests that run only in the tiers `all` and `full`. */
+export const SLOW = [
+  // These need root, or programs other than Node.
+  'jepsen-like-tests/test',
+  'test/app/console/console.test.ts',
+  'test/conventions/mutants.test.ts',
+  'test/deploy',
+  'test/server/end-process.test.ts',
+  'test/server/python.test.ts',
+
+  // These start processes or real clusters, and so wait for real elections and timeouts.
+  'test/app/processes.test.ts',
+  'test/cli/backup-process.test.ts',
+  'test/cli/dev-process.test.ts',
+  'test/cli/placement.test.ts',
+  'test/cli/recover-process.test.ts',
+  'test/cli/start-process.test.ts',
+  'test/common/security',
+  'test/conventions/module-systems.test.ts',
+  'test/examples/cards-start.test.ts',
+  'test/examples/examples.test.ts',
+  'test/server/arguments.test.ts',
+  'test/server/copies.test.ts',
+  'test/server/drain.test.ts',
+  'test/server/hostile.test.ts',
+  'test/server/init.test.ts',
+  'test/server/joining.test.ts',
+  'test/server/logs.test.ts',
+  'test/server/lost-state.test.ts',
+  'test/server/lost-votes.test.ts',
+  'test/server/restart.test.ts',
+  'test/server/two-programs.test.ts',
+
+  // These are exhaustive searches, or test the simulator itself.
+  'test/sim/sim.test.ts',
+  'test/sim/state-guards.test.ts',
+  'test/store/raft/rest/rest.test.ts',
+  'test/store/storage/leveldb-files.test.ts',
+  'test/testing/simulator/shrink.test.ts',
+]
+
+/** Tests that leave no global state behind, so that many files can share one warmed-up process. */
+export const SHARED_PROCESS = [
+  ...UNIT,
+  'test/app/host',
+  'test/app/workflow',
+  'test/client',
+  'test/sim',
+  'test/store/replicas',
+  'test/testing',
+]
