@@ -35,9 +35,9 @@ interface Latest {
  */
 export async function churn(options: ChurnOptions): Promise<number> {
   const { db } = await openStateDb(options.directory, {
-    disk: 'churn',
+    directoryToken: 'churn',
     marker: 0,
-    suspect: false,
+    verifyAll: false,
     nextStorage: 2 as StorageId,
     writeBufferBytes: options.writeBufferBytes,
   })
@@ -45,8 +45,8 @@ export async function churn(options: ChurnOptions): Promise<number> {
     db,
     limits: { ...limits, latestCacheBytes: 0 },
     clock: realClock,
-    onDamage: ({ what }) => {
-      throw new Error(what)
+    onCorruption: ({ reason }) => {
+      throw new Error(reason)
     },
     fatal: (reason) => {
       throw new Error(reason)
@@ -83,7 +83,7 @@ class Churn {
     let lost = 0
     for (let i = 1; i <= batches; i++) {
       this.#write()
-      if (this.#store.overlayBytes > 1024 * 1024) await drained(this.#store)
+      if (this.#store.writeBufferBytes > 1024 * 1024) await drained(this.#store)
       if (i % 500 === 0) await this.#sync()
       if (i % checkEvery !== 0 && i !== batches) continue
       lost += await this.#wrong()
@@ -107,8 +107,8 @@ class Churn {
     const value = isDelete ? null : this.#value.subarray(0, bytes)
     this.#model.set(key, isDelete ? null : { version, bytes })
     const records = [{ storage: STORAGE, record: { key, version, codec: 'bytes' as const, value } }]
-    const journals = [{ range: RANGE, record: { timestamp: version, outcomes: [], changes: [] } }]
-    this.#store.write({ records, journals }, 0)
+    const changeLogs = [{ range: RANGE, record: { timestamp: version, outcomes: [], changes: [] } }]
+    this.#store.write({ records, changeLogs }, 0)
   }
 
   /** One of the reads that are always open: alternately pages and lookups. */
@@ -140,7 +140,7 @@ class Churn {
       let start: Key | null = SPAN.start
       while (start !== null && !this.#ended) start = await this.#collect({ start, end: null }, floor, durable)
       await new Promise<void>((resolve) =>
-        this.#store.collectJournal({ range: RANGE, upTo: floor, may: () => true }, (deleted) => {
+        this.#store.gcChangeLog({ range: RANGE, upTo: floor, canDelete: () => true }, (deleted) => {
           this.#collected += deleted
           resolve()
         }),
@@ -149,9 +149,9 @@ class Churn {
     }
   }
 
-  #collect(span: { start: Key; end: null }, floor: Version, durable: Version): Promise<Key | null> {
+  #collect(span: { start: Key; end: null }, gcThreshold: Version, checkpointVersion: Version): Promise<Key | null> {
     return new Promise((resolve) =>
-      this.#store.collect({ storage: STORAGE, span, floor, durable }, ({ deleted, next }) => {
+      this.#store.gc({ storage: STORAGE, span, gcThreshold, checkpointVersion }, ({ deleted, next }) => {
         this.#collected += deleted
         resolve(next)
       }),
@@ -181,7 +181,7 @@ function isSame(found: Stored | null, expected: Latest | null): boolean {
 
 function drained(store: StateStore): Promise<void> {
   return new Promise((resolve) => {
-    const look = (): void => (store.overlayBytes < 256 * 1024 ? resolve() : void setImmediate(look))
+    const look = (): void => (store.writeBufferBytes < 256 * 1024 ? resolve() : void setImmediate(look))
     look()
   })
 }

@@ -7,12 +7,12 @@ import { openStateStore } from '../../src/store/storage/state/state-store.js'
 
 /** A new state store over LevelDB, without a node. */
 export async function openState(path: string) {
-  const { db } = await openStateDb(path, { disk: 'bench', marker: 0, suspect: false, nextStorage: 100 as StorageId })
+  const { db } = await openStateDb(path, { directoryToken: 'bench', marker: 0, verifyAll: false, nextStorage: 100 as StorageId })
   const store = openStateStore({
     db,
     limits,
     clock: realClock,
-    onDamage: ({ what }) => console.error(what),
+    onCorruption: ({ reason }) => console.error(reason),
     logger: silentLogger,
     fatal: (reason) => {
       throw new Error(reason)

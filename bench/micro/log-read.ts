@@ -9,7 +9,7 @@ import { limits } from '../../src/common/base/limits.js'
 import { silentLogger } from '../../src/common/base/ports.js'
 import { realClock } from '../../src/server/real-ports.js'
 import { openNodeFiles } from '../../src/store/storage/files-node.js'
-import { openNodeLog } from '../../src/store/storage/log/log.js'
+import { openWal } from '../../src/store/storage/wal/wal.js'
 
 const ENTRY_BYTES = 300
 const ENTRIES = 20_000
@@ -20,7 +20,7 @@ const files = await openNodeFiles(directory)
 const fatal = (reason: string): never => {
   throw new Error(reason)
 }
-const log = await openNodeLog({ files, limits, clock: realClock, fatal, logger: silentLogger })
+const log = await openWal({ files, limits, clock: realClock, fatal, logger: silentLogger })
 const range = 2 as RangeId
 const entries = Array.from({ length: ENTRIES }, (_, at) => ({
   index: (at + 1) as LogIndex,

@@ -14,7 +14,7 @@ const { values } = parseArgs({
 const appends = Number(values.appends ?? 2000)
 const room = new URL(`../${values.dist ?? 'dist'}/src/storage/`, import.meta.url)
 const { openNodeFiles } = await import(new URL('files-node.js', room))
-const { openNodeLog } = await import(new URL('log/log.js', room))
+const { openWal } = await import(new URL('log/log.js', room))
 
 const MiB = 1024 * 1024
 const SEGMENT_BYTES = 32 * MiB
@@ -34,7 +34,7 @@ for (const busy of [false, true]) {
   for (const bytes of [4096, 65536]) {
     for (const kind of ['pool', 'thread']) {
       const path = `${kind}-${bytes}-${busy}`
-      const file = await files.createLogFile(path, SEGMENT_BYTES)
+      const file = await files.createWalFile(path, SEGMENT_BYTES)
       const fd = openSync(join(directory, path), 'r+')
       const shared = new Uint8Array(new SharedArrayBuffer(bytes)).fill(7)
       const one = kind === 'thread' ? viaThread(file, shared) : viaPool(fd, shared)
@@ -122,7 +122,7 @@ async function measureLog(bytes) {
     throw new Error(reason)
   }
   const clock = { monotonicMs: () => performance.now(), setTimer: () => () => {} }
-  const log = await openNodeLog({ files, segmentBytes: SEGMENT_BYTES, clock, fatal, logger })
+  const log = await openWal({ files, segmentBytes: SEGMENT_BYTES, clock, fatal, logger })
   const payload = new Uint8Array(bytes).fill(7)
   let index = (log.recovered.get(1)?.lastIndex ?? 0) + 1
   const run = () =>

@@ -39,7 +39,7 @@ function batchOf(entry: number): StateBatch {
   }))
   const timestamp = records.at(-1)!.record.version
   const changes = records.map(({ record }) => ({ key: record.key, version: record.version }))
-  return { records, journals: [{ range: 2 as RangeId, record: { timestamp, outcomes: [], changes } }] }
+  return { records, changeLogs: [{ range: 2 as RangeId, record: { timestamp, outcomes: [], changes } }] }
 }
 
 async function inDirectory(action: (path: string) => Promise<void>): Promise<void> {
@@ -60,7 +60,7 @@ async function stateStore(path: string): Promise<void> {
     const start = us()
     store.write(batch, 0)
     writing.push(us() - start)
-    if (store.overlayBytes > 8 * MiB) await new Promise<void>((resolve) => drained(store, resolve))
+    if (store.writeBufferBytes > 8 * MiB) await new Promise<void>((resolve) => drained(store, resolve))
   }
   await new Promise<void>((resolve) => store.sync(resolve))
   const used = process.cpuUsage(cpu)
@@ -93,14 +93,14 @@ async function stateStore(path: string): Promise<void> {
 }
 
 function drained(store: StateStore, resolve: () => void): void {
-  if (store.overlayBytes < 4 * MiB) resolve()
+  if (store.writeBufferBytes < 4 * MiB) resolve()
   else setImmediate(() => drained(store, resolve))
 }
 
 function timed(count: number, action: (i: number) => unknown, store: StateStore): number {
   for (let i = 0; i < 4; i++) {
     const record = { key: hotKeys[i]!, version: (4e15 + i) as Version, codec: 'bytes' as const, value }
-    store.write({ records: [{ storage, record }], journals: [] }, 0)
+    store.write({ records: [{ storage, record }], changeLogs: [] }, 0)
   }
   // Short rounds: most of them run without an interruption by other processes.
   const rounds: number[] = []

@@ -22,7 +22,7 @@ const STEPS_OF_TURN = new Map(
     flush: 'turn: write the log',
     '#apply': 'turn: apply',
     flushReplies: 'turn: answer clients',
-    logDurable: 'turn: write to LevelDB',
+    onWalDurable: 'turn: write to LevelDB',
   }),
 )
 const IDLE = '(idle)'

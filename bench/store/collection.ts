@@ -35,8 +35,8 @@ await runCommand(
     const write = async (count: number): Promise<void> => {
       for (let n = 1; n <= count; n++) {
         const change = { key: String(1e15 + Math.floor((n * rows) / count)) as Key, version: ++clock as Version }
-        const journals = [{ range, record: { timestamp: clock, outcomes: [], changes: [change] } }]
-        state.write({ records: [{ storage, record: { ...change, codec: 'bytes', value: VALUE } }], journals }, 0)
+        const changeLogs = [{ range, record: { timestamp: clock, outcomes: [], changes: [change] } }]
+        state.write({ records: [{ storage, record: { ...change, codec: 'bytes', value: VALUE } }], changeLogs }, 0)
         if (n % 10_000 === 0 || n === count) await new Promise<void>((resolve) => state.sync(resolve))
       }
     }
@@ -44,7 +44,7 @@ await runCommand(
     const writer = setInterval(() => {
       for (let n = 0; n < writes / 10; n++) {
         const record = { key: String(n) as Key, version: ++clock as Version, codec: 'bytes', value: VALUE } as const
-        state.write({ records: [{ storage: otherStorage, record }], journals: [] }, 0)
+        state.write({ records: [{ storage: otherStorage, record }], changeLogs: [] }, 0)
       }
     }, 100)
     scope.defer('writes', () => clearInterval(writer))
@@ -60,7 +60,7 @@ await runCommand(
       )
     }
     await timed('deletion of the range', (done) => {
-      db.healed = done
+      db.markRepaired = done
       state.dropStorage(storage)
     })
     return null

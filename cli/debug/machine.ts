@@ -49,8 +49,8 @@ export async function filesReport(directory: string) {
 export async function identityReport(directory: string) {
   const text = await readFile(join(directory, 'node.json'), 'utf8')
   try {
-    const { cluster, node, address, boots, rejoins } = JSON.parse(text) as Record<string, unknown[]>
-    return { cluster, node, address, starts: boots!.length, rejoins: rejoins!.length }
+    const { cluster, node, address, incarnations, rejoins } = JSON.parse(text) as Record<string, unknown[]>
+    return { cluster, node, address, starts: incarnations!.length, rejoins: rejoins!.length }
   } catch {
     // The parser's message quotes the file.
     throw new Error('node.json is damaged')

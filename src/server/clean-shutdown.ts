@@ -1,7 +1,7 @@
 import type { Logger } from '../common/base/ports.js'
-import { takeCleanMark, writeCleanMark } from '../store/storage/clean-mark.js'
+import { consumeShutdownMarker, writeShutdownMarker } from '../store/storage/shutdown-marker.js'
 import type { Files } from '../store/storage/files.js'
-import type { Identity } from '../store/storage/identity.js'
+import type { NodeIdentity } from '../store/storage/identity.js'
 
 /**
  * Marks in the data directory whether the process shut down cleanly, so that the next start knows whether it has to
@@ -23,12 +23,12 @@ export class CleanShutdown {
   }
 
   /** Removes the mark of the last clean shutdown. Call it before opening anything in the directory. */
-  static async begin(files: Files, { cluster, boots }: Identity, logger: Logger): Promise<CleanShutdown> {
-    const isMarked = await takeCleanMark(files)
+  static async begin(files: Files, { cluster, incarnations }: NodeIdentity, logger: Logger): Promise<CleanShutdown> {
+    const isMarked = await consumeShutdownMarker(files)
     // A node that belongs to no cluster has no data that could be damaged.
     const isInOrder = isMarked || cluster === null
     if (!isInOrder) {
-      logger.log('warn', NOT_IN_ORDER, { boot: boots.at(-1)?.counter, boots: boots.length })
+      logger.log('warn', NOT_IN_ORDER, { boot: incarnations.at(-1)?.counter, boots: incarnations.length })
     }
     return new CleanShutdown(files, logger, isInOrder)
   }
@@ -50,7 +50,7 @@ export class CleanShutdown {
   /** Writes the mark. Must be the last step. If it fails, the next start only takes longer. */
   async mark(): Promise<void> {
     if (!this.#isInOrder) return
-    await writeCleanMark(this.#files).catch((error: unknown) => {
+    await writeShutdownMarker(this.#files).catch((error: unknown) => {
       this.#logger.log('warn', `could not write the mark of a clean shutdown: ${String(error)}`)
     })
   }

@@ -1,6 +1,6 @@
 import { HoldfastError } from '../common/base/errors.js'
 import type { BootId } from '../common/base/ids.js'
-import type { Identity } from '../store/storage/identity.js'
+import type { NodeIdentity } from '../store/storage/identity.js'
 import type { Dialer } from '../common/grpc/dialer.js'
 import { callIdentify } from './peers/peer-calls.js'
 
@@ -15,11 +15,11 @@ const ANSWER_MS_MAX = 1_000
  * @throws HoldfastError WRONG_CLUSTER, naming both clusters.
  */
 export async function refuseForeignCluster(
-  { birth, cluster }: Identity,
+  { bootstrap, cluster }: NodeIdentity,
   join: readonly string[],
   dialer: Dialer,
 ): Promise<void> {
-  const own = new Set(birth?.nodes.map(({ peerAddress }) => peerAddress))
+  const own = new Set(bootstrap?.nodes.map(({ peerAddress }) => peerAddress))
   const asked = join.filter((address) => !own.has(address))
   const answers = await Promise.allSettled(
     asked.map((address) => callIdentify(address, { deadlineMs: ANSWER_MS_MAX, dialer })),
@@ -52,7 +52,7 @@ export interface AddressCheck {
  * @throws HoldfastError NOT_PERMITTED without that confirmation, or if the node still answers at its old address.
  */
 export async function refuseCopy(
-  { address, cluster, node }: Identity,
+  { address, cluster, node }: NodeIdentity,
   check: AddressCheck,
   dialer: Dialer,
 ): Promise<void> {

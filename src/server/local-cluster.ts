@@ -103,13 +103,13 @@ async function giveBirth(path: string, count: number, ports: readonly number[]):
     peerAddress: `127.0.0.1:${ports[2 * at + 1]}`,
   }))
   const { cluster, nodes, ranges, tokens } = drawBirth(newClusterId(), members, { replicas: null, splitAt: [] })
-  const birth = { nodes: [...nodes], ranges: [...ranges], tokens: [...tokens] }
+  const bootstrap = { nodes: [...nodes], ranges: [...ranges], tokens: [...tokens] }
   return Promise.all(
     nodes.map(async ({ node, clientAddress, peerAddress }, at) => {
       const dataDirectory = join(path, `node-${node}`)
       const { files, release } = await openDataDirectory(dataDirectory)
       try {
-        await writeIdentity(files, { ...newIdentity(members[at]!.token), cluster, node, birth })
+        await writeIdentity(files, { ...newIdentity(members[at]!.token), cluster, node, bootstrap })
       } finally {
         await release()
       }

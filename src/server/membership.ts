@@ -3,7 +3,7 @@ import type { NodeInfo } from '../common/base/descriptor.js'
 import { HoldfastError } from '../common/base/errors.js'
 import type { BootId, ClusterId, NodeId } from '../common/base/ids.js'
 import type { Fatal, Logger } from '../common/base/ports.js'
-import type { Identity } from '../store/storage/identity.js'
+import type { NodeIdentity } from '../store/storage/identity.js'
 import type { CreatedCluster } from './api/client-server.js'
 import type { Dialer } from '../common/grpc/dialer.js'
 import { callAccept, callBirth, callIdentify, callJoin, callPromise } from './peers/peer-calls.js'
@@ -32,7 +32,7 @@ const ASKED_BY_MAX = 100
 type Draw = (members: readonly NodeIdentification[]) => BirthDocument
 
 export interface MembershipParts {
-  readonly identity: Identity
+  readonly identity: NodeIdentity
   readonly dataDirectory: string
   readonly boot: BootId
   /** Whether the operator confirmed that this node was moved to another address. */
@@ -46,9 +46,9 @@ export interface MembershipParts {
   readonly logger: Logger
   readonly fatal: Fatal
   /** Writes the identity to disk, durably. */
-  save(identity: Identity): Promise<void>
+  save(identity: NodeIdentity): Promise<void>
   /** Opens the node's store, once its identity is known. */
-  becomeMember(identity: Identity): Promise<void>
+  becomeMember(identity: NodeIdentity): Promise<void>
   /** All nodes that this one knows, including itself; none until it is a member. */
   nodes(): readonly NodeInfo[]
   isConnected(node: NodeId): boolean
@@ -66,7 +66,7 @@ export class Membership {
   readonly #parts: MembershipParts
   readonly #calling: { readonly dialer: Dialer }
   readonly #problems: ProblemLog
-  #identity: Identity
+  #identity: NodeIdentity
   #becoming: Promise<void> | null = null
   /** Serialises this node's attempts to found a cluster: each needs a new ballot. */
   #trying: Promise<void> = Promise.resolve()
@@ -84,7 +84,7 @@ export class Membership {
     this.#identity = parts.identity
   }
 
-  get identity(): Identity {
+  get identity(): NodeIdentity {
     return this.#identity
   }
 
@@ -128,11 +128,11 @@ export class Membership {
 
   /** Throws UNAVAILABLE until the node's addresses are known, since a founding member must be reachable. */
   identify(): NodeIdentification {
-    const { cluster, node, token, birth } = this.#identity
+    const { cluster, node, token, bootstrap } = this.#identity
     const addresses = this.#parts.self()
     if (addresses.peerAddress === '') throw new HoldfastError('UNAVAILABLE', 'this node is just starting')
     const others = cluster === null ? [...this.#others, ...this.#askedBy, ...this.#begunWith] : []
-    const founders = birth?.tokens.map((each) => each.token) ?? []
+    const founders = bootstrap?.tokens.map((each) => each.token) ?? []
     const { boot } = this.#parts
     return { token, cluster, node, boot, pid: process.pid, ...addresses, nodes: this.#parts.nodes(), others, founders }
   }
@@ -153,10 +153,10 @@ export class Membership {
     if (this.#identity.cluster === null) await this.#try(draw)
     // The identity may still be on its way to disk.
     await this.#becoming
-    const { cluster, birth } = this.#identity
+    const { cluster, bootstrap } = this.#identity
     // Prefer present addresses; right after founding, the store may not be open yet.
     const known = this.#parts.nodes()
-    const nodes = known.length > 0 ? known : (birth?.nodes ?? [])
+    const nodes = known.length > 0 ? known : (bootstrap?.nodes ?? [])
     return { cluster: cluster!, nodes, made: drawn.includes(cluster!) }
   }
 
@@ -227,7 +227,7 @@ export class Membership {
     return after
   }
 
-  #save(identity: Identity): Promise<void> {
+  #save(identity: NodeIdentity): Promise<void> {
     this.#saving = this.#saving.catch(() => {}).then(() => this.#parts.save(identity))
     return this.#saving
   }
@@ -251,7 +251,7 @@ export class Membership {
         ...this.#identity,
         cluster: document.cluster,
         node: own.node,
-        birth: { nodes: [...nodes], ranges: [...ranges], tokens: [...tokens] },
+        bootstrap: { nodes: [...nodes], ranges: [...ranges], tokens: [...tokens] },
         address: this.#parts.self().peerAddress,
         acceptor: NEW_ACCEPTOR,
       }
@@ -263,7 +263,7 @@ export class Membership {
     await this.#becoming
   }
 
-  async #adopt(identity: Identity): Promise<void> {
+  async #adopt(identity: NodeIdentity): Promise<void> {
     if (this.#stopped) throw new HoldfastError('UNAVAILABLE', 'this node is stopping')
     const before = this.#identity
     // Set before the first await, so that another configuration that arrives meanwhile is compared with this one.
@@ -272,7 +272,7 @@ export class Membership {
     await this.#becoming
   }
 
-  async #saveAndBecome(identity: Identity, before: Identity): Promise<void> {
+  async #saveAndBecome(identity: NodeIdentity, before: NodeIdentity): Promise<void> {
     try {
       await this.#save(identity)
     } catch (error) {
@@ -283,27 +283,27 @@ export class Membership {
     await this.#parts.becomeMember(identity).catch((error: unknown) => this.#parts.fatal('cannot serve', error))
   }
 
-  async #become(identity: Identity): Promise<void> {
+  async #become(identity: NodeIdentity): Promise<void> {
     this.#becoming = this.#parts.becomeMember(identity)
     await this.#becoming
   }
 
   /** Sends the initial configuration to members that lack it, since the node that ran `init` may have failed. */
   async #deliverBirth(): Promise<boolean> {
-    const { birth, fork, node } = this.#identity
+    const { bootstrap, fork, node } = this.#identity
     // Nodes that joined later have no tokens, and leave this to the founding members. A copy of a cluster was never
     // founded by itself.
-    const isDone = birth === null || birth.tokens.length === 0 || fork !== null
-    const others = isDone ? [] : birth.nodes.filter((each) => each.node !== node && !this.#hasLeft(each.node))
+    const isDone = bootstrap === null || bootstrap.tokens.length === 0 || fork !== null
+    const others = isDone ? [] : bootstrap.nodes.filter((each) => each.node !== node && !this.#hasLeft(each.node))
     const delivered = await Promise.all(others.map((each) => this.#deliverTo(each)))
     return delivered.every((each) => each)
   }
 
   async #deliverTo({ node, peerAddress }: Pick<NodeInfo, 'node' | 'peerAddress'>): Promise<boolean> {
-    const { cluster, birth } = this.#identity
+    const { cluster, bootstrap } = this.#identity
     // A node that lost its replicas no longer has the initial configuration.
-    if (cluster === null || birth === null || birth.ranges.length === 0) return true
-    const document: BirthDocument = { cluster, ...birth }
+    if (cluster === null || bootstrap === null || bootstrap.ranges.length === 0) return true
+    const document: BirthDocument = { cluster, ...bootstrap }
     try {
       const there = await callIdentify(peerAddress, this.#calling)
       if (there.cluster === document.cluster) return true
@@ -326,18 +326,18 @@ export class Membership {
   // ---- joining ----
 
   async join(request: JoinRequest): Promise<JoinAnswer> {
-    const { birth, cluster } = this.#identity
+    const { bootstrap, cluster } = this.#identity
     const { peerAddress } = request
     // A founding member that has not received its configuration yet. It is identified by its token, since its address
     // may have changed.
-    const lacking = birth?.tokens.find(({ token }) => token === request.token)
+    const lacking = bootstrap?.tokens.find(({ token }) => token === request.token)
     if (lacking !== undefined) {
       void this.#handOver({ node: lacking.node, peerAddress })
       return { kind: 'notInitialised' }
     }
     // A founding member with a different token has lost its data: it must not get a second identity.
-    const member = birth?.nodes.find((each) => each.peerAddress === peerAddress && !this.#hasLeft(each.node))
-    const isKnown = birth?.tokens.some(({ node }) => node === member?.node) ?? false
+    const member = bootstrap?.nodes.find((each) => each.peerAddress === peerAddress && !this.#hasLeft(each.node))
+    const isKnown = bootstrap?.tokens.some(({ node }) => node === member?.node) ?? false
     if (!isKnown) return (await this.#parts.admit(request)) ?? { kind: 'notInitialised' }
     throw new HoldfastError(
       'NOT_PERMITTED',
@@ -372,9 +372,9 @@ export class Membership {
       }
       if (this.#identity.cluster !== null) return null
       if (answer.kind !== 'joined') return 'there is no cluster yet: waiting for `holdfast init`'
-      const birth = { nodes: [...answer.nodes], ranges: [], tokens: [] }
+      const bootstrap = { nodes: [...answer.nodes], ranges: [], tokens: [] }
       const { cluster, node } = answer
-      await this.#adopt({ ...this.#identity, cluster, node, birth, address: peerAddress, acceptor: NEW_ACCEPTOR })
+      await this.#adopt({ ...this.#identity, cluster, node, bootstrap, address: peerAddress, acceptor: NEW_ACCEPTOR })
       return null
     } catch (error) {
       const message = error instanceof Error ? error.message : String(error)

@@ -14,10 +14,10 @@ import type { Site } from '../store/replicas/store-options.js'
 import { replicaCodec } from '../store/storage/codec/replica-codec.js'
 import type { DataDirectory } from '../store/storage/data-directory.js'
 import type { Files } from '../store/storage/files.js'
-import { historyOf, type Identity } from '../store/storage/identity.js'
+import { incarnationHistoryOf, type NodeIdentity } from '../store/storage/identity.js'
 import { writeBufferBytesOf } from '../store/storage/leveldb/database.js'
 import { openStateDb } from '../store/storage/leveldb/open.js'
-import { openOwnLog } from '../store/storage/own-log.js'
+import { openMemberWal } from '../store/storage/member-wal.js'
 import { openStateStore } from '../store/storage/state/state-store.js'
 import type { Dialer } from '../common/grpc/dialer.js'
 import { GrpcPeers } from './peers/peers.js'
@@ -27,9 +27,9 @@ export interface OpenNodeOptions {
   readonly dataDirectory: string
   readonly files: Files
   /** See DataDirectory. */
-  readonly putAside: DataDirectory['putAside']
+  readonly moveAside: DataDirectory['moveAside']
   /** Identity of a node that belongs to a cluster. */
-  readonly identity: Identity
+  readonly identity: NodeIdentity
   readonly self: NodeInfo
   readonly site: Site
   readonly security: NodeSecurity
@@ -65,14 +65,14 @@ export interface OpenNode {
  */
 export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
   const { self, boot, bootOf, limits, clock, logger, metrics, fatal, onRejected } = options
-  const hasPeers = options.roster.knowsAny
-  const { log, identity } = await openOwnLog({ ...options, hasPeers, clock: realClock, newToken })
+  const hasPeers = options.roster.hasKnownPeers
+  const { log, identity } = await openMemberWal({ ...options, incarnation: options.boot, hasPeers, clock: realClock, newToken })
   const known = knownState(log)
   const overload = new Overload(realClock, limits, metrics)
-  const { db, verdict } = await openStateDb(join(options.dataDirectory, 'state'), {
-    disk: log.node.disk,
+  const { db, health } = await openStateDb(join(options.dataDirectory, 'state'), {
+    directoryToken: log.node.directoryToken,
     marker: log.node.stateMarker,
-    suspect: options.suspect,
+    verifyAll: options.suspect,
     nextStorage: log.node.nextStorage,
     ...known,
     writeBufferBytes: writeBufferBytesOf(self.node),
@@ -82,22 +82,22 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     await log.close()
     throw error
   })
-  if (verdict.kind !== 'whole') {
-    const what = verdict.kind === 'lost' ? verdict.what : verdict.damage.what
-    logger.log('error', `the state is ${verdict.kind}: ${what}`)
+  if (health.kind !== 'intact') {
+    const what = health.kind === 'lost' ? health.reason : health.corruption.reason
+    logger.log('error', `the state is ${health.kind}: ${what}`)
   }
   const state = openStateStore({
     db,
     limits,
-    newest: known.newest,
+    newestVersion: known.newestVersion,
     clock: realClock,
     backoff: overload,
-    onDamage: (damage) => store.stateDamaged(damage),
+    onCorruption: (damage) => store.stateDamaged(damage),
     fatal,
     logger,
   })
   const cluster = identity.cluster!
-  const own = { cluster, node: self.node, boot, info: self, history: historyOf(identity), rangeVersion: RANGE_VERSION }
+  const own = { cluster, node: self.node, boot, info: self, history: incarnationHistoryOf(identity), rangeVersion: RANGE_VERSION }
   const lastBatch = () => log.lastBatch
   const peers = new GrpcPeers({
     identity: own,
@@ -109,10 +109,10 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     random: realRandom,
     onRejected,
   })
-  const birth = identity.birth ?? { nodes: [], ranges: [] }
+  const birth = identity.bootstrap ?? { nodes: [], ranges: [] }
   const store: Store = new Store({
     limits,
-    stateVerdict: verdict,
+    stateVerdict: health,
     cluster,
     self,
     site: options.site,

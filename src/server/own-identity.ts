@@ -1,5 +1,5 @@
 import type { Files } from '../store/storage/files.js'
-import { type Identity, IdentityDamaged, newIdentity, readIdentity, writeIdentity } from '../store/storage/identity.js'
+import { type NodeIdentity, CorruptIdentityError, newIdentity, readIdentity, writeIdentity } from '../store/storage/identity.js'
 import type { Dialer } from '../common/grpc/dialer.js'
 import { callIdentify } from './peers/peer-calls.js'
 import { newToken } from './real-ports.js'
@@ -21,13 +21,13 @@ const ANSWER_MS_MAX = 2_000
  * Reads the identity of this node, or creates it for a new directory. The token of a new directory is on disk before
  * other nodes see it, because the membership in a cluster is bound to it.
  *
- * @throws IdentityDamaged; its message has the command to repair the directory, including the node's id if another node
+ * @throws CorruptIdentityError; its message has the command to repair the directory, including the node's id if another node
  * knows this one's address.
  */
-export async function ownIdentity(parts: OwnIdentityParts): Promise<Identity> {
+export async function ownIdentity(parts: OwnIdentityParts): Promise<NodeIdentity> {
   const { files } = parts
   const found = await readIdentity(files).catch(async (error: unknown) => {
-    throw error instanceof IdentityDamaged ? new IdentityDamaged(error.why, await rejoinOptions(parts)) : error
+    throw error instanceof CorruptIdentityError ? new CorruptIdentityError(error.reason, await rejoinOptions(parts)) : error
   })
   if (found !== null) return found
   const begun = newIdentity(newToken())

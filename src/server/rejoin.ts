@@ -4,9 +4,9 @@ import { HoldfastError } from '../common/base/errors.js'
 import type { ClusterId, NodeId } from '../common/base/ids.js'
 import { silentLogger } from '../common/base/ports.js'
 import { Certificates } from '../common/security/certificates.js'
-import { BootsSeen } from '../store/storage/boots-seen.js'
+import { PeerIncarnations } from '../store/storage/peer-incarnations.js'
 import { isMissing, openDataDirectory } from '../store/storage/data-directory.js'
-import { type Identity, isSoleHolder, newIdentity, readIdentity, rejoined, writeIdentity } from '../store/storage/identity.js'
+import { type NodeIdentity, holdsOnlyCopy, newIdentity, readIdentity, withRejoin, writeIdentity } from '../store/storage/identity.js'
 import { rejoinMark } from '../store/storage/rejoin-mark.js'
 import { Dialer } from '../common/grpc/dialer.js'
 import { callIdentify } from './peers/peer-calls.js'
@@ -52,7 +52,7 @@ export async function rejoinNode(options: RejoinOptions): Promise<Rejoined> {
   }
   const certificates = certs === undefined ? null : await Certificates.open(certs, { kinds: ['node'], hosts: [] })
   const dialer = new Dialer({ certificates })
-  const directory = await openDataDirectory(dataDirectory, { mendFormat: true })
+  const directory = await openDataDirectory(dataDirectory, { repairFormat: true })
   try {
     const { files, isFormatNew } = directory
     const found = await readIdentity(files).catch((error: HoldfastError) => {
@@ -64,14 +64,14 @@ export async function rejoinNode(options: RejoinOptions): Promise<Rejoined> {
     // The directory may be a copy of a node that still runs.
     if (found !== null && identity.address !== null)
       await refuseLive({ node: node!, peerAddress: identity.address }, cluster!, dialer)
-    const { knowsAny: hasPeers } = await BootsSeen.open(files, { clock: realClock, logger: silentLogger })
-    if (isSoleHolder({ identity, hasPeers })) throw holdsOnlyReplicas(identity, { dataDirectory, isFormatNew })
+    const { hasKnownPeers: hasPeers } = await PeerIncarnations.open(files, { clock: realClock, logger: silentLogger })
+    if (holdsOnlyCopy({ identity, hasPeers })) throw holdsOnlyReplicas(identity, { dataDirectory, isFormatNew })
     // The mark is written last: with the mark, but still with the old log, the node would be accepted although it may
     // have forgotten votes.
-    const aside = await directory.putAside(['log', 'state', ...(found === null ? ['node.json'] : [])])
+    const aside = await directory.moveAside(['log', 'state', ...(found === null ? ['node.json'] : [])])
     await writeIdentity(
       files,
-      rejoined(identity, { token: newToken(), mark: rejoinMark(realClock.wallMs(), newBootId()) }),
+      withRejoin(identity, { token: newToken(), mark: rejoinMark(realClock.wallMs(), newBootId()) }),
     )
     return { node: node!, cluster: cluster!, aside }
   } finally {
@@ -80,10 +80,10 @@ export async function rejoinNode(options: RejoinOptions): Promise<Rejoined> {
 }
 
 async function identityOf(
-  found: Identity | null,
+  found: NodeIdentity | null,
   { dataDirectory, from }: RejoinOptions,
   dialer: Dialer,
-): Promise<Identity> {
+): Promise<NodeIdentity> {
   if (found !== null && found.cluster !== null) {
     if (from === undefined || from.node === found.node) return found
     throw new HoldfastError(
@@ -101,7 +101,7 @@ async function identityOf(
 }
 
 /** Gets the identity of a lost node from another node. */
-async function identityFromPeers({ node, join }: { node: number; join: string }, dialer: Dialer): Promise<Identity> {
+async function identityFromPeers({ node, join }: { node: number; join: string }, dialer: Dialer): Promise<NodeIdentity> {
   const there = await callIdentify(join, { dialer })
   const { cluster, nodes } = there
   if (cluster === null) throw new HoldfastError('UNAVAILABLE', `${join} belongs to no cluster`)
@@ -112,8 +112,8 @@ async function identityFromPeers({ node, join }: { node: number; join: string },
   }
   if (there.node === node) throw stillRuns(node, join)
   await refuseLive(lost, cluster, dialer)
-  const birth = { nodes, ranges: [], tokens: [] }
-  return { ...newIdentity(newToken()), cluster, node: lost.node, birth }
+  const bootstrap = { nodes, ranges: [], tokens: [] }
+  return { ...newIdentity(newToken()), cluster, node: lost.node, bootstrap }
 }
 
 /** Two running nodes with the same id would corrupt the cluster. */
@@ -127,7 +127,7 @@ async function refuseLive(
 }
 
 function holdsOnlyReplicas(
-  { cluster, node }: Identity,
+  { cluster, node }: NodeIdentity,
   { dataDirectory, isFormatNew }: { dataDirectory: string; isFormatNew: boolean },
 ): HoldfastError {
   const what = isFormatNew

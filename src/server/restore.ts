@@ -13,13 +13,13 @@ import { limits } from '../common/base/limits.js'
 import { REPLICAS_MAX } from '../common/base/placement.js'
 import type { Logger } from '../common/base/ports.js'
 import { versionMs } from '../common/base/version.js'
-import { writeCleanMark } from '../store/storage/clean-mark.js'
-import { fillDataDirectory } from '../store/storage/data-directory.js'
+import { writeShutdownMarker } from '../store/storage/shutdown-marker.js'
+import { restoreDataDirectory } from '../store/storage/data-directory.js'
 import { isDiskFull } from '../store/storage/disk-full.js'
 import type { Files } from '../store/storage/files.js'
 import { newIdentity, writeIdentity } from '../store/storage/identity.js'
 import { openStateDb } from '../store/storage/leveldb/open.js'
-import { openNodeLog } from '../store/storage/log/log.js'
+import { openWal } from '../store/storage/wal/wal.js'
 import { formatAddress, parseDialled } from '../common/process/addresses.js'
 import { BIRTH_BYTES_MAX, drawBirth } from './birth.js'
 import { checkClusterName } from './fork.js'
@@ -96,7 +96,7 @@ export async function restoreNode(options: RestoreOptions): Promise<Restored> {
   const point = at === undefined ? null : at instanceof Date ? { ms: at.getTime() } : { version: at }
   const { dataDirectory, location } = options
   // The directory is marked first: else a node that is started after a failure would wait for `init`, as a new one.
-  return fillDataDirectory(dataDirectory, (files) =>
+  return restoreDataDirectory(dataDirectory, (files) =>
     withRepository(location, async (repository) => {
       const plan = await planRestore(repository, point)
       const birth = birthOf(plan, { peers, name, replicas: options.replicas ?? null })
@@ -157,26 +157,26 @@ interface Filling {
 async function fill({
   repository,
   plan,
-  birth: { cluster, ...birth },
+  birth: { cluster, ...bootstrap },
   files,
   dataDirectory,
   node,
 }: Filling): Promise<Tally> {
-  const { token: disk } = birth.tokens[node - 1]!
-  const log = await openNodeLog({ files, limits, clock: realClock, logger, fatal: killingFatal(logger) })
+  const { token: directoryToken } = bootstrap.tokens[node - 1]!
+  const log = await openWal({ files, limits, clock: realClock, logger, fatal: killingFatal(logger) })
   const { db } = await openStateDb(join(dataDirectory, 'state'), {
-    disk,
+    directoryToken,
     marker: 0,
-    suspect: false,
+    verifyAll: false,
     isBulk: true,
     nextStorage: log.node.nextStorage,
   }).catch(async (error: unknown) => {
     await log.close()
     throw error
   })
-  const target = { node, ranges: birth.ranges, disk, log, db, limits }
+  const target = { node, ranges: bootstrap.ranges, disk: directoryToken, log, db, limits }
   const held = await restoreReplicas(repository, plan, target).finally(() => Promise.all([db.close(), log.close()]))
-  await writeIdentity(files, { ...newIdentity(disk), cluster, node, birth, hasLog: true })
-  await writeCleanMark(files)
+  await writeIdentity(files, { ...newIdentity(directoryToken), cluster, node, bootstrap, hasWal: true })
+  await writeShutdownMarker(files)
   return held
 }

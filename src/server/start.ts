@@ -4,7 +4,7 @@ import { HoldfastError } from '../common/base/errors.js'
 import type { NodeId } from '../common/base/ids.js'
 import { limits } from '../common/base/limits.js'
 import type { Fatal, Logger } from '../common/base/ports.js'
-import { BootsSeen, givenUp } from '../store/storage/boots-seen.js'
+import { PeerIncarnations, givenUp } from '../store/storage/peer-incarnations.js'
 import { type DataDirectory, openDataDirectory } from '../store/storage/data-directory.js'
 import { isDiskFull } from '../store/storage/disk-full.js'
 import { writeIdentity } from '../store/storage/identity.js'
@@ -195,7 +195,7 @@ async function closeAll(open: Closing[]): Promise<void> {
 
 /** Adds everything that it opens to `opened`, even if it fails half way. */
 async function startIn(
-  { directory: { files, putAside }, metrics }: { directory: DataDirectory; metrics: NodeMetrics },
+  { directory: { files, moveAside }, metrics }: { directory: DataDirectory; metrics: NodeMetrics },
   options: NodeOptions,
   asked: Addresses,
   opened: Closing[],
@@ -219,7 +219,7 @@ async function startIn(
   const identity = await ownIdentity({ files, dialer, dataDirectory, join: asked.join, peerAddress })
   nodeId = identity.node
   const site = await siteOf(options, (asked.peerAdvertise ?? asked.peerListen).host)
-  const bootsSeen = await BootsSeen.open(files, { clock: realClock, logger })
+  const bootsSeen = await PeerIncarnations.open(files, { clock: realClock, logger })
   opened.push(() => bootsSeen.close())
   const shutdown = await CleanShutdown.begin(files, identity, logger)
   opened.push(() => shutdown.mark())
@@ -243,7 +243,7 @@ async function startIn(
     dataDirectory,
     boot,
     hasMoved: options.moved ?? false,
-    isKnownToOthers: bootsSeen.knowsAny,
+    isKnownToOthers: bootsSeen.hasKnownPeers,
     self: () => addresses,
     join: asked.join,
     dialer,
@@ -259,7 +259,7 @@ async function startIn(
       const given = {
         dataDirectory,
         files,
-        putAside,
+        moveAside,
         self,
         boot,
         dialer,
@@ -297,7 +297,7 @@ async function startIn(
       },
       logReaches: (reached) => {
         if (bootsSeen.isKeptOut(reached.node)) throw givenUp(reached.node)
-        bootsSeen.heard(reached)
+        bootsSeen.onFrame(reached)
       },
       frame: (frame) => open?.store.receive(frame),
       nodeSeen: (info, rangeVersion) => {

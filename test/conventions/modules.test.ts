@@ -277,7 +277,7 @@ describe('a real and a simulated node differ only in their ports', () => {
       'src/store/kv/',
       'src/common/range/',
       'src/store/replicas/',
-      'src/store/storage/log/',
+      'src/store/storage/wal/',
       'src/store/storage/state/',
       'src/client/core.ts',
     ]
@@ -306,7 +306,7 @@ const SERVER_PORTS: readonly string[] = [
   'src/common/protocol/access.ts',
   'src/common/protocol/client-frames.ts',
   'src/common/protocol/server-frames.ts',
-  'src/store/storage/clean-mark.ts',
+  'src/store/storage/shutdown-marker.ts',
   'src/store/storage/data-directory.ts',
   'src/store/storage/files-node.ts',
   'src/store/storage/lock.ts',

@@ -221,7 +221,7 @@ describe('a new cluster that only one node has written to its disk', () => {
     const document = drawBirth(newClusterId(), all, { replicas: null, splitAt: [] })
     const { cluster, nodes, ranges, tokens } = document
     const node = tokens.find(({ token }) => token === identity.token)!.node
-    await writeIdentity(files, { ...identity, cluster, node, birth: { nodes, ranges, tokens } })
+    await writeIdentity(files, { ...identity, cluster, node, bootstrap: { nodes, ranges, tokens } })
     await release()
     return cluster
   }

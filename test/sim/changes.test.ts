@@ -4,8 +4,8 @@ import type { ChangeBatch, ChangesOptions, Holdfast } from '../../src/client/typ
 import { SimCluster, type SimClusterOptions } from '../../src/testing/simulator/cluster.js'
 import { rawKey } from '../../src/testing/simulator/workload/registers.js'
 import type { SeededRandom } from '../../src/testing/simulator/world/random.js'
-import { JOURNAL_STORAGE } from '../../src/store/storage/state/keys.js'
-import type { DbPut } from '../../src/store/storage/types.js'
+import { CHANGE_LOG_STORAGE } from '../../src/store/storage/state/keys.js'
+import type { DbRow } from '../../src/store/storage/types.js'
 import { DATA } from '../store/replicas/requests.js'
 
 async function started(options: Partial<SimClusterOptions> = {}) {
@@ -141,13 +141,13 @@ describe('a watcher', () => {
     const from = await tokenNow()
     for (const value of [1, 2, 3]) await put(value, 'a')
     const { id, disk } = cluster.node(await preferred())
-    const isJournal = (key: Uint8Array) => key[3] === JOURNAL_STORAGE && key[10] === DATA
+    const isJournal = (key: Uint8Array) => key[3] === CHANGE_LOG_STORAGE && key[10] === DATA
     if (harm === 'missing') {
       cluster.crash(id)
       expect(disk.db.hide(cluster.random, isJournal)).toBe(true)
       cluster.restart(id)
     } else {
-      const pick = (puts: readonly DbPut[]) => puts.find(({ key }) => isJournal(key))
+      const pick = (puts: readonly DbRow[]) => puts.find(({ key }) => isJournal(key))
       const beyondCorrection = { pick, below: () => 0, chance: () => false } as unknown as SeededRandom
       expect(disk.db.rot(beyondCorrection)).toBe(true)
     }

@@ -74,7 +74,7 @@ describe('collection of old versions', () => {
     await cluster.start()
     const keys = [...(await fill(cluster, 'a', 100, 10)).keys()]
     await cluster.runFor(COLLECTED_MS)
-    const collect = vi.spyOn(cluster.node(1).state!, 'collect')
+    const collect = vi.spyOn(cluster.node(1).state!, 'gc')
     const db = cluster.client()
     for (const key of keys.slice(0, 12)) {
       // So many versions that the tombstone has to wait for a sync.

@@ -110,7 +110,7 @@ describe('damage in the state store', () => {
     const node = cluster.node(leader)
     const replica = node.store!.replica(DATA)!
     const { storage } = replica.storages[0]!
-    node.store!.stateDamaged({ what: 'a test says so', storages: [storage], journals: [], gaps: [] })
+    node.store!.stateDamaged({ reason: 'a test says so', storages: [storage], changeLogs: [], gaps: [] })
     expect(await cluster.runWhile(() => replica.hasState, 1_000)).toBe(true)
     expect(await cluster.runWhile(() => replica.leads, 1_000)).toBe(true)
     await cluster.run(() => db.put('b', 'y'))
@@ -136,7 +136,7 @@ describe('damage in the state store', () => {
     const reads = Array.from({ length: 20 }, () => ({ ...get([...written.keys()], { deadlineMs: 20_000 }), weak }))
     store.submit(reads, client)
     await cluster.runFor(5)
-    store.stateDamaged({ what: 'a test says so', storages, journals: [], gaps: [] })
+    store.stateDamaged({ reason: 'a test says so', storages, changeLogs: [], gaps: [] })
     expect(await cluster.runWhile(() => reads.some((read) => client.said(read) === 'nothing'), 30_000)).toBe(true)
     expect(await cluster.runWhile(() => cluster.leftover !== null, 10_000)).toBe(true)
     const answered = reads.filter((read) => client.said(read) === 'rows')

@@ -4,7 +4,7 @@ import type { PlacementReport } from '../../src/client/index.js'
 import { MetaDuties } from '../../src/store/replicas/index/meta-duties.js'
 import { readinessOf } from '../../src/server/health.js'
 import { JOURNAL, storageOf } from '../../src/testing/simulator/faults/state-damage.js'
-import { rangeOfJournal } from '../../src/store/storage/state/keys.js'
+import { rangeOfChangeLogKey } from '../../src/store/storage/state/keys.js'
 import { keysOf, type Stage, staged } from './placement-stage.js'
 
 const replicasOf = ({ nodes }: PlacementReport) => nodes.map(({ replicas }) => replicas)
@@ -80,7 +80,7 @@ it.each([false, true])(
         await db.cluster.transfer({ range: 2, to: 1 })
         for (const key of keysOf(20)) await db.put(key, new Uint8Array(1_000))
         const { raft } = replica(1, 2)!
-        const lose = () => replica(3, 2)!.giveUpState({ isMendable: false })
+        const lose = () => replica(3, 2)!.giveUpState({ isRepairable: false })
         if (!isLate) lose()
         await db.cluster.configure({ replicas: 1, paused: true })
         await sleep(300)
@@ -132,7 +132,7 @@ describe('decommission', () => {
   it('leaves none of the 100 journal records of a range on the node', () =>
     staged({ ranges: 1, nodes: 4, replicas: 3 }, async ({ db, cluster, left, sleep }) => {
       const journal = () =>
-        [...cluster.node(1).disk.db.keys()].filter((key) => storageOf(key) === JOURNAL && rangeOfJournal(key) === 2)
+        [...cluster.node(1).disk.db.keys()].filter((key) => storageOf(key) === JOURNAL && rangeOfChangeLogKey(key) === 2)
       for (const key of keysOf(100)) await db.put(key, 1)
       await sleep(500)
       expect(journal()).toHaveLength(100)

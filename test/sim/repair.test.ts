@@ -3,8 +3,8 @@ import type { RangeId } from '../../src/common/base/ids.js'
 import type { Holdfast } from '../../src/client/types.js'
 import { SimCluster, type SimClusterOptions } from '../../src/testing/simulator/cluster.js'
 import type { SeededRandom } from '../../src/testing/simulator/world/random.js'
-import { rangeOfJournal, storageOf, versionOf } from '../../src/store/storage/state/keys.js'
-import type { DbPut, Healed } from '../../src/store/storage/types.js'
+import { rangeOfChangeLogKey, storageOf, versionOf } from '../../src/store/storage/state/keys.js'
+import type { DbRow, CorruptionRepair } from '../../src/store/storage/types.js'
 
 const DATA = 2 as RangeId
 const NAMES = Array.from({ length: 20 }, (_, at) => `key ${String(at).padStart(2, '0')}`)
@@ -31,7 +31,7 @@ function lose(cluster: SimCluster, id: number, name: string): void {
 }
 
 /** Damages one record on a node's disk, beyond a single bit. Reading it shows that. */
-function damage(cluster: SimCluster, id: number, pick: (puts: readonly DbPut[]) => DbPut | undefined): void {
+function damage(cluster: SimCluster, id: number, pick: (puts: readonly DbRow[]) => DbRow | undefined): void {
   const one = { pick, below: () => 0, chance: () => false } as unknown as SeededRandom
   expect(cluster.node(id).disk.db.rot(one)).toBe(true)
 }
@@ -59,7 +59,7 @@ describe('records that a damaged state lacks are fetched from other replicas, wi
 
   it('if all three have damaged journals: outcomes of requests are known again', async () => {
     const { cluster, db, lines } = await filled('journals')
-    const isOutcome = ({ key }: DbPut) => storageOf(key) === 0 && rangeOfJournal(key) === DATA
+    const isOutcome = ({ key }: DbRow) => storageOf(key) === 0 && rangeOfChangeLogKey(key) === DATA
     whileDown(cluster, [1, 2, 3], (id) => damage(cluster, id, (puts) => puts.filter(isOutcome)[id * 4]))
     await expectAll(cluster, db)
     expect(lines).not.toContain('snapshot installed')
@@ -106,13 +106,13 @@ describe('records that a damaged state lacks are fetched from other replicas, wi
   it('if more damage is found directly before the state is used again', async () => {
     const { cluster, db, lines } = await filled('more', { journalPageBytes: 1 })
     const disk = cluster.node(3).disk.db
-    const healed = disk.healed.bind(disk)
-    disk.healed = (what: Healed) => {
+    const healed = disk.markRepaired.bind(disk)
+    disk.markRepaired = (what: CorruptionRepair) => {
       healed(what)
       if (!('filled' in what)) return
-      disk.healed = healed
+      disk.markRepaired = healed
       lose(cluster, 3, NAMES[12]!)
-      disk.locate({ gte: Uint8Array.of(), lt: Uint8Array.of(0xff) }, () => disk.onFlaw())
+      disk.findCorruptTable({ gte: Uint8Array.of(), lt: Uint8Array.of(0xff) }, () => disk.onCorruptTable())
     }
     whileDown(cluster, [3], () => lose(cluster, 3, NAMES[7]!))
     expect(await cluster.runWhile(() => !lines.includes('state repaired'), 10_000)).toBe(true)
@@ -183,7 +183,7 @@ describe('records that a damaged state lacks are fetched from other replicas, wi
     // The gap goes on up to the first record of the meta range, so it remains until that is repaired too.
     const loseLast = (id: number): void => {
       const { db } = cluster.node(id).disk
-      const last = db.keys().findLast((key) => storageOf(key) === 0 && rangeOfJournal(key) === DATA)
+      const last = db.keys().findLast((key) => storageOf(key) === 0 && rangeOfChangeLogKey(key) === DATA)
       const one = { pick: (keys: readonly string[]) => keys[0] } as unknown as SeededRandom
       expect(db.hide(one, (key) => Buffer.from(key).equals(last!))).toBe(true)
     }
@@ -222,7 +222,7 @@ describe('records that a damaged state lacks are fetched from other replicas, wi
     replica(cluster.leaderOf(child)!, child)!.raft.transferLead(replica(2, child)!.id)
     await cluster.runFor(500)
     expect([cluster.leaderOf(DATA), cluster.leaderOf(child)]).toEqual([1, 2])
-    const isOutcome = ({ key }: DbPut) => storageOf(key) === 0 && rangeOfJournal(key) === DATA
+    const isOutcome = ({ key }: DbRow) => storageOf(key) === 0 && rangeOfChangeLogKey(key) === DATA
     cluster.crash(3)
     damage(cluster, 3, (puts) => puts.filter(isOutcome).at(-10))
     // Meanwhile the others forget these outcomes.

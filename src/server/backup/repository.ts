@@ -3,7 +3,7 @@ import { HoldfastError } from '../../common/base/errors.js'
 import type { Key, Version } from '../../common/base/ids.js'
 import { versionAt, versionMs } from '../../common/base/version.js'
 import type { StateRecord } from '../../store/kv/types.js'
-import { parseChecked, printChecked } from '../../store/storage/checked-json.js'
+import { decodeChecksummedJson, encodeChecksummedJson } from '../../store/storage/checksummed-json.js'
 import { Catalog, idOf, type Layer, layerOfFile, timeOf } from './layers.js'
 import { inParallel } from './parallel.js'
 import { type Column, decodeHeads, decodeRecords, encodePart, type Head, type Tally } from './parts.js'
@@ -89,7 +89,7 @@ export class Repository {
   async manifest(layer: Layer): Promise<Manifest> {
     const name = manifestName(layer)
     const bytes = await this.#store.read('layers', name)
-    const json = bytes && parseChecked(bytes)
+    const json = bytes && decodeChecksummedJson(bytes)
     if (json?.id !== idOf(layer))
       throw new BackupDamaged(layer, `layers/${name} ${bytes ? 'does not match its checksum' : 'is missing'}`)
     if (json.format === FORMAT) return json as unknown as Manifest
@@ -120,7 +120,7 @@ export class Repository {
     return this.#store.write(
       'layers',
       manifestName(layer),
-      printChecked({ format: FORMAT, id: idOf(layer), ...manifest }),
+      encodeChecksummedJson({ format: FORMAT, id: idOf(layer), ...manifest }),
     )
   }
 

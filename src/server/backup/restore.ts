@@ -11,7 +11,7 @@ import { RangeMap } from '../../common/range/range-map.js'
 import { NOTHING, unwritten } from '../../store/replicas/factory.js'
 import { encodeBatch } from '../../store/storage/state/encode-batch.js'
 import { readRecords, type SnapshotPage } from '../../store/storage/state/snapshot-read.js'
-import type { LogItem, NodeLog, SnapshotPlace, StateDb } from '../../store/storage/types.js'
+import type { WalItem, Wal, SnapshotPosition, StateDb } from '../../store/storage/types.js'
 import { APPS_SPAN, HeldApps } from './held-apps.js'
 import { type Catalog, type Step, timeOf } from './layers.js'
 import { inParallel } from './parallel.js'
@@ -66,7 +66,7 @@ export interface RestoreTarget {
   /** The token of the data directory. */
   readonly disk: string
   /** Both are empty. */
-  readonly log: NodeLog
+  readonly log: Wal
   readonly db: Pick<StateDb, 'batch' | 'range' | 'sync'>
   readonly limits: Limits
 }
@@ -90,7 +90,7 @@ export async function restoreReplicas(
   plan: RestorePlan,
   target: RestoreTarget,
 ): Promise<Tally> {
-  const { node, log, db, disk } = target
+  const { node, log, db, disk: directoryToken } = target
   const own = target.ranges
     .filter(({ replicas }) => replicas.some((replica) => replica.node === node))
     .map((descriptor, at) => ({ descriptor, storage: (log.node.nextStorage + at) as StorageId, changes: emptyTally() }))
@@ -103,7 +103,7 @@ export async function restoreReplicas(
       if (record.version > plan.picture.version) addTo(range.changes, tallyOf(record))
       return [{ storage: range.storage, record }]
     })
-    return call((done) => db.batch(encodeBatch({ records: placed, journals: [] }, null).puts, done))
+    return call((done) => db.batch(encodeBatch({ records: placed, changeLogs: [] }, null).puts, done))
   }
   const apps = new HeldApps()
   const spans = [APPS_SPAN, ...own.map(({ descriptor }) => descriptor.span)]
@@ -125,7 +125,7 @@ export async function restoreReplicas(
   const nextStorage = (log.node.nextStorage + own.length) as StorageId
   const checkpoints = own.map((range) => checkpointOf(range, node, clock))
   await call((done) =>
-    log.append([{ kind: 'node', nextStorage, disk, boot: 0, stateMarker }, ...checkpoints], () => done(null)),
+    log.append([{ kind: 'node', nextStorage, directoryToken, incarnationCounter: 0, stateMarker }, ...checkpoints], () => done(null)),
   )
   return held
 }
@@ -155,7 +155,7 @@ export async function* recordsOf(repository: Repository, steps: readonly Step[],
 async function verify({ descriptor, storage, changes }: Own, plan: RestorePlan, target: RestoreTarget): Promise<Tally> {
   const { span } = descriptor
   const [stored, pictured, held] = [emptyTally(), emptyTally(), emptyTally()]
-  for (let after: SnapshotPlace | null = null, more = true; more; ) {
+  for (let after: SnapshotPosition | null = null, more = true; more; ) {
     const page: SnapshotPage = { storage, span, after, upTo: plan.version, bytesMax: PAGE_BYTES }
     const read = await call<{ records: readonly StateRecord[]; more: boolean }>((done) =>
       readRecords(target, page, (error, records, hasMore) => done(error, { records, more: hasMore })),
@@ -187,7 +187,7 @@ function hasUsers(policy: string): boolean {
   return users.length + roles.length > 0
 }
 
-function checkpointOf({ descriptor, storage }: Own, node: NodeId, clock: Version): LogItem {
+function checkpointOf({ descriptor, storage }: Own, node: NodeId, clock: Version): WalItem {
   const { range, span, replicas } = descriptor
   const empty = unwritten(descriptor)
   const rangeVersion = range === META_RANGE ? POLICY_VERSION : empty.rangeVersion

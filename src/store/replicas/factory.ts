@@ -9,7 +9,7 @@ import type { Bookkeeping, Command, SplitEffect } from '../kv/types.js'
 import { Raft } from '../raft/raft.js'
 import { Tails } from '../raft/tails.js'
 import type { HardState, InitialState, LogReader } from '../raft/types.js'
-import type { Checkpoint, NodeLog, RecoveredRange } from '../storage/types.js'
+import type { Checkpoint, Wal, RecoveredRange } from '../storage/types.js'
 import { configurationOf } from './configuration.js'
 import { AddressBook } from './index/address-book.js'
 import { Replica } from './replica.js'
@@ -29,8 +29,8 @@ export const FRESH: Omit<RecoveredRange, 'checkpoint'> = {
   lastTerm: NO_TERM,
   lastTimestamp: NO_VERSION,
   configurations: [],
-  damaged: [],
-  forgot: false,
+  corruptIndexes: [],
+  hasLostData: false,
 }
 
 /** Assumed bytes per log entry found at the start; only new entries are measured. */
@@ -40,7 +40,7 @@ interface FactoryParts {
   readonly host: ReplicaHost
   readonly boot: BootId
   readonly random: Random
-  readonly log: NodeLog
+  readonly log: Wal
   readonly contacts: Contacts
 }
 
@@ -65,9 +65,9 @@ export class ReplicaFactory {
       found,
       bookkeeping: checkpoint.bookkeeping,
       sessions: null,
-      ...(checkpoint.givenUp ? { storages: [], givenUp: checkpoint.storages } : { storages: checkpoint.storages }),
+      ...(checkpoint.isInvalidated ? { storages: [], givenUp: checkpoint.storages } : { storages: checkpoint.storages }),
       // If the whole state database was lost after the damage, nothing is left to be mended.
-      isMendable: checkpoint.isMendable === true && checkpoint.storages.length > 0,
+      isRepairable: checkpoint.isRepairable === true && checkpoint.storages.length > 0,
       applied: checkpoint.applied,
       checkpoint,
       start: { kind: 'follow' },
@@ -116,7 +116,7 @@ export class ReplicaFactory {
     const own = of(parent.id)
     const range = descriptor.range
     const found = this.#parts.log.recovered.get(range) ?? { ...FRESH, checkpoint: null }
-    if (own === undefined || own.replica < given.lowest || found.forgot) return null
+    if (own === undefined || own.replica < given.lowest || found.hasLostData) return null
     assert(found.checkpoint === null, 'a child with a state of its own is not cut again', range)
     const first: InitialState['start'] =
       parent.leads && own.role !== 'learner'
@@ -143,7 +143,7 @@ export class ReplicaFactory {
     sessions: SessionTable | null
     storages: Checkpoint['storages']
     givenUp?: Checkpoint['storages']
-    isMendable?: boolean
+    isRepairable?: boolean
     applied: { index: LogIndex; term: Term }
     checkpoint: Checkpoint | null
     start: InitialState['start']
@@ -151,7 +151,7 @@ export class ReplicaFactory {
   }): Replica {
     const { host, boot, random, log } = this.#parts
     const { limits } = host
-    const { range, id, found, bookkeeping, givenUp = [], isMendable = false } = parts
+    const { range, id, found, bookkeeping, givenUp = [], isRepairable = false } = parts
     const { truncated } = parts.checkpoint ?? { truncated: NOTHING }
     const reader: LogReader = log.reader(range)
     const hardState: HardState = found.hardState
@@ -201,13 +201,13 @@ export class ReplicaFactory {
       },
     )
     const logBytes = (found.lastIndex - truncated.index) * BYTES_PER_ENTRY
-    replica = new Replica(host, { ...parts, givenUp, isMendable, raft, book, logBytes })
+    replica = new Replica(host, { ...parts, givenUp, isRepairable, raft, book, logBytes })
     return replica
   }
 }
 
 function intactConfigurations(found: Omit<RecoveredRange, 'checkpoint'>, above: LogIndex): LogIndex[] {
-  const damaged = new Set(found.damaged)
+  const damaged = new Set(found.corruptIndexes)
   return found.configurations.filter((index) => index > above && !damaged.has(index))
 }
 

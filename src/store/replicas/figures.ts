@@ -1,7 +1,7 @@
 import type { NodeInfo } from '../../common/base/descriptor.js'
 import type { ClusterId, RangeId } from '../../common/base/ids.js'
 import type { NodeStatus } from '../../common/protocol/status.js'
-import type { NodeLog, StateStore } from '../storage/types.js'
+import type { Wal, StateStore } from '../storage/types.js'
 import type { Replica } from './replica.js'
 import type { Lag, Tally } from './quiescence/tally.js'
 
@@ -43,8 +43,8 @@ export function figuresOf(parts: {
   readonly frames: number
   readonly clockAheadMs: number
   readonly snapshots: StoreFigures['snapshots']
-  readonly state: Pick<StateStore, 'overlayBytes' | 'isFull'>
-  readonly log: Pick<NodeLog, 'diskBytes' | 'isFull'>
+  readonly state: Pick<StateStore, 'writeBufferBytes' | 'isFull'>
+  readonly log: Pick<Wal, 'diskBytes' | 'isFull'>
 }): StoreFigures {
   return {
     ...parts.replicas.tally.sums(),
@@ -53,7 +53,7 @@ export function figuresOf(parts: {
     frames: parts.frames,
     snapshots: parts.snapshots,
     diskFull: parts.state.isFull || parts.log.isFull,
-    overlayBytes: parts.state.overlayBytes,
+    overlayBytes: parts.state.writeBufferBytes,
     logBytes: parts.log.diskBytes,
     clockAheadMs: parts.clockAheadMs,
   }
@@ -67,8 +67,8 @@ export function statusOf(parts: {
   readonly nodes: NodeInfo[]
   readonly replicas: Iterable<Replica>
   readonly uptimeMs: number
-  readonly state: Pick<StateStore, 'overlayBytes'>
-  readonly log: Pick<NodeLog, 'diskBytes'>
+  readonly state: Pick<StateStore, 'writeBufferBytes'>
+  readonly log: Pick<Wal, 'diskBytes'>
 }): NodeStatus {
   const { cluster, self: node, nodes, replicas, uptimeMs, state, log } = parts
   return {
@@ -78,7 +78,7 @@ export function statusOf(parts: {
     nodes,
     replicas: [...replicas].map((replica) => replica.status()),
     uptimeMs,
-    overlayBytes: state.overlayBytes,
+    overlayBytes: state.writeBufferBytes,
     logBytes: log.diskBytes,
   }
 }

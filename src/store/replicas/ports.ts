@@ -4,7 +4,7 @@ import type { OrderKind, PlacementRule } from '../../common/base/placement.js'
 import type { PeerSurvey, RecoveryRecord } from '../../common/base/recovery.js'
 import type { Bookkeeping } from '../kv/types.js'
 import type { Entry, Message } from '../raft/types.js'
-import type { SnapshotPlace } from '../storage/types.js'
+import type { SnapshotPosition } from '../storage/types.js'
 
 /** Sent by a node that leads a range, or just started, to the leader of the meta range. Repeated until the index has it. */
 export interface ReportMessage {
@@ -85,7 +85,7 @@ export interface FetchRecordsMessage extends BetweenReplicas {
   readonly id: number
   /** Asks for journal records of this range with a version above that of `after`. Null: for the records of keys. */
   readonly journal: RangeId | null
-  readonly after: SnapshotPlace
+  readonly after: SnapshotPosition
   /** The first key that is not wanted; null: there is none. */
   readonly end: Key | null
   readonly upTo: Version
@@ -96,7 +96,7 @@ export interface FoundRecords {
   /** Reads below this version may lack records. For a journal: records up to this version may be missing. */
   readonly floor: Version
   /** Where the rest begins; null: these are all. */
-  readonly next: SnapshotPlace | null
+  readonly next: SnapshotPosition | null
   /** Encoded like a chunk of a snapshot. */
   readonly bytes: Uint8Array
 }
@@ -137,7 +137,7 @@ export interface SnapshotOfferMessage extends BetweenReplicas {
 export interface Held {
   readonly upTo: Version
   /** The last key and version in the order of a snapshot; null: all keys. */
-  readonly after: SnapshotPlace | null
+  readonly after: SnapshotPosition | null
 }
 
 /** The receiver asks for one chunk. Sequences start at 1. Repeating the last one makes the sender repeat its chunk. */
@@ -322,7 +322,7 @@ export interface PeerFrame {
 export interface Roster {
   readonly peers: readonly PeerSurvey[]
   /** Whether any other node has ever connected. */
-  readonly knowsAny: boolean
+  readonly hasKnownPeers: boolean
   readonly records: readonly RecoveryRecord[]
   readonly durableRecords: readonly RecoveryRecord[]
   isKeptOut(node: NodeId): boolean

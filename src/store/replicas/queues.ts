@@ -21,7 +21,7 @@ export function queuesOf(parts: {
   readonly versionReadBytes: number
   readonly snapshotsIn: number
   readonly snapshotsOut: number
-  readonly state: Pick<StateStore, 'overlayBytes'>
+  readonly state: Pick<StateStore, 'writeBufferBytes'>
 }): readonly Queue[] {
   const all = [...parts.replicas]
   const most = (value: (replica: Replica) => number) => all.reduce((max, each) => Math.max(max, value(each)), 0)
@@ -55,7 +55,7 @@ export function queuesOf(parts: {
     ...parts.others,
     {
       name: 'overlay bytes',
-      length: parts.state.overlayBytes,
+      length: parts.state.writeBufferBytes,
       // Each range may start applying one more entry when the limit is almost reached.
       bound: overlayBytesMax + 2 * entryBytesMax * Math.max(1, all.length),
     },

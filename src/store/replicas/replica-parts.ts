@@ -61,7 +61,7 @@ export interface ReplicaParts {
   /** Storages of a damaged state. */
   readonly givenUp: Checkpoint['storages']
   /** That state only lacks records, at places that the state database knows. */
-  readonly isMendable: boolean
+  readonly isRepairable: boolean
   readonly applied: { readonly index: LogIndex; readonly term: Term }
   /** The newest checkpoint in our log; null if there is none yet. */
   readonly checkpoint: Checkpoint | null

@@ -8,7 +8,7 @@ import type { Raft } from '../raft/raft.js'
 import type { Entry, Message, Ready } from '../raft/types.js'
 import type { Written } from '../raft/writes.js'
 import { overlaps } from '../../common/range/span.js'
-import type { Checkpoint, Vacated } from '../storage/types.js'
+import type { Checkpoint, VacatedSpan } from '../storage/types.js'
 import type { Due } from './due-ticks.js'
 import type { AddressBook } from './index/address-book.js'
 import { Load } from './load/load.js'
@@ -24,7 +24,7 @@ import { Retention } from './maintenance/retention.js'
 import { Proposals, settleAll } from './writes/proposals.js'
 import { Proposer } from './writes/proposer.js'
 
-type SnapshotPlace = Pick<SnapshotOfferMessage, 'index' | 'entryTerm' | 'bookkeeping'>
+type SnapshotPosition = Pick<SnapshotOfferMessage, 'index' | 'entryTerm' | 'bookkeeping'>
 
 /** One node's replica of a range: its Raft core, its state machine, and the requests that wait for them. */
 export class Replica implements Persisting, Due {
@@ -70,7 +70,7 @@ export class Replica implements Persisting, Due {
     this.#state = new AppliedState(host, parts, () => host.touch(this))
     this.#proposer = new Proposer({ host, raft: this.raft, state: this.#state, proposals: this.proposals })
     this.#checkpoints = new Checkpoints(parts)
-    this.#isBeingRepaired = parts.isMendable
+    this.#isBeingRepaired = parts.isRepairable
     this.#toldTick = host.tick()
     this.#tellFitness()
   }
@@ -89,13 +89,13 @@ export class Replica implements Persisting, Due {
   }
 
   /** The replica has no state, as that lacks records, but nothing else is wrong with it. */
-  get isMendable(): boolean {
-    return !this.hasState && this.#state.isMendable
+  get isRepairable(): boolean {
+    return !this.hasState && this.#state.isRepairable
   }
 
   /** The storages from which other replicas may get records. The state may lack some, if the database knows of that. */
   get readable(): Checkpoint['storages'] {
-    return this.isMendable ? this.#state.givenUp : this.storages
+    return this.isRepairable ? this.#state.givenUp : this.storages
   }
 
   /**
@@ -125,7 +125,7 @@ export class Replica implements Persisting, Due {
   }
 
   /** Keys that it once had and that may have been split off without this node applying the split; null if there are none. */
-  get vacated(): Vacated | null {
+  get vacated(): VacatedSpan | null {
     return this.#checkpoints.vacated
   }
 
@@ -275,7 +275,7 @@ export class Replica implements Persisting, Due {
 
   /** Committed entries must wait until LevelDB has taken over earlier ones. Check again at the next tick. */
   get isHeld(): boolean {
-    return this.hasUnapplied && this.#host.limits.exceeds('overlayBytesMax', this.#host.state.overlayBytes)
+    return this.hasUnapplied && this.#host.limits.exceeds('overlayBytesMax', this.#host.state.writeBufferBytes)
   }
 
   /**
@@ -323,7 +323,7 @@ export class Replica implements Persisting, Due {
    * be lost here. They are part of the parent's state, and this replica counted for the child when the split was
    * committed (decision 0014). Whether the entries are committed may have to be learned from the snapshot.
    */
-  goesOnBefore({ index, entryTerm, bookkeeping }: SnapshotPlace): boolean {
+  goesOnBefore({ index, entryTerm, bookkeeping }: SnapshotPosition): boolean {
     return this.goesOnTo([...bookkeeping.splits, { index, term: entryTerm }])
   }
 
@@ -350,10 +350,10 @@ export class Replica implements Persisting, Due {
     this.#fitnessChanged()
   }
 
-  /** The state is damaged: from now on the replica has none. `isMendable`: it only lacks records at known places. */
-  giveUpState({ isMendable }: { readonly isMendable: boolean }): void {
-    this.#state.giveUp({ isMendable })
-    this.isBeingRepaired = isMendable
+  /** The state is damaged: from now on the replica has none. `isRepairable`: it only lacks records at known places. */
+  giveUpState({ isRepairable }: { readonly isRepairable: boolean }): void {
+    this.#state.giveUp({ isRepairable })
+    this.isBeingRepaired = isRepairable
   }
 
   /** The given up state is complete again. `machine` continues from it. */
@@ -378,7 +378,7 @@ export class Replica implements Persisting, Due {
   remove(): void {
     this.#isRemoved = true
     this.raft.end()
-    this.#state.giveUp({ isMendable: false })
+    this.#state.giveUp({ isRepairable: false })
   }
 
   /** This node shall not lead any range again. */
@@ -429,8 +429,8 @@ export class Replica implements Persisting, Due {
     }
   }
 
-  get #mark(): Pick<Checkpoint, 'givenUp' | 'isMendable'> {
-    return this.#state.isMendable ? { givenUp: true, isMendable: true } : { givenUp: true }
+  get #mark(): Pick<Checkpoint, 'isInvalidated' | 'isRepairable'> {
+    return this.#state.isRepairable ? { isInvalidated: true, isRepairable: true } : { isInvalidated: true }
   }
 
   /** The checkpoint that marks the state as damaged for the next start. Null: there is no checkpoint that needs it. */

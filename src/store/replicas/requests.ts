@@ -347,7 +347,7 @@ export class Requests {
       )
       return
     }
-    const overlayFull = this.#parts.limits.exceeds('overlayBytesMax', this.#parts.state.overlayBytes)
+    const overlayFull = this.#parts.limits.exceeds('overlayBytesMax', this.#parts.state.writeBufferBytes)
     const taken =
       !overlayFull &&
       !this.#parts.buggify('proposals full') &&

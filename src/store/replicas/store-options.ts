@@ -5,7 +5,7 @@ import type { Overload } from '../../common/base/overload.js'
 import type { Buggify, Clock, Fatal, Logger, Metrics, Random } from '../../common/base/ports.js'
 import type { AppliedEntry } from '../kv/types.js'
 import type { NodeSecurity } from '../../common/protocol/status.js'
-import type { NodeLog, StateStore, StateVerdict } from '../storage/types.js'
+import type { Wal, StateStore, StateDbHealth } from '../storage/types.js'
 import type { Birth } from './factory.js'
 import type { PeerTransport, Roster } from './ports.js'
 import type { Replica } from './replica.js'
@@ -29,7 +29,7 @@ export interface StoreOptions {
   readonly boot: BootId
   /** The nodes and ranges that the cluster started with. Ranges without a replica on this node are ignored. */
   readonly birth: Birth
-  readonly log: NodeLog
+  readonly log: Wal
   readonly state: StateStore
   readonly codec: EntryCodec
   readonly transport: PeerTransport
@@ -45,7 +45,7 @@ export interface StoreOptions {
   /** Default: none are recorded. */
   readonly metrics?: Metrics
   /** What was found when the state store was opened. Default: it is intact. */
-  readonly stateVerdict?: StateVerdict
+  readonly stateVerdict?: StateDbHealth
   readonly limits: Limits
   /** Triggers rare code paths in simulations. Default: never. */
   readonly buggify?: Buggify

@@ -101,7 +101,7 @@ export class StoreParts {
     this.time = new LogTime(clock, limits)
     this.nodes = new KnownNodes(options.self, birth.nodes, (info) => options.onNode?.(info))
     // Only a turn tells the state store what is durable.
-    const wakeSoon = () => (state.isAwaited ? wake() : loop.wakeSoon())
+    const wakeSoon = () => (state.hasWaiters ? wake() : loop.wakeSoon())
     this.writer = new LogWriter(log, limits, { wake, wakeSoon })
     this.ticker = new Ticker(clock, limits, { isIdle: (tick) => this.#isIdle(tick), wake, overload: options.overload })
     const { nodes, writer, time } = this

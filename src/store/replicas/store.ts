@@ -4,7 +4,7 @@ import type { NodeId, RangeId, Version } from '../../common/base/ids.js'
 import { type Buggify, neverBuggify } from '../../common/base/ports.js'
 import type { ReplySink, Request, ServerHello } from '../../common/protocol/requests.js'
 import type { NodeStatus } from '../../common/protocol/status.js'
-import type { StateDamage } from '../storage/types.js'
+import type { StateCorruption } from '../storage/types.js'
 import { figuresOf, type StoreFigures } from './figures.js'
 import type { JoinResult } from './index/meta-duties.js'
 import type { PeerFrame, PeerMessage } from './ports.js'
@@ -29,7 +29,7 @@ export class Store {
   readonly #buggify: Buggify
 
   #frames: { readonly frame: PeerFrame; readonly monotonicMs: number }[] = []
-  #damages: StateDamage[] = []
+  #damages: StateCorruption[] = []
   #arrived: { readonly requests: readonly Request[]; readonly sink: ReplySink }[] = []
   /** Replicas with something to do in this turn. */
   #active = new Set<Replica>()
@@ -57,7 +57,7 @@ export class Store {
 
   /** Restores all replicas from the log and the state store, then starts serving and calls `done`. */
   start(done: () => void): void {
-    const { stateVerdict = { kind: 'whole' } } = this.#options
+    const { stateVerdict = { kind: 'intact' } } = this.#options
     const { writer, factory, index, nodes, recovery, maintenance, ticker } = this.#parts
     openReplicas({ ...this.#options, stateVerdict, writer, factory, index }, ({ replicas, broken }) => {
       for (const replica of replicas) {
@@ -154,7 +154,7 @@ export class Store {
   }
 
   /** The state store has found damaged data. */
-  stateDamaged(damage: StateDamage): void {
+  stateDamaged(damage: StateCorruption): void {
     this.#damages.push(damage)
     this.#wake()
   }
@@ -252,7 +252,7 @@ export class Store {
     if (this.#serving) stateSync.maybeStart()
     if (this.#stopped) this.#refuseArrived()
     outbox.flushReplies()
-    this.#options.state.logDurable(writer.durable)
+    this.#options.state.onWalDurable(writer.durable)
     if (outbox.hasMessages) this.#wake()
   }
 

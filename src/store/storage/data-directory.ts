@@ -4,7 +4,7 @@ import { HoldfastError } from '../../common/base/errors.js'
 import type { Metrics } from '../../common/base/ports.js'
 import type { Files } from './files.js'
 import { openNodeFiles } from './files-node.js'
-import { IdentityDamaged, readIdentity } from './identity.js'
+import { CorruptIdentityError, readIdentity } from './identity.js'
 import { takeLock } from './lock.js'
 
 /** Version of the layout of the whole directory (docs/internals/decisions/0001-disk-layout.md). */
@@ -19,7 +19,7 @@ const HARMLESS = /^(LOCK.*|lock\.db|FORMAT\.tmp|node\.log|lost\+found|\..*)$/
 const OURS = /^(CLEAN|node\.json|peers\.json|log|state|state\.damaged|state\.lost(-\d+)?|snapshots|aside-\d+)$/
 
 interface OpenOptions {
-  readonly mendFormat?: boolean
+  readonly repairFormat?: boolean
   readonly metrics?: Metrics
 }
 
@@ -31,7 +31,7 @@ export interface DataDirectory {
    * Moves the existing ones of these files and directories into a new directory `aside-<n>/`, durably, and resolves to
    * its name; null if none of them exists. They must not be open.
    */
-  putAside(names: readonly string[]): Promise<string | null>
+  moveAside(names: readonly string[]): Promise<string | null>
   /** Releases the directory for other processes and ends the use of `files`. Close log files before. */
   release(): Promise<void>
 }
@@ -40,7 +40,7 @@ export interface DataDirectory {
  * Locks a node's data directory for this process and creates it (mode 0700) if necessary. Only the owner of the lock
  * may touch its files.
  *
- * `mendFormat`: rewrites a damaged or missing FORMAT file. Default false.
+ * `repairFormat`: rewrites a damaged or missing FORMAT file. Default false.
  *
  * Throws INVALID_ARGUMENT if `path` is not a directory, contains something else, or has a newer format; NOT_PERMITTED
  * if a running process holds the lock or the system refuses access.
@@ -56,7 +56,7 @@ export async function openDataDirectory(path: string, options: OpenOptions = {})
  * Lets `fill` write to an empty data directory, which no node starts on unless that has succeeded. What an earlier attempt
  * has left is deleted.
  */
-export async function fillDataDirectory<T>(path: string, fill: (files: Files) => Promise<T>): Promise<T> {
+export async function restoreDataDirectory<T>(path: string, fill: (files: Files) => Promise<T>): Promise<T> {
   const { files, release } = await openLocked(path, {})
   try {
     const names = (await files.list('.')).filter((name) => OURS.test(name))
@@ -83,7 +83,7 @@ export function isMissing(path: string): Promise<boolean> {
 
 async function openLocked(path: string, options: OpenOptions): Promise<DataDirectory> {
   const directory = resolve(path)
-  const mend = options.mendFormat ?? false
+  const mend = options.repairFormat ?? false
   const files = await openUnlocked(directory, mend, options.metrics)
   const unlock = await takeLock(directory)
   try {
@@ -94,7 +94,7 @@ async function openLocked(path: string, options: OpenOptions): Promise<DataDirec
     return {
       files,
       isFormatNew,
-      putAside: (names) => putAside(directory, files, names),
+      moveAside: (names) => moveAside(directory, files, names),
       async release() {
         await files.close()
         await unlock()
@@ -113,7 +113,7 @@ export async function capacityBytesOf(directory: string): Promise<number | null>
   return bytes > 0 && Number.isSafeInteger(bytes) ? bytes : null
 }
 
-async function putAside(directory: string, files: Files, names: readonly string[]): Promise<string | null> {
+async function moveAside(directory: string, files: Files, names: readonly string[]): Promise<string | null> {
   const there = await readdir(directory)
   const moving = names.filter((name) => there.includes(name))
   if (moving.length === 0) return null
@@ -190,7 +190,7 @@ async function isFormatKnown(directory: string, files: Files, mend: boolean): Pr
 /** node.json has a format version too, which rises with that of the directory, and unlike FORMAT it has a checksum. */
 async function isOfKnownFormat(files: Files): Promise<boolean> {
   const identity = await readIdentity(files).catch((error: unknown) => {
-    if (error instanceof IdentityDamaged) return null
+    if (error instanceof CorruptIdentityError) return null
     throw error
   })
   return identity !== null

@@ -2,7 +2,7 @@ import { readSync } from 'node:fs'
 import { type FileHandle, mkdir, open, readdir, readFile, rename, rm, statfs } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { type Metrics, silentMetrics } from '../../common/base/ports.js'
-import type { Files, LogFile } from './files.js'
+import type { Files, WalFile } from './files.js'
 import { SyncThread } from './sync-thread.js'
 
 /** A new segment is written and synced in pieces of this size, so that the syncs of the log never wait for all of it. */
@@ -36,7 +36,7 @@ class NodeFiles implements Files {
     if (made !== undefined) await this.syncDirectory(dirname(directory))
   }
 
-  async createLogFile(path: string, size: number): Promise<LogFile> {
+  async createWalFile(path: string, size: number): Promise<WalFile> {
     await this.#requireRoom(dirname(path), size)
     const temporary = `${this.#path(path)}.tmp`
     const handle = await open(temporary, 'w+', 0o600)
@@ -53,7 +53,7 @@ class NodeFiles implements Files {
     return new NodeLogFile({ handle, size, thread: this.#thread, metrics: this.#metrics })
   }
 
-  async openLogFile(path: string): Promise<LogFile> {
+  async openWalFile(path: string): Promise<WalFile> {
     const handle = await open(this.#path(path), 'r+')
     const { size } = await handle.stat()
     return new NodeLogFile({ handle, size, thread: this.#thread, metrics: this.#metrics })
@@ -108,7 +108,7 @@ class NodeFiles implements Files {
   }
 }
 
-class NodeLogFile implements LogFile {
+class NodeLogFile implements WalFile {
   readonly size: number
   readonly #handle: FileHandle
   readonly #thread: SyncThread

@@ -3,19 +3,19 @@ import { assert } from '../../common/base/assert.js'
 import type { Descriptor, NodeInfo } from '../../common/base/descriptor.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { BootId, ClusterId, Key, NodeId } from '../../common/base/ids.js'
-import { parseChecked, parseObject, printChecked } from './checked-json.js'
+import { decodeChecksummedJson, parseObject, encodeChecksummedJson } from './checksummed-json.js'
 import type { Files } from './files.js'
-import { LOG_DIRECTORY } from './log/segments.js'
+import { WAL_DIRECTORY } from './wal/segments.js'
 
 /** One start of the node. `counter` is 1 for the first; `batch` is the log batch that recorded it. */
-export interface Boot {
+export interface IncarnationRecord {
   readonly counter: number
   readonly id: BootId
   readonly batch: number
 }
 
 /** The initial ranges and nodes of the cluster, or this node's part of them. */
-export interface Birth {
+export interface StoredBootstrapConfig {
   readonly nodes: readonly NodeInfo[]
   readonly ranges: readonly Descriptor[]
   /** For each data directory, identified by its token, the node that it became. */
@@ -23,22 +23,22 @@ export interface Birth {
 }
 
 /** The identity of this data directory, stored in node.json. */
-export interface Identity {
+export interface NodeIdentity {
   readonly format: 1
   /** null: the node belongs to no cluster yet. Once set, this never changes. */
   readonly cluster: ClusterId | null
   /** null as long as `cluster` is. */
   readonly node: NodeId | null
   /** All starts of the node, oldest first. Never shortened. */
-  readonly boots: readonly Boot[]
+  readonly incarnations: readonly IncarnationRecord[]
   /**
    * A unique mark for each time the node came back without its former replicas, oldest first. Never shortened. It tells
    * other nodes that the former replica ids will not be used again.
    */
   readonly rejoins: readonly BootId[]
   /** A log was created under this identity, so an empty one means that the log was lost. */
-  readonly hasLog: boolean
-  readonly birth: Birth | null
+  readonly hasWal: boolean
+  readonly bootstrap: StoredBootstrapConfig | null
   /**
    * The peer address that the node had when it last ran. null: any address is accepted, as it has never run or was
    * moved on purpose.
@@ -58,14 +58,14 @@ const FORMAT = 1
 /**
  * null: the directory has no node.json yet.
  *
- * Throws IdentityDamaged if the file is damaged or has a newer format, or is missing although the node's log exists. It
+ * Throws CorruptIdentityError if the file is damaged or has a newer format, or is missing although the node's log exists. It
  * is never reconstructed by guessing, because a node that has forgotten its identity could vote twice.
  */
-export async function readIdentity(files: Files): Promise<Identity | null> {
+export async function readIdentity(files: Files): Promise<NodeIdentity | null> {
   const bytes = await files.read(FILE)
   if (bytes === null) {
-    if ((await files.list(LOG_DIRECTORY)).length > 0)
-      throw refused(`it is missing, but ${LOG_DIRECTORY}/ holds a node's log`)
+    if ((await files.list(WAL_DIRECTORY)).length > 0)
+      throw refused(`it is missing, but ${WAL_DIRECTORY}/ holds a node's log`)
     return null
   }
   const json = parseObject(bytes)
@@ -73,28 +73,28 @@ export async function readIdentity(files: Files): Promise<Identity | null> {
   if (typeof json.format === 'number' && json.format > FORMAT) {
     throw refused(`it is of format ${json.format}, this program supports up to ${FORMAT}`)
   }
-  const contents = parseChecked(bytes)
+  const contents = decodeChecksummedJson(bytes)
   if (contents === null) throw refused('its checksum does not fit its contents')
   // The checksum shows that a program wrote it like this, but one from before a change of format may have written other
   // members.
   const [members, expected] = [contents, newIdentity('')].map((each) => Object.keys(each).sort().join(', '))
   if (members !== expected) throw refused(`it has the members ${members}, expected ${expected}`)
-  return withKeys(contents) as Identity
+  return withKeys(contents) as NodeIdentity
 }
 
 /** Atomic, and durable when it resolves. */
-export async function writeIdentity(files: Files, identity: Identity): Promise<void> {
+export async function writeIdentity(files: Files, identity: NodeIdentity): Promise<void> {
   assert((identity.cluster === null) === (identity.node === null), 'a node id without a cluster', identity.node)
-  await files.replace(FILE, printChecked(toJson(identity)))
+  await files.replace(FILE, encodeChecksummedJson(toJson(identity)))
 }
 
 /** The first identity of a directory, which belongs to no cluster. */
-export function newIdentity(token: string): Identity {
+export function newIdentity(token: string): NodeIdentity {
   const nothing = {
-    boots: [],
+    incarnations: [],
     rejoins: [],
-    hasLog: false,
-    birth: null,
+    hasWal: false,
+    bootstrap: null,
     address: null,
     fork: null,
     acceptor: NEW_ACCEPTOR,
@@ -103,17 +103,17 @@ export function newIdentity(token: string): Identity {
 }
 
 /** The number of the next start. A start that was interrupted before it was recorded here had the same number. */
-export function nextBootCounter({ boots }: Identity): number {
-  return (boots.at(-1)?.counter ?? 0) + 1
+export function nextIncarnationCounter({ incarnations }: NodeIdentity): number {
+  return (incarnations.at(-1)?.counter ?? 0) + 1
 }
 
 /**
  * Adds this start to the history. It must be durable, first in our log (own-log.ts) and then here, before the node
  * sends anything (decision 0009).
  */
-export function withBoot(identity: Identity, boot: { readonly id: BootId; readonly batch: number }): Identity {
-  const counter = nextBootCounter(identity)
-  return { ...identity, boots: [...identity.boots, { counter, ...boot }], hasLog: true }
+export function withIncarnation(identity: NodeIdentity, boot: { readonly id: BootId; readonly batch: number }): NodeIdentity {
+  const counter = nextIncarnationCounter(identity)
+  return { ...identity, incarnations: [...identity.incarnations, { counter, ...boot }], hasWal: true }
 }
 
 /**
@@ -121,40 +121,40 @@ export function withBoot(identity: Identity, boot: { readonly id: BootId; readon
  * the ranges replace them by new ones. The new token identifies an old log, if somebody restores one. Because of the
  * new mark the other nodes accept this one again, whatever boot and log they have seen of it.
  */
-export function rejoined(identity: Identity, { token, mark }: { token: string; mark: BootId }): Identity {
-  const birth = identity.birth === null ? null : { ...identity.birth, ranges: [] }
-  return { ...identity, birth, hasLog: false, token, rejoins: [...identity.rejoins, mark] }
+export function withRejoin(identity: NodeIdentity, { token, mark }: { token: string; mark: BootId }): NodeIdentity {
+  const bootstrap = identity.bootstrap === null ? null : { ...identity.bootstrap, ranges: [] }
+  return { ...identity, bootstrap, hasWal: false, token, rejoins: [...identity.rejoins, mark] }
 }
 
 /**
  * Whether no other node could restore what this one loses: all ranges began only here, and it has never seen a node to
  * which they could have been copied.
  */
-export function isSoleHolder({ identity, hasPeers }: { identity: Identity; hasPeers: boolean }): boolean {
-  const { birth, node } = identity
+export function holdsOnlyCopy({ identity, hasPeers }: { identity: NodeIdentity; hasPeers: boolean }): boolean {
+  const { bootstrap, node } = identity
   if (hasPeers) return false
-  const ranges = birth?.ranges ?? []
+  const ranges = bootstrap?.ranges ?? []
   return ranges.length > 0 && ranges.every(({ replicas }) => replicas.every((replica) => replica.node === node))
 }
 
 /** The history that is sent to other nodes. `batches`: for each boot, the log batch that recorded it. */
-export function historyOf({ boots, rejoins }: Identity): {
+export function incarnationHistoryOf({ incarnations, rejoins }: NodeIdentity): {
   boots: readonly BootId[]
   batches: readonly number[]
   rejoins: readonly BootId[]
 } {
-  return { boots: boots.map(({ id }) => id), batches: boots.map(({ batch }) => batch), rejoins }
+  return { boots: incarnations.map(({ id }) => id), batches: incarnations.map(({ batch }) => batch), rejoins }
 }
 
-function toJson({ birth, acceptor: { promised, accepted }, ...rest }: Identity): Record<string, unknown> {
+function toJson({ bootstrap, acceptor: { promised, accepted }, ...rest }: NodeIdentity): Record<string, unknown> {
   const acceptor = {
     promised,
     accepted: accepted === null ? null : { ...accepted, document: birthToJson(accepted.document) },
   }
-  return { ...rest, birth: birth === null ? null : birthToJson(birth), acceptor }
+  return { ...rest, bootstrap: bootstrap === null ? null : birthToJson(bootstrap), acceptor }
 }
 
-function birthToJson(birth: Birth) {
+function birthToJson(birth: StoredBootstrapConfig) {
   return { ...birth, ranges: birth.ranges.map((range) => ({ ...range, span: spanToJson(range.span) })) }
 }
 
@@ -174,23 +174,23 @@ function withKeys(json: unknown): unknown {
   return Object.fromEntries(Object.entries(json).map(([name, value]) => [name, withKeys(value)]))
 }
 
-function refused(why: string): IdentityDamaged {
-  return new IdentityDamaged(why, 'DIRECTORY --node ID --join PEER')
+function refused(reason: string): CorruptIdentityError {
+  return new CorruptIdentityError(reason, 'DIRECTORY --node ID --join PEER')
 }
 
 /** node.json can't be read, so this node's identity is unknown. Code INVALID_ARGUMENT. */
-export class IdentityDamaged extends HoldfastError {
-  override readonly name = 'IdentityDamaged'
-  readonly why: string
+export class CorruptIdentityError extends HoldfastError {
+  override readonly name = 'CorruptIdentityError'
+  readonly reason: string
 
   /** `who`: the known options, after --data, of the command that brings the node back. */
-  constructor(why: string, who: string) {
+  constructor(reason: string, who: string) {
     super(
       'INVALID_ARGUMENT',
-      `${FILE} in the data directory is damaged, missing or not readable by this program: ${why}. ` +
+      `${FILE} in the data directory is damaged, missing or not readable by this program: ${reason}. ` +
         'It contains the identity of this node, so the node does not start without it: restore the file, or run ' +
         `\`holdfast node rejoin --data ${who}\` with the id of the node and the peer address of another one`,
     )
-    this.why = why
+    this.reason = reason
   }
 }

@@ -7,13 +7,13 @@ import type { RecoveryRecord } from '../../common/base/recovery.js'
 import type { Birth } from '../../store/replicas/factory.js'
 import { knownState } from '../../store/replicas/state/known-state.js'
 import { Store } from '../../store/replicas/store.js'
-import { BootsSeen } from '../../store/storage/boots-seen.js'
+import { PeerIncarnations } from '../../store/storage/peer-incarnations.js'
 import { replicaCodec } from '../../store/storage/codec/replica-codec.js'
 import type { Files } from '../../store/storage/files.js'
-import { historyOf, type Identity, readIdentity } from '../../store/storage/identity.js'
-import { openOwnLog } from '../../store/storage/own-log.js'
+import { incarnationHistoryOf, type NodeIdentity, readIdentity } from '../../store/storage/identity.js'
+import { openMemberWal } from '../../store/storage/member-wal.js'
 import { openStateStore } from '../../store/storage/state/state-store.js'
-import type { NodeLog, StateStore } from '../../store/storage/types.js'
+import type { Wal, StateStore } from '../../store/storage/types.js'
 import type { SimNode, SimNodeOptions } from './node.js'
 import { ObservedLog } from './observed-log.js'
 import type { SimListener } from './world/connector.js'
@@ -41,11 +41,11 @@ export class NodeLife {
   readonly #boot: BootId
   /** The disk, as this process sees it. */
   readonly #files: Files
-  #log: NodeLog | null = null
+  #log: Wal | null = null
   #state: StateStore | null = null
   #store: Store | null = null
   #peers: PeerSessions | null = null
-  #bootsSeen: BootsSeen | null = null
+  #bootsSeen: PeerIncarnations | null = null
   #serves = false
   #requests = 0
   #isOver = false
@@ -76,7 +76,7 @@ export class NodeLife {
     }
   }
 
-  get log(): NodeLog | null {
+  get log(): Wal | null {
     return this.#log
   }
 
@@ -125,25 +125,25 @@ export class NodeLife {
     const files = this.#files
     const found = await readIdentity(files)
     assert(found !== null, 'nobody told the node who it is', this.#node.id)
-    const bootsSeen = await BootsSeen.open(files, { clock, logger, writeEveryMs: BOOTS_WRITTEN_EVERY_MS })
-    const { log, identity } = await openOwnLog({
+    const bootsSeen = await PeerIncarnations.open(files, { clock, logger, writeEveryMs: BOOTS_WRITTEN_EVERY_MS })
+    const { log, identity } = await openMemberWal({
       dataDirectory: this.#node.place,
       identity: found,
-      hasPeers: bootsSeen.knowsAny,
-      putAside: (names) => this.#putAside(names),
+      hasPeers: bootsSeen.hasKnownPeers,
+      moveAside: (names) => this.#moveAside(names),
       newToken: () => this.#random.id().toString(16),
       limits: this.#options.limits,
       buggify: this.#buggify(),
-      ...{ files, boot: this.#boot, clock, fatal, logger },
+      ...{ files, incarnation: this.#boot, clock, fatal, logger },
     })
     this.#log = log
     this.#bootsSeen = bootsSeen
     observer.opened(this.#node, log)
     const peers = this.#connect(identity, bootsSeen, log)
-    const store = this.#compose(log, identity.birth ?? { nodes: [], ranges: [] }, peers, bootsSeen)
+    const store = this.#compose(log, identity.bootstrap ?? { nodes: [], ranges: [] }, peers, bootsSeen)
     this.#store = store
     this.process.enter(() => {
-      for (const node of identity.birth?.nodes ?? []) peers.setPeer(node)
+      for (const node of identity.bootstrap?.nodes ?? []) peers.setPeer(node)
       store.start(() => {
         this.#serves = true
         observer.serves(this.#node)
@@ -152,11 +152,11 @@ export class NodeLife {
     })
   }
 
-  #connect(identity: Identity, bootsSeen: BootsSeen, log: NodeLog): PeerSessions {
+  #connect(identity: NodeIdentity, bootsSeen: PeerIncarnations, log: Wal): PeerSessions {
     const { cluster, info, wire } = this.#options
     const { rangeVersion } = this.#node
     return new PeerSessions({
-      identity: { cluster, node: info.node, boot: this.#boot, info, history: historyOf(identity), rangeVersion },
+      identity: { cluster, node: info.node, boot: this.#boot, info, history: incarnationHistoryOf(identity), rangeVersion },
       lastBatch: () => log.lastBatch,
       bootsSeen,
       process: this.process,
@@ -170,22 +170,22 @@ export class NodeLife {
     })
   }
 
-  #compose(log: NodeLog, birth: Birth, peers: PeerSessions, roster: BootsSeen): Store {
+  #compose(log: Wal, birth: Birth, peers: PeerSessions, roster: PeerIncarnations): Store {
     const { cluster, info, limits, observer, logger = silentLogger } = this.#options
     const { clock, fatal } = this.process
-    const { disk, stateMarker: marker } = log.node
+    const { directoryToken, stateMarker: marker } = log.node
     const { db } = this.#node.disk
     db.onBatch = (keys) => observer.stores(this.#node, keys)
     db.onRemove = (keys) => observer.deletes(this.#node, keys)
     const known = knownState(log)
-    const stateVerdict = db.open({ disk, marker, written: known })
+    const stateVerdict = db.open({ disk: directoryToken, marker, written: known })
     const overload = new Overload(clock, limits, silentMetrics)
     const state = openStateStore({
       db,
       limits,
-      newest: known.newest,
+      newestVersion: known.newestVersion,
       backoff: overload,
-      onDamage: (damage) => this.#store?.stateDamaged(damage),
+      onCorruption: (damage) => this.#store?.stateDamaged(damage),
       ...{ clock, fatal, logger },
     })
     this.#state = state
@@ -223,7 +223,7 @@ export class NodeLife {
   }
 
   /** The real one moves files aside for the operator; here they are deleted. */
-  async #putAside(names: readonly string[]): Promise<string | null> {
+  async #moveAside(names: readonly string[]): Promise<string | null> {
     const { db, files } = this.#node.disk
     if (names.includes('state')) db.wipe()
     const had = names.filter((name) => files.drop(name))

@@ -13,10 +13,10 @@ import type { PeerMessage } from '../../store/replicas/ports.js'
 import type { Replica } from '../../store/replicas/replica.js'
 import { knownState } from '../../store/replicas/state/known-state.js'
 import type { Store } from '../../store/replicas/store.js'
-import { type Identity, newIdentity, readIdentity, rejoined, writeIdentity } from '../../store/storage/identity.js'
-import { openNodeLog } from '../../store/storage/log/log.js'
+import { type NodeIdentity, newIdentity, readIdentity, withRejoin, writeIdentity } from '../../store/storage/identity.js'
+import { openWal } from '../../store/storage/wal/wal.js'
 import { rejoinMark } from '../../store/storage/rejoin-mark.js'
-import type { LogItem, NodeLog, StateStore } from '../../store/storage/types.js'
+import type { WalItem, Wal, StateStore } from '../../store/storage/types.js'
 import { infoOf } from './birth.js'
 import { NodeLife } from './life.js'
 import { ObservedLog } from './observed-log.js'
@@ -37,9 +37,9 @@ export type Restore = (target: RestoreTarget) => Promise<unknown>
 /** Is informed of what a node does. All calls are made during the node's turn. */
 export interface NodeObserver {
   /** The log is open, and nothing in it was used yet. */
-  opened(node: SimNode, log: NodeLog): void
+  opened(node: SimNode, log: Wal): void
   /** Returns a function to be called when the items are durable. */
-  logs(node: SimNode, items: readonly LogItem[]): () => void
+  logs(node: SimNode, items: readonly WalItem[]): () => void
   sends(node: SimNode, messages: readonly PeerMessage[]): void
   applied(node: SimNode, replica: Replica, applied: AppliedEntry): void
   /** The node writes records with these physical keys to its state database. */
@@ -177,7 +177,7 @@ export class SimNode {
     for (const { range, applied, hasState } of life.store!.replicas) {
       if (!hasState) return `has no state of range ${range}`
       // If the entry was applied before it was damaged, the state includes it.
-      const damaged = life.log!.damaged(range).find((index) => index > applied)
+      const damaged = life.log!.corruptIndexes(range).find((index) => index > applied)
       if (damaged !== undefined) return `has damaged entry ${damaged} of range ${range}`
     }
     return null
@@ -205,7 +205,7 @@ export class SimNode {
   /** Writes the node's identity and the initial state of the cluster to its empty disk; `restore` fills its replicas. */
   async format(restore?: Restore): Promise<void> {
     const { files, db } = this.disk
-    const identity = { ...this.#born(), hasLog: restore !== undefined }
+    const identity = { ...this.#born(), hasWal: restore !== undefined }
     if (restore !== undefined) {
       const { birth, limits, observer, scheduler } = this.#options
       const failed = (reason: string) => observer.failed(this, reason)
@@ -215,7 +215,7 @@ export class SimNode {
         onFatal: failed,
         onBug: (bug) => failed(String(bug)),
       })
-      const opened = await openNodeLog({ files, limits, clock, fatal, logger: silentLogger })
+      const opened = await openWal({ files, limits, clock, fatal, logger: silentLogger })
       const log = new ObservedLog(opened, (items) => observer.logs(this, items))
       db.open({ disk: identity.token, marker: 0, written: knownState(log) })
       await restore({ node: this.id, ranges: birth.ranges, disk: identity.token, log, db, limits })
@@ -234,9 +234,9 @@ export class SimNode {
     void life.open()
   }
 
-  #born(): Identity {
+  #born(): NodeIdentity {
     const { cluster, info, birth } = this.#options
-    return { ...newIdentity(this.#newToken()), cluster, node: info.node, birth: { ...birth, tokens: [] } }
+    return { ...newIdentity(this.#newToken()), cluster, node: info.node, bootstrap: { ...birth, tokens: [] } }
   }
 
   /** Changes the wall clock. A process started later has the right time again. Returns a function that undoes the change. */
@@ -340,7 +340,7 @@ export class SimNode {
     db.wipe()
     const { scheduler, clockOffsetMs } = this.#options
     const mark = rejoinMark(EPOCH_MS + scheduler.nowMs + clockOffsetMs, this.#random.id())
-    await writeIdentity(files, rejoined(found, { token: this.#newToken(), mark }))
+    await writeIdentity(files, withRejoin(found, { token: this.#newToken(), mark }))
     this.#isBlank = false
   }
 

@@ -1,13 +1,13 @@
 import type { LogIndex, RangeId, ReplicaId } from '../../common/base/ids.js'
 import type { LogReader } from '../../store/raft/types.js'
-import type { LogItem, NodeLog, NodeRecord, RecoveredRange } from '../../store/storage/types.js'
+import type { WalItem, Wal, NodeRecord, RecoveredRange } from '../../store/storage/types.js'
 
 /** A node's log that reports its writes: `onAppend` gets the items and returns a function to be called when they are durable. */
-export class ObservedLog implements NodeLog {
-  readonly #log: NodeLog
-  readonly #onAppend: (items: readonly LogItem[]) => () => void
+export class ObservedLog implements Wal {
+  readonly #log: Wal
+  readonly #onAppend: (items: readonly WalItem[]) => () => void
 
-  constructor(log: NodeLog, onAppend: (items: readonly LogItem[]) => () => void) {
+  constructor(log: Wal, onAppend: (items: readonly WalItem[]) => () => void) {
     this.#log = log
     this.#onAppend = onAppend
   }
@@ -20,7 +20,7 @@ export class ObservedLog implements NodeLog {
     return this.#log.tombstones
   }
 
-  get vacated(): NodeLog['vacated'] {
+  get vacated(): Wal['vacated'] {
     return this.#log.vacated
   }
 
@@ -48,7 +48,7 @@ export class ObservedLog implements NodeLog {
     return this.#log.diskBytes
   }
 
-  append(items: readonly LogItem[], done: () => void): void {
+  append(items: readonly WalItem[], done: () => void): void {
     const onDurable = this.#onAppend(items)
     this.#log.append(items, () => {
       onDurable()
@@ -64,12 +64,12 @@ export class ObservedLog implements NodeLog {
     return this.#log.configurations(range)
   }
 
-  damaged(range: RangeId): readonly LogIndex[] {
-    return this.#log.damaged(range)
+  corruptIndexes(range: RangeId): readonly LogIndex[] {
+    return this.#log.corruptIndexes(range)
   }
 
-  whenSpace(action: () => void): void {
-    this.#log.whenSpace(action)
+  whenSpaceAvailable(action: () => void): void {
+    this.#log.whenSpaceAvailable(action)
   }
 
   close(): Promise<void> {

@@ -17,9 +17,9 @@ import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { Scheduler } from '../../../src/testing/simulator/world/scheduler.js'
 import { MemoryStateDb } from '../../../src/testing/simulator/world/state-db.js'
 import { replicaCodec } from '../../../src/store/storage/codec/replica-codec.js'
-import { openNodeLog } from '../../../src/store/storage/log/log.js'
+import { openWal } from '../../../src/store/storage/wal/wal.js'
 import { openStateStore } from '../../../src/store/storage/state/state-store.js'
-import type { LogItem, NodeLog, StateStore } from '../../../src/store/storage/types.js'
+import type { WalItem, Wal, StateStore } from '../../../src/store/storage/types.js'
 import type { Client } from './requests.js'
 import { k } from './requests.js'
 
@@ -85,7 +85,7 @@ export class Bench {
   readonly stateGate = new Gate()
   readonly sent: Sent[] = []
   /** The items of each log batch, in order, including restarts of the node. */
-  readonly batches: { readonly turn: number; readonly items: readonly LogItem[]; durable: boolean }[] = []
+  readonly batches: { readonly turn: number; readonly items: readonly WalItem[]; durable: boolean }[] = []
   readonly failures: string[] = []
   readonly #options: BenchOptions
   readonly #random: SeededRandom
@@ -93,7 +93,7 @@ export class Bench {
   readonly #db: MemoryStateDb
   readonly #birth: { nodes: readonly NodeInfo[]; ranges: readonly Descriptor[] }
   #turn = 0
-  #life: { store: Store; process: SimProcess; state: StateStore; log: NodeLog } | null = null
+  #life: { store: Store; process: SimProcess; state: StateStore; log: Wal } | null = null
   #onSent: ((to: NodeId, message: PeerMessage) => void) | null = null
 
   private constructor(options: BenchOptions) {
@@ -177,7 +177,7 @@ export class Bench {
 
   async #open(process: SimProcess): Promise<Store> {
     const { clock, fatal } = process
-    const opened = await openNodeLog({
+    const opened = await openWal({
       files: this.#files,
       limits: { ...limits, logSegmentBytes: 512 * 1024 },
       clock,
@@ -202,7 +202,7 @@ export class Bench {
       db: this.#db,
       limits: own,
       clock: process.clock,
-      onDamage: ({ what }) => this.failures.push(what),
+      onCorruption: ({ reason }) => this.failures.push(reason),
       fatal,
       logger: silentLogger,
     })
@@ -215,7 +215,7 @@ export class Bench {
       boot: this.#random.id() as BootId,
       birth: this.#birth,
       roster: {
-        ...{ peers: [], knowsAny: false, records: [], durableRecords: [] },
+        ...{ peers: [], hasKnownPeers: false, records: [], durableRecords: [] },
         isKeptOut: () => false,
         keep: (_, done) => done(),
       },

@@ -4,7 +4,7 @@ import { limits } from '../../../src/common/base/limits.js'
 import type { Stored } from '../../../src/store/kv/types.js'
 import type { Row } from '../../../src/common/protocol/rows.js'
 import { ColdReads, type Found } from '../../../src/store/replicas/reads/cold-reads.js'
-import type { Lookup, PreparedFetch, StateStore } from '../../../src/store/storage/types.js'
+import type { KeyLookup, PreparedFetch, StateStore } from '../../../src/store/storage/types.js'
 
 type Page = Parameters<StateStore['scan']>[0]
 
@@ -23,7 +23,7 @@ class Disk {
     this.#valueBytes = valueBytes
   }
 
-  prepareFetch(lookups: readonly Lookup[]): PreparedFetch {
+  prepareFetch(lookups: readonly KeyLookup[]): PreparedFetch {
     const value = new Uint8Array(this.#valueBytes)
     const found = lookups.map(({ upTo }): Stored => ({ version: upTo, codec: 'bytes', value }))
     this.prepared++
@@ -32,7 +32,7 @@ class Disk {
         this.prepared--
         this.#begin(lookups.length, () => done(found))
       },
-      drop: () => {
+      cancel: () => {
         this.prepared--
       },
     }
@@ -57,11 +57,11 @@ class Disk {
   }
 }
 
-function lookups(count: number, first = 1): Lookup[] {
-  return Array.from({ length: count }, (_, i) => ({ storage: 1, key: 'k', upTo: (first + i) as Version }) as Lookup)
+function lookups(count: number, first = 1): KeyLookup[] {
+  return Array.from({ length: count }, (_, i) => ({ storage: 1, key: 'k', upTo: (first + i) as Version }) as KeyLookup)
 }
 
-function fetch(cold: ColdReads, lookups: readonly Lookup[], done: (found: Found) => void, isAwaited = () => true) {
+function fetch(cold: ColdReads, lookups: readonly KeyLookup[], done: (found: Found) => void, isAwaited = () => true) {
   return cold.fetch({ lookups, done, isAwaited })
 }
 
@@ -115,7 +115,7 @@ describe('reads that need the disk', () => {
   it('wait only up to a limit in bytes, which answers free again', () => {
     const disk = new Disk()
     const cold = new ColdReads(disk, limits)
-    const long = [{ storage: 1, key: 'k'.repeat(1024 * 1024), upTo: 1 as Version }] as unknown as Lookup[]
+    const long = [{ storage: 1, key: 'k'.repeat(1024 * 1024), upTo: 1 as Version }] as unknown as KeyLookup[]
     let taken = 0
     let answered = 0
     while (fetch(cold, long, () => answered++)) taken++

@@ -14,11 +14,11 @@ const limits = { ...usual, collectPassKeysMax: 0 }
 describe('collection', () => {
   type State = ConstructorParameters<typeof Collector>[0]['state']
   const idle: State = {
-    collect: (_, done) => done({ read: 0, deleted: 0, next: null, left: [] }),
-    collectJournal: (_, done) => done(0, false),
-    readJournal: (_, done) => done(null, false),
-    findJournals: (done) => done(),
-    journals: new Set(),
+    gc: (_, done) => done({ read: 0, deleted: 0, next: null, deferredKeys: [] }),
+    gcChangeLog: (_, done) => done(0, false),
+    readChangeLog: (_, done) => done(null, false),
+    discoverChangeLogs: (done) => done(),
+    changeLogs: new Set(),
   }
 
   it('of a journal stops if a new replica may need the rest', () => {
@@ -26,7 +26,7 @@ describe('collection', () => {
     const parent = { range, incarnation: 0, durable, lineage: null, hasState: true, storages: [] }
     const replicas = new Map([[range, parent as unknown as Replica]])
     const passes: { readonly of: string; readonly more: () => void }[] = []
-    const collectJournal: State['collectJournal'] = (work, done) => {
+    const gcChangeLog: State['gcChangeLog'] = (work, done) => {
       passes.push({ of: `${work.range} up to ${work.upTo}`, more: () => done(500, true) })
     }
     const lifecycle = {
@@ -38,7 +38,7 @@ describe('collection', () => {
     }
     new Collector({
       limits,
-      state: { ...idle, collectJournal },
+      state: { ...idle, gcChangeLog },
       replicas,
       lifecycle,
       snapshots: () => [],
@@ -81,22 +81,22 @@ describe('collection', () => {
     const tombstones = new Set<number>()
     const syncs: (() => void)[] = []
     const state: State = {
-      collect: ({ storage, span: part, floor, durable }, done) => {
-        passes.push(`${storage} from ${part.start.slice(4)} below ${floor} as of ${durable}`)
-        const left = tombstones.delete(storage) ? [k('b')] : []
-        done({ read: 2, deleted: 1, next: part.start === span.start ? k('m') : null, left })
+      gc: ({ storage, span: part, gcThreshold, checkpointVersion }, done) => {
+        passes.push(`${storage} from ${part.start.slice(4)} below ${gcThreshold} as of ${checkpointVersion}`)
+        const deferredKeys = tombstones.delete(storage) ? [k('b')] : []
+        done({ read: 2, deleted: 1, next: part.start === span.start ? k('m') : null, deferredKeys })
       },
-      collectJournal: ({ range: of, upTo }, done) => {
+      gcChangeLog: ({ range: of, upTo }, done) => {
         journals.push(`${of} up to ${upTo === LAST_VERSION ? 'the end' : upTo}`)
         if (!held.isSo) present.delete(of)
         done(0, held.isSo)
       },
-      readJournal: (_, done) => done(null, false),
-      findJournals: (done) => {
+      readChangeLog: (_, done) => done(null, false),
+      discoverChangeLogs: (done) => {
         for (const each of left) present.add(each as RangeId)
         done()
       },
-      journals: present,
+      changeLogs: present,
     }
     const map = new Map(replicas.map((each) => [each.range as RangeId, each as unknown as Replica]))
     const lifecycle = { all: [...map.values()], arrivals: 0, isUnborn: (of: RangeId) => of === 13 }
@@ -154,10 +154,10 @@ describe('collection', () => {
       limits,
       state: {
         ...idle,
-        collect: (_, done) => {
-          if (turns.push('values') < 99) done({ read: 2, deleted: 1, next: null, left: [] })
+        gc: (_, done) => {
+          if (turns.push('values') < 99) done({ read: 2, deleted: 1, next: null, deferredKeys: [] })
         },
-        collectJournal: (_, done) => {
+        gcChangeLog: (_, done) => {
           turns.push('journal')
           done(1, false)
         },

@@ -7,7 +7,7 @@ import { LogWriter } from '../../../src/store/replicas/log/log-writer.js'
 import type { PeerMessage } from '../../../src/store/replicas/ports.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
 import { EntryRepair } from '../../../src/store/replicas/maintenance/entry-repair.js'
-import type { LogItem, NodeLog } from '../../../src/store/storage/types.js'
+import type { WalItem, Wal } from '../../../src/store/storage/types.js'
 
 const range = 2 as RangeId
 const SEVEN = 7 as LogIndex
@@ -32,7 +32,7 @@ function damaged() {
   const repair = new EntryRepair({
     limits,
     replicas: new Map([[range, replica as unknown as Replica]]),
-    log: { damaged: () => log.indexes, reader: () => ({ term: () => log.term }) } as unknown as NodeLog,
+    log: { corruptIndexes: () => log.indexes, reader: () => ({ term: () => log.term }) } as unknown as Wal,
     repair: () => {},
     onLost: (_, what) => lost.push(what),
     send: (_, message) => sent.push(message),
@@ -88,18 +88,18 @@ describe('a damaged entry in our log', () => {
   })
 
   it('is not repaired if the previous batch has replaced it', () => {
-    const appended: LogItem[][] = []
+    const appended: WalItem[][] = []
     let done = (): void => {}
     const held = { damaged: [SEVEN] as readonly LogIndex[], term: 1 as Term }
     const log = {
       node: {},
-      damaged: () => held.damaged,
+      corruptIndexes: () => held.damaged,
       reader: () => ({ term: () => held.term }),
-      append: (items: LogItem[], then: () => void) => {
+      append: (items: WalItem[], then: () => void) => {
         appended.push(items)
         done = then
       },
-    } as unknown as NodeLog
+    } as unknown as Wal
     const writer = new LogWriter(log, limits, { wake() {}, wakeSoon() {} })
     const entry = (term: number): Entry => ({
       index: SEVEN,

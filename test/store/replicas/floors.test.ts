@@ -156,7 +156,7 @@ describe('the session floor', () => {
   async function journalOf(bench: Bench): Promise<readonly JournalRecord[]> {
     let found: readonly JournalRecord[] | null = null
     const { clock } = bench.replica(DATA)
-    bench.state.readJournal({ range: DATA, from: v(0), to: clock, bytesMax: 1e9 }, (records) => {
+    bench.state.readChangeLog({ range: DATA, from: v(0), to: clock, bytesMax: 1e9 }, (records) => {
       found = records
     })
     await bench.runWhile(() => found === null)

@@ -5,10 +5,10 @@ import { silentLogger } from '../../../src/common/base/ports.js'
 import type { SnapshotOfferMessage } from '../../../src/store/replicas/ports.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
 import { Lifecycle, type LifecycleParts } from '../../../src/store/replicas/state/lifecycle.js'
-import { healed } from '../../../src/store/storage/damage.js'
+import { corruptionAfterRepair } from '../../../src/store/storage/corruption.js'
 import { boundsOf } from '../../../src/store/storage/state/bounds.js'
-import { journalKey } from '../../../src/store/storage/state/keys.js'
-import type { Checkpoint, Gap, StateDamage, StatePiece } from '../../../src/store/storage/types.js'
+import { changeLogKey } from '../../../src/store/storage/state/keys.js'
+import type { Checkpoint, StateGap, StateCorruption, StateSlice } from '../../../src/store/storage/types.js'
 import { k, v } from './requests.js'
 
 const range = 2 as RangeId
@@ -78,7 +78,7 @@ function replicaOf(parts: FakeParts = {}) {
       fake.storages = []
     },
     givenUpCheckpoint: () =>
-      ({ storages: fake.named.map((storage) => ({ span, storage })), givenUp: true }) as unknown as Checkpoint,
+      ({ storages: fake.named.map((storage) => ({ span, storage })), isInvalidated: true }) as unknown as Checkpoint,
     checkpoint: () =>
       ({
         storages: fake.storages,
@@ -102,7 +102,7 @@ function lifecycle(...fakes: ReturnType<typeof replicaOf>[]) {
   const syncs: (() => void)[] = []
   const batches: (() => void)[] = []
   const sent: Checkpoint['storages'][number][] = []
-  const gaps: Gap[] = []
+  const gaps: StateGap[] = []
   const replicas = new Map(fakes.map((fake) => [fake.range, fake as unknown as Replica]))
   const parts = {
     replicas,
@@ -116,26 +116,26 @@ function lifecycle(...fakes: ReturnType<typeof replicaOf>[]) {
       },
       checkpoints: ([{ checkpoint }]: [{ checkpoint: Checkpoint }], done: () => void) => {
         const of = checkpoint.storages.map(({ storage }) => storage).join()
-        told.push(`checkpoint of ${of}${checkpoint.givenUp ? ', given up' : ''}`)
+        told.push(`checkpoint of ${of}${checkpoint.isInvalidated ? ', given up' : ''}`)
         batches.push(done)
       },
     },
     state: {
-      journal: (_: unknown, __: unknown, done: (whole: boolean) => void) => done(true),
+      forEachChangeLogRecord: (_: unknown, __: unknown, done: (whole: boolean) => void) => done(true),
       dropStorage: (storage: StorageId, { start, end }: Span) =>
         told.push(
           `drop ${storage}${start === '' && end === null ? '' : ` from ${start.slice(4)} to ${end?.slice(4) ?? 'the end'}`}`,
         ),
       gaps: {
         isEmpty: false,
-        filled: (pieces: readonly StatePiece[], needed: readonly StatePiece[]) => {
+        markFilled: (pieces: readonly StateSlice[], needed: readonly StateSlice[]) => {
           told.push('filled')
-          const damage = { what: '', storages: [], journals: [range], gaps: gaps.splice(0) }
-          const rest = healed(damage, { filled: pieces.map(boundsOf), needed: needed.map(boundsOf) })
+          const damage = { reason: '', storages: [], changeLogs: [range], gaps: gaps.splice(0) }
+          const rest = corruptionAfterRepair(damage, { filled: pieces.map(boundsOf), needed: needed.map(boundsOf) })
           gaps.push(...(rest?.gaps ?? []))
         },
       },
-      maybeRenew: () => true,
+      tryActivateIngested: () => true,
     },
     stateSync: {
       start: (done: () => void) => {
@@ -279,10 +279,10 @@ describe('a damaged state', () => {
     const parent = replicaOf({ floor: 20 })
     const child = replicaOf({ range: 3, storages: [2], cutFrom: 2, floor: 10 })
     const { life, gaps, synced, durable } = lifecycle(parent, child)
-    const at = (version: number) => journalKey(range, version)
+    const at = (version: number) => changeLogKey(range, version)
     gaps.push({ from: at(15), to: at(25), upTo: v(60) })
     life.quarantine(parent as unknown as Replica, 'its journal is damaged')
-    life.quarantine(child as unknown as Replica, 'the journal of its parent is damaged', { isMendable: true })
+    life.quarantine(child as unknown as Replica, 'the journal of its parent is damaged', { isRepairable: true })
     life.install(parent as unknown as Replica, offer, staged, () => {})
     synced()
     life.switched(parent as unknown as Replica, { index: offer.index, term: offer.entryTerm })
@@ -294,7 +294,7 @@ describe('a damaged state', () => {
     const parts = { clock: 50 }
     const replica = replicaOf(parts)
     const { life, gaps, synced, durable } = lifecycle(replica)
-    gaps.push({ from: journalKey(range, 15), to: journalKey(range, 70), upTo: v(70) })
+    gaps.push({ from: changeLogKey(range, 15), to: changeLogKey(range, 70), upTo: v(70) })
     life.quarantine(replica as unknown as Replica, 'its journal is damaged')
     life.install(replica as unknown as Replica, offer, staged, () => {})
     synced()
@@ -321,17 +321,17 @@ describe('a damaged state', () => {
       replicaOf({ range: 4, storages: [3], cutFrom: 9 }),
     ]
     const { life } = lifecycle(...all)
-    life.damaged({ what: '', storages: [1 as StorageId], journals: [9 as RangeId], gaps: [] })
+    life.damaged({ reason: '', storages: [1 as StorageId], changeLogs: [9 as RangeId], gaps: [] })
     expect(all.map(({ hasState }) => hasState)).toEqual([false, true, false])
   })
 })
 
 describe('a snapshot found to be damaged before its installation', () => {
-  const isInstalled = (storage: number, damage: Pick<StateDamage, 'storages' | 'journals'>): boolean => {
+  const isInstalled = (storage: number, damage: Pick<StateCorruption, 'storages' | 'changeLogs'>): boolean => {
     const replica = replicaOf({ storages: [] })
     const { life, synced } = lifecycle(replica)
     const installed: boolean[] = []
-    life.damaged({ what: '', ...damage, gaps: [] })
+    life.damaged({ reason: '', ...damage, gaps: [] })
     const target = { ...staged, storages: [{ span: SPAN, storage: storage as StorageId }] }
     life.install(replica as unknown as Replica, offer, target, (done) => installed.push(done))
     synced()
@@ -340,12 +340,12 @@ describe('a snapshot found to be damaged before its installation', () => {
   }
 
   it('is never installed, as damage is reported only once', () => {
-    expect(isInstalled(7, { storages: [7 as StorageId], journals: [] })).toBe(false)
-    expect(isInstalled(7, { storages: [], journals: [range] })).toBe(false)
+    expect(isInstalled(7, { storages: [7 as StorageId], changeLogs: [] })).toBe(false)
+    expect(isInstalled(7, { storages: [], changeLogs: [range] })).toBe(false)
   })
 
   it('is installed if only the journal was damaged before it began, as it has replaced that', () => {
-    expect(isInstalled(8, { storages: [], journals: [range] })).toBe(true)
+    expect(isInstalled(8, { storages: [], changeLogs: [range] })).toBe(true)
   })
 })
 

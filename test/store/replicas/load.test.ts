@@ -21,9 +21,9 @@ async function open(ranges = 1) {
     limits,
     replicas: new Map([...bench.store.replicas].map((each) => [each.range, each])),
     state: {
-      halve({ aboveBytes }, done) {
+      estimateSplit({ aboveBytes }, done) {
         disk.asked++
-        done({ bytes: disk.bytes, cut: disk.bytes > aboveBytes ? { at: k('a'), smallerBytes: 0 } : null })
+        done({ bytes: disk.bytes, split: disk.bytes > aboveBytes ? { key: k('a'), smallerBytes: 0 } : null })
       },
     },
     ids: {

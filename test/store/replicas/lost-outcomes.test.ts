@@ -8,11 +8,11 @@ it('lost outcomes that a range has given up still count as missing for one that 
   const healed: RangeId[] = []
   const proposals = { offer: ({ settle }: { settle(settled: { kind: string }): void }) => settle({ kind: 'done' }) }
   const sole = { range: 3, journals: [3, 2, 1], leads: true, proposals }
-  const damaged = { range: 4, journals: [4, 2], isMendable: true }
+  const damaged = { range: 4, journals: [4, 2], isRepairable: true }
   const replicas = new Map([sole, damaged].map((each) => [each.range as RangeId, each as unknown as Replica]))
   const lost = new LostOutcomes({
     replicas,
-    state: { healedJournal: (range) => healed.push(range) },
+    state: { markChangeLogRepaired: (range) => healed.push(range) },
     stateSync: { start: (done) => done() },
     touch: () => {},
   })
@@ -31,7 +31,7 @@ it('a gap in the journal is forgotten only when both floors are durably above it
     steps.push('sync')
     done()
   }
-  const state = { healedJournal: () => steps.push('forgotten') }
+  const state = { markChangeLogRepaired: () => steps.push('forgotten') }
   const lost = new LostOutcomes({ replicas: new Map(), state, stateSync: { start }, touch: () => {} })
   lost.add({ range: 3, journals: [3], leads: true, proposals: { offer } } as unknown as Replica)
   expect(steps).toEqual(['sessionFloor', 'collectionFloor', 'sync', 'forgotten'])

@@ -16,16 +16,16 @@ function chain(count: number): readonly Replica[] {
     const floor = v(10 - at)
     const bookkeeping = { descriptor: { range }, clock: v(99), sessionFloor: floor, collectionFloor: floor, lineage }
     lineage = { range, to: v(20 + at), before: lineage }
-    const rest = { held: [], readable: [], durable: null, isMendable: true, isCheckpointed: false }
+    const rest = { held: [], readable: [], durable: null, isRepairable: true, isCheckpointed: false }
     return { range, machine: { bookkeeping }, ...rest } as unknown as Replica
   })
 }
 
 it('what many ranges need of the journal of a common ancestor is listed once, as far as it overlaps', () => {
   expect(neededBy(chain(3))).toEqual([
-    { kind: 'journal', range: 2, from: 7, to: 99 },
-    { kind: 'journal', range: 3, from: 20, to: 99 },
-    { kind: 'journal', range: 4, from: 21, to: 99 },
+    { kind: 'changeLog', range: 2, from: 7, to: 99 },
+    { kind: 'changeLog', range: 3, from: 20, to: 99 },
+    { kind: 'changeLog', range: 4, from: 21, to: 99 },
   ])
   const [first, , third] = chain(3)
   const { bookkeeping } = first!.machine
@@ -33,8 +33,8 @@ it('what many ranges need of the journal of a common ancestor is listed once, as
   expect(
     neededBy([third!, late as unknown as Replica]).filter((piece) => 'range' in piece && piece.range === 2),
   ).toEqual([
-    { kind: 'journal', range: 2, from: 7, to: 20 },
-    { kind: 'journal', range: 2, from: 49, to: 99 },
+    { kind: 'changeLog', range: 2, from: 7, to: 20 },
+    { kind: 'changeLog', range: 2, from: 49, to: 99 },
   ])
 })
 

@@ -3,7 +3,7 @@ import type { RangeId } from '../../../src/common/base/ids.js'
 import type { Bookkeeping, Lineage } from '../../../src/store/kv/types.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
 import { pastHere } from '../../../src/store/replicas/snapshots/past-here.js'
-import type { JournalSpan } from '../../../src/store/storage/types.js'
+import type { ChangeLogSpan } from '../../../src/store/storage/types.js'
 import { v } from './requests.js'
 
 interface Fake {
@@ -35,12 +35,12 @@ const incoming = bookkeepingOf({
   ],
 })
 
-function here(fakes: readonly Fake[], lacksJournal: (span: JournalSpan) => boolean = () => false) {
+function here(fakes: readonly Fake[], hasChangeLogGap: (span: ChangeLogSpan) => boolean = () => false) {
   const replicas = fakes.map((fake) => {
     const replica = { hasState: fake.hasState ?? true, machine: { bookkeeping: bookkeepingOf(fake) } }
     return [fake.range as RangeId, replica as unknown as Replica] as const
   })
-  return pastHere(incoming, { replicas: new Map(replicas), state: { lacksJournal } })
+  return pastHere(incoming, { replicas: new Map(replicas), state: { hasChangeLogGap } })
 }
 
 describe('the journals that a range inherits are on a node already', () => {
@@ -110,12 +110,12 @@ describe('the journals that a range inherits are on a node already', () => {
   })
 
   it('none, if one of them is damaged, but other damage does not matter', () => {
-    const spans: JournalSpan[] = []
-    const lacks = (range: number) => (span: JournalSpan) => spans.push(span) > 0 && span.range === range
+    const spans: ChangeLogSpan[] = []
+    const lacks = (range: number) => (span: ChangeLogSpan) => spans.push(span) > 0 && span.range === range
     expect(here([{ range: 3, past: [[2, 20]] }], lacks(4))).toBe(30)
     expect(spans).toEqual([
-      { kind: 'journal', range: 2, from: 9, to: 20 },
-      { kind: 'journal', range: 3, from: 20, to: 30 },
+      { kind: 'changeLog', range: 2, from: 9, to: 20 },
+      { kind: 'changeLog', range: 3, from: 20, to: 30 },
     ])
     expect(here([{ range: 3, past: [[2, 20]] }], lacks(2))).toBe(0)
   })

@@ -7,7 +7,7 @@ import type { Routes } from '../../../src/store/replicas/index/routes.js'
 import type { Outbox } from '../../../src/store/replicas/outbox.js'
 import { ReadAnswers } from '../../../src/store/replicas/reads/read-answers.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
-import type { Lookup, StateStore } from '../../../src/store/storage/types.js'
+import type { KeyLookup, StateStore } from '../../../src/store/storage/types.js'
 import { Client, get, scan, v } from './requests.js'
 
 /** A range at version 50 with the collection floor `floor`, and a disk that answers on request. */
@@ -19,13 +19,13 @@ function reading(over: { state?: StateStore; replies?: Reply[]; limits?: Limits 
   const bookkeeping = { collectionFloor: v(10) }
   const state = {
     peek: () => undefined,
-    prepareFetch: ([{ storage }]: [Lookup]) => ({
+    prepareFetch: ([{ storage }]: [KeyLookup]) => ({
       start: (done: (found: readonly unknown[]) => void) => {
         read.push(storage)
         due.push(() => done([null]))
       },
     }),
-    scan: ({ storage }: Lookup, done: (rows: readonly never[], more: boolean) => void) => {
+    scan: ({ storage }: KeyLookup, done: (rows: readonly never[], more: boolean) => void) => {
       read.push(storage)
       due.push(() => done([], false))
     },

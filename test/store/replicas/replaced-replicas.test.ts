@@ -4,7 +4,7 @@ import type { Command } from '../../../src/store/kv/types.js'
 import type { Entry } from '../../../src/store/raft/types.js'
 import type { PlaceMessage, VacantMessage } from '../../../src/store/replicas/ports.js'
 import { replicaCodec } from '../../../src/store/storage/codec/replica-codec.js'
-import type { LogItem } from '../../../src/store/storage/types.js'
+import type { WalItem } from '../../../src/store/storage/types.js'
 import { Bench } from './bench.js'
 import { append, Followers, heartbeat } from './followers.js'
 import { Client, DATA, origin, put, putWrite, v } from './requests.js'
@@ -12,7 +12,7 @@ import { sendSnapshot } from './snapshots.js'
 
 const ONE = 1 as ReplicaId
 const FIVE = 5 as ReplicaId
-const EVERYTHING = { what: 'a test says so', storages: [1, 2, 3, 4] as StorageId[], journals: [], gaps: [] }
+const EVERYTHING = { reason: 'a test says so', storages: [1, 2, 3, 4] as StorageId[], changeLogs: [], gaps: [] }
 
 const removed = { type: 'removed', range: DATA, replica: ONE, committed: [] } as const
 
@@ -32,11 +32,11 @@ function writing(index: number, key: string): Entry {
 }
 
 /** The items written to the log for the data range, in order. */
-function itemsOf<K extends LogItem['kind']>(bench: Bench, kind: K): Extract<LogItem, { kind: K }>[] {
+function itemsOf<K extends WalItem['kind']>(bench: Bench, kind: K): Extract<WalItem, { kind: K }>[] {
   return bench.batches
     .flatMap(({ items }) => items)
     .filter(
-      (item): item is Extract<LogItem, { kind: K }> => item.kind === kind && 'range' in item && item.range === DATA,
+      (item): item is Extract<WalItem, { kind: K }> => item.kind === kind && 'range' in item && item.range === DATA,
     )
 }
 
@@ -83,7 +83,7 @@ describe('a removed replica', () => {
     await place(bench)
     expect(bench.failures).toEqual([])
     expect(bench.replica(DATA).id).toBe(FIVE)
-    expect(itemsOf(bench, 'tombstone').map(({ lowest }) => lowest)).toEqual([2, 5])
+    expect(itemsOf(bench, 'tombstone').map(({ minReplicaId }) => minReplicaId)).toEqual([2, 5])
   })
 
   it('shares one state sync with many others', async () => {
@@ -114,7 +114,7 @@ describe('a replica that gives up its state', () => {
     bench.store.stateDamaged(EVERYTHING)
     await bench.runFor(100)
     expect(bench.failures).toEqual([])
-    expect(itemsOf(bench, 'checkpoint').at(-1)!.checkpoint).toMatchObject({ givenUp: true })
+    expect(itemsOf(bench, 'checkpoint').at(-1)!.checkpoint).toMatchObject({ isInvalidated: true })
     bench.crash()
     await bench.start()
     expect(bench.replica(DATA).hasState).toBe(false)
@@ -154,7 +154,7 @@ describe('a replica that gives up its state', () => {
     bench.store.stateDamaged(EVERYTHING)
     await bench.runFor(100)
     expect(bench.replica(DATA).hasState).toBe(false)
-    expect(itemsOf(bench, 'checkpoint').at(-1)!.checkpoint).toMatchObject({ applied: { index: 20 }, givenUp: true })
+    expect(itemsOf(bench, 'checkpoint').at(-1)!.checkpoint).toMatchObject({ applied: { index: 20 }, isInvalidated: true })
     expect(bench.failures).toEqual([])
   })
 })

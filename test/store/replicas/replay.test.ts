@@ -161,15 +161,15 @@ describe('apply', () => {
     await bench.leads(DATA)
     await bench.runFor(1_000)
     const client = new Client()
-    expect(bench.state.overlayBytes).toBe(0)
+    expect(bench.state.writeBufferBytes).toBe(0)
     bench.logGate.close()
     await bench.ask(client, put('a', '1'))
     await bench.runFor(100)
     expect(client.messages).toEqual([1])
-    expect(bench.state.overlayBytes).toBeGreaterThan(0)
+    expect(bench.state.writeBufferBytes).toBeGreaterThan(0)
     bench.logGate.open()
     await bench.runFor(100)
-    expect(bench.state.overlayBytes).toBe(0)
+    expect(bench.state.writeBufferBytes).toBe(0)
   })
 
   it('uses the records that it found before it fetched the others, even if the cache has dropped them since', async () => {

@@ -43,7 +43,7 @@ it('ranges that are restored together get the sessions that each gets alone, wha
     fc.property(fc.array(step, { maxLength: 60, size: 'max' }), fc.infiniteStream(fc.nat()), (steps, draws) => {
       const { ranges, records } = historyOf(steps)
       const reads: (() => void)[] = []
-      const journal: StateStore['journal'] = ({ range, from, to }, each, done) =>
+      const forEachChangeLogRecord: StateStore['forEachChangeLogRecord'] = ({ range, from, to }, each, done) =>
         void reads.push(() => {
           for (const record of records) {
             if (record.range !== range || record.timestamp <= from || record.timestamp > to) continue
@@ -58,7 +58,7 @@ it('ranges that are restored together get the sessions that each gets alone, wha
           return new RangeMachine(range, bookkeeping as never, { limits, rangeVersion: RANGE_VERSION } as never)
         })
         const results: unknown[] = []
-        restoreAllSessions({ journal }, machines, (incomplete) => {
+        restoreAllSessions({ forEachChangeLogRecord }, machines, (incomplete) => {
           results.push(...machines.map((machine) => [incomplete.has(machine), machine.sessions.image()]))
         })
         while (reads.length > 0) reads.splice(draws.next().value % reads.length, 1)[0]!()

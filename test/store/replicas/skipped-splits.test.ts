@@ -3,7 +3,7 @@ import type { Descriptor } from '../../../src/common/base/descriptor.js'
 import type { Generation, LogIndex, RangeId, ReplicaId, Term } from '../../../src/common/base/ids.js'
 import { SkippedSplits, vacatedBy, vacatedByRemoval } from '../../../src/store/replicas/membership/skipped-splits.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
-import type { RecoveredRange, Vacated } from '../../../src/store/storage/types.js'
+import type { RecoveredRange, VacatedSpan } from '../../../src/store/storage/types.js'
 import { Bench } from './bench.js'
 import { append, heartbeat, preVote, vote } from './followers.js'
 import { DATA, k } from './requests.js'
@@ -60,7 +60,7 @@ describe('a range was created by a split that this node skipped', () => {
   const vacated = { span: { start: k('a'), end: null }, generation: 3 as Generation }
   const child = descriptorOf({ start: 'm', end: 'z', generation: 4 })
 
-  function skippedBy(parts: { vacated?: Vacated | null; end?: string; knows?: RangeId; lowest?: number }) {
+  function skippedBy(parts: { vacated?: VacatedSpan | null; end?: string; knows?: RangeId; lowest?: number }) {
     const { end = 'm' } = parts
     const parent = { range: DATA, vacated: parts.vacated === undefined ? vacated : parts.vacated }
     const descriptor = descriptorOf({ start: 'a', end, generation: 5 })

@@ -12,7 +12,7 @@ import { NOTHING_HELD } from '../../../src/store/replicas/snapshots/plan.js'
 import { SnapshotReceiver } from '../../../src/store/replicas/snapshots/receiver.js'
 import { SnapshotSender } from '../../../src/store/replicas/snapshots/sender.js'
 import { hasSlot, URGENCY } from '../../../src/store/replicas/snapshots/urgency.js'
-import type { RecordName, StateBatch, StateStore } from '../../../src/store/storage/types.js'
+import type { RecordId, StateBatch, StateStore } from '../../../src/store/storage/types.js'
 import { k, v } from './requests.js'
 
 const range = 2 as RangeId
@@ -48,7 +48,7 @@ class FakeState {
   }
 
   /** One journal record for each data record, two per page. */
-  readJournal(
+  readChangeLog(
     { from: above, to: upTo }: { from: number; to: number },
     done: (found: readonly JournalRecord[], more: boolean) => void,
   ) {
@@ -63,7 +63,7 @@ class FakeState {
   }
 
   /** Returns one record, as if there were no room for more. */
-  readNamed(names: readonly RecordName[], _: unknown, done: (found: readonly StateRecord[]) => void) {
+  readRecordsById(names: readonly RecordId[], _: unknown, done: (found: readonly StateRecord[]) => void) {
     done(records.filter(({ key }) => key === names[0]!.key))
   }
 }
@@ -458,9 +458,9 @@ function receiving() {
         ingest.push(done)
       },
       dropStorage: (id, span) => void (span === undefined ? dropped.push(id) : cut.push(span)),
-      lacksJournal: () => false,
+      hasChangeLogGap: () => false,
     },
-    decodeChunk: (bytes) => (bytes.length === 0 ? null : { records: records.slice(0, 1), journals: [] }),
+    decodeChunk: (bytes) => (bytes.length === 0 ? null : { records: records.slice(0, 1), changeLogs: [] }),
     rangeVersion: 1,
     recordDigest: ({ version }) => version,
     onDivergence: (of) => diverged.push(of),

@@ -26,7 +26,7 @@ export async function sendSnapshot(bench: Bench, changed: Partial<Descriptor> = 
     bookkeeping: { ...bookkeeping, clock: v(5_000), descriptor: { ...bookkeeping.descriptor, ...changed } },
   })
   await bench.runWhile(() => bench.messagesTo(2, 'snapshotPull').length === 0)
-  const bytes = replicaCodec.encodeChunk({ records: [], journals: [] })
+  const bytes = replicaCodec.encodeChunk({ records: [], changeLogs: [] })
   const pull = bench.messagesTo(2, 'snapshotPull').at(-1) as SnapshotPullMessage
   const since = pull.held!
   const held = { upTo: v(5_000), after: null }

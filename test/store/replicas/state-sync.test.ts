@@ -5,7 +5,7 @@ import { neverBuggify } from '../../../src/common/base/ports.js'
 import type { LogWriter } from '../../../src/store/replicas/log/log-writer.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
 import { StateSync } from '../../../src/store/replicas/state/state-sync.js'
-import type { NodeLog, StateStore } from '../../../src/store/storage/types.js'
+import type { Wal, StateStore } from '../../../src/store/storage/types.js'
 
 function replicaOf(range: number) {
   return {
@@ -29,7 +29,7 @@ function parts() {
   let synced: () => void = () => {}
   let durable: () => void = () => {}
   const stateSync = new StateSync({
-    log: { appendedBytes: 0 } as NodeLog,
+    log: { appendedBytes: 0 } as Wal,
     state: { marker: 9, sync: (done: () => void) => (synced = done) } as unknown as StateStore,
     writer: {
       node: () => {},

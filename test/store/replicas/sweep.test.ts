@@ -14,11 +14,11 @@ function secondSweep({ keys, ancestors = 0, pages = 1 }: { keys: string[]; ances
   for (let at = 0; at < ancestors; at++) lineage = { range: (10 + at) as RangeId, to: v(10 + at), before: lineage }
   const read = { pages: 0, keys: 0 as number | 'all' }
   const state: SweepParts['state'] = {
-    collect(work, done) {
+    gc(work, done) {
       read.keys = work.keys?.length ?? 'all'
-      done({ read: 160, deleted: 0, next: null, left: [] })
+      done({ read: 160, deleted: 0, next: null, deferredKeys: [] })
     },
-    readJournal({ from }, done) {
+    readChangeLog({ from }, done) {
       const record = { timestamp: from + 1, changes: keys.map((key) => ({ key: k(key) })) }
       done([record as unknown as JournalRecord], ++read.pages < pages)
     },

@@ -1,6 +1,6 @@
 import type { MemoryFiles } from '../../../src/testing/simulator/world/files.js'
-import type { Files, LogFile } from '../../../src/store/storage/files.js'
-import { BLOCK_BYTES } from '../../../src/store/storage/log/layout.js'
+import type { Files, WalFile } from '../../../src/store/storage/files.js'
+import { BLOCK_BYTES } from '../../../src/store/storage/wal/layout.js'
 
 /** A block of a segment. */
 export interface Block {
@@ -16,12 +16,12 @@ export class BadBlocks {
   constructor(memory: MemoryFiles, blocks: readonly Block[]) {
     this.spoil(blocks)
     const files = memory.mount()
-    const openLogFile = async (path: string): Promise<LogFile> => this.#over(path, await files.openLogFile(path))
+    const openWalFile = async (path: string): Promise<WalFile> => this.#over(path, await files.openWalFile(path))
     const remove = (path: string): Promise<void> => {
       for (const block of this.#bad) if (block.startsWith(path)) this.#bad.delete(block)
       return files.remove(path)
     }
-    this.files = { ...files, openLogFile, remove }
+    this.files = { ...files, openWalFile, remove }
   }
 
   /** The blocks that still can't be read. */
@@ -33,7 +33,7 @@ export class BadBlocks {
     for (const { path, at } of blocks) this.#bad.add(`${path} ${at}`)
   }
 
-  #over(path: string, file: LogFile): LogFile {
+  #over(path: string, file: WalFile): WalFile {
     return {
       size: file.size,
       close: () => file.close(),

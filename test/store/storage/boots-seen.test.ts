@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { BootId, NodeId } from '../../../src/common/base/ids.js'
 import { type Logger, silentLogger } from '../../../src/common/base/ports.js'
-import { BootsSeen, type Claim } from '../../../src/store/storage/boots-seen.js'
+import { PeerIncarnations, type PeerClaim } from '../../../src/store/storage/peer-incarnations.js'
 import type { Files } from '../../../src/store/storage/files.js'
 import { rejoinMark } from '../../../src/store/storage/rejoin-mark.js'
 import { FakeClock } from '../../client/fake-clock.js'
@@ -17,13 +17,13 @@ function claim(
   rejoins: readonly number[] = [],
   node = 2,
   batches = boots.map((boot) => boot * 10),
-): Claim {
+): PeerClaim {
   const history = { boots: boots as BootId[], batches, rejoins: rejoins as BootId[] }
   return { node: node as NodeId, boot: history.boots.at(-1)!, history }
 }
 
 const opened = (files: Files, logger: Logger = silentLogger, clock = new FakeClock()) =>
-  BootsSeen.open(files, { clock, logger, writeEveryMs: 1_000 })
+  PeerIncarnations.open(files, { clock, logger, writeEveryMs: 1_000 })
 const NODE = 2 as NodeId
 const BOOT = 8 as BootId
 /** The log of an old copy of the directory ends before what the node has reported. */
@@ -70,8 +70,8 @@ describe('the known boots of other nodes', () => {
   it('a boot whose log ends before what an earlier one reported is refused, although the history is complete', async () => {
     const seen = await opened(memoryFiles())
     await seen.admit(claim([7, 8], [], 2, [1, 50]))
-    seen.heard({ node: NODE, boot: BOOT, batch: 70 })
-    seen.heard({ node: NODE, boot: BOOT, batch: 60 })
+    seen.onFrame({ node: NODE, boot: BOOT, batch: 70 })
+    seen.onFrame({ node: NODE, boot: BOOT, batch: 60 })
     // After it rejoined, its log starts again; older reports may have arrived first.
     await seen.admit(claim([7, 8], [], 2, [1, 50]))
     for (const batch of [51, 69, 70]) {
@@ -85,7 +85,7 @@ describe('the known boots of other nodes', () => {
   it('an old copy is refused however often it is started, although each start writes a batch', async () => {
     const seen = await opened(memoryFiles())
     await seen.admit(claim([8], [], 2, [50]))
-    seen.heard({ node: NODE, boot: BOOT, batch: 60 })
+    seen.onFrame({ node: NODE, boot: BOOT, batch: 60 })
     for (let starts = 1; starts <= 20; starts++) {
       const later = Array.from({ length: starts }, (_, i) => i + 1)
       const batches = [50, ...later.map((each) => 50 + each)]
@@ -97,16 +97,16 @@ describe('the known boots of other nodes', () => {
 
   it('reports of other boots and of unknown nodes are ignored', async () => {
     const seen = await opened(memoryFiles())
-    seen.heard({ node: NODE, boot: BOOT, batch: 70 })
+    seen.onFrame({ node: NODE, boot: BOOT, batch: 70 })
     await seen.admit(claim([7, 8], [], 2, [1, 50]))
-    seen.heard({ node: NODE, boot: 7 as BootId, batch: 70 })
+    seen.onFrame({ node: NODE, boot: 7 as BootId, batch: 70 })
     await seen.admit(claim([7, 8, 9], [], 2, [1, 50, 51]))
   })
 
   it('a new log counts from one again: a new mark distinguishes it from an old copy', async () => {
     const seen = await opened(memoryFiles())
     await seen.admit(claim([7, 8], [], 2, [1, 50]))
-    seen.heard({ node: NODE, boot: BOOT, batch: 70 })
+    seen.onFrame({ node: NODE, boot: BOOT, batch: 70 })
     await expect(seen.admit(claim([7, 8, 9], [], 2, [1, 50, 1]))).rejects.toMatchObject(rolledBack)
     await seen.admit(claim([7, 8, 9], [9], 2, [1, 50, 1]))
     await expect(seen.admit(claim([7, 8, 9, 10], [9], 2, [1, 50, 1, 1]))).rejects.toMatchObject(rolledBack)
@@ -120,13 +120,13 @@ describe('the known boots of other nodes', () => {
     await seen.admit(claim([7, 8], [], 2, [1, 50]))
     const writtenBatch = async () =>
       JSON.parse(Buffer.from((await files.read('peers.json'))!).toString()).peers[0].batch
-    seen.heard({ node: NODE, boot: BOOT, batch: 60 })
+    seen.onFrame({ node: NODE, boot: BOOT, batch: 60 })
     clock.advance(999)
-    seen.heard({ node: NODE, boot: BOOT, batch: 70 })
+    seen.onFrame({ node: NODE, boot: BOOT, batch: 70 })
     expect(await writtenBatch()).toBe(50)
     clock.advance(1)
     await eventually(async () => (await writtenBatch()) === 70)
-    seen.heard({ node: NODE, boot: BOOT, batch: 80 })
+    seen.onFrame({ node: NODE, boot: BOOT, batch: 80 })
     await seen.close()
     files.crash()
     await expect((await opened(files)).admit(claim([7, 8, 9], [], 2, [1, 50, 80]))).rejects.toMatchObject(rolledBack)
@@ -182,11 +182,11 @@ describe('the known boots of other nodes', () => {
   })
 
   describe('of two processes on copies of one directory', () => {
-    const second = (rival: number | null, rejoins: readonly number[] = []): Claim => ({
+    const second = (rival: number | null, rejoins: readonly number[] = []): PeerClaim => ({
       ...claim([1, 2, 9], rejoins),
       rival: rival as BootId | null,
     })
-    const speaks = (seen: BootsSeen) => seen.heard({ node: NODE, boot: 2 as BootId, batch: 20 })
+    const speaks = (seen: PeerIncarnations) => seen.onFrame({ node: NODE, boot: 2 as BootId, batch: 20 })
 
     it.each([
       ['has its start in its history', [2], []],

@@ -4,9 +4,9 @@ import { expect, test } from 'vitest'
 import type { Key, RangeId, SessionId, StorageId, Version } from '../../../src/common/base/ids.js'
 import type { StateRecord } from '../../../src/store/kv/types.js'
 import { DamagedError, UnknownFormatError } from '../../../src/common/protocol/log/errors.js'
-import { decodeJournal, encodeJournal } from '../../../src/store/storage/codec/journal.js'
+import { decodeChangeLogRecord, encodeChangeLogRecord } from '../../../src/store/storage/codec/change-log.js'
 import { decodeRecordValue, recordValueLength, writeRecordValue } from '../../../src/store/storage/codec/record.js'
-import { journalKey, recordKeyLength, writeRecordKey } from '../../../src/store/storage/state/keys.js'
+import { changeLogKey, recordKeyLength, writeRecordKey } from '../../../src/store/storage/state/keys.js'
 import { times } from '../../support/property.js'
 import { anyJournal, anyRecord } from './codec-arbitraries.js'
 
@@ -87,10 +87,10 @@ test('unknown optional fields are skipped', () => {
 test('a journal record is decoded as it was encoded, and equal records have equal bytes', () => {
   fc.assert(
     fc.property(anyJournal, (given) => {
-      const key = journalKey(3 as RangeId, given.timestamp)
-      const bytes = encodeJournal(key, given)
-      expect(decodeJournal(key, bytes)).toEqual(given)
-      expect(encodeJournal(key, structuredClone(given))).toEqual(bytes)
+      const key = changeLogKey(3 as RangeId, given.timestamp)
+      const bytes = encodeChangeLogRecord(key, given)
+      expect(decodeChangeLogRecord(key, bytes)).toEqual(given)
+      expect(encodeChangeLogRecord(key, structuredClone(given))).toEqual(bytes)
     }),
     times(1000, seed),
   )
@@ -99,12 +99,12 @@ test('a journal record is decoded as it was encoded, and equal records have equa
 test('a flipped byte of a journal record, or another key, is refused', () => {
   fc.assert(
     fc.property(anyJournal, fc.nat(), fc.integer({ min: 1, max: 255 }), (given, place, flip) => {
-      const key = journalKey(3 as RangeId, given.timestamp)
-      const bytes = encodeJournal(key, given)
-      expect(() => decodeJournal(journalKey(4 as RangeId, given.timestamp), bytes)).toThrow(DamagedError)
+      const key = changeLogKey(3 as RangeId, given.timestamp)
+      const bytes = encodeChangeLogRecord(key, given)
+      expect(() => decodeChangeLogRecord(changeLogKey(4 as RangeId, given.timestamp), bytes)).toThrow(DamagedError)
       const at = place % bytes.length
       bytes[at] = bytes[at]! ^ flip
-      expect(() => decodeJournal(key, bytes)).toThrow(DamagedError)
+      expect(() => decodeChangeLogRecord(key, bytes)).toThrow(DamagedError)
     }),
     times(500, seed),
   )
@@ -113,9 +113,9 @@ test('a flipped byte of a journal record, or another key, is refused', () => {
 test('a result of an unknown kind is refused', () => {
   const origin = { session: 'x'.repeat(22) as SessionId, sequence: 1, firstSent: 1 as Version, lowest: 1 }
   const outcome = { kind: 'written', version: 5 as Version, results: [true] } as const
-  const key = journalKey(3 as RangeId, 5 as Version)
-  const bytes = encodeJournal(key, { timestamp: 5 as Version, outcomes: [{ origin, outcome }], changes: [] })
+  const key = changeLogKey(3 as RangeId, 5 as Version)
+  const bytes = encodeChangeLogRecord(key, { timestamp: 5 as Version, outcomes: [{ origin, outcome }], changes: [] })
   // The bytes before the checksum: the result, and the number of changes.
   const newer = withHead(key, bytes, (body) => body.fill(3, body.length - 2, body.length - 1))
-  expect(() => decodeJournal(key, newer)).toThrow('a result of kind 3')
+  expect(() => decodeChangeLogRecord(key, newer)).toThrow('a result of kind 3')
 })

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test } from 'vitest'
 import type { RangeId, StorageId, Version } from '../../../src/common/base/ids.js'
-import { DamageFile } from '../../../src/store/storage/leveldb/damage-file.js'
-import { journalKey, startOfStorage } from '../../../src/store/storage/state/keys.js'
+import { DamageFile } from '../../../src/store/storage/leveldb/corruption-file.js'
+import { changeLogKey, startOfStorage } from '../../../src/store/storage/state/keys.js'
 
 let directory: string
 beforeEach(async () => {
@@ -14,7 +14,7 @@ afterEach(() => rm(directory, { recursive: true }))
 
 test('a flipped bit in the damage file never makes it name something else: then everything counts as damaged', async () => {
   const gap = { from: Buffer.from(startOfStorage(3)), to: Buffer.from(startOfStorage(5)), upTo: 7 as Version }
-  const damage = { what: 'table 5: gone', storages: [3, 4] as StorageId[], journals: [2 as RangeId], gaps: [gap] }
+  const damage = { reason: 'table 5: gone', storages: [3, 4] as StorageId[], changeLogs: [2 as RangeId], gaps: [gap] }
   await (await DamageFile.open(directory)).add(damage)
   expect((await DamageFile.open(directory)).damage).toEqual(damage)
   const path = join(directory, 'DAMAGED.json')
@@ -32,21 +32,21 @@ test('a flipped bit in the damage file never makes it name something else: then 
   }
   expect(unreadable).toBeGreaterThan(whole.length * 6)
   const file = await DamageFile.open(directory)
-  const written = { highest: 2, newest: 9 as Version, journals: [1, 8] as RangeId[] }
-  const everything = { storages: [1, 2], journals: [1, 8], gaps: [{ to: startOfStorage(3), upTo: 9 }] }
+  const written = { highestStorage: 2, newestVersion: 9 as Version, changeLogs: [1, 8] as RangeId[] }
+  const everything = { storages: [1, 2], changeLogs: [1, 8], gaps: [{ to: startOfStorage(3), upTo: 9 }] }
   expect(await file.inspected(null, written)).toMatchObject(everything)
-  expect((await DamageFile.open(directory)).damage).toMatchObject({ storages: [1, 2], journals: [1, 8] })
+  expect((await DamageFile.open(directory)).damage).toMatchObject({ storages: [1, 2], changeLogs: [1, 8] })
 })
 
 test('damage to the journal of a range that left the node is removed from the file', async () => {
-  const gap = { from: journalKey(2 as RangeId, 1), to: journalKey(2 as RangeId, 9), upTo: 7 as Version }
-  const damage = { what: 'a block', storages: [], journals: [2 as RangeId], gaps: [gap] }
+  const gap = { from: changeLogKey(2 as RangeId, 1), to: changeLogKey(2 as RangeId, 9), upTo: 7 as Version }
+  const damage = { reason: 'a block', storages: [], changeLogs: [2 as RangeId], gaps: [gap] }
   await (await DamageFile.open(directory)).add(damage)
-  const written = { highest: 2, newest: 9 as Version }
+  const written = { highestStorage: 2, newestVersion: 9 as Version }
   const journals = [[1, 2], [1]] as RangeId[][]
   const found: unknown[] = []
   for (const needed of journals)
-    found.push(await (await DamageFile.open(directory)).inspected(null, { ...written, journals: needed }))
-  expect(found).toMatchObject([{ journals: [2] }, null])
+    found.push(await (await DamageFile.open(directory)).inspected(null, { ...written, changeLogs: needed }))
+  expect(found).toMatchObject([{ changeLogs: [2] }, null])
   expect(await readdir(directory)).toEqual([])
 })

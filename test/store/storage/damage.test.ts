@@ -1,32 +1,32 @@
 import { describe, expect, test } from 'vitest'
 import type { RangeId, StorageId, Version } from '../../../src/common/base/ids.js'
-import { damageOf, healed, union } from '../../../src/store/storage/damage.js'
+import { corruptionFromGap, corruptionAfterRepair, mergeCorruption } from '../../../src/store/storage/corruption.js'
 import { maskedCrc32c, mendFlip } from '../../../src/store/storage/leveldb/crc32c.js'
-import { journalKey, recordKey, startOfStorage } from '../../../src/store/storage/state/keys.js'
+import { changeLogKey, recordKey, startOfStorage } from '../../../src/store/storage/state/keys.js'
 import { seededRandom } from './steps.js'
 
 const upTo = 9 as Version
-const written = { highest: 6, newest: upTo, journals: [1, 4, 7] as RangeId[] }
+const written = { highestStorage: 6, newestVersion: upTo, changeLogs: [1, 4, 7] as RangeId[] }
 
 describe('records missing between two keys', () => {
   test('can belong to every storage id and journal in between, but not to later ones', () => {
-    const from = journalKey(4 as RangeId, 3)
+    const from = changeLogKey(4 as RangeId, 3)
     const gap = { from, to: Uint8Array.of(0xff, 0xff, 0xff, 0xff, 1), upTo }
-    const all = { storages: [1, 2, 3, 4, 5, 6], journals: [4, 7], gaps: [{ from, to: startOfStorage(7), upTo }] }
-    expect(damageOf(gap, 'a test', written)).toEqual({ what: 'a test', ...all })
+    const all = { storages: [1, 2, 3, 4, 5, 6], changeLogs: [4, 7], gaps: [{ from, to: startOfStorage(7), upTo }] }
+    expect(corruptionFromGap(gap, 'a test', written)).toEqual({ reason: 'a test', ...all })
     const own = { from: Uint8Array.of(0xff, 0xff, 0xff, 0xff, 0), to: gap.to, upTo }
-    expect(damageOf(own, '', written)).toMatchObject({ storages: [], journals: [], gaps: [] })
+    expect(corruptionFromGap(own, '', written)).toMatchObject({ storages: [], changeLogs: [], gaps: [] })
   })
 
   test('are recorded until all of them are repaired', () => {
     const place = (storage: number, key: string) => recordKey(storage as StorageId, key, upTo)
-    const first = damageOf({ from: place(2, 'b'), to: place(2, 'f'), upTo }, 'one', written)
-    const second = damageOf({ from: place(2, 'x'), to: place(3, 'a'), upTo }, 'two', written)
-    const both = union(first, second)
-    expect(both).toMatchObject({ what: 'one; two', storages: [2, 3], journals: [] })
-    const rest = healed(both, { storage: 2 as StorageId })
+    const first = corruptionFromGap({ from: place(2, 'b'), to: place(2, 'f'), upTo }, 'one', written)
+    const second = corruptionFromGap({ from: place(2, 'x'), to: place(3, 'a'), upTo }, 'two', written)
+    const both = mergeCorruption(first, second)
+    expect(both).toMatchObject({ reason: 'one; two', storages: [2, 3], changeLogs: [] })
+    const rest = corruptionAfterRepair(both, { storage: 2 as StorageId })
     expect(rest).toMatchObject({ storages: [3], gaps: [{ ...second.gaps[0], from: startOfStorage(3) }] })
-    expect(healed(rest!, { storage: 3 as StorageId })).toBeNull()
+    expect(corruptionAfterRepair(rest!, { storage: 3 as StorageId })).toBeNull()
   })
 })
 

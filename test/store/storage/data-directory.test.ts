@@ -209,13 +209,13 @@ describe('a data directory', () => {
     await expect(openDataDirectory(path)).rejects.toEqual(
       refusal('INVALID_ARGUMENT', 'format 3', 'FORMAT is damaged', `holdfast node rejoin --data ${path}`),
     )
-    await (await openDataDirectory(path, { mendFormat: true })).release()
+    await (await openDataDirectory(path, { repairFormat: true })).release()
     expect(await readFile(join(path, 'FORMAT'), 'utf8')).toBe('holdfast 1\n')
     await writeFile(join(path, 'FORMAT'), 'holdfast 3\n')
     await writeFile(join(path, 'node.json'), '{"format":2}')
     const newer = refusal('INVALID_ARGUMENT', path, 'format 3', 'start it with the newer version')
-    for (const mendFormat of [false, true]) {
-      await expect(openDataDirectory(path, { mendFormat })).rejects.toEqual(newer)
+    for (const repairFormat of [false, true]) {
+      await expect(openDataDirectory(path, { repairFormat })).rejects.toEqual(newer)
     }
     expect(await readFile(join(path, 'FORMAT'), 'utf8')).toBe('holdfast 3\n')
   })

@@ -20,7 +20,7 @@ it('a write that succeeded after one on a full disk counts only when it was repe
       throw new Error(reason)
     },
     logger: silentLogger,
-    written: () => ({ newest: NO_VERSION, journals: [] }),
+    written: () => ({ newestVersion: NO_VERSION, changeLogs: [] }),
     onDamage: () => {},
   })
   const open: { what: string; done: Done }[] = []

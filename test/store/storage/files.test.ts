@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import type { Files, LogFile } from '../../../src/store/storage/files.js'
+import type { Files, WalFile } from '../../../src/store/storage/files.js'
 import { openNodeFiles } from '../../../src/store/storage/files-node.js'
 import { memoryFiles } from './log-support.js'
 
@@ -29,7 +29,7 @@ const implementations: Implementation[] = [
   { name: 'memory', open: async () => ({ files: memoryFiles(), dispose: async () => {} }) },
 ]
 
-function write(file: LogFile, bytes: Uint8Array, at: number): Promise<Error | null> {
+function write(file: WalFile, bytes: Uint8Array, at: number): Promise<Error | null> {
   return new Promise((resolve) => file.writeAndSync({ bytes, at }, resolve))
 }
 
@@ -45,7 +45,7 @@ describe.each(implementations)('files in $name', ({ open }) => {
   afterEach(() => dispose())
 
   it('creates a log file with zeros, visible only when it is complete', async () => {
-    const file = await files.createLogFile('log/a.seg', 10_000)
+    const file = await files.createWalFile('log/a.seg', 10_000)
     expect(file.size).toBe(10_000)
     expect(file.readSync({ at: 0, length: 10_000 })).toEqual(new Uint8Array(10_000))
     expect(await files.list('log')).toEqual(['a.seg'])
@@ -53,18 +53,18 @@ describe.each(implementations)('files in $name', ({ open }) => {
   })
 
   it('reads written and synced data, through this handle and a new one', async () => {
-    const file = await files.createLogFile('log/a.seg', 8192)
+    const file = await files.createWalFile('log/a.seg', 8192)
     expect(await write(file, new Uint8Array([1, 2, 3]), 4095)).toBeNull()
     expect(file.readSync({ at: 4094, length: 5 })).toEqual(new Uint8Array([0, 1, 2, 3, 0]))
     await file.close()
-    const again = await files.openLogFile('log/a.seg')
+    const again = await files.openWalFile('log/a.seg')
     expect(again.size).toBe(8192)
     expect(again.readSync({ at: 4095, length: 3 })).toEqual(new Uint8Array([1, 2, 3]))
     await again.close()
   })
 
   it('writes shared memory directly', async () => {
-    const file = await files.createLogFile('log/a.seg', 4096)
+    const file = await files.createWalFile('log/a.seg', 4096)
     const shared = new Uint8Array(new SharedArrayBuffer(4096)).fill(9)
     expect(await write(file, shared.subarray(100, 200), 50)).toBeNull()
     expect(file.readSync({ at: 49, length: 102 })).toEqual(new Uint8Array(102).fill(9, 1, 101))
@@ -72,7 +72,7 @@ describe.each(implementations)('files in $name', ({ open }) => {
   })
 
   it('writes shared and other memory in turns, as it is then', async () => {
-    const file = await files.createLogFile('log/a.seg', 4096)
+    const file = await files.createWalFile('log/a.seg', 4096)
     const shared = new Uint8Array(new SharedArrayBuffer(8))
     const other = new Uint8Array(16).subarray(4, 12)
     for (let at = 0; at < 32; at += 8) {
@@ -86,14 +86,14 @@ describe.each(implementations)('files in $name', ({ open }) => {
   })
 
   it('returns reads in their own memory', async () => {
-    const file = await files.createLogFile('log/a.seg', 4096)
+    const file = await files.createWalFile('log/a.seg', 4096)
     const bytes = file.readSync({ at: 0, length: 16 })
     expect(bytes.buffer.byteLength).toBe(16)
     await file.close()
   })
 
   it('returns less after the end of a file', async () => {
-    const file = await files.createLogFile('log/a.seg', 4096)
+    const file = await files.createWalFile('log/a.seg', 4096)
     expect(file.readSync({ at: 4090, length: 100 })).toHaveLength(6)
     await file.close()
   })
@@ -107,7 +107,7 @@ describe.each(implementations)('files in $name', ({ open }) => {
 
   it('lists nothing for a missing directory, and no removed files', async () => {
     expect(await files.list('nowhere')).toEqual([])
-    const file = await files.createLogFile('log/a.seg', 4096)
+    const file = await files.createWalFile('log/a.seg', 4096)
     await file.close()
     await files.remove('log/a.seg')
     await files.syncDirectory('log')
@@ -119,7 +119,7 @@ describe('files in a real directory', () => {
   it('report a write that the system refuses', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'holdfast-files-'))
     const files = await openNodeFiles(directory)
-    const file = await files.createLogFile('a.seg', 4096)
+    const file = await files.createWalFile('a.seg', 4096)
     await file.close()
     const error = await write(file, new Uint8Array(1), 0)
     expect((error as { code?: string } | null)?.code).toBeDefined()
@@ -133,7 +133,7 @@ describe('files on a full disk', () => {
     const directory = await mkdtemp(join(tmpdir(), 'holdfast-files-'))
     const files = await openNodeFiles(directory)
     await files.makeDirectory('log')
-    await expect(files.createLogFile('log/a.seg', 2 ** 52)).rejects.toHaveProperty('code', 'ENOSPC')
+    await expect(files.createWalFile('log/a.seg', 2 ** 52)).rejects.toHaveProperty('code', 'ENOSPC')
     expect(await files.list('log')).toEqual([])
     await files.close()
     await rm(directory, { recursive: true })
@@ -145,7 +145,7 @@ describe('files in memory after a power cut', () => {
     const kept = new Set<string>()
     for (let seed = 1; seed <= 300; seed += 1) {
       const files = memoryFiles(seed)
-      const file = await files.createLogFile('log/a.seg', 2048)
+      const file = await files.createWalFile('log/a.seg', 2048)
       await write(file, new Uint8Array(512).fill(1), 0)
       file.writeAndSync({ bytes: new Uint8Array(1536).fill(2), at: 512 }, () => expect.unreachable())
       files.crash()
@@ -160,7 +160,7 @@ describe('files in memory after a power cut', () => {
 
   it('have everything that was written if only the process ended, until the power fails', async () => {
     const files = memoryFiles(3)
-    const file = await files.createLogFile('log/a.seg', 1024)
+    const file = await files.createWalFile('log/a.seg', 1024)
     file.writeAndSync({ bytes: new Uint8Array(512).fill(2), at: 0 }, () => expect.unreachable())
     files.kill()
     expect(files.contents('log/a.seg')[0]).toBe(2)
@@ -169,7 +169,7 @@ describe('files in memory after a power cut', () => {
 
   it('return if their removal was not synced', async () => {
     const files = memoryFiles()
-    await files.createLogFile('log/a.seg', 512)
+    await files.createWalFile('log/a.seg', 512)
     await files.remove('log/a.seg')
     expect(await files.list('log')).toEqual([])
     files.crash()

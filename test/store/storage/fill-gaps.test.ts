@@ -8,18 +8,18 @@ import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { MemoryStateDb } from '../../../src/testing/simulator/world/state-db.js'
 import { keyAt, versionOf } from '../../../src/store/storage/state/keys.js'
 import { openStateStore } from '../../../src/store/storage/state/state-store.js'
-import type { StatePiece } from '../../../src/store/storage/types.js'
+import type { StateSlice } from '../../../src/store/storage/types.js'
 import { Steps } from './steps.js'
 
 const storage = 3 as StorageId
 const range = 9 as RangeId
 const newest = 40 as Version
-const STATE: readonly StatePiece[] = [
+const STATE: readonly StateSlice[] = [
   { kind: 'records', storage, span: { start: 'a' as Key, end: 'y' as Key } },
-  { kind: 'journal', range, from: 0 as Version, to: newest },
+  { kind: 'changeLog', range, from: 0 as Version, to: newest },
 ]
 /** Another range, with which this one shares the storage id. */
-const OTHER: StatePiece = { kind: 'records', storage, span: { start: 'y' as Key, end: null } }
+const OTHER: StateSlice = { kind: 'records', storage, span: { start: 'y' as Key, end: null } }
 
 function record(key: string, version: number, value: string | null): StateRecord {
   return {
@@ -38,20 +38,20 @@ function damaged(records: readonly StateRecord[], lost: number) {
     throw new Error(reason)
   }
   const open = () =>
-    openStateStore({ db, limits, newest, clock: steps.clock, onDamage: () => {}, fatal, logger: silentLogger })
-  const written = { newest, journals: [range] }
+    openStateStore({ db, limits, newestVersion: newest, clock: steps.clock, onCorruption: () => {}, fatal, logger: silentLogger })
+  const written = { newestVersion: newest, changeLogs: [range] }
   db.open({ disk: 'test', marker: 0, written })
-  const journals = records.map(({ key, version }) => ({
+  const changeLogs = records.map(({ key, version }) => ({
     range,
     record: { timestamp: version, outcomes: [], changes: [{ key, version }] },
   }))
-  open().ingest({ records: records.map((each) => ({ storage, record: each })), journals }, () => {})
+  open().ingest({ records: records.map((each) => ({ storage, record: each })), changeLogs }, () => {})
   steps.runAll()
   db.hide(new SeededRandom(1), (key) => versionOf(key) === lost && key[3] === storage)
   db.open({ disk: 'test', marker: 0, written })
   const state = open()
   const read = (key: string): string | null => {
-    let found: string | null = 'damaged'
+    let found: string | null = 'corrupt'
     state.fetch([{ storage, key, upTo: newest }], (all) => {
       if (all !== null) found = all[0]?.value ? Buffer.from(all[0].value).toString() : null
     })
@@ -65,17 +65,17 @@ describe('a gap in a state', () => {
   test('is filled with the records of another replica: others are deleted, as a missing tombstone may have hidden them', () => {
     const all = [record('b', 1, 'b'), record('k', 10, 'old'), record('k', 20, null), record('t', 2, 't')]
     const { steps, db, state, read } = damaged(all, 20)
-    expect([read('b'), read('k'), read('t')]).toEqual(['b', 'damaged', 't'])
+    expect([read('b'), read('k'), read('t')]).toEqual(['b', 'corrupt', 't'])
     const [piece, ...more] = state.gaps.missing(STATE)
     expect(more).toEqual([])
     expect(piece).toEqual({ kind: 'records', storage, span: { start: 'b', end: 'k\0' } })
-    const { span } = piece as StatePiece & { kind: 'records' }
+    const { span } = piece as StateSlice & { kind: 'records' }
     // The other replica has collected the tombstone with everything that it hid.
     const after = { key: span.start, version: LAST_VERSION }
     state.gaps.fill({ storage, span, after, next: null, upTo: newest, records: [all[0]!] }, () => {})
     steps.runAll()
-    expect(read('k')).toBe('damaged')
-    state.gaps.filled([piece!], STATE)
+    expect(read('k')).toBe('corrupt')
+    state.gaps.markFilled([piece!], STATE)
     expect([read('b'), read('k'), read('t')]).toEqual(['b', null, 't'])
     expect(db.gaps).toEqual([])
   })
@@ -83,10 +83,10 @@ describe('a gap in a state', () => {
   test('is filled in portions, and keeps what was written later', () => {
     const all = [1, 2, 3].map((version) => record('k', version, `${version}`))
     const { steps, db, state } = damaged([...all, record('k', 30, 'later')], 30)
-    const [piece] = state.gaps.missing(STATE) as [StatePiece & { kind: 'records' }]
+    const [piece] = state.gaps.missing(STATE) as [StateSlice & { kind: 'records' }]
     const part = { storage, span: piece.span, upTo: 3 as Version }
     const place = (version: number) => ({ key: 'k' as Key, version: version as Version })
-    state.ingest({ records: [{ storage, record: record('k', 31, 'later') }], journals: [] }, () => {})
+    state.ingest({ records: [{ storage, record: record('k', 31, 'later') }], changeLogs: [] }, () => {})
     state.gaps.fill({ ...part, after: place(40), next: place(3), records: [all[2]!] }, () => {})
     state.gaps.fill({ ...part, after: place(3), next: null, records: [all[0]!] }, () => {})
     steps.runAll()
@@ -98,27 +98,27 @@ describe('a gap in a state', () => {
     const { db, state } = damaged([record('b', 1, 'b'), record('x', 2, 'x'), record('z', 3, 'z')], 2)
     const before = state.gaps.missing([...STATE, OTHER])
     expect(before.length).toBeGreaterThan(0)
-    state.gaps.filled(state.gaps.missing(STATE), [...STATE, OTHER])
+    state.gaps.markFilled(state.gaps.missing(STATE), [...STATE, OTHER])
     expect(state.gaps.missing(STATE)).toEqual([])
     expect(state.gaps.missing([OTHER])).toEqual(before.filter((piece) => 'span' in piece && piece.span.start >= 'y'))
-    state.gaps.filled([], STATE)
+    state.gaps.markFilled([], STATE)
     expect(db.gaps).toEqual([])
   })
 
   test('in a journal is closed even if the journal goes on after it', () => {
     const { db, state } = damaged([record('b', 1, 'b'), record('k', 2, 'k'), record('t', 3, 't')], 2)
-    db.markDamaged(
+    db.markCorrupt(
       {
-        what: 'a test',
+        reason: 'a test',
         storages: [],
-        journals: [range],
+        changeLogs: [range],
         gaps: [{ from: new Uint8Array(4), to: Uint8Array.of(0, 0, 0, 1), upTo: 12 as Version }],
       },
       () => {},
     )
-    const journals = state.gaps.missing(STATE).filter(({ kind }) => kind === 'journal')
-    expect(journals).toEqual([{ kind: 'journal', range, from: 0, to: 12 }])
-    state.gaps.filled(state.gaps.missing(STATE), STATE)
+    const journals = state.gaps.missing(STATE).filter(({ kind }) => kind === 'changeLog')
+    expect(journals).toEqual([{ kind: 'changeLog', range, from: 0, to: 12 }])
+    state.gaps.markFilled(state.gaps.missing(STATE), STATE)
     expect(db.gaps).toEqual([])
   })
 })

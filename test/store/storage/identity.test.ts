@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest'
 import type { BootId, ClusterId, Generation, Key, NodeId, RangeId, ReplicaId } from '../../../src/common/base/ids.js'
 import {
-  historyOf,
-  type Identity,
+  incarnationHistoryOf,
+  type NodeIdentity,
   newIdentity,
-  nextBootCounter,
+  nextIncarnationCounter,
   readIdentity,
-  rejoined,
-  withBoot,
+  withRejoin,
+  withIncarnation,
   writeIdentity,
 } from '../../../src/store/storage/identity.js'
 import { memoryFiles } from './log-support.js'
@@ -22,14 +22,14 @@ const range = {
   replicas: [{ replica: 1 as ReplicaId, node: 1 as NodeId, role: 'voter' as const }],
   nextReplica: 2 as ReplicaId,
 }
-const somebody: Identity = {
+const somebody: NodeIdentity = {
   ...nobody,
   cluster: '0123456789abcdef0123456789abcdef' as ClusterId,
   node: 1 as NodeId,
-  boots: [{ counter: 1, id: 99 as BootId, batch: 1 }],
+  incarnations: [{ counter: 1, id: 99 as BootId, batch: 1 }],
   rejoins: [5 as BootId],
-  hasLog: true,
-  birth: {
+  hasWal: true,
+  bootstrap: {
     nodes,
     ranges: [range, { ...range, span: { ...range.span, end: null } }],
     tokens: [{ node: 1 as NodeId, token: 'token-1' }],
@@ -41,9 +41,9 @@ describe('the identity of a node', () => {
     expect(await readIdentity(memoryFiles())).toBeNull()
   })
 
-  const { birth, cluster } = somebody
+  const { bootstrap, cluster } = somebody
   const ballot = { round: 2, token: 'token-1' }
-  const asked = { promised: ballot, accepted: { ballot, document: { cluster: cluster!, ...birth! } } }
+  const asked = { promised: ballot, accepted: { ballot, document: { cluster: cluster!, ...bootstrap! } } }
 
   it.each([nobody, somebody, { ...nobody, acceptor: asked }])('is read as it was written', async (identity) => {
     const files = memoryFiles()
@@ -54,22 +54,22 @@ describe('the identity of a node', () => {
 
   it('contains all boots, oldest first, with ascending numbers', async () => {
     const files = memoryFiles()
-    let identity: Identity = nobody
+    let identity: NodeIdentity = nobody
     for (const boot of [7, 3, Number.MAX_SAFE_INTEGER]) {
-      identity = withBoot(identity, { id: boot as BootId, batch: identity.boots.length * 10 + 1 })
+      identity = withIncarnation(identity, { id: boot as BootId, batch: identity.incarnations.length * 10 + 1 })
       await writeIdentity(files, identity)
     }
     files.crash()
     const found = (await readIdentity(files))!
-    expect(found.boots.map(({ counter }) => counter)).toEqual([1, 2, 3])
-    expect(historyOf(found)).toEqual({ boots: [7, 3, Number.MAX_SAFE_INTEGER], batches: [1, 11, 21], rejoins: [] })
-    expect([nextBootCounter(found), found.hasLog]).toEqual([4, true])
+    expect(found.incarnations.map(({ counter }) => counter)).toEqual([1, 2, 3])
+    expect(incarnationHistoryOf(found)).toEqual({ boots: [7, 3, Number.MAX_SAFE_INTEGER], batches: [1, 11, 21], rejoins: [] })
+    expect([nextIncarnationCounter(found), found.hasWal]).toEqual([4, true])
   })
 
   it('after a rejoin does not recreate the initial replicas, and stays the same', () => {
-    const left = { ...somebody, token: 'new', hasLog: false, birth: { ...somebody.birth, ranges: [] } }
-    expect(rejoined(nobody, { token: 'new', mark: 6 as BootId })).toEqual({ ...nobody, token: 'new', rejoins: [6] })
-    expect(rejoined(somebody, { token: 'new', mark: 6 as BootId })).toEqual({ ...left, rejoins: [5, 6] })
+    const left = { ...somebody, token: 'new', hasWal: false, bootstrap: { ...somebody.bootstrap, ranges: [] } }
+    expect(withRejoin(nobody, { token: 'new', mark: 6 as BootId })).toEqual({ ...nobody, token: 'new', rejoins: [6] })
+    expect(withRejoin(somebody, { token: 'new', mark: 6 as BootId })).toEqual({ ...left, rejoins: [5, 6] })
   })
 
   it('is refused with any changed or missing byte, and the file is not changed', async () => {

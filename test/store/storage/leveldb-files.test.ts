@@ -13,20 +13,20 @@ import { crc32c } from '../../../src/store/storage/leveldb/crc32c.js'
 import { openLevel, WRITE_BUFFER_BYTES, writeBufferBytesOf } from '../../../src/store/storage/leveldb/database.js'
 import { ManifestTail, readManifest } from '../../../src/store/storage/leveldb/manifest.js'
 import { openStateDb } from '../../../src/store/storage/leveldb/open.js'
-import { markerKey } from '../../../src/store/storage/leveldb/own-keys.js'
+import { markerKey } from '../../../src/store/storage/leveldb/reserved-keys.js'
 import { Scrub } from '../../../src/store/storage/leveldb/scrub.js'
 import { realSyncer } from '../../../src/store/storage/leveldb/sync-files.js'
 import { onlyKey } from '../../../src/store/storage/state/bounds.js'
 import { encodeBatch } from '../../../src/store/storage/state/encode-batch.js'
 import { Gaps } from '../../../src/store/storage/state/gaps.js'
 import { endOfStorage, startOfKey } from '../../../src/store/storage/state/keys.js'
-import type { DbPut, OpenedStateDb, StateBatch, StateDamage, StateDb } from '../../../src/store/storage/types.js'
+import type { DbRow, OpenedStateDb, StateBatch, StateCorruption, StateDb } from '../../../src/store/storage/types.js'
 import { seededRandom } from './steps.js'
 
 const DISK = 'disk 1'
 const STORAGES = [1, 2, 3] as StorageId[]
 const VALUE_BYTES = 300
-const WRITTEN = { newest: LAST_VERSION, journals: [9 as RangeId] }
+const WRITTEN = { newestVersion: LAST_VERSION, changeLogs: [9 as RangeId] }
 
 let root: string
 let directory: string
@@ -38,16 +38,16 @@ afterEach(() => rm(root, { recursive: true, force: true }))
 
 interface Asked {
   readonly marker?: number
-  readonly suspect?: boolean
-  readonly disk?: string
+  readonly verifyAll?: boolean
+  readonly directoryToken?: string
 }
 
-function opened(at = directory, { marker = 0, suspect = true, disk = DISK }: Asked = {}): Promise<OpenedStateDb> {
-  const options = { disk, marker, suspect, nextStorage: 4 as StorageId, writeBufferBytes: 64 * 1024 }
+function opened(at = directory, { marker = 0, verifyAll = true, directoryToken = DISK }: Asked = {}): Promise<OpenedStateDb> {
+  const options = { directoryToken, marker, verifyAll, nextStorage: 4 as StorageId, writeBufferBytes: 64 * 1024 }
   return openStateDb(at, { ...options, ...WRITTEN })
 }
 
-function put(storage: StorageId, i: number): DbPut {
+function put(storage: StorageId, i: number): DbRow {
   const value = Buffer.alloc(VALUE_BYTES)
   const random = seededRandom(storage * 1_000_000 + i)
   // The values of the second storage id can be compressed, and so can the indexes of their tables.
@@ -58,14 +58,14 @@ function put(storage: StorageId, i: number): DbPut {
     codec: 'bytes',
     value,
   } as const
-  return encoded({ records: [{ storage, record }], journals: [] })
+  return encoded({ records: [{ storage, record }], changeLogs: [] })
 }
 
-function encoded(batch: StateBatch): DbPut {
+function encoded(batch: StateBatch): DbRow {
   return encodeBatch(batch, null, Buffer.alloc).puts[0]!
 }
 
-async function written(db: StateDb, puts: readonly DbPut[]): Promise<void> {
+async function written(db: StateDb, puts: readonly DbRow[]): Promise<void> {
   expect(await new Promise((resolve) => db.batch(puts, resolve))).toBeNull()
 }
 
@@ -84,12 +84,12 @@ async function fill(db: StateDb, perStorage = 1500): Promise<void> {
     }
   }
   const record = { timestamp: 1 as Version, outcomes: [], changes: [] }
-  await written(db, [encoded({ records: [], journals: [{ range: 9 as RangeId, record }] })])
+  await written(db, [encoded({ records: [], changeLogs: [{ range: 9 as RangeId, record }] })])
 }
 
 async function keysOf(db: StateDb, storage: StorageId): Promise<Map<string, string>> {
   const bounds = { gte: startOfKey(storage, '' as Key), lt: endOfStorage(storage), reverse: false, limit: 99_999 }
-  const rows = await new Promise<readonly DbPut[]>((resolve, reject) =>
+  const rows = await new Promise<readonly DbRow[]>((resolve, reject) =>
     db.range({ ...bounds, bytesMax: 1 << 30 }, (error, found) => (error ? reject(error) : resolve(found))),
   )
   return new Map(rows.map(({ key, value }) => [hex(key), hex(value)]))
@@ -99,7 +99,7 @@ const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex')
 
 /** Checks that all missing records are reported as damaged, and returns their number. */
 async function missingOf(
-  { db, verdict }: OpenedStateDb,
+  { db, health }: OpenedStateDb,
   expected: Map<StorageId, Map<string, string>>,
 ): Promise<number> {
   let missing = 0
@@ -110,9 +110,9 @@ async function missingOf(
       missing++
       expect(found.has(key)).toBe(false)
       const bytes = Buffer.from(key, 'hex')
-      if (verdict.kind === 'whole') expect.fail(`${key} is missing silently`)
-      if (verdict.kind === 'lost') continue
-      expect(verdict.damage.storages).toContain(storage)
+      if (health.kind === 'intact') expect.fail(`${key} is missing silently`)
+      if (health.kind === 'lost') continue
+      expect(health.corruption.storages).toContain(storage)
       expect(new Gaps(db).hide(onlyKey(bytes))).toBe(true)
     }
   }
@@ -140,8 +140,8 @@ describe('the files of a state database', () => {
   test('intact files are recognised: tables, log files and the others', async () => {
     const manifest = await readManifest(directory)
     expect(manifest!.tables.length).toBeGreaterThan(3)
-    const { db, verdict } = await opened(directory, { marker })
-    expect(verdict).toEqual({ kind: 'whole' })
+    const { db, health } = await opened(directory, { marker })
+    expect(health).toEqual({ kind: 'intact' })
     for (const storage of STORAGES) expect(await keysOf(db, storage)).toEqual(expected.get(storage))
     await db.close()
   })
@@ -154,7 +154,7 @@ describe('the files of a state database', () => {
     const found = await opened(copy, { marker })
     const missing = await missingOf(found, expected)
     for (const each of await readdir(root)) if (each.startsWith('copy')) await rm(join(root, each), { recursive: true })
-    return { verdict: found.verdict.kind, missing }
+    return { verdict: found.health.kind, missing }
   }
 
   function flipped(bytes: Buffer, bit: number): Buffer {
@@ -179,7 +179,7 @@ describe('the files of a state database', () => {
       const offsets = [0, 5, length >>> 1, length - 60, length - 45, length - 9, length - 1]
       for (const at of new Set(offsets.filter((offset) => offset >= 0 && offset < length))) {
         const outcome = await harmed(name, (bytes) => flipped(bytes, at * 8 + below(8)))
-        expect({ name, at, ...outcome }).toEqual({ name, at, verdict: 'whole', missing: 0 })
+        expect({ name, at, ...outcome }).toEqual({ name, at, verdict: 'intact', missing: 0 })
       }
     }
     expect([...kinds].sort()).toEqual(['CURRENT', 'MANIFEST', 'ldb', 'log'])
@@ -189,7 +189,7 @@ describe('the files of a state database', () => {
     const [table] = (await readManifest(directory))!.tables
     const name = tableFile(table!.number)
     const middle = await harmed(name, (bytes) => bytes.fill(7, bytes.length >>> 1, (bytes.length >>> 1) + 512))
-    expect(middle.verdict).toBe('damaged')
+    expect(middle.verdict).toBe('corrupt')
     expect(middle.missing).toBeGreaterThan(0)
     expect(middle.missing).toBeLessThan((3 * 4096) / VALUE_BYTES)
     // Without the index, the blocks are found one after another.
@@ -206,11 +206,11 @@ describe('the files of a state database', () => {
       await cp(directory, copy, { recursive: true })
       await rm(join(copy, tableFile(number)))
       const found = await opened(copy, { marker })
-      expect(found.verdict.kind, `without table ${number}`).toBe('damaged')
+      expect(found.health.kind, `without table ${number}`).toBe('corrupt')
       await missingOf(found, expected)
       // The next start must not take it for an outdated state.
       const again = await opened(copy, { marker })
-      expect(again.verdict.kind).toBe('damaged')
+      expect(again.health.kind).toBe('corrupt')
       await again.db.close()
       await rm(copy, { recursive: true })
     }
@@ -220,16 +220,16 @@ describe('the files of a state database', () => {
     const [table] = (await readManifest(directory))!.tables
     await rm(join(directory, tableFile(table!.number)))
     const found = await opened(directory, { marker })
-    if (found.verdict.kind !== 'damaged') return expect.fail(found.verdict.kind)
+    if (found.health.kind !== 'corrupt') return expect.fail(found.health.kind)
     await missingOf(found, expected)
     const again = await opened(directory, { marker })
-    const { storages, journals } = found.verdict.damage
-    expect(again.verdict).toMatchObject({ kind: 'damaged', damage: { storages, journals } })
-    for (const storage of storages) again.db.healed({ storage })
-    for (const journal of journals) again.db.healed({ journal })
+    const { storages, changeLogs } = found.health.corruption
+    expect(again.health).toMatchObject({ kind: 'corrupt', corruption: { storages, changeLogs } })
+    for (const storage of storages) again.db.markRepaired({ storage })
+    for (const changeLog of changeLogs) again.db.markRepaired({ changeLog })
     await again.db.close()
     const last = await opened(directory, { marker })
-    expect(last.verdict).toEqual({ kind: 'whole' })
+    expect(last.health).toEqual({ kind: 'intact' })
     await last.db.close()
   })
 
@@ -240,8 +240,8 @@ describe('the files of a state database', () => {
       const copy = join(root, 'copy')
       await cp(directory, copy, { recursive: true })
       for (const each of gone) await rm(join(copy, each))
-      const { db, verdict } = await opened(copy, { marker })
-      expect(verdict.kind).toBe('lost')
+      const { db, health } = await opened(copy, { marker })
+      expect(health.kind).toBe('lost')
       expect((await keysOf(db, 1 as StorageId)).size).toBe(0)
       await db.close()
       await rm(copy, { recursive: true })
@@ -257,14 +257,14 @@ describe('the files of a state database', () => {
     expect(later).toBeGreaterThan(marker)
     await db.close()
     const back = await opened(old, { marker: later })
-    expect(back.verdict.kind).toBe('lost')
+    expect(back.health.kind).toBe('lost')
     await back.db.close()
-    const swapped = await opened(directory, { marker: later, disk: 'disk 2' })
-    expect(swapped.verdict).toMatchObject({ kind: 'lost', what: expect.stringContaining('disk 1') })
+    const swapped = await opened(directory, { marker: later, directoryToken: 'disk 2' })
+    expect(swapped.health).toMatchObject({ kind: 'lost', reason: expect.stringContaining('disk 1') })
     await swapped.db.close()
     // From now on the new, empty database belongs to this disk.
-    const again = await opened(directory, { disk: 'disk 2' })
-    expect(again.verdict).toEqual({ kind: 'whole' })
+    const again = await opened(directory, { directoryToken: 'disk 2' })
+    expect(again.health).toEqual({ kind: 'intact' })
     await again.db.close()
   })
 
@@ -302,11 +302,11 @@ describe('the files of a state database', () => {
     const bytes = await readFile(name)
     await writeFile(name, bytes.fill(7, 0, bytes.length - 60))
     const all = { gte: new Uint8Array(), lt: Uint8Array.of(0xff, 0xff, 0xff, 0xff, 0xff, 0xff) }
-    expect(await new Promise((resolve) => db.locate(all, resolve))).toBe(true)
+    expect(await new Promise((resolve) => db.findCorruptTable(all, resolve))).toBe(true)
     await new Promise((resolve) => db.reopen(WRITTEN, resolve))
     await db.close()
     const again = await opened(directory, { marker })
-    expect(again.verdict.kind).toBe('damaged')
+    expect(again.health.kind).toBe('corrupt')
     await again.db.close()
   })
 
@@ -345,7 +345,7 @@ describe('the files of a state database', () => {
     const found = await opened(directory, { marker })
     vi.restoreAllMocks()
     syncBuiltinESMExports()
-    expect(found.verdict.kind).toBe('damaged')
+    expect(found.health.kind).toBe('corrupt')
     expect(await missingOf(found, expected)).toBeLessThan((4 * 4096) / VALUE_BYTES)
   })
 
@@ -364,10 +364,10 @@ describe('the files of a state database', () => {
         isBad(path) ? stream(path).destroy(error) : stream(path, options),
       )
       syncBuiltinESMExports()
-      const { db, verdict } = await opened(directory, { marker })
+      const { db, health } = await opened(directory, { marker })
       vi.restoreAllMocks()
       syncBuiltinESMExports()
-      expect(verdict).toMatchObject({ kind: 'lost', what: expect.stringMatching(/cannot be read$/) })
+      expect(health).toMatchObject({ kind: 'lost', reason: expect.stringMatching(/cannot be read$/) })
       expect(readdirSync(`${directory}.lost`)).toContain('CURRENT')
       await db.close()
     },
@@ -396,7 +396,7 @@ describe('the files of a state database', () => {
       syncData: (path: string) => (fails ? Promise.reject(new Error('EIO')) : realSyncer.syncData(path)),
       syncDirectory: realSyncer.syncDirectory,
     }
-    const options = { disk: DISK, suspect: true, nextStorage: 4 as StorageId, syncer }
+    const options = { directoryToken: DISK, verifyAll: true, nextStorage: 4 as StorageId, syncer }
     const { db } = await openStateDb(directory, { ...options, marker })
     const last = await synced(db)
     fails = true
@@ -405,7 +405,7 @@ describe('the files of a state database', () => {
     expect(await new Promise((resolve) => db.remove([key], resolve))).toBeNull()
     await db.close()
     const again = await openStateDb(directory, { ...options, syncer: realSyncer, marker: last })
-    expect(again.verdict).toEqual({ kind: 'whole' })
+    expect(again.health).toEqual({ kind: 'intact' })
     await again.db.close()
   })
 
@@ -418,7 +418,7 @@ describe('the files of a state database', () => {
     const at = join(root, 'new', 'state')
     const syncer = { syncData: realSyncer.syncData, syncDirectory }
     await mkdir(join(root, 'new'))
-    const { db } = await openStateDb(at, { disk: DISK, marker: 0, suspect: false, nextStorage: 1 as StorageId, syncer })
+    const { db } = await openStateDb(at, { directoryToken: DISK, marker: 0, verifyAll: false, nextStorage: 1 as StorageId, syncer })
     expect(synced[0]).toBe(join(root, 'new'))
     await db.close()
   })
@@ -435,20 +435,20 @@ describe('the files of a state database', () => {
       directory,
       manifest: new ManifestTail(directory),
       walked: [],
-      onFlaw: (table) => told.push(table),
+      onCorruptTable: (table) => told.push(table),
       sleep: async () => {},
     })
     for (let i = 0; i < 99; i++) await scrub.tick()
-    expect(scrub.status).toMatchObject({ unwalked: 0, damagedTables: 1 })
+    expect(scrub.status).toMatchObject({ uncheckedTables: 0, corruptTables: 1 })
     vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 7 * 60 * 60 * 1_000)
     for (let i = 0; i < 99; i++) await scrub.tick()
     vi.restoreAllMocks()
     expect(told).toEqual([victim!.number])
     const all = { gte: new Uint8Array(), lt: Uint8Array.of(0xff) }
-    expect(await new Promise((resolve) => db.locate(all, resolve))).toBe(true)
-    const damage = await new Promise<StateDamage | null>((resolve) => db.reopen(WRITTEN, (_, lost) => resolve(lost)))
+    expect(await new Promise((resolve) => db.findCorruptTable(all, resolve))).toBe(true)
+    const damage = await new Promise<StateCorruption | null>((resolve) => db.reopen(WRITTEN, (_, lost) => resolve(lost)))
     expect(damage?.storages).toContain(victim!.smallest[3])
-    const missing = await missingOf({ db, verdict: { kind: 'damaged', damage: damage! } }, expected)
+    const missing = await missingOf({ db, health: { kind: 'corrupt', corruption: damage! } }, expected)
     expect(missing).toBeGreaterThan(0)
     expect(missing).toBeLessThan((3 * 4096) / VALUE_BYTES)
   })
@@ -470,11 +470,11 @@ describe('the scrub of a table of 4 MiB', () => {
       directory,
       manifest: new ManifestTail(directory),
       walked: [],
-      onFlaw: () => {},
+      onCorruptTable: () => {},
       sleep: async (ms) => void pauses.push(ms),
     })
     await scrub.tick()
-    expect(scrub.status).toEqual({ tables: 1, unwalked: 0, damagedTables: 0 })
+    expect(scrub.status).toEqual({ tables: 1, uncheckedTables: 0, corruptTables: 0 })
     expect(pauses.reduce((a, b) => a + b, 0)).toBeCloseTo(530, -2)
     expect(Math.max(...pauses)).toBeLessThan(50)
   })
@@ -482,13 +482,13 @@ describe('the scrub of a table of 4 MiB', () => {
   test('pauses for longer on an overloaded node', async () => {
     const sleep = vi.fn(async () => {})
     const manifest = new ManifestTail(directory)
-    await new Scrub({ directory, manifest, walked: [], onFlaw: () => {}, backoff: { pauseMs: 700 }, sleep }).tick()
+    await new Scrub({ directory, manifest, walked: [], onCorruptTable: () => {}, backoff: { pauseMs: 700 }, sleep }).tick()
     expect(sleep).toHaveBeenCalledWith(700)
   })
 
   test('does not delay a stop by its pauses', async () => {
     const sleep = vi.fn((): Promise<void> => scrub.stop())
-    const scrub = new Scrub({ directory, manifest: new ManifestTail(directory), walked: [], onFlaw: () => {}, sleep })
+    const scrub = new Scrub({ directory, manifest: new ManifestTail(directory), walked: [], onCorruptTable: () => {}, sleep })
     await scrub.tick()
     expect(sleep).toHaveBeenCalledOnce()
   })
@@ -503,7 +503,7 @@ test.each([1, 4, 1_000])('five nodes from id %i on fill their write buffers at d
 
 describe('the log files', () => {
   async function opening(rows: number): Promise<{ db: StateDb; path: string; marker: number }> {
-    const { db } = await openStateDb(directory, { disk: DISK, marker: 0, suspect: false, nextStorage: 4 as StorageId })
+    const { db } = await openStateDb(directory, { directoryToken: DISK, marker: 0, verifyAll: false, nextStorage: 4 as StorageId })
     let marker = 0
     for (let i = 0; i < rows; i++) {
       await written(db, [put(1 as StorageId, i)])
@@ -514,9 +514,9 @@ describe('the log files', () => {
   }
 
   async function verdictOf(marker: number): Promise<string> {
-    const { db, verdict } = await opened(directory, { marker })
+    const { db, health } = await opened(directory, { marker })
     await db.close()
-    return verdict.kind
+    return health.kind
   }
 
   test("a gap before the last sync is noticed, whether its bytes are zero or another batch's; a single flipped bit is corrected", async () => {
@@ -541,7 +541,7 @@ describe('the log files', () => {
       await writeFile(path, bytes)
       outcomes.push(await verdictOf(marker))
     }
-    expect(outcomes).toEqual(['lost', 'lost', 'whole', 'lost', 'lost'])
+    expect(outcomes).toEqual(['lost', 'lost', 'intact', 'lost', 'lost'])
   })
 
   test('anything that a power cut does after the last sync is no damage: torn, zero, or missing', async () => {
@@ -560,7 +560,7 @@ describe('the log files', () => {
       await rm(directory, { recursive: true })
       await cp(saved, directory, { recursive: true })
       await writeFile(path, bytes)
-      expect(await verdictOf(marker)).toBe('whole')
+      expect(await verdictOf(marker)).toBe('intact')
     }
   })
 
@@ -571,7 +571,7 @@ describe('the log files', () => {
    */
   async function holdTables(): Promise<() => Promise<void>> {
     const at = join(root, 'holder')
-    const { db } = await opened(at, { suspect: false })
+    const { db } = await opened(at, { verifyAll: false })
     const pipes = Array.from({ length: 30 }, (_, i) => join(at, `${String(i + 1).padStart(6, '0')}.ldb`))
     execFileSync('mkfifo', pipes)
     // The values can be compressed, so the table fits into the pipe.
@@ -600,7 +600,7 @@ describe('the log files', () => {
         if (path === directory && durable.size > 0) cpSync(directory, copy, { recursive: true })
       },
     }
-    const options = { disk: DISK, marker: 0, suspect: false, nextStorage: 4 as StorageId, syncer }
+    const options = { directoryToken: DISK, marker: 0, verifyAll: false, nextStorage: 4 as StorageId, syncer }
     const { db } = await openStateDb(directory, { ...options, writeBufferBytes: 512 * 1024 })
     durable.clear()
     let count = 0
@@ -625,8 +625,8 @@ describe('the log files', () => {
     for (const name of needed) {
       await writeFile(join(copy, name), durable.get(join(directory, name)) ?? Buffer.alloc(0))
     }
-    const after = await opened(copy, { marker, suspect: false })
-    expect(after.verdict).toEqual({ kind: 'whole' })
+    const after = await opened(copy, { marker, verifyAll: false })
+    expect(after.health).toEqual({ kind: 'intact' })
     expect((await keysOf(after.db, 1 as StorageId)).size).toBe(count)
     await after.db.close()
   })

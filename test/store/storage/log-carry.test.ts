@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
 import type { LogIndex, RangeId, Term, Version } from '../../../src/common/base/ids.js'
 import type { Entry } from '../../../src/store/raft/types.js'
-import { Carrier } from '../../../src/store/storage/log/carry.js'
-import type { LogContents } from '../../../src/store/storage/log/ranges.js'
+import { Carrier } from '../../../src/store/storage/wal/compactor.js'
+import type { LogContents } from '../../../src/store/storage/wal/contents.js'
 
 const RANGE = 2 as RangeId
 /** More than a call can have as arguments. */

@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest'
-import type { Files, LogFile } from '../../../src/store/storage/files.js'
-import { LogForgot } from '../../../src/store/storage/log/forgot.js'
+import type { Files, WalFile } from '../../../src/store/storage/files.js'
+import { WalDataLossError } from '../../../src/store/storage/wal/data-loss-error.js'
 import { append, entriesItem, entry, hardState, hardStateItem, memoryFiles, nodeItem, openLog } from './log-support.js'
 
 /** Counts the open files. */
 function counting(inner: Files): { files: Files; open: () => number } {
-  const open = new Set<LogFile>()
-  const watched = (file: LogFile): LogFile => {
-    const seen: LogFile = {
+  const open = new Set<WalFile>()
+  const watched = (file: WalFile): WalFile => {
+    const seen: WalFile = {
       size: file.size,
       writeAndSync: (write, done) => file.writeAndSync(write, done),
       readSync: (range) => file.readSync(range),
@@ -22,8 +22,8 @@ function counting(inner: Files): { files: Files; open: () => number } {
   const files: Files = {
     list: (directory) => inner.list(directory),
     makeDirectory: (directory) => inner.makeDirectory(directory),
-    createLogFile: async (path, size) => watched(await inner.createLogFile(path, size)),
-    openLogFile: async (path) => watched(await inner.openLogFile(path)),
+    createWalFile: async (path, size) => watched(await inner.createWalFile(path, size)),
+    openWalFile: async (path) => watched(await inner.openWalFile(path)),
     read: (path) => inner.read(path),
     replace: (path, bytes) => inner.replace(path, bytes),
     remove: (path) => inner.remove(path),
@@ -49,7 +49,7 @@ describe('a log that cannot be opened', () => {
     expect(open()).toBe(0)
     memory.failure = null
     memory.contents('log/0000000001.seg').fill(7, 0, 8192)
-    await expect(openLog(files)).rejects.toThrow(LogForgot)
+    await expect(openLog(files)).rejects.toThrow(WalDataLossError)
     expect(open()).toBe(0)
   })
 })

@@ -1,7 +1,7 @@
 import { beforeAll, describe, expect, it, vi } from 'vitest'
 import type { Generation } from '../../../src/common/base/ids.js'
 import type { Entry } from '../../../src/store/raft/types.js'
-import type { LogItem } from '../../../src/store/storage/types.js'
+import type { WalItem } from '../../../src/store/storage/types.js'
 import { k } from '../replicas/requests.js'
 import { isFullVolume } from '../../support/volume.js'
 import {
@@ -46,7 +46,7 @@ const STEP = isFullVolume ? 1 : 31
 const noop: Entry = { ...entry(1, 1, ''), kind: 'noop' }
 
 /** Every kind of record: three batches in the first segment, one in the second. */
-const batches: LogItem[][] = [
+const batches: WalItem[][] = [
   [
     nodeItem({ nextStorage: 2 }),
     hardStateItem(1, hardState(1, 1, 0)),
@@ -59,7 +59,7 @@ const batches: LogItem[][] = [
     hardStateItem(7, hardState(3, 2, 0)),
     tombstoneItem(7, 3, { span: { start: k('a'.repeat(40)), end: null }, generation: 2 as Generation }),
   ],
-  [entriesItem(3, [noop, entry(2, 1, 'z'.repeat(2000))]), nodeItem({ nextStorage: 9, boot: 2, stateMarker: 5 })],
+  [entriesItem(3, [noop, entry(2, 1, 'z'.repeat(2000))]), nodeItem({ nextStorage: 9, incarnationCounter: 2, stateMarker: 5 })],
   [entriesItem(1, [entry(4, 2)]), repairItem(1, entry(2, 2, 'y'.repeat(700))), hardStateItem(1, hardState(2, null, 2))],
 ]
 const THIRD_BATCH = 16_384
@@ -150,7 +150,7 @@ describe('a log that is damaged or torn', () => {
       files.crash()
       const again = contentsOf(await openLog(files, SEGMENT_BYTES))
       expect(again.ranges[0], `at ${at}`).toEqual(first.ranges[0])
-      expect(again.ranges[1]!.damaged, `at ${at}`).toEqual(first.ranges[1]!.damaged)
+      expect(again.ranges[1]!.corruptIndexes, `at ${at}`).toEqual(first.ranges[1]!.corruptIndexes)
       expect(again.ranges[1]!.entries.at(-1)!.payload).toBe('next')
     }
   })
@@ -193,15 +193,15 @@ describe('a log that is damaged or torn', () => {
     const at = Buffer.from(image.get(FIRST)!).indexOf('z'.repeat(2000)) + 1000
     const files = filesOf(flip(image, FIRST, at))
     const log = await openLog(files, SEGMENT_BYTES)
-    expect(log.recovered.get(rangeId(3))).toMatchObject({ damaged: [2], lastIndex: 2, lastTerm: 1, forgot: false })
+    expect(log.recovered.get(rangeId(3))).toMatchObject({ corruptIndexes: [2], lastIndex: 2, lastTerm: 1, hasLostData: false })
     expect(readAll(log, 3, 1, 2)).toHaveLength(1)
     expect(() => readAll(log, 3, 2, 2)).toThrow('this entry is damaged')
     await expect(append(log, [repairItem(3, entry(2, 1))])).rejects.toThrow('a repair of an entry')
     // Replaced or truncated while the repair was waiting for another batch: there is nothing to repair.
     await append(log, [repairItem(3, entry(2, 2)), repairItem(3, entry(9, 1)), repairItem(7, entry(1, 1))])
-    expect(log.damaged(rangeId(3))).toEqual([2])
+    expect(log.corruptIndexes(rangeId(3))).toEqual([2])
     await append(log, [repairItem(3, entry(2, 1, 'z'.repeat(2000)))])
-    expect(log.damaged(rangeId(3))).toEqual([])
+    expect(log.corruptIndexes(rangeId(3))).toEqual([])
     expect(readAll(log, 3, 1, 2)[1]).toEqual(entry(2, 1, 'z'.repeat(2000)))
     const again = await openLog(files, SEGMENT_BYTES)
     expect(contentsOf(again).ranges).toEqual(written.contents[2]!.ranges)
@@ -224,7 +224,7 @@ describe('a log that is damaged or torn', () => {
     const at = Buffer.from(one.images[0]!.get(FIRST)!).indexOf('bookkeeping')
     const files = filesOf(flip(one.images[0]!, FIRST, at))
     const log = await openLog(files, SEGMENT_BYTES)
-    expect(log.recovered.get(rangeId(2))).toMatchObject({ forgot: true, checkpoint: null })
+    expect(log.recovered.get(rangeId(2))).toMatchObject({ hasLostData: true, checkpoint: null })
     for (let index = 1; index <= 9; index += 1) {
       const truncated = { index: index - 1, term: index === 1 ? 0 : 1 }
       await append(log, [entriesItem(1, [entry(index, 1)]), checkpointItem(1, truncated)])
@@ -234,12 +234,12 @@ describe('a log that is damaged or torn', () => {
     const lines: unknown[] = []
     const logger = { log: (...line: unknown[]) => void lines.push(line) }
     const again = await openLog(files, SEGMENT_BYTES, undefined, logger)
-    expect(again.recovered.get(rangeId(2))).toMatchObject({ forgot: true, checkpoint: null })
+    expect(again.recovered.get(rangeId(2))).toMatchObject({ hasLostData: true, checkpoint: null })
     expect(lines).toContainEqual(['error', expect.stringContaining('it stays silent'), { range: 2 }])
     await append(again, [tombstoneItem(2, 2)])
     await append(again, [checkpointItem(2, { index: 1, term: 1 }, 2)])
     const anew = await openLog(files, SEGMENT_BYTES)
-    expect(anew.recovered.get(rangeId(2))).toMatchObject({ forgot: false, lastIndex: 1 })
+    expect(anew.recovered.get(rangeId(2))).toMatchObject({ hasLostData: false, lastIndex: 1 })
   })
 
   it('reports unknown losses if the only record of its directory is damaged', async () => {
@@ -273,7 +273,7 @@ describe('a log that is damaged or torn', () => {
     const sector = Math.ceil(at / SECTOR_BYTES) * SECTOR_BYTES
     const damaged = zeroSector(zeroSector(written.images[3]!, FIRST, sector), SECOND, 4096)
     const { files, contents } = await open(damaged)
-    expect(contents.ranges.map((range) => range.damaged)).toEqual([[], [2], []])
+    expect(contents.ranges.map((range) => range.corruptIndexes)).toEqual([[], [2], []])
     expect(contentsOf(await openLog(files, SEGMENT_BYTES))).toEqual(contents)
   })
 
@@ -285,7 +285,7 @@ describe('a log that is damaged or torn', () => {
     const without = new Map([...written.images[3]!].filter(([path]) => path !== FIRST))
     expect(await outcome(without, expected)).toMatch('something else')
     const { ranges } = (await open(without)).contents
-    expect(ranges.map(({ range, forgot }) => [range, forgot])).toEqual([
+    expect(ranges.map(({ range, hasLostData }) => [range, hasLostData])).toEqual([
       [1, true],
       [4, false],
     ])

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import type { LogIndex, RangeId, Term, Version } from '../../../src/common/base/ids.js'
-import { BatchEncoder } from '../../../src/store/storage/log/encode.js'
-import { entryRecord } from '../../../src/store/storage/log/records.js'
+import { BatchEncoder } from '../../../src/store/storage/wal/encode.js'
+import { entryRecord } from '../../../src/store/storage/wal/records.js'
 
 function memoryOf(encoder: BatchEncoder, payloadBytes: number): ArrayBufferLike {
   const place = { index: 1 as LogIndex, term: 1 as Term, timestamp: 1 as Version }

@@ -1,7 +1,7 @@
 import type { MemoryFiles } from '../../../src/testing/simulator/world/files.js'
 import type { Files } from '../../../src/store/storage/files.js'
-import { LogForgot } from '../../../src/store/storage/log/forgot.js'
-import type { LogItem } from '../../../src/store/storage/types.js'
+import { WalDataLossError } from '../../../src/store/storage/wal/data-loss-error.js'
+import type { WalItem } from '../../../src/store/storage/types.js'
 import { append, contentsOf, memoryFiles, openLog } from './log-support.js'
 
 export const SEGMENT_BYTES = 24 * 1024
@@ -21,7 +21,7 @@ export interface Written {
 }
 
 /** Writes one batch after another. Segments without a batch are omitted from the images. */
-export async function write(batches: readonly LogItem[][]): Promise<Written> {
+export async function write(batches: readonly WalItem[][]): Promise<Written> {
   const files = memoryFiles(1, queueMicrotask)
   const log = await openLog(files, SEGMENT_BYTES)
   const images: Image[] = []
@@ -81,7 +81,7 @@ export async function outcomeOn(files: Files, expected: { whole: Contents; befor
   try {
     found = contentsOf(await openLog(files, SEGMENT_BYTES))
   } catch (error) {
-    if (error instanceof LogForgot) return 'log forgot'
+    if (error instanceof WalDataLossError) return 'log forgot'
     throw error
   }
   const text = JSON.stringify(found)
@@ -92,9 +92,9 @@ export async function outcomeOn(files: Files, expected: { whole: Contents; befor
 
 /** null if there are more differences than the reported losses. */
 function lossOf(found: Contents, whole: Contents): string | null {
-  const forgot = found.ranges.filter((range) => range.forgot).map(({ range }) => range)
+  const forgot = found.ranges.filter((range) => range.hasLostData).map(({ range }) => range)
   const known = ({ ranges }: Contents) => ranges.filter(({ range }) => !forgot.includes(range))
-  const damaged = known(found).flatMap(({ range, damaged }) => damaged.map((index) => `${range}/${index}`))
+  const damaged = known(found).flatMap(({ range, corruptIndexes }) => corruptIndexes.map((index) => `${range}/${index}`))
   const ranges = known(found).map((range) => {
     const wholeEntries = whole.ranges.find((each) => each.range === range.range)?.entries ?? []
     const entries = range.entries.map((entry, n) => (entry.payload === null ? wholeEntries[n] : entry))

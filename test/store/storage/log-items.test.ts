@@ -103,7 +103,7 @@ describe('the content of the log', () => {
     await log.close()
     expect(files.paths()[0]).toBe('log/0000000002.seg')
     const again = await openLog(files, SEGMENT_BYTES)
-    expect(again.recovered.get(rangeId(1))).toMatchObject({ lastIndex: 5, lastTerm: 2, forgot: false })
+    expect(again.recovered.get(rangeId(1))).toMatchObject({ lastIndex: 5, lastTerm: 2, hasLostData: false })
   })
 
   it('has the positions of configurations, after replacement, truncation and restart', async () => {
@@ -123,9 +123,9 @@ describe('the content of the log', () => {
   it('keeps the latest record about the node itself', async () => {
     const files = memoryFiles()
     const log = await openLog(files)
-    await append(log, [nodeItem({ nextStorage: 4, disk: 'a token', boot: 1 })])
-    await append(log, [nodeItem({ nextStorage: 5, disk: 'a token', boot: 2, stateMarker: 2 ** 40 })])
-    const expected = { nextStorage: 5, disk: 'a token', boot: 2, stateMarker: 2 ** 40 }
+    await append(log, [nodeItem({ nextStorage: 4, directoryToken: 'a token', incarnationCounter: 1 })])
+    await append(log, [nodeItem({ nextStorage: 5, directoryToken: 'a token', incarnationCounter: 2, stateMarker: 2 ** 40 })])
+    const expected = { nextStorage: 5, directoryToken: 'a token', incarnationCounter: 2, stateMarker: 2 ** 40 }
     expect(log.node).toEqual(expected)
     expect((await openLog(files)).node).toEqual(expected)
   })

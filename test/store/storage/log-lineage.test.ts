@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest'
 import type { Version } from '../../../src/common/base/ids.js'
 import type { Lineage } from '../../../src/store/kv/types.js'
-import type { LogItem } from '../../../src/store/storage/types.js'
+import type { WalItem } from '../../../src/store/storage/types.js'
 import { append, checkpoint, entriesItem, entry, memoryFiles, nodeItem, openLog, rangeId } from './log-support.js'
 
 const MiB = 1024 * 1024
 
 /** Each range n + 1 was split from range n. */
-function chain(length: number): LogItem[] {
+function chain(length: number): WalItem[] {
   let lineage: Lineage | null = null
   return Array.from({ length }, (_, at) => {
     if (at > 0) lineage = { range: rangeId(at), to: at as Version, before: lineage }
@@ -15,7 +15,7 @@ function chain(length: number): LogItem[] {
   })
 }
 
-function checkpointWith(range: number, lineage: Lineage | null): LogItem {
+function checkpointWith(range: number, lineage: Lineage | null): WalItem {
   const of = checkpoint(range, { index: 0, term: 0 })
   return {
     kind: 'checkpoint',
@@ -24,7 +24,7 @@ function checkpointWith(range: number, lineage: Lineage | null): LogItem {
   }
 }
 
-async function bytesOf(items: readonly LogItem[]): Promise<number> {
+async function bytesOf(items: readonly WalItem[]): Promise<number> {
   const log = await openLog(memoryFiles(), 8 * MiB)
   await append(log, items)
   return log.appendedBytes
@@ -43,7 +43,7 @@ describe('the lineage of ranges', () => {
     await append(log, [nodeItem({}), ...items])
     for (let index = 1; files.paths()[0] === 'log/0000000001.seg'; index++) {
       await append(log, [entriesItem(99, [entry(index, 1, new Uint8Array(20_000))])])
-      const { checkpoint: of } = checkpointWith(99, null) as LogItem & { kind: 'checkpoint' }
+      const { checkpoint: of } = checkpointWith(99, null) as WalItem & { kind: 'checkpoint' }
       const place = { index: index as never, term: 1 as never }
       await append(log, [
         { kind: 'checkpoint', range: rangeId(99), checkpoint: { ...of, truncated: place, applied: place } },

@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { describe, expect, it, vi } from 'vitest'
 import type { Entry, HardState } from '../../../src/store/raft/types.js'
 import type { MemoryFiles } from '../../../src/testing/simulator/world/files.js'
-import type { LogItem, NodeLog } from '../../../src/store/storage/types.js'
+import type { WalItem, Wal } from '../../../src/store/storage/types.js'
 import { PROPERTY_MS_MAX, times } from '../../support/property.js'
 import {
   append,
@@ -66,7 +66,7 @@ const step: fc.Arbitrary<Step> = fc.record({
 let term = 0
 
 /** Turns a change into an item that is legal now, and applies it to the model. */
-function perform(model: Map<number, RangeModel>, { range, kind, back, count, bytes }: Change): LogItem {
+function perform(model: Map<number, RangeModel>, { range, kind, back, count, bytes }: Change): WalItem {
   const old = model.get(range) ?? { entries: [], hardState: null, truncated: null }
   const truncated = old.truncated?.index ?? 0
   const last = truncated + old.entries.length
@@ -101,7 +101,7 @@ function perform(model: Map<number, RangeModel>, { range, kind, back, count, byt
   return entriesItem(range, entries)
 }
 
-function expectSame(log: NodeLog, model: Model): void {
+function expectSame(log: Wal, model: Model): void {
   const found = contentsOf(log).ranges.map((range) => ({
     range: range.range,
     hardState: range.hardState,
@@ -109,7 +109,7 @@ function expectSame(log: NodeLog, model: Model): void {
     last: [range.lastIndex, range.lastTerm],
     entries: range.entries,
     configurations: range.configurations,
-    lost: [...range.damaged, range.forgot],
+    lost: [...range.corruptIndexes, range.hasLostData],
   }))
   const expected = [...model]
     .sort(([a], [b]) => a - b)
@@ -126,7 +126,7 @@ function expectSame(log: NodeLog, model: Model): void {
 }
 
 /** Whether the state recovered from the log equals the model. */
-function holds(log: NodeLog, model: Model): boolean {
+function holds(log: Wal, model: Model): boolean {
   try {
     expectSame(log, model)
     return true
@@ -142,10 +142,10 @@ vi.setConfig({ testTimeout: 600_000 })
 
 class Run {
   readonly #files: MemoryFiles
-  #log: NodeLog
+  #log: Wal
   #model: Model = new Map()
 
-  constructor(files: MemoryFiles, log: NodeLog) {
+  constructor(files: MemoryFiles, log: Wal) {
     this.#files = files
     this.#log = log
   }

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { PlaceTable } from '../../../src/store/storage/log/places.js'
+import { PlaceTable } from '../../../src/store/storage/wal/entry-locations.js'
 import { times } from '../../support/property.js'
 
 it('behaves like an array with a moving start', () => {

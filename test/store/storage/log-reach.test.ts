@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { MemoryFiles } from '../../../src/testing/simulator/world/files.js'
-import type { Files, LogFile } from '../../../src/store/storage/files.js'
+import type { Files, WalFile } from '../../../src/store/storage/files.js'
 import { FIRST, SECTOR_BYTES } from './log-images.js'
 import { append, contentsOf, entriesItem, entry, memoryFiles, nodeItem, openLog, withSegments } from './log-support.js'
 
@@ -10,7 +10,7 @@ const REACH_BYTES = withSegments(SEGMENT_BYTES).logReachBytes
 /** Counts the bytes read and written. */
 function counted(files: MemoryFiles) {
   const bytes = { read: 0, written: 0 }
-  const watch = (file: LogFile): LogFile => ({
+  const watch = (file: WalFile): WalFile => ({
     size: file.size,
     close: () => file.close(),
     readSync: (range) => {
@@ -23,7 +23,7 @@ function counted(files: MemoryFiles) {
     },
   })
   const mounted = files.mount()
-  const watched: Files = { ...mounted, openLogFile: async (path) => watch(await mounted.openLogFile(path)) }
+  const watched: Files = { ...mounted, openWalFile: async (path) => watch(await mounted.openWalFile(path)) }
   return { files: watched, bytes }
 }
 

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { silentLogger } from '../../../src/common/base/ports.js'
 import type { MemoryFiles } from '../../../src/testing/simulator/world/files.js'
-import { openNodeLog } from '../../../src/store/storage/log/log.js'
-import type { LogItem, NodeLog } from '../../../src/store/storage/types.js'
+import { openWal } from '../../../src/store/storage/wal/wal.js'
+import type { WalItem, Wal } from '../../../src/store/storage/types.js'
 import {
   append,
   checkpointItem,
@@ -23,7 +23,7 @@ import {
 const SEGMENT_BYTES = 64 * 1024
 
 /** A log whose timers are fired by `retry`. */
-async function openWithTimers(files: MemoryFiles): Promise<{ log: NodeLog; retry(): void; delays: number[] }> {
+async function openWithTimers(files: MemoryFiles): Promise<{ log: Wal; retry(): void; delays: number[] }> {
   let pending: (() => void) | null = null
   const delays: number[] = []
   const clock = {
@@ -36,7 +36,7 @@ async function openWithTimers(files: MemoryFiles): Promise<{ log: NodeLog; retry
       }
     },
   }
-  const log = await openNodeLog({
+  const log = await openWal({
     files,
     limits: withSegments(SEGMENT_BYTES),
     clock,
@@ -62,14 +62,14 @@ describe('a log on a full disk', () => {
     const files = memoryFiles()
     const { log, retry, delays } = await openWithTimers(files)
     let spaceTold = 0
-    log.whenSpace(() => {
+    log.whenSpaceAvailable(() => {
       spaceTold += 1
     })
     expect(spaceTold).toBe(1)
     files.isFull = true
     await append(log, [entriesItem(1, [entry(1, 1)])])
     await until(() => log.isFull)
-    log.whenSpace(() => {
+    log.whenSpaceAvailable(() => {
       spaceTold += 1
     })
     await append(log, [hardStateItem(1, hardState(2, 1, 0)), entriesItem(1, [entry(2, 2)])])
@@ -143,7 +143,7 @@ describe('the segments of a log', () => {
     const segmentBytes = 256 * 1024
     const log = await openLog(files, segmentBytes)
     const quiet = (range: number) => [entry(1, 1, `a${range}`), entry(2, 2, `b${range}`)]
-    const born: LogItem[] = []
+    const born: WalItem[] = []
     for (let range = 1; range <= RANGES; range += 1) {
       born.push(hardStateItem(range, hardState(2, 1, 1)), checkpointItem(range, { index: 0, term: 0 }))
       if (range > BUSY) born.push(entriesItem(range, quiet(range)))
@@ -152,7 +152,7 @@ describe('the segments of a log', () => {
     const live = RANGES * 2 * (44 + 5)
     let worst = 0
     for (let round = 1; round <= 2000; round += 1) {
-      const items: LogItem[] = []
+      const items: WalItem[] = []
       for (let range = 1; range <= BUSY; range += 1) {
         items.push(entriesItem(range, [entry(round, 2, 'x'.repeat(1500))]))
         if (round % 16 === 0) items.push(checkpointItem(range, { index: round - 8, term: 2 }))
@@ -170,6 +170,6 @@ describe('the segments of a log', () => {
       expect(readAll(again, range, 1, 2).map(({ payload }) => text(payload))).toEqual([`a${range}`, `b${range}`])
       expect(again.recovered.get(rangeId(range))).toMatchObject({ hardState: hardState(2, 1, 1), lastIndex: 2 })
     }
-    expect(again.recovered.get(rangeId(1))).toMatchObject({ lastIndex: 2000, forgot: false })
+    expect(again.recovered.get(rangeId(1))).toMatchObject({ lastIndex: 2000, hasLostData: false })
   })
 })

@@ -4,8 +4,8 @@ import { type Fatal, type Logger, type Random, silentLogger } from '../../../src
 import type { Entry, HardState } from '../../../src/store/raft/types.js'
 import { MemoryFiles } from '../../../src/testing/simulator/world/files.js'
 import type { Files } from '../../../src/store/storage/files.js'
-import { openNodeLog } from '../../../src/store/storage/log/log.js'
-import type { Checkpoint, LogItem, NodeLog, RecoveredRange, Vacated } from '../../../src/store/storage/types.js'
+import { openWal } from '../../../src/store/storage/wal/wal.js'
+import type { Checkpoint, WalItem, Wal, RecoveredRange, VacatedSpan } from '../../../src/store/storage/types.js'
 
 /** mulberry32 (Tommy Ettinger), public domain: good enough for tests. */
 export function seeded(seed: number): Random {
@@ -40,11 +40,11 @@ export function openLog(
   given: number | Limits = 64 * 1024,
   fatal: Fatal = throwing,
   logger: Logger = silentLogger,
-): Promise<NodeLog> {
-  return openNodeLog({ files, limits: typeof given === 'number' ? withSegments(given) : given, clock, fatal, logger })
+): Promise<Wal> {
+  return openWal({ files, limits: typeof given === 'number' ? withSegments(given) : given, clock, fatal, logger })
 }
 
-export function append(log: NodeLog, items: readonly LogItem[]): Promise<void> {
+export function append(log: Wal, items: readonly WalItem[]): Promise<void> {
   return new Promise((resolve) => log.append(items, resolve))
 }
 
@@ -62,7 +62,7 @@ export function entry(index: number, term: number, payload: string | Uint8Array 
   }
 }
 
-export function entriesItem(range: number, entries: readonly Entry[]): LogItem {
+export function entriesItem(range: number, entries: readonly Entry[]): WalItem {
   return { kind: 'entries', range: rangeId(range), entries }
 }
 
@@ -70,15 +70,15 @@ export function hardState(term: number, vote: number | null, commit: number): Ha
   return { term: term as Term, vote: vote as ReplicaId | null, commit: commit as LogIndex }
 }
 
-export function hardStateItem(range: number, state: HardState): LogItem {
+export function hardStateItem(range: number, state: HardState): WalItem {
   return { kind: 'hardState', range: rangeId(range), hardState: state }
 }
 
-export function tombstoneItem(range: number, lowest: number, vacated?: Vacated): LogItem {
-  return { kind: 'tombstone', range: rangeId(range), lowest: lowest as ReplicaId, ...(vacated && { vacated }) }
+export function tombstoneItem(range: number, lowest: number, vacated?: VacatedSpan): WalItem {
+  return { kind: 'tombstone', range: rangeId(range), minReplicaId: lowest as ReplicaId, ...(vacated && { vacated }) }
 }
 
-export function repairItem(range: number, repaired: Entry): LogItem {
+export function repairItem(range: number, repaired: Entry): WalItem {
   return { kind: 'repair', range: rangeId(range), entry: repaired }
 }
 
@@ -113,35 +113,35 @@ export function checkpoint(range: number, truncated: { index: number; term: numb
   }
 }
 
-export function checkpointItem(range: number, truncated: { index: number; term: number }, replica = 1): LogItem {
+export function checkpointItem(range: number, truncated: { index: number; term: number }, replica = 1): WalItem {
   return { kind: 'checkpoint', range: rangeId(range), checkpoint: checkpoint(range, truncated, replica) }
 }
 
-export function nodeItem(node: { nextStorage?: number; disk?: string; boot?: number; stateMarker?: number }): LogItem {
-  const { nextStorage = 1, disk = 'disk', boot = 1, stateMarker = 0 } = node
-  return { kind: 'node', nextStorage: nextStorage as StorageId, disk, boot, stateMarker }
+export function nodeItem(node: { nextStorage?: number; directoryToken?: string; incarnationCounter?: number; stateMarker?: number }): WalItem {
+  const { nextStorage = 1, directoryToken = 'disk', incarnationCounter = 1, stateMarker = 0 } = node
+  return { kind: 'node', nextStorage: nextStorage as StorageId, directoryToken, incarnationCounter, stateMarker }
 }
 
 /** The result of `contentsOf` for an empty log. */
 export const emptyContents: ReturnType<typeof contentsOf> = {
-  node: { nextStorage: 1 as StorageId, disk: '', boot: 0, stateMarker: 0 },
+  node: { nextStorage: 1 as StorageId, directoryToken: '', incarnationCounter: 0, stateMarker: 0 },
   tombstones: [],
   ranges: [],
 }
 
 /** Everything that an opened log reports, as plain data for comparisons. */
-export function contentsOf(log: NodeLog) {
+export function contentsOf(log: Wal) {
   const ranges = [...log.recovered]
     .sort(([a], [b]) => a - b)
     .map(([range, recovered]) => rangeOf(log, range, recovered))
   return { node: log.node, tombstones: [...log.tombstones], ranges }
 }
 
-function rangeOf(log: NodeLog, range: RangeId, recovered: RecoveredRange) {
+function rangeOf(log: Wal, range: RangeId, recovered: RecoveredRange) {
   const entries: { index: number; payload: string | null }[] = []
   const first = (recovered.checkpoint?.truncated.index ?? 0) + 1
-  for (let index = first; index <= recovered.lastIndex && !recovered.forgot; index += 1) {
-    if (recovered.damaged.includes(index as LogIndex)) {
+  for (let index = first; index <= recovered.lastIndex && !recovered.hasLostData; index += 1) {
+    if (recovered.corruptIndexes.includes(index as LogIndex)) {
       entries.push({ index, payload: null })
       continue
     }
@@ -151,7 +151,7 @@ function rangeOf(log: NodeLog, range: RangeId, recovered: RecoveredRange) {
   return { range, ...recovered, entries }
 }
 
-export function readAll(log: NodeLog, range: number, from: number, to: number): readonly Entry[] {
+export function readAll(log: Wal, range: number, from: number, to: number): readonly Entry[] {
   const bounds = { from: from as LogIndex, to: to as LogIndex, bytesMax: Number.MAX_SAFE_INTEGER }
   return log.reader(rangeId(range)).entries(bounds)
 }

@@ -1,7 +1,7 @@
 import { beforeAll, describe, expect, it } from 'vitest'
 import type { MemoryFiles } from '../../../src/testing/simulator/world/files.js'
-import { BLOCK_BYTES } from '../../../src/store/storage/log/layout.js'
-import type { LogItem } from '../../../src/store/storage/types.js'
+import { BLOCK_BYTES } from '../../../src/store/storage/wal/layout.js'
+import type { WalItem } from '../../../src/store/storage/types.js'
 import { BadBlocks, type Block } from './bad-blocks.js'
 import {
   type Contents,
@@ -36,7 +36,7 @@ import {
 const entries = Array.from({ length: 100 }, (_, i) => entry(i + 1, 1))
 
 /** The first batch has tables of two blocks. The second has a body of more than one block and begins the second segment. */
-const batches: LogItem[][] = [
+const batches: WalItem[][] = [
   [nodeItem({ nextStorage: 2 }), hardStateItem(1, hardState(1, 1, 0)), entriesItem(1, entries)],
   [entriesItem(3, [entry(1, 1, 'y'.repeat(5000))]), tombstoneItem(7, 3), checkpointItem(4, { index: 9, term: 1 })],
   [entriesItem(1, [entry(101, 2)]), nodeItem({ nextStorage: 9 })],
@@ -184,7 +184,7 @@ describe('an unreadable block of a simulated disk', () => {
     await log.close()
     const path = files.paths().find((each) => each.startsWith('log/'))!
     files.makeUnreadable(path, 5_000)
-    const read = async () => (await files.openLogFile(path)).readSync({ at: 4_096, length: 1 })
+    const read = async () => (await files.openWalFile(path)).readSync({ at: 4_096, length: 1 })
     await expect(read()).rejects.toMatchObject({ code: 'EIO' })
     const again = await openLog(files)
     expect(again.recovered.get(rangeId(2))?.lastIndex).toBe(3)

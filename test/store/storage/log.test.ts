@@ -7,8 +7,8 @@ import { silentLogger } from '../../../src/common/base/ports.js'
 import { MemoryFiles } from '../../../src/testing/simulator/world/files.js'
 import type { Files } from '../../../src/store/storage/files.js'
 import { openNodeFiles } from '../../../src/store/storage/files-node.js'
-import { openNodeLog } from '../../../src/store/storage/log/log.js'
-import type { NodeLog } from '../../../src/store/storage/types.js'
+import { openWal } from '../../../src/store/storage/wal/wal.js'
+import type { Wal } from '../../../src/store/storage/types.js'
 import {
   append,
   checkpoint,
@@ -305,14 +305,14 @@ describe('the log', () => {
     const release = () => {
       while (held.length > 0) held.shift()!()
     }
-    const opening = openNodeLog({
+    const opening = openWal({
       files,
       limits: withSegments(SEGMENT_BYTES),
       clock,
       fatal: throwing,
       logger: silentLogger,
     })
-    let log: NodeLog | null = null
+    let log: Wal | null = null
     void opening.then((opened) => {
       log = opened
     })
@@ -320,7 +320,7 @@ describe('the log', () => {
       release()
       await Promise.resolve()
     }
-    const opened: NodeLog = log
+    const opened: Wal = log
     expect(opened.oldestUnsyncedMs).toBe(0)
     opened.append([entriesItem(1, [entry(1, 1)])], () => {})
     nowMs = 1350

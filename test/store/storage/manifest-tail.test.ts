@@ -5,7 +5,7 @@ import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
 import { openLevel, WRITE_BUFFER_BYTES } from '../../../src/store/storage/leveldb/database.js'
 import { BLOCK_BYTES, writeLogFile } from '../../../src/store/storage/leveldb/log-format.js'
 import { ManifestTail, PART_BYTES, readManifest, Tag } from '../../../src/store/storage/leveldb/manifest.js'
-import { mendLogs } from '../../../src/store/storage/leveldb/mend-logs.js'
+import { mendLogs } from '../../../src/store/storage/leveldb/repair-logs.js'
 import { Scrub } from '../../../src/store/storage/leveldb/scrub.js'
 
 const root = await mkdtemp(join(tmpdir(), 'holdfast-manifest-'))
@@ -95,7 +95,7 @@ test('the scrub does not go back to the edits that it has seen', async () => {
     directory,
     manifest: new ManifestTail(directory),
     walked: [],
-    onFlaw: () => {},
+    onCorruptTable: () => {},
     sleep: async () => {},
   })
   await truncate(path, 2 * BLOCK_BYTES)

@@ -8,11 +8,11 @@ import type { Row } from '../../../src/common/protocol/rows.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { MemoryStateDb } from '../../../src/testing/simulator/world/state-db.js'
 import { decodeChunk, encodeChunk } from '../../../src/store/storage/codec/chunk.js'
-import { CollectionPace } from '../../../src/store/storage/state/collection-pace.js'
-import { timestampOfJournal } from '../../../src/store/storage/state/keys.js'
+import { CollectionPace } from '../../../src/store/storage/state/gc-throttle.js'
+import { timestampOfChangeLogKey } from '../../../src/store/storage/state/keys.js'
 import { openStateStore } from '../../../src/store/storage/state/state-store.js'
 import { UnsyncedDeletes } from '../../../src/store/storage/state/unsynced-deletes.js'
-import type { SnapshotPlace, StateBatch, StateChunk, StateStore } from '../../../src/store/storage/types.js'
+import type { SnapshotPosition, StateBatch, StateChunk, StateStore } from '../../../src/store/storage/types.js'
 import { PROPERTY_MS_MAX, times } from '../../support/property.js'
 import { RANGE } from './state-model.js'
 import { Steps, seededRandom } from './steps.js'
@@ -41,7 +41,7 @@ class Bench {
       db: this.db,
       limits: { ...limits, latestCacheBytes: 0, ...this.#limits },
       clock: this.steps.clock,
-      onDamage: ({ what }) => this.failures.push(what),
+      onCorruption: ({ reason }) => this.failures.push(reason),
       logger: silentLogger,
       fatal: (reason) => {
         throw new Error(reason)
@@ -51,8 +51,8 @@ class Bench {
 
   put(key: string, version: number, value: string | null, into = storage): void {
     const record = recordOf(key, version, value)
-    const journals = [{ range: RANGE, record: { timestamp: v(version), outcomes: [], changes: [] } }]
-    this.store.write({ records: [{ storage: into, record }], journals }, 0)
+    const changeLogs = [{ range: RANGE, record: { timestamp: v(version), outcomes: [], changes: [] } }]
+    this.store.write({ records: [{ storage: into, record }], changeLogs }, 0)
   }
 
   asked<T>(ask: (done: (answer: T) => void) => void): T {
@@ -66,9 +66,9 @@ class Bench {
   collect(floor: number, durable = floor, span: { start: Key; end: Key | null } = ALL): number {
     let deleted = 0
     for (let start: Key | null = span.start; start !== null; ) {
-      const work = { storage, span: { start, end: span.end }, floor: v(floor), durable: v(durable) }
+      const work = { storage, span: { start, end: span.end }, gcThreshold: v(floor), checkpointVersion: v(durable) }
       start = this.asked<Key | null>((done) =>
-        this.store.collect(work, (collected) => {
+        this.store.gc(work, (collected) => {
           deleted += collected.deleted
           done(collected.next)
         }),
@@ -191,8 +191,8 @@ describe('collection', () => {
               bench.put(each.key, each.version, each.value)
             } else if (step.kind === 'collect') {
               floor = Math.max(floor, durable - step.back)
-              const work = { storage, span: ALL, floor: v(floor), durable: v(durable) }
-              bench.store.collect({ ...work, ...step.only }, () => {})
+              const work = { storage, span: ALL, gcThreshold: v(floor), checkpointVersion: v(durable) }
+              bench.store.gc({ ...work, ...step.only }, () => {})
             } else if (step.kind === 'sync') {
               const covered = clock
               bench.store.sync(() => {
@@ -235,7 +235,7 @@ describe('collection', () => {
     const bench = new Bench()
     for (const [version, value] of ['old', 'new', null].entries()) {
       bench.put('k', version + 1, value)
-      if (value === 'old') bench.store.lose([{ storage, key: 'k', upTo: v(1) }])
+      if (value === 'old') bench.store.markLost([{ storage, key: 'k', upTo: v(1) }])
     }
     bench.put('other', 4, 'x')
     bench.put('other', 5, null)
@@ -272,12 +272,12 @@ describe('collection', () => {
     bench.steps.runAll()
     const pass = () =>
       bench.asked<boolean>((done) =>
-        bench.store.collectJournal({ range: RANGE, upTo: v(600), may }, (_deleted, more) => done(more)),
+        bench.store.gcChangeLog({ range: RANGE, upTo: v(600), canDelete: may }, (_deleted, more) => done(more)),
       )
     expect([pass(), pass()]).toEqual([true, false])
     const left: number[] = []
     const piece = { range: RANGE, from: v(0), to: v(999) }
-    expect(bench.asked<boolean>((done) => bench.store.journal(piece, (r) => left.push(r.timestamp), done))).toBe(true)
+    expect(bench.asked<boolean>((done) => bench.store.forEachChangeLogRecord(piece, (r) => left.push(r.timestamp), done))).toBe(true)
     expect(left).toEqual(Array.from({ length: 100 }, (_, i) => 601 + i))
   })
 
@@ -308,7 +308,7 @@ describe('collection', () => {
     bench.put('a', 1, 'x')
     bench.put('a', 2, 'y')
     bench.db.isMadeBusy = true
-    bench.store.collect({ storage, span: ALL, floor: v(9), durable: v(9) }, () => {})
+    bench.store.gc({ storage, span: ALL, gcThreshold: v(9), checkpointVersion: v(9) }, () => {})
     for (let i = 0; i < 30; i++) bench.steps.step()
     let found: readonly StateRecord[] | null = []
     const page = { storage, span: ALL, after: null, upTo: v(9), bytesMax: 999 }
@@ -333,7 +333,7 @@ describe('collection', () => {
     bench.db.isMadeBusy = true
     let left = storages.length
     for (const storage of storages) {
-      bench.store.collect({ storage, span: ALL, floor: v(9), durable: v(9) }, () => left--)
+      bench.store.gc({ storage, span: ALL, gcThreshold: v(9), checkpointVersion: v(9) }, () => left--)
     }
     const startedMs = bench.steps.clock.monotonicMs()
     bench.steps.runAll()
@@ -347,7 +347,7 @@ describe('collection', () => {
     bench.put('a', 2, 'y')
     bench.steps.runAll()
     bench.db.isMadeBusy = true
-    bench.store.collect({ storage, span: ALL, floor: v(9), durable: v(9) }, () => {})
+    bench.store.gc({ storage, span: ALL, gcThreshold: v(9), checkpointVersion: v(9) }, () => {})
     for (let i = 0; i < 9; i++) bench.steps.step()
     bench.put('b', 3, 'z')
     let found: readonly StateRecord[] | null = null
@@ -379,7 +379,7 @@ describe('collection', () => {
     }
     let deleted = 0
     steps.schedule(1_000, () => {
-      bench.store.collect({ storage, span: ALL, floor: v(9), durable: v(9) }, (collected) => {
+      bench.store.gc({ storage, span: ALL, gcThreshold: v(9), checkpointVersion: v(9) }, (collected) => {
         deleted = collected.deleted
         expect(batches).toBeLessThan(80)
       })
@@ -396,7 +396,7 @@ describe('the pace of collection', () => {
     'old versions': ({ store }, done) => {
       const pass = (start: Key | null): void => {
         if (start === null) return done()
-        store.collect({ storage, span: { start, end: null }, floor: v(ROWS), durable: v(ROWS) }, ({ next }) =>
+        store.gc({ storage, span: { start, end: null }, gcThreshold: v(ROWS), checkpointVersion: v(ROWS) }, ({ next }) =>
           pass(next),
         )
       }
@@ -404,11 +404,11 @@ describe('the pace of collection', () => {
     },
     'a journal': ({ store }, done) => {
       const page = (): void =>
-        store.collectJournal({ range: RANGE, upTo: v(ROWS), may }, (_, more) => (more ? page() : done()))
+        store.gcChangeLog({ range: RANGE, upTo: v(ROWS), canDelete: may }, (_, more) => (more ? page() : done()))
       page()
     },
     'a range that has left': ({ store, db }, done) => {
-      db.healed = done
+      db.markRepaired = done
       store.dropStorage(storage)
     },
   }
@@ -418,14 +418,14 @@ describe('the pace of collection', () => {
     record: (bench: Bench, version: number) => bench.put('other', version, 'x', other),
     outcome: ({ store }: Bench, version: number) => {
       const record = { timestamp: v(version), outcomes: [], changes: [] }
-      store.write({ records: [], journals: [{ range: RANGE, record }] }, 0)
+      store.write({ records: [], changeLogs: [{ range: RANGE, record }] }, 0)
     },
     chunk: ({ store }: Bench, version: number) => {
       const records = Array.from({ length: 500 }, (_, n) => ({
         storage: other,
         record: recordOf(`${n}`, version, 'x'),
       }))
-      store.ingest({ records, journals: [] }, () => {})
+      store.ingest({ records, changeLogs: [] }, () => {})
     },
   }
 
@@ -503,10 +503,10 @@ describe('a delete', () => {
       store.fetch([{ storage, key: 'k7', upTo: v(999) }], answer)
       store.scan({ storage, span: ALL, at: v(999), reverse: false, limit: 20, bytesMax: 999, keysOnly: false }, answer)
       store.readSnapshot({ storage, span: ALL, after: null, upTo: v(999), bytesMax: 999 }, answer)
-      store.readJournal({ range: RANGE, from: v(0), to: v(999), bytesMax: 999 }, answer)
+      store.readChangeLog({ range: RANGE, from: v(0), to: v(999), bytesMax: 999 }, answer)
     }
-    bench.store.collect({ storage, span: ALL, floor: v(900), durable: v(900) }, () => {})
-    bench.store.collectJournal({ range: RANGE, upTo: v(800), may }, () => {})
+    bench.store.gc({ storage, span: ALL, gcThreshold: v(900), checkpointVersion: v(900) }, () => {})
+    bench.store.gcChangeLog({ range: RANGE, upTo: v(800), canDelete: may }, () => {})
     bench.store.dropStorage(9 as StorageId)
     for (let i = 0; i < 300; i++) {
       ask()
@@ -519,14 +519,14 @@ describe('a delete', () => {
 })
 
 /** The batch as a snapshot under this storage id. */
-function under(id: StorageId, { records, journals }: StateChunk): StateBatch {
-  return { records: records.map((record) => ({ storage: id, record })), journals }
+function under(id: StorageId, { records, changeLogs }: StateChunk): StateBatch {
+  return { records: records.map((record) => ({ storage: id, record })), changeLogs }
 }
 
 describe('a snapshot', () => {
   function read(bench: Bench, upTo: number, bytesMax: number): StateRecord[] {
     const all: StateRecord[] = []
-    for (let after: SnapshotPlace | null = null, more = true; more; ) {
+    for (let after: SnapshotPosition | null = null, more = true; more; ) {
       const page = { storage, span: ALL, after, upTo: v(upTo), bytesMax }
       const [records, goesOn] = bench.asked<readonly [readonly StateRecord[] | null, boolean]>((done) =>
         bench.store.readSnapshot(page, (found, cut) => done([found, cut])),
@@ -547,7 +547,7 @@ describe('a snapshot', () => {
     for (const bytesMax of [1, 700, 40_000]) expect(read(bench, 1200, bytesMax)).toEqual(whole)
     const other = new Bench()
     for (let from = 0; from < whole.length; from += 100) {
-      const chunk = decodeChunk(encodeChunk({ records: whole.slice(from, from + 100), journals: [] }))
+      const chunk = decodeChunk(encodeChunk({ records: whole.slice(from, from + 100), changeLogs: [] }))
       other.asked<null>((done) => other.store.ingest(under(storage, chunk), () => done(null)))
     }
     expect(read(other, 1e9, 1 << 20)).toEqual(whole)
@@ -565,14 +565,14 @@ describe('a snapshot', () => {
     for (let i = 1; i <= 9; i++) bench.put('a', i, 'x')
     bench.steps.runAll()
     const piece = { range: RANGE, from: v(2), to: v(6), bytesMax: 1 << 20 }
-    const records = bench.asked((done) => bench.store.readJournal(piece, done))
+    const records = bench.asked((done) => bench.store.readChangeLog(piece, done))
     expect((records as { timestamp: number }[]).map(({ timestamp }) => timestamp)).toEqual([3, 4, 5, 6])
-    bench.asked((done) => bench.store.collectJournal({ range: RANGE, upTo: v(9), may }, done))
-    const journals = (records as StateChunk['journals'][number]['record'][]).map((record) => ({ range: RANGE, record }))
-    const chunk = decodeChunk(encodeChunk({ records: [], journals }))
-    expect(chunk.journals).toEqual(journals)
+    bench.asked((done) => bench.store.gcChangeLog({ range: RANGE, upTo: v(9), canDelete: may }, done))
+    const changeLogs = (records as StateChunk['changeLogs'][number]['record'][]).map((record) => ({ range: RANGE, record }))
+    const chunk = decodeChunk(encodeChunk({ records: [], changeLogs }))
+    expect(chunk.changeLogs).toEqual(changeLogs)
     bench.asked<null>((done) => bench.store.ingest(under(storage, chunk), () => done(null)))
-    expect(bench.asked((done) => bench.store.readJournal(piece, done))).toEqual(records)
+    expect(bench.asked((done) => bench.store.readChangeLog(piece, done))).toEqual(records)
   })
 
   test('keeps its journal records even if their collection had started before', () => {
@@ -582,17 +582,17 @@ describe('a snapshot', () => {
       for (let i = 1; i <= 9; i++) bench.put('a', i, 'x')
       bench.steps.runAll()
       const piece = { range: RANGE, from: v(0), to: v(9), bytesMax: 1 << 20 }
-      type Records = readonly StateChunk['journals'][number]['record'][]
-      const records = bench.asked<Records | null>((done) => bench.store.readJournal(piece, done))!
+      type Records = readonly StateChunk['changeLogs'][number]['record'][]
+      const records = bench.asked<Records | null>((done) => bench.store.readChangeLog(piece, done))!
       let answers = 0
       let isNeeded = false
-      bench.store.collectJournal({ range: RANGE, upTo: v(9), may: () => !isNeeded }, () => answers++)
+      bench.store.gcChangeLog({ range: RANGE, upTo: v(9), canDelete: () => !isNeeded }, () => answers++)
       for (let steps = 0; steps < at; steps++) bench.steps.step()
       isNeeded = true
-      const journals = records.map((record) => ({ range: RANGE, record }))
-      bench.asked<null>((done) => bench.store.ingest({ records: [], journals }, () => done(null)))
-      expect([at, answers, bench.asked((done) => bench.store.readJournal(piece, done))]).toEqual([at, 1, records])
-      expect(bench.asked((done) => bench.store.collectJournal({ range: RANGE, upTo: v(9), may }, done))).toBe(9)
+      const changeLogs = records.map((record) => ({ range: RANGE, record }))
+      bench.asked<null>((done) => bench.store.ingest({ records: [], changeLogs }, () => done(null)))
+      expect([at, answers, bench.asked((done) => bench.store.readChangeLog(piece, done))]).toEqual([at, 1, records])
+      expect(bench.asked((done) => bench.store.gcChangeLog({ range: RANGE, upTo: v(9), canDelete: may }, done))).toBe(9)
     }
   })
 
@@ -601,13 +601,13 @@ describe('a snapshot', () => {
     for (const version of [1, 3, 4, 9]) bench.put('a', version, 'x')
     bench.steps.runAll()
     const range = vi.spyOn(bench.db, 'range')
-    const journals = [2, 4, 6].map((at) => ({ range: RANGE, record: { timestamp: v(at), outcomes: [], changes: [] } }))
-    const allOf = { range: RANGE, from: v(1), to: v(6) }
-    bench.asked<null>((done) => bench.store.ingest({ records: [], journals, allOf }, () => done(null)))
-    expect(range.mock.calls.map(([{ lt }]) => timestampOfJournal(lt))).toEqual([6])
+    const changeLogs = [2, 4, 6].map((at) => ({ range: RANGE, record: { timestamp: v(at), outcomes: [], changes: [] } }))
+    const replaces = { range: RANGE, from: v(1), to: v(6) }
+    bench.asked<null>((done) => bench.store.ingest({ records: [], changeLogs, replaces }, () => done(null)))
+    expect(range.mock.calls.map(([{ lt }]) => timestampOfChangeLogKey(lt))).toEqual([6])
     const found: number[] = []
     const all = { range: RANGE, from: v(0), to: v(9) }
-    bench.asked((done) => bench.store.journal(all, ({ timestamp }) => found.push(timestamp), done))
+    bench.asked((done) => bench.store.forEachChangeLogRecord(all, ({ timestamp }) => found.push(timestamp), done))
     expect(found).toEqual([1, 2, 4, 6, 9])
   })
 
@@ -618,7 +618,7 @@ describe('a snapshot', () => {
       recordOf(`l${at}`, 2, `${at}`),
     ])
     let written = 0
-    for (const records of pieces) bench.store.ingest(under(storage, { records, journals: [] }), () => written++)
+    for (const records of pieces) bench.store.ingest(under(storage, { records, changeLogs: [] }), () => written++)
     bench.steps.runAll()
     const byKey = (a: StateRecord, b: StateRecord) => (a.key < b.key ? -1 : 1)
     expect([written, read(bench, 9, 1 << 20)]).toEqual([5, pieces.flat().sort(byKey)])
@@ -626,8 +626,8 @@ describe('a snapshot', () => {
 
   test('a chunk with any changed byte is refused', () => {
     const records = [recordOf('a', 1, 'x'), recordOf('b', 2, null)]
-    const journals = [{ range: 9 as RangeId, record: { timestamp: v(2), outcomes: [], changes: [] } }]
-    const bytes = encodeChunk({ records, journals })
+    const changeLogs = [{ range: 9 as RangeId, record: { timestamp: v(2), outcomes: [], changes: [] } }]
+    const bytes = encodeChunk({ records, changeLogs })
     for (let at = 0; at < bytes.length; at++) {
       const wrong = new Uint8Array(bytes)
       wrong[at]! ^= 0x40
@@ -651,7 +651,7 @@ describe('a full disk', () => {
     })
     for (let i = 0; i < 30; i++) bench.steps.step()
     expect(bench.store.isFull).toBe(true)
-    bench.store.whenSpace(() => {
+    bench.store.whenSpaceAvailable(() => {
       hadSpace = true
     })
     const found: (string | null)[] = []
@@ -660,10 +660,10 @@ describe('a full disk', () => {
     )
     for (let i = 0; i < 30; i++) bench.steps.step()
     expect(found).toEqual(['x'])
-    expect([synced, hadSpace, bench.store.overlayBytes > 0]).toEqual([false, false, true])
+    expect([synced, hadSpace, bench.store.writeBufferBytes > 0]).toEqual([false, false, true])
     bench.db.isFull = false
     bench.steps.runAll()
-    expect([synced, hadSpace, bench.store.overlayBytes]).toEqual([true, true, 0])
+    expect([synced, hadSpace, bench.store.writeBufferBytes]).toEqual([true, true, 0])
     expect(bench.store.isFull).toBe(false)
     expect(bench.records()).toEqual(['a2', 'a1'])
   })

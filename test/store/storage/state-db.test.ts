@@ -11,20 +11,20 @@ import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { MemoryStateDb } from '../../../src/testing/simulator/world/state-db.js'
 import { openStateDb } from '../../../src/store/storage/leveldb/open.js'
 import { encodeBatch } from '../../../src/store/storage/state/encode-batch.js'
-import { halve } from '../../../src/store/storage/state/halves.js'
-import { journalKey } from '../../../src/store/storage/state/keys.js'
-import type { DbPut, Halving, StateDb } from '../../../src/store/storage/types.js'
+import { halve } from '../../../src/store/storage/state/split-key.js'
+import { changeLogKey } from '../../../src/store/storage/state/keys.js'
+import type { DbRow, SplitEstimate, StateDb } from '../../../src/store/storage/types.js'
 import { Steps, seededRandom } from './steps.js'
 
-const put = (key: string, value = key): DbPut => ({
+const put = (key: string, value = key): DbRow => ({
   key: Buffer.from(key, 'latin1'),
   value: Buffer.from(value, 'latin1'),
 })
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1')
-const WRITTEN = { newest: LAST_VERSION, journals: [] }
+const WRITTEN = { newestVersion: LAST_VERSION, changeLogs: [] }
 const numbered = (i: number): string => `k${String(i).padStart(5, '0')}`
 
-async function written(db: StateDb, puts: readonly DbPut[]): Promise<void> {
+async function written(db: StateDb, puts: readonly DbRow[]): Promise<void> {
   const error = await new Promise((resolve) => db.batch(puts, resolve))
   expect(error).toBeNull()
 }
@@ -65,7 +65,7 @@ beforeEach(async () => {
 afterEach(() => rm(directory, { recursive: true, force: true }))
 
 async function openLevelDb(path: string): Promise<StateDb> {
-  return (await openStateDb(path, { disk: 'test', marker: 0, suspect: false, nextStorage: 100 as StorageId })).db
+  return (await openStateDb(path, { directoryToken: 'test', marker: 0, verifyAll: false, nextStorage: 100 as StorageId })).db
 }
 
 const memory = new Map<string, MemoryStateDb>()
@@ -297,8 +297,8 @@ describe('power loss in the simulated database', () => {
       db.crash()
       expect(db[harm](new SeededRandom(1))).toBe(true)
       const verdict = db.open({ disk: 'd', marker: 1, written: WRITTEN })
-      if (harm === 'hide') expect(verdict).toMatchObject({ kind: 'damaged', damage: { storages: [7], journals: [] } })
-      else expect(verdict).toEqual({ kind: 'whole' })
+      if (harm === 'hide') expect(verdict).toMatchObject({ kind: 'corrupt', corruption: { storages: [7], changeLogs: [] } })
+      else expect(verdict).toEqual({ kind: 'intact' })
       expect(db.isRotten).toBe(harm === 'rot')
     }
   })
@@ -324,14 +324,14 @@ describe('power loss in the simulated database', () => {
     const steps = new Steps()
     const db = new MemoryStateDb({ schedule: steps.schedule, random: { next: () => 0.9 } })
     const range = 2 as RangeId
-    const record = { key: journalKey(range, 7), value: Buffer.from('x') }
+    const record = { key: changeLogKey(range, 7), value: Buffer.from('x') }
     db.batch([record], () => {})
     steps.runAll()
     db.sync(() => {})
     steps.runAll()
     expect(db.rot(new SeededRandom(1))).toBe(true)
     // A snapshot of the range has brought its journal above its session floor, and this record is lower.
-    db.healed({ journal: range })
+    db.markRepaired({ changeLog: range })
     expect(db.isRotten).toBe(false)
     // A snapshot of a range split from it, with a lower floor, writes the record again.
     db.batch([record], () => {})
@@ -358,15 +358,15 @@ test('LevelDB knows the sizes of its tables well enough to halve a span', async 
     } as const
   })
   const first = await openLevelDb(directory)
-  await written(first, encodeBatch({ records, journals: [] }, null).puts)
+  await written(first, encodeBatch({ records, changeLogs: [] }, null).puts)
   // Opening it again writes the memtable to a table.
   await first.close()
   const db = await openLevelDb(directory)
   const work = { storage, span: { start: '' as Key, end: null }, aboveBytes: 1_000_000 }
-  const { bytes, cut } = (await new Promise<Halving | null>((resolve) =>
+  const { bytes, split } = (await new Promise<SplitEstimate | null>((resolve) =>
     halve({ db, reader: { read: (_, start, done) => start(done) } }, work, resolve),
   ))!
   await db.close()
   expect(bytes / 1_800_000).toBeCloseTo(1, 1)
-  expect(cut!.at > numbered(85) && cut!.at < numbered(215)).toBe(true)
+  expect(split!.key > numbered(85) && split!.key < numbered(215)).toBe(true)
 })

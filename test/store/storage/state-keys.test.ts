@@ -6,7 +6,7 @@ import {
   decodeRecordKey,
   endOfKey,
   endOfStorage,
-  journalKey,
+  changeLogKey,
   recordKey,
   startOfKey,
 } from '../../../src/store/storage/state/keys.js'
@@ -60,7 +60,7 @@ test('storages are in order, after all journals', () => {
   const [first, second] = [1 as StorageId, 2 as StorageId]
   expect(compare(recordKey(first, '\xff\xff', 0 as Version), endOfStorage(first))).toBe(-1)
   expect(compare(endOfStorage(first), startOfKey(second, ''))).toBe(-1)
-  expect(compare(journalKey(Number.MAX_SAFE_INTEGER as RangeId, 2 ** 53), startOfKey(first, ''))).toBe(-1)
+  expect(compare(changeLogKey(Number.MAX_SAFE_INTEGER as RangeId, 2 ** 53), startOfKey(first, ''))).toBe(-1)
   const large = 0x9000_0000 as StorageId
   expect(compare(startOfKey(second, ''), startOfKey(large, ''))).toBe(-1)
   expect(() => endOfStorage(0xffff_ffff as StorageId)).toThrow(/out of range/)
@@ -70,8 +70,8 @@ test('journal records are ordered by range, then timestamp', () => {
   fc.assert(
     fc.property(anyVersion, anyVersion, anyVersion, anyVersion, (aRange, aTime, bRange, bTime) => {
       const order = Math.sign(aRange - bRange) || Math.sign(aTime - bTime)
-      const a = journalKey(aRange as unknown as RangeId, aTime)
-      const b = journalKey(bRange as unknown as RangeId, bTime)
+      const a = changeLogKey(aRange as unknown as RangeId, aTime)
+      const b = changeLogKey(bRange as unknown as RangeId, bTime)
       expect(compare(a, b)).toBe(order)
     }),
     options,

@@ -10,7 +10,7 @@ export const RANGE = 9 as RangeId
 export interface ModelBatch {
   readonly timestamp: Version
   readonly batch: StateBatch
-  readonly needsLogBatch: number
+  readonly requiredWalBatch: number
 }
 
 /** A simple model: a list of batches that is searched from the end. */
@@ -22,7 +22,7 @@ export class StateModel {
   }
 
   get logBatch(): number {
-    return this.batches.at(-1)?.needsLogBatch ?? 0
+    return this.batches.at(-1)?.requiredWalBatch ?? 0
   }
 
   /** Considers only the first `count` batches. */
@@ -57,7 +57,7 @@ export class StateModel {
   journal(from: Version, to: Version, count: number): JournalRecord[] {
     return this.batches
       .slice(0, count)
-      .flatMap(({ batch }) => batch.journals.map(({ record }) => record))
+      .flatMap(({ batch }) => batch.changeLogs.map(({ record }) => record))
       .filter(({ timestamp }) => timestamp > from && timestamp <= to)
   }
 }

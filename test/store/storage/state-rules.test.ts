@@ -13,15 +13,15 @@ import type { Row } from '../../../src/common/protocol/rows.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { MemoryStateDb } from '../../../src/testing/simulator/world/state-db.js'
 import { openStateDb } from '../../../src/store/storage/leveldb/open.js'
-import { journalKey, startOfStorage } from '../../../src/store/storage/state/keys.js'
-import { Overlay } from '../../../src/store/storage/state/overlay.js'
+import { changeLogKey, startOfStorage } from '../../../src/store/storage/state/keys.js'
+import { Overlay } from '../../../src/store/storage/state/write-buffer.js'
 import { openStateStore, type StateStoreOptions } from '../../../src/store/storage/state/state-store.js'
-import type { DbPut, Gap, ScrubStatus, StateBatch, StateDamage, StateDb, StateStore } from '../../../src/store/storage/types.js'
+import type { DbRow, StateGap, ScrubStatus, StateBatch, StateCorruption, StateDb, StateStore } from '../../../src/store/storage/types.js'
 import { RANGE } from './state-model.js'
 import { Steps, seededRandom } from './steps.js'
 
 const storage = 3 as StorageId
-const OPENING = { disk: 'test', marker: 0, suspect: false, nextStorage: 100 as StorageId }
+const OPENING = { directoryToken: 'test', marker: 0, verifyAll: false, nextStorage: 100 as StorageId }
 const ALL = { start: '' as Key, end: null }
 const PAGE = { storage, span: ALL, at: 9 as Version, reverse: false, limit: 10, bytesMax: 1 << 20, keysOnly: false }
 const text = (found: Stored | null | undefined): string | null | undefined =>
@@ -37,7 +37,7 @@ function batchOf(key: string, version: number, value: string | null): StateBatch
   const changes = [{ key: record.key, version: record.version }]
   return {
     records: [{ storage, record }],
-    journals: [{ range: RANGE, record: { timestamp: record.version, outcomes: [], changes } }],
+    changeLogs: [{ range: RANGE, record: { timestamp: record.version, outcomes: [], changes } }],
   }
 }
 
@@ -48,14 +48,14 @@ class Watched implements StateDb {
   rowsRead = 0
   inFlight = 0
   inFlightMost = 0
-  damage: ((put: DbPut) => DbPut) | null = null
+  damage: ((put: DbRow) => DbRow) | null = null
   failure: Error | null = null
 
   constructor(inner: StateDb) {
     this.inner = inner
   }
 
-  batch(puts: readonly DbPut[], done: (error: Error | null) => void): void {
+  batch(puts: readonly DbRow[], done: (error: Error | null) => void): void {
     this.batches.push(puts.length)
     this.inFlight++
     this.inFlightMost = Math.max(this.inFlightMost, this.inFlight)
@@ -69,7 +69,7 @@ class Watched implements StateDb {
 
   seek(
     seeks: readonly { gte: Uint8Array; lt: Uint8Array }[],
-    done: (error: Error | null, found: readonly (DbPut | null)[]) => void,
+    done: (error: Error | null, found: readonly (DbRow | null)[]) => void,
   ): void {
     this.inner.seek(seeks, (error, found) => {
       this.rowsRead += found.length
@@ -82,7 +82,7 @@ class Watched implements StateDb {
 
   range(
     bounds: { gte: Uint8Array; lt: Uint8Array; reverse: boolean; limit: number; bytesMax: number },
-    done: (error: Error | null, rows: readonly DbPut[]) => void,
+    done: (error: Error | null, rows: readonly DbRow[]) => void,
   ): void {
     this.inner.range(bounds, (error, rows) => {
       this.rowsRead += rows.length
@@ -113,28 +113,28 @@ class Watched implements StateDb {
     return this.inner.scrub
   }
 
-  get gaps(): readonly Gap[] {
+  get gaps(): readonly StateGap[] {
     return this.inner.gaps
   }
 
-  set onFlaw(action: () => void) {
-    this.inner.onFlaw = action
+  set onCorruptTable(action: () => void) {
+    this.inner.onCorruptTable = action
   }
 
   reopen(...asked: Parameters<StateDb['reopen']>): void {
     this.inner.reopen(...asked)
   }
 
-  locate(...asked: Parameters<StateDb['locate']>): void {
-    this.inner.locate(...asked)
+  findCorruptTable(...asked: Parameters<StateDb['findCorruptTable']>): void {
+    this.inner.findCorruptTable(...asked)
   }
 
-  markDamaged(damage: StateDamage, done: (error: Error | null) => void): void {
-    this.inner.markDamaged(damage, done)
+  markCorrupt(damage: StateCorruption, done: (error: Error | null) => void): void {
+    this.inner.markCorrupt(damage, done)
   }
 
-  healed(what: { storage: StorageId } | { journal: RangeId }): void {
-    this.inner.healed(what)
+  markRepaired(what: { storage: StorageId } | { changeLog: RangeId }): void {
+    this.inner.markRepaired(what)
   }
 
   close(): Promise<void> {
@@ -151,11 +151,11 @@ beforeEach(() => {
 
 function openWith(
   db: StateDb,
-  { cacheBytes = 0, onDamage = () => {} }: Partial<Pick<StateStoreOptions, 'onDamage'>> & { cacheBytes?: number } = {},
+  { cacheBytes = 0, onCorruption = () => {} }: Partial<Pick<StateStoreOptions, 'onCorruption'>> & { cacheBytes?: number } = {},
 ): StateStore {
   return openStateStore({
     clock: steps.clock,
-    onDamage,
+    onCorruption,
     db,
     limits: { ...limits, latestCacheBytes: cacheBytes, latestCacheValueBytesMax: 100 },
     logger: silentLogger,
@@ -199,15 +199,15 @@ describe('the state store', () => {
   test('records are written to the database when their log batch is durable, and in order', () => {
     store.write(batchOf('a', 1, 'x'), 2)
     store.write(batchOf('b', 2, 'y'), 1)
-    store.logDurable(1)
+    store.onWalDurable(1)
     steps.runAll()
     expect(db.batches).toEqual([])
-    expect(store.overlayBytes).toBeGreaterThan(0)
+    expect(store.writeBufferBytes).toBeGreaterThan(0)
     expect(text(store.peek({ storage, key: 'a' }))).toBe('x')
-    store.logDurable(2)
+    store.onWalDurable(2)
     steps.runAll()
     expect(db.batches).toEqual([4])
-    expect(store.overlayBytes).toBe(0)
+    expect(store.writeBufferBytes).toBe(0)
   })
 
   test('there is one database batch at a time; waiting ones are combined, up to about a mebibyte', () => {
@@ -238,11 +238,11 @@ describe('the state store', () => {
 
   test('a journal that nobody needs is deleted with what is not in the database yet', () => {
     store.write(batchOf('a', 1, 'x'), 0)
-    store.collectJournal({ range: RANGE, upTo: LAST_VERSION, may: () => true }, () => {})
+    store.gcChangeLog({ range: RANGE, upTo: LAST_VERSION, canDelete: () => true }, () => {})
     steps.runAll()
     const left: Version[] = []
     const all = { range: RANGE, from: 0 as Version, to: LAST_VERSION }
-    store.journal(
+    store.forEachChangeLogRecord(
       all,
       ({ timestamp }) => left.push(timestamp),
       () => {},
@@ -259,7 +259,7 @@ describe('the state store', () => {
     })
     steps.runAll()
     expect(synced).toBe(false)
-    store.logDurable(1)
+    store.onWalDurable(1)
     steps.runAll()
     expect(synced).toBe(true)
   })
@@ -286,7 +286,7 @@ describe('the state store', () => {
     store.write(batchOf('a', 1, 'small'), 0)
     store.write(batchOf('a', 2, 'x'.repeat(101)), 1)
     expect(text(store.peek({ storage, key: 'a' }))).toHaveLength(101)
-    store.logDurable(1)
+    store.onWalDurable(1)
     steps.runAll()
     expect(store.peek({ storage, key: 'a' })).toBeUndefined()
     expect(text(fetched('a'))).toHaveLength(101)
@@ -307,13 +307,13 @@ describe('the state store', () => {
     steps.runAll()
     store.write(batchOf('b', 2, 'old'), 1)
     const { records } = batchOf('a', 5, 'new')
-    store.ingest({ records, journals: [] }, () => {})
+    store.ingest({ records, changeLogs: [] }, () => {})
     steps.runAll()
     expect([fetched('a', 4), store.peek({ storage, key: 'a' })].map(text)).toEqual(['old', 'old'])
-    expect(store.maybeRenew([{ storage, span: ALL }])).toBe(false)
+    expect(store.tryActivateIngested([{ storage, span: ALL }])).toBe(false)
     expect(text(store.peek({ storage, key: 'a' }))).toBe('old')
     // The other half of a split, which shares the storage id, may write all the time.
-    expect(store.maybeRenew([{ storage, span: { start: 'a' as Key, end: 'b' as Key } }])).toBe(true)
+    expect(store.tryActivateIngested([{ storage, span: { start: 'a' as Key, end: 'b' as Key } }])).toBe(true)
     expect(store.peek({ storage, key: 'a' })).toBeUndefined()
     expect(text(fetched('a', 5))).toBe('new')
     expect(text(store.peek({ storage, key: 'b' }))).toBe('old')
@@ -424,24 +424,24 @@ describe('the state store', () => {
   })
 
   test.each([true, false])('a named record that is missing is damage only if it had to be kept (%s)', (isKept) => {
-    const told: StateDamage[] = []
+    const told: StateCorruption[] = []
     const answered: unknown[] = []
-    store = openWith(db, { onDamage: (found) => told.push(found) })
+    store = openWith(db, { onCorruption: (found) => told.push(found) })
     const name = { storage, key: 'a' as Key, version: 1 as Version }
-    store.readNamed([name], { bytesMax: 999, isKept: () => isKept }, (found) => answered.push(found))
+    store.readRecordsById([name], { bytesMax: 999, isKept: () => isKept }, (found) => answered.push(found))
     steps.runAll()
     expect([answered, told.length]).toEqual(isKept ? [[null], 1] : [[[]], 0])
   })
 
   test.each([
-    ['the value', (put: DbPut): DbPut => ({ ...put, value: flipped(put.value, put.value.length - 5) })],
-    ['the checksum', (put: DbPut): DbPut => ({ ...put, value: flipped(put.value, put.value.length - 1) })],
-    ['the version in the key', (put: DbPut): DbPut => ({ ...put, key: flipped(put.key, put.key.length - 1) })],
+    ['the value', (put: DbRow): DbRow => ({ ...put, value: flipped(put.value, put.value.length - 5) })],
+    ['the checksum', (put: DbRow): DbRow => ({ ...put, value: flipped(put.value, put.value.length - 1) })],
+    ['the version in the key', (put: DbRow): DbRow => ({ ...put, key: flipped(put.key, put.key.length - 1) })],
   ])(
     'a flipped byte in %s is never served: fetch, scan, snapshot and journal answer nothing and tell it',
     (_where, damage) => {
-      const told: StateDamage[] = []
-      store = openWith(db, { onDamage: (found) => told.push(found) })
+      const told: StateCorruption[] = []
+      store = openWith(db, { onCorruption: (found) => told.push(found) })
       store.write(batchOf('a', 1, 'x'), 0)
       steps.runAll()
       db.damage = damage
@@ -453,27 +453,27 @@ describe('the state store', () => {
       }
       store.readSnapshot({ storage, span: ALL, after: null, upTo: 9 as Version, bytesMax: 999 }, answer)
       store.digest({ storage, span: ALL, at: 9 as Version }, answer)
-      store.journal({ range: RANGE, from: 0 as Version, to: 9 as Version }, answer, answer)
-      store.readJournal({ range: RANGE, from: 0 as Version, to: 9 as Version, bytesMax: 999 }, answer)
+      store.forEachChangeLogRecord({ range: RANGE, from: 0 as Version, to: 9 as Version }, answer, answer)
+      store.readChangeLog({ range: RANGE, from: 0 as Version, to: 9 as Version, bytesMax: 999 }, answer)
       steps.runAll()
       expect(answered.filter((found) => found !== null && found !== false)).toEqual([])
       expect(answered).toHaveLength(7)
       // Once for each place, and recorded for the next opening.
-      expect(told.map(({ storages, journals }) => ({ storages, journals }))).toEqual([
-        { storages: [storage], journals: [] },
-        { storages: [], journals: [RANGE] },
+      expect(told.map(({ storages, changeLogs }) => ({ storages, journals: changeLogs }))).toEqual([
+        { storages: [storage], changeLogs: [] },
+        { storages: [], changeLogs: [RANGE] },
       ])
       expect(
         (db.inner as MemoryStateDb).open({
           disk: 'd',
           marker: 0,
-          written: { newest: 9 as Version, journals: [RANGE] },
+          written: { newestVersion: 9 as Version, changeLogs: [RANGE] },
         }),
       ).toMatchObject({
-        kind: 'damaged',
-        damage: { storages: [storage], journals: [RANGE] },
+        kind: 'corrupt',
+        corruption: { storages: [storage], changeLogs: [RANGE] },
       })
-      store.healedJournal(RANGE)
+      store.markChangeLogRepaired(RANGE)
       db.damage = null
       store.dropStorage(storage)
       steps.runAll()
@@ -481,15 +481,15 @@ describe('the state store', () => {
         (db.inner as MemoryStateDb).open({
           disk: 'd',
           marker: 0,
-          written: { newest: 9 as Version, journals: [RANGE] },
+          written: { newestVersion: 9 as Version, changeLogs: [RANGE] },
         }),
-      ).toEqual({ kind: 'whole' })
+      ).toEqual({ kind: 'intact' })
     },
   )
 
   test("a fetch reports which keys are lost if damage can't be repaired, and each damage is reported", () => {
-    const told: StateDamage[] = []
-    store = openWith(db, { onDamage: (found) => told.push(found) })
+    const told: StateCorruption[] = []
+    store = openWith(db, { onCorruption: (found) => told.push(found) })
     for (const [at, key] of ['a', 'b', 'c'].entries()) store.write(batchOf(key, at + 1, key), 0)
     steps.runAll()
     const bad = new Set<string>()
@@ -516,13 +516,13 @@ describe('the state store', () => {
   })
 
   test('of a journal with missing records, everything written since can be sent', () => {
-    const gap = { from: journalKey(RANGE, 2), to: startOfStorage(storage + 1), upTo: 3 as Version }
-    db.markDamaged({ what: '', storages: [storage], journals: [RANGE], gaps: [gap] }, () => {})
+    const gap = { from: changeLogKey(RANGE, 2), to: startOfStorage(storage + 1), upTo: 3 as Version }
+    db.markCorrupt({ reason: '', storages: [storage], changeLogs: [RANGE], gaps: [gap] }, () => {})
     for (let version = 1; version <= 6; version++) store.write(batchOf('a', version, 'x'), 0)
     const sent = new Map<number, number[] | null>()
     for (const from of [0, 2, 3, 5]) {
       const page = { range: RANGE, from: from as Version, to: 6 as Version, bytesMax: 999 }
-      store.readJournal(page, (records) => sent.set(from, records?.map(({ timestamp }) => timestamp) ?? null))
+      store.readChangeLog(page, (records) => sent.set(from, records?.map(({ timestamp }) => timestamp) ?? null))
     }
     steps.runAll()
     expect([...sent].sort()).toEqual([
@@ -543,10 +543,10 @@ describe('the state store', () => {
       const random = new SeededRandom(seed)
       for (const key of ['a', 'b']) inner.rot(only(key, random), storage)
       const lookups = ['a', 'b'].map((key) => ({ storage, key, upTo: 9 as Version }))
-      store.fetch(lookups, (found) => answers.add(found === null ? 'damaged' : found.map(text).join()))
+      store.fetch(lookups, (found) => answers.add(found === null ? 'corrupt' : found.map(text).join()))
       steps.runAll()
     }
-    expect([...answers].sort()).toEqual(['a,b', 'damaged'])
+    expect([...answers].sort()).toEqual(['a,b', 'corrupt'])
   })
 
   test('a read for which damage was removed does not return what was hidden before', () => {
@@ -558,14 +558,14 @@ describe('the state store', () => {
       store.write(batchOf('a', 2, null), 0)
       steps.runAll()
       expect(inner.rot(new SeededRandom(seed), storage)).toBe(true)
-      store.scan(PAGE, (rows) => shown.add(rows === null ? 'damaged' : rows.map(text).join()))
+      store.scan(PAGE, (rows) => shown.add(rows === null ? 'corrupt' : rows.map(text).join()))
       store.readSnapshot({ storage, span: ALL, after: null, upTo: 9 as Version, bytesMax: 999 }, (records) =>
-        shown.add(records === null ? 'damaged' : `${records.length} records`),
+        shown.add(records === null ? 'corrupt' : `${records.length} records`),
       )
       steps.runAll()
     }
     // A single flipped bit is corrected.
-    expect([...shown].sort()).toEqual(['', '2 records', 'damaged'])
+    expect([...shown].sort()).toEqual(['', '2 records', 'corrupt'])
   })
 
   test('a record of an unknown format stops the node with its name', () => {
@@ -596,7 +596,7 @@ describe('the state store', () => {
     store.write(batch, 1)
     batch.records[0]!.record.value!.fill(0)
     expect(text(store.peek({ storage, key: 'a' }))).toBe('x'.repeat(50))
-    store.logDurable(1)
+    store.onWalDurable(1)
     steps.runAll()
     expect(text(fetched('a'))).toBe('x'.repeat(50))
   })
@@ -608,7 +608,7 @@ describe('the state store', () => {
     let answered = 0
     store.fetch([{ storage, key: 'c', upTo: 1 as Version }], () => answered++)
     const closed = store.close()
-    store.logDurable(1)
+    store.onWalDurable(1)
     steps.runAll()
     await closed
     expect(answered).toBe(0)
@@ -665,7 +665,7 @@ describe('the state store over LevelDB', () => {
     expect(rows!.map(text)).toEqual(['first'])
     const timestamps: number[] = []
     await new Promise<void>((resolve) =>
-      store.journal(
+      store.forEachChangeLogRecord(
         { range: RANGE, from: 1 as Version, to: 3 as Version },
         ({ timestamp }) => timestamps.push(timestamp),
         () => resolve(),
@@ -682,7 +682,7 @@ function flipped(bytes: Uint8Array, at: number): Uint8Array {
   return copy
 }
 
-function withChecksum(key: Uint8Array, body: Uint8Array): DbPut {
+function withChecksum(key: Uint8Array, body: Uint8Array): DbRow {
   const value = Buffer.alloc(body.length + 4)
   value.set(body)
   value.writeUInt32BE(crc32(body, crc32(key)), body.length)
@@ -692,7 +692,7 @@ function withChecksum(key: Uint8Array, body: Uint8Array): DbPut {
 /** Makes the random choice select the record of this key. */
 function only(key: string, random: SeededRandom): SeededRandom {
   return {
-    pick: (puts: readonly DbPut[]) => puts.find((put) => put.key[4] === key.charCodeAt(0)),
+    pick: (puts: readonly DbRow[]) => puts.find((put) => put.key[4] === key.charCodeAt(0)),
     below: (limit: number) => random.below(limit),
     chance: (part: number) => random.chance(part),
   } as unknown as SeededRandom

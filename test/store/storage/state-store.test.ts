@@ -31,7 +31,7 @@ type Step =
       bytesMax: number
       keysOnly: boolean
     }
-  | { kind: 'journal'; back: number; length: number }
+  | { kind: 'changeLog'; back: number; length: number }
   | { kind: 'sync' }
   | { kind: 'crash' }
 
@@ -73,7 +73,7 @@ const anyStep: fc.Arbitrary<Step> = fc.oneof(
       keysOnly: fc.boolean(),
     }),
   },
-  { weight: 1, arbitrary: fc.record({ kind: fc.constant('journal' as const), back: nat(20), length: nat(20) }) },
+  { weight: 1, arbitrary: fc.record({ kind: fc.constant('changeLog' as const), back: nat(20), length: nat(20) }) },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('sync' as const) }) },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('crash' as const) }) },
 )
@@ -105,7 +105,7 @@ class Twin {
         return this.#write(step)
       case 'logDurable':
         this.#durable = Math.max(this.#durable, this.model.logBatch - step.back)
-        return this.#store.logDurable(this.#durable)
+        return this.#store.onWalDurable(this.#durable)
       case 'run':
         for (let i = 0; i < step.steps; i++) this.#steps.step()
         return
@@ -118,7 +118,7 @@ class Twin {
         return this.#peek()
       case 'scan':
         return this.#scan(step)
-      case 'journal':
+      case 'changeLog':
         return this.#journal(step)
       case 'sync':
         return this.#sync()
@@ -130,10 +130,10 @@ class Twin {
   /** Completes all reads in progress. */
   finish(): void {
     this.#durable = this.model.logBatch
-    this.#store.logDurable(this.#durable)
+    this.#store.onWalDurable(this.#durable)
     this.#steps.runAll()
     expect(this.#open).toBe(0)
-    expect(this.#store.overlayBytes).toBe(0)
+    expect(this.#store.writeBufferBytes).toBe(0)
     this.#fetch(1 as StorageId, KEYS)
     this.#steps.runAll()
     this.#peek()
@@ -144,8 +144,8 @@ class Twin {
       db: this.#db,
       limits: { ...limits, latestCacheBytes: this.#cacheBytes, latestCacheValueBytesMax: 50 },
       clock: this.#steps.clock,
-      onDamage: ({ what }) => {
-        throw new Error(what)
+      onCorruption: ({ reason }) => {
+        throw new Error(reason)
       },
       logger: silentLogger,
       fatal: (reason) => {
@@ -166,15 +166,15 @@ class Twin {
       },
     }))
     const changes = records.map(({ record }) => ({ key: record.key, version: timestamp }))
-    const journals = writes.length > 0 ? [{ range: RANGE, record: { timestamp, outcomes: [], changes } }] : []
-    const needsLogBatch = this.model.logBatch + (newLogBatch ? 1 : 0)
-    this.model.batches.push({ timestamp, needsLogBatch, batch: { records, journals } })
+    const changeLogs = writes.length > 0 ? [{ range: RANGE, record: { timestamp, outcomes: [], changes } }] : []
+    const requiredWalBatch = this.model.logBatch + (newLogBatch ? 1 : 0)
+    this.model.batches.push({ timestamp, requiredWalBatch, batch: { records, changeLogs } })
     this.#apply(this.model.batches.at(-1)!)
   }
 
-  #apply({ batch, needsLogBatch }: ModelBatch): void {
+  #apply({ batch, requiredWalBatch }: ModelBatch): void {
     this.#applied++
-    this.#store.write(batch, needsLogBatch <= this.#durable ? 0 : needsLogBatch)
+    this.#store.write(batch, requiredWalBatch <= this.#durable ? 0 : requiredWalBatch)
   }
 
   #clock(): Version {
@@ -231,12 +231,12 @@ class Twin {
     )
   }
 
-  #journal({ back, length }: Step & { kind: 'journal' }): void {
+  #journal({ back, length }: Step & { kind: 'changeLog' }): void {
     const from = Math.max(0, this.#clock() - back) as Version
     const to = Math.min(this.#clock(), from + length) as Version
     const expected = this.model.journal(from, to, this.#applied)
     const found: unknown[] = []
-    this.#store.journal(
+    this.#store.forEachChangeLogRecord(
       { range: RANGE, from, to },
       (record) => found.push(record),
       this.#asked(() => expect(found).toEqual(expected)),
@@ -258,7 +258,7 @@ class Twin {
     this.#open = 0
     this.#steps.crash()
     this.#db.crash()
-    this.model.batches = this.model.batches.filter(({ needsLogBatch }) => needsLogBatch <= this.#durable)
+    this.model.batches = this.model.batches.filter(({ requiredWalBatch }) => requiredWalBatch <= this.#durable)
     // D is written to the log too, after the entries that it covers, so it is lost with them.
     this.#d = Math.min(this.#d, this.model.batches.length)
     this.#store = this.#openStore()

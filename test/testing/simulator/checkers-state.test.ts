@@ -12,7 +12,7 @@ import { SessionTableChecker } from '../../../src/testing/simulator/checkers/ses
 import { StateOrderChecker } from '../../../src/testing/simulator/checkers/state-order.js'
 import { Violations } from '../../../src/testing/simulator/checkers/violations.js'
 import { recordKey } from '../../../src/store/storage/state/keys.js'
-import type { LogItem, NodeLog } from '../../../src/store/storage/types.js'
+import type { WalItem, Wal } from '../../../src/store/storage/types.js'
 
 function violations(): Violations {
   return new Violations(() => {})
@@ -148,8 +148,8 @@ describe('removed replica ids', () => {
     const found = violations()
     const checker = new LogChecker(found)
     const reopened = (lowest: number) =>
-      checker.reopened(NODE, { recovered: new Map(), tombstones: new Map([[2, lowest]]) } as unknown as NodeLog)
-    const tombstone = (lowest: number) => [{ kind: 'tombstone', range: 2, lowest }] as unknown as LogItem[]
+      checker.reopened(NODE, { recovered: new Map(), tombstones: new Map([[2, lowest]]) } as unknown as Wal)
+    const tombstone = (lowest: number) => [{ kind: 'tombstone', range: 2, lowest }] as unknown as WalItem[]
     checker.wrote(NODE, tombstone(4))()
     checker.wrote(NODE, tombstone(5))
     reopened(4)
@@ -187,7 +187,7 @@ describe('a replica whose log is deleted', () => {
   it('counts only if its log names a state of its own: otherwise it could not be created if its parent is lost', () => {
     const { found, checker } = scene()
     const log = new LogChecker(found, undefined, (...tombstoned) => checker.tombstoned(...tombstoned))
-    const wrote = (item: object) => log.wrote(3 as NodeId, [{ range: 2, ...item }] as unknown as LogItem[])()
+    const wrote = (item: object) => log.wrote(3 as NodeId, [{ range: 2, ...item }] as unknown as WalItem[])()
     const checkpointOf = (storages: object[]) => ({ replica: 3, truncated: { index: 0, term: 0 }, storages })
     wrote({ kind: 'entries', entries: [{ index: 1, term: 1, kind: 'commands', payload: new Uint8Array() }] })
     wrote({ kind: 'tombstone', lowest: 4 })

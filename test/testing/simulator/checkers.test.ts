@@ -7,7 +7,7 @@ import { LeaderChecker } from '../../../src/testing/simulator/checkers/leaders.j
 import { LogChecker } from '../../../src/testing/simulator/checkers/logs.js'
 import { overlapFault, partitionFault } from '../../../src/testing/simulator/checkers/spans.js'
 import { Violations } from '../../../src/testing/simulator/checkers/violations.js'
-import type { LogItem, NodeLog } from '../../../src/store/storage/types.js'
+import type { WalItem, Wal } from '../../../src/store/storage/types.js'
 
 function violations() {
   return new Violations(() => {})
@@ -22,12 +22,12 @@ function entry(index: number, term: number, text = 'x'): Entry {
   return { index, term, timestamp: index, kind: 'commands', payload: Buffer.from(text) } as unknown as Entry
 }
 
-function entries(...list: Entry[]): LogItem[] {
+function entries(...list: Entry[]): WalItem[] {
   return [{ kind: 'entries', range: 2 as never, entries: list }]
 }
 
 /** The log begins after `index`; the state is durable up to `applied`. */
-function checkpoint(index: number, term: number, applied = index): LogItem[] {
+function checkpoint(index: number, term: number, applied = index): WalItem[] {
   const truncated = { index, term }
   return [
     { kind: 'checkpoint', range: 2, checkpoint: { replica: 1, truncated, applied: { index: applied, term } } },
@@ -35,12 +35,12 @@ function checkpoint(index: number, term: number, applied = index): LogItem[] {
 }
 
 /** A log as it is found after a restart. */
-function reopenedLog(terms: readonly number[]): NodeLog {
+function reopenedLog(terms: readonly number[]): Wal {
   return {
     recovered: new Map([[2, { checkpoint: null, lastIndex: terms.length }]]),
     tombstones: new Map(),
     reader: () => ({ term: (index: number) => terms[index - 1] }),
-  } as unknown as NodeLog
+  } as unknown as Wal
 }
 
 describe('one leader per term', () => {

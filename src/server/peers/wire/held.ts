@@ -3,7 +3,7 @@ import type { Reader } from '../../../common/protocol/wire/reader.js'
 import { bytes, fixed64, type Writer } from '../../../common/protocol/wire/writer.js'
 import type { Held } from '../../../store/replicas/ports.js'
 
-export type SnapshotPlace = NonNullable<Held['after']>
+export type SnapshotPosition = NonNullable<Held['after']>
 
 const HELD = { upTo: fixed64(1), after: bytes(2) }
 const PLACE = { key: bytes(1), version: fixed64(2) }
@@ -15,7 +15,7 @@ export function writeHeld(writer: Writer, tag: number, { upTo, after }: Held): v
   writer.close()
 }
 
-export function writeSnapshotPlace(writer: Writer, tag: number, { key, version }: SnapshotPlace): void {
+export function writeSnapshotPlace(writer: Writer, tag: number, { key, version }: SnapshotPosition): void {
   writer.open(tag, key.length + 16)
   writer.latin1(PLACE.key, key)
   writer.fixed(PLACE.version, version)
@@ -35,7 +35,7 @@ export function readHeld(reader: Reader): Held {
   return { upTo: upTo as Version, after }
 }
 
-export function readSnapshotPlace(reader: Reader): SnapshotPlace {
+export function readSnapshotPlace(reader: Reader): SnapshotPosition {
   const outer = reader.enter()
   let key = ''
   let version = 0

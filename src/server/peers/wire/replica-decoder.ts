@@ -12,7 +12,7 @@ import type {
   SnapshotOfferMessage,
 } from '../../../store/replicas/ports.js'
 import { readEntry } from './entries.js'
-import { readHeld, readSnapshotPlace, type SnapshotPlace } from './held.js'
+import { readHeld, readSnapshotPlace, type SnapshotPosition } from './held.js'
 import { REMOVED } from './moves.js'
 import {
   ABOUT,
@@ -128,7 +128,7 @@ function readFetched(reader: Reader): ReplicaBody {
 function readFetchRecords(reader: Reader): ReplicaBody {
   const outer = reader.enter()
   const numbers = { id: 0, journal: 0, upTo: 0 }
-  let after: SnapshotPlace | null = null
+  let after: SnapshotPosition | null = null
   let end: string | null = null
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
     if (tag === FETCH_RECORDS.id) numbers.id = reader.uint()
@@ -149,7 +149,7 @@ function readFetchedRecords(reader: Reader): ReplicaBody {
   const outer = reader.enter()
   let id = 0
   let floor = 0
-  let next: SnapshotPlace | null = null
+  let next: SnapshotPosition | null = null
   let data: Uint8Array | null = null
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
     if (tag === FETCHED_RECORDS.id) id = reader.uint()

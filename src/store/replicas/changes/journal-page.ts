@@ -2,7 +2,7 @@ import type { Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import { contains } from '../../../common/base/span.js'
 import type { ChangesRequest } from '../../../common/protocol/requests.js'
-import type { RecordName, StateStore } from '../../storage/types.js'
+import type { RecordId, StateStore } from '../../storage/types.js'
 import { isCurrent } from '../is-current.js'
 import type { Replica } from '../replica.js'
 import { journalAbove } from '../snapshots/plan.js'
@@ -10,7 +10,7 @@ import { type ChangePage, pageOf } from './page.js'
 
 export interface JournalParts {
   readonly limits: Limits
-  readonly state: Pick<StateStore, 'readJournal' | 'readNamed'>
+  readonly state: Pick<StateStore, 'readChangeLog' | 'readRecordsById'>
 }
 
 /** 'outdated': what was read may have been deleted meanwhile. 'collected': a change is not above the floor. */
@@ -47,8 +47,8 @@ export function readJournalPage(
     hasJournalAbove(replica, after) &&
     !isCollected()
 
-  const readRecords = (names: readonly RecordName[], { upTo, bytesMax }: { upTo: Version; bytesMax: number }): void =>
-    state.readNamed(names, { bytesMax, isKept }, (records) => {
+  const readRecords = (names: readonly RecordId[], { upTo, bytesMax }: { upTo: Version; bytesMax: number }): void =>
+    state.readRecordsById(names, { bytesMax, isKept }, (records) => {
       if (!isKept()) return done('outdated')
       if (records === null) return done('damaged')
       const unread = names[records.length]?.version
@@ -61,7 +61,7 @@ export function readJournalPage(
     })
 
   const piece = journalAbove(machine.bookkeeping, after)[0]!
-  state.readJournal({ ...piece, bytesMax: limits.changesJournalBytes }, (journal, more) => {
+  state.readChangeLog({ ...piece, bytesMax: limits.changesJournalBytes }, (journal, more) => {
     if (!isKept()) return done('outdated')
     if (journal === null) return done('damaged')
     if (more) limits.met('changesJournalBytes')

@@ -2,7 +2,7 @@ import type { RangeId, StorageId } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Entry, Message, Ready } from '../../raft/types.js'
 import type { Written } from '../../raft/writes.js'
-import type { Checkpoint, LogItem, NodeLog, NodeRecord } from '../../storage/types.js'
+import type { Checkpoint, WalItem, Wal, NodeRecord } from '../../storage/types.js'
 
 /** A replica that waits for a log batch: it learns what became durable, then its messages may be sent. */
 export interface Persisting {
@@ -19,7 +19,7 @@ interface Waiter {
 
 interface Batch {
   readonly number: number
-  readonly items: LogItem[]
+  readonly items: WalItem[]
   readonly waiters: Waiter[]
   readonly actions: (() => void)[]
   /** False while the batch has only commit indexes. They need no sync and are written with the next batch that does. */
@@ -35,7 +35,7 @@ interface Batch {
  * is synced').
  */
 export class LogWriter {
-  readonly #log: NodeLog
+  readonly #log: Wal
   readonly #limits: Limits
   readonly #wake: () => void
   readonly #wakeSoon: () => void
@@ -45,7 +45,7 @@ export class LogWriter {
   #durable = 0
   #node: NodeRecord
 
-  constructor(log: NodeLog, limits: Limits, { wake, wakeSoon }: { wake(): void; wakeSoon(): void }) {
+  constructor(log: Wal, limits: Limits, { wake, wakeSoon }: { wake(): void; wakeSoon(): void }) {
     this.#log = log
     this.#limits = limits
     this.#node = log.node
@@ -88,13 +88,13 @@ export class LogWriter {
   }
 
   /** The replica was removed from the range; this node may only get replicas of it whose id is at least `lowest`. */
-  tombstone(of: Omit<Extract<LogItem, { kind: 'tombstone' }>, 'kind'>, done: () => void): void {
+  tombstone(of: Omit<Extract<WalItem, { kind: 'tombstone' }>, 'kind'>, done: () => void): void {
     this.#collecting.items.push({ kind: 'tombstone', ...of })
     this.after(done)
   }
 
   /** Adds items that no replica waits for; see `after`. */
-  append(items: readonly LogItem[]): void {
+  append(items: readonly WalItem[]): void {
     for (const item of items) this.#collecting.items.push(item)
   }
 
@@ -151,7 +151,7 @@ export class LogWriter {
 
   /** False if the batch before has replaced or truncated the entry. */
   #isDamaged({ range, entry }: { range: RangeId; entry: Entry }): boolean {
-    return this.#log.damaged(range).includes(entry.index) && this.#log.reader(range).term(entry.index) === entry.term
+    return this.#log.corruptIndexes(range).includes(entry.index) && this.#log.reader(range).term(entry.index) === entry.term
   }
 
   /**

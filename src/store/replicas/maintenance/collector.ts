@@ -37,7 +37,7 @@ interface Need {
 }
 
 interface CollectorParts extends SweepParts {
-  readonly state: SweepParts['state'] & Pick<StateStore, 'collectJournal' | 'findJournals' | 'journals'>
+  readonly state: SweepParts['state'] & Pick<StateStore, 'gcChangeLog' | 'discoverChangeLogs' | 'changeLogs'>
   readonly replicas: ReadonlyMap<RangeId, Replica>
   readonly lifecycle: Pick<Lifecycle, 'all' | 'isUnborn' | 'arrivals'>
   /** Calls `done` after a complete state sync that starts after this call. */
@@ -87,13 +87,13 @@ export class Collector {
     const begin = () => this.#nextRecords([...this.#parts.replicas.values()].reverse())
     if (this.#hasFound) return begin()
     this.#hasFound = true
-    this.#parts.state.findJournals(begin)
+    this.#parts.state.discoverChangeLogs(begin)
   }
 
   #nextRecords(rest: Replica[]): void {
     while (rest.length > 0) if (this.#maybeSweep(rest.pop()!, () => this.#nextRecords(rest))) return
     this.#needed = null
-    const ranges = new Set([...this.#ofReplicas().keys(), ...this.#ofSnapshots().keys(), ...this.#parts.state.journals])
+    const ranges = new Set([...this.#ofReplicas().keys(), ...this.#ofSnapshots().keys(), ...this.#parts.state.changeLogs])
     this.#nextJournal([...ranges].reverse())
   }
 
@@ -146,9 +146,9 @@ export class Collector {
 
   /** `may` is checked again, as a replica that was created meanwhile may need records that were not reached yet. */
   #collectJournal({ range, from, upTo }: JournalPass, then: () => void): void {
-    const may = () => this.#deletable()(range) >= upTo
-    this.#parts.state.collectJournal({ range, from, upTo, may }, (deleted, more, last = from) => {
-      if (deleted > 0 && more && may()) return this.#collectJournal({ range, from: last, upTo }, then)
+    const canDelete = () => this.#deletable()(range) >= upTo
+    this.#parts.state.gcChangeLog({ range, from, upTo, canDelete }, (deleted, more, last = from) => {
+      if (deleted > 0 && more && canDelete()) return this.#collectJournal({ range, from: last, upTo }, then)
       // The whole journal was deleted: if a replica of the range is created later, start again.
       if (more || upTo === LAST_VERSION) this.#again.add(range)
       then()

@@ -3,14 +3,14 @@ import type { LogIndex, NodeId, RangeId, ReplicaId } from '../../../common/base/
 import type { Limits } from '../../../common/base/limits.js'
 import type { Logger } from '../../../common/base/ports.js'
 import type { Entry } from '../../raft/types.js'
-import type { NodeLog } from '../../storage/types.js'
+import type { Wal } from '../../storage/types.js'
 import type { FetchEntryMessage, FetchedEntryMessage, PeerMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
 
 export interface EntryRepairParts {
   readonly limits: Limits
   readonly replicas: ReadonlyMap<RangeId, Replica>
-  readonly log: Pick<NodeLog, 'damaged' | 'reader'>
+  readonly log: Pick<Wal, 'corruptIndexes' | 'reader'>
   /** Replaces the damaged entry; calls `done` once that is durable. */
   repair(range: RangeId, entry: Entry, done: () => void): void
   /** No other replica has the entry any more, so the replica needs a snapshot. */
@@ -47,7 +47,7 @@ export class EntryRepair {
 
   /** Damaged entries that are already applied are not needed: the next checkpoint truncates the log there. */
   #firstOf(replica: Replica): LogIndex | null {
-    const damaged = this.#parts.log.damaged(replica.range)
+    const damaged = this.#parts.log.corruptIndexes(replica.range)
     const needed = damaged.find((index) => index > replica.applied)
     const last = damaged.findLast((index) => index <= replica.applied)
     if (last !== undefined) replica.cutLogTo(last)
@@ -94,7 +94,7 @@ export class EntryRepair {
 
   #find(replica: Replica, index: LogIndex): Entry | null {
     const { persisted } = replica.raft.status()
-    if (index <= replica.truncated || index > persisted || this.#parts.log.damaged(replica.range).includes(index))
+    if (index <= replica.truncated || index > persisted || this.#parts.log.corruptIndexes(replica.range).includes(index))
       return null
     const bounds = { from: index, to: index, bytesMax: this.#parts.limits.entryBytesMax }
     return this.#parts.log.reader(replica.range).entries(bounds)[0] ?? null

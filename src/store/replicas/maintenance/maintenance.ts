@@ -2,7 +2,7 @@ import type { BootId, NodeId, RangeId, Version } from '../../../common/base/ids.
 import type { Limits } from '../../../common/base/limits.js'
 import type { Buggify, Clock, Logger, Metrics, Random } from '../../../common/base/ports.js'
 import { neverBuggify, silentMetrics } from '../../../common/base/ports.js'
-import type { NodeLog, StateStore } from '../../storage/types.js'
+import type { Wal, StateStore } from '../../storage/types.js'
 import type { ReplicaFactory } from '../factory.js'
 import type { MetaIndex } from '../index/meta-index.js'
 import type { LogWriter } from '../log/log-writer.js'
@@ -36,7 +36,7 @@ export interface MaintenanceParts {
   readonly replicas: Map<RangeId, Replica>
   readonly recent: RecentReplicas
   readonly factory: ReplicaFactory
-  readonly log: NodeLog
+  readonly log: Wal
   readonly state: StateStore
   readonly writer: LogWriter
   readonly stateSync: StateSync
@@ -269,7 +269,7 @@ export class Maintenance {
       this.stateRepair.watch(replica)
     }
     for (const replica of broken) {
-      this.lifecycle.quarantine(replica, 'its journal is damaged', { isMendable: true })
+      this.lifecycle.quarantine(replica, 'its journal is damaged', { isRepairable: true })
       this.lifecycle.lacksOutcomes(replica)
     }
     this.lifecycle.opened()

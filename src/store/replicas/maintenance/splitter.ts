@@ -2,7 +2,7 @@ import { isJoint } from '../../../common/base/descriptor.js'
 import { type Generation, type Key, type LogIndex, META_RANGE, NO_VERSION, type RangeId } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Clock, Logger } from '../../../common/base/ports.js'
-import type { Halving, StateStore } from '../../storage/types.js'
+import type { SplitEstimate, StateStore } from '../../storage/types.js'
 import type { Replica } from '../replica.js'
 import type { IdPool } from '../writes/id-pool.js'
 import type { DiskRoom } from './disk-room.js'
@@ -18,7 +18,7 @@ const IDLE_PER_ROUND = 64
 export interface SplitterParts {
   readonly limits: Limits
   readonly replicas: ReadonlyMap<RangeId, Replica>
-  readonly state: Pick<StateStore, 'halve'>
+  readonly state: Pick<StateStore, 'estimateSplit'>
   readonly ids: Pick<IdPool, 'take'>
   readonly room: Pick<DiskRoom, 'isFullHere'>
   readonly clock: Pick<Clock, 'monotonicMs'>
@@ -69,7 +69,7 @@ export class Splitter {
         this.#changed.delete(replica)
         continue
       }
-      return this.#parts.state.halve({ ...replica.storages[0]!, aboveBytes: Number.POSITIVE_INFINITY }, (halving) => {
+      return this.#parts.state.estimateSplit({ ...replica.storages[0]!, aboveBytes: Number.POSITIVE_INFINITY }, (halving) => {
         if (halving !== null) this.#measured.set(replica, { bytes: halving.bytes, settledAt: null })
         this.#changed.delete(replica)
         this.#measureChanged()
@@ -103,7 +103,7 @@ export class Splitter {
       return
     }
     const { applied, descriptor, storages } = replica
-    this.#parts.state.halve({ ...storages[0]!, aboveBytes: this.#parts.limits.splitBytes }, (halving) => {
+    this.#parts.state.estimateSplit({ ...storages[0]!, aboveBytes: this.#parts.limits.splitBytes }, (halving) => {
       if (halving !== null) {
         const isSplit = this.#maybeSplit(replica, descriptor.generation, halving)
         this.#measured.set(replica, { bytes: halving.bytes, settledAt: isSplit ? null : applied })
@@ -112,11 +112,11 @@ export class Splitter {
     })
   }
 
-  #maybeSplit(replica: Replica, generation: Generation, { bytes, cut }: Halving): boolean {
+  #maybeSplit(replica: Replica, generation: Generation, { bytes, split }: SplitEstimate): boolean {
     const { limits, logger } = this.#parts
-    if (cut === null || replica.range === META_RANGE) return false
-    if (cut.smallerBytes > SMALLEST_PART * limits.splitBytes) {
-      this.#propose(replica, generation, cut.at)
+    if (split === null || replica.range === META_RANGE) return false
+    if (split.smallerBytes > SMALLEST_PART * limits.splitBytes) {
+      this.#propose(replica, generation, split.key)
       return true
     }
     if (bytes < 2 * (this.#reportedBytes.get(replica) ?? 0)) return false

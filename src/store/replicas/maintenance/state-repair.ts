@@ -6,7 +6,7 @@ import { compareEnds, contains } from '../../../common/base/span.js'
 import { LAST_VERSION, maxVersion } from '../../../common/base/version.js'
 import { comesFrom } from '../../kv/lineage.js'
 import type { Bookkeeping } from '../../kv/types.js'
-import type { Checkpoint, SnapshotPlace, StateChunk, StatePiece, StateStore } from '../../storage/types.js'
+import type { Checkpoint, SnapshotPosition, StateChunk, StateSlice, StateStore } from '../../storage/types.js'
 import type { FetchedRecordsMessage, FetchRecordsMessage, FoundRecords, PeerMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
 import { journalFrom, NOTHING_HELD } from '../snapshots/plan.js'
@@ -20,7 +20,7 @@ export interface StateRepairParts {
   readonly boot: BootId
   readonly limits: Limits
   readonly replicas: ReadonlyMap<RangeId, Replica>
-  readonly state: Pick<StateStore, 'gaps' | 'ingest' | 'readSnapshot' | 'readJournal'>
+  readonly state: Pick<StateStore, 'gaps' | 'ingest' | 'readSnapshot' | 'readChangeLog'>
   readonly mending: Pick<Mending, 'missing' | 'isBarred' | 'mended'>
   encodeChunk(chunk: StateChunk): Uint8Array
   /** Null: damaged on the way, or not a chunk. */
@@ -35,10 +35,10 @@ interface Repair {
   readonly replica: Replica
   readonly storages: Checkpoint['storages']
   /** What was missing at the beginning. Null: not determined yet. */
-  pieces: readonly StatePiece[] | null
+  pieces: readonly StateSlice[] | null
   /** The piece that is being fetched, and the place behind what has come of it. */
   at: number
-  after: SnapshotPlace
+  after: SnapshotPosition
   /** The highest collection floor of those that sent records. */
   floor: Version
   phase: 'fetching' | 'writing' | 'ending'
@@ -97,7 +97,7 @@ export class StateRepair {
 
   /** Call this when the replica may have a state that lacks records. */
   watch(replica: Replica): void {
-    if (!replica.isMendable) return
+    if (!replica.isRepairable) return
     this.#repairs.set(replica.range, {
       replica,
       storages: replica.readable,
@@ -139,7 +139,7 @@ export class StateRepair {
   }
 
   #isCurrent({ replica, storages }: Repair): boolean {
-    return this.#parts.replicas.get(replica.range) === replica && replica.isMendable && replica.readable === storages
+    return this.#parts.replicas.get(replica.range) === replica && replica.isRepairable && replica.readable === storages
   }
 
   #wantSnapshot(replica: Replica): void {
@@ -167,7 +167,7 @@ export class StateRepair {
     else this.#ask(repair, piece, patienceMs)
   }
 
-  #ask(repair: Repair, piece: StatePiece, patienceMs: number): void {
+  #ask(repair: Repair, piece: StateSlice, patienceMs: number): void {
     const { replica, after, id } = repair
     const others = othersOf(replica)
     const other = others[repair.failures % others.length]
@@ -202,20 +202,20 @@ export class StateRepair {
     const isUnchanged = (): boolean => replicas.get(replica.range) === replica && replica.incarnation === incarnation
     const bytesMax = limits.snapshotChunkBytes
     if (journal !== null) {
-      const part = state.gaps.readable({ kind: 'journal', range: journal, from: after.version, to: upTo })
+      const part = state.gaps.readablePrefix({ kind: 'changeLog', range: journal, from: after.version, to: upTo })
       if (part === null) return answer(null)
-      return state.readJournal({ ...part, bytesMax }, (found, more) => {
+      return state.readChangeLog({ ...part, bytesMax }, (found, more) => {
         if (found === null || !isUnchanged()) return answer(null)
         const end = more ? found.at(-1)!.timestamp : part.to
         const next = end === upTo ? null : { key: '' as Key, version: end }
-        const journals = found.map((record) => ({ range: journal, record }))
+        const changeLogs = found.map((record) => ({ range: journal, record }))
         const floor = journalFrom(floorsOf(replica), NOTHING_HELD)
-        answer({ floor, next, bytes: encodeChunk({ records: [], journals }) })
+        answer({ floor, next, bytes: encodeChunk({ records: [], changeLogs }) })
       })
     }
     // The range may have been split since: another replica here has the rest.
     const own = { start: after.key, end: compareEnds(span.end, end) < 0 ? span.end : end }
-    const part = state.gaps.readable({ kind: 'records', storage, span: own })
+    const part = state.gaps.readablePrefix({ kind: 'records', storage, span: own })
     if (part === null) return answer(null)
     state.readSnapshot({ ...part, after, upTo, bytesMax }, (records, more) => {
       if (records === null || !isUnchanged()) return answer(null)
@@ -224,7 +224,7 @@ export class StateRepair {
       const next = more && last !== undefined ? { key: last.key, version: last.version } : rest
       // As of now: what was deleted during the read was below this floor.
       const floor = floorsOf(replica).collectionFloor
-      answer({ floor, next, bytes: encodeChunk({ records, journals: [] }) })
+      answer({ floor, next, bytes: encodeChunk({ records, changeLogs: [] }) })
     })
   }
 
@@ -268,16 +268,16 @@ export class StateRepair {
 
   #write(
     { replica, after }: Repair,
-    { piece, chunk, next }: { piece: StatePiece; chunk: StateChunk; next: SnapshotPlace | null },
+    { piece, chunk, next }: { piece: StateSlice; chunk: StateChunk; next: SnapshotPosition | null },
     done: () => void,
   ): void {
     const { state } = this.#parts
-    if (piece.kind === 'journal') return state.ingest({ records: [], journals: chunk.journals }, done)
+    if (piece.kind === 'changeLog') return state.ingest({ records: [], changeLogs: chunk.changeLogs }, done)
     const { storage, span } = piece
     state.gaps.fill({ storage, span, after, next, upTo: replica.clock, records: chunk.records }, done)
   }
 
-  #end(repair: Repair, pieces: readonly StatePiece[]): void {
+  #end(repair: Repair, pieces: readonly StateSlice[]): void {
     const { replica, floor } = repair
     repair.phase = 'ending'
     const done = (isMended: boolean): void => {
@@ -301,11 +301,11 @@ function floorsOf({ machine, durable }: Replica): Pick<Bookkeeping, 'sessionFloo
 }
 
 /** Whether the sender had everything that the replica needs. */
-function isEnough({ floor }: FoundRecords, { replica, after }: Repair, { kind }: StatePiece): boolean {
+function isEnough({ floor }: FoundRecords, { replica, after }: Repair, { kind }: StateSlice): boolean {
   return floor <= (kind === 'records' ? replica.clock : after.version)
 }
 
-function startOf(piece: StatePiece | undefined): SnapshotPlace {
+function startOf(piece: StateSlice | undefined): SnapshotPosition {
   if (piece?.kind === 'records') return { key: piece.span.start, version: LAST_VERSION }
   return { key: '' as Key, version: piece?.from ?? NO_VERSION }
 }

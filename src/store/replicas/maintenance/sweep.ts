@@ -10,7 +10,7 @@ const JOURNAL_BYTES_PER_SEEK = 1_024
 
 export interface SweepParts {
   readonly limits: Limits
-  readonly state: Pick<StateStore, 'collect' | 'readJournal'>
+  readonly state: Pick<StateStore, 'gc' | 'readChangeLog'>
 }
 
 /** The outcome of a sweep, from which the next one can go on. */
@@ -61,7 +61,7 @@ function changedKeys(
     const piece = pieces.shift()
     if (piece === undefined) return done([...keys].sort())
     const page = { ...piece, to: Math.min(piece.to, floor) as Version, bytesMax }
-    state.readJournal(page, (records, more) => {
+    state.readChangeLog(page, (records, more) => {
       if (records === null) return done(null)
       const named = records.flatMap(({ changes }) => changes)
       seeks += 1 + seeksWorth(Math.max(records.length, named.length), limits)
@@ -79,7 +79,7 @@ function changedKeys(
 
 function visit(
   { state, limits }: SweepParts,
-  { replica, durable, floor, last, keys }: Sweep & { readonly keys: readonly Key[] | null },
+  { replica, durable, floor: gcThreshold, last, keys }: Sweep & { readonly keys: readonly Key[] | null },
   done: Done,
 ): void {
   const toVisit = keys === null ? [...replica.storages] : passesOver(keys, replica.storages, limits)
@@ -90,7 +90,7 @@ function visit(
   const end = (): void => {
     const keysMax = keys === null ? seeksWorth(rows, limits) : last!.keysMax
     // Below the range's own floor, its journal may be gone.
-    const isBasis = keysMax > 0 && isAllNoted && floor === durable.collectionFloor
+    const isBasis = keysMax > 0 && isAllNoted && gcThreshold === durable.collectionFloor
     done({ passes, isLeft: left.length > 0, swept: isBasis ? { at: durable, left, keysMax } : null })
   }
   const next = (): void => {
@@ -99,10 +99,10 @@ function visit(
     // The state was replaced meanwhile, and the old one is deleted as a whole.
     if (!replica.storages.some(({ storage }) => storage === pass.storage)) return next()
     passes++
-    state.collect({ ...pass, floor, durable: durable.clock }, (collected) => {
+    state.gc({ ...pass, gcThreshold, checkpointVersion: durable.clock }, (collected) => {
       rows += collected.read
       isAllNoted &&= left.length <= passes * limits.collectPassKeysMax
-      if (isAllNoted) left.push(...collected.left)
+      if (isAllNoted) left.push(...collected.deferredKeys)
       const rest = collected.next === null ? null : { start: collected.next, end: pass.span.end }
       if (rest !== null && isValid(rest)) toVisit.unshift({ storage: pass.storage, span: rest })
       next()

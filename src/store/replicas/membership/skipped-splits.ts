@@ -1,20 +1,20 @@
 import type { Descriptor } from '../../../common/base/descriptor.js'
 import type { RangeId, ReplicaId } from '../../../common/base/ids.js'
 import { overlaps } from '../../../common/range/span.js'
-import type { NodeLog, Vacated } from '../../storage/types.js'
+import type { Wal, VacatedSpan } from '../../storage/types.js'
 import type { Replica } from '../replica.js'
 
 /** The span and generation that a replica had before a snapshot, if that may have skipped splits of its range; else null. */
-export function vacatedBy(id: ReplicaId, { before, after }: { before: Descriptor; after: Descriptor }): Vacated | null {
+export function vacatedBy(id: ReplicaId, { before, after }: { before: Descriptor; after: Descriptor }): VacatedSpan | null {
   return after.generation === before.generation ? null : heldAsMember(id, before)
 }
 
 /** The same for a replica that is removed, and will not apply the rest of its range's log. */
-export function vacatedByRemoval(replica: Pick<Replica, 'id' | 'descriptor' | 'vacated'>): Vacated | null {
+export function vacatedByRemoval(replica: Pick<Replica, 'id' | 'descriptor' | 'vacated'>): VacatedSpan | null {
   return replica.vacated ?? heldAsMember(replica.id, replica.descriptor)
 }
 
-function heldAsMember(id: ReplicaId, { replicas, span, generation }: Descriptor): Vacated | null {
+function heldAsMember(id: ReplicaId, { replicas, span, generation }: Descriptor): VacatedSpan | null {
   return replicas.some(({ replica }) => replica === id) ? { span, generation } : null
 }
 
@@ -45,12 +45,12 @@ function heldAsMember(id: ReplicaId, { replicas, span, generation }: Descriptor)
  */
 export class SkippedSplits {
   readonly #replicas: ReadonlyMap<RangeId, Replica>
-  readonly #log: Pick<NodeLog, 'recovered' | 'vacated'>
+  readonly #log: Pick<Wal, 'recovered' | 'vacated'>
   readonly #lowestAllowed: (range: RangeId) => ReplicaId
 
   constructor(parts: {
     readonly replicas: ReadonlyMap<RangeId, Replica>
-    readonly log: Pick<NodeLog, 'recovered' | 'vacated'>
+    readonly log: Pick<Wal, 'recovered' | 'vacated'>
     lowestAllowed(range: RangeId): ReplicaId
   }) {
     this.#replicas = parts.replicas

@@ -2,7 +2,7 @@ import type { Key } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Stored } from '../../kv/types.js'
 import type { Row } from '../../../common/protocol/rows.js'
-import type { Lookup, PreparedFetch, StateStore } from '../../storage/types.js'
+import type { KeyLookup, PreparedFetch, StateStore } from '../../storage/types.js'
 import type { Queue } from '../queues.js'
 
 /** Values may have the maximum size: then a few of them fill a reply, and the rest is not read. */
@@ -24,7 +24,7 @@ interface Piece {
 export type Found = readonly (Stored | null)[] | 'damaged' | 'lost'
 
 interface Fetch {
-  readonly lookups: readonly Lookup[]
+  readonly lookups: readonly KeyLookup[]
   /** False: the client no longer waits for the answer. */
   isAwaited(): boolean
   done(found: Found): void
@@ -123,13 +123,13 @@ export class ColdReads {
     if (piece === undefined) return so.done(so.found)
     const isEnough = so.found.length > 0 && this.#limits.exceeds('getBytesMax', so.bytes)
     if (isEnough || !so.isAwaited()) {
-      for (const { fetch } of [piece, ...rest]) fetch.drop()
+      for (const { fetch } of [piece, ...rest]) fetch.cancel()
       return so.done(so.found)
     }
     const start = (): void =>
       piece.fetch.start((more, lost = []) => {
         if (more === null) {
-          for (const { fetch } of rest) fetch.drop()
+          for (const { fetch } of rest) fetch.cancel()
           so.done(lost.length > 0 ? 'lost' : 'damaged')
         } else {
           const bytes = more.reduce((sum, each) => sum + (each?.value?.length ?? 0), so.bytes)

@@ -7,7 +7,7 @@ import { maxVersion, nextVersion, versionAt } from '../../../common/base/version
 import { counterKey, encodeMeta } from '../../kv/meta.js'
 import type { Bookkeeping } from '../../kv/types.js'
 import type { Entry } from '../../raft/types.js'
-import type { Checkpoint, LogItem } from '../../storage/types.js'
+import type { Checkpoint, WalItem } from '../../storage/types.js'
 import { FRESH, NOTHING, unwritten } from '../factory.js'
 import type { Replica } from '../replica.js'
 import { cutStorages } from '../state/storages.js'
@@ -41,7 +41,7 @@ export function refound(
   const items = founded.flatMap((each) => each.items)
   const open = (): void => {
     // The new clock uncovers committed records from an unfinished snapshot, or from before a crash.
-    assert(state.maybeRenew(storages), 'a removed replica has written after a state sync', source?.range)
+    assert(state.tryActivateIngested(storages), 'a removed replica has written after a state sync', source?.range)
     for (const { range, checkpoint, found } of founded) {
       const replica = factory.recovered(range, found, checkpoint)
       parts.lifecycle.add(replica)
@@ -92,14 +92,14 @@ function countersEntry({ codec }: RecoveryParts, { clock, descriptor }: Bookkeep
 }
 
 /** What begins the log of a new range, and what a start would find of it. */
-function logOf(range: RangeId, checkpoint: Checkpoint, entry: Entry | null): { items: LogItem[]; found: typeof FRESH } {
-  const items: LogItem[] = [{ kind: 'checkpoint', range, checkpoint }]
+function logOf(range: RangeId, checkpoint: Checkpoint, entry: Entry | null): { items: WalItem[]; found: typeof FRESH } {
+  const items: WalItem[] = [{ kind: 'checkpoint', range, checkpoint }]
   if (entry === null) return { items, found: FRESH }
   const hardState = { ...FRESH.hardState, term: entry.term }
   return {
     items: [
       // The meta range keeps its id, so the log may have remains of it.
-      { kind: 'tombstone', range, lowest: checkpoint.replica },
+      { kind: 'tombstone', range, minReplicaId: checkpoint.replica },
       ...items,
       { kind: 'hardState', range, hardState },
       { kind: 'entries', range, entries: [entry] },

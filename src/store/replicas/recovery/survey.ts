@@ -17,7 +17,7 @@ export function surveyOf(replica: Replica, parts: RecoveryParts): ReplicaSurvey 
     applied,
     reach: reachOf(replica, parts),
     last: { index: raft.lastIndex, term: raft.termAt(raft.lastIndex) },
-    isLogDamaged: parts.log.damaged(range).some((index) => index > applied),
+    isLogDamaged: parts.log.corruptIndexes(range).some((index) => index > applied),
   }
 }
 
@@ -29,7 +29,7 @@ function stateOf(replica: Replica): ReplicaSurvey['state'] {
 
 export function reachOf(replica: Replica, { log }: RecoveryParts): LogPlace {
   const { range, raft, applied } = replica
-  const damaged = log.damaged(range).find((index) => index > applied) ?? Number.POSITIVE_INFINITY
+  const damaged = log.corruptIndexes(range).find((index) => index > applied) ?? Number.POSITIVE_INFINITY
   const end = replica.hasState ? Math.min(damaged, raft.status().persisted + 1) : applied
   const index = Math.max(applied, end - 1) as LogIndex
   return { index, term: raft.termAt(index) }

@@ -60,8 +60,8 @@ export class Pace {
 }
 
 /** What a chunk that is encoded in `bytes` counts against the pace of both nodes, in bytes. */
-export function costOf({ records, journals }: StateChunk, bytes: number, isRepair: boolean): number {
-  return Math.ceil((bytes + RECORD_BYTES * (records.length + journals.length)) / speedOf(isRepair))
+export function costOf({ records, changeLogs }: StateChunk, bytes: number, isRepair: boolean): number {
+  return Math.ceil((bytes + RECORD_BYTES * (records.length + changeLogs.length)) / speedOf(isRepair))
 }
 
 function speedOf(isRepair: boolean): number {

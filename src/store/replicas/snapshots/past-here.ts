@@ -22,7 +22,7 @@ import { journalAbove, journalFrom, NOTHING_HELD } from './plan.js'
  */
 export function pastHere(
   bookkeeping: Bookkeeping,
-  { replicas, state }: { replicas: ReadonlyMap<RangeId, Replica>; state: Pick<StateStore, 'lacksJournal'> },
+  { replicas, state }: { replicas: ReadonlyMap<RangeId, Replica>; state: Pick<StateStore, 'hasChangeLogGap'> },
 ): Version {
   const ends = new Map(pastOf(bookkeeping).map(({ range, to }) => [range, to]))
   const most = [...ends.values()].at(-1)
@@ -34,7 +34,7 @@ export function pastHere(
     if (upTo === most) break
   }
   const pieces = journalAbove(bookkeeping, journalFrom(bookkeeping, NOTHING_HELD)).filter(({ from }) => from < upTo)
-  return pieces.some((piece) => state.lacksJournal(piece)) ? NO_VERSION : upTo
+  return pieces.some((piece) => state.hasChangeLogGap(piece)) ? NO_VERSION : upTo
 }
 
 /** Whether another range keeps its journals at least as long as this one. */

@@ -3,10 +3,10 @@ import { NO_VERSION } from '../../../common/base/ids.js'
 import { LAST_VERSION, maxVersion } from '../../../common/base/version.js'
 import { pastOf } from '../../kv/lineage.js'
 import type { Bookkeeping } from '../../kv/types.js'
-import type { Checkpoint, SnapshotPlace, StatePiece } from '../../storage/types.js'
+import type { Checkpoint, SnapshotPosition, StateSlice } from '../../storage/types.js'
 import type { Held } from '../ports.js'
 
-export type JournalPiece = StatePiece & { readonly kind: 'journal' }
+export type JournalPiece = StateSlice & { readonly kind: 'changeLog' }
 
 /**
  * The journal records from which a range's sessions are rebuilt: its own and those of the ranges it was split from,
@@ -27,14 +27,14 @@ export function journalAbove(bookkeeping: Bookkeeping, above: Version): readonly
   const pieces: JournalPiece[] = []
   let from = above
   for (const { range, to } of [...pastOf(bookkeeping), { range: descriptor.range, to: clock }]) {
-    if (to > from) pieces.push({ kind: 'journal', range, from, to })
+    if (to > from) pieces.push({ kind: 'changeLog', range, from, to })
     from = maxVersion(from, to)
   }
   return pieces
 }
 
 /** Sorts before all keys, as those start with a key space. */
-const BEFORE_ALL: SnapshotPlace = { key: '' as Key, version: LAST_VERSION }
+const BEFORE_ALL: SnapshotPosition = { key: '' as Key, version: LAST_VERSION }
 
 export const NOTHING_HELD: Held = { upTo: NO_VERSION, after: BEFORE_ALL }
 
@@ -64,9 +64,9 @@ export function piecesOf(
   bookkeeping: Bookkeeping,
   storages: Checkpoint['storages'],
   held: Held,
-): readonly StatePiece[] {
+): readonly StateSlice[] {
   const journal = journalAbove(bookkeeping, journalFrom(bookkeeping, held))
-  const records = storages.map(({ storage, span }): StatePiece => ({ kind: 'records', storage, span }))
+  const records = storages.map(({ storage, span }): StateSlice => ({ kind: 'records', storage, span }))
   return held.after === null ? journal : [...journal, ...records]
 }
 

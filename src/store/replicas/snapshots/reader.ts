@@ -1,7 +1,7 @@
 import { type Key, NO_VERSION, type Version } from '../../../common/base/ids.js'
 import { contains, isBefore } from '../../../common/base/span.js'
 import type { Bookkeeping, JournalRecord } from '../../kv/types.js'
-import type { Checkpoint, RecordName, SnapshotPlace, StateChunk, StatePiece, StateStore } from '../../storage/types.js'
+import type { Checkpoint, RecordId, SnapshotPosition, StateChunk, StateSlice, StateStore } from '../../storage/types.js'
 import type { Held } from '../ports.js'
 import { holdsKeys, type JournalPiece, piecesOf } from './plan.js'
 
@@ -9,7 +9,7 @@ import { holdsKeys, type JournalPiece, piecesOf } from './plan.js'
 export interface Cursor {
   readonly piece: number
   /** The last key and version read; null: all records were read. */
-  readonly after: SnapshotPlace | null
+  readonly after: SnapshotPosition | null
   readonly afterJournal: Version | null
   /** Number of records read that the next journal record names. */
   readonly taken: number
@@ -39,9 +39,9 @@ const NAMES_SHARE = 1 / 8
  * different result: each chunk is read only once.
  */
 export class SnapshotReader {
-  readonly #state: Pick<StateStore, 'readSnapshot' | 'readJournal' | 'readNamed'>
+  readonly #state: Pick<StateStore, 'readSnapshot' | 'readChangeLog' | 'readRecordsById'>
   readonly #storages: Checkpoint['storages']
-  readonly #pieces: readonly StatePiece[]
+  readonly #pieces: readonly StateSlice[]
   readonly #upTo: Version
   readonly #bytesMax: () => number
   readonly #isContinued: boolean
@@ -50,7 +50,7 @@ export class SnapshotReader {
   readonly start: Cursor
 
   constructor(
-    state: Pick<StateStore, 'readSnapshot' | 'readJournal' | 'readNamed'>,
+    state: Pick<StateStore, 'readSnapshot' | 'readChangeLog' | 'readRecordsById'>,
     what: { bookkeeping: Bookkeeping; storages: Checkpoint['storages']; held: Held; bytesMax(): number },
   ) {
     const { bookkeeping, storages, held } = what
@@ -68,34 +68,34 @@ export class SnapshotReader {
   /** Null: part of it is damaged. Empty pieces are skipped. */
   read(cursor: Cursor, done: Done): void {
     const piece = this.#pieces[cursor.piece]
-    if (piece === undefined) return done({ chunk: { records: [], journals: [] }, next: cursor, last: true })
+    if (piece === undefined) return done({ chunk: { records: [], changeLogs: [] }, next: cursor, last: true })
     if (piece.kind === 'records') this.#records(piece, cursor, done)
     else this.#journal(piece, cursor, done)
   }
 
   /** Whether the cursor is in the journal behind what the receiver has of an earlier state or snapshot. */
   isInChanges({ piece }: Cursor): boolean {
-    return this.#isContinued && this.#pieces[piece]?.kind === 'journal'
+    return this.#isContinued && this.#pieces[piece]?.kind === 'changeLog'
   }
 
   /** What a receiver has once it has everything before the cursor. */
   heldAt({ piece: at, after, afterJournal }: Cursor): Held {
     const piece = this.#pieces[at]
     if (piece === undefined) return { upTo: this.#upTo, after: null }
-    return { upTo: piece.kind === 'journal' ? (afterJournal ?? piece.from) : this.#upTo, after }
+    return { upTo: piece.kind === 'changeLog' ? (afterJournal ?? piece.from) : this.#upTo, after }
   }
 
-  #records({ storage, span }: StatePiece & { kind: 'records' }, cursor: Cursor, done: Done): void {
+  #records({ storage, span }: StateSlice & { kind: 'records' }, cursor: Cursor, done: Done): void {
     const { after } = cursor
     const isPast = after !== null && !isBefore(after.key, span.end)
-    if (isPast) return this.#go({ chunk: { records: [], journals: [] }, more: false, within: cursor }, done)
+    if (isPast) return this.#go({ chunk: { records: [], changeLogs: [] }, more: false, within: cursor }, done)
     const behind = after !== null && contains(span, after.key) ? after : null
     const page = { storage, span, after: behind, upTo: this.#upTo, bytesMax: this.#bytesMax() }
     this.#state.readSnapshot(page, (records, more) => {
       if (records === null) return done(null)
       const end = records.at(-1)
       const within = end === undefined ? cursor : { ...cursor, after: { key: end.key, version: end.version } }
-      this.#go({ chunk: { records, journals: [] }, more, within }, done)
+      this.#go({ chunk: { records, changeLogs: [] }, more, within }, done)
     })
   }
 
@@ -106,7 +106,7 @@ export class SnapshotReader {
   #journal({ range, from, to }: JournalPiece, cursor: Cursor, done: Done): void {
     const bytesMax = Math.ceil(this.#bytesMax() * (holdsKeys(this.since) ? NAMES_SHARE : 1))
     const page = { range, from: cursor.afterJournal ?? from, to, bytesMax }
-    this.#state.readJournal(page, (found, more) => {
+    this.#state.readChangeLog(page, (found, more) => {
       if (found === null) return done(null)
       const names = found.map((record) => this.#namedBy(record, cursor.after))
       const wanted = names.flat().slice(cursor.taken)
@@ -115,18 +115,18 @@ export class SnapshotReader {
         let taken = cursor.taken + records.length
         let whole = 0
         while (whole < found.length && taken >= names[whole]!.length) taken -= names[whole++]!.length
-        const journals = found.slice(0, whole).map((record) => ({ range, record }))
-        const afterJournal = journals.at(-1)?.record.timestamp ?? cursor.afterJournal
+        const changeLogs = found.slice(0, whole).map((record) => ({ range, record }))
+        const afterJournal = changeLogs.at(-1)?.record.timestamp ?? cursor.afterJournal
         const within = { ...cursor, afterJournal, taken }
-        this.#go({ chunk: { records, journals }, more: more || whole < found.length, within }, done)
+        this.#go({ chunk: { records, changeLogs }, more: more || whole < found.length, within }, done)
       }
       if (wanted.length === 0) take([])
-      else this.#state.readNamed(wanted, { bytesMax: this.#bytesMax() }, take)
+      else this.#state.readRecordsById(wanted, { bytesMax: this.#bytesMax() }, take)
     })
   }
 
   /** Names only records of keys that the receiver has: the other keys are sent completely. */
-  #namedBy({ changes }: JournalRecord, after: SnapshotPlace | null): readonly RecordName[] {
+  #namedBy({ changes }: JournalRecord, after: SnapshotPosition | null): readonly RecordId[] {
     return changes.flatMap(({ key, version }) => {
       const storage = after === null || key <= after.key ? this.#storageOf(key) : null
       return storage === null ? [] : [{ storage, key, version }]
@@ -140,7 +140,7 @@ export class SnapshotReader {
   #go({ chunk, more, within }: Progress, done: Done): void {
     const next = more ? within : { ...within, piece: within.piece + 1, afterJournal: null, taken: 0 }
     const last = next.piece >= this.#pieces.length
-    if (chunk.records.length + chunk.journals.length === 0 && !last) return this.read(next, done)
+    if (chunk.records.length + chunk.changeLogs.length === 0 && !last) return this.read(next, done)
     done({ chunk, next, last })
   }
 }

@@ -6,7 +6,7 @@ import type { Buggify, Logger, Metrics } from '../../../common/base/ports.js'
 import { contains, overlaps } from '../../../common/base/span.js'
 import { maxVersion } from '../../../common/base/version.js'
 import type { Bookkeeping, StateRecord } from '../../kv/types.js'
-import type { JournalSpan, StateBatch, StateChunk, StateStore } from '../../storage/types.js'
+import type { ChangeLogSpan, StateBatch, StateChunk, StateStore } from '../../storage/types.js'
 import type { Held, PeerMessage, SnapshotChunkMessage, SnapshotOfferMessage, SnapshotRefusedMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
 import { costOf, type Pace } from './pace.js'
@@ -22,7 +22,7 @@ export interface ReceiverParts {
   readonly limits: Limits
   readonly pace: Pick<Pace, 'hasCallers' | 'in' | 'backoff'>
   readonly replicas: ReadonlyMap<RangeId, Replica>
-  readonly state: Pick<StateStore, 'ingest' | 'dropStorage' | 'lacksJournal'>
+  readonly state: Pick<StateStore, 'ingest' | 'dropStorage' | 'hasChangeLogGap'>
   /** Null: damaged on the way, or not a chunk. */
   decodeChunk(bytes: Uint8Array): StateChunk | null
   /** The newest range version that this program supports. */
@@ -282,8 +282,8 @@ export class SnapshotReceiver {
     incoming.phase = 'writing'
     incoming.isMove = message.cost >= costOf(chunk, message.bytes.length, false)
     this.#parts.pace.in.take(message.cost, PULL_AGAIN_MS)
-    const allOf = journalOf(incoming.offer, taken, message.held)
-    this.#parts.state.ingest({ ...batchOf(chunk, taken.target), ...(allOf === null ? {} : { allOf }) }, () => {
+    const replaces = journalOf(incoming.offer, taken, message.held)
+    this.#parts.state.ingest({ ...batchOf(chunk, taken.target), ...(replaces === null ? {} : { replaces }) }, () => {
       incoming.phase = 'pulling'
       incoming.taken = takenWith(taken, { held: message.held, records: chunk.records }, this.#parts.recordDigest)
       if (incoming.isOver) return this.#end(incoming)
@@ -381,17 +381,17 @@ function isOvertaken({ replica, target, held }: Taken): boolean {
 }
 
 /** The part of the range's journal that is complete with this chunk, which leads from `taken` to `held`. Null: none. */
-function journalOf({ range, bookkeeping }: SnapshotOfferMessage, taken: Taken, { upTo }: Held): JournalSpan | null {
+function journalOf({ range, bookkeeping }: SnapshotOfferMessage, taken: Taken, { upTo }: Held): ChangeLogSpan | null {
   // What lies before its split is in the journals of other ranges.
   const from = maxVersion(journalFrom(bookkeeping, taken.held), bookkeeping.lineage?.to ?? NO_VERSION)
   return taken.target.incarnation === null && from < upTo ? { range, from, to: upTo } : null
 }
 
-function batchOf({ records, journals }: StateChunk, { storages }: SnapshotTarget): StateBatch {
+function batchOf({ records, changeLogs }: StateChunk, { storages }: SnapshotTarget): StateBatch {
   const storageOf = (key: StateChunk['records'][number]['key']) => {
     const found = storages.find(({ span }) => contains(span, key))
     assert(found !== undefined, 'a snapshot brings a key of another range')
     return found.storage
   }
-  return { records: records.map((record) => ({ storage: storageOf(record.key), record })), journals }
+  return { records: records.map((record) => ({ storage: storageOf(record.key), record })), changeLogs }
 }

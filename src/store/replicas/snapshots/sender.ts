@@ -38,7 +38,7 @@ const STALLED_MS = 1_000
 export interface SenderParts {
   /** Identifies this start of the node. */
   readonly boot: BootId
-  readonly state: Pick<StateStore, 'readSnapshot' | 'readJournal' | 'readNamed'>
+  readonly state: Pick<StateStore, 'readSnapshot' | 'readChangeLog' | 'readRecordsById'>
   encodeChunk(chunk: StateChunk): Uint8Array
   send(to: NodeId, message: PeerMessage): void
   monotonicMs(): number

@@ -31,7 +31,7 @@ export class AppliedState {
   #machine: RangeMachine
   #storages: Checkpoint['storages']
   #givenUp: Checkpoint['storages']
-  #isMendable: boolean
+  #isRepairable: boolean
   #applied: { readonly index: LogIndex; readonly term: Term }
   /** Incremented with each new state: results read from an earlier one, and checkpoints made of it, are void. */
   #incarnation = 0
@@ -51,7 +51,7 @@ export class AppliedState {
     this.#machine = new RangeMachine(parts.range, parts.bookkeeping, ports, parts.sessions ?? undefined)
     this.#storages = parts.storages
     this.#givenUp = parts.givenUp
-    this.#isMendable = parts.isMendable
+    this.#isRepairable = parts.isRepairable
     this.#applied = parts.applied
   }
 
@@ -70,8 +70,8 @@ export class AppliedState {
   }
 
   /** That state only lacks records, at places that the state database knows. */
-  get isMendable(): boolean {
-    return this.#isMendable
+  get isRepairable(): boolean {
+    return this.#isRepairable
   }
 
   get applied(): { readonly index: LogIndex; readonly term: Term } {
@@ -179,7 +179,7 @@ export class AppliedState {
   #forget(command: Command): JournalRecord['changes'] {
     const { version } = command
     if (!keysNeeded([command]).some((key) => (this.#lost.get(key) ?? NO_VERSION) >= version)) return []
-    this.#host.state.lose(keysWritten(command).map((key) => ({ storage: this.storageOf(key), key, upTo: version })))
+    this.#host.state.markLost(keysWritten(command).map((key) => ({ storage: this.storageOf(key), key, upTo: version })))
     return keysWritten(command).map((key) => ({ key, version }))
   }
 
@@ -192,8 +192,8 @@ export class AppliedState {
   #write(applied: AppliedEntry, journal: JournalRecord | null): void {
     if (applied.records.length === 0 && journal === null) return
     const records = applied.records.map((record) => ({ storage: this.storageOf(record.key), record }))
-    const journals = journal === null ? [] : [{ range: this.#range, record: journal }]
-    this.#host.state.write({ records, journals }, this.#host.logBatch())
+    const changeLogs = journal === null ? [] : [{ range: this.#range, record: journal }]
+    this.#host.state.write({ records, changeLogs }, this.#host.logBatch())
   }
 
   /** Returns the child's storages. A split moves no data: both ranges read the same storage ids. */
@@ -209,15 +209,15 @@ export class AppliedState {
     this.#machine = machine
     this.#storages = storages
     this.#givenUp = []
-    this.#isMendable = false
+    this.#isRepairable = false
     this.#applied = applied
   }
 
   /** The state is not read any more, but kept until it is repaired or another one is installed. */
-  giveUp({ isMendable }: { readonly isMendable: boolean }): void {
+  giveUp({ isRepairable }: { readonly isRepairable: boolean }): void {
     this.#end()
     this.#givenUp = [...this.#givenUp, ...this.#storages]
-    this.#isMendable = isMendable
+    this.#isRepairable = isRepairable
     this.#storages = []
   }
 

@@ -3,7 +3,7 @@ import type { LogIndex, Term } from '../../../common/base/ids.js'
 import { NO_INDEX, NO_TERM } from '../../../common/base/ids.js'
 import type { Bookkeeping } from '../../kv/types.js'
 import type { Entry } from '../../raft/types.js'
-import type { Checkpoint, Vacated } from '../../storage/types.js'
+import type { Checkpoint, VacatedSpan } from '../../storage/types.js'
 import { LogKept } from '../log/log-kept.js'
 
 interface Place {
@@ -22,7 +22,7 @@ export class Checkpoints {
   #newest: Checkpoint | null
   /** False: they belong to an earlier state than the current one. */
   #isThere: boolean
-  #vacated: Vacated | null
+  #vacated: VacatedSpan | null
   /** The log may be truncated up to here, even if other replicas need it. */
   #cutTo: LogIndex = NO_INDEX
   readonly #kept: LogKept
@@ -55,9 +55,9 @@ export class Checkpoints {
   }
 
   /** The newest checkpoint, from now on marked as having a damaged state. */
-  givenUp(mark: Pick<Checkpoint, 'givenUp' | 'isMendable'>): Checkpoint | null {
+  givenUp(mark: Pick<Checkpoint, 'isInvalidated' | 'isRepairable'>): Checkpoint | null {
     if (this.#newest !== null) {
-      const { isMendable: _, ...newest } = this.#newest
+      const { isRepairable: _, ...newest } = this.#newest
       this.#newest = { ...newest, ...mark }
     }
     return this.#newest
@@ -112,12 +112,12 @@ export class Checkpoints {
   }
 
   /** The span before the first snapshot that skipped a split. All ranges split off and skipped later are within it. */
-  get vacated(): Vacated | null {
+  get vacated(): VacatedSpan | null {
     return this.#vacated
   }
 
   /** Another state was installed, which may have `vacated` a span; it has no durable checkpoint yet. */
-  restart(truncated: Place, vacated: Vacated | null): void {
+  restart(truncated: Place, vacated: VacatedSpan | null): void {
     this.#truncated = truncated
     this.#isThere = false
     this.#vacated ??= vacated

@@ -2,25 +2,25 @@ import type { RangeId, Version } from '../../../common/base/ids.js'
 import { NO_VERSION } from '../../../common/base/ids.js'
 import { maxVersion } from '../../../common/base/version.js'
 import { journalsOf } from '../../kv/lineage.js'
-import type { NodeLog } from '../../storage/types.js'
+import type { Wal } from '../../storage/types.js'
 
 /** What our log says about the state store that belongs to it. */
 export interface KnownState {
   /** The highest version of any entry: no record can have a higher one. */
-  readonly newest: Version
+  readonly newestVersion: Version
   /** Ranges whose journals may be needed. */
-  readonly journals: readonly RangeId[]
+  readonly changeLogs: readonly RangeId[]
   /** Every replica has an undamaged state. */
   readonly isComplete: boolean
 }
 
-export function knownState({ recovered }: Pick<NodeLog, 'recovered'>): KnownState {
+export function knownState({ recovered }: Pick<Wal, 'recovered'>): KnownState {
   const ranges = [...recovered.values()]
   const checkpoints = ranges.flatMap(({ checkpoint }) => checkpoint ?? [])
   const times = [...ranges.map((range) => range.lastTimestamp), ...checkpoints.map((each) => each.bookkeeping.clock)]
   return {
-    newest: times.reduce(maxVersion, NO_VERSION),
-    journals: [...new Set(checkpoints.flatMap(({ bookkeeping }) => journalsOf(bookkeeping)))],
-    isComplete: checkpoints.every(({ storages, givenUp }) => storages.length > 0 && !givenUp),
+    newestVersion: times.reduce(maxVersion, NO_VERSION),
+    changeLogs: [...new Set(checkpoints.flatMap(({ bookkeeping }) => journalsOf(bookkeeping)))],
+    isComplete: checkpoints.every(({ storages, isInvalidated }) => storages.length > 0 && !isInvalidated),
   }
 }

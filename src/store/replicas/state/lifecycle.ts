@@ -9,7 +9,7 @@ import { type MachinePorts, RangeMachine } from '../../kv/machine.js'
 import type { SplitEffect } from '../../kv/types.js'
 import type { Row } from '../../../common/protocol/rows.js'
 import type { Ready } from '../../raft/types.js'
-import type { Checkpoint, LogItem, NodeLog, StateDamage, StatePiece, StateStore } from '../../storage/types.js'
+import type { Checkpoint, WalItem, Wal, StateCorruption, StateSlice, StateStore } from '../../storage/types.js'
 import { configurationOf } from '../configuration.js'
 import { FRESH, NOTHING, type ReplicaFactory, unknownRange } from '../factory.js'
 import { readIndex } from '../index/index-rows.js'
@@ -31,7 +31,7 @@ export interface LifecycleParts {
   readonly limits: Limits
   readonly replicas: Map<RangeId, Replica>
   readonly factory: ReplicaFactory
-  readonly log: Pick<NodeLog, 'recovered' | 'tombstones' | 'node'>
+  readonly log: Pick<Wal, 'recovered' | 'tombstones' | 'node'>
   readonly writer: LogWriter
   readonly state: StateStore
   readonly stateSync: StateSync
@@ -134,7 +134,7 @@ export class Lifecycle {
   create(range: RangeId, id: ReplicaId): void {
     assert(id >= this.lowestAllowed(range), 'a replica id that is out comes back', range, id)
     this.#lowest.set(range, id)
-    this.#parts.writer.tombstone({ range, lowest: id }, () => {
+    this.#parts.writer.tombstone({ range, minReplicaId: id }, () => {
       if (this.#parts.replicas.has(range) || this.lowestAllowed(range) !== id) return
       const replica = this.#parts.factory.empty(range, id)
       this.add(replica)
@@ -193,7 +193,7 @@ export class Lifecycle {
    * The replica was removed from its range. It sends nothing from now on and leaves a tombstone. `heirs` take over its
    * records: their items are in the tombstone's batch, and they are opened before anything is deleted.
    */
-  remove(replica: Replica, heirs?: { readonly items: readonly LogItem[]; open(): void }): void {
+  remove(replica: Replica, heirs?: { readonly items: readonly WalItem[]; open(): void }): void {
     const { range, id } = replica
     if (this.#parts.replicas.get(range) !== replica) return
     this.#parts.logger.log('info', 'replica removed', { range, replica: id })
@@ -204,11 +204,11 @@ export class Lifecycle {
     this.#parts.onStateGone(replica)
     this.#switches.get(replica)?.done(false)
     this.#switches.delete(replica)
-    const lowest = (id + 1) as ReplicaId
-    this.#lowest.set(range, lowest)
+    const minReplicaId = (id + 1) as ReplicaId
+    this.#lowest.set(range, minReplicaId)
     this.#leaving.set(range, replica)
     this.#parts.stateSync.start(() => {
-      this.#parts.writer.tombstone({ range, lowest, ...(vacated && { vacated }) }, () => {
+      this.#parts.writer.tombstone({ range, minReplicaId, ...(vacated && { vacated }) }, () => {
         this.#leaving.delete(range)
         heirs?.open()
         this.#leftovers.look()
@@ -222,20 +222,20 @@ export class Lifecycle {
   /**
    * The replica's state is damaged. The replica keeps its id, term, vote and log, and waits for a snapshot, also after
    * a restart. If there is no other replica that could send one, the intact part of the state is still served.
-   * `isMendable`: only records are missing, at places that the state database knows, so they are fetched instead.
+   * `isRepairable`: only records are missing, at places that the state database knows, so they are fetched instead.
    */
-  quarantine(replica: Replica, what: string, { isMendable = false } = {}): void {
+  quarantine(replica: Replica, what: string, { isRepairable = false } = {}): void {
     if (!replica.hasState || this.#parts.replicas.get(replica.range) !== replica) return
     if (isSole(replica)) return logDamagedState(this.#parts.logger, replica, what)
-    logLostState(this.#parts.logger, replica, { what, isMendable })
-    replica.giveUpState({ isMendable })
+    logLostState(this.#parts.logger, replica, { what, isRepairable })
+    replica.giveUpState({ isRepairable })
     this.#parts.onStateGone(replica)
-    if (isMendable) this.#parts.onMendable(replica)
+    if (isRepairable) this.#parts.onMendable(replica)
     // A snapshot may just have been installed, whose checkpoint is yet to be written.
     const open = this.#switches.get(replica)
     if (open === undefined) this.#noteGivenUp(replica)
     else {
-      const mark = isMendable ? { givenUp: true as const, isMendable } : { givenUp: true as const }
+      const mark = isRepairable ? { isInvalidated: true as const, isRepairable } : { isInvalidated: true as const }
       this.#switches.set(replica, { ...open, checkpoint: { ...open.checkpoint, ...mark } })
     }
     this.#parts.touch(replica)
@@ -258,19 +258,19 @@ export class Lifecycle {
     if (checkpoint !== null) writer.checkpoints([{ range: replica.range, checkpoint }], () => {})
   }
 
-  damaged({ what, storages, journals, gaps }: StateDamage): void {
+  damaged({ reason, storages, changeLogs, gaps }: StateCorruption): void {
     const isHit = (replica: Replica) =>
       replica.storages.some(({ storage }) => storages.includes(storage)) ||
-      replica.journals.some((range) => journals.includes(range))
+      replica.journals.some((range) => changeLogs.includes(range))
     const { state } = this.#parts
     const used = new Set([...this.#parts.replicas.values()].flatMap(({ held }) => held.map((each) => each.storage)))
     for (const storage of storages) if (!used.has(storage)) this.#damagedStaged.add(storage)
-    for (const journal of journals) this.#damagedJournals.set(journal, this.#parts.writer.nextStorage)
+    for (const journal of changeLogs) this.#damagedJournals.set(journal, this.#parts.writer.nextStorage)
     for (const replica of [...this.#parts.replicas.values()]) {
       if (!isHit(replica)) continue
-      const isMendable = gaps.length > 0 && !replica.storages.some(({ storage }) => state.gaps.lacksAll(storage))
-      this.quarantine(replica, what, { isMendable })
-      if (replica.journals.some((range) => journals.includes(range))) this.lacksOutcomes(replica)
+      const isRepairable = gaps.length > 0 && !replica.storages.some(({ storage }) => state.gaps.lacksAll(storage))
+      this.quarantine(replica, reason, { isRepairable })
+      if (replica.journals.some((range) => changeLogs.includes(range))) this.lacksOutcomes(replica)
     }
   }
 
@@ -331,7 +331,7 @@ export class Lifecycle {
     const { index, entryTerm: term, timestamp, bookkeeping } = offer
     const configuration = configurationOf(bookkeeping.descriptor.replicas)
     // Cached records of the replica's former state would hide newer ones.
-    if (!this.#parts.state.maybeRenew(storages)) return this.#parts.stateSync.start(() => this.#switch(staged))
+    if (!this.#parts.state.tryActivateIngested(storages)) return this.#parts.stateSync.start(() => this.#switch(staged))
     replica.takeTicks()
     if (!replica.raft.restore({ index, term, timestamp, configuration })) return done(false)
     if (replica.hasState) this.#parts.onStateGone(replica)
@@ -393,13 +393,13 @@ export class Lifecycle {
    * These parts of the replica's state were lost and written again, and that is durable. What no replica here needs does
    * not count as missing any more either. `clock`: of that state; the replica may have applied more since.
    */
-  filled(replica: Replica, pieces: readonly StatePiece[], clock = replica.clock): void {
+  filled(replica: Replica, pieces: readonly StateSlice[], clock = replica.clock): void {
     const { state, inUse } = this.#parts
     if (state.gaps.isEmpty) return
     const read = inUse().map((piece) => ({ kind: 'records' as const, ...piece }))
     const byOthers = neededBy(this.all.filter((each) => each !== replica))
     const replayed = replayedJournal(replica.range, clock, byOthers)
-    state.gaps.filled([...pieces, replayed], [...byOthers, ...neededBy([replica]), ...read])
+    state.gaps.markFilled([...pieces, replayed], [...byOthers, ...neededBy([replica]), ...read])
   }
 
   // ---- what is needed ----

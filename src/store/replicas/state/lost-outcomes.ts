@@ -8,7 +8,7 @@ const FLOOR_COMMAND_BYTES = 64
 
 interface Parts {
   readonly replicas: ReadonlyMap<RangeId, Replica>
-  readonly state: Pick<StateStore, 'healedJournal'>
+  readonly state: Pick<StateStore, 'markChangeLogRepaired'>
   readonly stateSync: Pick<StateSync, 'start'>
   touch(replica: Replica): void
 }
@@ -56,8 +56,8 @@ export class LostOutcomes {
   #raised(replica: Replica): void {
     const ranges = new Set<RangeId>([replica.range, ...replica.journals])
     this.#replicas.delete(replica)
-    const repaired = [...this.#parts.replicas.values()].filter(({ isMendable }) => isMendable)
+    const repaired = [...this.#parts.replicas.values()].filter(({ isRepairable }) => isRepairable)
     for (const other of [...this.#replicas, ...repaired]) for (const range of other.journals) ranges.delete(range)
-    for (const range of ranges) this.#parts.state.healedJournal(range)
+    for (const range of ranges) this.#parts.state.markChangeLogRepaired(range)
   }
 }

@@ -29,12 +29,12 @@ export function logDamagedState(logger: Logger, { range, id }: Replica, what: st
 export function logLostState(
   logger: Logger,
   replica: Replica,
-  { what, isMendable }: { readonly what: string; readonly isMendable: boolean },
+  { what, isRepairable }: { readonly what: string; readonly isRepairable: boolean },
 ): void {
   const outcome = isSole(replica)
     ? 'the state of a range is lost: it has no other replica to fetch it from, so it is not served until the data directory is ' +
       'restored from a copy'
-    : isMendable
+    : isRepairable
       ? 'a replica has lost part of its state, which is fetched from other replicas'
       : 'a replica has lost its state, a snapshot will replace it'
   logger.log('error', outcome, { range: replica.range, replica: replica.id, what })

@@ -7,7 +7,7 @@ import { type MachinePorts, RangeMachine } from '../../kv/machine.js'
 import type { Bookkeeping } from '../../kv/types.js'
 import type { Row } from '../../../common/protocol/rows.js'
 import { overlaps } from '../../../common/range/span.js'
-import type { Checkpoint, StatePiece, StateStore } from '../../storage/types.js'
+import type { Checkpoint, StateSlice, StateStore } from '../../storage/types.js'
 import { readIndex } from '../index/index-rows.js'
 import type { MetaIndex } from '../index/meta-index.js'
 import type { LogWriter } from '../log/log-writer.js'
@@ -30,7 +30,7 @@ export interface MendingParts {
 interface Mended {
   readonly replica: Replica
   /** What was missing and has been written again. */
-  readonly pieces: readonly StatePiece[]
+  readonly pieces: readonly StateSlice[]
   /** Reads below this version may lack records. At most the replica's clock. */
   readonly floor: Version
   /** False: it was given up again, replaced or removed, or more records are missing. */
@@ -61,7 +61,7 @@ export class Mending {
   }
 
   /** What the replica's given up state lacks. */
-  missing(replica: Replica): readonly StatePiece[] {
+  missing(replica: Replica): readonly StateSlice[] {
     return this.#parts.state.gaps.missing(piecesOf(replica.machine.bookkeeping, replica.readable, NOTHING_HELD))
   }
 
@@ -83,13 +83,13 @@ export class Mending {
 
   #synced(mended: Mended, incarnation: number): void {
     const { replica, pieces, floor, done } = mended
-    const isCurrent = (): boolean => replica.isMendable && replica.incarnation === incarnation
+    const isCurrent = (): boolean => replica.isRepairable && replica.incarnation === incarnation
     if (!isCurrent() || this.isBarred(replica)) return done(false)
     const { lifecycle, stateSync, writer } = this.#parts
     if (lifecycle.hasUncheckpointedChild(replica)) return stateSync.start(() => this.#synced(mended, incarnation))
     const { bookkeeping: before } = replica.machine
     const bookkeeping = { ...before, collectionFloor: maxVersion(before.collectionFloor, floor) }
-    const { givenUp: _, isMendable: __, ...rest } = replica.checkpoint()
+    const { isInvalidated: _, isRepairable: __, ...rest } = replica.checkpoint()
     const checkpoint = { ...rest, bookkeeping }
     replica.checkpointLeaves(checkpoint)
     writer.checkpoints([{ range: replica.range, checkpoint }], () => {
@@ -114,7 +114,7 @@ export class Mending {
   /** Earlier writes of the replica may have to reach LevelDB first. */
   #renew(replica: Replica, done: () => void): void {
     const { state, stateSync } = this.#parts
-    if (state.maybeRenew(replica.readable)) done()
+    if (state.tryActivateIngested(replica.readable)) done()
     else stateSync.start(() => this.#renew(replica, done))
   }
 
@@ -148,6 +148,6 @@ export function sharesKeys(replica: Replica, all: Iterable<Replica>): boolean {
   return false
 }
 
-function isSame(a: readonly StatePiece[], b: readonly StatePiece[]): boolean {
+function isSame(a: readonly StateSlice[], b: readonly StateSlice[]): boolean {
   return JSON.stringify(a) === JSON.stringify(b)
 }

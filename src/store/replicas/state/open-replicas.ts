@@ -5,7 +5,7 @@ import type { Limits } from '../../../common/base/limits.js'
 import type { Logger } from '../../../common/base/ports.js'
 import { mustKnow } from '../../../common/base/range-version.js'
 import { journalsOf } from '../../kv/lineage.js'
-import type { Checkpoint, NodeLog, RecoveredRange, StateStore, StateVerdict } from '../../storage/types.js'
+import type { Checkpoint, Wal, RecoveredRange, StateStore, StateDbHealth } from '../../storage/types.js'
 import { type Birth, FRESH, NOTHING, type ReplicaFactory, unwritten } from '../factory.js'
 import { readIndex } from '../index/index-rows.js'
 import type { MetaIndex } from '../index/meta-index.js'
@@ -19,9 +19,9 @@ interface OpenParts {
   readonly limits: Limits
   readonly self: NodeInfo
   readonly birth: Birth
-  readonly log: NodeLog
+  readonly log: Wal
   readonly state: StateStore
-  readonly stateVerdict: StateVerdict
+  readonly stateVerdict: StateDbHealth
   readonly writer: LogWriter
   readonly factory: ReplicaFactory
   readonly index: MetaIndex
@@ -60,8 +60,8 @@ export function openReplicas(
   const found = new Map<RangeId, Found>()
   const written: { range: RangeId; checkpoint: Checkpoint }[] = []
   for (const [range, recovered] of parts.log.recovered) {
-    if (recovered.forgot) parts.logger.log('error', FORGOT, { range })
-    if (recovered.checkpoint === null || recovered.forgot) continue
+    if (recovered.hasLostData) parts.logger.log('error', FORGOT, { range })
+    if (recovered.checkpoint === null || recovered.hasLostData) continue
     const checkpoint = judged(recovered.checkpoint, parts)
     if (checkpoint !== recovered.checkpoint) written.push({ range, checkpoint })
     found.set(range, { recovered, checkpoint })
@@ -84,25 +84,25 @@ function judged(
   if (verdict.kind === 'lost') return { ...checkpoint, storages: [] }
   // There is no other copy: the intact part is served.
   if (isSoleIn(checkpoint)) return checkpoint
-  if (checkpoint.givenUp) return checkpoint
-  const isMendable = !checkpoint.storages.some(({ storage }) => state.gaps.lacksAll(storage))
-  return { ...checkpoint, givenUp: true, ...(isMendable ? { isMendable } : {}) }
+  if (checkpoint.isInvalidated) return checkpoint
+  const isRepairable = !checkpoint.storages.some(({ storage }) => state.gaps.lacksAll(storage))
+  return { ...checkpoint, isInvalidated: true, ...(isRepairable ? { isRepairable } : {}) }
 }
 
-function whatWasLost(verdict: StateVerdict): string {
-  if (verdict.kind === 'whole') return 'it was lost before this start'
-  return verdict.kind === 'lost' ? verdict.what : verdict.damage.what
+function whatWasLost(verdict: StateDbHealth): string {
+  if (verdict.kind === 'intact') return 'it was lost before this start'
+  return verdict.kind === 'lost' ? verdict.reason : verdict.corruption.reason
 }
 
 /** Whether data that the checkpoint refers to is lost, or may be. */
-function isHit(verdict: StateVerdict, { storages, bookkeeping }: Checkpoint): boolean {
-  if (verdict.kind !== 'damaged') return verdict.kind === 'lost'
-  const { storages: hit } = verdict.damage
+function isHit(verdict: StateDbHealth, { storages, bookkeeping }: Checkpoint): boolean {
+  if (verdict.kind !== 'corrupt') return verdict.kind === 'lost'
+  const { storages: hit } = verdict.corruption
   return storages.some(({ storage }) => hit.includes(storage)) || isJournalHit(verdict, { bookkeeping })
 }
 
-function isJournalHit(verdict: StateVerdict, { bookkeeping }: Pick<Checkpoint, 'bookkeeping'>): boolean {
-  return verdict.kind === 'damaged' && journalsOf(bookkeeping).some((each) => verdict.damage.journals.includes(each))
+function isJournalHit(verdict: StateDbHealth, { bookkeeping }: Pick<Checkpoint, 'bookkeeping'>): boolean {
+  return verdict.kind === 'corrupt' && journalsOf(bookkeeping).some((each) => verdict.corruption.changeLogs.includes(each))
 }
 
 function restoreAll(
@@ -116,7 +116,7 @@ function restoreAll(
     replicas.push(replica)
     const wasPlaced = replica.descriptor.replicas.length > 0
     const what = whatWasLost(parts.stateVerdict)
-    if (!replica.hasState && wasPlaced) logLostState(parts.logger, replica, { what, isMendable: replica.isMendable })
+    if (!replica.hasState && wasPlaced) logLostState(parts.logger, replica, { what, isRepairable: replica.isRepairable })
     else if (isHit(parts.stateVerdict, checkpoint)) logDamagedState(parts.logger, replica, what)
   }
   const withState = replicas.filter(({ hasState }) => hasState)

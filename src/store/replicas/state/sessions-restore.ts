@@ -2,18 +2,18 @@ import type { RangeId, Version } from '../../../common/base/ids.js'
 import type { RangeMachine } from '../../kv/machine.js'
 import type { SessionTable } from '../../kv/sessions.js'
 import type { JournalRecord } from '../../kv/types.js'
-import type { JournalSpan, StateStore } from '../../storage/types.js'
+import type { ChangeLogSpan, StateStore } from '../../storage/types.js'
 import { sessionJournal } from '../snapshots/plan.js'
 
 /** Each holds an iterator of LevelDB, with its buffers. */
 const READS_AT_ONCE = 64
 
-type Journals = Pick<StateStore, 'journal'>
+type Journals = Pick<StateStore, 'forEachChangeLogRecord'>
 
 interface Reader {
   readonly machine: RangeMachine
   /** What it has yet to read, oldest first. */
-  readonly pieces: JournalSpan[]
+  readonly pieces: ChangeLogSpan[]
 }
 
 /**
@@ -71,7 +71,7 @@ export function restoreAllSessions(
       }
       const { machine, pieces } = readers[0]!
       if (readers.length > 1) readTogether(state, readers, onRead)
-      else state.journal(pieces[0]!, (record) => machine.restore(record), onRead)
+      else state.forEachChangeLogRecord(pieces[0]!, (record) => machine.restore(record), onRead)
     }
   }
   for (const reader of all) arrive(reader)
@@ -92,7 +92,7 @@ function readTogether(state: Journals, readers: readonly Reader[], done: (whole:
     while (ends.at(-1)! < timestamp) copies.set(ends.pop()!, table.clone())
     for (const { origin, outcome } of outcomes) table.remember(origin, outcome)
   }
-  state.journal({ ...oldest.pieces[0]!, to: ends[0]! }, each, (whole) => {
+  state.forEachChangeLogRecord({ ...oldest.pieces[0]!, to: ends[0]! }, each, (whole) => {
     if (whole) for (const { machine, pieces } of readers) machine.restoreFrom(copies.get(pieces[0]!.to) ?? table)
     done(whole)
   })

@@ -1,7 +1,7 @@
 import type { LogIndex, RangeId } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Buggify } from '../../../common/base/ports.js'
-import type { Checkpoint, NodeLog, StateStore } from '../../storage/types.js'
+import type { Checkpoint, Wal, StateStore } from '../../storage/types.js'
 import { truncationPoints } from '../log/log-kept.js'
 import type { LogWriter } from '../log/log-writer.js'
 import type { Replica } from '../replica.js'
@@ -32,7 +32,7 @@ interface Picture {
  * it').
  */
 export class StateSync {
-  readonly #log: NodeLog
+  readonly #log: Wal
   readonly #state: StateStore
   readonly #writer: LogWriter
   readonly #replicas: ReadonlyMap<RangeId, Replica>
@@ -52,7 +52,7 @@ export class StateSync {
   #closed = false
 
   constructor(parts: {
-    log: NodeLog
+    log: Wal
     state: StateStore
     writer: LogWriter
     replicas: ReadonlyMap<RangeId, Replica>
@@ -131,7 +131,7 @@ export class StateSync {
       this.#writer.checkpoints(current, () => {
         for (const { replica, checkpoint, incarnation } of current) {
           if (!this.#isCurrent(replica, incarnation)) continue
-          if (!replica.isCheckpointed && replica.hasState) this.#state.healedJournal(replica.range)
+          if (!replica.isCheckpointed && replica.hasState) this.#state.markChangeLogRepaired(replica.range)
           replica.checkpointWritten(checkpoint)
         }
         this.#finish(done)

@@ -4,10 +4,10 @@ import type { StateRecord } from '../../kv/types.js'
 import { codecNumber, storedCodecOf } from '../../../common/protocol/codecs.js'
 import { ByteReader, ByteWriter } from '../../../common/protocol/log/bytes.js'
 import { DamagedError } from '../../../common/protocol/log/errors.js'
-import { journalKey } from '../state/keys.js'
+import { changeLogKey } from '../state/keys.js'
 import type { StateChunk } from '../types.js'
-import { FORMAT, readFlags, readFormat, writeFlags } from './head.js'
-import { decodeJournal, encodeJournal } from './journal.js'
+import { FORMAT, readFlags, readFormat, writeFlags } from './header.js'
+import { decodeChangeLogRecord, encodeChangeLogRecord } from './change-log.js'
 
 // A chunk of a snapshot: format (1), crc32 (4) of everything after it, flags (head.ts), records (count; then key,
 // version, codec tag, 0 or 1 for a tombstone, value), journal records (count; then range, timestamp, journal value as
@@ -19,7 +19,7 @@ const CHECKSUM_BYTES = 4
 const writer = new ByteWriter()
 
 /** The result owns its memory. */
-export function encodeChunk({ records, journals }: StateChunk): Uint8Array {
+export function encodeChunk({ records, changeLogs }: StateChunk): Uint8Array {
   writer.reset()
   writer.uint8(FORMAT)
   writer.uint32(0)
@@ -32,11 +32,11 @@ export function encodeChunk({ records, journals }: StateChunk): Uint8Array {
     writer.uint8(value === null ? 1 : 0)
     if (value !== null) writer.blob(value)
   }
-  writer.varint(journals.length)
-  for (const { range, record } of journals) {
+  writer.varint(changeLogs.length)
+  for (const { range, record } of changeLogs) {
     writer.uint56(range)
     writer.uint56(record.timestamp)
-    writer.blob(encodeJournal(journalKey(range, record.timestamp), record))
+    writer.blob(encodeChangeLogRecord(changeLogKey(range, record.timestamp), record))
   }
   writer.patchUint32(FORMAT_BYTES, crc32(writer.view().subarray(FORMAT_BYTES + CHECKSUM_BYTES)))
   return writer.copy()
@@ -58,14 +58,14 @@ export function decodeChunk(bytes: Uint8Array): StateChunk {
     const codec = storedCodecOf(reader.uint8())
     records.push({ key, version, codec, value: reader.uint8() === 1 ? null : reader.blobView() })
   }
-  const journals: StateChunk['journals'][number][] = []
+  const changeLogs: StateChunk['changeLogs'][number][] = []
   for (let left = reader.count(); left > 0; left--) {
     const range = reader.uint56() as RangeId
     const timestamp = reader.uint56() as Version
-    const record = decodeJournal(journalKey(range, timestamp), reader.blobView())
+    const record = decodeChangeLogRecord(changeLogKey(range, timestamp), reader.blobView())
     if (record.timestamp !== timestamp) throw new DamagedError('a journal record stands under another timestamp')
-    journals.push({ range, record })
+    changeLogs.push({ range, record })
   }
   if (reader.left > 0) throw new DamagedError(`a piece of a snapshot with ${reader.left} bytes too many`)
-  return { records, journals }
+  return { records, changeLogs }
 }

@@ -13,7 +13,7 @@ import { ByteReader, ByteWriter } from '../../../common/protocol/log/bytes.js'
 import { DamagedError, UnknownFormatError } from '../../../common/protocol/log/errors.js'
 import { loggedSplit, logSplit } from '../../../common/protocol/split.js'
 import { logBatch, loggedBatch } from '../../../common/protocol/write.js'
-import { FORMAT, readFlags, readFormat, writeFlags } from './head.js'
+import { FORMAT, readFlags, readFormat, writeFlags } from './header.js'
 import {
   readDescriptor,
   readNode,
@@ -24,7 +24,7 @@ import {
   writeNode,
   writeOrigin,
   writeReplicas,
-} from './parts.js'
+} from './fields.js'
 
 // Entry payload: format (1), crc32 of everything after it (4), flags and optional fields (head.ts), number of commands,
 // commands. Written by hand, as it is part of every write on every replica: see docs/internals/decisions/0003.

@@ -4,7 +4,7 @@ import type { Codec } from '../../../common/protocol/codecs.js'
 import { codecNumber, storedCodecOf } from '../../../common/protocol/codecs.js'
 import { ByteReader } from '../../../common/protocol/log/bytes.js'
 import { DamagedError } from '../../../common/protocol/log/errors.js'
-import { FORMAT, readHead } from './head.js'
+import { FORMAT, readHead } from './header.js'
 
 // Record value: head (head.ts; required flag 1 = tombstone), codec tag (1), value, then a crc32 (4) of the physical key
 // and everything before it.

@@ -4,19 +4,19 @@ import { ClassicLevel } from 'classic-level'
 import type { NodeId } from '../../../common/base/ids.js'
 import type { Backoff } from '../../../common/base/overload.js'
 import { DamagedError } from '../../../common/protocol/log/errors.js'
-import type { Written } from '../damage.js'
+import type { StateExtent } from '../corruption.js'
 import { isDiskFull } from '../disk-full.js'
 import { storageOf } from '../state/keys.js'
-import type { Bounds, DbPut, Gap, Healed, ScrubStatus, StateDamage, StateDb } from '../types.js'
-import type { DamageFile } from './damage-file.js'
+import type { KeyBounds, DbRow, StateGap, CorruptionRepair, ScrubStatus, StateCorruption, StateDb } from '../types.js'
+import type { DamageFile } from './corruption-file.js'
 import { inspect } from './inspect.js'
 import { ManifestTail, userKey } from './manifest.js'
-import { hasWrongRecord } from './mend-tables.js'
-import { isOwnKey, MARKERS_END, markerKey, markerOf } from './own-keys.js'
+import { hasWrongRecord } from './repair-tables.js'
+import { isOwnKey, MARKERS_END, markerKey, markerOf } from './reserved-keys.js'
 import { Scrub } from './scrub.js'
 import { type LevelSyncer, syncLogFiles } from './sync-files.js'
 import { TableFile } from './table-file.js'
-import { walkTable } from './table-walk.js'
+import { walkTable } from './verify-table.js'
 
 export type Level = ClassicLevel<Uint8Array, Uint8Array>
 
@@ -107,7 +107,7 @@ export class LevelDb implements StateDb {
   readonly #flaws = new Map<number, string>()
   /** A compaction has found a damaged table and did not report which one. */
   #isCorrupt = false
-  onFlaw: () => void = () => {}
+  onCorruptTable: () => void = () => {}
 
   static async of(parts: LevelDbParts): Promise<LevelDb> {
     const keys = await parts.level.keys({ gte: markerKey(0), lt: MARKERS_END }).all()
@@ -127,9 +127,9 @@ export class LevelDb implements StateDb {
       manifest: this.#manifest,
       walked: parts.walked,
       backoff: parts.backoff,
-      onFlaw: (table, what) => {
+      onCorruptTable: (table, what) => {
         this.#flaws.set(table, what)
-        this.onFlaw()
+        this.onCorruptTable()
       },
     })
     this.#scrub.start()
@@ -149,7 +149,7 @@ export class LevelDb implements StateDb {
     return this.#scrub.status
   }
 
-  batch(puts: readonly DbPut[], done: (error: Error | null) => void): void {
+  batch(puts: readonly DbRow[], done: (error: Error | null) => void): void {
     settle(this.#write(puts), () => done(null), done)
   }
 
@@ -159,7 +159,7 @@ export class LevelDb implements StateDb {
 
   seek(
     seeks: readonly { gte: Uint8Array; lt: Uint8Array }[],
-    done: (error: Error | null, found: readonly (DbPut | null)[]) => void,
+    done: (error: Error | null, found: readonly (DbRow | null)[]) => void,
   ): void {
     const reads = seeks.map((bounds) => this.#read({ ...bounds, limit: 1 }))
     settle(
@@ -176,7 +176,7 @@ export class LevelDb implements StateDb {
 
   range(
     bounds: { gte: Uint8Array; lt: Uint8Array; reverse: boolean; limit: number; bytesMax: number },
-    done: (error: Error | null, rows: readonly DbPut[]) => void,
+    done: (error: Error | null, rows: readonly DbRow[]) => void,
   ): void {
     settle(
       this.#read(bounds),
@@ -185,7 +185,7 @@ export class LevelDb implements StateDb {
     )
   }
 
-  size({ gte, lt }: Bounds, done: (error: Error | null, bytes: number) => void): void {
+  size({ gte, lt }: KeyBounds, done: (error: Error | null, bytes: number) => void): void {
     settle(
       this.#level.approximateSize(gte, lt),
       (bytes) => done(null, bytes),
@@ -207,7 +207,7 @@ export class LevelDb implements StateDb {
     )
   }
 
-  reopen(written: Omit<Written, 'highest'>, done: (error: Error | null, damage: StateDamage | null) => void): void {
+  reopen(written: Omit<StateExtent, 'highestStorage'>, done: (error: Error | null, damage: StateCorruption | null) => void): void {
     settle(
       this.#reopen(written),
       (damage) => done(null, damage),
@@ -215,20 +215,20 @@ export class LevelDb implements StateDb {
     )
   }
 
-  locate(bounds: { gte: Uint8Array; lt: Uint8Array }, done: (isFound: boolean) => void): void {
+  findCorruptTable(bounds: { gte: Uint8Array; lt: Uint8Array }, done: (isFound: boolean) => void): void {
     // If this fails, as while a MANIFEST is being written, the next read or the scrub will find the table.
     settle(this.#locate(bounds), done, () => done(false))
   }
 
-  get gaps(): readonly Gap[] {
+  get gaps(): readonly StateGap[] {
     return this.#parts.damageFile.gaps
   }
 
-  markDamaged(damage: StateDamage, done: (error: Error | null) => void): void {
+  markCorrupt(damage: StateCorruption, done: (error: Error | null) => void): void {
     settle(this.#parts.damageFile.add(damage), () => done(null), done)
   }
 
-  healed(what: Healed): void {
+  markRepaired(what: CorruptionRepair): void {
     // If this can't be written, the next start fetches a new state for the replica without need.
     this.#parts.damageFile.heal(what).catch(() => {})
   }
@@ -238,7 +238,7 @@ export class LevelDb implements StateDb {
     await this.#level.close()
   }
 
-  async #write(puts: readonly DbPut[]): Promise<void> {
+  async #write(puts: readonly DbRow[]): Promise<void> {
     let bytes = 0
     for (const { key, value } of puts) {
       bytes += key.length + value.length
@@ -257,7 +257,7 @@ export class LevelDb implements StateDb {
    * Takes about as long as an array of operations. Its copy of all keys and values is freed only at the next
    * garbage collection, and V8 does not know its size.
    */
-  #chained(puts: readonly DbPut[]): Batch {
+  #chained(puts: readonly DbRow[]): Batch {
     const batch = this.#level.batch()
     for (const { key, value } of puts) batch.put(key, value)
     return batch
@@ -267,7 +267,7 @@ export class LevelDb implements StateDb {
    * Frees its copy as soon as the batch is written. Pass no options, not even the default `sync: false`: the library spreads
    * them into each operation, which then takes 20 µs instead of 5 on Node 20, and leaves garbage in the old generation.
    */
-  #array(puts: readonly DbPut[]): Batch {
+  #array(puts: readonly DbRow[]): Batch {
     const operations = puts.map(({ key, value }) => ({ type: 'put' as const, key, value }))
     return { write: () => this.#level.batch(operations) }
   }
@@ -301,7 +301,7 @@ export class LevelDb implements StateDb {
     reverse?: boolean
     limit: number
     bytesMax?: number
-  }): Promise<DbPut[]> {
+  }): Promise<DbRow[]> {
     const { gte, lt, reverse = false, limit, bytesMax = 1 } = bounds
     // The iterator stops above its high-water mark.
     const iterator = this.#level.iterator({ gte, lt, reverse, highWaterMarkBytes: bytesMax - 1 })
@@ -352,7 +352,7 @@ export class LevelDb implements StateDb {
     return false
   }
 
-  async #reopen(written: Omit<Written, 'highest'>): Promise<StateDamage | null> {
+  async #reopen(written: Omit<StateExtent, 'highestStorage'>): Promise<StateCorruption | null> {
     const { directory, writeBufferBytes } = this.#parts
     const { bavail, bsize } = await statfs(directory)
     // Opening writes both memtables to tables and starts a new log.
@@ -363,7 +363,7 @@ export class LevelDb implements StateDb {
       markers: this.#markers.slice(-MARKERS_NAMED).map(markerKey),
       bytesMax: this.#isCorrupt ? Number.POSITIVE_INFINITY : 0,
       flaws: this.#flaws,
-      written: { ...written, highest: this.#highest },
+      written: { ...written, highestStorage: this.#highest },
     })
     if (lost !== null) throw new Error(`what was written is not whole: ${lost}`)
     if (damage !== null) await this.#parts.damageFile.add(damage)

@@ -1,17 +1,17 @@
 import { DamagedError } from '../../../common/protocol/log/errors.js'
-import type { Written } from '../damage.js'
-import type { StateDamage } from '../types.js'
+import type { StateExtent } from '../corruption.js'
+import type { StateCorruption } from '../types.js'
 import { checkLogs } from './log-check.js'
 import { type LiveTable, type Manifest, numbered, readManifest } from './manifest.js'
-import { mendLogs } from './mend-logs.js'
-import { mendTables } from './mend-tables.js'
+import { mendLogs } from './repair-logs.js'
+import { mendTables } from './repair-tables.js'
 import { TableFile } from './table-file.js'
-import { walkTable } from './table-walk.js'
+import { walkTable } from './verify-table.js'
 
 export interface Inspection {
   /** Why the state is lost; null if it is not. */
   readonly lost: string | null
-  readonly damage: StateDamage | null
+  readonly damage: StateCorruption | null
   /** Replaces damaged tables by repaired ones. The damage must be recorded before. */
   readonly repair: () => Promise<void>
   /** Numbers of the tables that were checked. */
@@ -19,7 +19,7 @@ export interface Inspection {
 }
 
 interface Asked {
-  readonly written: Written
+  readonly written: StateExtent
   readonly witness: Uint8Array | null
   readonly bytesMax: number
   /** Known problems of tables, by table number. */

@@ -5,10 +5,10 @@ import { type Backoff, noBackoff } from '../../../common/base/overload.js'
 import { type Logger, silentLogger } from '../../../common/base/ports.js'
 import { LAST_VERSION } from '../../../common/base/version.js'
 import type { OpenedStateDb } from '../types.js'
-import { DamageFile, keptIn } from './damage-file.js'
+import { DamageFile, keptIn } from './corruption-file.js'
 import { type Level, LevelDb, openLevel, WRITE_BUFFER_BYTES } from './database.js'
 import { inspect } from './inspect.js'
-import { MARKERS_END, markerKey, tokenKey, tokenOf } from './own-keys.js'
+import { MARKERS_END, markerKey, tokenKey, tokenOf } from './reserved-keys.js'
 import { type LevelSyncer, realSyncer, syncDirectory, syncLogFiles } from './sync-files.js'
 
 /** This many bytes of tables are checked before the state is served; the scrub checks the rest soon afterwards. */
@@ -19,7 +19,7 @@ export interface OpenStateDbOptions {
    * Identifies this data directory; our log has the same token. A state database with another one belongs elsewhere.
    * Empty: not known yet.
    */
-  readonly disk: string
+  readonly directoryToken: string
   /** Number of the last state sync in our log; 0: none. An older state can't be used either. */
   readonly marker: number
   /**
@@ -28,13 +28,13 @@ export interface OpenStateDbOptions {
    * mapped into memory kills the process, so it would die at the first such read after every start, before the scrub
    * got there.
    */
-  readonly suspect: boolean
+  readonly verifyAll: boolean
   /** From our log: no storage id from here on was ever used. */
   readonly nextStorage: StorageId
   /** From our log: no record has a higher version. Default: unknown. */
-  readonly newest?: Version
+  readonly newestVersion?: Version
   /** Ranges whose journals may be needed. Default: none. */
-  readonly journals?: readonly RangeId[]
+  readonly changeLogs?: readonly RangeId[]
   /** Every replica has an undamaged state, so databases that were moved aside are no longer needed. Default false. */
   readonly isComplete?: boolean
   readonly logger?: Logger
@@ -57,15 +57,15 @@ export async function openStateDb(directory: string, options: OpenStateDbOptions
   const opening = new Opening(directory, options)
   const found = await opening.open()
   if (typeof found !== 'string') {
-    if (options.isComplete && found.verdict.kind === 'whole') await removeAsides(directory)
+    if (options.isComplete && found.health.kind === 'intact') await removeAsides(directory)
     return found
   }
   const { logger = silentLogger } = options
-  const aside = await putAside(directory)
+  const aside = await moveAside(directory)
   logger.log('error', `the state is lost, its files were moved aside to ${aside}: ${found}`)
   const fresh = await new Opening(directory, options).open()
   if (typeof fresh === 'string') throw new Error(`a new state database is refused: ${fresh}`)
-  return { db: fresh.db, verdict: { kind: 'lost', what: found } }
+  return { db: fresh.db, health: { kind: 'lost', reason: found } }
 }
 
 class Opening {
@@ -84,8 +84,8 @@ class Opening {
   /** Resolves to a string, the reason, if the data was lost. */
   async open(): Promise<OpenedStateDb | string> {
     const directory = this.#directory
-    const { marker, suspect, nextStorage, newest = LAST_VERSION, journals = [] } = this.#options
-    const written = { highest: nextStorage - 1, newest, journals }
+    const { marker, verifyAll, nextStorage, newestVersion = LAST_VERSION, changeLogs = [] } = this.#options
+    const written = { highestStorage: nextStorage - 1, newestVersion, changeLogs }
     const made = await mkdir(directory, { recursive: true, mode: 0o700 })
     // Otherwise a power cut may remove the new directory with everything in it.
     if (made !== undefined) await this.#syncer.syncDirectory(dirname(directory))
@@ -95,7 +95,7 @@ class Opening {
     const inspection = await inspect(directory, {
       witness,
       markers: witness === null ? [] : [witness],
-      bytesMax: suspect || damage !== null ? Number.POSITIVE_INFINITY : WALK_BYTES,
+      bytesMax: verifyAll || damage !== null ? Number.POSITIVE_INFINITY : WALK_BYTES,
       written,
     })
     if (inspection.lost !== null) return inspection.lost
@@ -123,26 +123,26 @@ class Opening {
       syncer: this.#syncer,
       damageFile,
       walked: inspection.walked,
-      highest: written.highest,
+      highest: written.highestStorage,
       isBulk: this.#options.isBulk ?? false,
       backoff: this.#options.backoff ?? noBackoff,
       marker,
     })
-    if (refusal !== null) return { db, verdict: { kind: 'lost', what: refusal.what } }
-    return { db, verdict: told === null ? { kind: 'whole' } : { kind: 'damaged', damage: told } }
+    if (refusal !== null) return { db, health: { kind: 'lost', reason: refusal.what } }
+    return { db, health: told === null ? { kind: 'intact' } : { kind: 'corrupt', corruption: told } }
   }
 
   /** Null: the database belongs to this directory and has at least the last sync. */
   async #identify(level: Level): Promise<{ what: string; isEmpty: boolean } | null> {
-    const { disk, marker } = this.#options
+    const { directoryToken, marker } = this.#options
     const tokens = (await level.keys({ gte: MARKERS_END }).all()).map(tokenOf)
-    if (disk !== '' && tokens.length > 0 && !tokens.includes(disk)) {
-      return { what: `it belongs to disk ${tokens.join()}, not to ${disk}`, isEmpty: false }
+    if (directoryToken !== '' && tokens.length > 0 && !tokens.includes(directoryToken)) {
+      return { what: `it belongs to disk ${tokens.join()}, not to ${directoryToken}`, isEmpty: false }
     }
     const [first] = await level.keys({ limit: 1 }).all()
     const isOlder = marker > 0 && (await level.getMany([markerKey(marker)]))[0] === undefined
-    if (tokens.length === 0 && disk !== '' && (first === undefined || !isOlder)) {
-      await level.batch([{ type: 'put', key: tokenKey(disk), value: new Uint8Array() }])
+    if (tokens.length === 0 && directoryToken !== '' && (first === undefined || !isOlder)) {
+      await level.batch([{ type: 'put', key: tokenKey(directoryToken), value: new Uint8Array() }])
       await syncLogFiles(this.#directory, this.#syncer)
     }
     if (!isOlder) return null
@@ -152,7 +152,7 @@ class Opening {
 }
 
 /** Returns the new path. Databases moved aside earlier are kept, as they may have data that this one had already lost. */
-async function putAside(directory: string): Promise<string> {
+async function moveAside(directory: string): Promise<string> {
   const count = (await asidesOf(directory)).length
   const aside = `${directory}.lost${count === 0 ? '' : `-${count + 1}`}`
   await rename(directory, aside)

@@ -3,7 +3,7 @@ import { type Backoff, noBackoff } from '../../../common/base/overload.js'
 import type { ScrubStatus } from '../types.js'
 import type { LiveTable, ManifestTail } from './manifest.js'
 import { TableFile } from './table-file.js'
-import { walkTable } from './table-walk.js'
+import { walkTable } from './verify-table.js'
 
 const TICK_MS = 1_000
 const TABLES_PER_TICK = 4
@@ -17,7 +17,7 @@ const AGAIN_AFTER_MS = 6 * 60 * 60 * 1_000
  */
 export class Scrub {
   readonly #directory: string
-  readonly #onFlaw: (table: number, what: string) => void
+  readonly #onCorruptTable: (table: number, what: string) => void
   readonly #backoff: Backoff
   readonly #sleep: (ms: number) => Promise<void>
   /**
@@ -36,14 +36,14 @@ export class Scrub {
     directory: string
     manifest: ManifestTail
     walked: readonly number[]
-    onFlaw: (table: number, what: string) => void
+    onCorruptTable: (table: number, what: string) => void
     backoff?: Backoff
     /** For tests. */
     sleep?: (ms: number) => Promise<void>
   }) {
     this.#directory = parts.directory
     this.#manifest = parts.manifest
-    this.#onFlaw = parts.onFlaw
+    this.#onCorruptTable = parts.onCorruptTable
     this.#backoff = parts.backoff ?? noBackoff
     this.#sleep = parts.sleep ?? sleep
     for (const number of parts.walked) this.#walkedAt.set(number, performance.now())
@@ -51,8 +51,8 @@ export class Scrub {
 
   get status(): ScrubStatus {
     const tables = [...this.#tables.values()]
-    const unwalked = tables.filter(({ number }) => !this.#walkedAt.has(number)).length
-    return { tables: tables.length, unwalked, damagedTables: this.#damagedTables.size }
+    const uncheckedTables = tables.filter(({ number }) => !this.#walkedAt.has(number)).length
+    return { tables: tables.length, uncheckedTables, corruptTables: this.#damagedTables.size }
   }
 
   start(delayMs = TICK_MS): void {
@@ -106,7 +106,7 @@ export class Scrub {
     const what = file === null ? null : await walkTable(table, file).finally(() => file.close())
     if (what === null || this.#closed) return
     this.#damagedTables.add(number)
-    this.#onFlaw(number, what)
+    this.#onCorruptTable(number, what)
   }
 
   async #pause(bytes: number): Promise<void> {

@@ -1,6 +1,6 @@
 import { DamagedError } from '../../../common/protocol/log/errors.js'
 import type { StateDb } from '../types.js'
-import { type Bounds, onlyKey } from './bounds.js'
+import { type KeyBounds, onlyKey } from './bounds.js'
 import type { DbWriter } from './db-writer.js'
 import type { ReadBarrier } from './read-barrier.js'
 
@@ -15,12 +15,12 @@ const TRIES_MAX = 4
  * read is repeated.
  */
 export class DbReader {
-  readonly #db: Pick<StateDb, 'locate'>
+  readonly #db: Pick<StateDb, 'findCorruptTable'>
   readonly #barrier: ReadBarrier
   readonly #writer: Pick<DbWriter, 'mend'>
   #closed = false
 
-  constructor(parts: { db: Pick<StateDb, 'locate'>; barrier: ReadBarrier; writer: Pick<DbWriter, 'mend'> }) {
+  constructor(parts: { db: Pick<StateDb, 'findCorruptTable'>; barrier: ReadBarrier; writer: Pick<DbWriter, 'mend'> }) {
     this.#db = parts.db
     this.#barrier = parts.barrier
     this.#writer = parts.writer
@@ -30,7 +30,7 @@ export class DbReader {
    * `start` answers when its last iterator is closed. `bounds` covers everything that it reads. After `close` there are
    * no answers.
    */
-  read<T>(bounds: Bounds, start: (answer: Answer<T>) => void, done: Answer<T>): void {
+  read<T>(bounds: KeyBounds, start: (answer: Answer<T>) => void, done: Answer<T>): void {
     const attempt = (triesLeft: number): void =>
       this.#barrier.read((end) =>
         start((error, found) => {
@@ -38,7 +38,7 @@ export class DbReader {
           if (this.#closed) return
           if (!(error instanceof DamagedError) || triesLeft === 0) return done(error, found)
           const again = (): void => attempt(triesLeft - 1)
-          this.#db.locate(error.key === null ? bounds : onlyKey(error.key), (isFound) => {
+          this.#db.findCorruptTable(error.key === null ? bounds : onlyKey(error.key), (isFound) => {
             if (this.#closed) return
             if (isFound) this.#writer.mend(again)
             else again()

@@ -1,8 +1,8 @@
 import type { Clock, Fatal, Logger } from '../../../common/base/ports.js'
 import { DamagedError } from '../../../common/protocol/log/errors.js'
-import type { Written } from '../damage.js'
+import type { StateExtent } from '../corruption.js'
 import { isDiskFull } from '../disk-full.js'
-import type { StateDamage, StateDb } from '../types.js'
+import type { StateCorruption, StateDb } from '../types.js'
 import type { ReadBarrier } from './read-barrier.js'
 
 /** Interval between attempts on a full disk. */
@@ -34,14 +34,14 @@ export class DbWriter {
   readonly #clock: Pick<Clock, 'setTimer'>
   readonly #fatal: Fatal
   readonly #logger: Logger
-  readonly #known: () => Omit<Written, 'highest'>
-  readonly #onDamage: (damage: StateDamage) => void
+  readonly #known: () => Omit<StateExtent, 'highestStorage'>
+  readonly #onDamage: (damage: StateCorruption) => void
   #inFlight = 0
   /** Why nothing is written before the database is reopened. */
   #stopped: 'full' | 'flawed' | null = null
   #waiting: Job[] = []
   #whenMended: (() => void)[] = []
-  #whenSpace: (() => void)[] = []
+  #whenSpaceAvailable: (() => void)[] = []
   #cancelRetry: (() => void) | null = null
   #closed = false
   #whenIdle: (() => void) | null = null
@@ -53,8 +53,8 @@ export class DbWriter {
     clock: Pick<Clock, 'setTimer'>
     fatal: Fatal
     logger: Logger
-    written: () => Omit<Written, 'highest'>
-    onDamage: (damage: StateDamage) => void
+    written: () => Omit<StateExtent, 'highestStorage'>
+    onDamage: (damage: StateCorruption) => void
   }) {
     this.#db = parts.db
     this.#barrier = parts.barrier
@@ -69,8 +69,8 @@ export class DbWriter {
     return this.#stopped === 'full'
   }
 
-  whenSpace(action: () => void): void {
-    if (this.isFull) this.#whenSpace.push(action)
+  whenSpaceAvailable(action: () => void): void {
+    if (this.isFull) this.#whenSpaceAvailable.push(action)
     else action()
   }
 
@@ -153,7 +153,7 @@ export class DbWriter {
     )
   }
 
-  #reopened(error: Error | null, damage: StateDamage | null): void {
+  #reopened(error: Error | null, damage: StateCorruption | null): void {
     this.#inFlight--
     if (this.#closed) return this.#whenIdle?.()
     if (error !== null && !isDiskFull(error)) {
@@ -169,7 +169,7 @@ export class DbWriter {
     if (damage !== null) this.#onDamage(damage)
     for (const job of this.#waiting.splice(0)) this.attempt(job)
     this.#mended()
-    for (const action of this.#whenSpace.splice(0)) this.whenSpace(action)
+    for (const action of this.#whenSpaceAvailable.splice(0)) this.whenSpaceAvailable(action)
   }
 
   #mended(): void {

@@ -1,13 +1,13 @@
-import { encodeJournal } from '../codec/journal.js'
+import { encodeChangeLogRecord } from '../codec/change-log.js'
 import { recordValueLength, writeRecordValue } from '../codec/record.js'
-import type { DbPut, StateBatch } from '../types.js'
-import { JOURNAL_KEY_BYTES, recordKeyLength, writeJournalKey, writeRecordKey } from './keys.js'
-import type { Overlay, OverlayRecord } from './overlay.js'
+import type { DbRow, StateBatch } from '../types.js'
+import { CHANGE_LOG_KEY_BYTES, recordKeyLength, writeChangeLogKey, writeRecordKey } from './keys.js'
+import type { Overlay, OverlayRecord } from './write-buffer.js'
 
 const VALUE_HEAD_BYTES = 4
 
 export interface EncodedBatch {
-  readonly puts: DbPut[]
+  readonly puts: DbRow[]
   readonly records: readonly OverlayRecord[]
   readonly bytes: number
 }
@@ -25,7 +25,7 @@ export function encodeBatch(
   let bytes = 0
   for (const { record } of batch.records) bytes += recordKeyLength(record.key) + recordValueLength(record)
   const slab = allocate(bytes)
-  const puts: DbPut[] = []
+  const puts: DbRow[] = []
   const records: OverlayRecord[] = []
   let keyAt = 0
   for (const { storage, record } of batch.records) {
@@ -37,9 +37,9 @@ export function encodeBatch(
     if (overlay !== null) records.push(overlay.add(storage, record, value))
     keyAt = end
   }
-  for (const { range, record } of batch.journals) {
-    const key = writeJournalKey(Buffer.allocUnsafe(JOURNAL_KEY_BYTES), range, record.timestamp)
-    const value = encodeJournal(key, record)
+  for (const { range, record } of batch.changeLogs) {
+    const key = writeChangeLogKey(Buffer.allocUnsafe(CHANGE_LOG_KEY_BYTES), range, record.timestamp)
+    const value = encodeChangeLogRecord(key, record)
     puts.push({ key, value })
     bytes += key.length + value.length
   }

@@ -3,10 +3,10 @@ import type { Key, RangeId, StorageId, Version } from '../../../common/base/ids.
 import { isValid } from '../../../common/base/span.js'
 import { maxVersion } from '../../../common/base/version.js'
 import type { Stored } from '../../kv/types.js'
-import { meets } from '../damage.js'
-import type { Gap, Lookup, StateDb, StatePiece } from '../types.js'
-import { type Bounds, journalBounds, recordBounds } from './bounds.js'
-import { endOfKey, journalKey, keyAt, recordKey, startOfStorage, timestampOfJournal } from './keys.js'
+import { overlapsGap } from '../corruption.js'
+import type { StateGap, KeyLookup, StateDb, StateSlice } from '../types.js'
+import { type KeyBounds, changeLogBounds, recordBounds } from './bounds.js'
+import { endOfKey, changeLogKey, keyAt, recordKey, startOfStorage, timestampOfChangeLogKey } from './keys.js'
 
 interface Page {
   readonly storage: StorageId
@@ -30,36 +30,36 @@ export class Gaps {
   }
 
   /** The keys for which a newer record than the one found may be missing, and up to which version. */
-  lost(lookups: readonly Lookup[], found: readonly (Stored | null)[]): readonly Lookup[] {
+  lost(lookups: readonly KeyLookup[], found: readonly (Stored | null)[]): readonly KeyLookup[] {
     return lookups.flatMap((lookup, at) => {
       const { storage, key, upTo } = lookup
       const stored = found[at] ?? null
       const lt = stored === null ? endOfKey(storage, key) : recordKey(storage, key, stored.version)
       const bounds = { gte: recordKey(storage, key, upTo), lt }
-      const gaps = this.#db.gaps.filter((gap) => meets(bounds, gap) && (stored === null || stored.version <= gap.upTo))
+      const gaps = this.#db.gaps.filter((gap) => overlapsGap(bounds, gap) && (stored === null || stored.version <= gap.upTo))
       return gaps.length === 0 ? [] : [{ ...lookup, upTo: gaps.map((gap) => gap.upTo).reduce(maxVersion) }]
     })
   }
 
   /** Whether a record may be missing in these bounds. */
-  hide(bounds: Bounds): boolean {
+  hide(bounds: KeyBounds): boolean {
     return this.countIn(bounds) > 0
   }
 
   /** The same for one record, which is not missing if it was written after the damage. */
-  hideRecord(bounds: Bounds, version: Version): boolean {
-    return this.#db.gaps.some((gap) => version <= gap.upTo && meets(bounds, gap))
+  hideRecord(bounds: KeyBounds, version: Version): boolean {
+    return this.#db.gaps.some((gap) => version <= gap.upTo && overlapsGap(bounds, gap))
   }
 
-  countIn(bounds: Bounds): number {
-    return this.#db.gaps.filter((gap) => meets(bounds, gap)).length
+  countIn(bounds: KeyBounds): number {
+    return this.#db.gaps.filter((gap) => overlapsGap(bounds, gap)).length
   }
 
   /** The same for journal records. Records written after the damage are at the same place, but not missing. */
   hideJournal({ range, from, to }: { range: RangeId; from: Version; to: Version }): boolean {
     return this.#db.gaps.some(({ upTo, ...place }) => {
       const last = upTo < to ? upTo : to
-      return from < last && meets(journalBounds({ range, from, to: last }), place)
+      return from < last && overlapsGap(changeLogBounds({ range, from, to: last }), place)
     })
   }
 
@@ -67,7 +67,7 @@ export class Gaps {
   readable(page: Page): Span | null {
     let { span } = page
     for (const gap of this.#db.gaps) {
-      if (!meets(recordBounds(page), gap)) continue
+      if (!overlapsGap(recordBounds(page), gap)) continue
       const { first, behind } = keysOf(gap, page.storage)
       if (page.reverse && behind > span.start) span = { start: behind, end: span.end ?? LAST }
       if (!page.reverse && first < (span.end ?? LAST)) span = { start: span.start, end: first }
@@ -77,8 +77,8 @@ export class Gaps {
   }
 
   /** The parts of these pieces in which records may be missing, one for each gap. */
-  within(pieces: readonly StatePiece[]): readonly StatePiece[] {
-    return pieces.flatMap((piece) => this.#db.gaps.flatMap((gap): StatePiece | readonly [] => cut(piece, gap) ?? []))
+  within(pieces: readonly StateSlice[]): readonly StateSlice[] {
+    return pieces.flatMap((piece) => this.#db.gaps.flatMap((gap): StateSlice | readonly [] => cut(piece, gap) ?? []))
   }
 
   /** The end of the gap at which a page begins, where reading can continue. At most the page's end. */
@@ -96,7 +96,7 @@ export class Gaps {
 }
 
 /** The first key of a storage id for which records may be missing, and the end of the gap. */
-function keysOf({ from, to }: Gap, storage: StorageId): { first: Key; behind: Key } {
+function keysOf({ from, to }: StateGap, storage: StorageId): { first: Key; behind: Key } {
   const [start, end] = [startOfStorage(storage), startOfStorage(storage + 1)]
   const place = (bytes: Uint8Array): Key | null =>
     Buffer.compare(bytes, start) <= 0 ? ('' as Key) : Buffer.compare(bytes, end) >= 0 ? LAST : null
@@ -104,9 +104,9 @@ function keysOf({ from, to }: Gap, storage: StorageId): { first: Key; behind: Ke
 }
 
 /** The part of the piece in which the gap hides records; null if there is none. */
-function cut(piece: StatePiece, gap: Gap): StatePiece | null {
-  if (piece.kind === 'journal') return cutJournal(piece, gap)
-  if (!meets(recordBounds(piece), gap)) return null
+function cut(piece: StateSlice, gap: StateGap): StateSlice | null {
+  if (piece.kind === 'changeLog') return cutJournal(piece, gap)
+  if (!overlapsGap(recordBounds(piece), gap)) return null
   const { storage, span } = piece
   const { first, behind } = keysOf(gap, storage)
   const isOpen = behind === LAST || (span.end !== null && behind > span.end)
@@ -114,16 +114,16 @@ function cut(piece: StatePiece, gap: Gap): StatePiece | null {
 }
 
 /** The gap need not begin or end in this journal. */
-function cutJournal(piece: StatePiece & { kind: 'journal' }, gap: Gap): StatePiece | null {
+function cutJournal(piece: StateSlice & { kind: 'changeLog' }, gap: StateGap): StateSlice | null {
   const { range, from, to } = piece
   const last = gap.upTo < to ? gap.upTo : to
-  if (from >= last || !meets(journalBounds({ range, from, to: last }), gap)) return null
+  if (from >= last || !overlapsGap(changeLogBounds({ range, from, to: last }), gap)) return null
   const isWithin = (bytes: Uint8Array): boolean =>
-    Buffer.compare(bytes, journalKey(range, from + 1)) > 0 && Buffer.compare(bytes, journalKey(range, last)) < 0
+    Buffer.compare(bytes, changeLogKey(range, from + 1)) > 0 && Buffer.compare(bytes, changeLogKey(range, last)) < 0
   return {
     ...piece,
-    from: isWithin(gap.from) ? ((timestampOfJournal(gap.from) - 1) as Version) : from,
-    to: isWithin(gap.to) ? timestampOfJournal(gap.to) : last,
+    from: isWithin(gap.from) ? ((timestampOfChangeLogKey(gap.from) - 1) as Version) : from,
+    to: isWithin(gap.to) ? timestampOfChangeLogKey(gap.to) : last,
   }
 }
 

@@ -27,9 +27,9 @@ export class Ingest {
    * and this write, or LevelDB could restore the delete (see read-barrier.ts). Other records need no barrier: under a
    * new storage id, or above the applied version, no such key ever existed. `alone`: this holds for the records too.
    */
-  write(batch: StateBatch, done: () => void, { alone = batch.journals.length > 0 } = {}): void {
-    const { records, journals } = batch
-    if (records.length + journals.length === 0) return done()
+  write(batch: StateBatch, done: () => void, { alone = batch.changeLogs.length > 0 } = {}): void {
+    const { records, changeLogs } = batch
+    if (records.length + changeLogs.length === 0) return done()
     this.#queue.between((release) => {
       const { puts } = encodeBatch(batch, null, (bytes) => this.#allocate(bytes))
       this.#writer.attempt({

@@ -13,8 +13,8 @@ const TERMINATOR_BYTES = 2
 const VERSION_BYTES = 7
 const ESCAPE = 0xff
 const TERMINATOR = 0x01
-export const JOURNAL_STORAGE = 0
-export const JOURNAL_KEY_BYTES = STORAGE_BYTES + 2 * VERSION_BYTES
+export const CHANGE_LOG_STORAGE = 0
+export const CHANGE_LOG_KEY_BYTES = STORAGE_BYTES + 2 * VERSION_BYTES
 /** Storage ids from here on are not used for records: the last one is for the database's own keys (see own-keys.ts). */
 export const STORAGE_LIMIT = 0xffff_ffff
 const NEWEST = Number.MAX_SAFE_INTEGER
@@ -86,7 +86,7 @@ export function startOfStorage(storage: number): Uint8Array {
 
 /** After every record of `storage`. */
 export function endOfStorage(storage: StorageId): Uint8Array {
-  assert(storage > JOURNAL_STORAGE && storage < STORAGE_LIMIT, 'storage id out of range', storage)
+  assert(storage > CHANGE_LOG_STORAGE && storage < STORAGE_LIMIT, 'storage id out of range', storage)
   return startOfStorage(storage + 1)
 }
 
@@ -119,29 +119,29 @@ export function keyAt(bytes: Uint8Array): Key {
 }
 
 /** After every journal record. */
-export const JOURNALS_END = Uint8Array.from([0, 0, 0, 1])
+export const CHANGE_LOGS_END = Uint8Array.from([0, 0, 0, 1])
 
 /** 0 for a journal record. */
 export function storageOf(key: Uint8Array): number {
   return ((key[0]! << 24) | (key[1]! << 16) | (key[2]! << 8) | key[3]!) >>> 0
 }
 
-export function rangeOfJournal(key: Uint8Array): RangeId {
+export function rangeOfChangeLogKey(key: Uint8Array): RangeId {
   return readUint56(key, STORAGE_BYTES) as RangeId
 }
 
-export function timestampOfJournal(key: Uint8Array): Version {
+export function timestampOfChangeLogKey(key: Uint8Array): Version {
   return readUint56(key, STORAGE_BYTES + VERSION_BYTES) as Version
 }
 
 /** `timestamp` may be one above the highest version, as the end of a half-open span. */
-export function journalKey(range: RangeId, timestamp: number): Uint8Array {
-  return writeJournalKey(new Uint8Array(JOURNAL_KEY_BYTES), range, timestamp)
+export function changeLogKey(range: RangeId, timestamp: number): Uint8Array {
+  return writeChangeLogKey(new Uint8Array(CHANGE_LOG_KEY_BYTES), range, timestamp)
 }
 
-/** Fills and returns `bytes`, whose length is JOURNAL_KEY_BYTES. */
-export function writeJournalKey(bytes: Uint8Array, range: RangeId, timestamp: number): Uint8Array {
-  writeStorage(bytes, 0, JOURNAL_STORAGE)
+/** Fills and returns `bytes`, whose length is CHANGE_LOG_KEY_BYTES. */
+export function writeChangeLogKey(bytes: Uint8Array, range: RangeId, timestamp: number): Uint8Array {
+  writeStorage(bytes, 0, CHANGE_LOG_STORAGE)
   writeUint56(bytes, STORAGE_BYTES, range)
   writeUint56(bytes, STORAGE_BYTES + VERSION_BYTES, timestamp)
   return bytes

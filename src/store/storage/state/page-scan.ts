@@ -4,7 +4,7 @@ import type { Limits } from '../../../common/base/limits.js'
 import { isBefore } from '../../../common/base/span.js'
 import type { StateRecord } from '../../kv/types.js'
 import type { Row } from '../../../common/protocol/rows.js'
-import type { DbPut, StateDb } from '../types.js'
+import type { DbRow, StateDb } from '../types.js'
 import { behind } from './empty-spans.js'
 import { endOfKey, endOfStorage, recordKey, startOfKey } from './keys.js'
 import { readRecord } from './read-record.js'
@@ -120,7 +120,7 @@ export class PageScan {
   }
 
   /** Verifies every record that was read, even those that are not visible. null: one is invalid, and `done` was called. */
-  #verified(found: readonly DbPut[]): StateRecord[] | null {
+  #verified(found: readonly DbRow[]): StateRecord[] | null {
     try {
       return found.map(readRecord)
     } catch (damage) {
@@ -217,7 +217,7 @@ export class PageScan {
   }
 }
 
-function bytesOf(found: readonly DbPut[]): number {
+function bytesOf(found: readonly DbRow[]): number {
   let bytes = 0
   for (const { key, value } of found) bytes += key.length + value.length
   return bytes

@@ -1,12 +1,12 @@
 import type { JournalRecord, StateRecord, Stored } from '../../kv/types.js'
 import { DamagedError } from '../../../common/protocol/log/errors.js'
-import { decodeJournal } from '../codec/journal.js'
+import { decodeChangeLogRecord } from '../codec/change-log.js'
 import { decodeRecordValue } from '../codec/record.js'
-import type { DbPut } from '../types.js'
+import type { DbRow } from '../types.js'
 import { decodeRecordKey } from './keys.js'
 
 /** Decodes and verifies a record read from LevelDB. Throws DamagedError, which names the record, or UnknownFormatError. */
-export function readRecord(found: DbPut): StateRecord {
+export function readRecord(found: DbRow): StateRecord {
   return verified(found, () => {
     const { key, version } = decodeRecordKey(found.key)
     const { codec, value } = decodeRecordValue(found.key, found.value)
@@ -15,7 +15,7 @@ export function readRecord(found: DbPut): StateRecord {
 }
 
 /** Decodes rows read from LevelDB; `refused`: why one of them is invalid. */
-export function readStored(rows: readonly (DbPut | null)[]): {
+export function readStored(rows: readonly (DbRow | null)[]): {
   refused: Error | null
   found: readonly (Stored | null)[]
 } {
@@ -32,11 +32,11 @@ export function readStored(rows: readonly (DbPut | null)[]): {
 }
 
 /** The same for a journal record. */
-export function readJournalRecord(found: DbPut): JournalRecord {
-  return verified(found, () => decodeJournal(found.key, found.value))
+export function readChangeLogRecord(found: DbRow): JournalRecord {
+  return verified(found, () => decodeChangeLogRecord(found.key, found.value))
 }
 
-function verified<T>({ key }: DbPut, read: () => T): T {
+function verified<T>({ key }: DbRow, read: () => T): T {
   try {
     return read()
   } catch (error) {

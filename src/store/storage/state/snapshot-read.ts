@@ -3,10 +3,10 @@ import type { RangeId, StorageId, Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { JournalRecord, StateRecord } from '../../kv/types.js'
 import { DamagedError } from '../../../common/protocol/log/errors.js'
-import type { DbPut, RecordName, SnapshotPlace, StateDb } from '../types.js'
+import type { DbRow, RecordId, SnapshotPosition, StateDb } from '../types.js'
 import { onlyKey } from './bounds.js'
-import { behind, endOfStorage, journalKey, recordKey, startOfKey } from './keys.js'
-import { readJournalRecord, readRecord } from './read-record.js'
+import { behind, endOfStorage, changeLogKey, recordKey, startOfKey } from './keys.js'
+import { readChangeLogRecord, readRecord } from './read-record.js'
 
 interface Source {
   readonly db: Pick<StateDb, 'range'>
@@ -17,7 +17,7 @@ interface Walk<T> {
   readonly bounds: { readonly gte: Uint8Array; readonly lt: Uint8Array }
   readonly bytesMax: number
   /** null: the row is not wanted. Throws if it is damaged. */
-  readonly decode: (found: DbPut) => T | null
+  readonly decode: (found: DbRow) => T | null
 }
 
 type Done<T> = (error: Error | null, records: readonly T[], more: boolean) => void
@@ -25,7 +25,7 @@ type Done<T> = (error: Error | null, records: readonly T[], more: boolean) => vo
 export interface SnapshotPage {
   readonly storage: StorageId
   readonly span: Span
-  readonly after: SnapshotPlace | null
+  readonly after: SnapshotPosition | null
   readonly upTo: Version
   readonly bytesMax: number
 }
@@ -35,7 +35,7 @@ export function readRecords(source: Source, page: SnapshotPage, done: Done<State
   const { storage, span, after, upTo, bytesMax } = page
   const gte = after === null ? startOfKey(storage, span.start) : behind(storage, after)
   const lt = span.end === null ? endOfStorage(storage) : startOfKey(storage, span.end)
-  const decode = (found: DbPut): StateRecord | null => {
+  const decode = (found: DbRow): StateRecord | null => {
     const record = readRecord(found)
     return record.version <= upTo ? record : null
   }
@@ -47,8 +47,8 @@ export function readJournals(
   { range, from, to, bytesMax }: { range: RangeId; from: Version; to: Version; bytesMax: number },
   done: Done<JournalRecord>,
 ): void {
-  const bounds = { gte: journalKey(range, from + 1), lt: journalKey(range, to + 1) }
-  walk(source, { bounds, bytesMax, decode: readJournalRecord }, done)
+  const bounds = { gte: changeLogKey(range, from + 1), lt: changeLogKey(range, to + 1) }
+  walk(source, { bounds, bytesMax, decode: readChangeLogRecord }, done)
 }
 
 /** Number of records read at once: each may have a value of the largest size. */
@@ -57,7 +57,7 @@ const NAMED_AT_ONCE = 16
 /** Reads these records in this order, until they amount to about `bytesMax` bytes. */
 export function readNamed(
   db: StateDb,
-  { names, bytesMax, isKept }: { names: readonly RecordName[]; bytesMax: number; isKept?: () => boolean },
+  { names, bytesMax, isKept }: { names: readonly RecordId[]; bytesMax: number; isKept?: () => boolean },
   done: (error: Error | null, records: readonly StateRecord[], rest: null) => void,
 ): void {
   const records: StateRecord[] = []

@@ -8,39 +8,39 @@ import { LAST_VERSION, maxVersion } from '../../../common/base/version.js'
 import type { JournalRecord, StateRecord, Stored } from '../../kv/types.js'
 import { DamagedError } from '../../../common/protocol/log/errors.js'
 import type { Row } from '../../../common/protocol/rows.js'
-import { damageOf, union, type Written } from '../damage.js'
+import { corruptionFromGap, mergeCorruption, type StateExtent } from '../corruption.js'
 import type {
   Checkpoint,
-  Collected,
-  Fetched,
-  JournalSpan,
-  Lookup,
+  GcResult,
+  FetchCallback,
+  ChangeLogSpan,
+  KeyLookup,
   PreparedFetch,
-  RecordName,
+  RecordId,
   ScrubStatus,
   StateBatch,
-  StateDamage,
+  StateCorruption,
   StateDb,
   StateStore,
 } from '../types.js'
-import { type Bounds, hullOf, journalBounds, onlyKey, recordBounds } from './bounds.js'
-import type { CollectWork } from './collect-pass.js'
-import { CollectionPace } from './collection-pace.js'
-import { Collector } from './collector.js'
-import { DamageReports } from './damage-reports.js'
+import { type KeyBounds, hullOf, changeLogBounds, onlyKey, recordBounds } from './bounds.js'
+import type { CollectWork } from './gc-pass.js'
+import { CollectionPace } from './gc-throttle.js'
+import { Collector } from './garbage-collector.js'
+import { DamageReports } from './corruption-reporter.js'
 import { DbReader } from './db-reader.js'
 import { DbWriter } from './db-writer.js'
 import { Deletions } from './deletions.js'
 import { beginOf, EmptySpans, type Search } from './empty-spans.js'
 import { encodeBatch } from './encode-batch.js'
-import { FillGaps } from './fill-gaps.js'
+import { FillGaps } from './gap-filler.js'
 import { Gaps } from './gaps.js'
-import { halve } from './halves.js'
+import { halve } from './split-key.js'
 import { Ingest } from './ingest.js'
 import { endOfKey, recordKey } from './keys.js'
 import { LatestCache } from './latest-cache.js'
-import { type OpenFetch, OpenFetches } from './open-fetches.js'
-import { Overlay } from './overlay.js'
+import { type OpenFetch, OpenFetches } from './pending-fetches.js'
+import { Overlay } from './write-buffer.js'
 import { type Page, PageScan } from './page-scan.js'
 import { ReadBarrier } from './read-barrier.js'
 import { readStored } from './read-record.js'
@@ -53,13 +53,13 @@ export interface StateStoreOptions {
   /** The memory of the cache is allocated immediately. */
   readonly limits: Limits
   /** The highest version that a record in the database can have. Default: there are no records. */
-  readonly newest?: Version
+  readonly newestVersion?: Version
   /** For background work. */
   readonly clock: Pick<Clock, 'setTimer' | 'monotonicMs'>
   /** For collection. Default: none. */
   readonly backoff?: Backoff
   /** Called once for each storage id and journal with data that is damaged, or may be. Such data is never returned. */
-  readonly onDamage: (damage: StateDamage) => void
+  readonly onCorruption: (damage: StateCorruption) => void
   /** Called if the database fails or has an unknown format. */
   readonly fatal: Fatal
   readonly logger: Logger
@@ -99,16 +99,16 @@ class LevelStateStore implements StateStore {
   /** No record has a higher version. */
   #newest: Version
 
-  constructor({ db, limits, newest = NO_VERSION, clock, backoff, onDamage, fatal, logger }: StateStoreOptions) {
+  constructor({ db, limits, newestVersion = NO_VERSION, clock, backoff, onCorruption, fatal, logger }: StateStoreOptions) {
     this.#db = db
     this.#limits = limits
     this.#fatal = fatal
     this.#logger = logger
     this.#marker = db.marker
-    this.#newest = newest
+    this.#newest = newestVersion
     this.#cache = new LatestCache(limits)
     this.#empty = new EmptySpans(limits)
-    this.#damage = new DamageReports({ db, onDamage, logger })
+    this.#damage = new DamageReports({ db, onDamage: onCorruption, logger })
     const barrier = new ReadBarrier(clock)
     this.#writer = new DbWriter({
       ...{ db, barrier, clock, fatal, logger },
@@ -117,7 +117,7 @@ class LevelStateStore implements StateStore {
     })
     this.#reader = new DbReader({ db, barrier, writer: this.#writer })
     this.#gaps = new Gaps(db)
-    db.onFlaw = () => this.#writer.mend(() => {})
+    db.onCorruptTable = () => this.#writer.mend(() => {})
     this.#queue = new WriteQueue({
       db,
       limits,
@@ -141,11 +141,11 @@ class LevelStateStore implements StateStore {
     this.gaps = new FillGaps({ db, gaps: this.#gaps, collector: this.#collector, ingest: this.#ingest })
   }
 
-  get overlayBytes(): number {
+  get writeBufferBytes(): number {
     return this.#queue.bytes
   }
 
-  get isAwaited(): boolean {
+  get hasWaiters(): boolean {
     return this.#queue.isAwaited
   }
 
@@ -161,8 +161,8 @@ class LevelStateStore implements StateStore {
     return this.#db.scrub
   }
 
-  whenSpace(action: () => void): void {
-    this.#writer.whenSpace(action)
+  whenSpaceAvailable(action: () => void): void {
+    this.#writer.whenSpaceAvailable(action)
   }
 
   peek({ storage, key }: { storage: StorageId; key: string }): Stored | null | undefined {
@@ -172,7 +172,7 @@ class LevelStateStore implements StateStore {
     return this.#gaps.lost([{ storage, key, upTo: LAST_VERSION }], [found]).length === 0 ? found : undefined
   }
 
-  fetch(lookups: readonly Lookup[], done: Fetched): void {
+  fetch(lookups: readonly KeyLookup[], done: FetchCallback): void {
     this.prepareFetch(lookups).start(done)
   }
 
@@ -182,9 +182,9 @@ class LevelStateStore implements StateStore {
    * count as being read from now on, not from `start` on: otherwise a write in between could be replaced in the cache
    * by the older record.
    */
-  prepareFetch(lookups: readonly Lookup[]): PreparedFetch {
+  prepareFetch(lookups: readonly KeyLookup[]): PreparedFetch {
     const results: (Stored | null)[] = []
-    const missing: { readonly place: number; readonly open: OpenFetch; readonly bounds: Bounds }[] = []
+    const missing: { readonly place: number; readonly open: OpenFetch; readonly bounds: KeyBounds }[] = []
     for (const [place, lookup] of lookups.entries()) {
       const { storage, key, upTo } = lookup
       const found = this.#overlay.upTo(lookup)
@@ -193,14 +193,14 @@ class LevelStateStore implements StateStore {
       const bounds = { gte: recordKey(storage, key, upTo), lt: endOfKey(storage, key) }
       missing.push({ place, open: this.#fetches.begin(storage, key), bounds })
     }
-    const drop = (): void => {
+    const cancel = (): void => {
       for (const { open } of missing) this.#fetches.end(open)
     }
-    const answer = (done: Fetched, isRead = true): void => {
+    const answer = (done: FetchCallback, isRead = true): void => {
       const lost = this.#gaps.isEmpty ? [] : this.#gaps.lost(lookups, results)
       done(isRead && lost.length === 0 ? results : null, lost)
     }
-    const start = (done: Fetched): void => {
+    const start = (done: FetchCallback): void => {
       if (missing.length === 0) return answer(done)
       this.#seek(missing, (found) => {
         for (const [i, { place, open }] of missing.entries()) {
@@ -209,17 +209,17 @@ class LevelStateStore implements StateStore {
           results[place] = each
           if (!open.overtaken) this.#cache.set(open.storage, open.key, each)
         }
-        drop()
+        cancel()
         // If the damage could not be repaired, it is recorded by now.
         answer(done, found !== null)
       })
     }
-    return { start, drop }
+    return { start, cancel }
   }
 
-  write(batch: StateBatch, needsLogBatch: number): void {
+  write(batch: StateBatch, requiredWalBatch: number): void {
     const encoded = encodeBatch(batch, this.#overlay)
-    for (const { range, record } of batch.journals) {
+    for (const { range, record } of batch.changeLogs) {
       this.#damage.usesJournal(range)
       this.#newest = maxVersion(this.#newest, record.timestamp)
     }
@@ -228,22 +228,22 @@ class LevelStateStore implements StateStore {
       this.#fetches.overtake(storage, record.key)
       this.#cache.set(storage, record.key, record)
     }
-    this.#pace.wrote(Math.max(batch.records.length, batch.journals.length))
-    this.#queue.push(encoded, needsLogBatch)
+    this.#pace.wrote(Math.max(batch.records.length, batch.changeLogs.length))
+    this.#queue.push(encoded, requiredWalBatch)
   }
 
-  logDurable(logBatch: number): void {
+  onWalDurable(logBatch: number): void {
     this.#queue.logDurable(logBatch)
   }
 
-  lose(lookups: readonly Lookup[]): void {
+  markLost(lookups: readonly KeyLookup[]): void {
     const damages = lookups.map(({ storage, key, upTo }) => {
       // After all newer versions.
       const from = recordKey(storage, key, (upTo + 1) as Version)
       const gap = { from, to: endOfKey(storage, key), upTo }
-      return damageOf(gap, 'what was written there depended on what is lost', this.#written)
+      return corruptionFromGap(gap, 'what was written there depended on what is lost', this.#written)
     })
-    if (damages.length > 0) this.#damage.report(damages.reduce(union))
+    if (damages.length > 0) this.#damage.report(damages.reduce(mergeCorruption))
   }
 
   scan(page: Page, done: (rows: readonly Row[] | null, next: Key | null) => void): void {
@@ -278,7 +278,7 @@ class LevelStateStore implements StateStore {
     )
   }
 
-  journal(
+  forEachChangeLogRecord(
     { range, from, to }: { range: RangeId; from: Version; to: Version },
     each: (record: JournalRecord) => void,
     done: (whole: boolean) => void,
@@ -305,12 +305,12 @@ class LevelStateStore implements StateStore {
     )
   }
 
-  readJournal(page: JournalPage, done: (records: readonly JournalRecord[] | null, more: boolean) => void): void {
-    if (this.lacksJournal(page)) return done(null, false)
+  readChangeLog(page: JournalPage, done: (records: readonly JournalRecord[] | null, more: boolean) => void): void {
+    if (this.hasChangeLogGap(page)) return done(null, false)
     this.#readJournal(page, done)
   }
 
-  lacksJournal(span: JournalSpan): boolean {
+  hasChangeLogGap(span: ChangeLogSpan): boolean {
     return this.#gaps.hideJournal(span)
   }
 
@@ -319,14 +319,14 @@ class LevelStateStore implements StateStore {
     this.#damage.usesJournal(page.range)
     this.#read<JournalRecord, boolean>(
       `the journal of range ${page.range}`,
-      journalBounds(page),
+      changeLogBounds(page),
       (answer) => readJournals({ db: this.#db, limits: this.#limits }, page, answer),
       done,
     )
   }
 
-  readNamed(
-    names: readonly RecordName[],
+  readRecordsById(
+    names: readonly RecordId[],
     how: { bytesMax: number; isKept?: () => boolean },
     done: (records: readonly StateRecord[] | null) => void,
   ): void {
@@ -340,20 +340,20 @@ class LevelStateStore implements StateStore {
     )
   }
 
-  ingest(batch: StateBatch & { readonly allOf?: JournalSpan }, done: () => void): void {
-    for (const { range, record } of batch.journals) {
+  ingest(batch: StateBatch & { readonly replaces?: ChangeLogSpan }, done: () => void): void {
+    for (const { range, record } of batch.changeLogs) {
       this.#damage.usesJournal(range)
       this.#newest = maxVersion(this.#newest, record.timestamp)
     }
     for (const { record } of batch.records) this.#newest = maxVersion(this.#newest, record.version)
-    this.#pace.ingested(batch.records.length + batch.journals.length)
-    const { allOf, journals } = batch
-    if (allOf === undefined) return this.#ingest.write(batch, done)
-    const kept = new Set(journals.map(({ record }) => record.timestamp))
-    this.#ingest.write(batch, () => this.#collector.clearJournal(allOf, kept, done))
+    this.#pace.ingested(batch.records.length + batch.changeLogs.length)
+    const { replaces, changeLogs } = batch
+    if (replaces === undefined) return this.#ingest.write(batch, done)
+    const kept = new Set(changeLogs.map(({ record }) => record.timestamp))
+    this.#ingest.write(batch, () => this.#collector.clearJournal(replaces, kept, done))
   }
 
-  maybeRenew(storages: Checkpoint['storages']): boolean {
+  tryActivateIngested(storages: Checkpoint['storages']): boolean {
     if (storages.some((piece) => this.#overlay.hasOf(piece))) return false
     for (const { storage } of storages) {
       this.#cache.forget(storage)
@@ -368,29 +368,29 @@ class LevelStateStore implements StateStore {
     this.#collector.drop({ storage, span })
   }
 
-  collect(work: CollectWork, done: (collected: Collected) => void): void {
+  gc(work: CollectWork, done: (collected: GcResult) => void): void {
     this.#collector.collect(work, done)
   }
 
-  readonly halve: StateStore['halve'] = (work, done) => halve({ db: this.#db, reader: this.#reader }, work, done)
+  readonly estimateSplit: StateStore['estimateSplit'] = (work, done) => halve({ db: this.#db, reader: this.#reader }, work, done)
 
-  get journals(): ReadonlySet<RangeId> {
+  get changeLogs(): ReadonlySet<RangeId> {
     return this.#damage.journals
   }
 
-  findJournals(done: () => void): void {
+  discoverChangeLogs(done: () => void): void {
     this.#collector.findJournals((range) => this.#damage.usesJournal(range), done)
   }
 
-  collectJournal(...[work, done]: Parameters<StateStore['collectJournal']>): void {
+  gcChangeLog(...[work, done]: Parameters<StateStore['gcChangeLog']>): void {
     this.#collector.collectJournal(work, (deleted, more, last) => {
       if (!more && work.upTo === LAST_VERSION) this.#damage.journals.delete(work.range)
       done(deleted, more, last)
     })
   }
 
-  healedJournal(range: RangeId): void {
-    this.#db.healed({ journal: range })
+  markChangeLogRepaired(range: RangeId): void {
+    this.#db.markRepaired({ changeLog: range })
   }
 
   digest(slice: { storage: StorageId; span: Span; at: Version }, done: (digest: number | null) => void): void {
@@ -428,7 +428,7 @@ class LevelStateStore implements StateStore {
 
   /** The first record within each of these bounds. Null: one of them is damaged. */
   #seek(
-    missing: readonly { readonly bounds: Bounds }[],
+    missing: readonly { readonly bounds: KeyBounds }[],
     done: (found: readonly (Stored | null)[] | null) => void,
   ): void {
     const seeks = missing.map(({ bounds }) => bounds)
@@ -455,7 +455,7 @@ class LevelStateStore implements StateStore {
    */
   #read<T, Rest>(
     what: string,
-    bounds: Bounds,
+    bounds: KeyBounds,
     start: (answer: (error: Error | null, found: readonly T[], rest: Rest) => void) => void,
     done: (found: readonly T[] | null, rest: Rest) => void,
   ): void {
@@ -474,17 +474,17 @@ class LevelStateStore implements StateStore {
   }
 
   /** Damaged data is fetched from other replicas. An unknown format or a failing database ends the process. */
-  #refused(what: string, error: Error, bounds: readonly Bounds[]): void {
+  #refused(what: string, error: Error, bounds: readonly KeyBounds[]): void {
     if (!(error instanceof DamagedError)) return this.#fail(`${what} failed`, error)
     const places = error.key === null ? bounds : [onlyKey(error.key)]
     const damages = places.map(({ gte, lt }) =>
-      damageOf({ from: gte, to: lt, upTo: this.#newest }, `${what}: ${error.message}`, this.#written),
+      corruptionFromGap({ from: gte, to: lt, upTo: this.#newest }, `${what}: ${error.message}`, this.#written),
     )
-    this.#damage.report(damages.reduce(union))
+    this.#damage.report(damages.reduce(mergeCorruption))
   }
 
-  get #written(): Written {
-    return { highest: Number.POSITIVE_INFINITY, newest: this.#newest, journals: this.#damage.journals }
+  get #written(): StateExtent {
+    return { highestStorage: Number.POSITIVE_INFINITY, newestVersion: this.#newest, changeLogs: this.#damage.journals }
   }
 
   #fail(what: string, error: Error): never {

@@ -1,10 +1,10 @@
 import { assert } from '../../../common/base/assert.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Clock } from '../../../common/base/ports.js'
-import type { DbPut, StateDb } from '../types.js'
+import type { DbRow, StateDb } from '../types.js'
 import type { DbWriter } from './db-writer.js'
 import type { EncodedBatch } from './encode-batch.js'
-import type { OverlayRecord } from './overlay.js'
+import type { OverlayRecord } from './write-buffer.js'
 
 /**
  * How long a batch waits for others. Passing it to LevelDB costs a node about as much as applying it, and there is no
@@ -14,7 +14,7 @@ const GATHER_MS = 50
 
 interface Waiting {
   readonly batch: EncodedBatch
-  readonly needsLogBatch: number
+  readonly requiredWalBatch: number
 }
 
 interface Barrier {
@@ -75,10 +75,10 @@ export class WriteQueue {
     return this.#barriers.length > 0
   }
 
-  push(batch: EncodedBatch, needsLogBatch: number): void {
+  push(batch: EncodedBatch, requiredWalBatch: number): void {
     assert(!this.#closed, 'written to a closed state store')
     if (batch.puts.length === 0) return
-    this.#waiting.push({ batch, needsLogBatch })
+    this.#waiting.push({ batch, requiredWalBatch })
     this.#written++
     this.#bytes += batch.bytes
     this.#gather()
@@ -139,7 +139,7 @@ export class WriteQueue {
   #flush(taken: readonly EncodedBatch[]): void {
     this.#inFlight = true
     this.#wasBetween = false
-    const puts: DbPut[] = []
+    const puts: DbRow[] = []
     for (const batch of taken) for (const put of batch.puts) puts.push(put)
     this.#writer.attempt({
       alone: false,
@@ -164,8 +164,8 @@ export class WriteQueue {
   #take(): EncodedBatch[] {
     const taken: EncodedBatch[] = []
     let bytes = 0
-    for (const { batch, needsLogBatch } of this.#waiting) {
-      if (needsLogBatch > this.#durable) break
+    for (const { batch, requiredWalBatch } of this.#waiting) {
+      if (requiredWalBatch > this.#durable) break
       if (bytes > 0 && this.#limits.exceeds('stateBatchBytesTarget', bytes + batch.bytes)) break
       taken.push(batch)
       bytes += batch.bytes

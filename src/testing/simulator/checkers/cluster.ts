@@ -3,7 +3,7 @@ import type { LogIndex, NodeId, RangeId, Term } from '../../../common/base/ids.j
 import type { AppliedEntry } from '../../../store/kv/types.js'
 import type { PeerMessage } from '../../../store/replicas/ports.js'
 import type { Replica } from '../../../store/replicas/replica.js'
-import type { LogItem, NodeLog } from '../../../store/storage/types.js'
+import type { WalItem, Wal } from '../../../store/storage/types.js'
 import { AnswerChecker } from './answers.js'
 import { AppliedChecker, type AppliedState } from './applied.js'
 import { DurabilityChecker } from './durability.js'
@@ -80,15 +80,15 @@ export class ClusterCheckers {
     this.floors = new FloorChecker(this.violations, parts.kept, parts.nowMs)
   }
 
-  opened(node: NodeId, log: NodeLog): void {
+  opened(node: NodeId, log: Wal): void {
     this.logs.reopened(node, log)
-    for (const [range, { forgot }] of log.recovered) if (forgot) this.durability.forgot(node, range)
+    for (const [range, { hasLostData }] of log.recovered) if (hasLostData) this.durability.forgot(node, range)
     this.applied.restarted(node)
     this.#tables.restarted(node)
   }
 
   /** A node starts to write `items` to its log. Returns a function to be called when they are durable. */
-  wrote(node: NodeId, items: readonly LogItem[]): () => void {
+  wrote(node: NodeId, items: readonly WalItem[]): () => void {
     checkEntrySizes(this.violations, items, this.#parts.entryBytesMax)
     return this.logs.wrote(node, items)
   }

@@ -1,8 +1,8 @@
-import type { LogItem } from '../../../store/storage/types.js'
+import type { WalItem } from '../../../store/storage/types.js'
 import type { Violations } from './violations.js'
 
 /** Every log entry must fit into a message. Otherwise no other node could get it, and its range would be stuck. */
-export function checkEntrySizes(violations: Violations, items: readonly LogItem[], bytesMax: number): void {
+export function checkEntrySizes(violations: Violations, items: readonly WalItem[], bytesMax: number): void {
   for (const item of items) {
     if (item.kind !== 'entries') continue
     for (const { index, payload } of item.entries) {

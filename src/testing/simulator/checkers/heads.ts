@@ -1,4 +1,4 @@
-import { checksum, dataView, HEADER_BYTES, ROW_BYTES, readHeader, readRow } from '../../../store/storage/log/layout.js'
+import { checksum, dataView, HEADER_BYTES, ROW_BYTES, readHeader, readRow } from '../../../store/storage/wal/layout.js'
 import type { MemoryFiles } from '../world/files.js'
 
 /** Once at the start of the segment, and once in the records written with it. */

@@ -1,6 +1,6 @@
 import type { RangeId, StorageId, Version } from '../../../common/base/ids.js'
 import { contains } from '../../../common/range/span.js'
-import { decodeRecordKey, rangeOfJournal, timestampOfJournal } from '../../../store/storage/state/keys.js'
+import { decodeRecordKey, rangeOfChangeLogKey, timestampOfChangeLogKey } from '../../../store/storage/state/keys.js'
 import { JOURNAL, storageOf } from '../faults/state-damage.js'
 import type { SimNode } from '../node.js'
 
@@ -15,8 +15,8 @@ export function keptTooLongOn({ disk, store, place }: SimNode, old: (range: Rang
   for (const physical of disk.db.keys()) {
     const storage = storageOf(physical) as StorageId
     if (storage === JOURNAL) {
-      const range = rangeOfJournal(physical)
-      const timestamp = timestampOfJournal(physical)
+      const range = rangeOfChangeLogKey(physical)
+      const timestamp = timestampOfChangeLogKey(physical)
       if (timestamp <= old(range)) return `${place} has outcomes of range ${range} as old as ${timestamp}`
       continue
     }

@@ -1,6 +1,6 @@
 import type { StorageId } from '../../../common/base/ids.js'
 import { contains } from '../../../common/range/span.js'
-import { decodeRecordKey, rangeOfJournal } from '../../../store/storage/state/keys.js'
+import { decodeRecordKey, rangeOfChangeLogKey } from '../../../store/storage/state/keys.js'
 import { JOURNAL, storageOf } from '../faults/state-damage.js'
 import type { SimNode } from '../node.js'
 
@@ -14,7 +14,7 @@ export function leftoverOn({ disk, store, place }: SimNode): string | null {
   for (const physical of disk.db.keys()) {
     const storage = storageOf(physical) as StorageId
     if (storage === JOURNAL) {
-      const range = rangeOfJournal(physical)
+      const range = rangeOfChangeLogKey(physical)
       if (!ranges.has(range)) return `${place} has a journal of range ${range}, which nobody there needs`
       continue
     }

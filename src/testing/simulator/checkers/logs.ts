@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib'
 import type { LogIndex, NodeId, RangeId, ReplicaId, Term } from '../../../common/base/ids.js'
 import type { Entry } from '../../../store/raft/types.js'
-import type { Checkpoint, LogItem, NodeLog, RecoveredRange } from '../../../store/storage/types.js'
+import type { Checkpoint, WalItem, Wal, RecoveredRange } from '../../../store/storage/types.js'
 import type { Violations } from './violations.js'
 
 /** What one node has written to its log for one range. */
@@ -80,7 +80,7 @@ export class LogChecker {
   }
 
   /** The log starts to write `items`. Returns a function to be called when they are durable. */
-  wrote(node: NodeId, items: readonly LogItem[]): () => void {
+  wrote(node: NodeId, items: readonly WalItem[]): () => void {
     const written: { copy: Copy; last: LogIndex }[] = []
     const checkpoints: { copy: Copy; checkpoint: Checkpoint }[] = []
     const tombstones = items.filter((item) => item.kind === 'tombstone')
@@ -98,7 +98,7 @@ export class LogChecker {
       written.push({ copy, last: item.entries.at(-1)!.index })
     }
     return () => {
-      for (const { range, lowest } of tombstones) ofNode(this.#buriedFor, node).set(range, lowest)
+      for (const { range, minReplicaId } of tombstones) ofNode(this.#buriedFor, node).set(range, minReplicaId)
       for (const { copy, checkpoint } of checkpoints) {
         copy.checkpoint = checkpoint
         copy.base = checkpoint.truncated.index
@@ -109,11 +109,11 @@ export class LogChecker {
     }
   }
 
-  #tombstoned(node: NodeId, { range, lowest }: { range: RangeId; lowest: ReplicaId }): void {
+  #tombstoned(node: NodeId, { range, minReplicaId }: { range: RangeId; minReplicaId: ReplicaId }): void {
     const state = this.#copies.get(node)?.get(range)?.checkpoint
-    if (state != null && state.storages.length > 0 && !state.givenUp) this.#onTombstone(node, range, lowest)
+    if (state != null && state.storages.length > 0 && !state.isInvalidated) this.#onTombstone(node, range, minReplicaId)
     this.#copies.get(node)?.delete(range)
-    ofNode(this.#lowest, node).set(range, lowest)
+    ofNode(this.#lowest, node).set(range, minReplicaId)
   }
 
   /** A snapshot was installed, and the log does not have its last entry: the log continues after it. */
@@ -138,7 +138,7 @@ export class LogChecker {
   }
 
   /** The node has opened its log again, after a crash or a clean stop. */
-  reopened(node: NodeId, log: NodeLog): void {
+  reopened(node: NodeId, log: Wal): void {
     const before = this.#copies.get(node)
     this.#copies.delete(node)
     for (const [range, recovered] of log.recovered) this.#recovered({ node, range, recovered, log })
@@ -147,7 +147,7 @@ export class LogChecker {
       const { terms, syncedLast } = copy
       const recovered = log.recovered.get(range)
       // The node has noticed that it may have lost votes, and never uses that replica id again.
-      if (recovered?.forgot === true) {
+      if (recovered?.hasLostData === true) {
         this.#forgot(node, range, copy)
         continue
       }
@@ -165,7 +165,7 @@ export class LogChecker {
   }
 
   /** Removed replica ids must stay removed. */
-  #tombstonesAreBack(node: NodeId, log: NodeLog): void {
+  #tombstonesAreBack(node: NodeId, log: Wal): void {
     for (const [range, lowest] of this.#buriedFor.get(node) ?? []) {
       const now = log.tombstones.get(range) ?? 0
       this.#violations.require(
@@ -194,7 +194,7 @@ export class LogChecker {
     node: NodeId
     range: RangeId
     recovered: RecoveredRange
-    log: NodeLog
+    log: Wal
   }): void {
     const copy = this.#copy(node, range)
     const truncated = recovered.checkpoint?.truncated
@@ -204,7 +204,7 @@ export class LogChecker {
     }
     copy.checkpoint = recovered.checkpoint
     // Entries may be missing in the middle of the log.
-    if (recovered.forgot) return
+    if (recovered.hasLostData) return
     const reader = log.reader(range)
     for (let index = (truncated?.index ?? 0) + 1; index <= recovered.lastIndex; index++) {
       copy.terms[index] = reader.term(index as LogIndex)

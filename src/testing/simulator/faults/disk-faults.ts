@@ -335,8 +335,8 @@ function userKeysOf({ db }: SimDisk): readonly Key[] {
 }
 
 function bootsIn({ files }: DiskCopy): number[] {
-  const { boots } = readJson<{ boots: { id: number }[] }>(files.durable('node.json'), { boots: [] })
-  return boots.map((boot) => boot.id)
+  const { incarnations } = readJson<{ incarnations: { id: number }[] }>(files.durable('node.json'), { incarnations: [] })
+  return incarnations.map((boot) => boot.id)
 }
 
 /** Whether another node's disk shows that node `id` has started again since the copy was made, or that its log has continued. */

@@ -19,5 +19,5 @@ export function putUnwritten(
   cluster.alters(at.node, at.range)
   const { db } = node.disk
   db.isAltered = true
-  db.batch(encodeBatch({ records: [{ storage: at.storage, record }], journals: [] }, null).puts, () => {})
+  db.batch(encodeBatch({ records: [{ storage: at.storage, record }], changeLogs: [] }, null).puts, () => {})
 }

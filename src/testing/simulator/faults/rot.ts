@@ -1,6 +1,6 @@
-import { type FoundBatch, inspectBatch, type SegmentImage } from '../../../store/storage/log/inspect.js'
-import { dataView, RECORD_HEADER_BYTES } from '../../../store/storage/log/layout.js'
-import { LOG_DIRECTORY, segmentSequence } from '../../../store/storage/log/segments.js'
+import { type FoundBatch, inspectBatch, type SegmentImage } from '../../../store/storage/wal/inspect.js'
+import { dataView, RECORD_HEADER_BYTES } from '../../../store/storage/wal/layout.js'
+import { WAL_DIRECTORY, segmentSequence } from '../../../store/storage/wal/segments.js'
 import type { MemoryFiles } from '../world/files.js'
 import type { SeededRandom } from '../world/random.js'
 
@@ -59,7 +59,7 @@ function payloadsOf(files: MemoryFiles): Payload[] {
 function batchesOf(files: MemoryFiles): Placed[] {
   const batches: Placed[] = []
   for (const path of files.paths()) {
-    const segment = segmentSequence(path.slice(LOG_DIRECTORY.length + 1))
+    const segment = segmentSequence(path.slice(WAL_DIRECTORY.length + 1))
     if (segment === null) continue
     const bytes = files.contents(path)
     const image = { segment, path, bytes, view: dataView(bytes), end: bytes.length, unreadable: [] }

@@ -1,7 +1,7 @@
 import type { Version } from '../../../common/base/ids.js'
-import { damageOf, healed, union, type Written } from '../../../store/storage/damage.js'
-import { rangeOfJournal, startOfStorage } from '../../../store/storage/state/keys.js'
-import type { DbPut, Gap, Healed, StateDamage } from '../../../store/storage/types.js'
+import { corruptionFromGap, corruptionAfterRepair, mergeCorruption, type StateExtent } from '../../../store/storage/corruption.js'
+import { rangeOfChangeLogKey, startOfStorage } from '../../../store/storage/state/keys.js'
+import type { DbRow, StateGap, CorruptionRepair, StateCorruption } from '../../../store/storage/types.js'
 import type { SeededRandom } from '../world/random.js'
 import type { SortedRecords } from '../world/sorted-records.js'
 import { JOURNAL, storageOf } from './state-damage.js'
@@ -14,12 +14,12 @@ const ONE_BIT = 0.3
  * itself no longer needs the damaged records; a snapshot of a range split from it may still bring an older one, below
  * the session floor.
  */
-interface Damaged extends DbPut {
+interface Damaged extends DbRow {
   /** The original record, if a single flipped bit is the only damage; null: it can't be restored. */
-  readonly right: DbPut | null
+  readonly right: DbRow | null
 }
 
-export function isDamaged(put: DbPut): boolean {
+export function isDamaged(put: DbRow): boolean {
   return 'right' in put
 }
 
@@ -30,18 +30,18 @@ export class StateRot {
   /** Those of them that were detected. */
   readonly #found = new Set<string>()
   /** The damage that is recorded in the database. */
-  #damage: StateDamage | null = null
+  #damage: StateCorruption | null = null
 
-  get damage(): StateDamage | null {
+  get damage(): StateCorruption | null {
     return this.#damage
   }
 
-  get gaps(): readonly Gap[] {
+  get gaps(): readonly StateGap[] {
     return this.#damage?.gaps ?? NONE
   }
 
   /** Damages the value of one of these records. */
-  rot(records: SortedRecords, right: DbPut, random: SeededRandom): string {
+  rot(records: SortedRecords, right: DbRow, random: SeededRandom): string {
     const value = new Uint8Array(right.value)
     value[random.below(value.length)]! ^= 1 << random.below(8)
     const damaged: Damaged = { key: right.key, value, right: random.chance(ONE_BIT) ? right : null }
@@ -69,7 +69,7 @@ export class StateRot {
   }
 
   /** Corrects records with a single flipped bit. The other detected ones are lost; returns them as damage. */
-  mend(records: SortedRecords, written: Omit<Written, 'highest'>): StateDamage | null {
+  mend(records: SortedRecords, written: Omit<StateExtent, 'highestStorage'>): StateCorruption | null {
     const lost: string[] = []
     for (const key of this.#found) {
       if (!this.keys.delete(key)) continue
@@ -80,22 +80,22 @@ export class StateRot {
     this.#found.clear()
     if (lost.length === 0) return null
     const last = records.range({ gte: '', lt: '\xff', reverse: true, limit: 1, bytesMax: 1 }).map(({ key }) => key)
-    const highest = Math.max(...[...last, ...lost.map(bytesOf)].map(storageOf))
+    const highestStorage = Math.max(...[...last, ...lost.map(bytesOf)].map(storageOf))
     const damage = lost
-      .map((key) => damageOf(gapAt(records, key, written.newest), 'a block is damaged', { ...written, highest }))
-      .reduce(union)
+      .map((key) => corruptionFromGap(gapAt(records, key, written.newestVersion), 'a block is damaged', { ...written, highestStorage }))
+      .reduce(mergeCorruption)
     this.note(damage)
     return damage
   }
 
   /** Records the damage. */
-  note(damage: StateDamage): void {
-    this.#damage = this.#damage === null ? damage : union(this.#damage, damage)
+  note(damage: StateCorruption): void {
+    this.#damage = this.#damage === null ? damage : mergeCorruption(this.#damage, damage)
   }
 
-  healed(what: Healed): void {
+  healed(what: CorruptionRepair): void {
     for (const name of this.keys) if (isHealed(bytesOf(name), what)) this.keys.delete(name)
-    this.#damage = this.#damage && healed(this.#damage, what)
+    this.#damage = this.#damage && corruptionAfterRepair(this.#damage, what)
   }
 
   clear(): void {
@@ -113,16 +113,16 @@ export class StateRot {
   }
 }
 
-const NONE: readonly Gap[] = []
+const NONE: readonly StateGap[] = []
 
-function isHealed(key: Uint8Array, what: Healed): boolean {
+function isHealed(key: Uint8Array, what: CorruptionRepair): boolean {
   if ('storage' in what) return storageOf(key) === what.storage
-  if ('journal' in what) return storageOf(key) === JOURNAL && rangeOfJournal(key) === what.journal
+  if ('changeLog' in what) return storageOf(key) === JOURNAL && rangeOfChangeLogKey(key) === what.changeLog
   return what.filled.some(({ gte, lt }) => Buffer.compare(key, gte) >= 0 && Buffer.compare(key, lt) < 0)
 }
 
 /** From the previous record to the next one. */
-function gapAt(records: SortedRecords, key: string, upTo: Version): Gap {
+function gapAt(records: SortedRecords, key: string, upTo: Version): StateGap {
   const beside = { gte: '', lt: '\xff', limit: 1, bytesMax: 1 }
   const [before] = records.range({ ...beside, lt: key, reverse: true })
   const [behind] = records.range({ ...beside, gte: key, reverse: false })

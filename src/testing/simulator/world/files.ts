@@ -1,6 +1,6 @@
 import { assert } from '../../../common/base/assert.js'
 import { type Random, randomBelow } from '../../../common/base/ports.js'
-import type { Files, LogFile } from '../../../store/storage/files.js'
+import type { Files, WalFile } from '../../../store/storage/files.js'
 
 const SECTOR_BYTES = 512
 /** A disk with sectors of 4 KiB loses this much at once. */
@@ -79,8 +79,8 @@ export class MemoryFiles implements Files {
     return {
       list: (directory) => alive(() => this.list(directory)),
       makeDirectory: (directory) => alive(() => this.makeDirectory(directory)),
-      createLogFile: (path, size) => alive(() => this.createLogFile(path, size)),
-      openLogFile: (path) => alive(() => this.openLogFile(path)),
+      createWalFile: (path, size) => alive(() => this.createWalFile(path, size)),
+      openWalFile: (path) => alive(() => this.openWalFile(path)),
       read: (path) => alive(() => this.read(path)),
       replace: (path, bytes) => alive(() => this.replace(path, bytes)),
       remove: (path) => alive(() => this.remove(path)),
@@ -200,15 +200,15 @@ export class MemoryFiles implements Files {
     this.#atOnce()
   }
 
-  async createLogFile(path: string, size: number): Promise<LogFile> {
+  async createWalFile(path: string, size: number): Promise<WalFile> {
     await this.#later(this.#syncLatencyMs())
     if (this.failure !== null) throw this.failure
     if (this.isFull) throw Object.assign(new Error('ENOSPC: no space left on device'), { code: 'ENOSPC' })
     this.#add(path, new Uint8Array(size), 0)
-    return this.openLogFile(path)
+    return this.openWalFile(path)
   }
 
-  async openLogFile(path: string): Promise<LogFile> {
+  async openWalFile(path: string): Promise<WalFile> {
     this.#atOnce()
     const inode = this.#inodes.get(path)
     if (inode === undefined) throw Object.assign(new Error(`ENOENT: no such file, open '${path}'`), { code: 'ENOENT' })
@@ -290,7 +290,7 @@ interface Handle {
   schedule(latencyMs: number, action: () => void): void
 }
 
-class MemoryLogFile implements LogFile {
+class MemoryLogFile implements WalFile {
   readonly #inode: Inode
   readonly #handle: Handle
   #isWriting = false

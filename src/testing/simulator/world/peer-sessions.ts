@@ -3,7 +3,7 @@ import { HoldfastError } from '../../../common/base/errors.js'
 import type { BootId, NodeId } from '../../../common/base/ids.js'
 import type { Random } from '../../../common/base/ports.js'
 import type { PeerFrame, PeerMessage } from '../../../store/replicas/ports.js'
-import type { BootsSeen } from '../../../store/storage/boots-seen.js'
+import type { PeerIncarnations } from '../../../store/storage/peer-incarnations.js'
 import { helloOf, refusalOf, wordOf } from '../../../server/peers/handshake-check.js'
 import type { PeerIdentity } from '../../../server/peers/peer-types.js'
 import type { PeerHello } from '../../../server/peers/wire/handshake.js'
@@ -30,7 +30,7 @@ export interface PeerSessionsParts {
   readonly identity: PeerIdentity
   /** The last synced batch of the node's log. */
   lastBatch(): number
-  readonly bootsSeen: BootsSeen
+  readonly bootsSeen: PeerIncarnations
   readonly process: SimProcess
   readonly random: Random
   readonly wire: PeerWire
@@ -255,7 +255,7 @@ export class PeerSessions {
   #frame(from: NodeId, { session, batch, frame }: Packet & { kind: 'frame' }): void {
     if (this.#parts.bootsSeen.isKeptOut(from)) this.forget(from)
     if (this.#accepted.has(session)) {
-      this.#parts.bootsSeen.heard({ node: frame.from, boot: frame.boot, batch })
+      this.#parts.bootsSeen.onFrame({ node: frame.from, boot: frame.boot, batch })
       return this.#parts.frame(frame)
     }
     this.#parts.wire.send(from, { kind: 'reset', session })

@@ -1,10 +1,10 @@
-import type { DbPut } from '../../../store/storage/types.js'
+import type { DbRow } from '../../../store/storage/types.js'
 
 const CHUNK_RECORDS_MAX = 512
 
 interface Chunk {
   readonly keys: string[]
-  readonly puts: DbPut[]
+  readonly puts: DbRow[]
 }
 
 export interface StringBounds {
@@ -23,7 +23,7 @@ export class SortedRecords {
   readonly #chunks: Chunk[] = [{ keys: [], puts: [] }]
 
   /** Returns the former record. */
-  put(key: string, put: DbPut): DbPut | null {
+  put(key: string, put: DbRow): DbRow | null {
     const place = this.#chunkOf(key)
     const chunk = this.#chunks[place]!
     const at = lowerBound(chunk.keys, key)
@@ -39,7 +39,7 @@ export class SortedRecords {
   }
 
   /** Returns the removed record. */
-  remove(key: string): DbPut | null {
+  remove(key: string): DbRow | null {
     const place = this.#chunkOf(key)
     const chunk = this.#chunks[place]!
     const at = lowerBound(chunk.keys, key)
@@ -55,8 +55,8 @@ export class SortedRecords {
     return keys[lowerBound(keys, key)] === key
   }
 
-  range({ gte, lt, reverse, limit, bytesMax }: StringBounds): DbPut[] {
-    const rows: DbPut[] = []
+  range({ gte, lt, reverse, limit, bytesMax }: StringBounds): DbRow[] {
+    const rows: DbRow[] = []
     if (gte >= lt) return rows
     const step = reverse ? -1 : 1
     let place = this.#chunkOf(reverse ? lt : gte)

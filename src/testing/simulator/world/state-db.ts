@@ -1,8 +1,8 @@
 import { assert } from '../../../common/base/assert.js'
 import { isSameBytes } from '../../../common/base/bytes.js'
 import type { Random } from '../../../common/base/ports.js'
-import type { Written } from '../../../store/storage/damage.js'
-import type { DbPut, Gap, Healed, ScrubStatus, StateDamage, StateDb, StateVerdict } from '../../../store/storage/types.js'
+import type { StateExtent } from '../../../store/storage/corruption.js'
+import type { DbRow, StateGap, CorruptionRepair, ScrubStatus, StateCorruption, StateDb, StateDbHealth } from '../../../store/storage/types.js'
 import { isOf } from '../faults/state-damage.js'
 import { isDamaged, StateRot } from '../faults/state-rot.js'
 import type { SeededRandom } from './random.js'
@@ -46,10 +46,10 @@ export interface MemoryStateDbOptions {
 
 /** A batch that was not synced yet. */
 interface Unsynced {
-  readonly puts: readonly DbPut[]
+  readonly puts: readonly DbRow[]
   readonly removed: readonly string[]
   /** The former records, in the order of the changes. */
-  undo: { readonly key: string; readonly before: DbPut | null; readonly wasRotten: boolean }[]
+  undo: { readonly key: string; readonly before: DbRow | null; readonly wasRotten: boolean }[]
   /** The memtable to which the batch was written. */
   table: number
 }
@@ -95,7 +95,7 @@ export class MemoryStateDb implements StateDb {
   syncFailure: Error | null = null
   /** Set by tests to make the database busy. */
   isMadeBusy = false
-  onFlaw: () => void = () => {}
+  onCorruptTable: () => void = () => {}
   /** Called for each batch when it is started, with the physical keys that it writes. */
   onBatch: (keys: readonly Uint8Array[]) => void = () => {}
   /** The same for deletes. */
@@ -128,21 +128,21 @@ export class MemoryStateDb implements StateDb {
   }
 
   get scrub(): ScrubStatus {
-    return { tables: 0, unwalked: 0, damagedTables: 0 }
+    return { tables: 0, uncheckedTables: 0, corruptTables: 0 }
   }
 
   /** Checks, like `openStateDb`, whether the database belongs to our log and is complete. */
-  open({ disk, marker, written }: { disk: string; marker: number; written: Omit<Written, 'highest'> }): StateVerdict {
-    const what =
+  open({ disk, marker, written }: { disk: string; marker: number; written: Omit<StateExtent, 'highestStorage'> }): StateDbHealth {
+    const reason =
       this.#disk !== null && this.#disk !== disk
         ? `it belongs to disk ${this.#disk}, not to ${disk}`
         : this.#marker < marker
           ? `it does not hold the state as of sync ${marker}`
           : null
-    if (what !== null) this.wipe()
+    if (reason !== null) this.wipe()
     this.#disk = disk
-    if (what !== null) return { kind: 'lost', what }
-    if (this.#lacks('walk over the files')) return { kind: 'whole' }
+    if (reason !== null) return { kind: 'lost', reason }
+    if (this.#lacks('walk over the files')) return { kind: 'intact' }
     // Damage that the scrub may find later is in files that are not checked at the start. Hidden records are not among
     // them: a damaged record is detected by its checksum when it is read, but a record missing from the index is not.
     for (const key of this.#rot.keys) {
@@ -150,8 +150,8 @@ export class MemoryStateDb implements StateDb {
       else this.#scrubLater(key)
     }
     this.#rot.mend(this.#records, written)
-    const { damage } = this.#rot
-    return damage === null ? { kind: 'whole' } : { kind: 'damaged', damage }
+    const { damage: corruption } = this.#rot
+    return corruption === null ? { kind: 'intact' } : { kind: 'corrupt', corruption }
   }
 
   /** Whether a record is damaged that will be detected. */
@@ -192,7 +192,7 @@ export class MemoryStateDb implements StateDb {
     this.#schedule(this.#random.next() * SCRUB_MS_MAX, () => {
       if (!this.#rot.keys.has(key)) return
       this.#rot.find(key)
-      this.onFlaw()
+      this.onCorruptTable()
     })
   }
 
@@ -207,7 +207,7 @@ export class MemoryStateDb implements StateDb {
   }
 
   /** A batch becomes visible when it is done, but a crash before that may preserve it too. */
-  batch(puts: readonly DbPut[], done: (error: Error | null) => void): void {
+  batch(puts: readonly DbRow[], done: (error: Error | null) => void): void {
     this.onBatch(puts.map(({ key }) => key))
     this.#change({ puts: puts.map(copyOf), removed: [], undo: [], table: 0 }, done)
   }
@@ -228,7 +228,7 @@ export class MemoryStateDb implements StateDb {
 
   seek(
     seeks: readonly { gte: Uint8Array; lt: Uint8Array }[],
-    done: (error: Error | null, found: readonly (DbPut | null)[]) => void,
+    done: (error: Error | null, found: readonly (DbRow | null)[]) => void,
   ): void {
     const found = seeks.map(({ gte, lt }) => {
       const bounds = { gte: stringOf(gte), lt: stringOf(lt), reverse: false, limit: 1, bytesMax: 1 }
@@ -239,7 +239,7 @@ export class MemoryStateDb implements StateDb {
 
   range(
     bounds: { gte: Uint8Array; lt: Uint8Array; reverse: boolean; limit: number; bytesMax: number },
-    done: (error: Error | null, rows: readonly DbPut[]) => void,
+    done: (error: Error | null, rows: readonly DbRow[]) => void,
   ): void {
     const rows = this.#records.range({ ...bounds, gte: stringOf(bounds.gte), lt: stringOf(bounds.lt) })
     this.#read(() => done(null, rows))
@@ -266,26 +266,26 @@ export class MemoryStateDb implements StateDb {
     })
   }
 
-  reopen(written: Omit<Written, 'highest'>, done: (error: Error | null, damage: StateDamage | null) => void): void {
+  reopen(written: Omit<StateExtent, 'highestStorage'>, done: (error: Error | null, damage: StateCorruption | null) => void): void {
     this.#after(this.#latencyMs, () =>
       this.isFull ? done(diskFull(), null) : done(null, this.#rot.mend(this.#records, written)),
     )
   }
 
-  locate({ gte, lt }: { gte: Uint8Array; lt: Uint8Array }, done: (isFound: boolean) => void): void {
+  findCorruptTable({ gte, lt }: { gte: Uint8Array; lt: Uint8Array }, done: (isFound: boolean) => void): void {
     this.#after(this.#latencyMs, () => done(this.#rot.locate(stringOf(gte), stringOf(lt))))
   }
 
-  get gaps(): readonly Gap[] {
+  get gaps(): readonly StateGap[] {
     return this.#rot.gaps
   }
 
-  markDamaged(damage: StateDamage, done: (error: Error | null) => void): void {
+  markCorrupt(damage: StateCorruption, done: (error: Error | null) => void): void {
     this.#rot.note(damage)
     this.#after(this.#latencyMs, () => done(null))
   }
 
-  healed(what: Healed): void {
+  markRepaired(what: CorruptionRepair): void {
     this.#rot.healed(what)
   }
 
@@ -324,7 +324,7 @@ export class MemoryStateDb implements StateDb {
   }
 
   /** All records, in order. */
-  all(): DbPut[] {
+  all(): DbRow[] {
     return this.#records.range({ gte: '', lt: '\xff', reverse: false, limit: Infinity, bytesMax: Infinity })
   }
 
@@ -456,7 +456,7 @@ function diskFull(): Error {
   return Object.assign(new Error('no space left on the simulated disk'), { code: 'ENOSPC' })
 }
 
-function copyOf({ key, value }: DbPut): DbPut {
+function copyOf({ key, value }: DbRow): DbRow {
   return { key: new Uint8Array(key), value: new Uint8Array(value) }
 }
 

@@ -2,9 +2,9 @@ import { assert } from '../../../common/base/assert.js'
 import type { RangeId, ReplicaId } from '../../../common/base/ids.js'
 import type { Lineage } from '../../kv/types.js'
 import type { Entry } from '../../raft/types.js'
-import type { Checkpoint, LogItem } from '../types.js'
+import type { Checkpoint, WalItem } from '../types.js'
 import { packCheckpoint } from './bodies.js'
-import type { LogContents } from './ranges.js'
+import type { LogContents } from './contents.js'
 import {
   birthRecord,
   checkpointRecord,
@@ -27,7 +27,7 @@ interface End {
  * Checks a batch against the content of the log before it is written, and creates its records. Entries must follow the
  * existing ones, truncation points must not decrease, and removed replicas must not return.
  */
-export function admit(items: readonly LogItem[], contents: LogContents): LogRecord[] {
+export function admit(items: readonly WalItem[], contents: LogContents): LogRecord[] {
   const admission = new Admission(contents)
   for (const item of items) admission.take(item)
   return admission.records
@@ -45,7 +45,7 @@ class Admission {
     this.#contents = contents
   }
 
-  take(item: LogItem): void {
+  take(item: WalItem): void {
     switch (item.kind) {
       case 'entries':
         for (const entry of item.entries) this.#entry(item.range, entry)
@@ -99,12 +99,12 @@ class Admission {
     }
   }
 
-  #tombstone({ range, lowest, vacated }: Extract<LogItem, { kind: 'tombstone' }>): void {
+  #tombstone({ range, minReplicaId, vacated }: Extract<WalItem, { kind: 'tombstone' }>): void {
     const before = this.#tombstones.get(range) ?? this.#contents.tombstones.get(range) ?? 0
-    assert(lowest >= before, 'a tombstone went back', range, before, lowest)
-    this.#tombstones.set(range, lowest)
+    assert(minReplicaId >= before, 'a tombstone went back', range, before, minReplicaId)
+    this.#tombstones.set(range, minReplicaId)
     this.#ends.set(range, { last: 0, truncated: 0, added: [{ index: 0, term: 0 }] })
-    this.records.push(tombstoneRecord(range, lowest, 'drop', vacated))
+    this.records.push(tombstoneRecord(range, minReplicaId, 'drop', vacated))
   }
 
   /**

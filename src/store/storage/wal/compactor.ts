@@ -3,7 +3,7 @@ import type { LogIndex, RangeId } from '../../../common/base/ids.js'
 import type { Entry } from '../../raft/types.js'
 import { RECORD_HEADER_BYTES } from './layout.js'
 import type { RangeLog } from './range-log.js'
-import type { LogContents } from './ranges.js'
+import type { LogContents } from './contents.js'
 import { entryRecord, type LogRecord } from './records.js'
 
 /** Number of full segments allowed besides the needed data before entries are copied. */

@@ -1,14 +1,14 @@
 import { link, mkdir, open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { UnknownFormatError } from '../../../common/protocol/log/errors.js'
-import { damageOf, union, type Written } from '../damage.js'
-import { readJournalRecord, readRecord } from '../state/read-record.js'
-import type { Gap, StateDamage } from '../types.js'
+import { corruptionFromGap, mergeCorruption, type StateExtent } from '../corruption.js'
+import { readChangeLogRecord, readRecord } from '../state/read-record.js'
+import type { StateGap, StateCorruption } from '../types.js'
 import { isUnreadable } from '../unreadable.js'
-import { keptIn } from './damage-file.js'
+import { keptIn } from './corruption-file.js'
 import { type LiveTable, type Manifest, tableName, userKey } from './manifest.js'
-import { type MendedTable, mendTable, tableOfKeys } from './mend-table.js'
-import { isOwnKey } from './own-keys.js'
+import { type MendedTable, mendTable, tableOfKeys } from './rebuild-table.js'
+import { isOwnKey } from './reserved-keys.js'
 import { syncDirectory } from './sync-files.js'
 import type { Entry } from './table-format.js'
 import { writeManifest, writeSynced } from './write-manifest.js'
@@ -21,14 +21,14 @@ const DELETION = 0
 
 export interface Mended {
   /** Null: nothing is lost. */
-  readonly damage: StateDamage | null
+  readonly damage: StateCorruption | null
   /** Makes the repaired tables part of the database. The damage must be recorded before. */
   readonly finish: () => Promise<void>
 }
 
 export interface ToMend {
   readonly bad: ReadonlyMap<LiveTable, string>
-  readonly written: Written
+  readonly written: StateExtent
   /**
    * Keys of the last sync markers, ascending. They are written again if they were lost: all data that they stand for
    * exists or is recorded as damaged, but without them a start would take the whole state for an outdated one.
@@ -46,8 +46,8 @@ export async function mendTables(
   { bad, written, markers }: ToMend,
 ): Promise<Mended> {
   const tables = new Map(manifest.tables.map((table) => [table.number, table]))
-  const damages: StateDamage[] = []
-  const missing: Omit<Gap, 'upTo'>[] = []
+  const damages: StateCorruption[] = []
+  const missing: Omit<StateGap, 'upTo'>[] = []
   let { nextFile } = manifest
   const add = async (level: number, { file, ...keys }: NonNullable<MendedTable['rest']>): Promise<void> => {
     const number = nextFile++
@@ -62,19 +62,19 @@ export async function mendTables(
     missing.push(...gaps)
     if (gaps.length > 0 && file !== null) await keep(directory, tableName(table.number))
     for (const gap of gaps) {
-      const damage = damageOf({ ...gap, upTo: written.newest }, `table ${table.number}: ${what}`, written)
+      const damage = corruptionFromGap({ ...gap, upTo: written.newestVersion }, `table ${table.number}: ${what}`, written)
       if (damage.gaps.length > 0) damages.push(damage)
     }
   }
   const lost = markers.filter((key) => missing.some((gap) => isWithin(key, gap)))
   if (lost.length > 0) await add(0, tableOfKeys(lost, manifest.lastSequence))
   return {
-    damage: damages.length === 0 ? null : damages.reduce(union),
+    damage: damages.length === 0 ? null : damages.reduce(mergeCorruption),
     finish: () => writeManifest(directory, manifest, { tables: [...tables.values()], nextFile }),
   }
 }
 
-function isWithin(key: Uint8Array, { from, to }: Omit<Gap, 'upTo'>): boolean {
+function isWithin(key: Uint8Array, { from, to }: Omit<StateGap, 'upTo'>): boolean {
   return Buffer.compare(key, from) >= 0 && Buffer.compare(key, to) < 0
 }
 
@@ -97,7 +97,7 @@ function isWhole({ key, value }: Entry): boolean {
   const physical = userKey(key)
   if (key[physical.length] === DELETION || isOwnKey(physical)) return true
   try {
-    if (JOURNAL_PREFIX.equals(physical.subarray(0, JOURNAL_PREFIX.length))) readJournalRecord({ key: physical, value })
+    if (JOURNAL_PREFIX.equals(physical.subarray(0, JOURNAL_PREFIX.length))) readChangeLogRecord({ key: physical, value })
     else readRecord({ key: physical, value })
     return true
   } catch (error) {

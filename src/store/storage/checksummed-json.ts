@@ -1,13 +1,13 @@
 import { crc32 } from 'node:zlib'
 
 /** Small JSON files, readable by people, with a checksum of their own content. */
-export function printChecked(contents: Record<string, unknown>): Uint8Array {
+export function encodeChecksummedJson(contents: Record<string, unknown>): Uint8Array {
   const text = `${JSON.stringify({ ...contents, checksum: checksumOf(contents) }, null, 2)}\n`
   return new Uint8Array(Buffer.from(text, 'utf8'))
 }
 
 /** The content without the checksum; null if the checksum is wrong or the bytes are no JSON object. */
-export function parseChecked(bytes: Uint8Array): Record<string, unknown> | null {
+export function decodeChecksummedJson(bytes: Uint8Array): Record<string, unknown> | null {
   const json = parseObject(bytes)
   if (json instanceof Error) return null
   const { checksum, ...contents } = json

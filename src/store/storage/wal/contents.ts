@@ -1,9 +1,9 @@
 import type { LogIndex, RangeId, ReplicaId, StorageId, Term } from '../../../common/base/ids.js'
 import type { Lineage, LineagePiece } from '../../kv/types.js'
-import type { NodeRecord, RecoveredRange, Vacated } from '../types.js'
+import type { NodeRecord, RecoveredRange, VacatedSpan } from '../types.js'
 import { pastIn, unpackVacated } from './bodies.js'
 import type { Row } from './layout.js'
-import type { Place } from './places.js'
+import type { Place } from './entry-locations.js'
 import { RangeLog, type RecordPlace, type SegmentUse } from './range-log.js'
 import { birthOf, birthRecord, isDrop, type LogRecord, nodeOf, nodeRecord, tombstoneRecord } from './records.js'
 
@@ -11,13 +11,13 @@ import { birthOf, birthRecord, isDrop, type LogRecord, nodeOf, nodeRecord, tombs
 export class LogContents {
   readonly #ranges = new Map<RangeId, RangeLog>()
   readonly #tombstones = new Map<RangeId, ReplicaId>()
-  readonly #vacated = new Map<RangeId, Vacated>()
+  readonly #vacated = new Map<RangeId, VacatedSpan>()
   /**
    * For ranges created by a split, the range that they were split from, and the version of the split. Kept for all
    * ancestors of existing ranges.
    */
   #births = new Map<RangeId, LineagePiece>()
-  #node: NodeRecord = { nextStorage: 1 as StorageId, disk: '', boot: 0, stateMarker: 0 }
+  #node: NodeRecord = { nextStorage: 1 as StorageId, directoryToken: '', incarnationCounter: 0, stateMarker: 0 }
   #hasLostDisk = false
   /** Per segment, the number of entries that are neither replaced nor truncated. */
   readonly #liveEntries = new Map<number, number>()
@@ -48,7 +48,7 @@ export class LogContents {
     return this.#tombstones
   }
 
-  get vacated(): ReadonlyMap<RangeId, Vacated> {
+  get vacated(): ReadonlyMap<RangeId, VacatedSpan> {
     return this.#vacated
   }
 
@@ -95,7 +95,7 @@ export class LogContents {
         this.#births.set(range, birthOf(row))
         return
       case 'node':
-        this.#hasLostDisk = body === null && this.#node.disk === ''
+        this.#hasLostDisk = body === null && this.#node.directoryToken === ''
         this.#node = nodeOf(row, body, this.#node)
     }
   }

@@ -1,4 +1,4 @@
-import type { LogFile } from '../files.js'
+import type { WalFile } from '../files.js'
 import { isUnreadable } from '../unreadable.js'
 import type { SegmentImage } from './inspect.js'
 import { BLOCK_BYTES, dataView, roundUp } from './layout.js'
@@ -19,7 +19,7 @@ export class SegmentReader implements SegmentImage {
   /** Allocated for the whole file; parts that were never read use no physical memory. */
   readonly bytes: Uint8Array
   readonly view: DataView
-  readonly #file: LogFile
+  readonly #file: WalFile
   readonly #pieceBytes: number
   #end = 0
   #unreadable: readonly number[] = []
@@ -30,7 +30,7 @@ export class SegmentReader implements SegmentImage {
     path,
     file,
     pieceBytes,
-  }: { segment: number; path: string; file: LogFile; pieceBytes: number }) {
+  }: { segment: number; path: string; file: WalFile; pieceBytes: number }) {
     this.segment = segment
     this.path = path
     this.#file = file
@@ -78,7 +78,7 @@ export class SegmentReader implements SegmentImage {
 }
 
 /** Null: it can't be read. */
-function readBlock(file: LogFile, at: number): Uint8Array | null {
+function readBlock(file: WalFile, at: number): Uint8Array | null {
   try {
     return file.readSync({ at, length: Math.min(BLOCK_BYTES, file.size - at) })
   } catch (error) {

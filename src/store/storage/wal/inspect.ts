@@ -11,7 +11,7 @@ import {
   FRONT,
   HEADER_BYTES,
   isZero,
-  LOG_FORMAT,
+  WAL_FORMAT,
   type PlacedRow,
   RECORD_HEADER_BYTES,
   ROW_BYTES,
@@ -145,8 +145,8 @@ function tableFault(
 function headerAt(image: SegmentImage, at: number, expected: { copy: number; offset: number }): BatchHeader | null {
   const header = readHeader(image.view, at)
   if (header === null || header.segment !== image.segment) return null
-  if (header.format !== LOG_FORMAT) {
-    const what = `is of log format ${header.format}, and this program knows ${LOG_FORMAT}`
+  if (header.format !== WAL_FORMAT) {
+    const what = `is of log format ${header.format}, and this program knows ${WAL_FORMAT}`
     throw new HoldfastError('INTERNAL', `${image.path} at offset ${at} ${what}: it was written by another version`)
   }
   return header.copy === expected.copy && header.offset === expected.offset ? header : null

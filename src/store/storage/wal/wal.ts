@@ -1,34 +1,34 @@
 import { assert } from '../../../common/base/assert.js'
 import type { LogIndex, RangeId, ReplicaId } from '../../../common/base/ids.js'
 import type { LogReader } from '../../raft/types.js'
-import type { LogItem, NodeLog, NodeRecord, RecoveredRange } from '../types.js'
-import { admit } from './admission.js'
-import { Carrier } from './carry.js'
+import type { WalItem, Wal, NodeRecord, RecoveredRange } from '../types.js'
+import { admit } from './batch-builder.js'
+import { Carrier } from './compactor.js'
 import { BatchEncoder, type EncodedBatch } from './encode.js'
 import { ANY_REACH, BATCH_BYTES_MIN, BLOCK_BYTES, RECORD_HEADER_BYTES, ROW_BYTES, roundUp } from './layout.js'
-import type { LogContents } from './ranges.js'
+import type { LogContents } from './contents.js'
 import { RangeReader } from './reader.js'
 import type { LogRecord } from './records.js'
 import { type Recovery, recover } from './recover.js'
-import { failure, type LogOptions, type Segment, type Segments } from './segments.js'
+import { failure, type WalOptions, type Segment, type Segments } from './segments.js'
 
 /**
  * Opens the node's log in the directory `log/`, and creates an empty one if there is none. When this resolves, the
  * whole log was read, checked and made durable.
  *
- * Throws LogForgot, with file and offset, if data was lost and it is unknown which; HoldfastError INTERNAL if the log
+ * Throws WalDataLossError, with file and offset, if data was lost and it is unknown which; HoldfastError INTERNAL if the log
  * can't be written. Afterwards every failure to write, sync or read is `fatal`.
  */
-export async function openNodeLog(options: LogOptions): Promise<NodeLog> {
+export async function openWal(options: WalOptions): Promise<Wal> {
   return new SegmentedLog(options, await recover(options))
 }
 
 /** A segment is at least this many times as large as its head. */
 const HEAD_SHARE = 4
 
-class SegmentedLog implements NodeLog {
+class SegmentedLog implements Wal {
   readonly recovered: ReadonlyMap<RangeId, RecoveredRange>
-  readonly #options: LogOptions
+  readonly #options: WalOptions
   readonly #contents: LogContents
   readonly #segments: Segments
   readonly #encoder = new BatchEncoder()
@@ -44,7 +44,7 @@ class SegmentedLog implements NodeLog {
   /** Null: no append is in progress. */
   #appendingSinceMs: number | null = null
 
-  constructor(options: LogOptions, { contents, segments, nextNumber, nextAt, reach }: Recovery) {
+  constructor(options: WalOptions, { contents, segments, nextNumber, nextAt, reach }: Recovery) {
     this.#options = options
     this.#contents = contents
     this.#segments = segments
@@ -52,10 +52,10 @@ class SegmentedLog implements NodeLog {
     this.#at = nextAt
     this.#bytesMax = 2 ** reach
     this.recovered = contents.recovered()
-    for (const [range, { forgot }] of this.recovered) {
+    for (const [range, { hasLostData }] of this.recovered) {
       const what =
         'the log may have lost votes or acknowledged writes of this replica: it stays silent until its range replaces it'
-      if (forgot) options.logger.log('error', what, { range })
+      if (hasLostData) options.logger.log('error', what, { range })
     }
     this.#carrier = new Carrier({
       contents,
@@ -69,7 +69,7 @@ class SegmentedLog implements NodeLog {
     return this.#contents.tombstones
   }
 
-  get vacated(): NodeLog['vacated'] {
+  get vacated(): Wal['vacated'] {
     return this.#contents.vacated
   }
 
@@ -81,8 +81,8 @@ class SegmentedLog implements NodeLog {
     return this.#segments.isFull
   }
 
-  whenSpace(action: () => void): void {
-    this.#segments.whenSpace(action)
+  whenSpaceAvailable(action: () => void): void {
+    this.#segments.whenSpaceAvailable(action)
   }
 
   get oldestUnsyncedMs(): number {
@@ -102,7 +102,7 @@ class SegmentedLog implements NodeLog {
     return this.#segments.diskBytes
   }
 
-  append(items: readonly LogItem[], done: () => void): void {
+  append(items: readonly WalItem[], done: () => void): void {
     assert(
       this.#isOpen && this.#appendingSinceMs === null,
       'an append to a log that is closed or still busy with another',
@@ -140,7 +140,7 @@ class SegmentedLog implements NodeLog {
     return this.#contents.configurations(range)
   }
 
-  damaged(range: RangeId): readonly LogIndex[] {
+  corruptIndexes(range: RangeId): readonly LogIndex[] {
     return this.#contents.damaged(range)
   }
 

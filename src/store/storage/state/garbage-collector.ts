@@ -1,14 +1,14 @@
 import type { Span } from '../../../common/base/descriptor.js'
 import type { Key, RangeId, StorageId, Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
-import type { Collected, DbPut, JournalSpan, StateDb, StateStore } from '../types.js'
-import { type Bounds, journalBounds, onlyKey, recordBounds } from './bounds.js'
-import { CollectPass, type CollectWork, isCut, type StoredRow } from './collect-pass.js'
-import type { CollectionPace } from './collection-pace.js'
+import type { GcResult, DbRow, ChangeLogSpan, StateDb, StateStore } from '../types.js'
+import { type KeyBounds, changeLogBounds, onlyKey, recordBounds } from './bounds.js'
+import { CollectPass, type CollectWork, isCut, type StoredRow } from './gc-pass.js'
+import type { CollectionPace } from './gc-throttle.js'
 import type { DbReader } from './db-reader.js'
 import type { Deletions } from './deletions.js'
 import type { Gaps } from './gaps.js'
-import { JOURNALS_END, journalKey, rangeOfJournal, timestampOfJournal } from './keys.js'
+import { CHANGE_LOGS_END, changeLogKey, rangeOfChangeLogKey, timestampOfChangeLogKey } from './keys.js'
 import { readRecord } from './read-record.js'
 import { UnsyncedDeletes } from './unsynced-deletes.js'
 
@@ -28,7 +28,7 @@ export class Collector {
   readonly #gaps: Gaps
   readonly #deletions: Deletions
   readonly #pace: CollectionPace
-  readonly #onError: (error: Error, bounds: Bounds) => void
+  readonly #onError: (error: Error, bounds: KeyBounds) => void
   readonly #afterWritten: (passed: () => void) => void
   readonly #unsynced: UnsyncedDeletes
   readonly #dropping: Piece[] = []
@@ -41,7 +41,7 @@ export class Collector {
     gaps: Gaps
     deletions: Deletions
     pace: CollectionPace
-    onError: (error: Error, bounds: Bounds) => void
+    onError: (error: Error, bounds: KeyBounds) => void
     afterWritten: (passed: () => void) => void
   }) {
     this.#db = parts.db
@@ -63,20 +63,20 @@ export class Collector {
     this.#closed = true
   }
 
-  collect(work: CollectWork, done: (collected: Collected) => void): void {
+  collect(work: CollectWork, done: (collected: GcResult) => void): void {
     const { storage, keys } = work
     const parts = {
       limits: this.#limits,
       // As of now: a pass itself keeps track of its own deletes.
       isUnsynced: this.#unsynced.picture(storage),
-      isDamaged: (bounds: Bounds) => this.#gaps.hide(bounds),
+      isDamaged: (bounds: KeyBounds) => this.#gaps.hide(bounds),
     }
     const spans = keys?.map((key) => ({ start: key, end: `${key}\0` as Key })) ?? [work.span]
     const passes = spans.map((span) => new CollectPass({ ...work, span }, parts))
     const victims: Uint8Array[] = []
     let read = 0
     let deleted = 0
-    const end = (next: Key | null) => done({ read, deleted, next, left: passes.flatMap(({ left }) => left) })
+    const end = (next: Key | null) => done({ read, deleted, next, deferredKeys: passes.flatMap(({ left }) => left) })
     const next = (at: number): void => {
       const pass = passes[at]
       if (pass === undefined) return end(passes.at(-1)?.next ?? null)
@@ -105,27 +105,27 @@ export class Collector {
   /** Reports each range that has journal records, with one read per range. */
   findJournals(found: (range: RangeId) => void, done: () => void): void {
     const next = (from: number): void =>
-      this.#range({ gte: journalKey(from as RangeId, 0), lt: JOURNALS_END, limit: 1 }, (records) => {
+      this.#range({ gte: changeLogKey(from as RangeId, 0), lt: CHANGE_LOGS_END, limit: 1 }, (records) => {
         const [first] = records ?? []
         if (first === undefined) return done()
-        const range = rangeOfJournal(first.key)
+        const range = rangeOfChangeLogKey(first.key)
         found(range)
         next(range + 1)
       })
     next(0)
   }
 
-  collectJournal(...[{ range, from, upTo, may }, done]: Parameters<StateStore['collectJournal']>): void {
-    const bounds = { gte: journalKey(range, from ?? 0), lt: journalKey(range, upTo + 1) }
+  collectJournal(...[{ range, from, upTo, canDelete }, done]: Parameters<StateStore['gcChangeLog']>): void {
+    const bounds = { gte: changeLogKey(range, from ?? 0), lt: changeLogKey(range, upTo + 1) }
     this.#afterWritten(() =>
       this.#readPaced(bounds, asItIs, (found) => {
         if (found === null || found.length === 0) return done(0, false)
         const more = isCut(found, this.#limits)
-        const last = timestampOfJournal(found.at(-1)!.key)
+        const last = timestampOfChangeLogKey(found.at(-1)!.key)
         this.#deletions.remove(
           keysOf(found),
           (deleted) => (deleted ? done(found.length, more, last) : done(0, true)),
-          may,
+          canDelete,
         )
       }),
     )
@@ -135,14 +135,14 @@ export class Collector {
    * Deletes the records in this part of a journal, except `kept`. Write those first: a read of LevelDB ends only at a
    * record that exists, and without them it would step over the whole deleted journal of an earlier replica each time.
    */
-  clearJournal({ range, from, to }: JournalSpan, kept: ReadonlySet<Version>, done: () => void): void {
-    const bounds = journalBounds({ range, from, to: kept.has(to) ? ((to - 1) as Version) : to })
-    this.clear(bounds, (key) => kept.has(timestampOfJournal(key)), done)
+  clearJournal({ range, from, to }: ChangeLogSpan, kept: ReadonlySet<Version>, done: () => void): void {
+    const bounds = changeLogBounds({ range, from, to: kept.has(to) ? ((to - 1) as Version) : to })
+    this.clear(bounds, (key) => kept.has(timestampOfChangeLogKey(key)), done)
   }
 
   /** Deletes the records within these bounds, except those to be kept. */
-  clear(bounds: Bounds, isKept: (key: Uint8Array) => boolean, done: () => void): void {
-    const next = ({ gte, lt }: Bounds): void =>
+  clear(bounds: KeyBounds, isKept: (key: Uint8Array) => boolean, done: () => void): void {
+    const next = ({ gte, lt }: KeyBounds): void =>
       this.#range({ gte, lt }, (found) => {
         const last = found?.at(-1)
         if (found === null || last === undefined) return done()
@@ -169,7 +169,7 @@ export class Collector {
     if (piece === undefined) return
     const { storage, span } = piece
     const { gte, lt } = recordBounds(piece)
-    const take = (found: readonly DbPut[] | null): void => {
+    const take = (found: readonly DbRow[] | null): void => {
       if (found !== null && found.length > 0) {
         const next = isCut(found, this.#limits) ? onlyKey(found.at(-1)!.key).lt : null
         const later = (): void => this.#deletions.later(DROP_PAUSE_MS, () => this.#dropFrom(next))
@@ -177,18 +177,18 @@ export class Collector {
       }
       if (from === null) this.#dropping.shift()
       // If only part of a storage id is dropped, the rest is still in use and may be what the damage concerns.
-      if (from === null && found !== null && span.start === '' && span.end === null) this.#db.healed({ storage })
+      if (from === null && found !== null && span.start === '' && span.end === null) this.#db.markRepaired({ storage })
       this.#dropFrom(null)
     }
     this.#afterWritten(() => this.#readPaced({ gte: from ?? gte, lt }, asItIs, take))
   }
 
-  #range(bounds: Bounds & { readonly limit?: number }, done: (found: readonly DbPut[] | null) => void): void {
+  #range(bounds: KeyBounds & { readonly limit?: number }, done: (found: readonly DbRow[] | null) => void): void {
     this.#read(bounds, asItIs, done)
   }
 
   /** For work that nobody waits for. */
-  #readPaced<T>(bounds: Bounds, of: (put: DbPut) => T, done: (found: readonly T[] | null) => void): void {
+  #readPaced<T>(bounds: KeyBounds, of: (put: DbRow) => T, done: (found: readonly T[] | null) => void): void {
     this.#pace.next(() => {
       if (this.#closed) return
       this.#read(bounds, of, (found) => {
@@ -203,8 +203,8 @@ export class Collector {
    * bit is corrected.
    */
   #read<T>(
-    { gte, lt, limit = this.#limits.stateReadRowsMax }: Bounds & { readonly limit?: number },
-    of: (put: DbPut) => T,
+    { gte, lt, limit = this.#limits.stateReadRowsMax }: KeyBounds & { readonly limit?: number },
+    of: (put: DbRow) => T,
     done: (found: readonly T[] | null) => void,
   ): void {
     this.#reader.read<readonly T[]>(
@@ -222,7 +222,7 @@ export class Collector {
   }
 }
 
-function decoded<T>(rows: readonly DbPut[], of: (put: DbPut) => T): { refused: Error | null; found: readonly T[] } {
+function decoded<T>(rows: readonly DbRow[], of: (put: DbRow) => T): { refused: Error | null; found: readonly T[] } {
   try {
     return { refused: null, found: rows.map(of) }
   } catch (refused) {
@@ -230,14 +230,14 @@ function decoded<T>(rows: readonly DbPut[], of: (put: DbPut) => T): { refused: E
   }
 }
 
-function asItIs(put: DbPut): DbPut {
+function asItIs(put: DbRow): DbRow {
   return put
 }
 
-function storedRow(put: DbPut): StoredRow {
+function storedRow(put: DbRow): StoredRow {
   return { put, record: readRecord(put) }
 }
 
-function keysOf(found: readonly DbPut[]): Uint8Array[] {
+function keysOf(found: readonly DbRow[]): Uint8Array[] {
   return found.map(({ key }) => key)
 }

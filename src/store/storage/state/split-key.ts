@@ -1,7 +1,7 @@
 import type { Span } from '../../../common/base/descriptor.js'
 import { groupOf, nextGroup } from '../../../common/base/group.js'
 import type { Key, StorageId } from '../../../common/base/ids.js'
-import type { DbPut, Halving, StateDb } from '../types.js'
+import type { DbRow, SplitEstimate, StateDb } from '../types.js'
 import { recordBounds } from './bounds.js'
 import type { DbReader } from './db-reader.js'
 import { readRecord } from './read-record.js'
@@ -23,7 +23,7 @@ type Search<T> = Generator<Question, T, unknown>
 export function halve(
   { db, reader }: { db: Pick<StateDb, 'size' | 'range'>; reader: Pick<DbReader, 'read'> },
   { storage, span, aboveBytes }: { storage: StorageId; span: Span; aboveBytes: number },
-  done: (halving: Halving | null) => void,
+  done: (halving: SplitEstimate | null) => void,
 ): void {
   const search = findCut(span, aboveBytes)
   const goOn = (error: unknown, answer?: unknown): void => {
@@ -33,7 +33,7 @@ export function halve(
     const bounds = recordBounds({ storage, span: value.span })
     if (value.asks === 'size') return reader.read<number>(bounds, (answer) => db.size(bounds, answer), goOn)
     const page = { ...bounds, reverse: value.asks === 'last', limit: 1, bytesMax: 1 }
-    reader.read<readonly DbPut[]>(
+    reader.read<readonly DbRow[]>(
       bounds,
       (answer) => db.range(page, answer),
       (failure, [row]) => {
@@ -51,21 +51,21 @@ export function halve(
 }
 
 /** Of the boundaries before and behind the middle key, or its group, the one that leaves the halves more alike. */
-function* findCut({ start, end }: Span, aboveBytes: number): Search<Halving> {
+function* findCut({ start, end }: Span, aboveBytes: number): Search<SplitEstimate> {
   const bytes = yield* sizeOf({ start, end })
   const middle = bytes > aboveBytes ? yield* findMiddle({ start, end }, bytes) : undefined
-  if (middle === undefined) return { bytes, cut: null }
+  if (middle === undefined) return { bytes, split: null }
   const group = groupOf(middle)
   const behind = group === null ? (`${middle}\0` as Key) : nextGroup(group)
   const next = end === null || behind < end ? yield* keyOf('first', { start: behind, end }) : undefined
-  let cut = { at: group ?? middle, smallerBytes: 0 }
-  for (const at of [cut.at, next && (groupOf(next) ?? next)]) {
+  let split = { key: group ?? middle, smallerBytes: 0 }
+  for (const at of [split.key, next && (groupOf(next) ?? next)]) {
     if (at === undefined || at <= start) continue
     const before = yield* sizeOf({ start, end: at })
     const smallerBytes = Math.min(before, bytes - before)
-    if (smallerBytes > cut.smallerBytes) cut = { at, smallerBytes }
+    if (smallerBytes > split.smallerBytes) split = { key: at, smallerBytes }
   }
-  return { bytes, cut }
+  return { bytes, split }
 }
 
 /** Bisection. Both ends are always keys that exist, so long common prefixes and empty stretches cost no steps. */

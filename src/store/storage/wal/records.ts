@@ -1,7 +1,7 @@
 import type { LogIndex, RangeId, ReplicaId, StorageId, Term, Version } from '../../../common/base/ids.js'
 import type { LineagePiece } from '../../kv/types.js'
 import type { Entry, HardState } from '../../raft/types.js'
-import type { NodeRecord, Vacated } from '../types.js'
+import type { NodeRecord, VacatedSpan } from '../types.js'
 import { packDisk, packVacated, unpackDisk } from './bodies.js'
 import type { Row } from './layout.js'
 
@@ -83,16 +83,16 @@ export function birthOf({ index, timestamp }: Row): LineagePiece {
  * `index` is the next storage id, `term` the number of the boot, `timestamp` the marker of the state store; the body
  * identifies the disk.
  */
-export function nodeRecord({ nextStorage, disk, boot, stateMarker }: NodeRecord): LogRecord {
-  const body = packDisk(disk)
-  const row = { index: nextStorage, term: boot, timestamp: stateMarker, length: body.length, body }
+export function nodeRecord({ nextStorage, directoryToken, incarnationCounter, stateMarker }: NodeRecord): LogRecord {
+  const body = packDisk(directoryToken)
+  const row = { index: nextStorage, term: incarnationCounter, timestamp: stateMarker, length: body.length, body }
   return { type: 'node', kind: null, range: 0, ...row }
 }
 
 /** `body` null: it is damaged. */
 export function nodeOf({ index, term, timestamp }: Row, body: Uint8Array | null, before: NodeRecord): NodeRecord {
-  const disk = body === null ? before.disk : unpackDisk(body)
-  return { nextStorage: index as StorageId, disk, boot: term, stateMarker: timestamp }
+  const directoryToken = body === null ? before.directoryToken : unpackDisk(body)
+  return { nextStorage: index as StorageId, directoryToken, incarnationCounter: term, stateMarker: timestamp }
 }
 
 /**
@@ -103,7 +103,7 @@ export function tombstoneRecord(
   range: number,
   lowest: ReplicaId,
   how: 'drop' | 'remember',
-  vacated?: Vacated,
+  vacated?: VacatedSpan,
 ): LogRecord {
   const term = how === 'drop' ? 0 : 1
   const body = vacated === undefined ? NO_BODY : packVacated(vacated)

@@ -5,9 +5,9 @@ const TOP = '.'
 
 /**
  * Whether the previous process shut down cleanly. Removes its mark durably, so that the next start finds one only if
- * `writeCleanMark` was reached again.
+ * `writeShutdownMarker` was reached again.
  */
-export async function takeCleanMark(files: Files): Promise<boolean> {
+export async function consumeShutdownMarker(files: Files): Promise<boolean> {
   const mark = await files.read(FILE)
   if (mark === null) return false
   await files.remove(FILE)
@@ -16,6 +16,6 @@ export async function takeCleanMark(files: Files): Promise<boolean> {
 }
 
 /** Call this last, when the log and the state store are closed. */
-export async function writeCleanMark(files: Files): Promise<void> {
+export async function writeShutdownMarker(files: Files): Promise<void> {
   await files.replace(FILE, new Uint8Array(Buffer.from('this node was stopped in order\n')))
 }

@@ -1,8 +1,8 @@
 import type { StorageId } from '../../../common/base/ids.js'
 import { isBefore } from '../../../common/base/span.js'
-import type { Filling, GapFiller, StateDb, StatePiece } from '../types.js'
+import type { GapFill, GapFiller, StateDb, StateSlice } from '../types.js'
 import { boundsOf, recordBounds } from './bounds.js'
-import type { Collector } from './collector.js'
+import type { Collector } from './garbage-collector.js'
 import type { Gaps } from './gaps.js'
 import type { Ingest } from './ingest.js'
 import { behind, recordKey, startOfStorage, versionOf } from './keys.js'
@@ -13,12 +13,12 @@ import { behind, recordKey, startOfStorage, versionOf } from './keys.js'
  * effect but to begin anew.
  */
 export class FillGaps implements GapFiller {
-  readonly #db: Pick<StateDb, 'gaps' | 'healed'>
+  readonly #db: Pick<StateDb, 'gaps' | 'markRepaired'>
   readonly #gaps: Gaps
   readonly #collector: Collector
   readonly #ingest: Ingest
 
-  constructor(parts: { db: Pick<StateDb, 'gaps' | 'healed'>; gaps: Gaps; collector: Collector; ingest: Ingest }) {
+  constructor(parts: { db: Pick<StateDb, 'gaps' | 'markRepaired'>; gaps: Gaps; collector: Collector; ingest: Ingest }) {
     this.#db = parts.db
     this.#gaps = parts.gaps
     this.#collector = parts.collector
@@ -29,11 +29,11 @@ export class FillGaps implements GapFiller {
     return this.#gaps.isEmpty
   }
 
-  missing(pieces: readonly StatePiece[]): readonly StatePiece[] {
+  missing(pieces: readonly StateSlice[]): readonly StateSlice[] {
     return this.#gaps.within(pieces)
   }
 
-  readable<Piece extends StatePiece>(piece: Piece): Piece | null {
+  readablePrefix<Piece extends StateSlice>(piece: Piece): Piece | null {
     return this.missing([piece]).reduce<Piece | null>((rest, gap) => rest && before(rest, gap), piece)
   }
 
@@ -42,24 +42,24 @@ export class FillGaps implements GapFiller {
     return this.#db.gaps.some(({ from, to }) => Buffer.compare(from, start) <= 0 && Buffer.compare(to, end) >= 0)
   }
 
-  fill({ storage, span, after, next, upTo, records }: Filling, done: () => void): void {
+  fill({ storage, span, after, next, upTo, records }: GapFill, done: () => void): void {
     const lt = next === null ? recordBounds({ storage, span }).lt : behind(storage, next)
     const kept = new Set(records.map(({ key, version }) => nameOf(recordKey(storage, key, version))))
     const isKept = (key: Uint8Array): boolean => versionOf(key) > upTo || kept.has(nameOf(key))
     this.#collector.clear({ gte: behind(storage, after), lt }, isKept, () => {
-      const batch = { records: records.map((record) => ({ storage, record })), journals: [] }
+      const batch = { records: records.map((record) => ({ storage, record })), changeLogs: [] }
       this.#ingest.write(batch, done, { alone: true })
     })
   }
 
-  filled(pieces: readonly StatePiece[], needed: readonly StatePiece[]): void {
-    this.#db.healed({ filled: pieces.map(boundsOf), needed: needed.map(boundsOf) })
+  markFilled(pieces: readonly StateSlice[], needed: readonly StateSlice[]): void {
+    this.#db.markRepaired({ filled: pieces.map(boundsOf), needed: needed.map(boundsOf) })
   }
 }
 
 /** The part of the piece before the gap, which begins within the whole piece. */
-function before<Piece extends StatePiece>(piece: Piece, gap: StatePiece): Piece | null {
-  if (piece.kind === 'journal' && gap.kind === 'journal') {
+function before<Piece extends StateSlice>(piece: Piece, gap: StateSlice): Piece | null {
+  if (piece.kind === 'changeLog' && gap.kind === 'changeLog') {
     if (gap.from <= piece.from) return null
     return gap.from < piece.to ? { ...piece, to: gap.from } : piece
   }

@@ -1,9 +1,9 @@
 import { open, readFile, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Version } from '../../../common/base/ids.js'
-import { parseChecked, printChecked } from '../checked-json.js'
-import { damageOf, healed, union, type Written } from '../damage.js'
-import type { Gap, Healed, StateDamage } from '../types.js'
+import { decodeChecksummedJson, encodeChecksummedJson } from '../checksummed-json.js'
+import { corruptionFromGap, corruptionAfterRepair, mergeCorruption, type StateExtent } from '../corruption.js'
+import type { StateGap, CorruptionRepair, StateCorruption } from '../types.js'
 import { isUnreadable } from '../unreadable.js'
 import { syncDirectory } from './sync-files.js'
 
@@ -26,10 +26,10 @@ export function keptIn(directory: string): string {
  */
 export class DamageFile {
   readonly #directory: string
-  #damage: StateDamage | null | 'unreadable'
+  #damage: StateCorruption | null | 'unreadable'
   #writing: Promise<void> = Promise.resolve()
 
-  private constructor(directory: string, damage: StateDamage | null | 'unreadable') {
+  private constructor(directory: string, damage: StateCorruption | null | 'unreadable') {
     this.#directory = directory
     this.#damage = damage
   }
@@ -45,11 +45,11 @@ export class DamageFile {
   }
 
   /** 'unreadable': there was damage, but it is no longer known where. */
-  get damage(): StateDamage | null | 'unreadable' {
+  get damage(): StateCorruption | null | 'unreadable' {
     return this.#damage
   }
 
-  get gaps(): readonly Gap[] {
+  get gaps(): readonly StateGap[] {
     return known(this.#damage)?.gaps ?? NONE
   }
 
@@ -58,29 +58,29 @@ export class DamageFile {
     return this.#writing
   }
 
-  add(damage: StateDamage): Promise<void> {
+  add(damage: StateCorruption): Promise<void> {
     const before = known(this.#damage)
-    this.#damage = before === null ? damage : union(before, damage)
+    this.#damage = before === null ? damage : mergeCorruption(before, damage)
     return this.#write()
   }
 
   /** Adds the damage found when the database was opened, and removes journals that no replica here needs any more. */
-  async inspected(found: StateDamage | null, written: Written): Promise<StateDamage | null> {
+  async inspected(found: StateCorruption | null, written: StateExtent): Promise<StateCorruption | null> {
     if (this.#damage === 'unreadable') {
-      const all = damageOf({ ...EVERYTHING, upTo: written.newest }, `${NAME} is unreadable`, written)
+      const all = corruptionFromGap({ ...EVERYTHING, upTo: written.newestVersion }, `${NAME} is unreadable`, written)
       this.#damage = all.gaps.length === 0 ? null : all
       await this.#write()
     }
     if (found !== null) await this.add(found)
-    const needed = new Set(written.journals)
-    for (const journal of known(this.#damage)?.journals ?? []) if (!needed.has(journal)) await this.heal({ journal })
+    const needed = new Set(written.changeLogs)
+    for (const changeLog of known(this.#damage)?.changeLogs ?? []) if (!needed.has(changeLog)) await this.heal({ changeLog })
     return known(this.#damage)
   }
 
-  async heal(what: Healed): Promise<void> {
+  async heal(what: CorruptionRepair): Promise<void> {
     const before = known(this.#damage)
     if (before === null) return
-    const after = healed(before, what)
+    const after = corruptionAfterRepair(before, what)
     this.#damage = after
     if (!isSame(before, after)) await this.#write()
   }
@@ -102,7 +102,7 @@ export class DamageFile {
       const temporary = `${path}.new`
       const file = await open(temporary, 'w', 0o600)
       try {
-        await file.writeFile(printChecked(printed(damage)))
+        await file.writeFile(encodeChecksummedJson(printed(damage)))
         await file.sync()
       } finally {
         await file.close()
@@ -113,17 +113,17 @@ export class DamageFile {
   }
 }
 
-const NONE: readonly Gap[] = []
+const NONE: readonly StateGap[] = []
 
-function isSame(before: StateDamage, after: StateDamage | null): boolean {
+function isSame(before: StateCorruption, after: StateCorruption | null): boolean {
   return after !== null && JSON.stringify(printed(before)) === JSON.stringify(printed(after))
 }
 
-function known(damage: StateDamage | null | 'unreadable'): StateDamage | null {
+function known(damage: StateCorruption | null | 'unreadable'): StateCorruption | null {
   return damage === 'unreadable' ? null : damage
 }
 
-function printed({ gaps, ...damage }: StateDamage): Record<string, unknown> {
+function printed({ gaps, ...damage }: StateCorruption): Record<string, unknown> {
   return { ...damage, gaps: gaps.map(({ from, to, upTo }) => ({ from: hex(from), to: hex(to), upTo })) }
 }
 
@@ -132,9 +132,9 @@ function hex(bytes: Uint8Array): string {
 }
 
 /** Null: the file's checksum is wrong. */
-function parsed(bytes: Uint8Array): StateDamage | null {
-  const found = parseChecked(bytes) as
-    | (Omit<StateDamage, 'gaps'> & { gaps: { from: string; to: string; upTo: Version }[] })
+function parsed(bytes: Uint8Array): StateCorruption | null {
+  const found = decodeChecksummedJson(bytes) as
+    | (Omit<StateCorruption, 'gaps'> & { gaps: { from: string; to: string; upTo: Version }[] })
     | null
   if (found === null) return null
   const gaps = found.gaps.map(({ from, to, upTo }) => ({
@@ -142,5 +142,5 @@ function parsed(bytes: Uint8Array): StateDamage | null {
     to: Buffer.from(to, 'hex'),
     upTo,
   }))
-  return { what: found.what, storages: found.storages, journals: found.journals, gaps }
+  return { reason: found.reason, storages: found.storages, changeLogs: found.changeLogs, gaps }
 }

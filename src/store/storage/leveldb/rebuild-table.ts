@@ -1,6 +1,6 @@
 import { DamagedError } from '../../../common/protocol/log/errors.js'
 import { onlyKey } from '../state/bounds.js'
-import type { Gap } from '../types.js'
+import type { StateGap } from '../types.js'
 import { checkedEnd, maskedCrc32c, mendFlip } from './crc32c.js'
 import { type LiveTable, userKey } from './manifest.js'
 import {
@@ -19,7 +19,7 @@ import { writeVarint } from './varint.js'
 export interface MendedTable {
   /** Null: none of its blocks is intact. */
   readonly rest: (Pick<LiveTable, 'smallest' | 'largest'> & { readonly file: Uint8Array }) | null
-  readonly gaps: readonly Omit<Gap, 'upTo'>[]
+  readonly gaps: readonly Omit<StateGap, 'upTo'>[]
 }
 
 /** A block as it is in the file, with its trailer. Keys include what LevelDB appends. */
@@ -39,7 +39,7 @@ interface WholeBlock {
  */
 export function mendTable(table: LiveTable, file: Buffer, isWhole: (entry: Entry) => boolean): MendedTable {
   const blocks: WholeBlock[] = []
-  const gaps: Omit<Gap, 'upTo'>[] = []
+  const gaps: Omit<StateGap, 'upTo'>[] = []
   const last = () => blocks.at(-1)?.last ?? table.smallest
   let isGap = false
   for (const handle of handlesOf(file) ?? searched(file)) {
@@ -62,7 +62,7 @@ export function mendTable(table: LiveTable, file: Buffer, isWhole: (entry: Entry
   return { rest: { file: tableOf(blocks), smallest: blocks[0]!.first, largest: last() }, gaps }
 }
 
-function gapOf(from: Uint8Array, to: Uint8Array): Omit<Gap, 'upTo'> {
+function gapOf(from: Uint8Array, to: Uint8Array): Omit<StateGap, 'upTo'> {
   return { from: userKey(from), to: userKey(to) }
 }
 

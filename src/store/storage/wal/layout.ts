@@ -20,7 +20,7 @@ export const BATCH_BYTES_MIN = 2 * BLOCK_BYTES
 export const FILLER = 0xff
 
 const MAGIC = 0x424c4648 // 'HFLB'
-export const LOG_FORMAT = 4
+export const WAL_FORMAT = 4
 
 export const FRONT = 1
 export const BACK = 2
@@ -91,7 +91,7 @@ type OfCopy = Pick<BatchHeader, 'copy' | 'contentsCrc'>
 
 function writeHeader(view: DataView, at: number, header: Omit<BatchHeader, keyof OfCopy>, own: OfCopy): void {
   view.setUint32(at, MAGIC, true)
-  view.setUint16(at + 4, LOG_FORMAT, true)
+  view.setUint16(at + 4, WAL_FORMAT, true)
   view.setUint8(at + 6, own.copy)
   view.setUint8(at + 7, header.reach)
   setU64(view, at + 8, header.number)

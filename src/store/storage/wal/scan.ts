@@ -1,6 +1,6 @@
 import type { Logger } from '../../../common/base/ports.js'
-import type { LogFile } from '../files.js'
-import { LogForgot } from './forgot.js'
+import type { WalFile } from '../files.js'
+import { WalDataLossError } from './data-loss-error.js'
 import {
   type Flaw,
   type FoundBatch,
@@ -10,8 +10,8 @@ import {
   type SegmentImage,
 } from './inspect.js'
 import { ANY_REACH, BLOCK_BYTES, isZero, RECORD_HEADER_BYTES, readHeader } from './layout.js'
-import { mend } from './mend.js'
-import { LogContents } from './ranges.js'
+import { mend } from './repair-batch.js'
+import { LogContents } from './contents.js'
 import { SegmentReader } from './read-segment.js'
 import type { Segment } from './segments.js'
 
@@ -64,7 +64,7 @@ export class LogScan {
     this.#pieceBytes = pieceBytes
   }
 
-  segment(sequence: number, path: string, file: LogFile): void {
+  segment(sequence: number, path: string, file: WalFile): void {
     const image = new SegmentReader({ segment: sequence, path, file, pieceBytes: this.#pieceBytes })
     let segment: Segment = { sequence, path, file, bytes: file.size }
     this.segments.push(segment)
@@ -160,6 +160,6 @@ export class LogScan {
   }
 }
 
-function forgot(path: string, offset: number, what: string): LogForgot {
-  return new LogForgot({ path, offset, what })
+function forgot(path: string, offset: number, what: string): WalDataLossError {
+  return new WalDataLossError({ path, offset, what })
 }

@@ -1,7 +1,7 @@
 import { Packr } from 'msgpackr'
 import type { RangeId } from '../../../common/base/ids.js'
 import type { Lineage } from '../../kv/types.js'
-import type { Checkpoint, Vacated } from '../types.js'
+import type { Checkpoint, VacatedSpan } from '../types.js'
 import { dataView, getU64, setU64 } from './layout.js'
 
 // No record structures, as with them a body would depend on what was packed before it.
@@ -39,12 +39,12 @@ export function unpackCheckpoint(body: Uint8Array, born: (range: RangeId) => Lin
   return { ...checkpoint, bookkeeping: { ...bookkeeping, lineage: { ...bookkeeping.lineage, before: born(past) } } }
 }
 
-export function packVacated(vacated: Vacated): Uint8Array {
+export function packVacated(vacated: VacatedSpan): Uint8Array {
   return new Uint8Array(packr.pack(vacated))
 }
 
-export function unpackVacated(body: Uint8Array): Vacated {
-  return packr.unpack(body) as Vacated
+export function unpackVacated(body: Uint8Array): VacatedSpan {
+  return packr.unpack(body) as VacatedSpan
 }
 
 export function packDisk(disk: string): Uint8Array {

@@ -2,7 +2,7 @@ import { HoldfastError } from '../../common/base/errors.js'
 import type { BootId, NodeId } from '../../common/base/ids.js'
 import type { Clock, Logger } from '../../common/base/ports.js'
 import type { MarkedNode, PeerSurvey, RecoveryRecord } from '../../common/base/recovery.js'
-import { parseChecked, printChecked } from './checked-json.js'
+import { decodeChecksummedJson, encodeChecksummedJson } from './checksummed-json.js'
 import type { Files } from './files.js'
 import { isMadeBefore } from './rejoin-mark.js'
 
@@ -19,7 +19,7 @@ const SILENT_MS_MAX = 2_000
 const LATE_MS_MAX = 10_000
 
 /** What a node reports of itself. Its current boot is the last one in its history. */
-export interface Claim {
+export interface PeerClaim {
   readonly node: NodeId
   readonly boot: BootId
   readonly history: {
@@ -39,7 +39,7 @@ interface Seen {
   batch: number
 }
 
-export interface BootsSeenOptions {
+export interface PeerIncarnationsOptions {
   readonly clock: Clock
   readonly logger: Logger
   /** Default 10 s. */
@@ -60,7 +60,7 @@ export interface BootsSeenOptions {
  * The file also has the records of recoveries from a lost majority. A node that one of them has given up is refused
  * until it has a rejoin mark from after that: its replicas belong to groups that were replaced.
  */
-export class BootsSeen {
+export class PeerIncarnations {
   readonly #files: Files
   readonly #clock: Clock
   readonly #writeEveryMs: number
@@ -80,7 +80,7 @@ export class BootsSeen {
 
   private constructor(
     files: Files,
-    { clock, writeEveryMs = WRITE_EVERY_MS }: BootsSeenOptions,
+    { clock, writeEveryMs = WRITE_EVERY_MS }: PeerIncarnationsOptions,
     seen: Map<NodeId, Seen>,
     records: readonly RecoveryRecord[] = [],
   ) {
@@ -96,20 +96,20 @@ export class BootsSeen {
    * A damaged file is treated like a missing one. Until the other nodes have connected again, a node that was restored
    * from an old copy is not noticed; that is only worth a warning.
    */
-  static async open(files: Files, options: BootsSeenOptions): Promise<BootsSeen> {
+  static async open(files: Files, options: PeerIncarnationsOptions): Promise<PeerIncarnations> {
     const bytes = await files.read(FILE)
-    if (bytes === null) return new BootsSeen(files, options, new Map())
-    const contents = parseChecked(bytes)
+    if (bytes === null) return new PeerIncarnations(files, options, new Map())
+    const contents = decodeChecksummedJson(bytes)
     if (contents?.format !== FORMAT) {
       options.logger.log(
         'warn',
         `${FILE} is damaged and was created anew: until the other nodes have connected again, rolled-back disks of theirs go unnoticed`,
       )
-      return new BootsSeen(files, options, new Map())
+      return new PeerIncarnations(files, options, new Map())
     }
     // The checksum shows that the content is as it was written here.
     const peers = contents.peers as ({ node: NodeId } & Seen)[]
-    return new BootsSeen(
+    return new PeerIncarnations(
       files,
       options,
       new Map(peers.map(({ node, ...seen }) => [node, seen])),
@@ -118,7 +118,7 @@ export class BootsSeen {
   }
 
   /** Whether any other node has ever connected. */
-  get knowsAny(): boolean {
+  get hasKnownPeers(): boolean {
     return this.#seen.size > 0
   }
 
@@ -175,7 +175,7 @@ export class BootsSeen {
    * Resolves once the boot is durably recorded. Rejects with NOT_PERMITTED if the node must be kept out, and with
    * UNAVAILABLE as long as another boot of it may still be running.
    */
-  async admit({ node, boot, history, rival = null }: Claim): Promise<void> {
+  async admit({ node, boot, history, rival = null }: PeerClaim): Promise<void> {
     if (this.#isLost({ node, rejoins: history.rejoins })) throw givenUp(node)
     if (rival !== null) this.#refuseSecond({ node, boot, rival })
     const known = this.#seen.get(node)
@@ -193,13 +193,13 @@ export class BootsSeen {
 
   /** Throws if the other boot is still running, or may be. */
   #refuseSecond({ node, boot, rival }: { node: NodeId; boot: BootId; rival: BootId }): void {
-    const heard = this.#heard.get(node)
+    const onFrame = this.#heard.get(node)
     const nowMs = this.#clock.monotonicMs()
-    if (heard === undefined || heard.boot !== rival || nowMs - heard.atMs >= SILENT_MS_MAX) return
+    if (onFrame === undefined || onFrame.boot !== rival || nowMs - onFrame.atMs >= SILENT_MS_MAX) return
     const known = this.#claims.get(node)
     const claim = known?.boot === boot ? known : { boot, sinceMs: nowMs }
     this.#claims.set(node, claim)
-    if (heard.atMs <= claim.sinceMs + LATE_MS_MAX) {
+    if (onFrame.atMs <= claim.sinceMs + LATE_MS_MAX) {
       throw new HoldfastError(
         'UNAVAILABLE',
         `node ${node} is still connected with an earlier start, and is accepted once that connection is silent`,
@@ -215,7 +215,7 @@ export class BootsSeen {
    * Each frame of an accepted boot says up to which batch its log is synced. That is kept in memory at once and written
    * with the next scheduled write.
    */
-  heard({ node, boot, batch }: { node: NodeId; boot: BootId; batch: number }): void {
+  onFrame({ node, boot, batch }: { node: NodeId; boot: BootId; batch: number }): void {
     this.#heard.set(node, { boot, atMs: this.#clock.monotonicMs() })
     const seen = this.#seen.get(node)
     if (seen === undefined || seen.boot !== boot || batch <= seen.batch) return
@@ -248,7 +248,7 @@ export class BootsSeen {
     const peers = [...this.#seen].map(([node, seen]) => ({ node, ...seen }))
     const recoveries = this.#records
     try {
-      await this.#files.replace(FILE, printChecked({ format: FORMAT, peers, recoveries }))
+      await this.#files.replace(FILE, encodeChecksummedJson({ format: FORMAT, peers, recoveries }))
       this.#durableRecords = recoveries
     } catch (error) {
       this.#isUnwritten = true
@@ -260,7 +260,7 @@ export class BootsSeen {
 }
 
 /** Throws NOT_PERMITTED. */
-function refuseOlder(known: Seen, { node, history: { boots, batches, rejoins } }: Claim): void {
+function refuseOlder(known: Seen, { node, history: { boots, batches, rejoins } }: PeerClaim): void {
   const latest = rejoins.at(-1)
   if (latest !== undefined && !known.rejoins.includes(latest)) return
   const at = boots.indexOf(known.boot)

@@ -1,7 +1,7 @@
 import type { RangeId } from '../../../common/base/ids.js'
 import type { Logger } from '../../../common/base/ports.js'
-import { isSamePlace } from '../damage.js'
-import type { StateDamage, StateDb } from '../types.js'
+import { hasSameBounds } from '../corruption.js'
+import type { StateCorruption, StateDb } from '../types.js'
 
 /**
  * Records damage permanently, because a compaction copies damaged blocks with new, correct checksums, so a later start
@@ -11,7 +11,7 @@ import type { StateDamage, StateDb } from '../types.js'
  */
 export class DamageReports {
   readonly #db: StateDb
-  readonly #onDamage: (damage: StateDamage) => void
+  readonly #onDamage: (damage: StateCorruption) => void
   readonly #logger: Logger
   /**
    * Ranges whose journal was read or written since the start. This includes every range with a replica here, as its
@@ -19,7 +19,7 @@ export class DamageReports {
    */
   readonly journals = new Set<RangeId>()
 
-  constructor(parts: { db: StateDb; onDamage: (damage: StateDamage) => void; logger: Logger }) {
+  constructor(parts: { db: StateDb; onDamage: (damage: StateCorruption) => void; logger: Logger }) {
     this.#db = parts.db
     this.#onDamage = parts.onDamage
     this.#logger = parts.logger
@@ -30,16 +30,16 @@ export class DamageReports {
   }
 
   /** `isOnRecord`: the database has found the damage itself and has recorded it already. */
-  report(damage: StateDamage, { isOnRecord = false } = {}): void {
-    const isNews = isOnRecord || damage.gaps.some((gap) => !this.#db.gaps.some((known) => isSamePlace(gap, known)))
+  report(damage: StateCorruption, { isOnRecord = false } = {}): void {
+    const isNews = isOnRecord || damage.gaps.some((gap) => !this.#db.gaps.some((known) => hasSameBounds(gap, known)))
     if (!isNews) return
     if (!isOnRecord) {
-      this.#db.markDamaged(damage, (error) => {
+      this.#db.markCorrupt(damage, (error) => {
         if (error !== null) this.#logger.log('error', `damage could not be put on record: ${error.message}`)
       })
     }
-    const { what, storages, journals } = damage
-    this.#logger.log('error', `the state is damaged: ${what}`, { storages, journals })
+    const { reason, storages, changeLogs } = damage
+    this.#logger.log('error', `the state is damaged: ${reason}`, { storages, journals: changeLogs })
     this.#onDamage(damage)
   }
 }

@@ -1,18 +1,18 @@
 import type { Limits } from '../../../common/base/limits.js'
 import type { Buggify, Clock, Fatal, Logger } from '../../../common/base/ports.js'
 import { isDiskFull } from '../disk-full.js'
-import type { Files, LogFile } from '../files.js'
+import type { Files, WalFile } from '../files.js'
 
-export const LOG_DIRECTORY = 'log'
+export const WAL_DIRECTORY = 'log'
 
 export interface Segment {
   readonly sequence: number
   readonly path: string
-  readonly file: LogFile
+  readonly file: WalFile
   readonly bytes: number
 }
 
-export interface LogOptions {
+export interface WalOptions {
   readonly files: Files
   /** A batch that is larger than a segment gets a segment of its own size. */
   readonly limits: Pick<Limits, 'logSegmentBytes' | 'logReachBytes' | 'logReadBytesMax' | 'met' | 'exceeds'>
@@ -24,7 +24,7 @@ export interface LogOptions {
 }
 
 export function segmentPath(sequence: number): string {
-  return `${LOG_DIRECTORY}/${String(sequence).padStart(10, '0')}.seg`
+  return `${WAL_DIRECTORY}/${String(sequence).padStart(10, '0')}.seg`
 }
 
 /** null: not the name of a segment. */
@@ -54,7 +54,7 @@ const RETRY_MS = 1_000
  * copy-on-write file system it can, and ENOSPC is then as fatal as EIO.
  */
 export class Segments {
-  readonly #options: LogOptions
+  readonly #options: WalOptions
   /** Oldest first; at least one. */
   readonly #segments: Segment[]
   readonly #bySequence = new Map<number, Segment>()
@@ -67,7 +67,7 @@ export class Segments {
   /** Deletions run one after another: after a crash only the oldest segments may be missing. */
   #freeing: Promise<void> = Promise.resolve()
 
-  constructor(options: LogOptions, segments: readonly Segment[], spare: Segment | null) {
+  constructor(options: WalOptions, segments: readonly Segment[], spare: Segment | null) {
     this.#options = options
     this.#segments = [...segments]
     this.#spare = spare
@@ -95,7 +95,7 @@ export class Segments {
     return this.#isFull
   }
 
-  whenSpace(action: () => void): void {
+  whenSpaceAvailable(action: () => void): void {
     if (this.#isFull) this.#spaceActions.push(action)
     else action()
   }
@@ -150,7 +150,7 @@ export class Segments {
     const sequence = this.current.sequence + 1
     const path = segmentPath(sequence)
     this.#cancelRetry = null
-    this.#making = this.#options.files.createLogFile(path, bytes).then(
+    this.#making = this.#options.files.createWalFile(path, bytes).then(
       (file) => this.#made({ sequence, path, bytes, file }),
       (error: unknown) => this.#failed({ path, bytes, error }),
     )
@@ -181,7 +181,7 @@ export class Segments {
     try {
       await segment.file.close()
       await files.remove(segment.path)
-      await files.syncDirectory(LOG_DIRECTORY)
+      await files.syncDirectory(WAL_DIRECTORY)
       logger.log('debug', 'freed a log segment', { path: segment.path })
     } catch (error) {
       fatal(failure(`cannot free the log segment ${segment.path}`, error), error)

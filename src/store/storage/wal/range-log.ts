@@ -5,7 +5,7 @@ import type { HardState } from '../../raft/types.js'
 import type { Checkpoint, RecoveredRange } from '../types.js'
 import { pastIn, unpackCheckpoint } from './bodies.js'
 import { RECORD_HEADER_BYTES, type Row } from './layout.js'
-import { PlaceTable } from './places.js'
+import { PlaceTable } from './entry-locations.js'
 import { checkpointRecord, FORGOTTEN_CHECKPOINT, hardStateOf, hardStateRecord, type LogRecord } from './records.js'
 
 /** The position of a written record. */
@@ -180,8 +180,8 @@ export class RangeLog {
       // the checkpoint.
       lastTimestamp: (isEmpty ? (checkpoint?.bookkeeping.clock ?? 0) : this.#lastTimestamp) as Version,
       configurations: [...this.configurations],
-      damaged: this.damaged,
-      forgot: this.#forgot || this.#isMissing,
+      corruptIndexes: this.damaged,
+      hasLostData: this.#forgot || this.#isMissing,
     }
   }
 

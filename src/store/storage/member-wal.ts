@@ -4,20 +4,20 @@ import type { Limits } from '../../common/base/limits.js'
 import type { Buggify, Clock, Fatal, Logger } from '../../common/base/ports.js'
 import type { DataDirectory } from './data-directory.js'
 import type { Files } from './files.js'
-import { type Identity, isSoleHolder, nextBootCounter, rejoined, withBoot, writeIdentity } from './identity.js'
-import { LogForgot } from './log/forgot.js'
-import { openNodeLog } from './log/log.js'
+import { type NodeIdentity, holdsOnlyCopy, nextIncarnationCounter, withRejoin, withIncarnation, writeIdentity } from './identity.js'
+import { WalDataLossError } from './wal/data-loss-error.js'
+import { openWal } from './wal/wal.js'
 import { rejoinMark } from './rejoin-mark.js'
-import type { NodeLog, NodeRecord } from './types.js'
+import type { Wal, NodeRecord } from './types.js'
 
-export interface OwnLogParts {
+export interface MemberWalDeps {
   readonly dataDirectory: string
   readonly files: Files
-  readonly putAside: DataDirectory['putAside']
-  readonly identity: Identity
+  readonly moveAside: DataDirectory['moveAside']
+  readonly identity: NodeIdentity
   /** Whether any other node has ever connected. */
   readonly hasPeers: boolean
-  readonly boot: BootId
+  readonly incarnation: BootId
   readonly limits: Limits
   readonly clock: Clock
   readonly logger: Logger
@@ -39,14 +39,14 @@ export interface OwnLogParts {
  * misplaced files, and the right ones may still exist. The message contains the command for the case that they don't.
  * Also NOT_PERMITTED if there is no other copy of the lost data; then nothing is moved.
  */
-export async function openOwnLog(parts: OwnLogParts): Promise<{ log: NodeLog; identity: Identity }> {
+export async function openMemberWal(parts: MemberWalDeps): Promise<{ log: Wal; identity: NodeIdentity }> {
   const found = await openWhole(parts)
-  if (typeof found === 'string' && isSoleHolder(parts)) throw nowhereElse(parts, found)
+  if (typeof found === 'string' && holdsOnlyCopy(parts)) throw nowhereElse(parts, found)
   const { log, identity } = typeof found === 'string' ? await beginAnew(parts, found) : { ...parts, log: found }
   try {
-    const node = { ...log.node, disk: identity.token, boot: nextBootCounter(identity) }
+    const node = { ...log.node, directoryToken: identity.token, incarnationCounter: nextIncarnationCounter(identity) }
     await new Promise<void>((resolve) => log.append([{ kind: 'node', ...node }], resolve))
-    const booted = withBoot(identity, { id: parts.boot, batch: log.lastBatch })
+    const booted = withIncarnation(identity, { id: parts.incarnation, batch: log.lastBatch })
     await writeIdentity(parts.files, booted)
     return { log, identity: booted }
   } catch (error) {
@@ -56,9 +56,9 @@ export async function openOwnLog(parts: OwnLogParts): Promise<{ log: NodeLog; id
 }
 
 /** The log, or the reason why it may have lost data. */
-async function openWhole(parts: OwnLogParts): Promise<NodeLog | string> {
+async function openWhole(parts: MemberWalDeps): Promise<Wal | string> {
   // Without a log there are no replicas, and an old state store would be taken for theirs.
-  if (!parts.identity.hasLog && (await parts.files.list('log')).length === 0) await parts.putAside(['state'])
+  if (!parts.identity.hasWal && (await parts.files.list('log')).length === 0) await parts.moveAside(['state'])
   const log = await openLog(parts)
   if (typeof log === 'string') return log
   const forgot = verdictOn(log.node, parts) ?? rangesForgotten(log, parts)
@@ -68,19 +68,19 @@ async function openWhole(parts: OwnLogParts): Promise<NodeLog | string> {
   return forgot
 }
 
-async function openLog(parts: OwnLogParts): Promise<NodeLog | string> {
+async function openLog(parts: MemberWalDeps): Promise<Wal | string> {
   try {
-    return await openNodeLog(parts)
+    return await openWal(parts)
   } catch (error) {
-    if (error instanceof LogForgot) return error.message
+    if (error instanceof WalDataLossError) return error.message
     throw error
   }
 }
 
 /** Ranges for which the log has lost data get new replica ids, but not if there is no other copy of them. */
-function rangesForgotten({ recovered }: NodeLog, parts: OwnLogParts): string | null {
-  const ranges = [...recovered].flatMap(([range, { forgot }]) => (forgot ? [range] : []))
-  if (ranges.length === 0 || !isSoleHolder(parts)) return null
+function rangesForgotten({ recovered }: Wal, parts: MemberWalDeps): string | null {
+  const ranges = [...recovered].flatMap(([range, { hasLostData }]) => (hasLostData ? [range] : []))
+  if (ranges.length === 0 || !holdsOnlyCopy(parts)) return null
   return `what it held of range ${ranges.join(', ')} is damaged`
 }
 
@@ -88,20 +88,20 @@ function rangesForgotten({ recovered }: NodeLog, parts: OwnLogParts): string | n
  * null: the log belongs to this directory and is up to date. A string: it may have lost data. An error: the operator
  * must decide.
  */
-function verdictOn({ disk, boot }: NodeRecord, parts: OwnLogParts): string | HoldfastError | null {
+function verdictOn({ directoryToken, incarnationCounter }: NodeRecord, parts: MemberWalDeps): string | HoldfastError | null {
   const { identity } = parts
-  const last = nextBootCounter(identity) - 1
-  if (disk === '') return identity.hasLog ? 'log/ is empty, but it was not' : null
-  if (disk !== identity.token) {
+  const last = nextIncarnationCounter(identity) - 1
+  if (directoryToken === '') return identity.hasWal ? 'log/ is empty, but it was not' : null
+  if (directoryToken !== identity.token) {
     return misplaced(parts, 'log/ belongs to another data directory than node.json, or was moved aside before')
   }
-  if (boot > last + 1) {
-    return misplaced(parts, `node.json is older than log/: it contains ${last} starts, the log ${boot}`)
+  if (incarnationCounter > last + 1) {
+    return misplaced(parts, `node.json is older than log/: it contains ${last} starts, the log ${incarnationCounter}`)
   }
-  return boot < last ? `log/ is an older copy: it contains ${boot} starts, node.json ${last}` : null
+  return incarnationCounter < last ? `log/ is an older copy: it contains ${incarnationCounter} starts, node.json ${last}` : null
 }
 
-function misplaced(parts: OwnLogParts, what: string): HoldfastError {
+function misplaced(parts: MemberWalDeps, what: string): HoldfastError {
   const { dataDirectory } = parts
   const command =
     `, or run \`holdfast node rejoin --data ${dataDirectory}\`: its data is moved aside, and it gets new ` +
@@ -109,11 +109,11 @@ function misplaced(parts: OwnLogParts, what: string): HoldfastError {
   return new HoldfastError(
     'NOT_PERMITTED',
     `the data directory ${dataDirectory} has inconsistent contents: ${what}. Restore the original files` +
-      (isSoleHolder(parts) ? '. No other node has a copy of its data' : command),
+      (holdsOnlyCopy(parts) ? '. No other node has a copy of its data' : command),
   )
 }
 
-function nowhereElse({ dataDirectory, identity }: OwnLogParts, why: string): HoldfastError {
+function nowhereElse({ dataDirectory, identity }: MemberWalDeps, why: string): HoldfastError {
   return new HoldfastError(
     'NOT_PERMITTED',
     `node ${identity.node} holds the only replicas of its cluster, and its log has lost acknowledged writes: ${why}. ` +
@@ -122,16 +122,16 @@ function nowhereElse({ dataDirectory, identity }: OwnLogParts, why: string): Hol
   )
 }
 
-async function beginAnew(parts: OwnLogParts, why: string): Promise<{ log: NodeLog; identity: Identity }> {
+async function beginAnew(parts: MemberWalDeps, why: string): Promise<{ log: Wal; identity: NodeIdentity }> {
   const { files, logger } = parts
-  const aside = await parts.putAside(['log', 'state'])
+  const aside = await parts.moveAside(['log', 'state'])
   const what =
     'this node may have forgotten votes and acknowledged writes, so it gives up its replicas and gets new ones'
   logger.log('error', `${what}: ${why}`, { aside })
   // The new log counts its batches from 1 again. Without the mark, the other nodes would take it for an outdated copy.
-  const identity = rejoined(parts.identity, {
+  const identity = withRejoin(parts.identity, {
     token: parts.newToken(),
-    mark: rejoinMark(parts.clock.wallMs(), parts.boot),
+    mark: rejoinMark(parts.clock.wallMs(), parts.incarnation),
   })
   await writeIdentity(files, identity)
   const log = await openLog(parts)

@@ -2,9 +2,9 @@ import { assert } from '../../../common/base/assert.js'
 import type { LogIndex, RangeId, Term, Version } from '../../../common/base/ids.js'
 import type { Entry, LogReader } from '../../raft/types.js'
 import { dataView, RECORD_HEADER_BYTES, readRow, recordCrc } from './layout.js'
-import type { Place } from './places.js'
-import type { LogContents } from './ranges.js'
-import type { LogOptions, Segments } from './segments.js'
+import type { Place } from './entry-locations.js'
+import type { LogContents } from './contents.js'
+import type { WalOptions, Segments } from './segments.js'
 
 /**
  * Records with at most this distance are read with one call, as discarding the bytes between them costs less than a
@@ -22,10 +22,10 @@ export class RangeReader implements LogReader {
   readonly #range: RangeId
   readonly #contents: LogContents
   readonly #segments: Segments
-  readonly #fatal: LogOptions['fatal']
-  readonly #limits: LogOptions['limits']
+  readonly #fatal: WalOptions['fatal']
+  readonly #limits: WalOptions['limits']
 
-  constructor(range: RangeId, contents: LogContents, segments: Segments, { fatal, limits }: LogOptions) {
+  constructor(range: RangeId, contents: LogContents, segments: Segments, { fatal, limits }: WalOptions) {
     this.#range = range
     this.#contents = contents
     this.#segments = segments

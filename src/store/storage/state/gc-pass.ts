@@ -2,13 +2,13 @@ import type { Span } from '../../../common/base/descriptor.js'
 import type { Key, StorageId, Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { StateRecord } from '../../kv/types.js'
-import type { DbPut } from '../types.js'
-import type { Bounds } from './bounds.js'
+import type { DbRow } from '../types.js'
+import type { KeyBounds } from './bounds.js'
 import { endOfKey, endOfStorage, recordKey, startOfKey } from './keys.js'
 
 /** A decoded record and its row in the database. */
 export interface StoredRow {
-  readonly put: DbPut
+  readonly put: DbRow
   readonly record: StateRecord
 }
 
@@ -16,8 +16,8 @@ export interface CollectWork {
   readonly storage: StorageId
   readonly span: Span
   readonly keys?: readonly Key[]
-  readonly floor: Version
-  readonly durable: Version
+  readonly gcThreshold: Version
+  readonly checkpointVersion: Version
 }
 
 interface PassParts {
@@ -25,7 +25,7 @@ interface PassParts {
   /** Whether older records of this key may have been deleted before this pass without a sync since. */
   isUnsynced(key: Key): boolean
   /** Whether records may be missing in these bounds. */
-  isDamaged(bounds: Bounds): boolean
+  isDamaged(bounds: KeyBounds): boolean
 }
 
 /**
@@ -42,7 +42,7 @@ export class CollectPass {
   readonly #work: CollectWork
   readonly #limit: Version
   readonly #parts: PassParts
-  bounds: Bounds
+  bounds: KeyBounds
   /** Keys whose tombstone had to be left, because what it hides may come back. */
   readonly left: Key[] = []
   #rows = 0
@@ -58,7 +58,7 @@ export class CollectPass {
   constructor(work: CollectWork, parts: PassParts) {
     const { storage, span } = work
     this.#work = work
-    this.#limit = work.floor < work.durable ? work.floor : work.durable
+    this.#limit = work.gcThreshold < work.checkpointVersion ? work.gcThreshold : work.checkpointVersion
     this.#parts = parts
     const lt = span.end === null ? endOfStorage(storage) : startOfKey(storage, span.end)
     this.bounds = { gte: startOfKey(storage, span.start), lt }
@@ -142,7 +142,7 @@ export class CollectPass {
 }
 
 /** The piece is full, so there may be more records after it. */
-export function isCut(found: readonly DbPut[], limits: Limits): boolean {
+export function isCut(found: readonly DbRow[], limits: Limits): boolean {
   if (limits.exceeds('stateReadRowsMax', found.length + 1)) return true
   let bytes = 0
   for (const { key, value } of found) bytes += key.length + value.length

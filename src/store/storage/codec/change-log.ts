@@ -7,8 +7,8 @@ import type { FailedCondition } from '../../../common/protocol/conditions.js'
 import { ByteReader, ByteWriter } from '../../../common/protocol/log/bytes.js'
 import { DamagedError, UnknownFormatError } from '../../../common/protocol/log/errors.js'
 import { loggedResults, logResults } from '../../../common/protocol/writes.js'
-import { readHead, writeHead } from './head.js'
-import { readOrigin, SessionNames, writeOrigin } from './parts.js'
+import { readHead, writeHead } from './header.js'
+import { readOrigin, SessionNames, writeOrigin } from './fields.js'
 
 // Journal value: head (head.ts), timestamp, outcomes, changes, then a crc32 of the physical key and everything before
 // it.
@@ -38,7 +38,7 @@ const sessions = new SessionNames()
  * The stored value of a journal record under `physicalKey`. Equal records have equal bytes. Short values share Node's 8 KiB
  * pool, so they should not be kept for long.
  */
-export function encodeJournal(physicalKey: Uint8Array, record: JournalRecord): Uint8Array {
+export function encodeChangeLogRecord(physicalKey: Uint8Array, record: JournalRecord): Uint8Array {
   writer.reset()
   sessions.reset()
   writeHead(writer, 0)
@@ -61,7 +61,7 @@ export function encodeJournal(physicalKey: Uint8Array, record: JournalRecord): U
 }
 
 /** Throws DamagedError or UnknownFormatError. The result owns its memory. */
-export function decodeJournal(physicalKey: Uint8Array, stored: Uint8Array): JournalRecord {
+export function decodeChangeLogRecord(physicalKey: Uint8Array, stored: Uint8Array): JournalRecord {
   const end = stored.length - CHECKSUM_BYTES
   if (end < 0) throw new DamagedError(`a journal record of ${stored.length} bytes`)
   const actual = crc32(stored.subarray(0, end), crc32(physicalKey))

@@ -1,14 +1,14 @@
 import { assert } from '../../../common/base/assert.js'
 import { HoldfastError } from '../../../common/base/errors.js'
-import type { LogFile } from '../files.js'
-import { LogForgot } from './forgot.js'
+import type { WalFile } from '../files.js'
+import { WalDataLossError } from './data-loss-error.js'
 import { ANY_REACH, BATCH_BYTES_MIN, BLOCK_BYTES } from './layout.js'
-import { LogContents } from './ranges.js'
+import { LogContents } from './contents.js'
 import { LogScan } from './scan.js'
 import {
   failure,
-  LOG_DIRECTORY,
-  type LogOptions,
+  WAL_DIRECTORY,
+  type WalOptions,
   type Segment,
   Segments,
   segmentPath,
@@ -39,25 +39,25 @@ export interface Recovery {
  *   batch is repaired.
  * - If the payload of an entry is damaged, the entry is marked as damaged. If the body of a checkpoint is damaged and
  *   no later one follows, the range counts as having lost votes or acknowledgements.
- * - If both tables of a batch are damaged, its content is unknown. Throws LogForgot.
+ * - If both tables of a batch are damaged, its content is unknown. Throws WalDataLossError.
  * - Unreadable blocks count as damaged.
  */
-export async function recover(options: LogOptions): Promise<Recovery> {
+export async function recover(options: WalOptions): Promise<Recovery> {
   const { files, limits } = options
   const { logSegmentBytes: segmentBytes } = limits
   assert(segmentBytes % BLOCK_BYTES === 0 && segmentBytes >= BATCH_BYTES_MIN, 'a segment is whole blocks', segmentBytes)
-  await files.makeDirectory(LOG_DIRECTORY)
-  const names = await files.list(LOG_DIRECTORY)
+  await files.makeDirectory(WAL_DIRECTORY)
+  const names = await files.list(WAL_DIRECTORY)
   // A segment gets its final name when it is complete. These were being created when the process ended.
-  for (const name of names) if (name.endsWith('.tmp')) await files.remove(`${LOG_DIRECTORY}/${name}`)
+  for (const name of names) if (name.endsWith('.tmp')) await files.remove(`${WAL_DIRECTORY}/${name}`)
   const sequences = names.map(segmentSequence).filter((sequence) => sequence !== null)
   sequences.sort((a, b) => a - b)
   const scan = new LogScan(options.logger, limits.logReachBytes)
-  const opened: LogFile[] = []
+  const opened: WalFile[] = []
   try {
     for (const sequence of sequences) {
       const path = segmentPath(sequence)
-      const file = await files.openLogFile(path)
+      const file = await files.openWalFile(path)
       opened.push(file)
       scan.segment(sequence, path, file)
     }
@@ -68,7 +68,7 @@ export async function recover(options: LogOptions): Promise<Recovery> {
   }
 }
 
-async function settle(options: LogOptions, scan: LogScan): Promise<Recovery> {
+async function settle(options: WalOptions, scan: LogScan): Promise<Recovery> {
   const { logger } = options
   const { contents, last } = scan
   const cut = scan.checkEnd()
@@ -87,8 +87,8 @@ async function settle(options: LogOptions, scan: LogScan): Promise<Recovery> {
   return { contents, segments: new Segments(options, kept, spare), nextNumber: last.number + 1, nextAt, reach }
 }
 
-function unknownDisk(path: string): LogForgot {
-  return new LogForgot({
+function unknownDisk(path: string): WalDataLossError {
+  return new WalDataLossError({
     path,
     offset: 0,
     what: 'and what follows hold no whole record of the directory they belong to',
@@ -96,7 +96,7 @@ function unknownDisk(path: string): LogForgot {
 }
 
 /** Removes segments without a batch, except the spare one directly after the last batch's segment, which is returned. */
-async function removeUnused(options: LogOptions, scan: LogScan, unused: readonly Segment[]): Promise<Segment | null> {
+async function removeUnused(options: WalOptions, scan: LogScan, unused: readonly Segment[]): Promise<Segment | null> {
   const { files } = options
   const first = unused[0]
   const isSpare = first?.sequence === (scan.last?.segment.sequence ?? 0) + 1 && scan.isEmpty(first)
@@ -106,14 +106,14 @@ async function removeUnused(options: LogOptions, scan: LogScan, unused: readonly
     await segment.file.close()
     await files.remove(segment.path)
   }
-  await files.syncDirectory(LOG_DIRECTORY)
+  await files.syncDirectory(WAL_DIRECTORY)
   return spare
 }
 
-async function begin(options: LogOptions): Promise<Recovery> {
+async function begin(options: WalOptions): Promise<Recovery> {
   const path = segmentPath(1)
   const bytes = options.limits.logSegmentBytes
-  const file = await options.files.createLogFile(path, bytes)
+  const file = await options.files.createWalFile(path, bytes)
   const segments = new Segments(options, [{ sequence: 1, path, bytes, file }], null)
   return { contents: new LogContents(), segments, nextNumber: 1, nextAt: 0, reach: ANY_REACH }
 }
