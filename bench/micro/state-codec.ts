@@ -29,7 +29,7 @@ function commandsOf(count: number): readonly Command[] {
         value,
       },
     ],
-    wantValue: false,
+    returnCurrent: false,
   }))
 }
 

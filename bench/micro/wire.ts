@@ -41,7 +41,7 @@ function puts(count: number): Request[] {
     origin: { ...origin, sequence: 1_000_000 + i },
     conditions: [],
     writes: [{ kind: 'put', key: keyOf(i), codec: 'msgpack', value: VALUE }],
-    wantValue: false,
+    returnCurrent: false,
   }))
 }
 

@@ -53,7 +53,7 @@ function puts(caller: number): Buffer {
   const requests = Array.from({ length: FLOOD_PUTS }, (_, at): Request => {
     const write = { kind: 'put', key: encodeKey(`flood-${caller}-${at}`), codec: 'bytes', value } as const
     const origin = { session, sequence: at + 1, firstSent: 0 as Version, lowest: 1 }
-    return { kind: 'write', id: at + 1, ...head, origin, conditions: [], writes: [write], wantValue: false }
+    return { kind: 'write', id: at + 1, ...head, origin, conditions: [], writes: [write], returnCurrent: false }
   })
   return Buffer.concat(encodeRequests(requests).map(framed))
 }

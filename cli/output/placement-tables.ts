@@ -1,5 +1,5 @@
 import { describeBusy, describeOrder, describePlacement, describeSize, mebibytes } from '../../src/common/base/placement.js'
-import type { PlacementOrder, PlacementReport } from '../../src/client/index.js'
+import type { PlacementOperation, PlacementReport } from '../../src/client/index.js'
 import { table } from './tables.js'
 
 const ROWS_MAX = 10
@@ -32,7 +32,7 @@ export function placementText(report: PlacementReport): string {
     .join('\n')
 }
 
-export function ordersTable(heading: string, orders: readonly PlacementOrder[]): string {
+export function ordersTable(heading: string, orders: readonly PlacementOperation[]): string {
   const rows = orders.map((order) => [order.range, describeOrder(order), describeSize(order), order.rule, order.why])
   return table(['RANGE', heading, 'SIZE', 'RULE', 'WHY'], rows)
 }

@@ -1,9 +1,9 @@
 import type { Role } from '../common/access/policy.js'
 import { expectArgument, expectOptions, wrongArgument } from '../common/base/arguments.js'
 import { HoldfastError } from '../common/base/errors.js'
-import type { AccessAsked, AccessCall, AccessResult } from '../common/protocol/access.js'
+import type { AuthRequest, AuthMethod, AuthResponse } from '../common/protocol/access.js'
 import type { ClientCore } from './core.js'
-import type { AccessPort } from '../common/grpc/connector-port.js'
+import type { AuthPort } from '../common/grpc/connector-port.js'
 
 /** A change waits for a second, until it is in force everywhere. */
 const DEADLINE_MS_MIN = 5_000
@@ -47,9 +47,9 @@ export interface AccessCalls {
 
 export class AccessClient implements AccessCalls {
   readonly #core: ClientCore
-  readonly #port: AccessPort | null
+  readonly #port: AuthPort | null
 
-  constructor(core: ClientCore, port: AccessPort | null) {
+  constructor(core: ClientCore, port: AuthPort | null) {
     this.#core = core
     this.#port = port
   }
@@ -109,7 +109,7 @@ export class AccessClient implements AccessCalls {
     return this.#core.configure({ noWayBack: true })
   }
 
-  async #call<Name extends AccessCall>(name: Name, asked: AccessAsked<Name> & object): Promise<AccessResult<Name>> {
+  async #call<Name extends AuthMethod>(name: Name, asked: AuthRequest<Name> & object): Promise<AuthResponse<Name>> {
     if ('name' in asked) expectArgument('the name', asked.name, 'a string')
     if (this.#port === null) throw new HoldfastError('NOT_PERMITTED', 'a simulated cluster has no users')
     return this.#port.call(name, asked, Math.max(DEADLINE_MS_MIN, this.#core.defaultDeadlineMs))

@@ -2,7 +2,7 @@ import { wrongArgument } from '../common/base/arguments.js'
 import type { DialerOptions } from '../common/grpc/dialer.js'
 import type { ClientCore } from './core.js'
 import type { CredentialOptions } from './credentials.js'
-import type { AccessPort } from '../common/grpc/connector-port.js'
+import type { AuthPort } from '../common/grpc/connector-port.js'
 import type { Holdfast } from './types.js'
 
 /** How a client reaches its cluster. Apps and the console reach hosts, and check their callers, in the same way. */
@@ -10,7 +10,7 @@ export interface Connection {
   readonly credentials: CredentialOptions
   readonly dialing: DialerOptions
   readonly core: ClientCore
-  readonly access: AccessPort
+  readonly access: AuthPort
   addresses(): readonly string[]
 }
 

@@ -5,13 +5,13 @@ import type { Limits } from '../common/base/limits.js'
 import type { Clock } from '../common/base/ports.js'
 import { inHex } from '../common/protocol/checks.js'
 import { type ConfigureBody, configure } from '../common/protocol/configure.js'
-import type { PlacedBody, PlacementBody } from '../common/protocol/placement.js'
+import type { PlacementReplyBody, PlacementBody } from '../common/protocol/placement.js'
 import type { ServerHello } from '../common/protocol/requests.js'
 import type { Route } from '../common/protocol/routes.js'
 import type { Row } from '../common/protocol/rows.js'
 import type { ScanBody } from '../common/protocol/scan.js'
 import type { WriteBody } from '../common/protocol/write.js'
-import type { Results } from '../common/protocol/writes.js'
+import type { WriteResults } from '../common/protocol/writes.js'
 import type { Answer, Body, CallOptions, ChangesBody, Ending } from './calls/call.js'
 import { refusedGet, refusedPage, refusedWrite } from './calls/checks.js'
 import { GetJob } from './calls/get-job.js'
@@ -44,7 +44,7 @@ export interface PageRequest extends Pick<ScanBody, 'start' | 'end' | 'reverse' 
   readonly at?: Version | null | undefined
 }
 
-export interface Written extends Results {
+export interface Written extends WriteResults {
   readonly version: Version
 }
 
@@ -171,7 +171,7 @@ export class ClientCore {
    * Applies a batch to one range, atomically and at most once: if every condition holds, all writes are applied, else
    * none.
    */
-  write(write: Pick<WriteBody, 'conditions' | 'writes' | 'wantValue'>, call: CallOptions = {}): Promise<Written> {
+  write(write: Pick<WriteBody, 'conditions' | 'writes' | 'returnCurrent'>, call: CallOptions = {}): Promise<Written> {
     const refusal = refusedWrite(write, this.#limits)
     if (refusal !== null) return Promise.reject(refusal)
     return this.#one({ kind: 'write', origin: null, ...write }, call, writeResult, 'written')
@@ -187,7 +187,7 @@ export class ClientCore {
     )
   }
 
-  placement(asked: Omit<PlacementBody, 'kind'>, call: CallOptions = {}): Promise<PlacedBody> {
+  placement(asked: Omit<PlacementBody, 'kind'>, call: CallOptions = {}): Promise<PlacementReplyBody> {
     const take = (answer: Answer) => (answer.kind === 'placement' ? answer : null)
     return this.#one({ kind: 'placement', ...asked }, call, take, 'placement')
   }

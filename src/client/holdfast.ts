@@ -16,7 +16,7 @@ import { encodeKey, type KeyInput } from './data/keys.js'
 import { encodeValue, isCodec, unknownCodec } from './data/values.js'
 import { ConditionRefusal } from './errors.js'
 import { checkOptions } from './options.js'
-import type { AccessPort } from '../common/grpc/connector-port.js'
+import type { AuthPort } from '../common/grpc/connector-port.js'
 import type { RecoveryPlan, RecoveryReport } from './recovery/types.js'
 import { scanEntries } from './scans/scan.js'
 import { type ClusterStatus, type RangeInfo, rangeInfo } from './status.js'
@@ -125,12 +125,12 @@ class ClusterClient implements ClusterCalls {
 export class HoldfastClient implements Holdfast {
   readonly cluster: ClusterCalls
   readonly access: AccessCalls
-  readonly #accessPort: AccessPort | null
+  readonly #accessPort: AuthPort | null
   readonly #core: ClientCore
   readonly #codec: Codec
 
   /** `codec`: the default for calls without one. */
-  constructor(core: ClientCore, codec: Codec, accessPort: AccessPort | null = null) {
+  constructor(core: ClientCore, codec: Codec, accessPort: AuthPort | null = null) {
     if (!isCodec(codec)) throw unknownCodec(codec)
     this.#core = core
     this.#codec = codec
@@ -234,7 +234,7 @@ export class HoldfastClient implements Holdfast {
     writes: readonly Write[],
     options: CallLimits & { readonly wantCurrent?: boolean | undefined },
   ): Promise<Written> {
-    return this.#core.write({ conditions, writes, wantValue: options.wantCurrent === true }, options)
+    return this.#core.write({ conditions, writes, returnCurrent: options.wantCurrent === true }, options)
   }
 }
 

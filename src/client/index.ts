@@ -3,7 +3,7 @@ export { type ErrorCode, errorCatalogue, errorCodes, HoldfastError } from '../co
 export type { NodeHealth, NodeIntent, OrderKind, PlacementRule, PlacementSettings } from '../common/base/placement.js'
 export type { TupleElement } from '../common/base/tuple.js'
 export type { Codec } from '../common/protocol/codecs.js'
-export type { NodePlacement, PlacementOrder, PlacementReport } from '../common/protocol/placement.js'
+export type { NodePlacement, PlacementOperation, PlacementReport } from '../common/protocol/placement.js'
 export type { NodeSecurity } from '../common/protocol/status.js'
 export type { AccessCalls, UserInfo, UserSettings } from './access.js'
 export { type ConnectOptions, connect } from './connect.js'

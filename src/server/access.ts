@@ -3,11 +3,11 @@ import { type Policy, replaced, withoutRole } from '../common/access/policy.js'
 import { HoldfastError } from '../common/base/errors.js'
 import { randomText } from '../common/security/secrets.js'
 import type { Users } from '../common/security/users.js'
-import type { AccessHandler } from '../common/grpc/unary/access.js'
+import type { AuthHandler } from '../common/grpc/unary/access.js'
 import { audited, type CallContext } from '../common/grpc/unary/common.js'
 
 /** The service Access. The gate has checked the rights that its calls declare. */
-export function accessHandler(users: Users): AccessHandler {
+export function accessHandler(users: Users): AuthHandler {
   const change = async (call: CallContext, action: string, fields: AuditFields, edit: (policy: Policy) => Policy) => ({
     changed: await audited(users.change(edit, call), (outcome) => call.principal.changed(action, outcome, fields)),
   })

@@ -154,7 +154,7 @@ export class UnaryService implements UnaryHandler {
     principal.demandBatch({ conditions, writes })
     refuseUnreadable(writes)
     const { isWatched } = principal
-    const written = this.client.write({ conditions, writes, wantValue: false }, call)
+    const written = this.client.write({ conditions, writes, returnCurrent: false }, call)
     return isWatched ? audited(written, (outcome) => principal.wrote(writes.length, outcome)) : written
   }
 

@@ -169,7 +169,7 @@ describe('the outcome of a write', () => {
   it('a batch whose keys are now in two ranges is sent to the one that remembers its outcome', async () => {
     const cluster = new FakeCluster()
     const put = (name: string) => ({ kind: 'put', key: raw(name), codec: 'bytes', value: Uint8Array.of(1) }) as const
-    const batch = outcomeOf(cluster.core.write({ conditions: [], writes: [put('a'), put('z')], wantValue: false }))
+    const batch = outcomeOf(cluster.core.write({ conditions: [], writes: [put('a'), put('z')], returnCurrent: false }))
     loseFirstSend(cluster)
     const parted = [
       route({ range: 2, generation: 2, end: raw('m') }, 2),

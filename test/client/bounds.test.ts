@@ -137,7 +137,7 @@ describe('in flight', () => {
       return { kind: 'put' as const, key: raw(name), codec: 'bytes' as const, value: new Uint8Array() }
     })
     const crossing = Array.from({ length: 10_000 }, () =>
-      outcomeOf(cluster.core.write({ conditions: [], writes: [put!, other!], wantValue: false })),
+      outcomeOf(cluster.core.write({ conditions: [], writes: [put!, other!], returnCurrent: false })),
     )
     cluster.answerAll((arrival) => arrival.written(2_000_000))
     cluster.clock.advance(1_000)

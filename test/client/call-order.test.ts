@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import type { HoldfastError } from '../../src/common/base/errors.js'
 import type { Version } from '../../src/common/base/ids.js'
 import { limits } from '../../src/common/base/limits.js'
-import { refusalOf } from '../../src/common/protocol/client-frames.js'
+import { validateRequest } from '../../src/common/protocol/client-frames.js'
 import type { WriteRequest } from '../../src/common/protocol/requests.js'
 import { type Arrival, FakeCluster, outcomeOf, raw, route, settled } from './fake-cluster.js'
 
@@ -130,14 +130,14 @@ describe('writes of one key whose callers do not wait', () => {
       ...{ kind: 'put' as const, codec: 'bytes' as const },
       ...{ key, value: new Uint8Array(sizes[at]!) },
     }))
-    outcomeOf(cluster.core.write({ conditions: [], writes, wantValue: false }))
+    outcomeOf(cluster.core.write({ conditions: [], writes, returnCurrent: false }))
     cluster.turn()
     const arrived = writesAt(cluster, 1)
     expect(said(arrived)).toEqual([
       [1, [], []],
       [2, [1], []],
     ])
-    expect(arrived.map(({ request }) => refusalOf(request))).toEqual([null, null])
+    expect(arrived.map(({ request }) => validateRequest(request))).toEqual([null, null])
   })
 
   it('are accepted by a node whatever they name: thousands abandoned while others waited for their turn', async () => {
@@ -152,7 +152,7 @@ describe('writes of one key whose callers do not wait', () => {
     for (const round of rounds) {
       cluster.turn()
       const arrived = cluster.nodes.flatMap(({ info }) => writesAt(cluster, info.node))
-      for (const { request } of arrived) expect(refusalOf(request)).toBeNull()
+      for (const { request } of arrived) expect(validateRequest(request)).toBeNull()
       round.abort()
       for (const node of cluster.nodes) node.drop()
       cluster.clock.advance(200)
@@ -264,7 +264,7 @@ describe('a read', () => {
     const batches = Array.from({ length: 80 }, (_, at) => pairs[at % 4]!).map((names) => {
       const patience = new AbortController()
       const writes = names.map((name) => ({ kind: 'delete' as const, key: raw(name) }))
-      const batch = { conditions: [], writes, wantValue: false }
+      const batch = { conditions: [], writes, returnCurrent: false }
       outcomeOf(cluster.core.write(batch, { signal: patience.signal }))
       return patience
     })

@@ -19,7 +19,7 @@ import type { ClientConnection, ConnectionEvents, Connector } from '../../src/co
 import type { Reply, ReplyError, Request, ServerHello } from '../../src/common/protocol/requests.js'
 import type { Route } from '../../src/common/protocol/routes.js'
 import type { NodeStatus, ReplicaStatus } from '../../src/common/protocol/status.js'
-import type { Result } from '../../src/common/protocol/writes.js'
+import type { WriteResult } from '../../src/common/protocol/writes.js'
 import { FakeClock, steadyRandom } from './fake-clock.js'
 
 export const CLUSTER = '0123456789abcdef0123456789abcdef' as ClusterId
@@ -306,11 +306,11 @@ export class FakeCluster implements Connector {
     this.clock.turn()
   }
 
-  write(key = raw('a'), call: CallOptions = {}): Outcome<{ version: Version; results: readonly Result[] }> {
+  write(key = raw('a'), call: CallOptions = {}): Outcome<{ version: Version; results: readonly WriteResult[] }> {
     const value = Uint8Array.of(1)
     return outcomeOf(
       this.core.write(
-        { conditions: [], writes: [{ kind: 'put', key, codec: 'bytes', value }], wantValue: false },
+        { conditions: [], writes: [{ kind: 'put', key, codec: 'bytes', value }], returnCurrent: false },
         call,
       ),
     )

@@ -141,10 +141,10 @@ export class ModelCluster extends FakeCluster {
   }
 
   #write(request: Extract<Request, { kind: 'write' }>): Reply {
-    const { conditions, id, wantValue, writes } = request
+    const { conditions, id, returnCurrent, writes } = request
     const failed = conditions
       .filter((condition) => !this.#holds(condition))
-      .map(({ key }) => this.#failed(key, wantValue))
+      .map(({ key }) => this.#failed(key, returnCurrent))
     if (failed.length > 0) {
       const error = {
         code: 'CONDITION_FAILED',
@@ -176,10 +176,10 @@ export class ModelCluster extends FakeCluster {
     return row?.codec === condition.codec && Buffer.compare(row.value, condition.value) === 0
   }
 
-  #failed(key: Key, wantValue: boolean): FailedCondition {
+  #failed(key: Key, returnCurrent: boolean): FailedCondition {
     const row = this.rows.get(key)
     if (row === undefined) return { key, version: 0 as Version, value: null, codec: 'bytes' }
-    return { key, version: row.version, value: wantValue ? row.value : null, codec: row.codec }
+    return { key, version: row.version, value: returnCurrent ? row.value : null, codec: row.codec }
   }
 
   #next(): Version {

@@ -301,7 +301,7 @@ describe('routing', () => {
     cluster.turn()
     cluster.node(1).takeOne('write').written(2_000_000)
     const batch = outcomeOf(
-      cluster.core.write({ conditions: [], writes: [put(raw('a')), put(raw('z'))], wantValue: false }),
+      cluster.core.write({ conditions: [], writes: [put(raw('a')), put(raw('z'))], returnCurrent: false }),
     )
     cluster.turn()
     await settled()

@@ -72,7 +72,7 @@ it('calls of one client take effect in order, however they are executed and answ
           const patience = new AbortController()
           if (each.do === 'give up') void s.schedule(Promise.resolve(), 'give up').then(() => patience.abort())
           const { signal } = patience
-          const written = cluster.core.write({ conditions: [], writes, wantValue: false }, { signal })
+          const written = cluster.core.write({ conditions: [], writes, returnCurrent: false }, { signal })
           const status = await written.then(
             () => 'ok' as const,
             (error: HoldfastError) => (error.mayHaveBeenApplied ? 'info' : 'fail'),

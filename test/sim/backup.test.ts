@@ -76,7 +76,7 @@ describe('a backup', () => {
     await put(1, 'a')
     core.see(versionAt(versionMs((await cluster.run(() => db.put('z', 0))).version as Version) + 1_500))
     const writes = [{ kind: 'put', key: rawKey('z'), codec: 'bytes', value: new Uint8Array(1) } as const]
-    const ahead = await cluster.run(() => core.write({ conditions: [], writes, wantValue: false }))
+    const ahead = await cluster.run(() => core.write({ conditions: [], writes, returnCurrent: false }))
     const { layer } = await picture()
     const [after] = await put(2, 'a')
     expect([ahead.version <= layer.to, layer.to < after!.version]).toEqual([true, true])

@@ -18,7 +18,7 @@ async function started(seed: string, historyKeptMs: number): Promise<{ cluster: 
 
 function put(core: ClientCore, key: string, value: string): Promise<unknown> {
   const write = { kind: 'put', key: rawKey(key), codec: 'utf8', value: Buffer.from(value) } as const
-  return core.write({ conditions: [], writes: [write], wantValue: false })
+  return core.write({ conditions: [], writes: [write], returnCurrent: false })
 }
 
 function putAll({ cluster, core }: { cluster: SimCluster; core: ClientCore }, value: string): Promise<unknown> {
@@ -95,7 +95,7 @@ describe('collection of old versions', () => {
       await cluster.run(() => Promise.all(Array.from({ length: 50 }, (_, at) => put(core, 'a00', `${round + at}`))))
     }
     const { version } = await cluster.run(() =>
-      core.write({ conditions: [], writes: [{ kind: 'delete', key: rawKey('a00') }], wantValue: false }),
+      core.write({ conditions: [], writes: [{ kind: 'delete', key: rawKey('a00') }], returnCurrent: false }),
     )
     const replicas = () => cluster.nodes.map(({ store }) => store!.replica(DATA)!)
     while (replicas().some(({ durable }) => (durable?.collectionFloor ?? 0) <= version)) await goOn(scene, 500)

@@ -56,7 +56,7 @@ describe('the range version', () => {
     await cluster.runFor(LONG_MS)
     const close = () => cluster.run(() => cluster.client().access.closeWayBack())
     const writes = [{ kind: 'delete', key: POLICY_KEY }] as const
-    const store = () => cluster.run(() => cluster.clientCore().core.write({ conditions: [], writes, wantValue: false }))
+    const store = () => cluster.run(() => cluster.clientCore().core.write({ conditions: [], writes, returnCurrent: false }))
     for (const id of [1, 2]) await restart(cluster, id, 3)
     await expect(close()).rejects.toThrow('node 3 runs an older release')
     await restart(cluster, 3, 3)

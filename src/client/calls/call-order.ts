@@ -1,5 +1,5 @@
 import type { Key } from '../../common/base/ids.js'
-import type { Order } from '../../common/protocol/write.js'
+import type { WriteOrder } from '../../common/protocol/write.js'
 import { contains } from '../../common/range/span.js'
 import type { Body, Call } from './call.js'
 
@@ -12,7 +12,7 @@ export interface Place {
 }
 
 const NOBODY: readonly Call[] = []
-const FORGOTTEN: Body = { kind: 'write', origin: null, conditions: [], writes: [], wantValue: false }
+const FORGOTTEN: Body = { kind: 'write', origin: null, conditions: [], writes: [], returnCurrent: false }
 
 /**
  * Keeps the calls of this client for one key in the order in which they were made.
@@ -91,7 +91,7 @@ export class CallOrder {
    * The list of earlier writes in a write's request. `lowest`: the value in the same request; sequences below it can't
    * be executed any more.
    */
-  orderOf(call: Call, lowest: number, sequenceOf: (write: Call) => number): Order | undefined {
+  orderOf(call: Call, lowest: number, sequenceOf: (write: Call) => number): WriteOrder | undefined {
     if (call.places.every(({ earlier }) => earlier === null)) return undefined
     const after = new Set<number>()
     const overtakes = new Set<number>()

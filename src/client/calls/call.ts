@@ -1,7 +1,7 @@
 import type { HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import { NO_VERSION } from '../../common/base/ids.js'
-import { type AskedOf, operationOf } from '../../common/protocol/operations.js'
+import { type RequestBodyOf, operationOf } from '../../common/protocol/operations.js'
 import type { RangeBody as AskedOfRange, Reply, ServerHello } from '../../common/protocol/requests.js'
 import type { Route } from '../../common/protocol/routes.js'
 import type { WeakRead } from '../../common/protocol/weak-read.js'
@@ -20,32 +20,32 @@ export interface CallOptions {
   readonly weak?: WeakRead | undefined
 }
 
-export interface GetBody extends AskedOf<'get'> {
+export interface GetBody extends RequestBodyOf<'get'> {
   /** Index in the caller's result for each key; null: the keys are those of the caller, in their order. */
   readonly places: readonly number[] | null
 }
 
 /** `found`: the route of the range, as some node returned it. Other nodes may not know the range yet. */
-export interface TransferBody extends AskedOf<'transfer'> {
+export interface TransferBody extends RequestBodyOf<'transfer'> {
   readonly found: Route
 }
 
-export interface ChangesBody extends AskedOf<'changes'> {
+export interface ChangesBody extends RequestBodyOf<'changes'> {
   /** Each `turn` begins with another replica. */
   readonly turn: number
 }
 
-export interface RoutesBody extends AskedOf<'routes'> {
+export interface RoutesBody extends RequestBodyOf<'routes'> {
   /** Each `turn` asks another node. */
   readonly turn: number
 }
 
 /** Queries exactly the node at `link`. */
-export interface StatusBody extends AskedOf<'status'> {
+export interface StatusBody extends RequestBodyOf<'status'> {
   readonly link: NodeLink
 }
 
-export interface RecoverBody extends AskedOf<'recover'> {
+export interface RecoverBody extends RequestBodyOf<'recover'> {
   readonly link: NodeLink
 }
 

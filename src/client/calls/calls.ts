@@ -3,7 +3,7 @@ import type { SessionId, Version } from '../../common/base/ids.js'
 import { NO_VERSION } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
 import type { Clock } from '../../common/base/ports.js'
-import { bytesOf } from '../../common/protocol/operations.js'
+import { requestBytes } from '../../common/protocol/operations.js'
 import type { Reply } from '../../common/protocol/requests.js'
 import { cancelled, finalError, isDefinite } from '../errors.js'
 import { Admission } from './admission.js'
@@ -163,7 +163,7 @@ export class Calls {
   }
 
   #create(body: Body, deadlineAtMs: number, ending: Ending): Call {
-    const call = new Call(this.#ports, body, { deadlineAtMs, bytes: body.kind === 'hello' ? 0 : bytesOf(body) }, ending)
+    const call = new Call(this.#ports, body, { deadlineAtMs, bytes: body.kind === 'hello' ? 0 : requestBytes(body) }, ending)
     this.#open.add(call)
     return call
   }

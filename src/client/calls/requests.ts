@@ -4,7 +4,7 @@ import type { Key, SessionId, Version } from '../../common/base/ids.js'
 import type { Origin } from '../../common/protocol/origin.js'
 import { type RangeBody as AskedOfRange, type Request, rangeRequest } from '../../common/protocol/requests.js'
 import type { ScanBody } from '../../common/protocol/scan.js'
-import type { Order } from '../../common/protocol/write.js'
+import type { WriteOrder } from '../../common/protocol/write.js'
 import { intersection } from '../../common/range/span.js'
 import type { Call, RangeBody } from './call.js'
 
@@ -17,7 +17,7 @@ export interface Stamp {
   /** Lowest sequence that the client still waits for. */
   readonly lowest: number
   /** For writes. */
-  readonly order: Order | undefined
+  readonly order: WriteOrder | undefined
 }
 
 /** The request for a call, according to its route. */
@@ -36,8 +36,8 @@ export function requestOf(call: Call, stamp: Stamp): Request {
 function askedOf(call: Call, body: RangeBody, range: Span, stamp: Stamp): AskedOfRange {
   switch (body.kind) {
     case 'write': {
-      const { conditions, writes, wantValue } = body
-      return { kind: 'write', origin: originOf(call, stamp), order: stamp.order, conditions, writes, wantValue }
+      const { conditions, writes, returnCurrent } = body
+      return { kind: 'write', origin: originOf(call, stamp), order: stamp.order, conditions, writes, returnCurrent }
     }
     case 'split':
       return { kind: 'split', origin: originOf(call, stamp), at: body.at }

@@ -1,6 +1,6 @@
 import type { Key, Version } from '../../common/base/ids.js'
 import { LAST_VERSION, maxVersion } from '../../common/base/version.js'
-import { bytesOfChange, bytesOfChanges, type ChangedBody, type StoredChange } from '../../common/protocol/changes.js'
+import { bytesOfChange, bytesOfChanges, type ChangesReplyBody, type StoredChange } from '../../common/protocol/changes.js'
 import type { Mark, Position } from './token.js'
 
 /** A part of a watched span that lies in one range, as far as is known. */
@@ -14,11 +14,11 @@ export interface Piece {
   readonly changes: StoredChange[]
   bytes: number
   /** No later command wrote both to this piece and to one before it. */
-  joinedUpTo: Version
+  splitVersion: Version
 }
 
 /** The changes of a piece's keys below `end`, up to `version`. */
-export interface PiecePage extends Pick<ChangedBody, 'changes' | 'joinedUpTo'> {
+export interface PiecePage extends Pick<ChangesReplyBody, 'changes' | 'splitVersion'> {
   readonly end: Key
   readonly version: Version
 }
@@ -59,7 +59,7 @@ export class Pieces {
     if (page.end < piece.end) this.#split(piece, page.end)
     append(piece, page.changes)
     piece.upTo = page.version
-    if (page.joinedUpTo < piece.joinedUpTo) piece.joinedUpTo = page.joinedUpTo
+    if (page.splitVersion < piece.splitVersion) piece.splitVersion = page.splitVersion
   }
 
   /** How much of a batch can be delivered. */
@@ -94,8 +94,8 @@ export class Pieces {
   #horizons(): readonly number[] {
     const horizons: number[] = this.#all.map(({ upTo }) => upTo)
     const holdBack = ({ at, by }: { at: number; by: number }): void => {
-      const { joinedUpTo } = this.#all[Math.max(at, by)]!
-      if (horizons[by]! < joinedUpTo) horizons[at] = Math.min(horizons[at]!, horizons[by]!)
+      const { splitVersion } = this.#all[Math.max(at, by)]!
+      if (horizons[by]! < splitVersion) horizons[at] = Math.min(horizons[at]!, horizons[by]!)
     }
     for (let at = 1; at < horizons.length; at++) holdBack({ at, by: at - 1 })
     for (let at = horizons.length - 2; at >= 0; at--) holdBack({ at, by: at + 1 })
@@ -127,12 +127,12 @@ export class Pieces {
   #isOneCommand(first: Placed, second: Placed): boolean {
     const { version } = first.change
     if (version !== second.change.version) return false
-    return this.#all.slice(first.at + 1, second.at + 1).every(({ joinedUpTo }) => version <= joinedUpTo)
+    return this.#all.slice(first.at + 1, second.at + 1).every(({ splitVersion }) => version <= splitVersion)
   }
 }
 
 function pieceOf({ start, after }: Mark, end: Key): Piece {
-  return { start, end, after, upTo: after, changes: [], bytes: 0, joinedUpTo: LAST_VERSION }
+  return { start, end, after, upTo: after, changes: [], bytes: 0, splitVersion: LAST_VERSION }
 }
 
 function append(piece: Piece, changes: readonly StoredChange[]): void {

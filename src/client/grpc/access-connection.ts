@@ -1,13 +1,13 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type grpc from '@grpc/grpc-js'
 import { errorCatalogue, HoldfastError } from '../../common/base/errors.js'
-import type { AccessPort } from '../../common/grpc/connector-port.js'
-import { type AccessAsked, type AccessCall, type AccessResult, changesPolicy, shapesOf } from '../../common/protocol/access.js'
+import type { AuthPort } from '../../common/grpc/connector-port.js'
+import { type AuthRequest, type AuthMethod, type AuthResponse, changesPolicy, shapesOf } from '../../common/protocol/access.js'
 import { encode } from '../../common/protocol/wire/frames.js'
 import { Reader } from '../../common/protocol/wire/reader.js'
 import { callOn } from '../../common/grpc/calls.js'
 import type { Dialer } from '../../common/grpc/dialer.js'
-import { accessMethods } from '../../common/grpc/methods.js'
+import { authMethods } from '../../common/grpc/methods.js'
 import { whoFailed } from '../../common/grpc/statuses.js'
 
 const PAUSE_MS = 50
@@ -21,7 +21,7 @@ interface Open {
 }
 
 /** Calls the service Access over one standing connection, and turns to another node when that fails. */
-export class AccessConnection implements AccessPort {
+export class AccessConnection implements AuthPort {
   readonly #dialer: Dialer
   readonly #addresses: () => readonly string[]
   #open: Open | null = null
@@ -33,14 +33,14 @@ export class AccessConnection implements AccessPort {
     this.#addresses = addresses
   }
 
-  async call<Name extends AccessCall>(
+  async call<Name extends AuthMethod>(
     name: Name,
-    asked: AccessAsked<Name>,
+    asked: AuthRequest<Name>,
     deadlineMs: number,
-  ): Promise<AccessResult<Name>> {
+  ): Promise<AuthResponse<Name>> {
     const [askedShape, resultShape] = shapesOf(name)
     const call = {
-      method: accessMethods[name],
+      method: authMethods[name],
       request: encode((writer) => askedShape.writeFields(writer, asked)),
       decode: (bytes: Buffer) => resultShape.readFields(new Reader(bytes)),
     }

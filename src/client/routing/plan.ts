@@ -3,7 +3,7 @@ import type { HoldfastError } from '../../common/base/errors.js'
 import type { Key } from '../../common/base/ids.js'
 import { META_SPAN } from '../../common/base/keyspace.js'
 import type { Limits } from '../../common/base/limits.js'
-import { keysOf } from '../../common/protocol/operations.js'
+import { requestKeys } from '../../common/protocol/operations.js'
 import type { WriteBody } from '../../common/protocol/write.js'
 import { contains } from '../../common/range/span.js'
 import type { Call, GetBody, RangeBody, TransferBody } from '../calls/call.js'
@@ -55,7 +55,7 @@ function planGet(body: GetBody, routes: RouteCache, limits: Limits): Plan {
  * the first key, which remembers the outcome, even if a split has separated the keys since.
  */
 function planWrite(call: Call, body: WriteBody, routes: RouteCache): Plan {
-  const anchor = keysOf(body)[0]!
+  const anchor = requestKeys(body)[0]!
   const route = routes.find(anchor)
   if (route === null || call.unanswered > 0 || body.writes.length + body.conditions.length === 1) {
     return sendOrFind(route, anchor)

@@ -1,4 +1,4 @@
-import type { AccessAsked, AccessCall, AccessResult } from '../protocol/access.js'
+import type { AuthRequest, AuthMethod, AuthResponse } from '../protocol/access.js'
 import type { Reply, Request, ServerHello } from '../protocol/requests.js'
 
 /** One long-lived stream to one node. */
@@ -26,7 +26,7 @@ export interface Connector {
 }
 
 /** The service Access of any node. */
-export interface AccessPort {
-  call<Name extends AccessCall>(name: Name, asked: AccessAsked<Name>, deadlineMs: number): Promise<AccessResult<Name>>
+export interface AuthPort {
+  call<Name extends AuthMethod>(name: Name, asked: AuthRequest<Name>, deadlineMs: number): Promise<AuthResponse<Name>>
   close(): void
 }

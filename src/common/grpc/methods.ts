@@ -34,7 +34,7 @@ export const keyValueMethods = {
   changes: { ...unary('/holdfast.v1.KeyValue/Changes'), responseStream: true },
 }
 export const adminMethods = methodsOf('holdfast.v1.Admin', adminCalls)
-export const accessMethods = methodsOf('holdfast.v1.Access', accessShapes)
+export const authMethods = methodsOf('holdfast.v1.Access', accessShapes)
 
 function methodsOf<Calls extends object>(service: string, calls: Calls): Readonly<Record<keyof Calls, Method>> {
   const named = Object.keys(calls).map((name) => [name, unary(`/${service}/${name[0]!.toUpperCase()}${name.slice(1)}`)])

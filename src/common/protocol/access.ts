@@ -28,15 +28,15 @@ export const accessShapes = {
   load: [shape({ json: [1, text] }), CHANGED],
 } as const
 
-export type AccessCall = keyof typeof accessShapes
+export type AuthMethod = keyof typeof accessShapes
 type Content<Of> = Of extends Shape<infer Fields> ? Fields : never
-export type AccessAsked<Name extends AccessCall> = Content<(typeof accessShapes)[Name][0]>
-export type AccessResult<Name extends AccessCall> = Content<(typeof accessShapes)[Name][1]>
+export type AuthRequest<Name extends AuthMethod> = Content<(typeof accessShapes)[Name][0]>
+export type AuthResponse<Name extends AuthMethod> = Content<(typeof accessShapes)[Name][1]>
 
-export function shapesOf<Name extends AccessCall>(name: Name) {
-  return accessShapes[name] as unknown as readonly [Shape<AccessAsked<Name>>, Shape<AccessResult<Name>>]
+export function shapesOf<Name extends AuthMethod>(name: Name) {
+  return accessShapes[name] as unknown as readonly [Shape<AuthRequest<Name>>, Shape<AuthResponse<Name>>]
 }
 
-export function changesPolicy(name: AccessCall): boolean {
+export function changesPolicy(name: AuthMethod): boolean {
   return accessShapes[name][1] === CHANGED
 }

@@ -28,14 +28,14 @@ export interface StoredChange {
 }
 
 /** All changes above `after` and up to the version of the reply, which is never below `after`, by ascending version. */
-export interface ChangedBody {
+export interface ChangesReplyBody {
   readonly kind: 'changed'
   readonly changes: readonly StoredChange[]
   /**
    * Commands up to this version may also have written keys below `start`: it is the version of the split at that key.
    * LAST_VERSION if the replica knows of no such split.
    */
-  readonly joinedUpTo: Version
+  readonly splitVersion: Version
 }
 
 /** Estimated memory of a change besides its key and value. */
@@ -57,14 +57,14 @@ const CHANGES = {
   waitMs: varint(5),
   keysOnly: varint(6),
 }
-const CHANGED = { changes: bytes(1), joinedUpTo: fixed64(2) }
+const CHANGED = { changes: bytes(1), splitVersion: fixed64(2) }
 const CHANGE = { key: bytes(1), version: fixed64(2), codec: varint(3), value: bytes(4), deleted: varint(5) }
 const EMPTY = new Uint8Array(0)
 
-export const changes: Operation<ChangesBody, ChangedBody> = {
+export const changes: Operation<ChangesBody, ChangesReplyBody> = {
   tags: { request: bytes(13), reply: bytes(11) },
   type: 'read',
-  answers: 'changed',
+  replyKind: 'changed',
   keysOf: ({ start }) => [start],
   bytesOf: ({ start, end }) => start.length + (end?.length ?? 0),
   check(asked, { limits, show }) {
@@ -105,13 +105,13 @@ export const changes: Operation<ChangesBody, ChangedBody> = {
   bytesOfReply: (answer) => bytesOfChanges(answer.changes),
   writeReply(writer, answer) {
     for (const change of answer.changes) writeChange(writer, CHANGED.changes, change)
-    writer.fixed(CHANGED.joinedUpTo, answer.joinedUpTo)
+    writer.fixed(CHANGED.splitVersion, answer.splitVersion)
   },
   readReply(reader) {
-    const answer = { kind: 'changed' as const, changes: [] as StoredChange[], joinedUpTo: 0 as Version }
+    const answer = { kind: 'changed' as const, changes: [] as StoredChange[], splitVersion: 0 as Version }
     for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
       if (tag === CHANGED.changes) answer.changes.push(readChange(reader))
-      else if (tag === CHANGED.joinedUpTo) answer.joinedUpTo = reader.fixed() as Version
+      else if (tag === CHANGED.splitVersion) answer.splitVersion = reader.fixed() as Version
       else reader.skip()
     }
     return answer

@@ -2,7 +2,7 @@ import type { Span } from '../base/descriptor.js'
 import { HoldfastError } from '../base/errors.js'
 import type { Key } from '../base/ids.js'
 import { limits } from '../base/limits.js'
-import type { Checking } from './operation.js'
+import type { CheckContext } from './operation.js'
 
 /** Stored keys begin with four bytes of keyspace. */
 const KEYSPACE_BYTES = 4
@@ -34,7 +34,7 @@ export function checkBound(name: string, bound: Key): void {
   }
 }
 
-export function checkSpan({ start, end }: Span, show: Checking['show']): void {
+export function checkSpan({ start, end }: Span, show: CheckContext['show']): void {
   checkBound('start', start)
   if (end !== null) checkBound('end', end)
   if (end !== null && start >= end) {
@@ -52,7 +52,7 @@ export function checkWritable(key: Key): void {
   throw new HoldfastError('NOT_PERMITTED', message)
 }
 
-export function checkValue(what: string, key: Key, value: Uint8Array, { limits: own, show }: Checking): void {
+export function checkValue(what: string, key: Key, value: Uint8Array, { limits: own, show }: CheckContext): void {
   if (!own.exceeds('valueBytesMax', value.length)) return
   tooLarge(`${what} ${show(key)} has ${value.length} bytes, expected at most ${own.valueBytesMax}`)
 }

@@ -3,8 +3,8 @@ import type { Generation, RangeId, Version } from '../base/ids.js'
 import { limits } from '../base/limits.js'
 import { inHex, invalid } from './checks.js'
 import type { Operation } from './operation.js'
-import { type Answer, type Asked, operationOf, operations } from './operations.js'
-import { type RangeHead, type Request, rangeRequest } from './requests.js'
+import { type ReplyBody, type RequestBody, operationOf, operations } from './operations.js'
+import { type RangeRequestHeader, type Request, rangeRequest } from './requests.js'
 import { encode, encodeFrames } from './wire/frames.js'
 import { Reader, WireError } from './wire/reader.js'
 import { bytes, fixed64, varint, type Writer } from './wire/writer.js'
@@ -18,7 +18,7 @@ const REQUEST = { id: varint(1), range: varint(2), generation: varint(3), deadli
 const REQUESTS_MAX = limits.frameBytesMax / 32
 
 const byTag = new Map(
-  Object.values(operations).map((each) => [each.tags.request, each as unknown as Operation<Asked, Answer>]),
+  Object.values(operations).map((each) => [each.tags.request, each as unknown as Operation<RequestBody, ReplyBody>]),
 )
 
 export function encodeRequests(requests: readonly Request[]): Buffer[] {
@@ -54,14 +54,14 @@ function writeRequest(writer: Writer, request: Request): void {
 }
 
 /** A request that could not be decoded except for its id, so an error can be returned. */
-export interface Unreadable {
+export interface MalformedRequest {
   readonly id: number
   readonly reason: string
 }
 
 export interface ClientFrame {
   readonly requests: readonly Request[]
-  readonly unreadable: readonly Unreadable[]
+  readonly malformed: readonly MalformedRequest[]
   /** Encoded size of each item of `requests`. */
   readonly sizes: readonly number[]
   readonly ping: number | null
@@ -73,19 +73,19 @@ export interface ClientFrame {
 export function decodeClientFrame(frame: Uint8Array): ClientFrame {
   const reader = new Reader(frame)
   const requests: Request[] = []
-  const unreadable: Unreadable[] = []
+  const malformed: MalformedRequest[] = []
   const sizes: number[] = []
   const cancelled: number[] = []
   let ping: number | null = null
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
     if (tag === FRAME.requests) {
-      if (requests.length + unreadable.length === REQUESTS_MAX)
+      if (requests.length + malformed.length === REQUESTS_MAX)
         throw new WireError(`it has more than ${REQUESTS_MAX} requests`)
       const outer = reader.enter()
-      const size = reader.left
+      const size = reader.remaining
       const read = readRequest(reader)
       reader.leave(outer)
-      if ('reason' in read) unreadable.push(read)
+      if ('reason' in read) malformed.push(read)
       else {
         requests.push(read)
         sizes.push(size)
@@ -94,10 +94,10 @@ export function decodeClientFrame(frame: Uint8Array): ClientFrame {
     else if (tag === FRAME.cancelled) cancelled.push(reader.uint())
     else reader.skip()
   }
-  return { requests, unreadable, sizes, ping, cancelled }
+  return { requests, malformed, sizes, ping, cancelled }
 }
 
-function readRequest(reader: Reader): Request | Unreadable {
+function readRequest(reader: Reader): Request | MalformedRequest {
   const mark = reader.mark()
   const head = { id: 0, range: 0 as RangeId, generation: 0 as Generation, deadlineMs: 0, seen: 0 as Version }
   try {
@@ -114,8 +114,8 @@ function readRequest(reader: Reader): Request | Unreadable {
 
 type Filled<Head> = { -readonly [Field in keyof Head]: Head[Field] }
 
-function readBody(reader: Reader, head: Filled<RangeHead>): Asked | null {
-  let asked: Asked | null = null
+function readBody(reader: Reader, head: Filled<RangeRequestHeader>): RequestBody | null {
+  let asked: RequestBody | null = null
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
     if (tag === REQUEST.id) head.id = reader.uint()
     else if (tag === REQUEST.range) head.range = reader.uint() as RangeId
@@ -139,7 +139,7 @@ function readBody(reader: Reader, head: Filled<RangeHead>): Asked | null {
  * Checks the sizes and shape of a client's request. Returns null if it is valid, else an error with the value and what
  * was expected.
  */
-export function refusalOf(request: Request): HoldfastError | null {
+export function validateRequest(request: Request): HoldfastError | null {
   try {
     if (request.deadlineMs > limits.deadlineMsMax) {
       invalid(`deadline is ${request.deadlineMs} ms, expected at most ${limits.deadlineMsMax}`)

@@ -3,7 +3,7 @@ import { checkValue } from './checks.js'
 import { type Codec, codecNumber, codecOf, storedCodecOf } from './codecs.js'
 import type { ByteReader, ByteWriter } from './log/bytes.js'
 import { UnknownFormatError } from './log/errors.js'
-import type { Checking } from './operation.js'
+import type { CheckContext } from './operation.js'
 import { type Reader, WireError } from './wire/reader.js'
 import { bytes, fixed64, varint, type Writer } from './wire/writer.js'
 
@@ -34,7 +34,7 @@ export function bytesOfCondition(condition: Condition): number {
   return condition.key.length + (condition.kind === 'value' ? condition.value.length : 0)
 }
 
-export function checkCondition(condition: Condition, how: Checking): void {
+export function checkCondition(condition: Condition, how: CheckContext): void {
   if (condition.kind === 'value') checkValue('the value expected of', condition.key, condition.value, how)
 }
 
@@ -110,7 +110,7 @@ export function receiveFailed(reader: Reader): FailedCondition {
 /** Kinds in the log's encoding; never renumbered. */
 const LogTag = { version: 0, absent: 1, value: 2 } as const
 
-export function logCondition(writer: ByteWriter, condition: Condition): void {
+export function encodeLogCondition(writer: ByteWriter, condition: Condition): void {
   writer.uint8(LogTag[condition.kind])
   writer.binary(condition.key)
   if (condition.kind === 'version') writer.uint56(condition.version)
@@ -120,7 +120,7 @@ export function logCondition(writer: ByteWriter, condition: Condition): void {
   }
 }
 
-export function loggedCondition(reader: ByteReader): Condition {
+export function decodeLogCondition(reader: ByteReader): Condition {
   const tag = reader.uint8()
   const key = reader.binary() as Key
   switch (tag) {

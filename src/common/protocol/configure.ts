@@ -5,7 +5,7 @@ import { INTENT } from './placement.js'
 import { flag, optional, shape, uint } from './wire/shape.js'
 import { bytes } from './wire/writer.js'
 
-interface Intended {
+interface MembershipChange {
   readonly id: number
   readonly intent: NodeIntent
 }
@@ -16,12 +16,12 @@ export interface ConfigureBody {
   readonly replicas: number | null
   readonly deadAfterMs: number | null
   readonly paused: boolean | null
-  readonly node: Intended | null
+  readonly node: MembershipChange | null
   /** See `AccessCalls.closeWayBack`. Only by itself. */
   readonly noWayBack: boolean | null
 }
 
-export interface ConfiguredBody {
+export interface ConfigureReplyBody {
   readonly kind: 'configured'
 }
 
@@ -29,14 +29,14 @@ const REQUEST = shape<Omit<ConfigureBody, 'kind'>>({
   replicas: [1, optional(uint)],
   deadAfterMs: [2, optional(uint)],
   paused: [3, optional(flag)],
-  node: [4, optional(shape<Intended>({ id: [1, uint], intent: [2, INTENT] }))],
+  node: [4, optional(shape<MembershipChange>({ id: [1, uint], intent: [2, INTENT] }))],
   noWayBack: [5, optional(flag)],
 })
 
-export const configure: Operation<ConfigureBody, ConfiguredBody> = {
+export const configure: Operation<ConfigureBody, ConfigureReplyBody> = {
   tags: { request: bytes(21), reply: bytes(21) },
   type: 'mutation',
-  answers: 'configured',
+  replyKind: 'configured',
   keysOf: () => [],
   bytesOf: () => 0,
   check({ replicas, deadAfterMs, paused, node, noWayBack }) {

@@ -12,7 +12,7 @@ export interface GetBody {
   readonly weak?: WeakRead | undefined
 }
 
-export interface RowsBody {
+export interface GetReplyBody {
   readonly kind: 'rows'
   /**
    * One per key, null: absent. If the values exceed the limit of a reply, only the first keys are answered, at least
@@ -24,10 +24,10 @@ export interface RowsBody {
 const GET = { keys: bytes(1), weak: bytes(2) }
 const ROWS = { rows: bytes(1) }
 
-export const get: Operation<GetBody, RowsBody> = {
+export const get: Operation<GetBody, GetReplyBody> = {
   tags: { request: bytes(6), reply: bytes(3) },
   type: 'read',
-  answers: 'rows',
+  replyKind: 'rows',
   keysOf: ({ keys }) => keys,
   bytesOf({ keys }) {
     let sum = 0

@@ -4,7 +4,7 @@ import type { Reader } from './wire/reader.js'
 import type { Writer } from './wire/writer.js'
 
 /** The limits that a request is checked against, and how its keys are shown in error messages. */
-export interface Checking {
+export interface CheckContext {
   readonly limits: Limits
   readonly show: (key: Key) => string
 }
@@ -16,7 +16,7 @@ type Kind<Body> = Body extends { readonly kind: infer Name } ? Name : never
  * a new operation is one file and one entry in `operations`. `Asked` and `Answer` are the bodies of its request and its
  * reply.
  */
-export interface Operation<Asked, Answer> {
+export interface Operation<Req, Res> {
   /** Fields of the messages Request and Reply in holdfast/v1/holdfast.proto. */
   readonly tags: { readonly request: number; readonly reply: number }
   /**
@@ -24,23 +24,23 @@ export interface Operation<Asked, Answer> {
    */
   readonly type: 'read' | 'mutation' | 'inquiry'
   /** The kind of its reply. */
-  readonly answers: Kind<Answer>
+  readonly replyKind: Kind<Res>
   /**
    * Keys that must lie in the range that the request is sent to; the first one determines the range. Empty: the request
    * is not routed by key.
    */
-  keysOf(asked: Asked): readonly Key[]
+  keysOf(asked: Req): readonly Key[]
   /** Size of its keys and values. */
-  bytesOf(asked: Asked): number
+  bytesOf(asked: Req): number
   /**
    * Throws a HoldfastError that names the value and what was expected: INVALID_ARGUMENT, TOO_LARGE or NOT_PERMITTED.
    */
-  check(asked: Asked, how: Checking): void
+  check(asked: Req, how: CheckContext): void
   /** These four encode and decode the fields of the operation's own protobuf messages. */
-  writeRequest(writer: Writer, asked: Asked): void
-  readRequest(reader: Reader): Asked
-  writeReply(writer: Writer, answer: Answer): void
-  readReply(reader: Reader): Answer
+  writeRequest(writer: Writer, asked: Req): void
+  readRequest(reader: Reader): Req
+  writeReply(writer: Writer, answer: Res): void
+  readReply(reader: Reader): Res
   /** Approximate size of the reply. */
-  bytesOfReply(answer: Answer): number
+  bytesOfReply(answer: Res): number
 }

@@ -15,27 +15,27 @@ import { write } from './write.js'
 /** All operations that a client can request from a node. */
 export const operations = { get, scan, changes, write, split, transfer, placement, configure, routes, status, recover }
 
-export type Kind = keyof typeof operations
-export type AskedOf<K extends Kind> = (typeof operations)[K] extends Operation<infer Asked, infer _> ? Asked : never
-export type AnswerOf<K extends Kind> = (typeof operations)[K] extends Operation<infer _, infer Answer> ? Answer : never
+export type OperationKind = keyof typeof operations
+export type RequestBodyOf<K extends OperationKind> = (typeof operations)[K] extends Operation<infer RequestBody, infer _> ? RequestBody : never
+export type ReplyBodyOf<K extends OperationKind> = (typeof operations)[K] extends Operation<infer _, infer ReplyBody> ? ReplyBody : never
 /** The body of a request. */
-export type Asked = { [K in Kind]: AskedOf<K> }[Kind]
+export type RequestBody = { [K in OperationKind]: RequestBodyOf<K> }[OperationKind]
 /** The body of a successful reply. */
-export type Answer = { [K in Kind]: AnswerOf<K> }[Kind]
+export type ReplyBody = { [K in OperationKind]: ReplyBodyOf<K> }[OperationKind]
 
 /** The cast is safe because every operation is stored under the kind of its requests. */
-export function operationOf({ kind }: { readonly kind: Kind }): Operation<Asked, Answer> {
-  return operations[kind] as Operation<Asked, Answer>
+export function operationOf({ kind }: { readonly kind: OperationKind }): Operation<RequestBody, ReplyBody> {
+  return operations[kind] as Operation<RequestBody, ReplyBody>
 }
 
 /** Counted for a request in addition to its keys and values, in the bounds of queues. */
 const OVERHEAD_BYTES = 64
 
-export function bytesOf(asked: Asked): number {
+export function requestBytes(asked: RequestBody): number {
   return OVERHEAD_BYTES + operationOf(asked).bytesOf(asked)
 }
 
 /** Keys that must lie in the range that the request is sent to. */
-export function keysOf(asked: Asked): readonly Key[] {
+export function requestKeys(asked: RequestBody): readonly Key[] {
   return operationOf(asked).keysOf(asked)
 }

@@ -24,7 +24,7 @@ export interface NodePlacement {
 }
 
 /** Something that the leader of a range is told to do. */
-export interface PlacementOrder {
+export interface PlacementOperation {
   readonly range: number
   readonly kind: OrderKind
   /** The node that gives up a replica or the lead; null: none does. */
@@ -46,11 +46,11 @@ export interface PlacementReport {
   /** All ranges are measured, no order is open, and none is due. There may still be `problems`. */
   readonly settled: boolean
   readonly nodes: readonly NodePlacement[]
-  readonly open: readonly PlacementOrder[]
+  readonly open: readonly PlacementOperation[]
   /** The last 50 that this arranger saw done, the latest first. */
-  readonly done: readonly PlacementOrder[]
+  readonly done: readonly PlacementOperation[]
   /** Only in a dry run: the first 1,000 orders that would follow if nothing else changed. */
-  readonly planned: readonly PlacementOrder[]
+  readonly planned: readonly PlacementOperation[]
   /** The first 1,000 ranges that lack live voters, or can't leave a node that they should. */
   readonly problems: readonly { readonly range: number; readonly why: string }[]
 }
@@ -63,7 +63,7 @@ export interface PlacementBody {
   readonly explain: number | null
 }
 
-export interface PlacedBody {
+export interface PlacementReplyBody {
   readonly kind: 'placement'
   readonly report: PlacementReport
   readonly explanation: readonly string[]
@@ -95,7 +95,7 @@ const NODE = shape<NodePlacement>({
   load: [8, uint],
   busyPercent: [9, uint],
 })
-const ORDER = shape<PlacementOrder>({
+const ORDER = shape<PlacementOperation>({
   range: [1, uint],
   kind: [2, ORDER_KIND],
   from: [3, optional(uint)],
@@ -115,13 +115,13 @@ const REPORT = shape<PlacementReport>({
   problems: [8, repeated(shape<PlacementReport['problems'][number]>({ range: [1, uint], why: [2, text] }))],
 })
 const REQUEST = shape<Omit<PlacementBody, 'kind'>>({ dryRun: [1, flag], explain: [2, optional(uint)] })
-const REPLY = shape<Omit<PlacedBody, 'kind'>>({ report: [1, REPORT], explanation: [2, repeated(text)] })
+const REPLY = shape<Omit<PlacementReplyBody, 'kind'>>({ report: [1, REPORT], explanation: [2, repeated(text)] })
 const ROW_BYTES = 100
 
-export const placement: Operation<PlacementBody, PlacedBody> = {
+export const placement: Operation<PlacementBody, PlacementReplyBody> = {
   tags: { request: bytes(20), reply: bytes(20) },
   type: 'read',
-  answers: 'placement',
+  replyKind: 'placement',
   keysOf: () => [],
   bytesOf: () => 0,
   check({ explain }) {

@@ -17,7 +17,7 @@ export interface RecoverBody {
   readonly order: RecoveryOrder
 }
 
-export interface RecoveringBody {
+export interface RecoverReplyBody {
   readonly kind: 'recovering'
   /** Empty unless the order asks for a survey. */
   readonly page: string
@@ -25,10 +25,10 @@ export interface RecoveringBody {
 
 const JSON_TEXT = bytes(1)
 
-export const recover: Operation<RecoverBody, RecoveringBody> = {
+export const recover: Operation<RecoverBody, RecoverReplyBody> = {
   tags: { request: bytes(22), reply: bytes(22) },
   type: 'inquiry',
-  answers: 'recovering',
+  replyKind: 'recovering',
   keysOf: () => [],
   bytesOf: ({ order }) => JSON.stringify(order).length,
   check() {},

@@ -5,7 +5,7 @@ import type { ChangesBody } from './changes.js'
 import type { FailedCondition } from './conditions.js'
 import type { ConfigureBody } from './configure.js'
 import type { GetBody } from './get.js'
-import type { Answer, Asked } from './operations.js'
+import type { ReplyBody, RequestBody } from './operations.js'
 import type { PlacementBody } from './placement.js'
 import type { RecoverBody } from './recover.js'
 import type { Route, RoutesBody } from './routes.js'
@@ -18,7 +18,7 @@ import type { WriteBody } from './write.js'
 /** Requests of a client to a node, and their replies. The SDK, the wire codec and the store use the same types. */
 
 /** Fields of every request. */
-export interface Head {
+export interface RequestHeader {
   /** Unique among the open requests of a connection; the reply carries it. */
   readonly id: number
   /** Milliseconds left until the deadline when this was sent. */
@@ -26,28 +26,28 @@ export interface Head {
 }
 
 /** Fields of every request to a range. */
-export interface RangeHead extends Head {
+export interface RangeRequestHeader extends RequestHeader {
   readonly range: RangeId
   readonly generation: Generation
   /** Highest version the client has seen. */
   readonly seen: Version
 }
 
-export interface GetRequest extends RangeHead, GetBody {}
-export interface ScanRequest extends RangeHead, ScanBody {}
-export interface ChangesRequest extends RangeHead, ChangesBody {}
-export interface WriteRequest extends RangeHead, WriteBody {}
-export interface SplitRequest extends RangeHead, SplitBody {}
-export interface TransferRequest extends RangeHead, TransferBody {}
-export interface PlacementRequest extends RangeHead, PlacementBody {}
-export interface ConfigureRequest extends RangeHead, ConfigureBody {}
-export interface RoutesRequest extends Head, RoutesBody {}
-export interface StatusRequest extends Head, StatusBody {}
-export interface RecoverRequest extends Head, RecoverBody {}
+export interface GetRequest extends RangeRequestHeader, GetBody {}
+export interface ScanRequest extends RangeRequestHeader, ScanBody {}
+export interface ChangesRequest extends RangeRequestHeader, ChangesBody {}
+export interface WriteRequest extends RangeRequestHeader, WriteBody {}
+export interface SplitRequest extends RangeRequestHeader, SplitBody {}
+export interface TransferRequest extends RangeRequestHeader, TransferBody {}
+export interface PlacementRequest extends RangeRequestHeader, PlacementBody {}
+export interface ConfigureRequest extends RangeRequestHeader, ConfigureBody {}
+export interface RoutesRequest extends RequestHeader, RoutesBody {}
+export interface StatusRequest extends RequestHeader, StatusBody {}
+export interface RecoverRequest extends RequestHeader, RecoverBody {}
 
 /** Bodies of requests to a range: all except those that a node answers from its own knowledge. */
-export type RangeBody = Exclude<Asked, RoutesBody | StatusBody | RecoverBody>
-type ToRange<Body> = Body extends unknown ? RangeHead & Body : never
+export type RangeBody = Exclude<RequestBody, RoutesBody | StatusBody | RecoverBody>
+type ToRange<Body> = Body extends unknown ? RangeRequestHeader & Body : never
 export type RangeRequest = ToRange<RangeBody>
 export type Request = RangeRequest | RoutesRequest | StatusRequest | RecoverRequest
 
@@ -55,14 +55,14 @@ export type Request = RangeRequest | RoutesRequest | StatusRequest | RecoverRequ
  * Builds a request to a range. The two hot kinds are spelled out: an object literal is several times cheaper than two
  * spreads.
  */
-export function rangeRequest(head: RangeHead, asked: RangeBody): RangeRequest {
+export function rangeRequest(head: RangeRequestHeader, asked: RangeBody): RangeRequest {
   const { id, range, generation, deadlineMs, seen } = head
   if (asked.kind === 'get') {
     return { kind: 'get', id, range, generation, deadlineMs, seen, keys: asked.keys, weak: asked.weak }
   }
   if (asked.kind === 'write') {
-    const { origin, order, conditions, writes, wantValue } = asked
-    return { kind: 'write', id, range, generation, deadlineMs, seen, origin, order, conditions, writes, wantValue }
+    const { origin, order, conditions, writes, returnCurrent } = asked
+    return { kind: 'write', id, range, generation, deadlineMs, seen, origin, order, conditions, writes, returnCurrent }
   }
   return { ...asked, id, range, generation, deadlineMs, seen }
 }
@@ -83,14 +83,14 @@ export interface ErrorBody {
 }
 
 /** Fields of every reply. */
-export interface ReplyHead {
+export interface ReplyHeader {
   readonly id: number
   /** The highest version that this read saw, or the version of this write (0: none). */
   readonly version: Version
 }
 
-type WithHead<Body> = Body extends unknown ? ReplyHead & Body : never
-export type Reply = WithHead<Answer | ErrorBody>
+type WithHead<Body> = Body extends unknown ? ReplyHeader & Body : never
+export type Reply = WithHead<ReplyBody | ErrorBody>
 
 /** Takes the replies to one client connection; called at most once per turn with all of them. */
 export interface ReplySink {

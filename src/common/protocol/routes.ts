@@ -16,7 +16,7 @@ export interface RoutesBody {
   readonly limit: number
 }
 
-export interface RouteListBody {
+export interface RoutesReplyBody {
   readonly kind: 'routes'
   readonly routes: readonly Route[]
   readonly nodes: readonly NodeInfo[]
@@ -32,10 +32,10 @@ const ROUTES = { from: bytes(1), limit: varint(2) }
 const ROUTE_LIST = { routes: bytes(1), nodes: bytes(2) }
 const ROUTE = { descriptor: bytes(1), leader: varint(2) }
 
-export const routes: Operation<RoutesBody, RouteListBody> = {
+export const routes: Operation<RoutesBody, RoutesReplyBody> = {
   tags: { request: bytes(10), reply: bytes(7) },
   type: 'inquiry',
-  answers: 'routes',
+  replyKind: 'routes',
   keysOf: () => [],
   bytesOf: () => 0,
   check({ from }) {

@@ -22,7 +22,7 @@ export interface ScanBody {
   readonly weak?: WeakRead | undefined
 }
 
-export interface PageBody {
+export interface ScanReplyBody {
   readonly kind: 'page'
   readonly rows: readonly Row[]
   /** Where the rest of the span begins (reverse: ends), even if the page has no rows; null: the span is done. */
@@ -41,10 +41,10 @@ const SCAN = {
 }
 const PAGE = { rows: bytes(1), next: bytes(2) }
 
-export const scan: Operation<ScanBody, PageBody> = {
+export const scan: Operation<ScanBody, ScanReplyBody> = {
   tags: { request: bytes(7), reply: bytes(4) },
   type: 'read',
-  answers: 'page',
+  replyKind: 'page',
   keysOf: ({ start }) => [start],
   bytesOf: ({ start, end }) => start.length + (end?.length ?? 0),
   check({ start, end, limit, bytesMax }, { limits, show }) {

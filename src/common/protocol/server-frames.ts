@@ -4,7 +4,7 @@ import type { NodeId, Version } from '../base/ids.js'
 import { limits } from '../base/limits.js'
 import { type FailedCondition, receiveFailed, sendFailed } from './conditions.js'
 import type { Operation } from './operation.js'
-import { type Answer, type Asked, operations } from './operations.js'
+import { type ReplyBody, type RequestBody, operations } from './operations.js'
 import type { ErrorBody, Reply, ReplyError, ServerHello } from './requests.js'
 import { type Route, readRoute, writeRoute } from './routes.js'
 import { clusterOf, idOf, readNode, show, writeNode } from './wire/descriptors.js'
@@ -21,9 +21,9 @@ const ERROR = { code: bytes(1), message: bytes(2), retryAfterMs: varint(3), rout
 
 const REPLY_BYTES_MAX = limits.messageBytesMax - 64 * 1024
 
-const all = Object.values(operations) as unknown as readonly Operation<Asked, Answer>[]
+const all = Object.values(operations) as unknown as readonly Operation<RequestBody, ReplyBody>[]
 const byTag = new Map(all.map((each) => [each.tags.reply, each]))
-const byAnswer = new Map(all.map((each) => [each.answers, each]))
+const byAnswer = new Map(all.map((each) => [each.replyKind, each]))
 
 export function encodeHello(hello: ServerHello): Buffer {
   return encode((writer) => {
@@ -63,7 +63,7 @@ function isRead(reply: Reply): boolean {
   return reply.kind !== 'error' && operationBehind(reply).type === 'read'
 }
 
-function operationBehind({ kind }: Answer): Operation<Asked, Answer> {
+function operationBehind({ kind }: ReplyBody): Operation<RequestBody, ReplyBody> {
   return byAnswer.get(kind)!
 }
 
@@ -142,7 +142,7 @@ function readReply(reader: Reader): Reply {
   const outer = reader.enter()
   let id = 0
   let version = 0 as Version
-  let body: Answer | ErrorBody | null = null
+  let body: ReplyBody | ErrorBody | null = null
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
     if (tag === REPLY.id) id = reader.uint()
     else if (tag === REPLY.version) version = reader.fixed() as Version
@@ -156,7 +156,7 @@ function readReply(reader: Reader): Reply {
   return { ...body, id, version }
 }
 
-function readBody(reader: Reader, tag: number): Answer | ErrorBody | null {
+function readBody(reader: Reader, tag: number): ReplyBody | ErrorBody | null {
   const operation = byTag.get(tag)
   if (operation === undefined && tag !== REPLY.error) {
     reader.skip()

@@ -14,7 +14,7 @@ export interface SplitBody {
   readonly at: Key
 }
 
-export interface SplitDoneBody {
+export interface SplitReplyBody {
   readonly kind: 'split'
   readonly child: RangeId
 }
@@ -22,10 +22,10 @@ export interface SplitDoneBody {
 const SPLIT = { origin: bytes(1), at: bytes(2) }
 const SPLIT_DONE = { child: varint(1) }
 
-export const split: Operation<SplitBody, SplitDoneBody> = {
+export const split: Operation<SplitBody, SplitReplyBody> = {
   tags: { request: bytes(9), reply: bytes(6) },
   type: 'mutation',
-  answers: 'split',
+  replyKind: 'split',
   keysOf: ({ at }) => [at],
   bytesOf: ({ at }) => at.length,
   check({ origin, at }) {
@@ -64,11 +64,11 @@ interface LoggedSplit {
   readonly child: RangeId
 }
 
-export function logSplit(log: ByteWriter, { at, child }: LoggedSplit): void {
+export function encodeLogSplit(log: ByteWriter, { at, child }: LoggedSplit): void {
   log.binary(at)
   log.varint(child)
 }
 
-export function loggedSplit(log: ByteReader): LoggedSplit {
+export function decodeLogSplit(log: ByteReader): LoggedSplit {
   return { at: log.binary() as Key, child: log.varint() as RangeId }
 }

@@ -17,7 +17,7 @@ export interface StatusBody {
   readonly kind: 'status'
 }
 
-export interface NodeStatusBody {
+export interface StatusReplyBody {
   readonly kind: 'status'
   readonly status: NodeStatus
 }
@@ -84,10 +84,10 @@ const REPLICA_STATUS = {
   historyHeldMs: varint(11),
 }
 
-export const status: Operation<StatusBody, NodeStatusBody> = {
+export const status: Operation<StatusBody, StatusReplyBody> = {
   tags: { request: bytes(11), reply: bytes(8) },
   type: 'inquiry',
-  answers: 'status',
+  replyKind: 'status',
   keysOf: () => [],
   bytesOf: () => 0,
   check() {},

@@ -12,16 +12,16 @@ export interface TransferBody {
   readonly to: NodeId
 }
 
-export interface TransferredBody {
+export interface TransferReplyBody {
   readonly kind: 'transferred'
 }
 
 const TRANSFER = { to: varint(1) }
 
-export const transfer: Operation<TransferBody, TransferredBody> = {
+export const transfer: Operation<TransferBody, TransferReplyBody> = {
   tags: { request: bytes(12), reply: bytes(10) },
   type: 'mutation',
-  answers: 'transferred',
+  replyKind: 'transferred',
   keysOf: () => [],
   bytesOf: () => 0,
   check({ to }) {

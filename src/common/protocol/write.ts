@@ -6,20 +6,20 @@ import {
   bytesOfCondition,
   type Condition,
   checkCondition,
-  logCondition,
-  loggedCondition,
+  encodeLogCondition,
+  decodeLogCondition,
   receiveCondition,
   sendCondition,
 } from './conditions.js'
 import type { ByteReader, ByteWriter } from './log/bytes.js'
 import { UnknownFormatError } from './log/errors.js'
-import type { Checking, Operation } from './operation.js'
+import type { CheckContext, Operation } from './operation.js'
 import { checkOrigin, type Origin, readOrigin, writeOrigin } from './origin.js'
 import { bytes, varint } from './wire/writer.js'
 import {
-  loggedWrite,
+  decodeLogWrite,
   logWrite,
-  type Results,
+  type WriteResults,
   receiveResults,
   receiveWrite,
   sendResults,
@@ -33,15 +33,15 @@ export interface WriteBody {
   readonly kind: 'write'
   readonly origin: Origin | null
   /** Undefined: no earlier write of the session matters. */
-  readonly order?: Order | undefined
+  readonly order?: WriteOrder | undefined
   readonly conditions: readonly Condition[]
   readonly writes: readonly Write[]
   /** Return the present value with a failed condition, not only the version. */
-  readonly wantValue: boolean
+  readonly returnCurrent: boolean
 }
 
 /** Earlier writes of the same session to the same keys whose outcome the client does not know. */
-export interface Order {
+export interface WriteOrder {
   /**
    * Sequences that must have been executed before this write; else it is refused as OUT_OF_ORDER, and the client sends
    * it again.
@@ -51,7 +51,7 @@ export interface Order {
   readonly overtakes: readonly number[]
 }
 
-export interface WrittenBody extends Results {
+export interface WriteReplyBody extends WriteResults {
   readonly kind: 'written'
 }
 
@@ -59,7 +59,7 @@ const WRITE = {
   origin: bytes(1),
   conditions: bytes(2),
   writes: bytes(3),
-  wantValue: varint(4),
+  returnCurrent: varint(4),
   after: varint(5),
   overtakes: varint(6),
 }
@@ -67,10 +67,10 @@ const WRITE = {
 /** The writes that one client may have in flight, and as many that it gave up. */
 const SEQUENCES_MAX = 2 * constants.clientRequestsInFlightMax
 
-export const write: Operation<WriteBody, WrittenBody> = {
+export const write: Operation<WriteBody, WriteReplyBody> = {
   tags: { request: bytes(8), reply: bytes(5) },
   type: 'mutation',
-  answers: 'written',
+  replyKind: 'written',
   /** A retry goes to the range of the first key, even if a split has separated the keys since. */
   keysOf({ writes, conditions }) {
     const keys: Key[] = []
@@ -89,11 +89,11 @@ export const write: Operation<WriteBody, WrittenBody> = {
     checkOrder(asked)
     checkOperations(asked, how)
   },
-  writeRequest(writer, { origin, order, conditions, writes, wantValue }) {
+  writeRequest(writer, { origin, order, conditions, writes, returnCurrent }) {
     writeOrigin(writer, WRITE.origin, origin)
     for (const condition of conditions) sendCondition(writer, WRITE.conditions, condition)
     for (const each of writes) sendWrite(writer, WRITE.writes, each)
-    writer.flag(WRITE.wantValue, wantValue)
+    writer.flag(WRITE.returnCurrent, returnCurrent)
     if (order === undefined) return
     for (const sequence of order.after) writer.optionalUint(WRITE.after, sequence)
     for (const sequence of order.overtakes) writer.optionalUint(WRITE.overtakes, sequence)
@@ -102,19 +102,19 @@ export const write: Operation<WriteBody, WrittenBody> = {
     let origin: Origin | null = null
     const conditions: Condition[] = []
     const writes: Write[] = []
-    let wantValue = false
+    let returnCurrent = false
     let order: { after: number[]; overtakes: number[] } | undefined
     for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
       if (tag === WRITE.origin) origin = readOrigin(reader)
       else if (tag === WRITE.conditions) conditions.push(receiveCondition(reader))
       else if (tag === WRITE.writes) writes.push(receiveWrite(reader))
-      else if (tag === WRITE.wantValue) wantValue = reader.flag()
+      else if (tag === WRITE.returnCurrent) returnCurrent = reader.flag()
       else if (tag === WRITE.after || tag === WRITE.overtakes) {
         order ??= { after: [], overtakes: [] }
         order[tag === WRITE.after ? 'after' : 'overtakes'].push(reader.uint())
       } else reader.skip()
     }
-    return { kind: 'write', origin, order, conditions, writes, wantValue }
+    return { kind: 'write', origin, order, conditions, writes, returnCurrent }
   },
   bytesOfReply: () => 8,
   writeReply: (writer, results) => sendResults(writer, results),
@@ -127,27 +127,27 @@ const HAS_ORDER = 2
 /** What the log keeps of a batch. Origin, version and generation are kept for every command. */
 type LoggedBatch = Omit<WriteBody, 'kind' | 'origin'>
 
-export function logBatch(log: ByteWriter, { order, conditions, writes, wantValue }: LoggedBatch): void {
-  log.uint8((wantValue ? WANT_VALUE : 0) | (order === undefined ? 0 : HAS_ORDER))
+export function encodeLogBatch(log: ByteWriter, { order, conditions, writes, returnCurrent }: LoggedBatch): void {
+  log.uint8((returnCurrent ? WANT_VALUE : 0) | (order === undefined ? 0 : HAS_ORDER))
   if (order !== undefined) {
     logSequences(log, order.after)
     logSequences(log, order.overtakes)
   }
   log.varint(conditions.length)
-  for (const condition of conditions) logCondition(log, condition)
+  for (const condition of conditions) encodeLogCondition(log, condition)
   log.varint(writes.length)
   for (const each of writes) logWrite(log, each)
 }
 
-export function loggedBatch(log: ByteReader): LoggedBatch {
+export function decodeLogBatch(log: ByteReader): LoggedBatch {
   const bits = log.uint8()
   if ((bits & ~(WANT_VALUE | HAS_ORDER)) !== 0) throw new UnknownFormatError(`a batch with bits 0x${bits.toString(16)}`)
   const order = (bits & HAS_ORDER) === 0 ? undefined : { after: loggedSequences(log), overtakes: loggedSequences(log) }
   const conditions: Condition[] = []
-  for (let left = log.count(); left > 0; left--) conditions.push(loggedCondition(log))
+  for (let left = log.count(); left > 0; left--) conditions.push(decodeLogCondition(log))
   const writes: Write[] = []
-  for (let left = log.count(); left > 0; left--) writes.push(loggedWrite(log))
-  return { order, conditions, writes, wantValue: (bits & WANT_VALUE) !== 0 }
+  for (let left = log.count(); left > 0; left--) writes.push(decodeLogWrite(log))
+  return { order, conditions, writes, returnCurrent: (bits & WANT_VALUE) !== 0 }
 }
 
 function logSequences(log: ByteWriter, sequences: readonly number[]): void {
@@ -173,7 +173,7 @@ function checkOrder({ order, origin }: WriteBody): void {
 /**
  * Checks the operations of a batch. Separate from `check` because the SDK calls it before the request has an origin.
  */
-export function checkOperations(asked: Pick<WriteBody, 'conditions' | 'writes'>, how: Checking): void {
+export function checkOperations(asked: Pick<WriteBody, 'conditions' | 'writes'>, how: CheckContext): void {
   const { conditions, writes } = asked
   const { limits, show } = how
   const count = conditions.length + writes.length
@@ -190,7 +190,7 @@ export function checkOperations(asked: Pick<WriteBody, 'conditions' | 'writes'>,
     writeKind(each).check(each, how)
   }
   // Without `order`, which the SDK does not know yet: so whatever passes here in the SDK passes in the node.
-  const size = write.bytesOf({ kind: 'write', origin: null, conditions, writes, wantValue: false })
+  const size = write.bytesOf({ kind: 'write', origin: null, conditions, writes, returnCurrent: false })
   if (limits.exceeds('batchBytesMax', size)) {
     tooLarge(`a batch has ${size} bytes, expected at most ${limits.batchBytesMax}`)
   }

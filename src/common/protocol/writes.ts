@@ -3,12 +3,12 @@ import { checkValue } from './checks.js'
 import { type Codec, codecNumber, codecOf, storedCodecOf } from './codecs.js'
 import type { ByteReader, ByteWriter } from './log/bytes.js'
 import { UnknownFormatError } from './log/errors.js'
-import type { Checking } from './operation.js'
+import type { CheckContext } from './operation.js'
 import { type Reader, WireError } from './wire/reader.js'
 import { bytes, varint, type Writer } from './wire/writer.js'
 
 /** A change of one key. */
-export type Write = Put | Delete | Add
+export type Write = Put | Delete | Increment
 
 export interface Put {
   readonly kind: 'put'
@@ -23,7 +23,7 @@ export interface Delete {
 }
 
 /** Adds to the integer stored under the key; a missing key counts as 0. */
-export interface Add {
+export interface Increment {
   readonly kind: 'add'
   readonly key: Key
   /** A safe integer. */
@@ -37,12 +37,12 @@ interface WriteKind<Kind extends Write> {
   /** Its number in the log's encoding; never renumbered. */
   readonly logTag: number
   /** Whether executing it reads the stored value. */
-  readonly readsPresent: boolean
+  readonly readsCurrentValue: boolean
   /** Whether it is accepted even if the disk is full. */
   readonly freesSpace: boolean
   /** Size without the key. */
   bytesOf(write: Kind): number
-  check(write: Kind, how: Checking): void
+  check(write: Kind, how: CheckContext): void
   /** Encodes the fields of message Mutation in holdfast/v1/holdfast.proto, except the key. */
   send(writer: Writer, write: Kind): void
   /** The same for the log. */
@@ -55,7 +55,7 @@ const MUTATION = { key: bytes(1), delete: varint(2), codec: varint(3), value: by
 const writeKinds: { readonly [Kind in Write['kind']]: WriteKind<Extract<Write, { kind: Kind }>> } = {
   put: {
     logTag: 0,
-    readsPresent: false,
+    readsCurrentValue: false,
     freesSpace: false,
     bytesOf: ({ value }) => value.length,
     check: ({ key, value }, how) => checkValue('the value of', key, value, how),
@@ -71,7 +71,7 @@ const writeKinds: { readonly [Kind in Write['kind']]: WriteKind<Extract<Write, {
   },
   delete: {
     logTag: 1,
-    readsPresent: true,
+    readsCurrentValue: true,
     freesSpace: true,
     bytesOf: () => 0,
     check() {},
@@ -81,7 +81,7 @@ const writeKinds: { readonly [Kind in Write['kind']]: WriteKind<Extract<Write, {
   },
   add: {
     logTag: 2,
-    readsPresent: true,
+    readsCurrentValue: true,
     freesSpace: false,
     bytesOf: () => 8,
     check: () => {},
@@ -142,7 +142,7 @@ export function logWrite(writer: ByteWriter, write: Write): void {
   kind.log(writer, write)
 }
 
-export function loggedWrite(reader: ByteReader): Write {
+export function decodeLogWrite(reader: ByteReader): Write {
   const tag = reader.uint8()
   const kind = byLogTag.get(tag)
   if (kind === undefined) throw new UnknownFormatError(`a write of kind ${tag}`)
@@ -150,21 +150,21 @@ export function loggedWrite(reader: ByteReader): Write {
 }
 
 /** For a delete, whether the key existed; for an addition, the sum. */
-export type Result = boolean | number
+export type WriteResult = boolean | number
 
 /** Precedes a sum in the log's encoding; 0 and 1 are the results of deletes. */
 const SUM = 2
 
 /** The results of a write request. */
-export interface Results {
+export interface WriteResults {
   /** One per delete or addition, in order; puts have none. */
-  readonly results: readonly Result[]
+  readonly results: readonly WriteResult[]
 }
 
 const WRITTEN = { results: bytes(1) }
 const RESULT = { deleted: varint(1), sum: varint(2) }
 
-export function sendResults(writer: Writer, { results }: Results): void {
+export function sendResults(writer: Writer, { results }: WriteResults): void {
   for (const result of results) {
     writer.open(WRITTEN.results)
     if (typeof result === 'number') writer.signed(RESULT.sum, result)
@@ -173,8 +173,8 @@ export function sendResults(writer: Writer, { results }: Results): void {
   }
 }
 
-export function receiveResults(reader: Reader): Results {
-  const results: Result[] = []
+export function receiveResults(reader: Reader): WriteResults {
+  const results: WriteResult[] = []
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
     if (tag === WRITTEN.results) results.push(receiveResult(reader))
     else reader.skip()
@@ -182,9 +182,9 @@ export function receiveResults(reader: Reader): Results {
   return { results }
 }
 
-function receiveResult(reader: Reader): Result {
+function receiveResult(reader: Reader): WriteResult {
   const outer = reader.enter()
-  let result: Result = false
+  let result: WriteResult = false
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
     if (tag === RESULT.deleted) result = reader.flag()
     else if (tag === RESULT.sum) result = reader.signed()
@@ -194,7 +194,7 @@ function receiveResult(reader: Reader): Result {
   return result
 }
 
-export function logResults(writer: ByteWriter, { results }: Results): void {
+export function encodeLogResults(writer: ByteWriter, { results }: WriteResults): void {
   writer.varint(results.length)
   for (const result of results) {
     writer.uint8(Number(typeof result === 'number' ? SUM : result))
@@ -202,8 +202,8 @@ export function logResults(writer: ByteWriter, { results }: Results): void {
   }
 }
 
-export function loggedResults(reader: ByteReader): Results {
-  const results: Result[] = []
+export function decodeLogResults(reader: ByteReader): WriteResults {
+  const results: WriteResult[] = []
   for (let left = reader.count(); left > 0; left--) {
     const tag = reader.uint8()
     if (tag > SUM) throw new UnknownFormatError(`a result of kind ${tag}`)

@@ -117,7 +117,7 @@ export class Users {
     const value = Buffer.from(JSON.stringify({ ...policy, key: tokenKey }))
     try {
       await this.#core().write(
-        { conditions: [same], writes: [{ kind: 'put', key, codec: 'json', value }], wantValue: false },
+        { conditions: [same], writes: [{ kind: 'put', key, codec: 'json', value }], returnCurrent: false },
         call,
       )
       return true

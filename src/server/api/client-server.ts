@@ -12,12 +12,12 @@ import { listen } from '../../common/grpc/listener.js'
 import { streamMethods } from '../../common/grpc/methods.js'
 import { Reflection } from './reflection.js'
 import { statusOf } from '../../common/grpc/statuses.js'
-import type { AccessHandler } from '../../common/grpc/unary/access.js'
+import type { AuthHandler } from '../../common/grpc/unary/access.js'
 import type { UnaryHandler } from '../../common/grpc/unary/calls.js'
-import type { CreatedCluster, InitAsked } from '../../common/grpc/unary/init.js'
+import type { CreatedCluster, InitRequest } from '../../common/grpc/unary/init.js'
 import { UnaryService } from './unary/service.js'
 
-export type { CreatedCluster, InitAsked }
+export type { CreatedCluster, InitRequest }
 
 /** A client that has been silent for this many ticks, one minute, is disconnected. */
 const WATCH_EVERY_MS = 5_000
@@ -31,9 +31,9 @@ export interface ClientHandler {
   submit(requests: readonly Request[], sink: ReplySink): void
   /** The stream has ended, so replies to this sink are no longer read. */
   closed(sink: ReplySink): void
-  init(request: InitAsked): Promise<CreatedCluster>
+  init(request: InitRequest): Promise<CreatedCluster>
   readonly unary: UnaryHandler
-  readonly access: AccessHandler
+  readonly access: AuthHandler
   readonly authenticate: Authenticate
 }
 

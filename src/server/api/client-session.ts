@@ -3,7 +3,7 @@ import { type ErrorCode, HoldfastError } from '../../common/base/errors.js'
 import { NO_VERSION } from '../../common/base/ids.js'
 import { limits } from '../../common/base/limits.js'
 import type { Logger, Metrics } from '../../common/base/ports.js'
-import { type ClientFrame, decodeClientFrame, refusalOf } from '../../common/protocol/client-frames.js'
+import { type ClientFrame, decodeClientFrame, validateRequest } from '../../common/protocol/client-frames.js'
 import { operationOf } from '../../common/protocol/operations.js'
 import type { Reply, ReplyError, ReplySink, Request, ServerHello } from '../../common/protocol/requests.js'
 import { encodeHello, encodePong, encodeReplies } from '../../common/protocol/server-frames.js'
@@ -149,7 +149,7 @@ export class ClientSession implements ReplySink {
     }
     if (frame.ping !== null) this.#write(encodePong(frame.ping))
     const refused: Reply[] = []
-    for (const { id, reason } of frame.unreadable) {
+    for (const { id, reason } of frame.malformed) {
       refused.push(errorReply(id, 'INVALID_ARGUMENT', `the request is malformed: ${reason}`))
       this.#metrics.count('requests_total', 1, 'unreadable INVALID_ARGUMENT')
     }
@@ -183,7 +183,7 @@ export class ClientSession implements ReplySink {
   #admit(request: Request, bytes: number): { readonly code: ErrorCode; readonly message: string } | Request {
     if (request.id <= this.#cancelledId) this.stop(`request id ${request.id} is not above that of a cancelled read`)
     if (this.#ending !== null) return this.#ending
-    const bad = refusalOf(request)
+    const bad = validateRequest(request)
     if (bad !== null) return bad
     const overload = this.#overload(request, bytes)
     if (overload !== null) return { code: 'OVERLOADED', message: overload }

@@ -35,7 +35,7 @@ export function encodePart(records: readonly StateRecord[]): Record<Column, Uint
 export function decodeHeads(keys: Uint8Array): Head[] {
   const reader = new ByteReader(brotliDecompressSync(keys, FAST))
   const heads: Head[] = []
-  while (reader.left > 0) {
+  while (reader.remaining > 0) {
     const [key, version, tag] = [reader.binary() as Key, reader.uint56() as Version, reader.uint8()]
     if (tag === TOMBSTONE) heads.push({ key, version, codec: 'bytes', size: null })
     else heads.push({ key, version, codec: storedCodecOf(tag), size: reader.varint() })

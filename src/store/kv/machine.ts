@@ -5,7 +5,7 @@ import type { Limits } from '../../common/base/limits.js'
 import { mustKnow } from '../../common/base/range-version.js'
 import { maxVersion } from '../../common/base/version.js'
 import type { Origin } from '../../common/protocol/origin.js'
-import type { Order } from '../../common/protocol/write.js'
+import type { WriteOrder } from '../../common/protocol/write.js'
 import { digestWith } from './digest.js'
 import { Draft } from './draft.js'
 import { isPassed } from './lineage.js'
@@ -149,7 +149,7 @@ export class RangeMachine {
   }
 
   /** The outcome that the session table determines by itself (a retry or a refusal); null: execute the command. */
-  #answer(origin: Origin, order: Order | undefined, version: Version): Outcome | null {
+  #answer(origin: Origin, order: WriteOrder | undefined, version: Version): Outcome | null {
     const known = this.#sessions.known(origin)
     if (known !== null) return known
     if (this.#sessions.refuses(origin)) return { kind: 'sessionExpired', version }
@@ -170,14 +170,14 @@ export class RangeMachine {
    * says nothing about the earlier writes to its other keys. The client knows by then that the batch was given up, and
    * lists those writes in its retry.
    */
-  #isInTurn(origin: Origin, { after }: Order): boolean {
+  #isInTurn(origin: Origin, { after }: WriteOrder): boolean {
     return after.every((sequence) => {
       const known = this.#sessions.known({ ...origin, sequence })
       return known !== null && known.kind !== 'overtaken'
     })
   }
 
-  #overtake(by: Origin, { overtakes }: Order, version: Version): JournalRecord['outcomes'] {
+  #overtake(by: Origin, { overtakes }: WriteOrder, version: Version): JournalRecord['outcomes'] {
     // Sequences below `lowest` are refused anyway, once `by` is remembered.
     const sequences = new Set(overtakes.filter((sequence) => sequence >= by.lowest && sequence !== by.sequence))
     const overtaken = [...sequences]

@@ -21,7 +21,7 @@ function addNeeds(command: Command, keys: Key[]): void {
   switch (command.kind) {
     case 'write':
       for (const { key } of command.conditions) keys.push(key)
-      for (const write of command.writes) if (writeKind(write).readsPresent) keys.push(write.key)
+      for (const write of command.writes) if (writeKind(write).readsCurrentValue) keys.push(write.key)
       return
     case 'publish':
       for (const { span } of command.descriptors) keys.push(descriptorKey(span.end))

@@ -1,7 +1,7 @@
 import { assert } from '../../common/base/assert.js'
 import type { Version } from '../../common/base/ids.js'
 import type { Origin } from '../../common/protocol/origin.js'
-import type { Result } from '../../common/protocol/writes.js'
+import type { WriteResult } from '../../common/protocol/writes.js'
 import type { Remembered } from './outcomes.js'
 import type { Outcome } from './types.js'
 
@@ -16,7 +16,7 @@ interface Named {
   readonly version: Version
 }
 
-const NO_RESULTS: readonly Result[] = []
+const NO_RESULTS: readonly WriteResult[] = []
 
 /** One session of a table. Outcomes are added in ascending order of version, so both collections are sorted by age. */
 export class Session {

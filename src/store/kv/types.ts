@@ -3,8 +3,8 @@ import type { Generation, Key, LogIndex, RangeId, ReplicaId, Term, Version } fro
 import type { Codec } from '../../common/protocol/codecs.js'
 import type { Condition, FailedCondition } from '../../common/protocol/conditions.js'
 import type { Origin } from '../../common/protocol/origin.js'
-import type { Order } from '../../common/protocol/write.js'
-import type { Results, Write } from '../../common/protocol/writes.js'
+import type { WriteOrder } from '../../common/protocol/write.js'
+import type { WriteResults, Write } from '../../common/protocol/writes.js'
 import type { SessionTable } from './sessions.js'
 
 /**
@@ -16,12 +16,12 @@ export interface WriteCommand {
   readonly version: Version
   readonly origin: Origin | null
   /** Undefined: no earlier write of the session matters. */
-  readonly order?: Order | undefined
+  readonly order?: WriteOrder | undefined
   readonly generation: Generation
   readonly conditions: readonly Condition[]
   readonly writes: readonly Write[]
   /** Return the present value with a failed condition, not only its version. */
-  readonly wantValue: boolean
+  readonly returnCurrent: boolean
 }
 
 /** Splits the range at `at`: the child gets [at, end). Every replica applies it at the same index; no data is moved. */
@@ -121,7 +121,7 @@ export interface Stored {
 
 /** The result of a command. Remembered by session and sequence, except refusals. */
 export type Outcome =
-  | ({ readonly kind: 'written'; readonly version: Version } & Results)
+  | ({ readonly kind: 'written'; readonly version: Version } & WriteResults)
   | { readonly kind: 'conditionFailed'; readonly version: Version; readonly failed: readonly FailedCondition[] }
   | { readonly kind: 'split'; readonly version: Version; readonly child: RangeId }
   | { readonly kind: 'done'; readonly version: Version }

@@ -8,7 +8,7 @@ import { POLICY_KEY } from '../../common/base/keyspace.js'
 import { contains } from '../../common/base/span.js'
 import type { Codec } from '../../common/protocol/codecs.js'
 import type { Condition, FailedCondition } from '../../common/protocol/conditions.js'
-import type { Add, Result, Results, Write } from '../../common/protocol/writes.js'
+import type { Increment, WriteResult, WriteResults, Write } from '../../common/protocol/writes.js'
 import type { Draft, Present } from './draft.js'
 import { isCounterKey, SETTINGS_KEY } from './meta.js'
 import type { Outcome, WriteCommand } from './types.js'
@@ -58,7 +58,7 @@ function hasDuplicate(writes: readonly { readonly key: Key }[]): boolean {
  */
 function failedConditions(command: WriteCommand, draft: Draft): readonly FailedCondition[] {
   const failed: FailedCondition[] = []
-  let bytesLeft = command.wantValue ? Math.min(draft.returnableBytesMax, draft.returnableBytes) : -1
+  let bytesLeft = command.returnCurrent ? Math.min(draft.returnableBytesMax, draft.returnableBytes) : -1
   for (const condition of command.conditions) {
     const present = draft.present(condition.key)
     if (holds(condition, present)) continue
@@ -92,8 +92,8 @@ function holds(condition: Condition, present: Present | null): boolean {
   }
 }
 
-function write(command: WriteCommand, sums: ReadonlyMap<Write, Sum>, draft: Draft): Results {
-  const results: Result[] = []
+function write(command: WriteCommand, sums: ReadonlyMap<Write, Sum>, draft: Draft): WriteResults {
+  const results: WriteResult[] = []
   for (const write of command.writes) {
     switch (write.kind) {
       case 'put':
@@ -123,7 +123,7 @@ interface Sum {
 }
 
 /** Returns a string with the reason if the addition is impossible. */
-function sumOf({ key, by, codec }: Add, present: Present | null): Sum | string {
+function sumOf({ key, by, codec }: Increment, present: Present | null): Sum | string {
   const before = present === null ? 0 : decodeInteger(present)
   const expected = 'expected an integer from -(2^53 - 1) to 2^53 - 1'
   if (before === null) return `can't add to the value of ${nameOfKey(key)}: ${expected}`

@@ -1,5 +1,5 @@
 import type { Key } from '../../common/base/ids.js'
-import { keysOf } from '../../common/protocol/operations.js'
+import { requestKeys } from '../../common/protocol/operations.js'
 import type { RangeRequest } from '../../common/protocol/requests.js'
 import { contains } from '../../common/range/span.js'
 import type { Replica } from './replica.js'
@@ -9,7 +9,7 @@ import type { Replica } from './replica.js'
  * range borders.
  */
 export function isCurrent(replica: Replica, request: RangeRequest): boolean {
-  const keys = keysOf(request)
+  const keys = requestKeys(request)
   if (keys.length === 0) return true
   const { generation, span } = replica.descriptor
   if (request.generation !== generation) return false

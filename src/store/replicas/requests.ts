@@ -6,7 +6,7 @@ import { META_RANGE, NO_VERSION } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
 import type { Buggify } from '../../common/base/ports.js'
 import { maxVersion, versionAt } from '../../common/base/version.js'
-import { bytesOf, keysOf } from '../../common/protocol/operations.js'
+import { requestBytes, requestKeys } from '../../common/protocol/operations.js'
 import type {
   ChangesRequest,
   ConfigureRequest,
@@ -160,7 +160,7 @@ export class Requests {
       return null
     }
     const message = `range ${request.range} at generation ${request.generation} is not here for these keys`
-    const routes = this.#parts.routes.forKeys(keysOf(request))
+    const routes = this.#parts.routes.forKeys(requestKeys(request))
     this.refuse(request, sink, failure('RANGE_MOVED', message, { routes }))
     return null
   }
@@ -203,7 +203,7 @@ export class Requests {
     const replica = isForAnyReplica ? this.#present(request, sink) : this.#admit(request, sink)
     if (replica === null) return
     const expiresAt = this.#parts.monotonicMs() + request.deadlineMs
-    const read = { request, sink, bytes: bytesOf(request), expiresAt }
+    const read = { request, sink, bytes: requestBytes(request), expiresAt }
     if (isForAnyReplica) return this.#readByVersion(replica, read, weak)
     replica.load.add(request, read.bytes)
     const isFull = this.#parts.buggify('reads full')
@@ -251,11 +251,11 @@ export class Requests {
     if (this.#isRefusedForSpace(replica, request, sink)) return
     const refusal = replica.range === META_RANGE && request.writes.length > 0 ? refusalOfPolicy(replica) : null
     if (refusal !== null) return this.refuse(request, sink, refusal)
-    const { origin, order, generation, conditions, writes, wantValue } = request
-    const bytes = bytesOf(request)
+    const { origin, order, generation, conditions, writes, returnCurrent } = request
+    const bytes = requestBytes(request)
     replica.load.add(request, bytes)
     this.#offer(replica, request, sink, {
-      make: (version) => ({ kind: 'write', version, origin, order, generation, conditions, writes, wantValue }),
+      make: (version) => ({ kind: 'write', version, origin, order, generation, conditions, writes, returnCurrent }),
       bytes,
       expiresAt: this.#parts.monotonicMs() + request.deadlineMs,
       endsEntry: false,
@@ -301,7 +301,7 @@ export class Requests {
       use: (child) =>
         this.#offer(replica, request, sink, {
           make: (version) => ({ kind: 'split', version, origin, generation, at, child }),
-          bytes: bytesOf(request),
+          bytes: requestBytes(request),
           expiresAt,
           endsEntry: true,
         }),
@@ -369,7 +369,7 @@ export class Requests {
   #settle(request: WriteRequest | SplitRequest, sink: ReplySink, settled: Settled): void {
     this.#parts.outbox.reply(
       sink,
-      outcomeReply(request.id, settled, () => this.#parts.routes.forKeys(keysOf(request))),
+      outcomeReply(request.id, settled, () => this.#parts.routes.forKeys(requestKeys(request))),
     )
   }
 

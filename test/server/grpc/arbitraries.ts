@@ -152,7 +152,7 @@ export const request: fc.Arbitrary<Request> = fc.oneof(
       .chain((order) => fc.constantFrom(undefined, order)),
     conditions: some(condition),
     writes: some(write),
-    wantValue: fc.boolean(),
+    returnCurrent: fc.boolean(),
   }),
   record({ kind: fc.constant('split' as const), ...common, origin, at: binary }),
   record({ kind: fc.constant('placement' as const), ...common, dryRun: fc.boolean(), explain: sometimes(count) }),
@@ -222,7 +222,7 @@ export const reply: fc.Arbitrary<Reply> = fc.oneof(
         row.map((each) => ({ ...each, value: null })),
       ),
     ),
-    joinedUpTo: version,
+    splitVersion: version,
   }),
   record({ ...head, kind: fc.constantFrom('transferred' as const, 'configured' as const) }),
   record({

@@ -63,7 +63,7 @@ describe('the hand-written encoder agrees with the .proto', () => {
         const frame = one(encodeRequests(requests))
         for (const bytes of [frame, through('holdfast.v1.Stream', 'Connect', 'request', frame)]) {
           const decoded = decodeClientFrame(bytes)
-          expect(decoded.unreadable).toEqual([])
+          expect(decoded.malformed).toEqual([])
           expect(decoded.requests).toEqual(requests)
         }
       }),
@@ -237,13 +237,13 @@ describe('bytes that do not follow the .proto', () => {
     expect(decodeClientFrame(frame!).requests[0]).toMatchObject({ range: Number.MAX_SAFE_INTEGER })
     const big = Buffer.from('0a0e08011080808080808080103200', 'hex')
     big[1] = big.length - 2
-    expect(decodeClientFrame(big).unreadable).toEqual([
+    expect(decodeClientFrame(big).malformed).toEqual([
       { id: 1, reason: 'field 2 is 9007199254740992, expected an integer below 2^53' },
     ])
     const fixed = Buffer.from('0a0d080129000000000000200032', 'hex')
     fixed[1] = 12
     const seen = Buffer.concat([fixed.subarray(0, 13), Buffer.from([0x32])])
-    expect(decodeClientFrame(Buffer.concat([seen, Buffer.from([0])]).subarray(0, 14)).unreadable).toEqual([
+    expect(decodeClientFrame(Buffer.concat([seen, Buffer.from([0])]).subarray(0, 14)).malformed).toEqual([
       { id: 1, reason: 'field 5 is 9007199254740992, expected an integer below 2^53' },
     ])
   })
@@ -254,7 +254,7 @@ describe('bytes that do not follow the .proto', () => {
     const second = Buffer.from([0x0a, 4, 0x08, 2, 0x32, 99])
     const decoded = decodeClientFrame(Buffer.concat([first!, second, third!]))
     expect(decoded.requests.map(({ id }) => id)).toEqual([1, 3])
-    expect(decoded.unreadable).toEqual([{ id: 2, reason: 'field 6 wants 99 bytes, 0 are left' }])
+    expect(decoded.malformed).toEqual([{ id: 2, reason: 'field 6 wants 99 bytes, 0 are left' }])
   })
 
   test('a write of an unknown kind is refused, not treated as an empty put', () => {
@@ -262,7 +262,7 @@ describe('bytes that do not follow the .proto', () => {
     const unknown = Buffer.from('0a0b080742071a050a016b3001', 'hex')
     expect(decodeClientFrame(unknown)).toMatchObject({
       requests: [],
-      unreadable: [{ id: 7, reason: 'the kind of a write is missing or not known' }],
+      malformed: [{ id: 7, reason: 'the kind of a write is missing or not known' }],
     })
   })
 
@@ -370,7 +370,7 @@ describe('frames', () => {
         ...common,
         conditions: [],
         writes: [{ kind: 'put', key, codec: 'bytes', value }],
-        wantValue: false,
+        returnCurrent: false,
       }))
       const frame = Buffer.concat(encodeRequests(puts))
       const [, small] = decodeClientFrame(frame).requests

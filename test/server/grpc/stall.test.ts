@@ -21,7 +21,7 @@ test('a process that was blocked past the deadlines of its calls gets the answer
   const core = new ClientCore({ ...parts, endpoints: [address], clock, defaultDeadlineMs: DEADLINE_MS })
   const put = (name: Key) => ({ kind: 'put', key: name, codec: 'bytes', value: new Uint8Array(0) }) as const
   const calls = Array.from({ length: CALLS }, (_, at) =>
-    core.write({ conditions: [], writes: [put(key(`${at}`))], wantValue: false }),
+    core.write({ conditions: [], writes: [put(key(`${at}`))], returnCurrent: false }),
   )
   const ends = Promise.allSettled(calls)
   while (Atomics.load(shared, came) < CALLS) await new Promise((resolve) => setImmediate(resolve))

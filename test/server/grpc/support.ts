@@ -191,7 +191,7 @@ const toRange = { range: 2 as RangeId, generation: 1 as never, deadlineMs: 1_000
 export function put(id: number, value: Uint8Array = Buffer.from('v'), at: never = key('k')): Request {
   const origin = { session: SESSION, sequence: 1, firstSent: 0 as Version, lowest: 1 }
   const writes = [{ kind: 'put' as const, key: at, codec: 'bytes' as const, value }]
-  return { kind: 'write', id, ...toRange, origin, conditions: [], writes, wantValue: false }
+  return { kind: 'write', id, ...toRange, origin, conditions: [], writes, returnCurrent: false }
 }
 
 export function get(id: number, ...keys: never[]): Request {

@@ -18,7 +18,7 @@ import type { SessionTable } from '../../../src/store/kv/sessions.js'
 import type { AppliedEntry, Bookkeeping, Command, JournalRecord, Stored, WriteCommand } from '../../../src/store/kv/types.js'
 import type { Condition } from '../../../src/common/protocol/conditions.js'
 import type { Origin } from '../../../src/common/protocol/origin.js'
-import type { Order } from '../../../src/common/protocol/write.js'
+import type { WriteOrder } from '../../../src/common/protocol/write.js'
 import type { Write } from '../../../src/common/protocol/writes.js'
 
 export const RANGE = 2 as RangeId
@@ -80,9 +80,9 @@ export function writeAt(
   parts: {
     conditions?: readonly Condition[]
     origin?: Origin
-    order?: Partial<Order>
+    order?: Partial<WriteOrder>
     generation?: number
-    wantValue?: boolean
+    returnCurrent?: boolean
   } = {},
 ): WriteCommand {
   return {
@@ -93,7 +93,7 @@ export function writeAt(
     generation: (parts.generation ?? 1) as Generation,
     conditions: parts.conditions ?? [],
     writes,
-    wantValue: parts.wantValue ?? false,
+    returnCurrent: parts.returnCurrent ?? false,
   }
 }
 

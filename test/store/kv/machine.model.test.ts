@@ -35,7 +35,7 @@ const wish = fc.oneof(
       after: fc.array(fc.integer({ min: 1, max: 4 }), { maxLength: 1 }),
       overtakes: fc.array(fc.integer({ min: 0, max: 6 }), { maxLength: 2 }),
       generationOff: fc.constantFrom(0, 0, 0, 0, 0, 1, -1),
-      wantValue: fc.boolean(),
+      returnCurrent: fc.boolean(),
     }),
   },
   { weight: 5, arbitrary: fc.record({ kind: fc.constant('repeat' as const), which: pick }) },
@@ -168,7 +168,7 @@ class World {
     const version = v(this.#version)
     switch (wish.kind) {
       case 'write': {
-        const { session, lagging, generationOff, wantValue } = wish
+        const { session, lagging, generationOff, returnCurrent } = wish
         const from = session === null ? null : this.#origin(session, lagging)
         const before = (steps: readonly number[]) => steps.map((back) => Math.max(1, (from?.sequence ?? 1) - back))
         return {
@@ -179,7 +179,7 @@ class World {
           generation: (generation + generationOff) as Generation,
           conditions: wish.conditions.map((each) => this.#condition(each)),
           writes: wish.writes.map(toWrite),
-          wantValue,
+          returnCurrent,
         }
       }
       case 'repeat': {

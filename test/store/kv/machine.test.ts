@@ -112,7 +112,7 @@ describe('writes', () => {
     expect(range.apply(writeAt(4, [], { conditions })).outcomes).toEqual([
       { kind: 'conditionFailed', version: 4, failed: failed(null) },
     ])
-    expect(range.apply(writeAt(5, [], { conditions, wantValue: true })).outcomes).toEqual([
+    expect(range.apply(writeAt(5, [], { conditions, returnCurrent: true })).outcomes).toEqual([
       { kind: 'conditionFailed', version: 5, failed: failed(bytes('old')) },
     ])
   })
@@ -124,7 +124,7 @@ describe('writes', () => {
       writeAt(1, [{ kind: 'put', key: k('a'), codec: 'bytes', value: large }, put('b', '12345678901'), put('c', '1')]),
     )
     const conditions = ['a', 'b', 'c'].map((key): Condition => ({ kind: 'absent', key: k(key) }))
-    const [outcome] = range.apply(writeAt(2, [], { conditions, wantValue: true })).outcomes
+    const [outcome] = range.apply(writeAt(2, [], { conditions, returnCurrent: true })).outcomes
     if (outcome?.kind !== 'conditionFailed') throw new Error('expected a refusal')
     expect(outcome.failed.map(({ value }) => value?.length)).toEqual([large.length, undefined, 1])
     expect(outcome.failed[0]?.value?.buffer).not.toBe(large.buffer)
@@ -136,7 +136,7 @@ describe('writes', () => {
     range.apply(writeAt(1, [{ kind: 'put', key: k('a'), codec: 'bytes', value: large }]))
     const conditions: readonly Condition[] = [{ kind: 'absent', key: k('a') }]
     const failing = (version: number) =>
-      writeAt(version, [], { conditions, wantValue: true, origin: origin(`s${version}`, 1) })
+      writeAt(version, [], { conditions, returnCurrent: true, origin: origin(`s${version}`, 1) })
     const { outcomes, journal } = range.apply(...Array.from({ length: 20 }, (_, at) => failing(2 + at)))
     const lengths = outcomes.map((each) => each.kind === 'conditionFailed' && each.failed[0]!.value?.length)
     expect(lengths.filter((length) => length === large.length)).toHaveLength(4)

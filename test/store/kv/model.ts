@@ -109,7 +109,7 @@ export class ModelRange {
     return { outcome: this.#write(command), child: null }
   }
 
-  #write({ version, generation, conditions, writes, wantValue }: WriteCommand): Outcome {
+  #write({ version, generation, conditions, writes, returnCurrent }: WriteCommand): Outcome {
     const keys = [...conditions, ...writes].map(({ key }) => key)
     if (generation !== this.generation || !keys.every((key) => this.#has(key))) return { kind: 'rangeMoved' }
     if (new Set(writes.map(({ key }) => key)).size < writes.length)
@@ -118,7 +118,7 @@ export class ModelRange {
     if (failed.length > 0) {
       const there = failed.map(({ key }) => {
         const { version: at, codec, value } = this.#values.get(key) ?? NOTHING
-        return { key, version: at, codec, value: wantValue ? value : null }
+        return { key, version: at, codec, value: returnCurrent ? value : null }
       })
       return { kind: 'conditionFailed', version, failed: there }
     }

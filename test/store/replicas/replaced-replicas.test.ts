@@ -27,7 +27,7 @@ function writing(index: number, key: string): Entry {
   const writes = [putWrite(key, 'x')]
   const generation = 1 as never
   return commands(index, [
-    { kind: 'write', version, origin: null, generation, conditions: [], writes, wantValue: false },
+    { kind: 'write', version, origin: null, generation, conditions: [], writes, returnCurrent: false },
   ])
 }
 

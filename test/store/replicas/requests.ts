@@ -51,7 +51,7 @@ export function write(
   parts: Where & { origin?: Origin; conditions?: readonly Condition[] } = {},
 ): WriteRequest {
   const { conditions = [] } = parts
-  return { kind: 'write', ...head(parts), origin: parts.origin ?? null, conditions, writes, wantValue: false }
+  return { kind: 'write', ...head(parts), origin: parts.origin ?? null, conditions, writes, returnCurrent: false }
 }
 
 export const put = (key: string, value: string, parts: Parameters<typeof write>[1] = {}) =>

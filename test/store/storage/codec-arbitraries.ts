@@ -61,7 +61,7 @@ export const anyCommand = fc.oneof(
       generation: anyNumber,
       conditions: fc.array(anyCondition, { maxLength: 4 }),
       writes: fc.array(anyWrite, { maxLength: 4 }),
-      wantValue: fc.boolean(),
+      returnCurrent: fc.boolean(),
     }),
   },
   fc.record({

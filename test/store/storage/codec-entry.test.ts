@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { Key, SessionId, Version } from '../../../src/common/base/ids.js'
 import type { Command } from '../../../src/store/kv/types.js'
-import { DamagedError, UnknownFormatError } from '../../../src/common/protocol/log/errors.js'
+import { CorruptionError, UnknownFormatError } from '../../../src/common/protocol/log/errors.js'
 import { recordDigest } from '../../../src/store/storage/codec/digest.js'
 import { decodeCommands, encodeCommands } from '../../../src/store/storage/codec/entry.js'
 import { times } from '../../support/property.js'
@@ -72,8 +72,8 @@ test('every flipped byte and every truncation is refused', () => {
         const at = place % payload.length
         const flipped = payload.slice()
         flipped[at] = flipped[at]! ^ flip
-        expect(() => decodeCommands(flipped)).toThrow(at === 0 ? UnknownFormatError : DamagedError)
-        expect(() => decodeCommands(payload.subarray(0, at))).toThrow(DamagedError)
+        expect(() => decodeCommands(flipped)).toThrow(at === 0 ? UnknownFormatError : CorruptionError)
+        expect(() => decodeCommands(payload.subarray(0, at))).toThrow(CorruptionError)
       },
     ),
     times(500, seed),
@@ -87,7 +87,7 @@ test('an unknown command kind, bit or required flag is refused, never skipped', 
 })
 
 test('a count larger than the remaining bytes is refused before memory is allocated', () => {
-  expect(() => decodeCommands(edited([floor], (body) => body.fill(0x7f, 7, 8)))).toThrow(DamagedError)
+  expect(() => decodeCommands(edited([floor], (body) => body.fill(0x7f, 7, 8)))).toThrow(CorruptionError)
 })
 
 test('bytes after the last command are refused', () => {

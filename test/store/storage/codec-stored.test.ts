@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { Key, RangeId, SessionId, StorageId, Version } from '../../../src/common/base/ids.js'
 import type { StateRecord } from '../../../src/store/kv/types.js'
-import { DamagedError, UnknownFormatError } from '../../../src/common/protocol/log/errors.js'
+import { CorruptionError, UnknownFormatError } from '../../../src/common/protocol/log/errors.js'
 import { decodeChangeLogRecord, encodeChangeLogRecord } from '../../../src/store/storage/codec/change-log.js'
 import { decodeRecordValue, recordValueLength, writeRecordValue } from '../../../src/store/storage/codec/record.js'
 import { changeLogKey, recordKeyLength, writeRecordKey } from '../../../src/store/storage/state/keys.js'
@@ -50,7 +50,7 @@ test('a flipped byte of a record, in its key or its value, is refused', () => {
       const bytes = whole < key.length ? key : value
       const at = whole < key.length ? whole : whole - key.length
       bytes[at] = bytes[at]! ^ flip
-      expect(() => decodeRecordValue(key, value)).toThrow(DamagedError)
+      expect(() => decodeRecordValue(key, value)).toThrow(CorruptionError)
     }),
     times(1000, seed),
   )
@@ -58,9 +58,9 @@ test('a flipped byte of a record, in its key or its value, is refused', () => {
 
 test('a record under another key, or a truncated one, is refused', () => {
   const { key, value } = stored(record)
-  expect(() => decodeRecordValue(stored({ ...record, version: 6 as Version }).key, value)).toThrow(DamagedError)
+  expect(() => decodeRecordValue(stored({ ...record, version: 6 as Version }).key, value)).toThrow(CorruptionError)
   for (let length = 0; length < value.length; length++) {
-    expect(() => decodeRecordValue(key, value.subarray(0, length))).toThrow(DamagedError)
+    expect(() => decodeRecordValue(key, value.subarray(0, length))).toThrow(CorruptionError)
   }
 })
 
@@ -101,10 +101,10 @@ test('a flipped byte of a journal record, or another key, is refused', () => {
     fc.property(anyJournal, fc.nat(), fc.integer({ min: 1, max: 255 }), (given, place, flip) => {
       const key = changeLogKey(3 as RangeId, given.timestamp)
       const bytes = encodeChangeLogRecord(key, given)
-      expect(() => decodeChangeLogRecord(changeLogKey(4 as RangeId, given.timestamp), bytes)).toThrow(DamagedError)
+      expect(() => decodeChangeLogRecord(changeLogKey(4 as RangeId, given.timestamp), bytes)).toThrow(CorruptionError)
       const at = place % bytes.length
       bytes[at] = bytes[at]! ^ flip
-      expect(() => decodeChangeLogRecord(key, bytes)).toThrow(DamagedError)
+      expect(() => decodeChangeLogRecord(key, bytes)).toThrow(CorruptionError)
     }),
     times(500, seed),
   )

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import type { Key, RangeId, StorageId, Version } from '../../../src/common/base/ids.js'
-import { DamagedError } from '../../../src/common/protocol/log/errors.js'
+import { CorruptionError } from '../../../src/common/protocol/log/errors.js'
 import {
   decodeRecordKey,
   endOfKey,
@@ -79,7 +79,7 @@ test('journal records are ordered by range, then timestamp', () => {
 })
 
 test('bytes that are no record key are refused', () => {
-  expect(() => decodeRecordKey(new Uint8Array())).toThrow(DamagedError)
+  expect(() => decodeRecordKey(new Uint8Array())).toThrow(CorruptionError)
   const key = recordKey(storage, 'ab' as Key, 5 as Version)
-  expect(() => decodeRecordKey(key.subarray(0, -1))).toThrow(DamagedError)
+  expect(() => decodeRecordKey(key.subarray(0, -1))).toThrow(CorruptionError)
 })

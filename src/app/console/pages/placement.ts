@@ -1,5 +1,5 @@
 import { describeBusy, describeOrder, describePlacement, describeSize, mebibytes } from '../../../common/base/placement.js'
-import type { PlacementOrder } from '../../../client/index.js'
+import type { PlacementOperation } from '../../../client/index.js'
 import { html } from '../html.js'
 import { badge, count, lines, link, type Page, table } from '../layout.js'
 import { PAGE_ROWS, type Visit } from '../visit.js'
@@ -44,7 +44,7 @@ export function rangeLink(id: number) {
   return link('/range', { id }, id)
 }
 
-function ordersTable(orders: readonly PlacementOrder[]) {
+function ordersTable(orders: readonly PlacementOperation[]) {
   const rows = orders.map((order) => [
     rangeLink(order.range),
     describeOrder(order),

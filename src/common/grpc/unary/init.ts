@@ -9,7 +9,7 @@ import { bytes, varint } from '../../protocol/wire/writer.js'
 import { checkSize, type UnaryCall } from './common.js'
 
 /** How a cluster is to be created. */
-export interface InitAsked {
+export interface InitRequest {
   /** Number of replicas of every range; null: 3, or one per node if there are fewer nodes. */
   readonly replicas: number | null
   /** Keys at which the data is split into ranges from the start. */
@@ -36,7 +36,7 @@ const RESULT = { cluster: bytes(1), nodes: bytes(2), made: varint(3) }
  */
 const CUT_BYTES_MAX = 2 * 1024 * 1024
 
-export const init: UnaryCall<InitAsked, CreatedCluster> = {
+export const init: UnaryCall<InitRequest, CreatedCluster> = {
   decode(frame) {
     const reader = new Reader(frame)
     let replicas: number | null = null
@@ -67,7 +67,7 @@ export const init: UnaryCall<InitAsked, CreatedCluster> = {
   },
 }
 
-export function encodeInit(asked: InitAsked): Buffer {
+export function encodeInit(asked: InitRequest): Buffer {
   return encode((writer) => {
     if (asked.replicas !== null) writer.optionalUint(INIT.replicas, asked.replicas)
     for (const key of asked.splitAt) writer.latin1(INIT.splitAt, key)

@@ -1,5 +1,5 @@
 import { assert } from '../../base/assert.js'
-import { DamagedError } from './errors.js'
+import { CorruptionError } from './errors.js'
 
 const TWO_32 = 0x1_0000_0000
 
@@ -122,7 +122,7 @@ export class ByteWriter {
   }
 }
 
-/** Reads the encoding of ByteWriter. Reading past the end throws DamagedError. */
+/** Reads the encoding of ByteWriter. Reading past the end throws CorruptionError. */
 export class ByteReader {
   readonly #bytes: Buffer
   readonly #end: number
@@ -134,7 +134,7 @@ export class ByteReader {
     this.#end = end
   }
 
-  get left(): number {
+  get remaining(): number {
     return this.#end - this.#at
   }
 
@@ -148,7 +148,7 @@ export class ByteReader {
 
   uint56(): number {
     const value = readUint56(this.#bytes, this.#take(7))
-    if (value > Number.MAX_SAFE_INTEGER) throw new DamagedError('an integer is over 53 bits')
+    if (value > Number.MAX_SAFE_INTEGER) throw new CorruptionError('an integer is over 53 bits')
     return value
   }
 
@@ -164,7 +164,7 @@ export class ByteReader {
       }
       scale *= 128
     }
-    throw new DamagedError('an integer is over 53 bits')
+    throw new CorruptionError('an integer is over 53 bits')
   }
 
   /** Length, then bytes: a view into the source. */
@@ -201,13 +201,13 @@ export class ByteReader {
    */
   count(): number {
     const count = this.varint()
-    if (count > this.left) throw new DamagedError(`a count of ${count} in ${this.left} bytes`)
+    if (count > this.remaining) throw new CorruptionError(`a count of ${count} in ${this.remaining} bytes`)
     return count
   }
 
   #take(length: number): number {
     const at = this.#at
-    if (length > this.#end - at) throw new DamagedError(`the bytes end ${length - (this.#end - at)} too early`)
+    if (length > this.#end - at) throw new CorruptionError(`the bytes end ${length - (this.#end - at)} too early`)
     this.#at = at + length
     return at
   }

@@ -1,6 +1,6 @@
 /** Stored bytes are not what was written: a checksum does not match, or data is missing. Such data is never served. */
-export class DamagedError extends Error {
-  override readonly name = 'DamagedError'
+export class CorruptionError extends Error {
+  override readonly name = 'CorruptionError'
   /** Key of the damaged record in the state database; null: not a single record. */
   readonly key: Uint8Array | null
 

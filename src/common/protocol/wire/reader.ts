@@ -62,7 +62,7 @@ export class Reader {
   uints(): number[] {
     const outer = this.enter()
     const values: number[] = []
-    while (this.left > 0) values.push(this.#varint())
+    while (this.remaining > 0) values.push(this.#varint())
     this.leave(outer)
     return values
   }
@@ -137,7 +137,7 @@ export class Reader {
   }
 
   /** Unread bytes of the innermost message. */
-  get left(): number {
+  get remaining(): number {
     return this.#end - this.#at
   }
 

@@ -4,13 +4,13 @@ import type { Logger } from '../../../common/base/ports.js'
 import { encode } from '../../../common/protocol/wire/frames.js'
 import { verbsFor } from '../../../common/grpc/declared-rights.js'
 import { principalOf } from '../../../common/grpc/gate.js'
-import { accessMethods, adminMethods, keyValueMethods } from '../../../common/grpc/methods.js'
+import { authMethods, adminMethods, keyValueMethods } from '../../../common/grpc/methods.js'
 import { holdfastErrorOf, statusOf } from '../../../common/grpc/statuses.js'
-import { type AccessHandler, accessCalls } from '../../../common/grpc/unary/access.js'
+import { type AuthHandler, accessCalls } from '../../../common/grpc/unary/access.js'
 import { adminCalls, keyValueCalls, type UnaryHandler } from '../../../common/grpc/unary/calls.js'
 import { ChangeStreams } from '../../../common/grpc/unary/changes.js'
 import { audited, type CallContext, type UnaryCall } from '../../../common/grpc/unary/common.js'
-import type { CreatedCluster, InitAsked } from '../../../common/grpc/unary/init.js'
+import type { CreatedCluster, InitRequest } from '../../../common/grpc/unary/init.js'
 import { refuseLarge, UnaryLoad } from '../../../common/grpc/unary/load.js'
 
 type Handle = grpc.handleUnaryCall<Buffer, Buffer>
@@ -37,21 +37,21 @@ export class UnaryService {
 
   addTo(
     server: grpc.Server,
-    { unary: handler, access }: { unary: UnaryHandler; access: AccessHandler },
-    init: (asked: InitAsked) => Promise<CreatedCluster>,
+    { unary: handler, access }: { unary: UnaryHandler; access: AuthHandler },
+    init: (asked: InitRequest) => Promise<CreatedCluster>,
   ): void {
     const run = (name: string): Run => {
       if (name === 'init')
         return (asked, { principal }) =>
-          audited(init(asked as InitAsked), (outcome) => principal.changed('init', outcome))
+          audited(init(asked as InitRequest), (outcome) => principal.changed('init', outcome))
       return (asked, context) => (handler[name as keyof UnaryHandler] as Run).call(handler, asked, context)
     }
     const changes: grpc.handleServerStreamingCall<Buffer, Buffer> = (call) => void this.#streams.serve(call, handler)
     server.addService(keyValueMethods, { ...this.#handles(keyValueCalls, run), changes })
     server.addService(adminMethods, this.#handles(adminCalls, run))
     server.addService(
-      accessMethods,
-      this.#handles(accessCalls, (name) => access[name as keyof AccessHandler] as Run),
+      authMethods,
+      this.#handles(accessCalls, (name) => access[name as keyof AuthHandler] as Run),
     )
   }
 

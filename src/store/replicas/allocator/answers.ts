@@ -1,7 +1,7 @@
 import { NO_VERSION, type NodeId } from '../../../common/base/ids.js'
 import { PROBLEMS_MAX } from '../../../common/base/placement.js'
 import type { Settings } from '../../kv/meta.js'
-import type { NodePlacement, PlacementOrder } from '../../../common/protocol/placement.js'
+import type { NodePlacement, PlacementOperation } from '../../../common/protocol/placement.js'
 import type { ConfigureRequest, PlacementRequest, Reply, ReplyError } from '../../../common/protocol/requests.js'
 import { arrange, plan } from '../../placement/arrange.js'
 import { explain, problemsOf, refusalOf } from '../../placement/explain.js'
@@ -38,7 +38,7 @@ export function placementReply(arranger: Arranger, self: NodeId, request: Placem
   return { kind: 'placement', id, version: NO_VERSION, report, explanation }
 }
 
-function orderRow({ range, kind, from, to, bytes, rule, why }: Order): PlacementOrder {
+function orderRow({ range, kind, from, to, bytes, rule, why }: Order): PlacementOperation {
   return { range, kind, from, to, bytes, rule, why }
 }
 

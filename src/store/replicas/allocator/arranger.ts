@@ -96,7 +96,7 @@ export class Arranger {
         generation,
         conditions: [],
         writes,
-        wantValue: false,
+        returnCurrent: false,
       }),
       settle: (settled) => {
         this.#isStoring = false

@@ -298,9 +298,9 @@ export class Watches {
 
   #answer({ replica, request, sink }: Poll, page: ChangePage): void {
     const changes = request.keysOnly ? page.changes.map(withoutValue) : page.changes
-    const joinedUpTo =
+    const splitVersion =
       request.start === replica.descriptor.span.start ? (replica.lineage?.to ?? NO_VERSION) : LAST_VERSION
-    this.#parts.outbox.reply(sink, { kind: 'changed', id: request.id, version: page.upTo, changes, joinedUpTo })
+    this.#parts.outbox.reply(sink, { kind: 'changed', id: request.id, version: page.upTo, changes, splitVersion })
   }
 
   #belowFloor(poll: Poll): void {

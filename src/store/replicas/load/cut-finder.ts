@@ -1,6 +1,6 @@
 import { groupOf } from '../../../common/base/group.js'
 import type { Key } from '../../../common/base/ids.js'
-import { type Asked, keysOf } from '../../../common/protocol/operations.js'
+import { type RequestBody, requestKeys } from '../../../common/protocol/operations.js'
 
 const CANDIDATES = 32
 const REQUESTS_MIN = 100
@@ -40,9 +40,9 @@ export class CutFinder {
     this.#overAtMs = nowMs + FRESH_MS
   }
 
-  add(request: Asked, { units, nowMs }: { units: number; nowMs: number }): void {
+  add(request: RequestBody, { units, nowMs }: { units: number; nowMs: number }): void {
     if (this.#isComplete(nowMs)) return
-    const keys = keysOf(request)
+    const keys = requestKeys(request)
     if (keys.length === 0) return
     const lowest = keys.reduce((a, b) => (a < b ? a : b))
     const first = groupOf(lowest) ?? lowest

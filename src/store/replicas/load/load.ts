@@ -1,4 +1,4 @@
-import type { Asked } from '../../../common/protocol/operations.js'
+import type { RequestBody } from '../../../common/protocol/operations.js'
 import type { ReplicaHost } from '../replica-parts.js'
 import { CutFinder, type Finding } from './cut-finder.js'
 
@@ -30,7 +30,7 @@ export class Load {
     return (1_000 * this.#sum) / weightMs
   }
 
-  add(request: Asked, bytes: number): void {
+  add(request: RequestBody, bytes: number): void {
     const nowMs = this.#decay()
     const units = 1 + bytes / BYTES_PER_UNIT
     this.#sum += units

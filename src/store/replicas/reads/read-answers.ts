@@ -3,7 +3,7 @@ import { nameOfKey } from '../../../common/base/key-name.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Buggify } from '../../../common/base/ports.js'
 import type { Stored } from '../../kv/types.js'
-import { keysOf } from '../../../common/protocol/operations.js'
+import { requestKeys } from '../../../common/protocol/operations.js'
 import type { GetRequest, RangeRequest, ReplyError, ReplySink, ScanRequest } from '../../../common/protocol/requests.js'
 import type { Row } from '../../../common/protocol/rows.js'
 import type { StateStore } from '../../storage/types.js'
@@ -80,7 +80,7 @@ export class ReadAnswers {
     }
     if (!replica.hasState) return this.#refuse(request, sink, stateless(replica, this.#parts.routes))
     if (!isCurrent(replica, request)) {
-      const routes = this.#parts.routes.forKeys(keysOf(request))
+      const routes = this.#parts.routes.forKeys(requestKeys(request))
       return this.#refuse(request, sink, failure('RANGE_MOVED', 'the range was split', { routes }))
     }
     const { incarnation } = replica

@@ -86,7 +86,7 @@ function countersEntry({ codec }: RecoveryParts, { clock, descriptor }: Bookkeep
   )
   const { generation } = descriptor
   const payload = codec.encodeCommands([
-    { kind: 'write', version, origin: null, generation, conditions: [], writes, wantValue: false },
+    { kind: 'write', version, origin: null, generation, conditions: [], writes, returnCurrent: false },
   ])
   return { index: 1 as LogIndex, term: 1 as Term, timestamp: version, kind: 'commands', payload }
 }

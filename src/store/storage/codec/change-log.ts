@@ -5,8 +5,8 @@ import type { JournalRecord, Outcome } from '../../kv/types.js'
 import { codecNumber, storedCodecOf } from '../../../common/protocol/codecs.js'
 import type { FailedCondition } from '../../../common/protocol/conditions.js'
 import { ByteReader, ByteWriter } from '../../../common/protocol/log/bytes.js'
-import { DamagedError, UnknownFormatError } from '../../../common/protocol/log/errors.js'
-import { loggedResults, logResults } from '../../../common/protocol/writes.js'
+import { CorruptionError, UnknownFormatError } from '../../../common/protocol/log/errors.js'
+import { decodeLogResults, encodeLogResults } from '../../../common/protocol/writes.js'
 import { readHead, writeHead } from './header.js'
 import { readOrigin, SessionNames, writeOrigin } from './fields.js'
 
@@ -60,12 +60,12 @@ export function encodeChangeLogRecord(physicalKey: Uint8Array, record: JournalRe
   return stored
 }
 
-/** Throws DamagedError or UnknownFormatError. The result owns its memory. */
+/** Throws CorruptionError or UnknownFormatError. The result owns its memory. */
 export function decodeChangeLogRecord(physicalKey: Uint8Array, stored: Uint8Array): JournalRecord {
   const end = stored.length - CHECKSUM_BYTES
-  if (end < 0) throw new DamagedError(`a journal record of ${stored.length} bytes`)
+  if (end < 0) throw new CorruptionError(`a journal record of ${stored.length} bytes`)
   const actual = crc32(stored.subarray(0, end), crc32(physicalKey))
-  if (new ByteReader(stored, end).uint32() !== actual) throw new DamagedError('a journal record has a wrong checksum')
+  if (new ByteReader(stored, end).uint32() !== actual) throw new CorruptionError('a journal record has a wrong checksum')
   const reader = new ByteReader(stored, 0, end)
   readHead(reader, 'a journal record', 0)
   const timestamp = reader.uint56() as Version
@@ -78,7 +78,7 @@ export function decodeChangeLogRecord(physicalKey: Uint8Array, stored: Uint8Arra
   for (let left = reader.count(); left > 0; left--) {
     changes.push({ key: reader.binary() as Key, version: reader.uint56() as Version })
   }
-  if (reader.left > 0) throw new DamagedError(`a journal record with ${reader.left} bytes too many`)
+  if (reader.remaining > 0) throw new CorruptionError(`a journal record with ${reader.remaining} bytes too many`)
   return { timestamp, outcomes, changes }
 }
 
@@ -87,7 +87,7 @@ function writeOutcome(outcome: Outcome): void {
   switch (outcome.kind) {
     case 'written':
       writer.uint56(outcome.version)
-      logResults(writer, outcome)
+      encodeLogResults(writer, outcome)
       return
     case 'conditionFailed':
       writer.uint56(outcome.version)
@@ -139,7 +139,7 @@ function readOutcome(reader: ByteReader): Outcome {
   const version = reader.uint56() as Version
   switch (kind) {
     case Kind.written:
-      return { kind: 'written', version, ...loggedResults(reader) }
+      return { kind: 'written', version, ...decodeLogResults(reader) }
     case Kind.conditionFailed: {
       const failed: FailedCondition[] = []
       for (let left = reader.count(); left > 0; left--) failed.push(readFailed(reader))

@@ -3,7 +3,7 @@ import type { Key, RangeId, Version } from '../../../common/base/ids.js'
 import type { StateRecord } from '../../kv/types.js'
 import { codecNumber, storedCodecOf } from '../../../common/protocol/codecs.js'
 import { ByteReader, ByteWriter } from '../../../common/protocol/log/bytes.js'
-import { DamagedError } from '../../../common/protocol/log/errors.js'
+import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import { changeLogKey } from '../state/keys.js'
 import type { StateChunk } from '../types.js'
 import { FORMAT, readFlags, readFormat, writeFlags } from './header.js'
@@ -42,13 +42,13 @@ export function encodeChunk({ records, changeLogs }: StateChunk): Uint8Array {
   return writer.copy()
 }
 
-/** The values of records are views of `bytes`. Throws DamagedError or UnknownFormatError. */
+/** The values of records are views of `bytes`. Throws CorruptionError or UnknownFormatError. */
 export function decodeChunk(bytes: Uint8Array): StateChunk {
   const reader = new ByteReader(bytes)
   readFormat(reader, 'a piece of a snapshot')
   const checksum = reader.uint32()
   if (crc32(bytes.subarray(FORMAT_BYTES + CHECKSUM_BYTES)) !== checksum) {
-    throw new DamagedError('a piece of a snapshot has a wrong checksum')
+    throw new CorruptionError('a piece of a snapshot has a wrong checksum')
   }
   readFlags(reader, 'a piece of a snapshot', 0)
   const records: StateRecord[] = []
@@ -63,9 +63,9 @@ export function decodeChunk(bytes: Uint8Array): StateChunk {
     const range = reader.uint56() as RangeId
     const timestamp = reader.uint56() as Version
     const record = decodeChangeLogRecord(changeLogKey(range, timestamp), reader.blobView())
-    if (record.timestamp !== timestamp) throw new DamagedError('a journal record stands under another timestamp')
+    if (record.timestamp !== timestamp) throw new CorruptionError('a journal record stands under another timestamp')
     changeLogs.push({ range, record })
   }
-  if (reader.left > 0) throw new DamagedError(`a piece of a snapshot with ${reader.left} bytes too many`)
+  if (reader.remaining > 0) throw new CorruptionError(`a piece of a snapshot with ${reader.remaining} bytes too many`)
   return { records, changeLogs }
 }

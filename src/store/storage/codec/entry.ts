@@ -10,9 +10,9 @@ import type {
   WriteCommand,
 } from '../../kv/types.js'
 import { ByteReader, ByteWriter } from '../../../common/protocol/log/bytes.js'
-import { DamagedError, UnknownFormatError } from '../../../common/protocol/log/errors.js'
-import { loggedSplit, logSplit } from '../../../common/protocol/split.js'
-import { logBatch, loggedBatch } from '../../../common/protocol/write.js'
+import { CorruptionError, UnknownFormatError } from '../../../common/protocol/log/errors.js'
+import { decodeLogSplit, encodeLogSplit } from '../../../common/protocol/split.js'
+import { encodeLogBatch, decodeLogBatch } from '../../../common/protocol/write.js'
 import { FORMAT, readFlags, readFormat, writeFlags } from './header.js'
 import {
   readDescriptor,
@@ -66,19 +66,19 @@ export function encodeCommands(commands: readonly Command[]): Uint8Array {
 
 /**
  * The reverse of encodeCommands. Values are views of `payload`; keys and session ids are new strings. Throws
- * DamagedError if the bytes are not as written, UnknownFormatError if a newer program wrote them.
+ * CorruptionError if the bytes are not as written, UnknownFormatError if a newer program wrote them.
  */
 export function decodeCommands(payload: Uint8Array): readonly Command[] {
   const reader = new ByteReader(payload)
   readFormat(reader, 'an entry')
   const checksum = reader.uint32()
   const actual = crc32(payload.subarray(BODY_AT))
-  if (checksum !== actual) throw new DamagedError(`an entry of ${payload.length} bytes has a wrong checksum`)
+  if (checksum !== actual) throw new CorruptionError(`an entry of ${payload.length} bytes has a wrong checksum`)
   readFlags(reader, 'an entry', 0)
   const names: SessionId[] = []
   const commands: Command[] = []
   for (let left = reader.count(); left > 0; left--) commands.push(readCommand(reader, names))
-  if (reader.left > 0) throw new DamagedError(`an entry with ${reader.left} bytes too many`)
+  if (reader.remaining > 0) throw new CorruptionError(`an entry with ${reader.remaining} bytes too many`)
   return commands
 }
 
@@ -86,11 +86,11 @@ function writeCommand(command: Command): void {
   switch (command.kind) {
     case 'write':
       writeRequested(Kind.write, command)
-      logBatch(writer, command)
+      encodeLogBatch(writer, command)
       return
     case 'split':
       writeRequested(Kind.split, command)
-      logSplit(writer, command)
+      encodeLogSplit(writer, command)
       return
     case 'sessionFloor':
       writeStart(Kind.sessionFloor, command.version, 0)
@@ -178,14 +178,14 @@ function readCommand(reader: ByteReader, names: SessionId[]): Command {
 function readWrite(reader: ByteReader, names: SessionId[], start: CommandStart): WriteCommand {
   const origin = start.hasOrigin ? readOrigin(reader, names) : null
   const generation = reader.varint() as Generation
-  const { order, conditions, writes, wantValue } = loggedBatch(reader)
-  return { kind: 'write', version: start.version, origin, order, generation, conditions, writes, wantValue }
+  const { order, conditions, writes, returnCurrent } = decodeLogBatch(reader)
+  return { kind: 'write', version: start.version, origin, order, generation, conditions, writes, returnCurrent }
 }
 
 function readSplit(reader: ByteReader, names: SessionId[], { version, hasOrigin }: CommandStart): SplitCommand {
   const origin = hasOrigin ? readOrigin(reader, names) : null
   const generation = reader.varint() as Generation
-  return { kind: 'split', version, origin, generation, ...loggedSplit(reader) }
+  return { kind: 'split', version, origin, generation, ...decodeLogSplit(reader) }
 }
 
 interface CommandStart {

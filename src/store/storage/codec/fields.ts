@@ -2,7 +2,7 @@ import { assert } from '../../../common/base/assert.js'
 import type { Descriptor, NodeInfo, ReplicaDescriptor, ReplicaRole } from '../../../common/base/descriptor.js'
 import type { Generation, Key, NodeId, RangeId, ReplicaId, SessionId, Version } from '../../../common/base/ids.js'
 import type { ByteReader, ByteWriter } from '../../../common/protocol/log/bytes.js'
-import { DamagedError, UnknownFormatError } from '../../../common/protocol/log/errors.js'
+import { CorruptionError, UnknownFormatError } from '../../../common/protocol/log/errors.js'
 import type { Origin } from '../../../common/protocol/origin.js'
 
 /** The session ids of one payload: written in full at their first use, and as a small number afterwards. */
@@ -37,7 +37,7 @@ function readSession(reader: ByteReader, names: SessionId[]): SessionId {
   const number = reader.varint()
   if (number === names.length) names.push(reader.binary() as SessionId)
   const name = names[number]
-  if (name === undefined) throw new DamagedError(`session number ${number} of ${names.length}`)
+  if (name === undefined) throw new CorruptionError(`session number ${number} of ${names.length}`)
   return name
 }
 

@@ -3,7 +3,7 @@ import type { StateRecord } from '../../kv/types.js'
 import type { Codec } from '../../../common/protocol/codecs.js'
 import { codecNumber, storedCodecOf } from '../../../common/protocol/codecs.js'
 import { ByteReader } from '../../../common/protocol/log/bytes.js'
-import { DamagedError } from '../../../common/protocol/log/errors.js'
+import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import { FORMAT, readHead } from './header.js'
 
 // Record value: head (head.ts; required flag 1 = tombstone), codec tag (1), value, then a crc32 (4) of the physical key
@@ -44,16 +44,16 @@ export interface RecordValue {
   readonly value: Uint8Array | null
 }
 
-/** Throws DamagedError or UnknownFormatError. Nothing of a record is used before checksum and format were checked. */
+/** Throws CorruptionError or UnknownFormatError. Nothing of a record is used before checksum and format were checked. */
 export function decodeRecordValue(physicalKey: Uint8Array, stored: Uint8Array): RecordValue {
   const end = stored.length - CHECKSUM_BYTES
-  if (end < 0) throw new DamagedError(`a state record of ${stored.length} bytes`)
+  if (end < 0) throw new CorruptionError(`a state record of ${stored.length} bytes`)
   const actual = crc32(stored.subarray(0, end), crc32(physicalKey))
   const checksum = ((stored[end]! << 24) | (stored[end + 1]! << 16) | (stored[end + 2]! << 8) | stored[end + 3]!) >>> 0
-  if (checksum !== actual) throw new DamagedError('a state record has a wrong checksum')
+  if (checksum !== actual) throw new CorruptionError('a state record has a wrong checksum')
   const reader = new ByteReader(stored, 0, end)
   const flags = readHead(reader, 'a state record', TOMBSTONE)
   const codec = storedCodecOf(reader.uint8())
-  const value = reader.bytesView(reader.left)
+  const value = reader.bytesView(reader.remaining)
   return { codec, value: (flags & TOMBSTONE) !== 0 ? null : value }
 }

@@ -3,7 +3,7 @@ import { setTimeout } from 'node:timers/promises'
 import { ClassicLevel } from 'classic-level'
 import type { NodeId } from '../../../common/base/ids.js'
 import type { Backoff } from '../../../common/base/overload.js'
-import { DamagedError } from '../../../common/protocol/log/errors.js'
+import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import type { StateExtent } from '../corruption.js'
 import { isDiskFull } from '../disk-full.js'
 import { storageOf } from '../state/keys.js'
@@ -279,7 +279,7 @@ export class LevelDb implements StateDb {
       const { code, message } = error as NodeJS.ErrnoException
       if (code !== 'LEVEL_CORRUPTION') throw error
       this.#isCorrupt = true
-      throw new DamagedError(message)
+      throw new CorruptionError(message)
     }
   }
 
@@ -398,7 +398,7 @@ async function openWithRoom(directory: string, writeBufferBytes: number): Promis
 /** Distinguishes bad blocks and unreadable sectors from other errors: their content must come from another replica. */
 function readError(error: Error): Error {
   const { code } = error as NodeJS.ErrnoException
-  return code === 'LEVEL_CORRUPTION' || code === 'LEVEL_IO_ERROR' ? new DamagedError(error.message) : error
+  return code === 'LEVEL_CORRUPTION' || code === 'LEVEL_IO_ERROR' ? new CorruptionError(error.message) : error
 }
 
 /**

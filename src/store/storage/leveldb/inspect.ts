@@ -1,4 +1,4 @@
-import { DamagedError } from '../../../common/protocol/log/errors.js'
+import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import type { StateExtent } from '../corruption.js'
 import type { StateCorruption } from '../types.js'
 import { checkLogs } from './log-check.js'
@@ -49,7 +49,7 @@ export async function inspect(directory: string, asked: Asked): Promise<Inspecti
     const { damage, finish } = await mendTables(directory, manifest, { bad, written, markers })
     return { lost: null, damage, walked, repair: finish }
   } catch (error) {
-    if (error instanceof DamagedError) return lost(error.message)
+    if (error instanceof CorruptionError) return lost(error.message)
     throw error
   }
 }
@@ -65,7 +65,7 @@ async function areWhole(directory: string, witness: Uint8Array | null): Promise<
     const { found, holes, isWhole } = await checkLogs(directory, manifest, witness)
     return found ? holes.length === 0 : isWhole
   } catch (error) {
-    if (error instanceof DamagedError) return false
+    if (error instanceof CorruptionError) return false
     throw error
   }
 }

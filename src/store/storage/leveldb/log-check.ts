@@ -1,4 +1,4 @@
-import { DamagedError } from '../../../common/protocol/log/errors.js'
+import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import { readLogFile } from './log-format.js'
 import { type Manifest, numbered, readWhole } from './manifest.js'
 import { readBytes, readUint32 } from './varint.js'
@@ -24,7 +24,7 @@ export interface LogCheck {
  *
  * `witness` is a key that was written after everything that must be there: the marker of the last state sync in our
  * log. Data after it may have been torn by a power cut. If the witness is in no log file it is in a table, and so is
- * everything before it, because LevelDB turns whole memtables into tables, in order. Throws DamagedError if a log file
+ * everything before it, because LevelDB turns whole memtables into tables, in order. Throws CorruptionError if a log file
  * can't be read, wherever that is: we can't tell how much of it LevelDB would use.
  */
 export async function checkLogs(directory: string, manifest: Manifest, witness: Uint8Array | null): Promise<LogCheck> {
@@ -50,7 +50,7 @@ export async function checkLogs(directory: string, manifest: Manifest, witness: 
         next = sequence + count
         if (has) before = problems.length
       } catch (error) {
-        if (!(error instanceof DamagedError)) throw error
+        if (!(error instanceof CorruptionError)) throw error
         problems.push(`log file ${number}: ${error.message}`)
       }
     }
@@ -59,7 +59,7 @@ export async function checkLogs(directory: string, manifest: Manifest, witness: 
 }
 
 function readBatch(bytes: Uint8Array, witness: Uint8Array | null): { sequence: number; count: number; has: boolean } {
-  if (bytes.length < HEAD_BYTES) throw new DamagedError('a batch ends early')
+  if (bytes.length < HEAD_BYTES) throw new CorruptionError('a batch ends early')
   const sequence = readUint32(bytes, 0) + readUint32(bytes, 4) * 0x1_0000_0000
   const count = readUint32(bytes, SEQUENCE_BYTES)
   let has = false

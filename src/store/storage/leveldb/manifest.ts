@@ -1,7 +1,7 @@
 import { createReadStream } from 'node:fs'
 import { readdir, readFile, stat } from 'node:fs/promises'
 import { basename, join } from 'node:path'
-import { DamagedError } from '../../../common/protocol/log/errors.js'
+import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import { isUnreadable } from '../unreadable.js'
 import { BLOCK_BYTES, readLogFile } from './log-format.js'
 import { readBytes, readVarint } from './varint.js'
@@ -42,13 +42,13 @@ export interface Manifest {
   readonly tables: readonly LiveTable[]
 }
 
-/** Reads the MANIFEST that CURRENT names. Null: there is no database. Throws DamagedError. */
+/** Reads the MANIFEST that CURRENT names. Null: there is no database. Throws CorruptionError. */
 export async function readManifest(directory: string): Promise<Manifest | null> {
   const name = await currentName(directory)
   if (name === null) return null
   const edits = new Edits(name)
   await edits.readOn(directory)
-  if (edits.end === 0) throw new DamagedError(`${name} holds nothing`)
+  if (edits.end === 0) throw new CorruptionError(`${name} holds nothing`)
   const { logNumber, nextFile, lastSequence, comparator } = edits
   return { name, logNumber, nextFile, lastSequence, comparator, tables: [...edits.tables.values()] }
 }
@@ -85,7 +85,7 @@ async function currentName(directory: string): Promise<string | null> {
   const current = await unlessMissing(readWhole(join(directory, 'CURRENT')))
   if (current === null) return null
   const name = /^(MANIFEST-\d+)\n$/.exec(current.toString('latin1'))?.[1]
-  if (name === undefined) throw new DamagedError('CURRENT does not name a MANIFEST')
+  if (name === undefined) throw new CorruptionError('CURRENT does not name a MANIFEST')
   return name
 }
 
@@ -98,12 +98,12 @@ async function unlessMissing(read: Promise<Buffer>): Promise<Buffer | null> {
   }
 }
 
-/** Throws DamagedError. */
+/** Throws CorruptionError. */
 export function readWhole(path: string): Promise<Buffer> {
   return orDamaged(path, readFile(path))
 }
 
-/** Fewer bytes only at the end of the file. Throws DamagedError. */
+/** Fewer bytes only at the end of the file. Throws CorruptionError. */
 export async function readPart(path: string, start: number, bytes: number): Promise<Buffer> {
   return Buffer.concat(await orDamaged(path, createReadStream(path, { start, end: start + bytes - 1 }).toArray()))
 }
@@ -113,7 +113,7 @@ async function orDamaged<T>(path: string, read: Promise<T>): Promise<T> {
     return await read
   } catch (error) {
     if (!isUnreadable(error)) throw error
-    throw new DamagedError(`${basename(path)} cannot be read`)
+    throw new CorruptionError(`${basename(path)} cannot be read`)
   }
 }
 
@@ -146,12 +146,12 @@ class Edits {
     return this.end - (this.end % BLOCK_BYTES)
   }
 
-  /** Takes the edits from `end` to the end of the file. Throws DamagedError. */
+  /** Takes the edits from `end` to the end of the file. Throws CorruptionError. */
   async readOn(directory: string): Promise<void> {
     for (let bytes = PART_BYTES; ; ) {
       const start = this.#blockStart
       const part = await unlessMissing(readPart(join(directory, this.name), start, bytes))
-      if (part === null) throw new DamagedError(`CURRENT names ${this.name}, which is not there`)
+      if (part === null) throw new CorruptionError(`CURRENT names ${this.name}, which is not there`)
       this.#read(part, start)
       if (part.length < bytes) return
       // The first edit lists all tables, and may be longer than a part.
@@ -169,7 +169,7 @@ class Edits {
     for (const piece of readLogFile(part, this.end - start)) {
       if (piece.kind === 'bad') bad ??= piece.what
       else {
-        if (bad !== null) throw new DamagedError(`${this.name}, from byte ${start}: ${bad}`)
+        if (bad !== null) throw new CorruptionError(`${this.name}, from byte ${start}: ${bad}`)
         this.#take(piece.bytes)
         this.end = start + piece.end
       }
@@ -210,7 +210,7 @@ class Edits {
       case Tag.newFile:
         return this.#newTable()
       default:
-        throw new DamagedError(`an edit with the tag ${tag}`)
+        throw new CorruptionError(`an edit with the tag ${tag}`)
     }
   }
 

@@ -1,4 +1,4 @@
-import { DamagedError } from '../../../common/protocol/log/errors.js'
+import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import { onlyKey } from '../state/bounds.js'
 import type { StateGap } from '../types.js'
 import { checkedEnd, maskedCrc32c, mendFlip } from './crc32c.js'
@@ -131,7 +131,7 @@ function maybe<T>(read: () => T | null): T | null {
   try {
     return read()
   } catch (error) {
-    if (error instanceof DamagedError) return null
+    if (error instanceof CorruptionError) return null
     throw error
   }
 }

@@ -2,7 +2,7 @@ import { createWriteStream } from 'node:fs'
 import { copyFile, readdir, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
-import { DamagedError } from '../../../common/protocol/log/errors.js'
+import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import { mendFlips } from './log-format.js'
 import { PART_BYTES, readPart } from './manifest.js'
 import { realSyncer, syncDirectory } from './sync-files.js'
@@ -45,7 +45,7 @@ async function maybeRead(path: string, start = 0): Promise<Buffer | null> {
   try {
     return await readPart(path, start, PART_BYTES)
   } catch (error) {
-    if (error instanceof DamagedError || (error as NodeJS.ErrnoException).code === 'ENOENT') return null
+    if (error instanceof CorruptionError || (error as NodeJS.ErrnoException).code === 'ENOENT') return null
     throw error
   }
 }

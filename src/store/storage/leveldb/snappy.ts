@@ -1,11 +1,11 @@
-import { DamagedError } from '../../../common/protocol/log/errors.js'
+import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import { readVarint } from './varint.js'
 
-/** Decompresses a block compressed by LevelDB (format: google/snappy, format_description.txt). Throws DamagedError. */
+/** Decompresses a block compressed by LevelDB (format: google/snappy, format_description.txt). Throws CorruptionError. */
 export function uncompress(bytes: Uint8Array): Uint8Array {
   const head = readVarint(bytes, 0)
   if (head.value > 64 * bytes.length)
-    throw new DamagedError('a compressed block that says it is far larger than it can be')
+    throw new CorruptionError('a compressed block that says it is far larger than it can be')
   const out = new Uint8Array(head.value)
   let at = head.end
   let end = 0
@@ -21,7 +21,7 @@ export function uncompress(bytes: Uint8Array): Uint8Array {
       }
       length++
       if (at + length > bytes.length || end + length > out.length)
-        throw new DamagedError('a literal runs over its block')
+        throw new CorruptionError('a literal runs over its block')
       out.set(bytes.subarray(at, at + length), end)
       at += length
       end += length
@@ -31,11 +31,11 @@ export function uncompress(bytes: Uint8Array): Uint8Array {
     const offset = kind === 1 ? ((tag >>> 5) << 8) | little(bytes, at, 1) : little(bytes, at, kind === 2 ? 2 : 4)
     at += kind === 1 ? 1 : kind === 2 ? 2 : 4
     if (offset === 0 || offset > end || end + length > out.length)
-      throw new DamagedError('a copy from outside of its block')
+      throw new CorruptionError('a copy from outside of its block')
     // Byte by byte, as source and target may overlap.
     for (let i = 0; i < length; i++, end++) out[end] = out[end - offset]!
   }
-  if (end !== out.length) throw new DamagedError('a compressed block ends early')
+  if (end !== out.length) throw new CorruptionError('a compressed block ends early')
   return out
 }
 

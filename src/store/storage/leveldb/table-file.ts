@@ -1,6 +1,6 @@
 import { type FileHandle, open } from 'node:fs/promises'
 import { join } from 'node:path'
-import { DamagedError } from '../../../common/protocol/log/errors.js'
+import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import { isUnreadable } from '../unreadable.js'
 import { type LiveTable, tableName } from './manifest.js'
 
@@ -63,7 +63,7 @@ export class TableFile {
     while (this.#length < to - from) {
       const free = this.#piece.length - this.#length
       const bytesRead = await this.#readOnce(free, from + this.#length)
-      if (bytesRead === 0) throw new DamagedError(`it ends at ${from + this.#length}`)
+      if (bytesRead === 0) throw new CorruptionError(`it ends at ${from + this.#length}`)
       this.#length += bytesRead
     }
     await this.#pause?.(this.#length)
@@ -75,7 +75,7 @@ export class TableFile {
       return (await this.#handle.read(this.#piece, this.#length, length, position)).bytesRead
     } catch (error) {
       if (!isUnreadable(error)) throw error
-      throw new DamagedError(`it cannot be read at ${position}`)
+      throw new CorruptionError(`it cannot be read at ${position}`)
     }
   }
 }

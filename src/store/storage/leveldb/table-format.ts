@@ -1,4 +1,4 @@
-import { DamagedError } from '../../../common/protocol/log/errors.js'
+import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import { uncompress } from './snappy.js'
 import { readUint32, readVarint } from './varint.js'
 
@@ -23,16 +23,16 @@ export interface Entry {
   readonly value: Uint8Array
 }
 
-/** Reads the last bytes of a table of `fileBytes`. Throws DamagedError. */
+/** Reads the last bytes of a table of `fileBytes`. Throws CorruptionError. */
 export function readFooter(footer: Uint8Array, fileBytes: number): { metaindex: Block; index: Block } {
   if (readUint32(footer, MAGIC_AT) !== MAGIC[0] || readUint32(footer, MAGIC_AT + 4) !== MAGIC[1]) {
-    throw new DamagedError('its footer is not that of a table')
+    throw new CorruptionError('its footer is not that of a table')
   }
   const metaindex = handleAt(footer, 0)
   const index = handleAt(footer, metaindex.end)
   const { offset, size } = index.block
-  if (offset + size + TRAILER_BYTES !== fileBytes - FOOTER_BYTES) throw new DamagedError('its footer is wrong')
-  if (footer.subarray(index.end, MAGIC_AT).some((byte) => byte !== 0)) throw new DamagedError('its footer is wrong')
+  if (offset + size + TRAILER_BYTES !== fileBytes - FOOTER_BYTES) throw new CorruptionError('its footer is wrong')
+  if (footer.subarray(index.end, MAGIC_AT).some((byte) => byte !== 0)) throw new CorruptionError('its footer is wrong')
   return { metaindex: metaindex.block, index: index.block }
 }
 
@@ -57,7 +57,7 @@ export function unpacked(found: Uint8Array): Uint8Array {
   return found.at(-1) === 0 ? bytes : uncompress(bytes)
 }
 
-/** Throws DamagedError. */
+/** Throws CorruptionError. */
 export function* entriesOf(block: Uint8Array): Generator<Entry> {
   const end = block.length - 4 - 4 * readUint32(block, block.length - 4)
   let before: Uint8Array = new Uint8Array()
@@ -66,7 +66,7 @@ export function* entriesOf(block: Uint8Array): Generator<Entry> {
     const unshared = readVarint(block, shared.end)
     const { value: length, end: keyAt } = readVarint(block, unshared.end)
     const valueAt = keyAt + unshared.value
-    if (shared.value > before.length || valueAt + length > end) throw new DamagedError('an entry ends behind its block')
+    if (shared.value > before.length || valueAt + length > end) throw new CorruptionError('an entry ends behind its block')
     const key = Buffer.concat([before.subarray(0, shared.value), block.subarray(keyAt, valueAt)])
     yield { key, value: block.subarray(valueAt, valueAt + length) }
     before = key

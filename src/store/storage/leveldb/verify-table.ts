@@ -1,4 +1,4 @@
-import { DamagedError } from '../../../common/protocol/log/errors.js'
+import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import { maskedCrc32c } from './crc32c.js'
 import type { LiveTable } from './manifest.js'
 import type { TableFile } from './table-file.js'
@@ -18,7 +18,7 @@ export async function walkTable(table: LiveTable, file: TableFile): Promise<stri
     for (const block of await blocksIn(file, index, 'index')) await check(file, block, 'data')
     return null
   } catch (error) {
-    if (error instanceof DamagedError) return error.message
+    if (error instanceof CorruptionError) return error.message
     throw error
   }
 }
@@ -26,10 +26,10 @@ export async function walkTable(table: LiveTable, file: TableFile): Promise<stri
 /** Returns the block with its compression byte, as a view that the next read overwrites. */
 async function check(file: TableFile, { offset, size }: Block, kind: string): Promise<Buffer> {
   const end = size + 1
-  if (offset + end + 4 > file.bytes) throw new DamagedError(`its ${kind} block at ${offset} ends behind the file`)
+  if (offset + end + 4 > file.bytes) throw new CorruptionError(`its ${kind} block at ${offset} ends behind the file`)
   const bytes = await file.read(offset, offset + end + 4)
   if (maskedCrc32c(bytes, 0, end) !== readUint32(bytes, end)) {
-    throw new DamagedError(`its ${kind} block at ${offset} has a wrong checksum`)
+    throw new CorruptionError(`its ${kind} block at ${offset} has a wrong checksum`)
   }
   return bytes.subarray(0, end)
 }

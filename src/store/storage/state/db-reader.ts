@@ -1,4 +1,4 @@
-import { DamagedError } from '../../../common/protocol/log/errors.js'
+import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import type { StateDb } from '../types.js'
 import { type KeyBounds, onlyKey } from './bounds.js'
 import type { DbWriter } from './db-writer.js'
@@ -36,7 +36,7 @@ export class DbReader {
         start((error, found) => {
           end()
           if (this.#closed) return
-          if (!(error instanceof DamagedError) || triesLeft === 0) return done(error, found)
+          if (!(error instanceof CorruptionError) || triesLeft === 0) return done(error, found)
           const again = (): void => attempt(triesLeft - 1)
           this.#db.findCorruptTable(error.key === null ? bounds : onlyKey(error.key), (isFound) => {
             if (this.#closed) return

@@ -1,5 +1,5 @@
 import type { Clock, Fatal, Logger } from '../../../common/base/ports.js'
-import { DamagedError } from '../../../common/protocol/log/errors.js'
+import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import type { StateExtent } from '../corruption.js'
 import { isDiskFull } from '../disk-full.js'
 import type { StateCorruption, StateDb } from '../types.js'
@@ -132,7 +132,7 @@ export class DbWriter {
     if (isDiskFull(error)) {
       if (!this.isFull) this.#logger.log('error', `the disk of the state database is full: ${error.message}`)
       this.#stopped = 'full'
-    } else if (error instanceof DamagedError) this.#stopped ??= 'flawed'
+    } else if (error instanceof CorruptionError) this.#stopped ??= 'flawed'
     else this.#fatal(`writing to the state database failed: ${error.message}`, error)
   }
 

@@ -1,7 +1,7 @@
 import { assert } from '../../../common/base/assert.js'
 import type { Key, RangeId, StorageId, Version } from '../../../common/base/ids.js'
 import { readUint56, writeUint56 } from '../../../common/protocol/log/bytes.js'
-import { DamagedError } from '../../../common/protocol/log/errors.js'
+import { CorruptionError } from '../../../common/protocol/log/errors.js'
 
 // The physical key of a record: storage id (4 bytes, big endian), user key with every 00 written as 00 FF, terminator
 // 00 01, then 2^53-1 - version (7 bytes, big endian). So keys are in their order, and the versions of a key from newest
@@ -90,12 +90,12 @@ export function endOfStorage(storage: StorageId): Uint8Array {
   return startOfStorage(storage + 1)
 }
 
-/** Throws DamagedError if the bytes are no record key. */
+/** Throws CorruptionError if the bytes are no record key. */
 export function decodeRecordKey(bytes: Uint8Array): { key: Key; version: Version } {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   const end = buffer.length - VERSION_BYTES - TERMINATOR_BYTES
   if (end < STORAGE_BYTES || buffer[end] !== 0 || buffer[end + 1] !== TERMINATOR) {
-    throw new DamagedError(`${buffer.length} bytes are no key of a state record`)
+    throw new CorruptionError(`${buffer.length} bytes are no key of a state record`)
   }
   const escaped = buffer.toString('latin1', STORAGE_BYTES, end)
   const key = (escaped.includes('\0') ? escaped.replaceAll('\0\xff', '\0') : escaped) as Key

@@ -1,11 +1,11 @@
 import type { JournalRecord, StateRecord, Stored } from '../../kv/types.js'
-import { DamagedError } from '../../../common/protocol/log/errors.js'
+import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import { decodeChangeLogRecord } from '../codec/change-log.js'
 import { decodeRecordValue } from '../codec/record.js'
 import type { DbRow } from '../types.js'
 import { decodeRecordKey } from './keys.js'
 
-/** Decodes and verifies a record read from LevelDB. Throws DamagedError, which names the record, or UnknownFormatError. */
+/** Decodes and verifies a record read from LevelDB. Throws CorruptionError, which names the record, or UnknownFormatError. */
 export function readRecord(found: DbRow): StateRecord {
   return verified(found, () => {
     const { key, version } = decodeRecordKey(found.key)
@@ -40,7 +40,7 @@ function verified<T>({ key }: DbRow, read: () => T): T {
   try {
     return read()
   } catch (error) {
-    if (error instanceof DamagedError) throw new DamagedError(error.message, key)
+    if (error instanceof CorruptionError) throw new CorruptionError(error.message, key)
     throw error
   }
 }

@@ -2,7 +2,7 @@ import type { Span } from '../../../common/base/descriptor.js'
 import type { RangeId, StorageId, Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { JournalRecord, StateRecord } from '../../kv/types.js'
-import { DamagedError } from '../../../common/protocol/log/errors.js'
+import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import type { DbRow, RecordId, SnapshotPosition, StateDb } from '../types.js'
 import { onlyKey } from './bounds.js'
 import { behind, endOfStorage, changeLogKey, recordKey, startOfKey } from './keys.js'
@@ -70,7 +70,7 @@ export function readNamed(
       for (const [at, { gte }] of seeks.entries()) {
         const put = found[at] ?? null
         if (put === null && isKept?.() === false) return done(null, records, null)
-        if (put === null) return done(new DamagedError('the journal names it, and it is not there', gte), [], null)
+        if (put === null) return done(new CorruptionError('the journal names it, and it is not there', gte), [], null)
         const size = put.key.length + put.value.length
         if (records.length > 0 && bytes + size > bytesMax) return done(null, records, null)
         try {

@@ -6,7 +6,7 @@ import type { Backoff } from '../../../common/base/overload.js'
 import type { Clock, Fatal, Logger } from '../../../common/base/ports.js'
 import { LAST_VERSION, maxVersion } from '../../../common/base/version.js'
 import type { JournalRecord, StateRecord, Stored } from '../../kv/types.js'
-import { DamagedError } from '../../../common/protocol/log/errors.js'
+import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import type { Row } from '../../../common/protocol/rows.js'
 import { corruptionFromGap, mergeCorruption, type StateExtent } from '../corruption.js'
 import type {
@@ -475,7 +475,7 @@ class LevelStateStore implements StateStore {
 
   /** Damaged data is fetched from other replicas. An unknown format or a failing database ends the process. */
   #refused(what: string, error: Error, bounds: readonly KeyBounds[]): void {
-    if (!(error instanceof DamagedError)) return this.#fail(`${what} failed`, error)
+    if (!(error instanceof CorruptionError)) return this.#fail(`${what} failed`, error)
     const places = error.key === null ? bounds : [onlyKey(error.key)]
     const damages = places.map(({ gte, lt }) =>
       corruptionFromGap({ from: gte, to: lt, upTo: this.#newest }, `${what}: ${error.message}`, this.#written),

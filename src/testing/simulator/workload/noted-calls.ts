@@ -8,7 +8,7 @@ import { ConditionRefusal } from '../../../client/errors.js'
 import type { Condition } from '../../../common/protocol/conditions.js'
 import type { Row } from '../../../common/protocol/rows.js'
 import type { WeakRead } from '../../../common/protocol/weak-read.js'
-import type { Result, Write } from '../../../common/protocol/writes.js'
+import type { WriteResult, Write } from '../../../common/protocol/writes.js'
 import type { ClientTally } from './client-tally.js'
 import { textOf } from './filled.js'
 import type { Call, History } from './history.js'
@@ -37,7 +37,7 @@ export interface Found {
 export interface Written {
   readonly version: Version
   /** One result per delete, in order: whether there was a value. */
-  readonly results: readonly Result[]
+  readonly results: readonly WriteResult[]
 }
 
 /** A span to be scanned, and the options for its pages. */
@@ -162,7 +162,7 @@ export class NotedCalls {
     const { core, history, client, tally } = this.#options
     const invoke = history.moment()
     try {
-      const written = await core.write({ conditions, writes, wantValue: true }, call)
+      const written = await core.write({ conditions, writes, returnCurrent: true }, call)
       const { version } = written
       const done = calls(written, null).map((each) => (each.op === 'get' ? each : { ...each, version }))
       history.ended(client, invoke, 'ok', done)

@@ -266,7 +266,7 @@ export class WorkloadClient {
     const by = DIGITS ** (this.#options.id % ADDERS)
     const write: Write = { kind: 'add', key: this.#counter, by, codec: 'utf8' }
     try {
-      const { results } = await this.#options.core.write({ conditions: [], writes: [write], wantValue: false }, call)
+      const { results } = await this.#options.core.write({ conditions: [], writes: [write], returnCurrent: false }, call)
       added.done += 1
       this.#checkSum(Number(results[0]))
     } catch (error) {
