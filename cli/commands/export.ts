@@ -60,7 +60,7 @@ interface Sink {
 async function writeRows(db: Holdfast, namespace: ExportOptions['namespace'], sink: Sink): Promise<number> {
   let rows = 0
   let part = ''
-  for await (const entry of db.scan<Uint8Array>({ namespace, asStored: true })) {
+  for await (const entry of db.scan<Uint8Array>({ includeInternal: true, namespace, asStored: true })) {
     part += `${formatRow(entry)}\n`
     rows += 1
     if (part.length >= PART_CHARACTERS) {

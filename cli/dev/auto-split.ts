@@ -17,7 +17,7 @@ export async function splitByData(db: Holdfast, ranges: number): Promise<number 
   const sample = new KeySample()
   let keys = 0
   for (const namespace of ['raw', 'tuple'] as const) {
-    for await (const { key } of db.scan({ namespace, keysOnly: true, limit: KEYS_READ_MAX })) {
+    for await (const { key } of db.scan({ includeInternal: true, namespace, keysOnly: true, limit: KEYS_READ_MAX })) {
       sample.add(key)
       keys += 1
     }

@@ -23,7 +23,7 @@ const calls: Names<CallLimits> = { deadlineMs: 'definite', signal: 'any' }
 const conditions = { ifVersion: 'definite', ifAbsent: 'definite', ifValue: 'definite' } as const
 const writes = { ...calls, codec: 'any', wantCurrent: 'any' } as const
 const reads: Names<ReadOptions> = { ...calls, consistency: 'definite', maxStaleMs: 'definite', asStored: 'any' }
-const spans = { start: 'definite', end: 'definite', prefix: 'definite', namespace: 'definite' } as const
+const spans = { includeInternal: 'any', start: 'definite', end: 'definite', prefix: 'definite', namespace: 'definite' } as const
 
 const known = {
   connect: {

@@ -45,7 +45,7 @@ it('a cluster with TLS comes back on other nodes as of a moment, with its users,
   const ann = { certs: join(certs, 'client'), user: 'ann', secret: 'a secret of ann' }
   await db.access.putRole('saver', ['backup'])
   await db.access.putUser('ann', { roles: ['saver'], secret: ann.secret })
-  await db.put([['$apps'], 'shop'], null)
+  await db.put([['$app'], 'shop'], null)
   await db.put('a', 1)
   const env = { ...process.env, HOLDFAST_CERTS: ann.certs, HOLDFAST_USER: ann.user, HOLDFAST_SECRET: ann.secret }
   const follower = new Spawned(['backup', location, '--every', '1s', '-e', cluster.endpoints.join()], { env })

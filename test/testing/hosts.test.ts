@@ -66,7 +66,7 @@ describe('a simulated host', () => {
     await cluster.run(async () => {
       const counter = (await cluster.host(options)).entity(Counter, 'a')
       for (let count = 0; count < 3; count++) await counter.add()
-      for (let group = 0; group < 4; group++) await cluster.db.delete([['test', 'counter', group], 'a', -2])
+      for (let group = 0; group < 4; group++) await cluster.db.delete([['$app', 'test', 'counter', group], 'a', -2])
     })
     await expect(cluster.verify()).rejects.toThrow(/in the app test, .*counter\/a/)
   })

@@ -14,7 +14,7 @@ parentPort!.once('message', () => {
     endVersion = version
   })
 })
-for await (const { changes } of db.changes({ namespace: 'tuple', batch: { lingerMs: 500 } })) {
+for await (const { changes } of db.changes({ namespace: 'tuple', includeInternal: true, batch: { lingerMs: 500 } })) {
   if (!isFollowing) parentPort!.postMessage('following')
   isFollowing = true
   ledger.take(changes)

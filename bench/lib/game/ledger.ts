@@ -22,7 +22,7 @@ export class Ledger {
   /** Takes whole writes. */
   take(changes: readonly Change[]): void {
     const commits = changes.flatMap((change) => {
-      const [[, kind], id, minusN, ...rest] = change.key as [GroupKey, unknown, number?, ...unknown[]]
+      const [[, , kind], id, minusN, ...rest] = change.key as [['$app', ...GroupKey], unknown, number?, ...unknown[]]
       const isCommit = definitions.has(kind) && typeof id === 'string' && minusN !== undefined && rest.length === 0
       return isCommit && !change.deleted ? [{ ...change, kind, id, n: -minusN }] : []
     })

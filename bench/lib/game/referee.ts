@@ -23,7 +23,7 @@ export class Referee {
   /** For when all calls have been answered. */
   async violations(db: Holdfast): Promise<string[]> {
     const tables = new Map<string, Replay>()
-    const span = { start: [['cards', 'table', 0]], end: [['cards', 'table', 65_536]] }
+    const span = { start: [['$app', 'cards', 'table', 0]], end: [['$app', 'cards', 'table', 65_536]] }
     for await (const { key, value } of db.scan({ ...span, reverse: true })) {
       const [, id, ...rest] = key as unknown[]
       if (typeof id !== 'string' || rest.length !== 1) continue

@@ -1,5 +1,5 @@
 /**
- * The rows of an app in the store, all in msgpack. G is `[app, kind, group]`, so no split separates the rows of a group.
+ * The rows of an app in the store, all in msgpack. G is `['$app', app, kind, group]`, so no split separates the rows of a group.
  *
  * | key | value |
  * |---|---|
@@ -13,14 +13,15 @@
  * | `[G, ['is'], status, ms, id]`, `[G, ['busy'], key, id]` | null: the `Mark`s of runs, which are not in 'all' |
  * | `[G, ['held'], id, n]` | a commit that a consumer has set aside |
  * | `[G, ['rows'], ...key]` | what a consumer has put |
- * | `[[app], 'origins', consumer, source, parts, part]` | where a consumer begins, unless at the beginning |
- * | `[[app], 'epoch']` | null: rewritten by every claim |
- * | `[[app], 'hosts', name]` | `HostRow` |
- * | `[[app], 'hostsLeft']` | null: rewritten by every host that deletes its row |
- * | `[[app], 'kinds', kind]` | `KindRow` |
- * | `[[app], 'restored']` | `RestoredRow`, from a restore until `holdfast resume` |
- * | `[['$apps'], app]` | null: index |
+ * | `[['$app', app], 'origins', consumer, source, parts, part]` | where a consumer begins, unless at the beginning |
+ * | `[['$app', app], 'epoch']` | null: rewritten by every claim |
+ * | `[['$app', app], 'hosts', name]` | `HostRow` |
+ * | `[['$app', app], 'hostsLeft']` | null: rewritten by every host that deletes its row |
+ * | `[['$app', app], 'kinds', kind]` | `KindRow` |
+ * | `[['$app', app], 'restored']` | `RestoredRow`, from a restore until `holdfast resume` |
+ * | `[['$app'], app]` | null: index |
  */
+import { APP_KEY_TAG } from '../../common/base/app-keys.js'
 import { utf8FromText } from '../../common/base/text.js'
 import type { TupleElement } from '../../common/base/tuple.js'
 import type { KindType } from './definition.js'
@@ -164,22 +165,27 @@ export interface RowWrite {
 export type Index = 'all' | 'aside' | 'parked' | 'wake' | Mark[0] | 'held' | 'rows'
 
 export const keys = {
-  head: (group: GroupKey): RowKey => [group],
+  head: (group: GroupKey): RowKey => [[APP_KEY_TAG, ...group]],
   /** The key of `Parked`, and the prefix of the log. */
-  entity: ({ group, id }: EntityKey): RowKey => [group, id],
-  commit: ({ group, id }: EntityKey, n: number): RowKey => [group, id, -n],
-  snapshot: ({ group, id }: EntityKey, n: number): RowKey => [group, id, -n, 'state'],
-  index: (group: GroupKey, index: Index, ...rest: RowKey): RowKey => [group, [index], ...rest],
-  apps: (...app: [string] | []): RowKey => [['$apps'], ...app],
-  epoch: (app: string): RowKey => [[app], 'epoch'],
-  restored: (app: string): RowKey => [[app], 'restored'],
-  hosts: (app: string, ...name: [string] | []): RowKey => [[app], 'hosts', ...name],
-  hostsLeft: (app: string): RowKey => [[app], 'hostsLeft'],
-  kinds: (app: string, ...kind: [string] | []): RowKey => [[app], 'kinds', ...kind],
+  entity: ({ group, id }: EntityKey): RowKey => [[APP_KEY_TAG, ...group], id],
+  commit: ({ group, id }: EntityKey, n: number): RowKey => [[APP_KEY_TAG, ...group], id, -n],
+  snapshot: ({ group, id }: EntityKey, n: number): RowKey => [[APP_KEY_TAG, ...group], id, -n, 'state'],
+  index: (group: GroupKey, index: Index, ...rest: RowKey): RowKey => [[APP_KEY_TAG, ...group], [index], ...rest],
+  apps: (...app: [string] | []): RowKey => [[APP_KEY_TAG], ...app],
+  epoch: (app: string): RowKey => [[APP_KEY_TAG, app], 'epoch'],
+  restored: (app: string): RowKey => [[APP_KEY_TAG, app], 'restored'],
+  hosts: (app: string, ...name: [string] | []): RowKey => [[APP_KEY_TAG, app], 'hosts', ...name],
+  hostsLeft: (app: string): RowKey => [[APP_KEY_TAG, app], 'hostsLeft'],
+  kinds: (app: string, ...kind: [string] | []): RowKey => [[APP_KEY_TAG, app], 'kinds', ...kind],
   /** Written before the `KindRow`, which a definition with another source or other parts may still get. */
   origin([app, consumer, part]: GroupKey, source: string, parts: number): RowKey {
-    return [[app], 'origins', consumer, source, parts, part]
+    return [[APP_KEY_TAG, app], 'origins', consumer, source, parts, part]
   },
+}
+
+/** The shard that a row belongs to. For a row of the app as a whole, the result has no entity type or number. */
+export function shardOfRow(key: RowKey): GroupKey {
+  return (key[0] as RowKey).slice(1) as unknown as GroupKey
 }
 
 /** `kind/id` */

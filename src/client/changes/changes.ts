@@ -1,3 +1,4 @@
+import { contains } from '../../common/base/span.js'
 import { expectArgument, expectOptions, wrongArgument } from '../../common/base/arguments.js'
 import { limits } from '../../common/base/limits.js'
 import type { StoredChange } from '../../common/protocol/changes.js'
@@ -5,7 +6,7 @@ import type { ClientCore } from '../core.js'
 import { entryOf } from '../data/entries.js'
 import { decodeKey } from '../data/keys.js'
 import { checkOptions } from '../options.js'
-import { storedSpan } from '../scans/spans.js'
+import { storedSpan, hiddenSpan } from '../scans/spans.js'
 import type { Change, ChangeBatch, ChangesOptions } from '../types.js'
 import type { FeedAsked } from './ports.js'
 
@@ -23,8 +24,11 @@ export async function* changeBatches<T>(
   expectArgument('keysOnly', keysOnly, 'true or false')
   expectArgument('latest', latest, 'true or false')
   const asked = { ...storedSpan(options), ...sizeOf(options), from: fromOf(options), keysOnly }
+  const hidden = hiddenSpan(storedSpan(options), options)
   for await (const batch of core.changes(asked, { deadlineMs, signal })) {
-    const changes = latest ? lastOfEachKey(batch.changes) : batch.changes
+    // A batch of hidden rows is still delivered, empty, so that the caller's cursor does not expire.
+    const visible = hidden ? batch.changes.filter(({ key }) => !contains(hidden, key)) : batch.changes
+    const changes = latest ? lastOfEachKey(visible) : visible
     yield { ...batch, changes: changes.map((change) => changeOf<T>(change, options)) }
   }
 }

@@ -6,7 +6,7 @@ import { entryOf } from '../data/entries.js'
 import { decodeKey } from '../data/keys.js'
 import { checkOptions } from '../options.js'
 import type { Entry, ScanOptions } from '../types.js'
-import { storedSpan } from './spans.js'
+import { storedSpan, hiddenSpan } from './spans.js'
 
 /** Scans a span page by page, range by range. Sends no request before the first entry is requested. */
 export async function* scanEntries<T>(
@@ -19,7 +19,8 @@ export async function* scanEntries<T>(
     throw wrongArgument('limit', limit, 'a whole number from 1')
   }
   const weak = weakReadOf(options)
-  const walk = core.walk({ ...storedSpan(options), reverse, keysOnly }, { deadlineMs, signal, weak })
+  const span = storedSpan(options)
+  const walk = core.walk({ ...span, hidden: hiddenSpan(span, options), reverse, keysOnly }, { deadlineMs, signal, weak })
   try {
     for (let left = limit; left > 0; ) {
       const page = await walk.next(Math.min(left, core.pageRowsMax))

@@ -1,4 +1,5 @@
-import { shown, wrongArgument } from '../../common/base/arguments.js'
+import { APP_ROWS_SPAN } from '../../common/base/app-keys.js'
+import { shown, wrongArgument, expectArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Key } from '../../common/base/ids.js'
 import { KEYSPACES, keyspaceSpan, storedKey } from '../../common/base/keyspace.js'
@@ -19,6 +20,22 @@ export interface SpanOptions {
    * tuples. Default: raw.
    */
   readonly namespace?: Namespace | 'all'
+  /**
+   * Also returns the internal rows of apps (entities, workflow runs and consumers), whose keys begin with the reserved
+   * key group `['$app', …]`. Bounds that select only such rows imply this option.
+   *
+   * @defaultValue false
+   */
+  readonly includeInternal?: boolean | undefined
+}
+
+/** The keys that a scan or watch of `span` must leave out, if any. See {@link SpanOptions.includeInternal}. */
+export function hiddenSpan(span: { start: Key; end: Key }, { includeInternal = false }: SpanOptions) {
+  expectArgument('includeInternal', includeInternal, 'true or false')
+  const { start, end } = APP_ROWS_SPAN
+  const overlaps = span.start < end && start < span.end
+  const isInside = start <= span.start && span.end <= end
+  return overlaps && !isInside && !includeInternal ? APP_ROWS_SPAN : undefined
 }
 
 /**

@@ -1,3 +1,4 @@
+import { contains } from '../../common/base/span.js'
 import type { Span } from '../../common/base/descriptor.js'
 import type { Key, Version } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
@@ -22,6 +23,8 @@ export interface WalkParts {
 export interface WalkAsked extends Span {
   readonly reverse: boolean
   readonly keysOnly: boolean
+  /** Keys to leave out. At most one page of them is fetched. */
+  readonly hidden?: Span | undefined
 }
 
 /** A page of a scan: the entries of `span` as of version `at`. */
@@ -67,7 +70,7 @@ export class SpanWalk extends Timed {
     const { reverse, keysOnly } = this.#asked
     this.#askedMs = this.#parts.clock.monotonicMs()
     const asked = { ...rest, reverse, keysOnly, limit, at: this.#part?.at ?? null }
-    const { rows, resume, version: at, range } = await this.#parts.scanPage(asked, this.#call)
+    const { rows, resume, version: at, range } = this.#skipHidden(await this.#parts.scanPage(asked, this.#call))
     this.#rest = resume === null ? null : this.#behind(rest, resume)
     const goesOn = this.#part !== null
     const part = this.#part?.span ?? range
@@ -79,6 +82,15 @@ export class SpanWalk extends Timed {
       ? { start: resume ?? rest.start, end: rest.end }
       : { start: rest.start, end: resume ?? rest.end }
     return { rows, span, at, goesOn }
+  }
+
+  /** Removes the hidden rows from a page. If the page ends among them, the next one begins on their far side. */
+  #skipHidden(page: Page): Page {
+    const { hidden, reverse } = this.#asked
+    if (hidden === undefined) return page
+    const rows = page.rows.filter(({ key }) => !contains(hidden, key))
+    if (page.resume === null || !contains(hidden, page.resume)) return { ...page, rows }
+    return { ...page, rows, resume: reverse ? hidden.start : hidden.end }
   }
 
   #behind({ start, end }: Span, place: Key): Span {

@@ -1,3 +1,4 @@
+import { APP_KEY_TAG } from '../base/app-keys.js'
 import { shown, wrongArgument } from '../base/arguments.js'
 import type { Span } from '../base/descriptor.js'
 import type { Key } from '../base/ids.js'
@@ -85,11 +86,11 @@ export class Rights {
 
   /** The rows that the SDK touches for this right; src/app/entity/rows.ts has their layout. */
   #addRows(verb: AppVerb, app: string, kind: string): void {
-    this.#addKeys('read', tuplesFrom(encodeTuple([['$apps']])), tuplesFrom(encodeTuple([[app]])))
+    this.#addKeys('read', tuplesFrom(encodeTuple([[APP_KEY_TAG]])), tuplesFrom(encodeTuple([[APP_KEY_TAG, app]])))
     if (verb === 'call' || verb === 'view') return
-    const rows = groupsFrom(kind === '*' ? [app] : [app, kind])
+    const rows = groupsFrom(kind === '*' ? [APP_KEY_TAG, app] : [APP_KEY_TAG, app, kind])
     this.#addKeys('read', rows)
-    if (verb === 'host') this.#addKeys('write', rows, only(storedKey(KEYSPACES.tuple, encodeTuple([['$apps'], app]))))
+    if (verb === 'host') this.#addKeys('write', rows, only(storedKey(KEYSPACES.tuple, encodeTuple([[APP_KEY_TAG], app]))))
   }
 
   #addKeys(verb: KeyVerb, ...spans: Span[]): void {

@@ -27,7 +27,7 @@ export class HeldApps {
       const [group, second, third] = decoded as RowKey
       if (isApp && typeof second === 'string' && version > (this.#apps.get(second)?.version ?? 0))
         this.#apps.set(second, { version, exists: value !== null })
-      const [app] = Array.isArray(group) ? (group as RowKey) : []
+      const [, app] = Array.isArray(group) ? (group as RowKey) : []
       if (typeof app === 'string' && typeof third === 'string' && key === encodeKey(keys.hosts(app, third)))
         this.#hosts.set(key, app)
     }

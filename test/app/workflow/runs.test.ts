@@ -146,7 +146,7 @@ describe('a run', () => {
       await cluster.clock.sleep(3_000)
       expect(await short.result()).toBe(2)
       await cluster.clock.sleep(6_000)
-      expect(await all(cluster.db.scan({ prefix: [['test', 'flow', 0]] }))).toMatchObject([{ value: { marks: [] } }])
+      expect(await all(cluster.db.scan({ prefix: [['$app', 'test', 'flow', 0]] }))).toMatchObject([{ value: { marks: [] } }])
       expect(await (await app.start(flow, { id: 'long' }, 2)).result()).toBe(4)
     })
   })
@@ -188,7 +188,7 @@ describe('many runs', () => {
   it('that are short write one row per step, and one for the index', () =>
     scenario({ runs }, async ({ app, cluster }) => {
       const changes = cluster.db
-        .changes({ start: [['test', 'chain', 0]], end: [['test', 'chain', 2]] })
+        .changes({ start: [['$app', 'test', 'chain', 0]], end: [['$app', 'test', 'chain', 2]] })
         [Symbol.asyncIterator]()
       await changes.next()
       await (await app.start(chain, {}, 1)).result()

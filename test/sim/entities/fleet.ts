@@ -152,7 +152,7 @@ export class Fleet {
   /** In the middle of a log, which the store must not allow. */
   #split(db: Holdfast): void {
     const { kind, id } = this.#model.drawEntity(this.#random)
-    db.cluster.split([[APP, kind, this.#random.below(this.#world.plan.groups)], id, -3]).then(
+    db.cluster.split([['$app', APP, kind, this.#random.below(this.#world.plan.groups)], id, -3]).then(
       () => this.#world.count('splits'),
       () => {},
     )

@@ -59,7 +59,7 @@ export class Ledger {
   }
 
   #take(stored: Key): void {
-    const [group, id, ...rest] = decodeKey(stored) as unknown as [GroupKey, (string | [string])?, ...RowKey]
+    const [[, ...group], id, ...rest] = decodeKey(stored) as unknown as [['$app', ...GroupKey], (string | [string])?, ...RowKey]
     if (group[1] === undefined) return
     const records = this.#cluster.records.recordsOf(stored)
     const { value } = records.at(-1)!

@@ -2,7 +2,7 @@ import { HoldfastError } from '../../../common/base/errors.js'
 import type { Change, Holdfast } from '../../../client/types.js'
 import type { ConsumerDefinition } from '../../consumer/consumer.js'
 import { type CommitName, type Cursor, compareCommits, isConsumed, type Offset, partOf } from '../../consumer/part.js'
-import { type Commit, type GroupKey, type Head, keys, type RowKey } from '../../entity/rows.js'
+import { type Commit, type GroupKey, type Head, keys, type RowKey, shardOfRow } from '../../entity/rows.js'
 import { decode } from '../../entity/values.js'
 import { groupsOf } from '../inspect/lists.js'
 import type { AppPorts } from '../ports.js'
@@ -74,7 +74,7 @@ export class Source {
       const key = change.key as RowKey
       // The head is written with every commit, and sorts behind them under this name.
       const name = key.length === 1 ? { id: '', n: 0 } : commitAt(key)
-      return change.deleted || name === null ? [] : [{ ...change, name, group: (key[0] as GroupKey)[2] }]
+      return change.deleted || name === null ? [] : [{ ...change, name, group: shardOfRow(key)[2] }]
     })
     rows.sort((a, b) => a.version - b.version || compareCommits(a.name, b.name))
     for (const { group, name, version, value } of rows) {
@@ -98,12 +98,12 @@ export class Source {
     const { db, limits } = this.#ports
     const { after, partly } = this.#cursorOf(group[2])
     let last: CommitName | undefined = partly
-    let end: RowKey = partly === undefined ? [group, []] : keys.commit({ group, id: partly.id }, partly.n)
+    let end: RowKey = partly === undefined ? [...keys.head(group), []] : keys.commit({ group, id: partly.id }, partly.n)
     for (let hasMore = true; hasMore; ) {
       const items: Item[] = []
       let [rows, bytes] = [0, 0]
       hasMore = false
-      const page = { start: [group, ''], end, limit: PAGE_ROWS, reverse: true, asStored: true }
+      const page = { start: keys.entity({ group, id: '' }), end, limit: PAGE_ROWS, reverse: true, asStored: true }
       for await (const { key, value, version } of db.scan<Uint8Array>(page)) {
         const name = commitAt(key as RowKey)
         if (name !== null && version > after) {

@@ -1,20 +1,9 @@
+import { APP_KEY_TAG } from '../../../common/base/app-keys.js'
 import { expectOptions, wrongArgument } from '../../../common/base/arguments.js'
 import type { Entry, Holdfast } from '../../../client/types.js'
 import { type Definition, definitionsIn, expectName } from '../../entity/definition.js'
 import { messageOf } from '../../entity/outcome.js'
-import {
-  type Commit,
-  type GroupKey,
-  groupNumber,
-  type Head,
-  type Index,
-  nameOf,
-  type OwedMessage,
-  type Parked,
-  type RowKey,
-  type SetAside,
-  type Snapshot,
-} from '../../entity/rows.js'
+import { type Commit, type GroupKey, groupNumber, type Head, type Index, nameOf, type OwedMessage, type Parked, type RowKey, type SetAside, type Snapshot, shardOfRow } from '../../entity/rows.js'
 import type { Message } from '../../entity/types.js'
 import { anyWorkflow } from '../../workflow/workflow.js'
 import { readRoster } from '../routing/directory.js'
@@ -70,8 +59,8 @@ export async function check(db: Holdfast, app: string, options: CheckOptions = {
   const result: CheckResult = { entities: 0, commits: 0, problems: [], warnings: [] }
   let group = null as GroupCheck | null
   // A group lies in one range, so a scan sees it at one moment. Numbers sort after all names of kinds.
-  for await (const row of db.scan({ start: [[app, '']], end: [[app, -Number.MAX_VALUE]], reverse: true })) {
-    const key = (row.key as RowKey)[0] as GroupKey
+  for await (const row of db.scan({ start: [[APP_KEY_TAG, app, '']], end: [[APP_KEY_TAG, app, -Number.MAX_VALUE]], reverse: true })) {
+    const key = shardOfRow(row.key as RowKey)
     const [, kind, number] = key
     const stored = kinds.get(kind)
     if (stored === undefined) continue

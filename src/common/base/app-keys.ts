@@ -1,0 +1,18 @@
+import { KEYSPACES, storedKey } from './keyspace.js'
+import { encodeTuple } from './tuple.js'
+
+/**
+ * Key groups that begin with this element are reserved for the internal rows of apps, as in
+ * `[['$app', 'shop', 'cart', 3], …]`. The store treats these rows like any others, so they are replicated, backed up and
+ * covered by permissions. Only the SDK's scans and watches leave them out by default.
+ */
+export const APP_KEY_TAG = '$app'
+
+/** The encoded key group without its terminator, which every longer key group with the tag begins with. */
+const PREFIX = encodeTuple([[APP_KEY_TAG]]).slice(0, -1)
+
+/** The stored keys of the internal rows of all apps. */
+export const APP_ROWS_SPAN = {
+  start: storedKey(KEYSPACES.tuple, PREFIX),
+  end: storedKey(KEYSPACES.tuple, `${PREFIX}\xff`),
+}
