@@ -57,13 +57,13 @@ await runCommand(
 /** Returns the violations. Reading the graphs is not timed. */
 async function measure(app: App, phase: string, count: number, onEnded?: () => void): Promise<string[]> {
   const all = Array.from({ length: count }, (_, input) =>
-    benchmarks.map((name) => ({ input, run: app.run(name, `${phase}-${input}`), values: expectedValues(name, input) })),
+    benchmarks.map((name) => ({ input, run: app.getRun(name, `${phase}-${input}`), values: expectedValues(name, input) })),
   ).flat()
   const forEach = (call: (each: (typeof all)[number]) => Promise<unknown>) =>
     forEachNumber(all.length, (at) => call(all[at]!))
   const startMs = performance.now()
-  await Promise.all(all.map(({ run, input }) => app.start(run.workflow, { id: run.id }, input)))
-  await forEach(({ run }) => run.result({ deadlineMs: 600_000 }))
+  await Promise.all(all.map(({ run, input }) => app.start(run.workflow, input, { id: run.id })))
+  await forEach(({ run }) => run.result({ timeout: 600_000 }))
   const seconds = (performance.now() - startMs) / 1_000
   onEnded?.()
   const wrong: string[] = []

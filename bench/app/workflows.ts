@@ -62,15 +62,15 @@ async function measureRates(
 ) {
   const local = await open(db, { app: 'local', runs: [flows] })
   scope.defer('the host', () => local.close())
-  const chains = (app: App, steps: number) => () => expectResult(app.start(flows.chain, {}, steps), steps)
+  const chains = (app: App, steps: number) => () => expectResult(app.start(flows.chain, steps), steps)
   let ids = 0
   const loads: Record<string, Load> = {
     'three steps, host in another process': { callers: 512, call: chains(remote, 3) },
     'three steps, ids of the caller': {
       callers: 512,
-      call: () => expectResult(local.start(flows.chain, { id: `r-${ids++}` }, 3), 3),
+      call: () => expectResult(local.start(flows.chain, 3, { id: `r-${ids++}` }), 3),
     },
-    'ten tasks': { callers: 512, call: () => expectResult(local.start(flows.diamond, {}), 13) },
+    'ten tasks': { callers: 512, call: () => expectResult(local.start(flows.diamond), 13) },
     'three steps': { callers: 512, call: chains(local, 3) },
     'ten steps, alone': { callers: 1, call: chains(local, 10) },
   }
@@ -113,7 +113,7 @@ async function measureOpenRuns(app: App, count: number, megabytes: () => number[
   for (let stage = 1; stage <= STAGES; stage++) {
     const total = Math.round((count * stage) / STAGES)
     await timed(`${total} open runs`, total - runs.length, async (input) => {
-      const { id } = await app.start(flows.waiting, {}, input)
+      const { id } = await app.start(flows.waiting, input)
       runs.push({ id, input })
     })
   }
@@ -123,8 +123,8 @@ async function measureOpenRuns(app: App, count: number, megabytes: () => number[
     const { id, input } = runs[at]!
     runs[at] = runs.at(-1)!
     runs.pop()
-    const run = app.run(flows.waiting, id)
-    await Promise.all([run.post('go', 1), expectResult(run, input + 1)])
+    const run = app.getRun(flows.waiting, id)
+    await Promise.all([run.signal('go', 1), expectResult(run, input + 1)])
   }
   const completed = Math.floor(count / 10)
   const times: number[] = []
@@ -137,10 +137,10 @@ async function measureOpenRuns(app: App, count: number, megabytes: () => number[
     Math.ceil(times.sort((a, b) => a - b)[Math.floor(share * times.length)]!),
   )
   await timed(`${completed} completed`, completed - times.length, completeOne)
-  const counts = await app.runs({ of: flows.waiting }).counts()
+  const counts = await app.listRuns({ workflow: flows.waiting }).counts()
   const calls = await app.entity(flows.Calls, 'host').count()
   const lost = new Set(runs.map(({ id }) => id))
-  for await (const { id } of app.runs({ of: flows.waiting, is: 'running' })) lost.delete(id)
+  for await (const { id } of app.listRuns({ workflow: flows.waiting, status: 'running' })) lost.delete(id)
   return [
     verdict(
       growth <= BARS.memoryGrowth,
@@ -164,13 +164,13 @@ async function measureOpenRuns(app: App, count: number, megabytes: () => number[
 async function measureFairness(app: App, queued: number): Promise<string[]> {
   const runTen = async () => {
     const startMs = performance.now()
-    await forEachNumber(10, async () => (await app.start(flows.queued, { fairnessKey: 'small' })).result())
+    await forEachNumber(10, async () => (await app.start(flows.queued, undefined, { fairnessKey: 'small' })).result())
     return Math.round(performance.now() - startMs)
   }
   const aloneMs = await runTen()
   // Some are done before the last is started.
-  await forEachNumber(Math.ceil(1.02 * queued), () => app.start(flows.queued, { fairnessKey: 'large' }))
-  const { running } = await app.runs({ of: flows.queued }).counts()
+  await forEachNumber(Math.ceil(1.02 * queued), () => app.start(flows.queued, undefined, { fairnessKey: 'large' }))
+  const { running } = await app.listRuns({ workflow: flows.queued }).counts()
   const besideMs = await runTen()
   const line = `ten tasks of a tenant took ${aloneMs} ms alone, and ${besideMs} ms behind ${running} of another`
   return verdict(besideMs <= BARS.smallTenantMs, `${line} (bar: ${BARS.smallTenantMs})`)

@@ -63,8 +63,8 @@ export function defineBenchmark(name: Benchmark, work: Work, { slowOneIn = 1_667
   const { shape, operations } = graphs[name]
   const isLatent = name === 'WorkflowLatentSimulation'
   const define = (of: string) =>
-    task(`${name}.${of}`, { tries: 4, within: isLatent ? '1s' : '1000s' }, async (context, ...values: number[]) => {
-      const isSlow = isLatent && context.try === 1 && crc32(`${context.id}/${of}/${values}`) % slowOneIn === 0
+    task(`${name}.${of}`, { maxAttempts: 4, timeout: isLatent ? '1s' : '1000s' }, async (context, ...values: number[]) => {
+      const isSlow = isLatent && context.attempt === 1 && crc32(`${context.runId}/${of}/${values}`) % slowOneIn === 0
       await work(context, isSlow ? 1_100 : 0)
       return operations[of]!(...values)
     })

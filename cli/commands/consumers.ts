@@ -49,19 +49,19 @@ Examples:
           kinds.map(async (each) => ({ app: each.app, name: each.kind, ...(await readConsumer(db, each)) })),
         )
         if (json) return writeJson(terminal, all)
-        const rows = all.map(({ setAside, ...each }) => {
+        const rows = all.map(({ deadLetters, ...each }) => {
           return [
             each.app,
             each.name,
-            each.of,
-            each.parts,
-            each.behind,
-            setAside.reduce((sum, { commits }) => sum + commits, 0),
+            each.source,
+            each.partitions,
+            each.lag,
+            deadLetters.reduce((sum, { commits }) => sum + commits, 0),
             each.gaps,
           ]
         })
         const held = all.flatMap((each) =>
-          each.setAside.map(({ id, n, error }) => [each.name, `${id}#${n}`, error].map(oneLine)),
+          each.deadLetters.map(({ id, revision, error }) => [each.name, `${id}#${revision}`, error].map(oneLine)),
         )
         await terminal.write(table(['APP', 'CONSUMER', 'OF', 'PARTS', 'BEHIND', 'SET ASIDE', 'GAPS'], rows))
         if (held.length > 0) await terminal.write(`\n${table(['CONSUMER', 'COMMIT', 'ERROR'], held)}`)

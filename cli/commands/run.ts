@@ -1,5 +1,5 @@
 import { Argument, Command, Option } from 'commander'
-import { type App, type AuditEntry, Refused, type Run, type RunGraph, toMermaid, toSvg } from '../../src/app/index.js'
+import { type App, type HistoryEvent, Refused, type Run, type RunGraph, toMermaid, toSvg } from '../../src/app/index.js'
 import { wrongArgument } from '../../src/common/base/arguments.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
@@ -36,24 +36,24 @@ const actions: Readonly<Record<string, Action>> = {
   start: {
     takes: ['[JSON]'],
     about: 'start it with this input',
-    perform: ({ workflow, id }, _, input, { app }) => app.start(workflow, { id }, input),
+    perform: ({ workflow, id }, _, input, { app }) => app.start(workflow, input, { id }),
   },
   post: {
     takes: ['EVENT', '[JSON]'],
     about: 'trigger an event',
-    perform: (run, name, data, { at }) => run.post(name, data, { at }),
+    perform: (run, name, data, { at }) => run.signal(name, data, { at }),
   },
   retry: {
     takes: ['[TASK]'],
     about: 'try a failed task again, by default all',
     perform: async (run, name) => {
-      if ((await run.retry(name)) === 0) throw new Refused('NOT_NOW', `no task of ${run.id} has failed`)
+      if ((await run.retry(name)) === 0) throw new Refused('INVALID_STATE', `no task of ${run.id} has failed`)
     },
   },
   amend: {
     takes: ['NAME', 'JSON'],
     about: 'change an event or a result, and retry the tasks that failed with it',
-    perform: (run, name, data) => run.amend(name, data),
+    perform: (run, name, data) => run.override(name, data),
   },
   replay: {
     takes: ['EVENT', 'JSON'],
@@ -65,7 +65,7 @@ const actions: Readonly<Record<string, Action>> = {
     about: 'set the result of a failed task without running it',
     perform: (run, name, data) => run.complete(name, data),
   },
-  cancel: { takes: [], about: 'end it for good, and abort its tasks', perform: (run) => run.cancel() },
+  cancel: { takes: [], about: 'end it for good, and abort its tasks', perform: (run) => run.terminate() },
 }
 
 export function runCommand(context: Context): Command {
@@ -104,14 +104,14 @@ Examples:
       return withCluster(context, options, async (db) => {
         const stored = await storedKind(db, options, kind, 'workflow')
         await withApp(db, { app: stored.app, deadlineMs: options.deadline }, async (app) => {
-          const run = app.run(kind, id)
+          const run = app.getRun(kind, id)
           if (verb !== undefined) await actions[verb]!.perform(run, texts[0]!, data, { app, at: options.at })
           await show(context.terminal, run, options)
           if (options.json || VIEWS.some((each) => options[each])) return
           const graph = await run.graph()
           const absent = absenceOf(graph, await readHosts(db, [stored.app], Date.now()))
           if (absent !== null) context.terminal.note(`\n${absent}\n`)
-          if (graph.is === 'stuck')
+          if (graph.status === 'stuck')
             context.terminal.note('\nTo repair it: retry, amend an input, or complete; see --help.\n')
         })
       })
@@ -133,7 +133,7 @@ function dataOf(verb: string, texts: readonly string[]): unknown {
 async function show(terminal: Terminal, run: Run, { log, mermaid, svg, result, json }: RunOptions): Promise<void> {
   if (result) return writeJson(terminal, valueToJson((await run.result()) ?? null))
   if (log) {
-    for (const entry of await run.log()) await writeLine(terminal, json ? jsonOf(entry) : entryText(entry))
+    for (const entry of await run.history()) await writeLine(terminal, json ? jsonOf(entry) : entryText(entry))
     return
   }
   const graph = await run.graph()
@@ -141,17 +141,17 @@ async function show(terminal: Terminal, run: Run, { log, mermaid, svg, result, j
   else await (json ? writeJson(terminal, valueToJson(graph)) : terminal.write(graphText(graph)))
 }
 
-function graphText({ workflow, id, is, sinceMs, input, result, nodes }: RunGraph): string {
+function graphText({ workflow, id, status, updatedAt, input, result, nodes }: RunGraph): string {
   const rows = nodes.map((node) => {
     const details = [
       'value' in node && jsonOf(node.value),
       node.error,
-      node.dueMs && `${dueText(node)} ${timeOf(node.dueMs)}`,
+      node.dueAt && `${dueText(node)} ${timeOf(node.dueAt)}`,
     ]
     return [
       node.name,
       node.task ?? node.type,
-      node.is,
+      node.status,
       node.execution,
       node.failures,
       oneLine(details.filter(Boolean).join('; ')),
@@ -160,12 +160,12 @@ function graphText({ workflow, id, is, sinceMs, input, result, nodes }: RunGraph
   const values = Object.entries({ input, result }).flatMap(([name, value]) =>
     value === undefined ? [] : `${name}: ${jsonOf(value)}`,
   )
-  const head = [`${workflow}/${id} is ${is} since ${timeOf(sinceMs)}`, ...values].map(oneLine).join('\n')
+  const head = [`${workflow}/${id} is ${status} since ${timeOf(updatedAt)}`, ...values].map(oneLine).join('\n')
   return `${head}\n\n${table(['NAME', 'WHAT', 'STATUS', 'EXECUTION', 'FAILURES', 'VALUE OR ERROR'], rows)}`
 }
 
-function entryText(entry: AuditEntry): string {
-  const { n, atMs, what, node = '', error = '' } = entry
+function entryText(entry: HistoryEvent): string {
+  const { revision, timestamp, type, node = '', error = '' } = entry
   const details = [tryOf(entry), error, 'value' in entry ? jsonOf(entry.value) : '', changesOf(entry)]
-  return [`${n} ${timeOf(atMs)} ${what} ${node}`.trim(), ...details.filter(Boolean)].map(oneLine).join('\n    ')
+  return [`${revision} ${timeOf(timestamp)} ${type} ${node}`.trim(), ...details.filter(Boolean)].map(oneLine).join('\n    ')
 }

@@ -98,7 +98,7 @@ async function writeNeeds(terminal: Terminal, db: Holdfast, kinds: readonly Stor
   const needs = []
   for (const each of kinds) {
     const up = (await readHosts(db, [each.app], Date.now())).filter((host) => host.up)
-    for (const [task, runs] of Object.entries((await countRuns(db, each)).needs)) {
+    for (const [task, runs] of Object.entries((await countRuns(db, each)).requiredTasks)) {
       needs.push({
         app: each.app,
         workflow: each.kind,
@@ -117,7 +117,7 @@ async function writeRuns(terminal: Terminal, db: Holdfast, kind: StoredKind, opt
   let left = limit || Number.POSITIVE_INFINITY
   for await (const run of searchRuns(db, kind, is === undefined ? RUN_STATUSES : [is], { since, until })) {
     if (left-- === 0) return terminal.note(`there are more than ${limit}; --limit 0 prints all\n`)
-    const line = `${new Date(run.sinceMs).toISOString()}  ${run.is.padEnd(9)}  ${kind.kind}/${printable(run.id)}`
+    const line = `${new Date(run.updatedAt).toISOString()}  ${run.status.padEnd(9)}  ${kind.kind}/${printable(run.id)}`
     await writeLine(
       terminal,
       options.json
@@ -128,11 +128,11 @@ async function writeRuns(terminal: Terminal, db: Holdfast, kind: StoredKind, opt
 }
 
 async function changeRuns(terminal: Terminal, db: Holdfast, { app, kind }: StoredKind, options: RunsOptions) {
-  const { is, since, until, limit, cancel } = options
-  if (cancel && is === undefined) throw wrongArgument('--is', is, "running or stuck, as --cancel can't be undone")
+  const { is: status, since, until, limit, cancel } = options
+  if (cancel && status === undefined) throw wrongArgument('--is', status, "running or stuck, as --cancel can't be undone")
   const count = await withApp(db, { app, deadlineMs: options.deadline }, (opened) => {
-    const runs = opened.runs({ of: kind, is, since, until, limit: limit || undefined })
-    return cancel ? runs.cancel() : runs.retry()
+    const runs = opened.listRuns({ workflow: kind, status, since, until, limit: limit || undefined })
+    return cancel ? runs.terminate() : runs.retry()
   })
   const what = cancel ? 'cancelled' : 'retried'
   await (options.json ? writeJson(terminal, { [what]: count }) : writeLine(terminal, `${count} ${what}`))

@@ -58,7 +58,7 @@ async function serveAndPlay(): Promise<void> {
     deadlineMs: 60_000,
     http: `127.0.0.1:${process.env.PORT ?? 7800}`,
     // Everybody is who they claim to be. A real game looks up a session cookie here.
-    caller: (request) => urlOf(request).searchParams.get('player') || null,
+    authenticate: (request) => urlOf(request).searchParams.get('player') || null,
     fallback,
   })
   const think = () => sleep(800 + 1_200 * Math.random())

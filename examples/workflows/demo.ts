@@ -12,12 +12,12 @@ else {
     process.exit(1)
   })
   const shop = await open(db, { app: 'shop', runs: [sellers, Counter, totals] })
-  const { running, stuck, completed, cancelled } = await shop.runs({ of: sellers.verifySeller }).counts()
-  const first = running + stuck + completed + cancelled + 1
+  const { running, stuck, completed, terminated } = await shop.listRuns({ workflow: sellers.verifySeller }).counts()
+  const first = running + stuck + completed + terminated + 1
   const verdicts = { ann: true, bob: false, 'van dam': true, eve: null }
   for (const [at, [name, ok]] of Object.entries(verdicts).entries()) {
-    const run = await shop.start(sellers.verifySeller, { id: `s-${first + at}` }, name)
-    if (ok !== null) await run.post('verdict', { ok })
+    const run = await shop.start(sellers.verifySeller, name, { id: `s-${first + at}` })
+    if (ok !== null) await run.signal('verdict', { ok })
     await shop.entity(Counter, 'sellers').add(1)
   }
   console.log(

@@ -1,10 +1,10 @@
 import { connect } from 'holdfast'
 import { open, task, workflow } from 'holdfast/app'
 
-const price = task('price', {}, async (_, item: string) => item.length) // any code: it may wait, and call anything
-const total = task('total', {}, (_, ...prices: number[]) => prices.reduce((a, b) => a + b, 0))
+const price = task('price', async (_, item: string) => item.length) // any code: it may wait, and call anything
+const total = task('total', (_, ...prices: number[]) => prices.reduce((a, b) => a + b, 0))
 
-const quote = workflow('quote', {}, (w, items: string[]) => {
+const quote = workflow('quote', (w, items: string[]) => {
   const prices = items.map((item) => w.run(price, item)) // Refs: these tasks run later, side by side
   return w.run(total, ...prices) // and this one when all are done
 })
@@ -12,7 +12,7 @@ const quote = workflow('quote', {}, (w, items: string[]) => {
 const db = await connect()
 const app = await open(db, { app: 'quotes', runs: [quote, price, total] })
 
-const run = await app.start(quote, { id: 'q-1' }, ['pen', 'paper'])
+const run = await app.start(quote, ['pen', 'paper'], { id: 'q-1' })
 console.log(await run.result()) // 8; the second time without running anything
 
 await app.close()

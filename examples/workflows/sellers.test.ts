@@ -7,13 +7,13 @@ it('is repaired and replayed, whatever crashes', async () => {
   await cluster.run(async () => {
     const host = await cluster.host({ app: 'shop', runs: [sellers] })
     const shop = await cluster.app({ app: 'shop' })
-    const run = await shop.start(sellers.verifySeller, {}, 'van dam')
+    const run = await shop.start(sellers.verifySeller, 'van dam')
     cluster.crash('leader')
     await host.restart()
 
-    await run.post('verdict', { ok: true })
+    await run.signal('verdict', { ok: true })
     await expect(run.result()).rejects.toMatchObject({ code: 'STUCK' })
-    await run.amend('fetch-seller', { name: 'van dam', email: 'dam@example.com' })
+    await run.override('fetch-seller', { name: 'van dam', email: 'dam@example.com' })
     expect(await run.result()).toBe('to dam@example.com: signed contract with van dam, usual terms')
 
     await run.replay('clause', 'no fees')

@@ -1,32 +1,32 @@
-import { CancelPath, GiveUp, task, workflow } from 'holdfast/app'
+import { SkipBranch, NonRetryableError, task, workflow } from 'holdfast/app'
 
 interface Seller {
   name: string
   email: string
 }
 
-export const fetchSeller = task('fetch-seller', { within: '5s' }, (_, name: string): Seller => {
+export const fetchSeller = task('fetch-seller', { timeout: '5s' }, (_, name: string): Seller => {
   return { name, email: `${name}@example.com` }
 })
 
-export const makeContract = task('make-contract', {}, (_, seller: Seller, clause: string | undefined) => {
+export const makeContract = task('make-contract', (_, seller: Seller, clause: string | undefined) => {
   return `contract with ${seller.name}, ${clause ?? 'usual terms'}`
 })
 
-export const approve = task('approve', {}, (_, verdict: { ok: boolean }, contract: string) => {
-  if (!verdict.ok) throw new CancelPath() // all that needs this result is cancelled
+export const approve = task('approve', (_, verdict: { ok: boolean }, contract: string) => {
+  if (!verdict.ok) throw new SkipBranch() // all that needs this result is cancelled
   return `signed ${contract}`
 })
 
-export const notify = task('notify', { atOnce: 10 }, (_, seller: Seller, signed: string | undefined) => {
-  if (seller.email.includes(' ')) throw new GiveUp(`${seller.email} is no address`) // waits for a person
+export const notify = task('notify', { concurrency: 10 }, (_, seller: Seller, signed: string | undefined) => {
+  if (seller.email.includes(' ')) throw new NonRetryableError(`${seller.email} is no address`) // waits for a person
   return `to ${seller.email}: ${signed ?? 'sorry'}`
 })
 
-export const verifySeller = workflow('verify-seller', { keep: '30d' }, (w, name: string) => {
+export const verifySeller = workflow('verify-seller', { retention: '30d' }, (w, name: string) => {
   const seller = w.run(fetchSeller, name)
-  const verdict = w.event<{ ok: boolean }>('verdict', { within: '3d' }) // from outside; else cancelled
+  const verdict = w.waitForSignal<{ ok: boolean }>('verdict', { timeout: '3d' }) // from outside; else cancelled
   const contract = w.run(makeContract, seller, w.replay<string>('clause')) // may be sent later
   const signed = w.run(approve, verdict, contract)
-  return w.run(notify, seller, w.maybe(signed)) // also if that was cancelled
+  return w.run(notify, seller, w.optional(signed)) // also if that was cancelled
 })

@@ -3,7 +3,7 @@
 export type { Logger, LogLevel } from '../common/base/ports.js'
 export { toMermaid, toSvg } from './console/drawing.js'
 export { consumer } from './consumer/consumer.js'
-export type { ConsumedCommit, Consumer, ConsumerOptions, ConsumerStatus, Consuming, Output } from './consumer/types.js'
+export type { ConsumedCommit, Consumer, ConsumerOptions, ConsumerStatus, ConsumerHandle, ConsumerContext } from './consumer/types.js'
 export { entity } from './entity/definition.js'
 export { Refused } from './entity/outcome.js'
 export { applyPatch, type Patch, type PatchOperation } from './entity/patch.js'
@@ -17,17 +17,17 @@ export type {
   Message,
   Turn,
 } from './entity/types.js'
-export { CancelPath, GiveUp, task } from './workflow/task.js'
+export { SkipBranch, NonRetryableError, task } from './workflow/task.js'
 export type {
-  AuditEntry,
-  Builder,
-  EventStatus,
+  HistoryEvent,
+  WorkflowBuilder,
+  SignalStatus,
   GraphNode,
-  Inputs,
+  TaskInputs,
   Ref,
   RunGraph,
   RunStatus,
-  Steps,
+  StepBuilder,
   Task,
   TaskContext,
   TaskOptions,
@@ -38,6 +38,6 @@ export type {
 export { workflow } from './workflow/workflow.js'
 export type { HttpOptions } from './http/front.js'
 export { type CheckedEntity, type CheckOptions, type CheckResult, check } from './host/inspect/check.js'
-export type { FoundRun, Run, RunCounts, RunFilter, Runs, StartOptions, Workflows } from './host/run-types.js'
+export type { RunSummary, Run, RunCounts, RunFilter, RunList, StartOptions, WorkflowClient } from './host/run-types.js'
 export type { App, AppOptions, Handle, HandleMethods, HandleOptions, WatchOptions } from './host/types.js'
 export { type OpenedApp, type OpenOptions, open } from './open.js'

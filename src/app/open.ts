@@ -57,7 +57,7 @@ const expected = {
   watchdogMs: 'a whole number or nothing',
   logger: 'an object with a function log or nothing',
   http: 'a string or nothing',
-  caller: 'a function or nothing',
+  authenticate: 'a function or nothing',
   fallback: 'a function or nothing',
 } satisfies Readonly<Record<keyof OpenOptions, Expected>>
 

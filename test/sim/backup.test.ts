@@ -302,11 +302,11 @@ describe('an app', () => {
   it('comes back with its timers, tasks and consumers, but not before somebody says so', async () => {
     const done: unknown[] = []
     let isRestored = false
-    const slow = task('slow', {}, () => (isRestored ? done.push('task') : new Promise<number>(() => {})))
-    const flow = workflow('flow', {}, (w) => w.run(slow))
+    const slow = task('slow', () => (isRestored ? done.push('task') : new Promise<number>(() => {})))
+    const flow = workflow('flow', (w) => w.run(slow))
     const notes = consumer(
       'notes',
-      { parallel: 1, of: List },
+      { partitions: 1, source: List },
       (batch) => void done.push(...batch.map(({ events }) => events[0]![1])),
     )
     const { cluster, db, backups, picture } = await started()
@@ -318,7 +318,7 @@ describe('an app', () => {
       await sleep(cluster, 2_000)
       reader.crash()
       await Promise.all([app.entity(List, 'a').add('owed'), app.entity(List, 'b').ring('bell', 9_000)])
-      await Promise.all([app.start(flow, { id: 'r' }, undefined), db.put(keys.hosts('no app', 'mine'), 1)])
+      await Promise.all([app.start(flow, undefined, { id: 'r' }), db.put(keys.hosts('no app', 'mine'), 1)])
     })
     await picture()
     expect(done.splice(0)).toEqual(['consumed'])
@@ -334,7 +334,7 @@ describe('an app', () => {
       expect(await errorOf(open())).toMatch(/^NOT_PERMITTED: .*holdfast resume test/)
       await there.delete(keys.restored('test'))
       const app = await open()
-      await app.run(flow, 'r').result()
+      await app.getRun(flow, 'r').result()
       await sleep(second, 15_000)
       expect(done.map(String).sort()).toEqual([
         ...(await app.entity(List, 'b').look('items')).map(String),

@@ -2,7 +2,7 @@
 import { valueToJson } from '../../client/data/value-json.js'
 import type { Commit, HostRow } from '../entity/rows.js'
 import { isFinished } from '../workflow/run.js'
-import type { AuditEntry, GraphNode, RunGraph } from '../workflow/types.js'
+import type { HistoryEvent, GraphNode, RunGraph } from '../workflow/types.js'
 
 export function causeOf({ call, fired, settled }: Commit): string {
   if (call !== undefined) return `call ${call.name}${call.caller === null ? '' : ` by ${call.caller}`}`
@@ -29,25 +29,25 @@ export function timeOf(ms: number): string {
 }
 
 /** Empty, unless a worker has caused the entry. */
-export function tryOf({ host, tookMs, execution, try: tried }: AuditEntry): string {
-  const parts = [execution && `execution ${execution}`, tried && `try ${tried}`, host && `${tookMs} ms on ${host}`]
+export function tryOf({ host, durationMs, execution, attempt: tried }: HistoryEvent): string {
+  const parts = [execution && `execution ${execution}`, tried && `try ${tried}`, host && `${durationMs} ms on ${host}`]
   return parts.filter(Boolean).join(', ')
 }
 
-export function changesOf({ node, what, changes }: AuditEntry): string {
-  const news = Object.entries(changes).filter(([name, is]) => name !== node || is !== what)
+export function changesOf({ node, type, changes }: HistoryEvent): string {
+  const news = Object.entries(changes).filter(([name, is]) => name !== node || is !== type)
   return news.map(([name, is]) => `${name} → ${is}`).join(', ')
 }
 
 /** What happens at `dueMs`. */
 export function dueText(node: GraphNode): string {
   if (node.type === 'task') return 'next try at'
-  return node.type === 'event' && !node.isPosted ? 'expires at' : 'due at'
+  return node.type === 'signal' && !node.isScheduled ? 'expires at' : 'due at'
 }
 
 /** What an open run needs now and no host runs; null: nothing. The run itself can't know that without an owner. */
 export function absenceOf(
-  { workflow, is, nodes }: RunGraph,
+  { workflow, status, nodes }: RunGraph,
   hosts: readonly (Pick<HostRow, 'runs' | 'tasks'> & { up: boolean })[],
 ) {
   const hosted = hosts.flatMap(({ up, runs, tasks }) =>
@@ -55,8 +55,8 @@ export function absenceOf(
   )
   const needed = new Set([
     workflow,
-    ...nodes.flatMap((node) => (node.is === 'running' && !node.isUnserved ? node.task! : [])),
+    ...nodes.flatMap((node) => (node.status === 'running' && !node.hasNoWorker ? node.task! : [])),
   ])
   const absent = [...needed].filter((name) => !hosted.includes(name))
-  return absent.length === 0 || isFinished(is) ? null : `No host runs ${absent.join(', ')} now.`
+  return absent.length === 0 || isFinished(status) ? null : `No host runs ${absent.join(', ')} now.`
 }

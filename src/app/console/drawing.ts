@@ -3,15 +3,14 @@ import type { GraphNode, RunGraph } from '../workflow/types.js'
 import { html } from './html.js'
 
 /** Fill and line. The status is also written out. */
-const COLORS: Readonly<Record<GraphNode['is'], readonly [string, string]>> = {
-  initialized: ['#ffffff', '#8c959f'],
+const COLORS: Readonly<Record<GraphNode['status'], readonly [string, string]>> = {
   pending: ['#ffffff', '#8c959f'],
   running: ['#ddf4ff', '#0969da'],
   completed: ['#dafbe1', '#1a7f37'],
   triggered: ['#dafbe1', '#1a7f37'],
-  errored: ['#fff8c5', '#9a6700'],
+  retrying: ['#fff8c5', '#9a6700'],
   sidelined: ['#ffebe9', '#cf222e'],
-  cancelled: ['#eaeef2', '#afb8c1'],
+  skipped: ['#eaeef2', '#afb8c1'],
 }
 
 const BOX = { height: 46, padding: 28, character: 7.9 }
@@ -125,10 +124,10 @@ function edgesOf({ nodes }: RunGraph) {
   )
 }
 
-function statusOf({ is, execution, isUnserved }: GraphNode): string {
-  return (isUnserved ? 'no host runs it' : is) + (execution > 0 ? `, execution ${execution}` : '')
+function statusOf({ status, execution, hasNoWorker }: GraphNode): string {
+  return (hasNoWorker ? 'no host runs it' : status) + (execution > 0 ? `, execution ${execution}` : '')
 }
 
-function colorOf({ is, isUnserved }: GraphNode): GraphNode['is'] {
-  return isUnserved ? 'sidelined' : is
+function colorOf({ status, hasNoWorker }: GraphNode): GraphNode['status'] {
+  return hasNoWorker ? 'sidelined' : status
 }

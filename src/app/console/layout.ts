@@ -41,8 +41,8 @@ button, summary { cursor: pointer } button.bad { border-color: #cf222e }
 const TONES = {
   good: ['up', 'completed', 'triggered'],
   busy: ['running', 'young'],
-  warn: ['errored', 'failed', 'discarded', 'refused', 'reassigned', 'quiet', 'draining', 'leaving'],
-  bad: ['stuck', 'sidelined', 'unserved', 'gone', 'no answer', 'no leader', 'dead'],
+  warn: ['retrying', 'failed', 'discarded', 'rejected', 'reassigned', 'quiet', 'draining', 'leaving'],
+  bad: ['stuck', 'sidelined', 'noWorker', 'gone', 'no answer', 'no leader', 'dead'],
 }
 
 export function documentOf({ title, body }: Page, section: Section | undefined, notice: Content): string {

@@ -1,7 +1,8 @@
+import { durationMs, timeoutMs } from '../../common/base/duration.js'
 import { expectArgument, expectOptions, wrongArgument } from '../../common/base/arguments.js'
-import { type Definition, definitionOf, type Handler, timeoutMs } from '../entity/definition.js'
+import { type Definition, definitionOf, type Handler } from '../entity/definition.js'
 import { partDefinition } from './part.js'
-import type { ConsumedCommit, Consumer, ConsumerOptions, Output } from './types.js'
+import type { ConsumedCommit, Consumer, ConsumerOptions, ConsumerContext } from './types.js'
 
 const MiB = 1024 * 1024
 const PARTS_DEFAULT = 4
@@ -14,9 +15,9 @@ export interface ConsumerDefinition extends Definition {
   readonly type: 'consumer'
   readonly source: Definition
   readonly isFromNow: boolean
-  readonly batch: { readonly most: number; readonly bytes: number; readonly lingerMs: number }
-  readonly tries: number
-  readonly withinMs: number
+  readonly batch: { readonly maxSize: number; readonly maxBytes: number; readonly lingerMs: number }
+  readonly maxAttempts: number
+  readonly timeoutMs: number
   readonly handler: Handler
 }
 
@@ -28,40 +29,39 @@ export interface ConsumerDefinition extends Definition {
 export function consumer<E>(
   name: string,
   options: ConsumerOptions<E>,
-  handler: (batch: readonly ConsumedCommit<E>[], out: Output) => unknown,
+  handler: (batch: readonly ConsumedCommit<E>[], out: ConsumerContext) => unknown,
 ): Consumer {
   const count = 'a whole number from 1 or nothing'
-  const text = 'a string or nothing'
+  const duration = 'a string or a number or nothing'
   expectOptions(options, {
-    of: 'an object',
-    from: text,
-    parallel: count,
+    source: 'an object',
+    from: 'a string or nothing',
+    partitions: count,
     batch: 'an object or nothing',
-    tries: count,
-    within: text,
+    maxAttempts: count,
+    timeout: duration,
   })
-  expectOptions(options.batch ?? {}, { most: count, bytes: count, lingerMs: 'a whole number or nothing' })
+  expectOptions(options.batch ?? {}, { maxSize: count, maxBytes: count, linger: duration })
   expectArgument('the function of the consumer', handler, 'a function')
-  const source = definitionOf(options.of, 'of')
-  const { from = 'beginning', tries = 3, within = '1m' } = options
-  const { most = 500, bytes = MiB, lingerMs = 0 } = options.batch ?? {}
+  const source = definitionOf(options.source, 'source')
+  const { from = 'earliest', maxAttempts = 3, timeout = '1m' } = options
+  const { maxSize = 500, maxBytes = MiB, linger = 0 } = options.batch ?? {}
   const partsMax = Math.min(PARTS_MAX, source.groups)
   const partsMin = Math.ceil(source.groups / PART_GROUPS_MAX)
-  const { parallel = Math.max(partsMin, Math.min(PARTS_DEFAULT, partsMax)) } = options
-  if (source.type !== 'entity') throw wrongArgument('of', source.kind, `a kind of entity, not a ${source.type}`)
-  if (from !== 'beginning' && from !== 'now') throw wrongArgument('from', from, 'beginning or now')
-  if (parallel < partsMin || parallel > partsMax)
-    throw wrongArgument('parallel', parallel, `${partsMin} to ${partsMax}, for the groups of ${source.kind}`)
-  if (bytes > 4 * MiB) throw wrongArgument('bytes', bytes, `at most ${4 * MiB}`)
-  if (lingerMs > 60_000) throw wrongArgument('lingerMs', lingerMs, 'at most 60000')
+  const { partitions = Math.max(partsMin, Math.min(PARTS_DEFAULT, partsMax)) } = options
+  if (source.type !== 'entity') throw wrongArgument('source', source.kind, `a kind of entity, not a ${source.type}`)
+  if (from !== 'earliest' && from !== 'now') throw wrongArgument('from', from, "'earliest' or 'now'")
+  if (partitions < partsMin || partitions > partsMax)
+    throw wrongArgument('partitions', partitions, `${partsMin} to ${partsMax}, for the groups of ${source.kind}`)
+  if (maxBytes > 4 * MiB) throw wrongArgument('batch.maxBytes', maxBytes, `at most ${4 * MiB}`)
   const definition: ConsumerDefinition = {
-    ...partDefinition(name, parallel),
+    ...partDefinition(name, partitions),
     type: 'consumer',
     source,
     isFromNow: from === 'now',
-    batch: { most, bytes, lingerMs },
-    tries,
-    withinMs: timeoutMs(within),
+    batch: { maxSize, maxBytes, lingerMs: durationMs('batch.linger', linger, { maxMs: 60_000 }) },
+    maxAttempts,
+    timeoutMs: timeoutMs('timeout', timeout),
     handler: handler as Handler,
   }
   return definition

@@ -132,7 +132,7 @@ export interface HostRow {
   readonly groups: number
   readonly residents: number
   /** The tasks that it runs, by id: how many at most, and how many now. */
-  readonly tasks: Readonly<Record<string, { readonly atOnce: number; readonly running: number }>>
+  readonly tasks: Readonly<Record<string, { readonly concurrency: number; readonly running: number }>>
   /** The tasks of its groups that wait for room, by id. */
   readonly queued: Readonly<Record<string, number>>
 }

@@ -1,12 +1,12 @@
 import { expectOptions } from '../../common/base/arguments.js'
 import { type Random, randomBelow } from '../../common/base/ports.js'
-import type { Consuming } from '../consumer/types.js'
+import type { ConsumerHandle } from '../consumer/types.js'
 import { type Definition, definitionOf, definitionsIn, expectId, expectName } from '../entity/definition.js'
 import { messageOf } from '../entity/outcome.js'
 import { keys } from '../entity/rows.js'
 import { type TaskDefinition, tasksIn } from '../workflow/task.js'
 import type { AppContext } from './caller/built-in.js'
-import { ConsumerHandle } from './caller/consumer.js'
+import { ConsumerClient } from './caller/consumer.js'
 import { EntityHandle, expectDeadline, type HandleSettings } from './caller/handle.js'
 import { Requests } from './caller/requests.js'
 import { RunHandle, startRun } from './caller/run.js'
@@ -19,7 +19,7 @@ import { HEARTBEAT_MS } from './routing/directory.js'
 import { Inbound } from './routing/inbound.js'
 import { BEAT_MS } from './routing/link.js'
 import { Router } from './routing/router.js'
-import type { RunFilter, Runs, StartOptions } from './run-types.js'
+import type { RunFilter, RunList, StartOptions } from './run-types.js'
 import { Worker } from './runs/worker.js'
 import { coalesced, every } from './timing.js'
 import type { App, AppOptions } from './types.js'
@@ -132,20 +132,20 @@ class OpenApp implements App {
     return new EntityHandle(this.#context, targetOf(of, id), this.#settings) as never
   }
 
-  start(workflow: unknown, options: StartOptions, input?: unknown): Promise<never> {
-    return startRun(this.#context, workflow, options, input) as never
+  start(workflow: unknown, input?: unknown, options?: StartOptions): Promise<never> {
+    return startRun(this.#context, workflow, input, options) as never
   }
 
-  run(workflow: unknown, id: string): never {
+  getRun(workflow: unknown, id: string): never {
     return new RunHandle(this.#context, workflow, id) as never
   }
 
-  runs(filter: RunFilter): Runs {
+  listRuns(filter: RunFilter): RunList {
     return new RunSet(this.#context, filter)
   }
 
-  consumer(of: unknown): Consuming {
-    return new ConsumerHandle(this.#context, of)
+  consumer(of: unknown): ConsumerHandle {
+    return new ConsumerClient(this.#context, of)
   }
 
   async unpark(of: unknown, id: string): Promise<void> {

@@ -4,7 +4,7 @@ import { type ErrorCode, HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import type { Call } from '../entity/machine.js'
 import { messageOf } from '../entity/outcome.js'
-import type { Attempt } from '../workflow/jobs.js'
+import type { JobId } from '../workflow/jobs.js'
 
 export const PROTOCOL = 2
 
@@ -63,8 +63,8 @@ export interface Job extends Target {
   readonly name: string
   readonly group: number
   readonly task: string
-  readonly of: Attempt
-  readonly try: number
+  readonly jobId: JobId
+  readonly attempt: number
   readonly args: Uint8Array
 }
 

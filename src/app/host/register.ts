@@ -22,7 +22,7 @@ export async function registerKind(ports: AppPorts, app: string, definition: Def
     throw new HoldfastError('INVALID_ARGUMENT', `${problem}; give it another name`)
   }
   if (stored.groups !== groups) {
-    const advice = `say ${source ? 'parallel' : 'groups'}: ${stored.groups}, or give the app or the kind another name`
+    const advice = `say ${source ? 'partitions' : 'groups'}: ${stored.groups}, or give the app or the kind another name`
     const problem = `${kind} of the app ${app} is stored in ${stored.groups} groups, not ${groups}`
     throw new HoldfastError('INVALID_ARGUMENT', `${problem}; ${advice}`)
   }

@@ -1,7 +1,7 @@
-import type { Consumer, Consuming } from '../consumer/types.js'
+import type { Consumer, ConsumerHandle } from '../consumer/types.js'
 import type { Patch } from '../entity/patch.js'
 import type { Arguments, Entity, EventOf, Result } from '../entity/types.js'
-import type { Workflows } from './run-types.js'
+import type { WorkflowClient } from './run-types.js'
 
 export interface AppOptions {
   /** Name of the app. Processes that open the same name in one cluster share its entities. */
@@ -79,14 +79,14 @@ export type Handle<S, E, C, V> = HandleMethods<S, E, C, V> & {
 export type Untyped = Record<string, (first: never, ...args: unknown[]) => unknown>
 
 /** The entities, runs and consumers of an app, wherever they are hosted. */
-export interface App extends Workflows {
+export interface App extends WorkflowClient {
   /** This process's name among the hosts; null if it runs nothing. */
   readonly host: string | null
   /** A handle; it costs nothing. An entity exists from its first call on. `id` has 1 to 256 characters. */
   entity<S, E, C, V>(of: Entity<S, E, C, V>, id: string): Handle<S, E, C, V>
   entity(kind: string, id: string): Handle<unknown, Untyped, Untyped, Untyped>
   /** A handle; it costs nothing. */
-  consumer(of: Consumer | string): Consuming
+  consumer(of: Consumer | string): ConsumerHandle
   /** Lets a parked entity run again. Does nothing if it is not parked. */
   unpark(of: Entity | string, id: string): Promise<void>
   /** The cluster's time in milliseconds since the Unix epoch, as far as this process knows it. */

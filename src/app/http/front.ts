@@ -31,7 +31,7 @@ export interface HttpOptions {
    * Who makes a request, by its headers or URL: `turn.caller` of commands, and the first argument of views. A name
    * without "/", or null for nobody. To answer 403, throw `Refused`. Default: the user of the cluster, if there is one.
    */
-  readonly caller?: ((request: IncomingMessage) => string | null | Promise<string | null>) | undefined
+  readonly authenticate?: ((request: IncomingMessage) => string | null | Promise<string | null>) | undefined
   /** Answers the requests for all other paths, such as your pages. An Express app will do. Default: 404. */
   readonly fallback?: ((request: IncomingMessage, response: ServerResponse) => unknown) | undefined
 }
@@ -46,9 +46,9 @@ export interface FrontPorts {
 }
 
 /** Where to listen; null: nowhere. */
-export function frontAddress({ http, caller, fallback }: HttpOptions, hasTls = false): HostPort | null {
+export function frontAddress({ http, authenticate, fallback }: HttpOptions, hasTls = false): HostPort | null {
   if (http === undefined) {
-    if (caller === undefined && fallback === undefined) return null
+    if (authenticate === undefined && fallback === undefined) return null
     throw wrongArgument('http', http, 'host:port, without which caller and fallback have no effect')
   }
   const address = parseAddress('http', http)
@@ -178,10 +178,10 @@ export class Front {
   }
 
   async #callerOf({ request }: Exchange, { user = ANONYMOUS }: Partial<Principal> = {}): Promise<string | null> {
-    if (this.#options.caller === undefined) return user === ANONYMOUS || user === ANYBODY.user ? null : user
+    if (this.#options.authenticate === undefined) return user === ANONYMOUS || user === ANYBODY.user ? null : user
     let caller: string | null
     try {
-      caller = (await this.#options.caller(request)) ?? null
+      caller = (await this.#options.authenticate(request)) ?? null
     } catch (error) {
       if (error instanceof Refused) throw new HoldfastError('NOT_PERMITTED', error.code)
       this.#log(error)

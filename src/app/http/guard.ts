@@ -24,7 +24,7 @@ export class FrontGuard {
 
   constructor(
     security: { tls: ListenerTls; admit: Authenticate },
-    options: { app: string; caller?: unknown },
+    options: { app: string; authenticate?: unknown },
     { host }: HostPort,
   ) {
     // For a proxy on the same machine, whose certificate browsers trust.
@@ -32,7 +32,7 @@ export class FrontGuard {
     this.#admit = security.admit
     this.#isInsecure = security.tls.takesPlain
     this.#app = options.app
-    this.#hasOwnLogins = options.caller !== undefined
+    this.#hasOwnLogins = options.authenticate !== undefined
   }
 
   /** @throws HoldfastError UNAUTHENTICATED, NOT_PERMITTED, UNAVAILABLE */

@@ -31,58 +31,58 @@ const NAMES_SHOWN = 20
 const TIME_MS_MAX = 32e12
 
 /** `build` is for callers that lack the workflow's code. */
-export function start(t: RunTurn, input: unknown, key: string, build: () => Graph): void {
+export function start(t: RunTurn, input: unknown, fairnessKey: string, build: () => Graph): void {
   if (t.state.run !== undefined) {
     if (isEqual(t.state.run.input, input)) return
     const problem = `${t.id} was started with another input than ${shown(input)}`
     throw refusal('ALREADY_STARTED', `${problem}; use another id`)
   }
-  if (key !== '') expectId('fairnessKey', key)
+  if (fairnessKey !== '') expectId('fairnessKey', fairnessKey)
   const graph = build()
   checkGraph(graph)
   const bytes = sizeOf('the graph, with its input,', [graph, input])
-  t.emit('started', { at: t.nowMs, graph, key, value: input, bytes })
+  t.emit('started', { at: t.nowMs, graph, fairnessKey, value: input, bytes })
 }
 
 export const commands = {
-  post(t: RunTurn, name: string, value: unknown, atMs?: number): void {
+  signal(t: RunTurn, name: string, value: unknown, atMs?: number): void {
     expectArgument('at', atMs, 'a whole number or nothing')
-    const { run, node, about } = find(t, name, ['event'])
-    if (node.bytes > 0 && node.is !== 'cancelled' && isEqual(node.value, value)) return
+    const { run, node, about } = find(t, name, ['signal'])
+    if (node.bytes > 0 && node.status !== 'skipped' && isEqual(node.value, value)) return
     expectOpen(t, run, `${name} = ${shown(value)} comes too late`)
-    if (node.bytes > 0) throw refusal('ALREADY_POSTED', `${name} has another value; to change it, use amend`)
-    const dueMs = atMs !== undefined && atMs > t.nowMs ? atMs : null
-    if (node.is === 'cancelled' || (dueMs !== null && dueMs > (node.dueMs ?? TIME_MS_MAX))) {
+    if (node.bytes > 0) throw refusal('ALREADY_SIGNALED', `${name} has another value; to change it, use amend`)
+    const dueAt = atMs !== undefined && atMs > t.nowMs ? atMs : null
+    if (node.status === 'skipped' || (dueAt !== null && dueAt > (node.dueAt ?? TIME_MS_MAX))) {
       throw refusal('EXPIRED', `${name} = ${shown(value)} comes after the time for it is over`)
     }
-    t.emit('posted', { ...about, ...fitted(run, node, value), ...(dueMs !== null && { dueMs }) })
+    t.emit('signaled', { ...about, ...fitted(run, node, value), ...(dueAt !== null && { dueAt }) })
   },
 
-  amend(t: RunTurn, name: string, value: unknown): void {
-    const { run, node, about } = find(t, name, ['event', 'task', 'replay'])
+  override(t: RunTurn, name: string, value: unknown): void {
+    const { run, node, about } = find(t, name, ['signal', 'task', 'replay'])
     expectOpen(t, run, `${name} can't be amended`)
     if (node.bytes === 0)
       throw refusal(
-        'NOT_NOW',
-        `${name} is ${node.is}, and has no value; amend one of its inputs, or use post or complete`,
+        'INVALID_STATE',
+        `${name} is ${node.status}, and has no value; amend one of its inputs, or use post or complete`,
       )
     const takers = takersOf(run, about.node)
-    const running = takers.find(({ is }) => is === 'running')
-    if (running !== undefined) throw refusal('NOT_NOW', `${running.name} is running with the value of ${name}`)
-    if (node.is !== 'pending' && !takers.some((taker) => taker.is === 'initialized' || hasFailed(taker))) {
-      throw refusal('NOT_NOW', `no task that takes ${name} has yet to run`)
+    const running = takers.find(({ status }) => status === 'running')
+    if (running !== undefined) throw refusal('INVALID_STATE', `${running.name} is running with the value of ${name}`)
+    if (node.status !== 'pending' && !takers.some((taker) => taker.status === 'pending' || hasFailed(taker))) {
+      throw refusal('INVALID_STATE', `no task that takes ${name} has yet to run`)
     }
-    t.emit('amended', { ...about, ...fitted(run, node, value) })
+    t.emit('overridden', { ...about, ...fitted(run, node, value) })
   },
 
   replay(t: RunTurn, name: string, value: unknown): void {
     const { run, node, about } = find(t, name, ['replay'])
-    if (run.is === 'cancelled') expectOpen(t, run, "it can't be replayed")
+    if (run.status === 'terminated') expectOpen(t, run, "it can't be replayed")
     const task = takersOf(run, about.node)[0]!
-    if (task.is !== 'completed' && !hasFailed(task)) {
-      throw refusal('NOT_NOW', `${task.name} is ${task.is}; expected completed, errored or sidelined`)
+    if (task.status !== 'completed' && !hasFailed(task)) {
+      throw refusal('INVALID_STATE', `${task.name} is ${task.status}; expected completed, errored or sidelined`)
     }
-    if (node.count === REPLAYS_MAX) throw refusal('TOO_OFTEN', `${name} was replayed ${REPLAYS_MAX} times already`)
+    if (node.count === REPLAYS_MAX) throw refusal('TOO_MANY_REPLAYS', `${name} was replayed ${REPLAYS_MAX} times already`)
     t.emit('replayed', { ...about, ...fitted(run, node, value) })
   },
 
@@ -91,7 +91,7 @@ export const commands = {
     const { nodes } = runOf(t)
     const failed = name === undefined ? nodes.filter(hasFailed) : [find(t, name, ['task']).node]
     for (const node of failed) {
-      if (!hasFailed(node)) throw refusal('NOT_NOW', `${name} is ${node.is}; expected errored or sidelined`)
+      if (!hasFailed(node)) throw refusal('INVALID_STATE', `${name} is ${node.status}; expected errored or sidelined`)
       t.emit('retried', { at: t.nowMs, node: nodes.indexOf(node) })
     }
     return failed.length
@@ -99,17 +99,17 @@ export const commands = {
 
   complete(t: RunTurn, name: string, value: unknown): void {
     const { run, node, about } = find(t, name, ['task'])
-    if (!hasFailed(node) && !node.isUnserved) {
-      throw refusal('NOT_NOW', `${name} is ${node.is}; expected errored, sidelined, or a task that no host runs`)
+    if (!hasFailed(node) && !node.hasNoWorker) {
+      throw refusal('INVALID_STATE', `${name} is ${node.status}; expected errored, sidelined, or a task that no host runs`)
     }
     t.emit('completed', { ...about, ...fitted(run, node, value) })
   },
 
-  cancel(t: RunTurn): void {
+  terminate(t: RunTurn): void {
     const run = runOf(t)
-    if (run.is === 'cancelled') return
+    if (run.status === 'terminated') return
     expectOpen(t, run, "it can't be cancelled")
-    t.emit('cancelled', { at: t.nowMs })
+    t.emit('terminated', { at: t.nowMs })
   },
 }
 
@@ -117,7 +117,7 @@ export const commands = {
 export function onDue(t: RunTurn): void {
   const run = runOf(t)
   for (let dueMs = nextDueMs(t.state as State); dueMs !== null && dueMs <= t.nowMs; dueMs = nextDueMs({ run })) {
-    t.emit('due', { at: t.nowMs, node: run.nodes.findIndex((node) => node.dueMs === dueMs) })
+    t.emit('timerFired', { at: t.nowMs, node: run.nodes.findIndex((node) => node.dueAt === dueMs) })
   }
 }
 
@@ -130,9 +130,9 @@ export function timed<T>(t: RunTurn, step: () => T, beforeMs = nextDueMs(t.state
 }
 
 function nextDueMs({ run }: State): number | null {
-  if (run === undefined || isFinished(run.is)) return null
+  if (run === undefined || isFinished(run.status)) return null
   let first: number | null = null
-  for (const { dueMs } of run.nodes) if (dueMs !== null && (first === null || dueMs < first)) first = dueMs
+  for (const { dueAt } of run.nodes) if (dueAt !== null && (first === null || dueAt < first)) first = dueAt
   return first
 }
 
@@ -196,8 +196,8 @@ function find(t: RunTurn, name: string, types: readonly Node['spec']['type'][]) 
   throw refusal('UNKNOWN_NAME', `${t.id} has no ${what} ${shown(name)}; it has ${names.join(', ') || 'none'}`)
 }
 
-function expectOpen(t: RunTurn, { is }: Run, consequence: string): void {
-  if (isFinished(is)) throw refusal('FINISHED', `${t.id} is ${is}, so ${consequence}`)
+function expectOpen(t: RunTurn, { status }: Run, consequence: string): void {
+  if (isFinished(status)) throw refusal('FINISHED', `${t.id} is ${status}, so ${consequence}`)
 }
 
 function isEqual(a: unknown, b: unknown): boolean {

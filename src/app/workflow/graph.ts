@@ -1,7 +1,8 @@
 /** The graph of a run as it is stored, how the function of a workflow leaves one, and which ones are refused. */
+import { type Duration, durationMs } from '../../common/base/duration.js'
 import { expectOptions, wrongArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import { durationMs, expectName, type Handler } from '../entity/definition.js'
+import { expectName, type Handler } from '../entity/definition.js'
 import { isTask } from './task.js'
 
 export const NODES_MAX = 1_000
@@ -11,14 +12,14 @@ const REPEATS_MAX = 8
 /** `node`: a position in the graph. `maybe`: it may be cancelled. `after`: it is no argument. */
 export interface Edge {
   readonly node: number
-  readonly maybe?: true
+  readonly optional?: true
   readonly after?: true
 }
 
 export type Input = Edge | { readonly value: unknown }
 
 export interface NodeSpec {
-  readonly type: 'task' | 'event' | 'replay' | 'timer'
+  readonly type: 'task' | 'signal' | 'replay' | 'timer'
   /** The id of a task, or the name of an event. */
   readonly of: string
   readonly inputs: readonly Input[]
@@ -74,17 +75,17 @@ export function buildGraph(build: Handler, version: number, input: unknown): Gra
       if (!isTask(task)) throw wrongArgument('the first argument of w.run', task, 'what task() returns')
       return add({ type: 'task', of: task.id, inputs: [...inputs.map(inputOf), ...after] })
     },
-    sleep: (time: string) => add({ type: 'timer', of: 'sleep', inputs: after, ms: durationMs('the sleep', time) }),
+    sleep: (time: Duration) => add({ type: 'timer', of: 'sleep', inputs: after, ms: durationMs('the sleep', time) }),
   })
   const builder = {
     ...steps([]),
-    event(of: string, options: { within?: string } = {}) {
-      expectOptions(options, { within: 'a string or nothing' })
-      const { within } = options
-      return add({ type: 'event', of, inputs: [], ...(within !== undefined && { ms: durationMs('within', within) }) })
+    waitForSignal(of: string, options: { timeout?: Duration } = {}) {
+      expectOptions(options, { timeout: 'a string or a number or nothing' })
+      const { timeout } = options
+      return add({ type: 'signal', of, inputs: [], ...(timeout !== undefined && { ms: durationMs('timeout', timeout) }) })
     },
     replay: (of: string) => add({ type: 'replay', of, inputs: [] }),
-    maybe: (ref: unknown) => new Ref(nodes, { ...edgeOf(ref), maybe: true }),
+    optional: (ref: unknown) => new Ref(nodes, { ...edgeOf(ref), optional: true }),
     after: (...refs: unknown[]) => steps(refs.map((ref) => ({ ...edgeOf(ref), after: true }))),
   }
   const returned = build(builder, input)
@@ -106,8 +107,8 @@ export function checkGraph({ nodes, result }: Graph): void {
   }
   for (const [at, { type, of, inputs }] of nodes.entries()) {
     const name = names[at]!
-    if (type === 'event' || type === 'replay') expectName('the name of an event', of)
-    if (name !== of && (type === 'event' || type === 'replay')) {
+    if (type === 'signal' || type === 'replay') expectName('the name of an event', of)
+    if (name !== of && (type === 'signal' || type === 'replay')) {
       throw invalid(`the name ${of} is used twice; give the event a name of its own`)
     }
     if (inputs.length > REPEATS_MAX) checkRepeats(name, inputs, names)

@@ -7,29 +7,29 @@ const PAUSE_MS = { first: 1_000, last: 60_000 }
 const LOSSES_MAX = 10
 
 /** Tells a job from all others of runs with this id. */
-export interface Attempt {
-  readonly startedMs: number
+export interface JobId {
+  readonly startedAt: number
   readonly node: number
-  readonly attempt: number
+  readonly jobNumber: number
   readonly execution: number
 }
 
 export type Ending =
-  | ({ readonly is: 'completed' } & Valued)
+  | ({ readonly type: 'completed' } & Valued)
   /** A result after the time-out, or after the job was aborted. */
-  | ({ readonly is: 'late'; readonly error: string } & Valued)
-  | { readonly is: 'failed'; readonly error: string; readonly tries: number }
-  | { readonly is: 'declined'; readonly error: string }
+  | ({ readonly type: 'late'; readonly error: string } & Valued)
+  | { readonly type: 'failed'; readonly error: string; readonly maxAttempts: number }
+  | { readonly type: 'skipped'; readonly error: string }
 
 export interface Report {
-  readonly of: Attempt
+  readonly jobId: JobId
   readonly host: string
-  readonly tookMs: number
+  readonly durationMs: number
   readonly ending: Ending
 }
 
-export function isWanted(run: Run | undefined, { startedMs, node, attempt }: Attempt): boolean {
-  return run?.startedMs === startedMs && run.nodes[node]?.is === 'running' && run.nodes[node].attempt === attempt
+export function isWanted(run: Run | undefined, { startedAt, node, jobNumber }: JobId): boolean {
+  return run?.startedAt === startedAt && run.nodes[node]?.status === 'running' && run.nodes[node].jobNumber === jobNumber
 }
 
 export function argumentsOf(run: Run, { spec }: Node): unknown[] {
@@ -37,32 +37,32 @@ export function argumentsOf(run: Run, { spec }: Node): unknown[] {
 }
 
 /** Whether a report takes a step. Late errors do not, nor do copies of the report that has completed the task. */
-export function isNews(run: Run | undefined, { of, ending }: Report): boolean {
-  const node = run?.startedMs === of.startedMs ? run.nodes[of.node] : undefined
+export function isNews(run: Run | undefined, { jobId, ending }: Report): boolean {
+  const node = run?.startedAt === jobId.startedAt ? run.nodes[jobId.node] : undefined
   if (node === undefined) return false
-  if (ending.is === 'late' || isWanted(run, of)) return true
-  return ending.is === 'completed' && (node.attempt !== of.attempt || node.is !== 'completed')
+  if (ending.type === 'late' || isWanted(run, jobId)) return true
+  return ending.type === 'completed' && (node.jobNumber !== jobId.jobNumber || node.status !== 'completed')
 }
 
-export function takeReport(t: RunTurn, { of, host, tookMs, ending }: Report): void {
+export function takeReport(t: RunTurn, { jobId, host, durationMs, ending }: Report): void {
   const run = runOf(t)
-  const node = run.nodes[of.node]!
-  const about = { at: t.nowMs, node: of.node, host, tookMs }
+  const node = run.nodes[jobId.node]!
+  const about = { at: t.nowMs, node: jobId.node, host, durationMs }
   timed(t, () => {
-    if (ending.is === 'declined') return t.emit('declined', { ...about, ...(ending.error && { error: ending.error }) })
-    if (ending.is === 'failed') {
+    if (ending.type === 'skipped') return t.emit('skipped', { ...about, ...(ending.error && { error: ending.error }) })
+    if (ending.type === 'failed') {
       const pauseMs = Math.min(PAUSE_MS.last, PAUSE_MS.first * 2 ** node.count)
-      const dueMs = node.count + 1 < ending.tries ? t.nowMs + pauseMs : null
-      return t.emit('failed', { ...about, error: ending.error, dueMs })
+      const dueAt = node.count + 1 < ending.maxAttempts ? t.nowMs + pauseMs : null
+      return t.emit('failed', { ...about, error: ending.error, dueAt })
     }
     const { value, bytes } = ending
-    if (ending.is === 'late' || !isWanted(run, of)) {
-      const error = ending.is === 'late' ? ending.error : 'the result is no longer wanted'
-      return t.emit('discarded', { ...about, execution: of.execution, value, error })
+    if (ending.type === 'late' || !isWanted(run, jobId)) {
+      const error = ending.type === 'late' ? ending.error : 'the result is no longer wanted'
+      return t.emit('discarded', { ...about, execution: jobId.execution, value, error })
     }
     const lack = lackOfRoom(run, node, bytes)
-    if (lack === null) t.emit('completed', { at: t.nowMs, node: of.node, host, tookMs, value, bytes })
-    else t.emit('failed', { ...about, error: `${lack.code}: ${lack.message}`, dueMs: null })
+    if (lack === null) t.emit('completed', { at: t.nowMs, node: jobId.node, host, durationMs, value, bytes })
+    else t.emit('failed', { ...about, error: `${lack.code}: ${lack.message}`, dueAt: null })
   })
 }
 
@@ -71,11 +71,11 @@ export function reassign(t: RunTurn, node: number, why: string): void {
   const about = { at: t.nowMs, node }
   if (runOf(t).nodes[node]!.losses < LOSSES_MAX) return t.emit('reassigned', { ...about, error: why })
   const error = `it was lost with its host more than ${LOSSES_MAX} times; it may be what ends or blocks them`
-  t.emit('failed', { ...about, error, dueMs: null })
+  t.emit('failed', { ...about, error, dueAt: null })
 }
 
 export function markUnserved(t: RunTurn, node: number): void {
-  t.emit('unserved', { at: t.nowMs, node, error: unservedText(runOf(t).nodes[node]!) })
+  t.emit('noWorker', { at: t.nowMs, node, error: unservedText(runOf(t).nodes[node]!) })
 }
 
 export function unservedText({ spec }: Node): string {

@@ -4,7 +4,7 @@
  */
 import type { Listing } from '../entity/definition.js'
 import { type Graph, type Input, isEdge, type NodeSpec, namesOf } from './graph.js'
-import type { EventStatus, RunStatus, TaskStatus } from './types.js'
+import type { SignalStatus, RunStatus, TaskStatus } from './types.js'
 
 /** With it the state of the largest graph fits into a row, whatever fails. */
 export const VALUES_BYTES_MAX = 512 * 1024
@@ -13,18 +13,18 @@ const ERRORS_LENGTH_MAX = 30_000
 export interface Node {
   readonly spec: NodeSpec
   readonly name: string
-  is: TaskStatus | EventStatus
-  at: number
+  status: TaskStatus | SignalStatus
+  updatedAt: number
   execution: number
   /** Grows whenever it becomes 'running', so it tells the result that is wanted from all earlier ones. */
-  attempt: number
+  jobNumber: number
   /** Failed tries of a task; uses of a replay event. */
   count: number
   /** How often this attempt was handed out again. */
   losses: number
   /** No host runs it. */
-  isUnserved: boolean
-  dueMs: number | null
+  hasNoWorker: boolean
+  dueAt: number | null
   value: unknown
   /** Of the value; 0: it has none. */
   bytes: number
@@ -34,14 +34,14 @@ export interface Node {
 export interface Run {
   readonly version: number
   readonly input: unknown
-  readonly key: string
-  readonly startedMs: number
+  readonly fairnessKey: string
+  readonly startedAt: number
   /** Of input and graph. */
   readonly bytes: number
   readonly nodes: readonly Node[]
   readonly result: Input
-  is: RunStatus
-  at: number
+  status: RunStatus
+  updatedAt: number
   replays: number
 }
 
@@ -62,48 +62,48 @@ export interface Valued {
 
 interface Tried {
   readonly host?: string
-  readonly tookMs?: number
+  readonly durationMs?: number
 }
 
 export const reducers = {
-  started(state: State, e: { at: number; graph: Graph; key: string } & Valued): void {
-    const { at, graph, key, value: input, bytes } = e
+  started(state: State, e: { at: number; graph: Graph; fairnessKey: string } & Valued): void {
+    const { at, graph, fairnessKey, value: input, bytes } = e
     const names = namesOf(graph.nodes)
     const nodes = graph.nodes.map((spec, position) => newNode(spec, names[position]!, at))
     const { version, result } = graph
-    state.run = { version, input, key, startedMs: at, bytes, nodes, result, is: 'running', at, replays: 0 }
+    state.run = { version, input, fairnessKey, startedAt: at, bytes, nodes, result, status: 'running', updatedAt: at, replays: 0 }
     advance(state.run, at)
   },
   /** With `dueMs` it is triggered then. */
-  posted: reducer((node, e: About & Valued & { dueMs?: number }) => {
-    become(node, e.dueMs === undefined ? 'triggered' : 'pending', e.at, e)
-    node.dueMs = e.dueMs ?? null
+  signaled: reducer((node, e: About & Valued & { dueAt?: number }) => {
+    become(node, e.dueAt === undefined ? 'triggered' : 'pending', e.at, e)
+    node.dueAt = e.dueAt ?? null
   }),
-  due: reducer((node, { at }: About) => {
-    if (node.is === 'errored') owe(node, at)
-    else become(node, node.spec.type === 'timer' || node.bytes > 0 ? 'triggered' : 'cancelled', at)
+  timerFired: reducer((node, { at }: About) => {
+    if (node.status === 'retrying') owe(node, at)
+    else become(node, node.spec.type === 'timer' || node.bytes > 0 ? 'triggered' : 'skipped', at)
   }),
   completed: reducer((node, e: About & Valued & Tried) => become(node, 'completed', e.at, e)),
   /** With `dueMs` it is tried again then. */
-  failed: reducer((node, e: About & Tried & { error: string; dueMs: number | null }, { nodes }) => {
-    become(node, e.dueMs === null ? 'sidelined' : 'errored', e.at)
+  failed: reducer((node, e: About & Tried & { error: string; dueAt: number | null }, { nodes }) => {
+    become(node, e.dueAt === null ? 'sidelined' : 'retrying', e.at)
     node.count++
-    node.dueMs = e.dueMs
+    node.dueAt = e.dueAt
     node.error = e.error.slice(0, ERRORS_LENGTH_MAX / nodes.length).toWellFormed()
   }),
-  /** By `CancelPath`. */
-  declined: reducer((node, { at }: About & Tried & { error?: string }) => become(node, 'cancelled', at)),
+  /** By `SkipBranch`. */
+  skipped: reducer((node, { at }: About & Tried & { error?: string }) => become(node, 'skipped', at)),
   reassigned: reducer((node, _: About & { error: string }) => {
     node.losses++
-    node.isUnserved = false
+    node.hasNoWorker = false
   }),
-  unserved: reducer((node, _: About & { error: string }) => {
-    node.isUnserved = true
+  noWorker: reducer((node, _: About & { error: string }) => {
+    node.hasNoWorker = true
   }),
   /** For the audit alone. */
   discarded(_state: State, _: About & Tried & { execution: number; value: unknown; error: string }): void {},
   retried: reducer((node, { at }: About) => reset(node, at)),
-  amended: reducer((node, e: About & Valued, run) => {
+  overridden: reducer((node, e: About & Valued, run) => {
     node.value = e.value
     node.bytes = e.bytes
     for (const each of takersOf(run, e.node)) if (hasFailed(each)) reset(each, e.at)
@@ -118,9 +118,9 @@ export const reducers = {
       reset(node, e.at)
     }
   }),
-  cancelled({ run }: State, { at }: { at: number }): void {
-    for (const node of run!.nodes) if (!isSettled(node)) become(node, 'cancelled', at)
-    Object.assign(run!, { is: 'cancelled', at })
+  terminated({ run }: State, { at }: { at: number }): void {
+    for (const node of run!.nodes) if (!isSettled(node)) become(node, 'skipped', at)
+    setRunStatus(run!, 'terminated', at)
   },
 }
 
@@ -137,83 +137,88 @@ function advance(run: Run, at: number): void {
   let isStuck = false
   for (const node of run.nodes) {
     const { type, ms } = node.spec
-    const waits = node.is === 'initialized' || (type === 'timer' && node.is === 'pending' && node.dueMs === null)
+    const waits = node.status === 'pending' && (type === 'task' || (type === 'timer' && node.dueAt === null))
     const inputs = waits ? readiness(run, node.spec.inputs) : 'missing'
-    if (inputs === 'cancelled') become(node, 'cancelled', at)
-    else if (inputs === 'there' && type === 'timer') node.dueMs = at + ms!
-    else if (inputs === 'there') owe(node, at)
+    if (inputs === 'skipped') become(node, 'skipped', at)
+    else if (inputs === 'ready' && type === 'timer') node.dueAt = at + ms!
+    else if (inputs === 'ready') owe(node, at)
     isOpen ||= (type === 'task' || type === 'timer') && !isSettled(node)
-    isStuck ||= node.is === 'sidelined' || node.isUnserved
+    isStuck ||= node.status === 'sidelined' || node.hasNoWorker
   }
   isOpen ||= readiness(run, [run.result]) === 'missing'
-  const is = isStuck ? 'stuck' : isOpen ? 'running' : 'completed'
-  if (is !== run.is) Object.assign(run, { is, at })
+  const status = isStuck ? 'stuck' : isOpen ? 'running' : 'completed'
+  if (status !== run.status) setRunStatus(run, status, at)
+}
+
+function setRunStatus(run: Run, status: RunStatus, at: number): void {
+  run.status = status
+  run.updatedAt = at
 }
 
 /** A plain value is an input that is there. A replay event is neither awaited nor counted. */
-function readiness({ nodes }: Run, inputs: readonly Input[]): 'there' | 'missing' | 'cancelled' {
-  let [there, missing, cancelled] = [0, 0, 0]
+function readiness({ nodes }: Run, inputs: readonly Input[]): 'ready' | 'missing' | 'skipped' {
+  let [ready, missing, skipped] = [0, 0, 0]
   for (const input of inputs) {
     const source = isEdge(input) ? nodes[input.node]! : null
     if (source?.spec.type === 'replay') continue
     if (source !== null && !isSettled(source)) missing++
-    else if (source?.is !== 'cancelled') there++
-    else if ('maybe' in input) cancelled++
-    else return 'cancelled'
+    else if (source?.status !== 'skipped') ready++
+    else if ('optional' in input) skipped++
+    else return 'skipped'
   }
   if (missing > 0) return 'missing'
-  return cancelled > 0 && there === 0 ? 'cancelled' : 'there'
+  return skipped > 0 && ready === 0 ? 'skipped' : 'ready'
 }
 
-function newNode(spec: NodeSpec, name: string, at: number): Node {
+function newNode(spec: NodeSpec, name: string, updatedAt: number): Node {
   return {
     spec,
     name,
-    is: spec.type === 'task' ? 'initialized' : 'pending',
-    at,
+    status: 'pending',
+    updatedAt,
     execution: 0,
-    attempt: 0,
+    jobNumber: 0,
     count: 0,
     losses: 0,
-    isUnserved: false,
-    dueMs: spec.type === 'event' && spec.ms !== undefined ? at + spec.ms : null,
+    hasNoWorker: false,
+    dueAt: spec.type === 'signal' && spec.ms !== undefined ? updatedAt + spec.ms : null,
     value: undefined,
     bytes: 0,
     error: null,
   }
 }
 
-function become(node: Node, is: Node['is'], at: number, { value, bytes }: Valued = node): void {
-  node.is = is
-  node.at = at
+function become(node: Node, status: Node['status'], at: number, { value, bytes }: Valued = node): void {
+  node.status = status
+  node.updatedAt = at
   node.value = value
   node.bytes = bytes
-  node.dueMs = null
-  node.isUnserved = false
-  if (is !== 'running') node.error = null
+  node.dueAt = null
+  node.hasNoWorker = false
+  if (status !== 'running') node.error = null
 }
 
 function owe(node: Node, at: number): void {
   become(node, 'running', at)
-  node.attempt++
+  node.jobNumber++
   node.losses = 0
 }
 
 function reset(node: Node, at: number): void {
-  become(node, node.spec.type === 'task' ? 'initialized' : 'pending', at, { value: undefined, bytes: 0 })
+  become(node, 'pending', at, { value: undefined, bytes: 0 })
   node.count = 0
 }
 
-export function isSettled({ is }: Node): boolean {
-  return is === 'completed' || is === 'triggered' || is === 'cancelled'
+export function isSettled({ status }: Node): boolean {
+  return status === 'completed' || status === 'triggered' || status === 'skipped'
 }
 
-export function hasFailed({ is }: Node): boolean {
-  return is === 'errored' || is === 'sidelined'
+export function hasFailed({ status }: Node): boolean {
+  return status === 'retrying' || status === 'sidelined'
 }
 
-export function isFinished(is: string): boolean {
-  return is !== 'running' && is !== 'stuck'
+export function isFinished(status: string): boolean {
+  return status !== 'running' && status !== 'stuck'
 }
 
 /** The tasks that have this node as an input. */
@@ -230,8 +235,8 @@ export const ABSENT = 'absent'
 
 export function listingOf({ run }: State, createdMs: number): Listing {
   if (run === undefined) return { is: ABSENT, atMs: createdMs, busy: null, tags: () => [] }
-  const { is, at, key, nodes } = run
+  const { status, updatedAt, fairnessKey, nodes } = run
   const needs = () => new Set(nodes.filter(({ spec }) => spec.type === 'task').map(({ spec }) => spec.of))
-  const busy = nodes.some((node) => node.is === 'running') ? key : null
-  return { is, atMs: at, busy, tags: isFinished(is) ? () => [] : needs }
+  const busy = nodes.some((node) => node.status === 'running') ? fairnessKey : null
+  return { is: status, atMs: updatedAt, busy, tags: isFinished(status) ? () => [] : needs }
 }

@@ -6,66 +6,66 @@ import { notFound, refusal } from './commands.js'
 import { isEdge } from './graph.js'
 import { unservedText } from './jobs.js'
 import { inputValue, type Node, type Run, reducers, type State } from './run.js'
-import type { AuditEntry, GraphNode, RunGraph } from './types.js'
+import type { HistoryEvent, GraphNode, RunGraph } from './types.js'
 
 /** What `result` answers; null: it has to wait. */
 export function outcomeOf(id: string, { run }: State): Outcome | null {
   const no = (code: string, sentence: string) => refusalOf(refusal(code, sentence))
   if (run === undefined) return refusalOf(notFound(id))
-  if (run.is === 'running') return null
-  if (run.is === 'cancelled') return no('CANCELLED', `${id} was cancelled`)
-  if (run.is === 'stuck') {
-    const node = run.nodes.find(({ is }) => is === 'sidelined')
+  if (run.status === 'running') return null
+  if (run.status === 'terminated') return no('TERMINATED', `${id} was cancelled`)
+  if (run.status === 'stuck') {
+    const node = run.nodes.find(({ status }) => status === 'sidelined')
     return node === undefined ? null : no('STUCK', `${node.name} of ${id} is sidelined: ${node.error}`)
   }
-  const source = isEdge(run.result) && !run.result.maybe ? run.nodes[run.result.node]! : null
-  if (source?.is === 'cancelled') return no('PATH_CANCELLED', `${id} has no result, as ${source.name} was cancelled`)
+  const source = isEdge(run.result) && !run.result.optional ? run.nodes[run.result.node]! : null
+  if (source?.status === 'skipped') return no('SKIPPED', `${id} has no result, as ${source.name} was cancelled`)
   return { reply: inputValue(run, run.result) }
 }
 
 export function graphOf(workflow: string, id: string, run: Run): RunGraph {
-  const { version, is, at: sinceMs, startedMs, input, key: fairnessKey } = run
-  const result = is === 'completed' ? inputValue(run, run.result) : undefined
+  const { version, status, updatedAt, startedAt, input, fairnessKey } = run
+  const result = status === 'completed' ? inputValue(run, run.result) : undefined
   const nodes = run.nodes.map((node) => nodeOf(run, node))
-  return { workflow, id, version, is, sinceMs, startedMs, input, fairnessKey, ...given({ result }), nodes }
+  return { workflow, id, version, status, updatedAt, startedAt, input, fairnessKey, ...given({ result }), nodes }
 }
 
 function nodeOf({ nodes }: Run, node: Node): GraphNode {
-  const { name, spec, is, at: sinceMs, execution, value } = node
+  const { name, spec, status, updatedAt, execution, value } = node
   const { type } = spec
-  const inputs = spec.inputs.filter(isEdge).map(({ node: from, maybe = false }) => {
-    return { from: nodes[from]!.name, isOptional: maybe || nodes[from]!.spec.type === 'replay' }
+  const inputs = spec.inputs.filter(isEdge).map(({ node: from, optional = false }) => {
+    return { from: nodes[from]!.name, isOptional: optional || nodes[from]!.spec.type === 'replay' }
   })
-  const error = node.isUnserved ? unservedText(node) : (node.error ?? undefined)
+  const error = node.hasNoWorker ? unservedText(node) : (node.error ?? undefined)
   const optional = given({
     task: type === 'task' ? spec.of : undefined,
     value,
     error,
-    isPosted: (is === 'pending' && node.bytes > 0) || undefined,
-    isUnserved: node.isUnserved || undefined,
-    dueMs: node.dueMs ?? undefined,
+    isScheduled: (status === 'pending' && node.bytes > 0) || undefined,
+    hasNoWorker: node.hasNoWorker || undefined,
+    dueAt: node.dueAt ?? undefined,
   })
-  return { name, type, is, sinceMs, inputs, execution, failures: type === 'task' ? node.count : 0, ...optional }
+  return { name, type, status, updatedAt, inputs, execution, failures: type === 'task' ? node.count : 0, ...optional }
 }
 
 /** The entries of commit `n`, which is folded into the state on the way. */
-export function* auditOf(state: State, n: number, commit: Commit): Generator<AuditEntry> {
-  const { at: atMs, events = [], call, outcome = {} } = commit
+export function* auditOf(state: State, revision: number, commit: Commit): Generator<HistoryEvent> {
+  const { at: timestamp, events = [], call, outcome = {} } = commit
   if ('refused' in outcome || 'failed' in outcome) {
-    yield { n, atMs, what: 'refused', error: [call?.name, ...Object.values(outcome)].join(': '), changes: {} }
+    yield { revision, timestamp, type: 'rejected', error: [call?.name, ...Object.values(outcome)].join(': '), changes: {} }
   }
   for (const [name, data] of events) {
-    const what = name as keyof typeof reducers
-    const event = data as Omit<AuditEntry, 'node'> & { node?: number }
-    const mark = ({ is, execution }: Node) => `${is} ${execution}`
+    const type = name as keyof typeof reducers
+    const event = data as Omit<HistoryEvent, 'node'> & { node?: number }
+    const mark = ({ status, execution }: Node) => `${status} ${execution}`
     const before = state.run?.nodes.map(mark)
     const node = event.node === undefined ? undefined : state.run!.nodes[event.node]
-    const tried = event.host === undefined || what === 'discarded' ? undefined : node!.count + 1
-    ;(reducers[what] as Handler)(state, data)
-    const changed = state.run!.nodes.filter((each, at) => (before ? mark(each) !== before[at] : each.is === 'running'))
-    const { host, tookMs, value, error, execution = node?.execution } = event
-    const optional = given({ node: node?.name, execution, try: tried, host, tookMs, value, error })
-    yield { n, atMs, what, ...optional, changes: Object.fromEntries(changed.map((each) => [each.name, each.is])) }
+    const attempt = event.host === undefined || type === 'discarded' ? undefined : node!.count + 1
+    ;(reducers[type] as Handler)(state, data)
+    const changed = state.run!.nodes.filter((each, at) => (before ? mark(each) !== before[at] : each.status === 'running'))
+    const { host, durationMs, value, error, execution = node?.execution } = event
+    const optional = given({ node: node?.name, execution, attempt, host, durationMs, value, error })
+    yield { revision, timestamp, type, ...optional, changes: Object.fromEntries(changed.map((each) => [each.name, each.status])) }
   }
 }
 

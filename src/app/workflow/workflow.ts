@@ -1,11 +1,12 @@
 import { expectArgument, expectOptions, wrongArgument } from '../../common/base/arguments.js'
-import { builtIn, type Definition, definitionOf, type Handler, retentionMs } from '../entity/definition.js'
+import { builtIn, type Definition, definitionOf, retentionMs } from '../entity/definition.js'
 import { appLimits } from '../entity/limits.js'
 import { decode, encodeChecked } from '../entity/values.js'
 import { commands, onDue, type RunTurn, start, timed } from './commands.js'
 import { buildGraph, type Graph } from './graph.js'
 import { listingOf, reducers, type State } from './run.js'
-import type { Builder, Ref, Workflow, WorkflowOptions } from './types.js'
+import { optionsAndFunction } from './task.js'
+import type { WorkflowBuilder, Ref, Workflow, WorkflowOptions } from './types.js'
 
 const GROUPS_DEFAULT = 16
 
@@ -24,17 +25,24 @@ export interface WorkflowDefinition extends Definition {
  */
 export function workflow<Input = void, Result = void>(
   name: string,
+  build: (w: WorkflowBuilder, input: Input) => Result,
+): Workflow<Input, Result extends Ref<infer Value> ? Value : Result>
+/** Defines a workflow with its own retention, version or number of shards. See {@link WorkflowOptions}. */
+export function workflow<Input = void, Result = void>(
+  name: string,
   options: WorkflowOptions,
-  build: (w: Builder, input: Input) => Result,
-): Workflow<Input, Result extends Ref<infer Value> ? Value : Result> {
+  build: (w: WorkflowBuilder, input: Input) => Result,
+): Workflow<Input, Result extends Ref<infer Value> ? Value : Result>
+export function workflow(name: string, ...rest: unknown[]): Workflow {
+  const [options, build] = optionsAndFunction<WorkflowOptions>(rest)
   expectOptions(options, {
     version: 'a whole number from 1 or nothing',
-    keep: 'a string or nothing',
+    retention: 'a string or a number or nothing',
     groups: 'a whole number from 1 or nothing',
   })
   expectArgument('the function of the workflow', build, 'a function')
-  const { version = 1, keep = '30d', groups = GROUPS_DEFAULT } = options
-  const graphOf = (input: unknown) => buildGraph(build as Handler, version, copyOf('the input', input))
+  const { version = 1, retention = '30d', groups = GROUPS_DEFAULT } = options
+  const graphOf = (input: unknown) => buildGraph(build, version, copyOf('the input', input))
   const all: Record<string, (t: RunTurn, ...args: never[]) => unknown> = {
     ...commands,
     start: (t, input: unknown, key: string = '', graph?: Graph) =>
@@ -51,7 +59,7 @@ export function workflow<Input = void, Result = void>(
       { commands: Object.fromEntries(timedCommands), timers: { due: (t) => timed(t, () => onDue(t), null) } },
     ),
     listing: listingOf as NonNullable<Definition['listing']>,
-    keepMs: retentionMs('keep', keep),
+    keepMs: retentionMs('retention', typeof retention === 'number' ? `${retention}ms` : retention),
     graphOf,
   }
   return definition
@@ -64,7 +72,7 @@ function copyOf<T>(what: string, value: T): T {
 
 /** Enough to fold the rows of any workflow. */
 export function anyWorkflow(name: string): Definition {
-  return definitionOf(workflow(name, {}, () => {}))
+  return definitionOf(workflow(name, () => {}))
 }
 
 export function workflowOf(value: unknown): WorkflowDefinition {

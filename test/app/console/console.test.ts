@@ -17,7 +17,7 @@ const PATIENT = { timeout: 120_000 }
 const executablePath = process.env.PATH?.split(delimiter)
   .map((folder) => join(folder, 'chromium'))
   .find(existsSync)
-const picky = consumer('picky', { of: Counter, parallel: 1, tries: 1 }, (batch) => {
+const picky = consumer('picky', { source: Counter, partitions: 1, maxAttempts: 1 }, (batch) => {
   if (batch.some(({ id }) => id.startsWith('odd'))) throw new Error('not this one')
 })
 
@@ -39,11 +39,11 @@ afterAll(async () => {
 
 /** A name with a space gets stuck. */
 async function verify(id: string, name: string): Promise<void> {
-  const run = await shop.start(sellers.verifySeller, { id }, name)
-  await Promise.all([run.post('verdict', { ok: true }), errorOf(run.result())])
+  const run = await shop.start(sellers.verifySeller, name, { id })
+  await Promise.all([run.signal('verdict', { ok: true }), errorOf(run.result())])
 }
 
-const setAside = async () => (await shop.consumer(picky).status()).setAside.length
+const setAside = async () => (await shop.consumer(picky).status()).deadLetters.length
 
 describe.skipIf(executablePath === undefined)('the console in a browser (needs chromium)', () => {
   let browser: Browser
@@ -93,9 +93,9 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
       verify('s-1', 'ann'),
       verify('s-2', 'bob'),
       verify('s-3', 'van dam'),
-      shop.start(sellers.verifySeller, { id: 's-4' }, 'eve'),
+      shop.start(sellers.verifySeller, 'eve', { id: 's-4' }),
     ])
-    const run = shop.run(sellers.verifySeller, 's-3')
+    const run = shop.getRun(sellers.verifySeller, 's-3')
     await follow('runs', 'verify-seller')
     await picture('runs')
     await page.getByLabel('Status').selectOption('stuck')
@@ -116,20 +116,20 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     await submit('Data of clause', '"no fees"', 'Replay: run make-contract and all behind it again')
     await run.result()
     await page.reload()
-    expect(await text()).toMatch(/^verify-seller\/s-3\s+completed.*Result: .*no fees.*amended.*replayed/s)
-    expect((await run.log()).filter(({ what }) => what === 'replayed')).toHaveLength(1)
+    expect(await text()).toMatch(/^verify-seller\/s-3\s+completed.*Result: .*no fees.*overridden.*replayed/s)
+    expect((await run.history()).filter(({ type }) => type === 'replayed')).toHaveLength(1)
   })
 
   it('cancels a run, shows the event that comes too late, and takes no markup from data', async () => {
     const id = '"><b id=x>&/?#'
-    const run = await shop.start(sellers.verifySeller, { id }, id)
+    const run = await shop.start(sellers.verifySeller, id, { id })
     await follow('runs', 'verify-seller', id)
     await page.getByLabel("This can't be undone").check()
     await click('button', 'Cancel the run')
-    await errorOf(run.post('verdict', id))
+    await errorOf(run.signal('verdict', id))
     await page.reload()
-    expect([await text('#status'), await page.locator('#x').count()]).toEqual(['cancelled', 0])
-    expect(await text()).toMatch(/refused\s+post: FINISHED/)
+    expect([await text('#status'), await page.locator('#x').count()]).toEqual(['terminated', 0])
+    expect(await text()).toMatch(/rejected\s+signal: FINISHED/)
   })
 
   it('shows an entity at any step', async () => {
@@ -178,7 +178,7 @@ it('the command line does the same', async () => {
   const holdfast = (line: string) => cli.run([...line.split(' '), '--deadline', '120000'])
   const run = (rest: string) => holdfast(`run verify-seller/c-1 ${rest}`)
   expect(await run('--log')).toMatchObject({ exit: 1, err: expect.stringContaining('never started') })
-  expect((await run('start "a\\u0020b"')).out).toMatch(/is running.*verdict +event +pending/s)
+  expect((await run('start "a\\u0020b"')).out).toMatch(/is running.*verdict +signal +pending/s)
   expect(await run('post verdict {"ok":false} --result')).toMatchObject({
     exit: 5,
     err: expect.stringMatching(/^refused: STUCK: notify/),
@@ -190,7 +190,7 @@ it('the command line does the same', async () => {
   expect((await holdfast('runs --needs')).out).toContain('notify@1')
   expect([(await holdfast('runs verify-seller --cancel')).exit, (await run('amend verdict')).exit]).toEqual([2, 2])
   expect((await run('complete notify 7 --result')).json).toEqual([7])
-  expect((await run('--log')).out).toMatch(/declined approve\n.*\n +approve → cancelled, notify → running/)
+  expect((await run('--log')).out).toMatch(/skipped approve\n.*\n +approve → skipped, notify → running/)
   expect((await run('--svg')).out).toMatch(/^<svg /)
   await shop.entity(Counter, 'odd#2').add(1)
   await expect

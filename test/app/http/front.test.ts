@@ -55,7 +55,7 @@ beforeAll(async () => {
     deadlineMs: LONG.timeout,
     watchdogMs: 0,
     logger: silentLogger,
-    async caller({ headers: { from = null } }) {
+    async authenticate({ headers: { from = null } }) {
       if (from === 'banned') throw new Refused('BANNED')
       if (from === 'bug') throw new Error('a bug')
       return from

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { type ConsumerOptions, consumer, type Output } from '../../../src/app/index.js'
+import { type ConsumerOptions, consumer, type ConsumerContext } from '../../../src/app/index.js'
 import type { ConsumerDefinition } from '../../../src/app/consumer/consumer.js'
 import { writeOrigins } from '../../../src/app/host/consumers/source.js'
 import { simulate } from '../../../src/testing/index.js'
@@ -8,12 +8,12 @@ import { errorOf, List, listKind, scenario, take, upTo } from '../host/fixtures.
 /** A consumer of lists that notes the items of each batch that it has handled. */
 function noting(
   options: Partial<ConsumerOptions<unknown>> = {},
-  each: (item: unknown, out: Output) => unknown = () => {},
+  each: (item: unknown, out: ConsumerContext) => unknown = () => {},
 ) {
   const batches: unknown[][] = []
   const notes = consumer(
     'notes',
-    { parallel: 1, ...options, of: (options.of ?? List) as typeof List },
+    { partitions: 1, ...options, source: (options.source ?? List) as typeof List },
     async (batch, out) => {
       const items = batch.map(({ events }) => events[0]![1])
       for (const item of items) await each(item, out)
@@ -25,11 +25,11 @@ function noting(
 
 describe('a consumer', () => {
   it.each([
-    ['beginning', [1, 2, 3]],
+    ['earliest', [1, 2, 3]],
     ['now', [2, 3]],
   ] as const)('begins at %s, goes on where it was, and says how far behind it is', (from, items) =>
     scenario({}, async ({ app, cluster }) => {
-      const { notes, batches } = noting({ from, parallel: 3 })
+      const { notes, batches } = noting({ from, partitions: 3 })
       const list = app.entity(List, 'a')
       await list.add(1)
       const host = await cluster.host({ app: 'test', runs: [notes] })
@@ -37,15 +37,15 @@ describe('a consumer', () => {
       await cluster.clock.sleep(1_000)
       host.crash()
       await Promise.all([list.add(3), errorOf(list.refuse(0))])
-      expect(await app.consumer(notes).status()).toEqual({ of: 'list', parts: 3, behind: 1, setAside: [], gaps: 0 })
+      expect(await app.consumer(notes).status()).toEqual({ source: 'list', partitions: 3, lag: 1, deadLetters: [], gaps: 0 })
       await host.restart()
       await cluster.clock.sleep(1_000)
-      expect([batches.flat(), (await app.consumer(notes).status()).behind]).toEqual([items, 0])
+      expect([batches.flat(), (await app.consumer(notes).status()).lag]).toEqual([items, 0])
     }),
   )
 
   it('gets batches by size, bytes and time', () => {
-    const { notes, batches } = noting({ batch: { most: 4, bytes: 2_500, lingerMs: 2_000 } })
+    const { notes, batches } = noting({ batch: { maxSize: 4, maxBytes: 2_500, linger: 2_000 } })
     return scenario({ runs: [List, notes] }, async ({ app, cluster }) => {
       const sizesAfter = async (ms: number, items: unknown[]) => {
         await Promise.all([cluster.clock.sleep(ms), ...items.map((item) => app.entity(List, 'a').add(item))])
@@ -60,21 +60,21 @@ describe('a consumer', () => {
 
   it('sets aside what fails with all behind it of that entity, goes on with the others, and can be repaired', () => {
     const bad = new Set<unknown>(['a2', 'a3'])
-    const { notes, batches } = noting({ tries: 1, within: '100ms' }, (item, out) => {
+    const { notes, batches } = noting({ maxAttempts: 1, timeout: '100ms' }, (item, out) => {
       out.put([item as string], true)
       if (bad.has(item)) return item === 'a2' ? Promise.reject(new Error('no')) : new Promise(() => {})
       return undefined
     })
     return scenario({ runs: [List, notes] }, async ({ app, cluster }) => {
       const handle = app.consumer(notes)
-      const setAside = () => cluster.clock.sleep(800).then(async () => (await handle.status()).setAside)
+      const setAside = () => cluster.clock.sleep(800).then(async () => (await handle.status()).deadLetters)
       await Promise.all(['a1', 'a2', 'a3', 'a4', 'b1'].map((item) => app.entity(List, item[0]!).add(item)))
-      expect(await setAside()).toEqual([{ id: 'a', n: 2, commits: 3, error: 'Error: no' }])
+      expect(await setAside()).toEqual([{ id: 'a', revision: 2, commits: 3, error: 'Error: no' }])
       expect(batches.splice(0).flat().sort()).toEqual(['a1', 'b1'])
       expect(await errorOf(handle.skip('b', 1))).toMatch(/^NOT_FOUND/)
       expect(await errorOf(handle.skip('a', 1))).toMatch(/commit 2 of a is set aside, not 1/)
       await handle.skip('a', 2)
-      expect(await setAside()).toEqual([{ id: 'a', n: 3, commits: 2, error: 'it did not end within 100 ms' }])
+      expect(await setAside()).toEqual([{ id: 'a', revision: 3, commits: 2, error: 'it did not end within 100 ms' }])
       bad.clear()
       await cluster.clock.sleep(5_000)
       expect([await setAside(), batches.flat()]).toEqual([[], ['a3', 'a4']])
@@ -88,7 +88,7 @@ describe('a consumer', () => {
       await Promise.all([500, 501, 901].map((count) => app.entity(List, 'a').add(count)))
       await cluster.clock.sleep(2_000)
       expect(await take(9_999, app.consumer(notes).rows())).toHaveLength(1_001)
-      expect((await app.consumer(notes).status()).setAside).toMatchObject([
+      expect((await app.consumer(notes).status()).deadLetters).toMatchObject([
         { error: expect.stringContaining('rows; expected at most 900') },
       ])
     })
@@ -96,35 +96,35 @@ describe('a consumer', () => {
 
   it('is told where history has cut commits', () => {
     const Short = listKind({ history: '1s' })
-    const { notes, batches } = noting({ of: Short })
+    const { notes, batches } = noting({ source: Short })
     return scenario({ runs: [Short], limits: { snapshotAfterBytes: 1 } }, async ({ app, cluster }) => {
       for (const n of upTo(12)) await Promise.all([app.entity(Short, 'a').add(n), cluster.clock.sleep(400)])
       const host = await cluster.host({ app: 'test', runs: [notes] })
       await cluster.clock.sleep(1_000)
-      expect(await app.consumer(notes).status()).toMatchObject({ behind: 0, gaps: 1 })
+      expect(await app.consumer(notes).status()).toMatchObject({ lag: 0, gaps: 1 })
       expect(host.logs.join()).toContain(`commit ${batches[0]![0]} of list/a is the next that is kept`)
     })
   })
 
   it('does not make the others wait for all that hang', () => {
     let mustHang = false
-    const { notes, batches } = noting({ tries: 1, within: '2s' }, (item) => {
+    const { notes, batches } = noting({ maxAttempts: 1, timeout: '2s' }, (item) => {
       return item === 'bad' && (mustHang ? new Promise(() => {}) : Promise.reject(new Error('no')))
     })
     return scenario({ runs: [List, notes] }, async ({ app, cluster }) => {
       await Promise.all(upTo(5).map((n) => app.entity(List, `${n}`).add('bad')))
       await cluster.clock.sleep(800)
-      const { id } = (await app.consumer(notes).status()).setAside[4]!
+      const { id } = (await app.consumer(notes).status()).deadLetters[4]!
       mustHang = true
       await app.consumer(notes).skip(id, 1)
       await Promise.all([app.entity(List, 'a').add('good'), cluster.clock.sleep(3_000)])
-      expect([batches, (await app.consumer(notes).status()).setAside.length]).toEqual([[['good']], 4])
+      expect([batches, (await app.consumer(notes).status()).deadLetters.length]).toEqual([[['good']], 4])
     })
   })
 
   it('goes on in the middle of a write after its token has expired', async () => {
     let isStuck = true
-    const { notes, batches } = noting({ batch: { most: 1 } }, (item) => isStuck && item === 3 && new Promise(() => {}))
+    const { notes, batches } = noting({ batch: { maxSize: 1 } }, (item) => isStuck && item === 3 && new Promise(() => {}))
     const cluster = simulate({ seed: 1, nodes: 1 })
     const run = async () => {
       const host = await cluster.host({ app: 'test', runs: [List, notes] })
@@ -141,15 +141,15 @@ describe('a consumer', () => {
       app = await cluster.app({ app: 'test' })
       await Promise.all([add(6), cluster.clock.sleep(3_000)])
       expect(batches.flat()).toEqual(upTo(6))
-      expect(await app.consumer(notes).status()).toMatchObject({ behind: 0, gaps: 0 })
+      expect(await app.consumer(notes).status()).toMatchObject({ lag: 0, gaps: 0 })
     }
     await cluster.run(run, { limitMs: 1_000_000 })
   })
 
   it('has enough parts for the offset of each to fit into a row', () => {
-    const of = listKind({ groups: 65_536 })
-    expect(() => noting({ of })).toThrow(/parallel is 1; expected 16 to 1024/)
-    expect(consumer('notes', { of }, () => {})).toMatchObject({ groups: 16 })
+    const source = listKind({ groups: 65_536 })
+    expect(() => noting({ source })).toThrow(/partitions is 1; expected 16 to 1024/)
+    expect(consumer('notes', { source }, () => {})).toMatchObject({ groups: 16 })
   })
 
   it('does not begin where a first start with other parts, which has failed, would have', () =>
@@ -157,7 +157,7 @@ describe('a consumer', () => {
       const addToAll = (item: string) => Promise.all(upTo(8).map((n) => app.entity(List, `${n}`).add(item)))
       const { notes, batches } = noting({ from: 'now' })
       await addToAll('old')
-      await writeOrigins(cluster.db, 'test', noting({ from: 'now', parallel: 4 }).notes as ConsumerDefinition)
+      await writeOrigins(cluster.db, 'test', noting({ from: 'now', partitions: 4 }).notes as ConsumerDefinition)
       await cluster.host({ app: 'test', runs: [notes] })
       await Promise.all([addToAll('new'), cluster.clock.sleep(1_000)])
       expect(batches.flat()).toEqual(Array(8).fill('new'))
@@ -165,7 +165,7 @@ describe('a consumer', () => {
 
   it('takes no step on the state that another host has left meanwhile', () => {
     let onCall = (): unknown => Promise.reject(new Error('no'))
-    const { notes } = noting({ tries: 1 }, () => onCall())
+    const { notes } = noting({ maxAttempts: 1 }, () => onCall())
     return scenario({}, async ({ app, cluster }) => {
       const first = await cluster.host({ app: 'test', runs: [notes], limits: { idleMs: 1, recentCallsMs: 100 } })
       await app.entity(List, 'a').add(1)
@@ -182,14 +182,14 @@ describe('a consumer', () => {
       first.resume()
       await cluster.clock.sleep(1_000)
       expect(first.logs.filter((line) => line.startsWith('error'))).toEqual([])
-      expect((await app.consumer(notes).status()).setAside).toEqual([])
+      expect((await app.consumer(notes).status()).deadLetters).toEqual([])
     })
   })
 
   it('keeps its number of parts', () =>
     scenario({ runs: [noting().notes] }, async ({ cluster }) => {
-      expect(await errorOf(cluster.host({ app: 'test', runs: [noting({ parallel: 2 }).notes] }))).toMatch(
-        /say parallel: 1/,
+      expect(await errorOf(cluster.host({ app: 'test', runs: [noting({ partitions: 2 }).notes] }))).toMatch(
+        /say partitions: 1/,
       )
     }))
 })

@@ -3,16 +3,16 @@ import { describe, expect, it } from 'vitest'
 import { entity, task, workflow } from '../../../src/app/index.js'
 import { errorOf, scenario, upTo } from '../host/fixtures.js'
 
-const text = task('text', {}, (_, length: number) => 'x'.repeat(length))
-const count = task('count', {}, (_, ...texts: string[]) => texts.length)
+const text = task('text', (_, length: number) => 'x'.repeat(length))
+const count = task('count', (_, ...texts: string[]) => texts.length)
 const one = workflow('one', { groups: 1 }, (w, length: number) => w.run(text, length))
 
 describe('a start', () => {
   it('keeps its input, whatever the function of the workflow does to it', () => {
     const drains = workflow('drains', { groups: 1 }, (w, texts: string[]) => w.run(count, ...texts.splice(0)))
     return scenario({ runs: [drains, count] }, async ({ app }) => {
-      const run = await app.start(drains, { id: 'a' }, ['x'])
-      expect(await errorOf(app.start(drains, { id: 'a' }, ['y', 'z']))).toMatch(/^ALREADY_STARTED/)
+      const run = await app.start(drains, ['x'], { id: 'a' })
+      expect(await errorOf(app.start(drains, ['y', 'z'], { id: 'a' }))).toMatch(/^ALREADY_STARTED/)
       expect((await run.graph()).input).toEqual(['x'])
     })
   })
@@ -26,8 +26,8 @@ describe('a start', () => {
     return scenario({ runs: [one, Sender], limits: { headMarksMax: 1 } }, async ({ app, cluster }) => {
       await app.entity(Sender, 's').send()
       await cluster.clock.sleep(500)
-      await app.start(one, {}, 1)
-      expect((await app.run(one, 'a').log())[0]!.error).toMatch(/fairnessKey/)
+      await app.start(one, 1)
+      expect((await app.getRun(one, 'a').history())[0]!.error).toMatch(/fairnessKey/)
     })
   })
 
@@ -37,7 +37,7 @@ describe('a start', () => {
     )
     return scenario({ runs: [repeats, text] }, async ({ app, cluster }) => {
       await cluster.host({ app: 'test', runs: [count] })
-      const result = async (times: number) => (await app.start(repeats, {}, times)).result()
+      const result = async (times: number) => (await app.start(repeats, times)).result()
       expect(await result(8)).toBe(8)
       expect(await errorOf(result(9))).toMatch(/^INVALID_ARGUMENT: count takes text more than/)
     })
@@ -48,16 +48,16 @@ describe('a queue', () => {
   it('is still fair after the store was away', () =>
     scenario({ runs: [one] }, async ({ app, cluster }) => {
       let calls = 0
-      const slow = task('text', { atOnce: 4 }, () => cluster.clock.sleep(1_000).then(() => `${++calls}`))
+      const slow = task('text', { concurrency: 4 }, () => cluster.clock.sleep(1_000).then(() => `${++calls}`))
       await cluster.host({ app: 'test', runs: [slow] })
-      await Promise.all(upTo(80).map(() => app.start(one, { fairnessKey: 'large' }, 1)))
+      await Promise.all(upTo(80).map(() => app.start(one, 1, { fairnessKey: 'large' })))
       const node = cluster.crash('leader')
       await cluster.clock.sleep(4_000)
       cluster.restart(node!)
       await cluster.clock.sleep(3_000)
-      const small = await app.start(one, { fairnessKey: 'small' }, 1)
+      const small = await app.start(one, 1, { fairnessKey: 'small' })
       const before = calls
-      expect(Number(await small.result({ deadlineMs: 60_000 })) - before).toBeLessThan(16)
+      expect(Number(await small.result({ timeout: 60_000 })) - before).toBeLessThan(16)
     }))
 
   it('does not encode a large value for all its takers in one tick', () => {
@@ -67,9 +67,9 @@ describe('a queue', () => {
     })
     return scenario({ hosts: 0 }, async ({ app, cluster }) => {
       const times = new Set<number>()
-      const timed = task('count', {}, () => void times.add(cluster.clock.now()))
+      const timed = task('count', () => void times.add(cluster.clock.now()))
       await cluster.host({ app: 'test', runs: [fans, text, timed] })
-      await (await app.start(fans, {})).result()
+      await (await app.start(fans)).result()
       expect(times.size).toBeGreaterThanOrEqual(4)
     })
   })

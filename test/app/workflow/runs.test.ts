@@ -1,9 +1,9 @@
 import { describe, expect, expectTypeOf, it } from 'vitest'
 import {
-  type Builder,
-  CancelPath,
+  type WorkflowBuilder,
+  SkipBranch,
   entity,
-  GiveUp,
+  NonRetryableError,
   type Ref,
   type Run,
   task,
@@ -14,66 +14,79 @@ import {
 import { checkGraph, type NodeSpec } from '../../../src/app/workflow/graph.js'
 import { errorOf, scenario, take, upTo } from '../host/fixtures.js'
 
-const double = task('double', {}, (_, n: number) => 2 * n)
-const text = task('text', {}, async (_, length: number) => 'x'.repeat(length))
-const positive = task('positive', {}, (_, n: number) => {
-  if (n === 0) throw new CancelPath()
-  if (n < 0) throw new GiveUp(`${n} is negative`)
+const double = task('double', (_, n: number) => 2 * n)
+const text = task('text', async (_, length: number) => 'x'.repeat(length))
+const positive = task('positive', (_, n: number) => {
+  if (n === 0) throw new SkipBranch()
+  if (n < 0) throw new NonRetryableError(`${n} is negative`)
   return n
 })
 const chain = workflow('chain', { groups: 2 }, (w, n: number) => w.run(double, w.run(positive, w.run(double, n))))
-const waits = workflow('waits', { groups: 2 }, (w) => w.run(positive, w.event<number>('n', { within: '20s' })))
+const waits = workflow('waits', { groups: 2 }, (w) => w.run(positive, w.waitForSignal<number>('n', { timeout: '20s' })))
 const texts = workflow('texts', { groups: 1 }, (w, lengths: number[]) => void lengths.map((n) => w.run(text, n)))
 const runs = [double, text, positive, chain, waits, texts]
 
 const all = <T>(items: AsyncIterable<T>) => take(Number.POSITIVE_INFINITY, items)
-const statuses = async (run: Run) => (await run.graph()).nodes.map(({ name, is }) => `${name} ${is}`).join(', ')
+const statuses = async (run: Run) => (await run.graph()).nodes.map(({ name, status }) => `${name} ${status}`).join(', ')
 
 describe('a run', () => {
+  it('accepts durations in milliseconds or as strings, and never takes its input for options', () => {
+    const echo = task('echo', { timeout: 1_000 }, (_, input: { id: string }) => input)
+    const flow = workflow('flow', { retention: 60_000 }, (w, input: { id: string }) =>
+      w.after(w.sleep(500), w.optional(w.waitForSignal('never', { timeout: 200 }))).run(echo, input),
+    )
+    return scenario({ runs: [flow, echo] }, async ({ app }) => {
+      const run = await app.start(flow, { id: 'input' })
+      expect(run.id).not.toBe('input')
+      expect(await errorOf(run.result({ timeout: 300 }))).toMatch(/^DEADLINE/)
+      expect(await run.result({ timeout: '1s' })).toEqual({ id: 'input' })
+    })
+  })
+
   it('is started once by its id, and keeps its result, graph and log', () =>
     scenario({ runs }, async ({ app, hosts }) => {
-      const [run] = await Promise.all([app.start(chain, { id: 'a' }, 3), app.start('chain', { id: 'a' }, 3)])
+      const [run] = await Promise.all([app.start(chain, 3, { id: 'a' }), app.start('chain', 3, { id: 'a' })])
       expectTypeOf(run).toEqualTypeOf<Run<number>>()
       expect(await run.result()).toBe(12)
       await hosts[0]!.restart()
-      expect(await app.run(chain, 'a').result()).toBe(12)
-      expect(await errorOf(app.start(chain, { id: 'a' }, 4))).toMatch(/^ALREADY_STARTED.* with another input than 4/)
+      expect(await app.getRun(chain, 'a').result()).toBe(12)
+      expect(await errorOf(app.start(chain, 4, { id: 'a' }))).toMatch(/^ALREADY_STARTED.* with another input than 4/)
       await hosts[0]!.close()
-      expect(await run.log()).toMatchObject([
-        { what: 'started', value: 3, changes: { double: 'running' } },
-        { what: 'completed', node: 'double', try: 1, value: 6, changes: { positive: 'running' } },
-        { what: 'completed', node: 'positive' },
-        { what: 'completed', node: 'double#2' },
-        { what: 'refused', error: expect.stringContaining('ALREADY_STARTED') },
+      expect(await run.history()).toMatchObject([
+        { type: 'started', value: 3, changes: { double: 'running' } },
+        { type: 'completed', node: 'double', attempt: 1, value: 6, changes: { positive: 'running' } },
+        { type: 'completed', node: 'positive' },
+        { type: 'completed', node: 'double#2' },
+        { type: 'rejected', error: expect.stringContaining('ALREADY_STARTED') },
       ])
       expect(toMermaid(await run.graph())).toContain('n2["double#35;2<br>completed"]:::completed\n  n0 --> n1')
     }))
 
   it('has types that the compiler checks between tasks', () => {
-    const typed = workflow('typed', {}, (w, n: number) => {
+    const typed = workflow('typed', (w, n: number) => {
       // @ts-expect-error a string is no number
       w.run(double, w.run(text, n))
       // @ts-expect-error it may be undefined
-      w.run(double, w.maybe(w.run(double, n)))
+      w.run(double, w.optional(w.run(double, n)))
       // @ts-expect-error so may a replay event
       w.run(double, w.replay<number>('again'))
       // @ts-expect-error an input is missing
       w.run(double)
-      expectTypeOf(w.run(text, w.event<number>('n'))).toEqualTypeOf<Ref<string>>()
+      expectTypeOf(w.run(text, w.waitForSignal<number>('n'))).toEqualTypeOf<Ref<string>>()
     })
     expect(typed.kind).toBe('typed')
   })
 
   it('tries again after 1, 2 and 4 s under one key, is sidelined, and goes on after retry', () => {
     const keys: string[] = []
-    const flaky = task('flaky', { tries: 4 }, ({ key, try: tried }) => {
-      if (keys.push(key) < 5) throw new Error(`down at try ${tried}`, { cause: { status: 503 } })
+    const flaky = task('flaky', { maxAttempts: 4 }, ({ idempotencyKey, attempt: tried }) => {
+      if (keys.push(idempotencyKey) < 5) throw new Error(`down at try ${tried}`, { cause: { status: 503 } })
     })
-    const flow = workflow('flow', {}, (w) => w.run(flaky))
+    const flow = workflow('flow', (w) => w.run(flaky))
     return scenario({ runs: [flaky, flow] }, async ({ app }) => {
-      const run = await app.start(flow, {})
+      const run = await app.start(flow)
       expect(await errorOf(run.result())).toMatch(/^STUCK.*flaky .* down at try 4 \({"status":503}\)/)
-      const times = (await run.log()).filter(({ what }) => what === 'failed').map(({ atMs }) => atMs)
+      const times = (await run.history()).filter(({ type }) => type === 'failed').map(({ timestamp }) => timestamp)
       expect(times.map((ms) => Math.floor((ms - times[0]!) / 1_000))).toEqual([0, 1, 3, 7])
       expect(await run.retry()).toBe(1)
       await run.result()
@@ -83,30 +96,30 @@ describe('a run', () => {
 
   it('takes an event once, now or at a time, until it expires', () =>
     scenario({ runs }, async ({ app, hosts }) => {
-      const [now, later, never] = (await Promise.all(upTo(3).map(() => app.start(waits, {})))) as [Run, Run, Run]
+      const [now, later, never] = (await Promise.all(upTo(3).map(() => app.start(waits)))) as [Run, Run, Run]
       const at = app.nowMs() + 5_000
-      await Promise.all([now.post('n', 1), now.post('n', 1), later.post('n', 2, { at: new Date(at) })])
-      expect(await errorOf(later.post('n', 3))).toMatch(/^ALREADY_POSTED.*amend/)
-      expect(await errorOf(never.post('n', 3, { at: at + 60_000 }))).toMatch(/^EXPIRED/)
-      expect(await errorOf(never.post('m', 3))).toMatch(/^UNKNOWN_NAME.*no event "m"; it has n/)
-      await later.amend('n', 3)
+      await Promise.all([now.signal('n', 1), now.signal('n', 1), later.signal('n', 2, { at: new Date(at) })])
+      expect(await errorOf(later.signal('n', 3))).toMatch(/^ALREADY_SIGNALED.*amend/)
+      expect(await errorOf(never.signal('n', 3, { at: at + 60_000 }))).toMatch(/^EXPIRED/)
+      expect(await errorOf(never.signal('m', 3))).toMatch(/^UNKNOWN_NAME.*no signal "m"; it has n/)
+      await later.override('n', 3)
       await hosts[0]!.restart()
       expect([await now.result(), await later.result()]).toEqual([1, 3])
-      expect((await later.graph()).sinceMs).toBeGreaterThanOrEqual(at)
-      expect(await errorOf(never.result({ deadlineMs: 100 }))).toMatch(/^DEADLINE.*holdfast run waits\//)
-      expect(await errorOf(never.result({ deadlineMs: Number.POSITIVE_INFINITY }))).toMatch(/^PATH_CANCELLED/)
-      expect(await errorOf(never.post('n', 4))).toMatch(/^FINISHED.*n = 4 comes too late/)
+      expect((await later.graph()).updatedAt).toBeGreaterThanOrEqual(at)
+      expect(await errorOf(never.result({ timeout: 100 }))).toMatch(/^DEADLINE.*holdfast run waits\//)
+      expect(await errorOf(never.result({ timeout: Number.POSITIVE_INFINITY }))).toMatch(/^SKIPPED/)
+      expect(await errorOf(never.signal('n', 4))).toMatch(/^FINISHED.*n = 4 comes too late/)
     }))
 
   it('sleeps from the moment at which what it follows is done', () => {
-    const flow = workflow('flow', {}, (w) => w.after(w.after(w.event('go')).sleep('3s')).run(double, 1))
+    const flow = workflow('flow', (w) => w.after(w.after(w.waitForSignal('go')).sleep('3s')).run(double, 1))
     return scenario({ runs: [flow, double] }, async ({ app, cluster }) => {
-      const run = await app.start(flow, {})
+      const run = await app.start(flow)
       await cluster.clock.sleep(4_000)
-      await run.post('go')
+      await run.signal('go')
       expect(await run.result()).toBe(2)
       const [go, sleep] = (await run.graph()).nodes
-      expect(Math.floor((sleep!.sinceMs - go!.sinceMs) / 100)).toBe(30)
+      expect(Math.floor((sleep!.updatedAt - go!.updatedAt) / 100)).toBe(30)
     })
   })
 
@@ -117,37 +130,37 @@ describe('a run', () => {
       { commands: { go: (t) => t.send(chain, 'sent').start(1) } },
     )
     return scenario({ runs: [...runs, Starter] }, async ({ app, cluster }) => {
-      expect(await errorOf(app.run(chain, 'sent').result())).toMatch(/^NOT_FOUND/)
+      expect(await errorOf(app.getRun(chain, 'sent').result())).toMatch(/^NOT_FOUND/)
       expect(await errorOf(app.entity('chain', 'sent').as('ann').start!(2))).toMatch(/^NOT_AN_ENTITY/)
-      expect(await errorOf(app.run('starter', 'a').cancel())).toMatch(/^INVALID_ARGUMENT.*chain, texts, waits/)
+      expect(await errorOf(app.getRun('starter', 'a').terminate())).toMatch(/^INVALID_ARGUMENT.*chain, texts, waits/)
       await app.entity(Starter, 'a').go()
       await cluster.clock.sleep(500)
-      expect(await app.run(chain, 'sent').result()).toBe(4)
+      expect(await app.getRun(chain, 'sent').result()).toBe(4)
     })
   })
 
   it('is erased also if memory keeps nothing', () => {
-    const flow = workflow('flow', { keep: '1s', groups: 1 }, (w) => w.run(text, 5_000))
+    const flow = workflow('flow', { retention: '1s', groups: 1 }, (w) => w.run(text, 5_000))
     return scenario(
       { runs: [flow, text], limits: { wakePeriodMs: 1_000, recentCallsMs: 0.2 } },
       async ({ app, cluster }) => {
-        await app.start(flow, {})
+        await app.start(flow)
         await cluster.clock.sleep(2_500)
-        expect(await all(app.runs({ of: flow }))).toEqual([])
+        expect(await all(app.listRuns({ workflow: flow }))).toEqual([])
       },
     )
   })
 
   it('is erased when its time is over, however long its log, and its id is free again', () => {
-    const flow = workflow('flow', { keep: '5s', groups: 1 }, (w, n: number) => w.run(double, n))
+    const flow = workflow('flow', { retention: '5s', groups: 1 }, (w, n: number) => w.run(double, n))
     return scenario({ runs: [flow, double], limits: { wakePeriodMs: 1_000 } }, async ({ app, cluster }) => {
-      const [short, long] = [await app.start(flow, { id: 'short' }, 1), await app.start(flow, { id: 'long' }, 1)]
-      await Promise.all([...upTo(1_000).map(() => long.retry()), errorOf(app.run(flow, 'absent').cancel())])
+      const [short, long] = [await app.start(flow, 1, { id: 'short' }), await app.start(flow, 1, { id: 'long' })]
+      await Promise.all([...upTo(1_000).map(() => long.retry()), errorOf(app.getRun(flow, 'absent').terminate())])
       await cluster.clock.sleep(3_000)
       expect(await short.result()).toBe(2)
       await cluster.clock.sleep(6_000)
       expect(await all(cluster.db.scan({ prefix: [['$app', 'test', 'flow', 0]] }))).toMatchObject([{ value: { marks: [] } }])
-      expect(await (await app.start(flow, { id: 'long' }, 2)).result()).toBe(4)
+      expect(await (await app.start(flow, 2, { id: 'long' })).result()).toBe(4)
     })
   })
 })
@@ -155,33 +168,33 @@ describe('a run', () => {
 describe('many runs', () => {
   it('are counted, searched newest first, retried and cancelled together', () =>
     scenario({ runs }, async ({ app }) => {
-      const start = (n: number) => app.start(chain, { id: `${n}` }, n).then((run) => errorOf(run.result()))
+      const start = (n: number) => app.start(chain, n, { id: `${n}` }).then((run) => errorOf(run.result()))
       await Promise.all(upTo(40).map(start))
-      const since = (await take(1, app.runs({ of: chain })))[0]!.sinceMs + 1
+      const since = (await take(1, app.listRuns({ workflow: chain })))[0]!.updatedAt + 1
       await Promise.all(upTo(300).map((n) => start(-n)))
-      const needs = { 'double@1': 300, 'positive@1': 300 }
-      expect(await app.runs({ of: chain }).counts()).toEqual({
+      const requiredTasks = { 'double@1': 300, 'positive@1': 300 }
+      expect(await app.listRuns({ workflow: chain }).counts()).toEqual({
         running: 0,
         stuck: 300,
         completed: 40,
-        cancelled: 0,
-        needs,
+        terminated: 0,
+        requiredTasks,
       })
-      const found = await all(app.runs({ of: chain }))
-      expect(found.map(({ is }) => is)).toEqual([...Array(300).fill('stuck'), ...Array(40).fill('completed')])
-      expect(await all(app.runs({ of: chain, after: found[99], limit: 50 }))).toEqual(found.slice(100, 150))
-      expect(await all(app.runs({ of: chain, until: since }))).toEqual(found.slice(300))
-      expect(await app.runs({ of: chain, is: 'stuck', since }).retry()).toBe(300)
-      await Promise.all(upTo(300).map((n) => errorOf(app.run(chain, `${-n}`).result())))
-      await app.run(chain, '-1').amend('double', 5)
-      expect(await app.run(chain, '-1').result()).toBe(10)
-      expect(await app.runs({ of: chain }).cancel()).toBe(299)
-      expect(await app.runs({ of: chain }).counts()).toEqual({
+      const found = await all(app.listRuns({ workflow: chain }))
+      expect(found.map(({ status }) => status)).toEqual([...Array(300).fill('stuck'), ...Array(40).fill('completed')])
+      expect(await all(app.listRuns({ workflow: chain, after: found[99], limit: 50 }))).toEqual(found.slice(100, 150))
+      expect(await all(app.listRuns({ workflow: chain, until: since }))).toEqual(found.slice(300))
+      expect(await app.listRuns({ workflow: chain, status: 'stuck', since }).retry()).toBe(300)
+      await Promise.all(upTo(300).map((n) => errorOf(app.getRun(chain, `${-n}`).result())))
+      await app.getRun(chain, '-1').override('double', 5)
+      expect(await app.getRun(chain, '-1').result()).toBe(10)
+      expect(await app.listRuns({ workflow: chain }).terminate()).toBe(299)
+      expect(await app.listRuns({ workflow: chain }).counts()).toEqual({
         running: 0,
         stuck: 0,
         completed: 41,
-        cancelled: 299,
-        needs: {},
+        terminated: 299,
+        requiredTasks: {},
       })
     }))
 
@@ -191,7 +204,7 @@ describe('many runs', () => {
         .changes({ start: [['$app', 'test', 'chain', 0]], end: [['$app', 'test', 'chain', 2]] })
         [Symbol.asyncIterator]()
       await changes.next()
-      await (await app.start(chain, {}, 1)).result()
+      await (await app.start(chain, 1)).result()
       const written: { key: unknown[] }[] = (await changes.next()).value.changes
       expect(written.filter(({ key }) => key.length > 1)).toHaveLength(5)
       await changes.return!()
@@ -199,11 +212,16 @@ describe('many runs', () => {
 })
 
 describe('bad input', () => {
+  it('names an unknown option and lists the valid ones', () => {
+    expect(() => task('t', { retries: 1 } as never, () => {})).toThrow(/"retries".*timeout, maxAttempts, concurrency/)
+    expect(() => workflow('w', { ttl: '1d' } as never, () => {})).toThrow(/"ttl".*retention/)
+  })
+
   it('a graph that cannot run is refused by name, and nothing is stored', () =>
     scenario({ runs }, async ({ app }) => {
-      const any = task('any', {}, (_, ..._args: unknown[]) => {})
+      const any = task('any', (_, ..._args: unknown[]) => {})
       let foreign: unknown
-      const cases: [(w: Builder) => unknown, RegExp][] = [
+      const cases: [(w: WorkflowBuilder) => unknown, RegExp][] = [
         [
           (w) => {
             foreign = w.replay('fix')
@@ -211,17 +229,17 @@ describe('bad input', () => {
           /replay event fix belongs to no task/,
         ],
         [(w) => w.run(any, foreign), /nothing in this run makes the input fix/],
-        [(w) => [w.event('e'), w.event('e')].length, /name e is used twice/],
-        [(w) => w.run(any, { nested: w.event('e') }), /Ref.* an argument of its own/],
-        [(w) => `${w.event('e')}`, /a Ref has no value/],
-        [(w) => Reflect.get(w.event('e'), 'field'), /a Ref has no value/],
+        [(w) => [w.waitForSignal('e'), w.waitForSignal('e')].length, /name e is used twice/],
+        [(w) => w.run(any, { nested: w.waitForSignal('e') }), /Ref.* an argument of its own/],
+        [(w) => `${w.waitForSignal('e')}`, /a Ref has no value/],
+        [(w) => Reflect.get(w.waitForSignal('e'), 'field'), /a Ref has no value/],
         [async (w) => w.run(any), /returned a promise/],
         [(w) => upTo(1_001).map(() => w.run(any)), /more than 1000 nodes/],
         [(w) => w.sleep('soon' as never), /the sleep is "soon"/],
       ]
       for (const [build, message] of cases)
-        expect(await errorOf(app.start(workflow('chain', {}, build), {}))).toMatch(message)
-      expect(await all(app.runs({ of: chain }))).toEqual([])
+        expect(await errorOf(app.start(workflow('chain', build)))).toMatch(message)
+      expect(await all(app.listRuns({ workflow: chain }))).toEqual([])
     }))
 
   it('so is a cycle or a loose input, which the builder cannot even express', () => {
@@ -236,7 +254,7 @@ describe('bad input', () => {
 
   it('a result over the bound, alone or with the others, sidelines its task, which can be completed by hand', () =>
     scenario({ runs }, async ({ app, cluster }) => {
-      const run = await app.start(texts, {}, [2_000_000, 300_000, 300_000])
+      const run = await app.start(texts, [2_000_000, 300_000, 300_000])
       await cluster.clock.sleep(2_000)
       expect(await errorOf(run.result())).toMatch(/^STUCK.*TOO_LARGE: the result takes 20000\d\d bytes/)
       expect(await statuses(run)).toBe('text sidelined, text#2 completed, text#3 sidelined')
@@ -252,7 +270,7 @@ it('draws small and large graphs, and escapes their names', async () => {
     const nodes = upTo(count).map((n) => ({
       name: `<${n}>`,
       type: 'task',
-      is: 'running',
+      status: 'running',
       execution: 0,
       inputs: inputs(n),
     }))

@@ -38,7 +38,7 @@ function withWorkers(
   })
 }
 
-const steps = async (run: Run) => (await run.log()).map(({ what }) => what).join(' ')
+const steps = async (run: Run) => (await run.history()).map(({ type }) => type).join(' ')
 
 describe('a task', () => {
   it.each([
@@ -47,14 +47,14 @@ describe('a task', () => {
     ['close', 3_200],
   ] as const)('starts elsewhere after the %s of its worker within %i ms, under the same key', (fault, withinMs) =>
     withWorkers({}, async ({ app, calls, cluster, worker }) => {
-      const first = await worker('first', { tries: 1 })
-      const run = await app.start(naps, {}, { ms: 5_000 })
-      await worker('second', { tries: 1 })
+      const first = await worker('first', { maxAttempts: 1 })
+      const run = await app.start(naps, { ms: 5_000 })
+      await worker('second', { maxAttempts: 1 })
       const faultMs = cluster.clock.now()
       await first[fault]()
       expect(await run.result()).toBe('second')
       expect(calls[1]!.atMs - faultMs).toBeLessThan(withinMs)
-      expect(calls[1]!.context.key).toBe(calls[0]!.context.key)
+      expect(calls[1]!.context.idempotencyKey).toBe(calls[0]!.context.idempotencyKey)
       expect(await steps(run)).toBe('started reassigned completed')
     }),
   )
@@ -62,26 +62,26 @@ describe('a task', () => {
   it('outlives the owner of its run, and the next one can abort it', () =>
     withWorkers({}, async ({ app, calls, cluster, hosts, worker }) => {
       await worker('first')
-      const [kept, cancelled] = [await app.start(naps, {}, { ms: 4_000 }), await app.start(naps, {}, { ms: 4_000 })]
+      const [kept, cancelled] = [await app.start(naps, { ms: 4_000 }), await app.start(naps, { ms: 4_000 })]
       await worker('second')
       await hosts[0]!.restart()
       await cluster.clock.sleep(1_000)
-      await cancelled.cancel()
+      await cancelled.terminate()
       expect(await kept.result()).toBe('first')
       await cluster.clock.sleep(500)
       expect(calls.map(({ context }) => context.signal.aborted)).toEqual([false, true])
-      expect([await steps(kept), await steps(cancelled)]).toEqual(['started completed', 'started cancelled discarded'])
+      expect([await steps(kept), await steps(cancelled)]).toEqual(['started completed', 'started terminated discarded'])
     }))
 
   it('that is done after its time-out has failed, and its result is in the log', () =>
     withWorkers({}, async ({ app, calls, cluster, worker }) => {
-      await worker('slow', { within: '1s', tries: 1 })
-      const run = await app.start(naps, {}, { ms: 1_500 })
+      await worker('slow', { timeout: '1s', maxAttempts: 1 })
+      const run = await app.start(naps, { ms: 1_500 })
       await cluster.clock.sleep(2_000)
       expect(await errorOf(run.result())).toMatch(/^STUCK.*did not end within 1000 ms/)
       expect(calls[0]!.context.signal.reason.code).toBe('DEADLINE')
-      const late = (await run.log()).at(-1)!
-      expect(late).toMatchObject({ what: 'discarded', error: 'the result came after the time-out' })
+      const late = (await run.history()).at(-1)!
+      expect(late).toMatchObject({ type: 'discarded', error: 'the result came after the time-out' })
       await run.complete('nap', late.value)
       expect(await run.result()).toBe('slow')
     }))
@@ -89,10 +89,10 @@ describe('a task', () => {
   it('that no host runs in its version makes the run stuck, until one does', () =>
     withWorkers({}, async ({ app, cluster, worker }) => {
       await worker('new', { version: 2 })
-      const old = await app.start(naps, {}, { ms: 1 })
-      expect(await (await app.start(naps, {}, { ms: 1, version: 2 })).result()).toBe('new')
+      const old = await app.start(naps, { ms: 1 })
+      expect(await (await app.start(naps, { ms: 1, version: 2 })).result()).toBe('new')
       await cluster.clock.sleep(11_000)
-      expect(await app.runs({ of: naps }).counts()).toMatchObject({ stuck: 1, needs: { 'nap@1': 1 } })
+      expect(await app.listRuns({ workflow: naps }).counts()).toMatchObject({ stuck: 1, requiredTasks: { 'nap@1': 1 } })
       expect((await old.graph()).nodes[0]!.error).toMatch(/no host runs the task nap@1/)
       await worker('old')
       expect(await old.result()).toBe('old')
@@ -100,23 +100,23 @@ describe('a task', () => {
 
   it('that kills every host is sidelined in the end', () => {
     let kill = () => {}
-    const poison = task('nap', {}, () => kill())
+    const poison = task('nap', () => kill())
     return scenario({ runs: [naps, poison] }, async ({ app, cluster, hosts }) => {
       kill = () => {
         hosts[0]!.crash()
         cluster.clock.setTimer(10, () => void hosts[0]!.restart())
       }
-      const run = await app.start(naps, {}, { ms: 0 })
-      expect(await errorOf(run.result({ deadlineMs: 60_000 }))).toMatch(/^STUCK.*lost with its host more than 10 times/)
+      const run = await app.start(naps, { ms: 0 })
+      expect(await errorOf(run.result({ timeout: 60_000 }))).toMatch(/^STUCK.*lost with its host more than 10 times/)
     })
   })
 
   it('is not handed out by an owner that wakes from a pause in which it was cancelled', () =>
     withWorkers({}, async ({ app, calls, cluster, hosts, worker }) => {
-      const run = await app.start(naps, {}, { ms: 1 })
+      const run = await app.start(naps, { ms: 1 })
       hosts[0]!.pause()
       await cluster.host({ app: 'test', runs: [naps] })
-      await run.cancel()
+      await run.terminate()
       await worker('late')
       hosts[0]!.resume()
       await cluster.clock.sleep(3_000)
@@ -125,11 +125,11 @@ describe('a task', () => {
 })
 
 describe('a worker', () => {
-  it('runs no more than atOnce for all owners, and a key with ten tasks does not wait for one with many', () =>
+  it('runs no more than concurrency for all owners, and a key with ten tasks does not wait for one with many', () =>
     withWorkers({ hosts: 2 }, async ({ app, calls, hosts, worker }) => {
       const start = (fairnessKey: string, count: number) =>
-        Promise.all(upTo(count).map(() => app.start(naps, { fairnessKey }, { ms: 200 })))
-      await worker('only', { atOnce: 4 })
+        Promise.all(upTo(count).map(() => app.start(naps, { ms: 200 }, { fairnessKey })))
+      await worker('only', { concurrency: 4 })
       await start('large', 600)
       for (const isTakenOver of [false, true]) {
         const small = await start('small', 10)
@@ -143,7 +143,7 @@ describe('a worker', () => {
 
   it('that lags makes owners refuse new runs of the key that has most', () =>
     withWorkers({ limits: { owedTasksMax: 3 } }, async ({ app }) => {
-      const start = (fairnessKey: string) => errorOf(app.start(naps, { fairnessKey }, { ms: 1 }))
+      const start = (fairnessKey: string) => errorOf(app.start(naps, { ms: 1 }, { fairnessKey }))
       for (const _ of upTo(4)) await start('large')
       expect([await start('large'), await start('small')]).toEqual([expect.stringMatching(/^OVERLOADED/), 'no error'])
     }))

@@ -15,9 +15,9 @@ import { frameFor, HUNG_UP, methods, STREAM, send, sendToHost } from './wire.js'
 
 const stage = new Stage()
 const ran: string[] = []
-const greet = task('greet', {}, (_, name: string) => ran.push(`greet ${name}`))
-const payOut = task('payOut', {}, (_, name: string) => ran.push(`pay ${name}`))
-const greeting = workflow('greeting', {}, (w, name: string) => w.run(greet, name))
+const greet = task('greet', (_, name: string) => ran.push(`greet ${name}`))
+const payOut = task('payOut', (_, name: string) => ran.push(`pay ${name}`))
+const greeting = workflow('greeting', (w, name: string) => w.run(greet, name))
 let host: Awaited<ReturnType<Stage['open']>>
 let address: string
 let eve: Dialer
@@ -81,23 +81,23 @@ it.each<[string, () => Buffer]>([
 
 it("a run has the graph of the host's workflow, not the one that a user brings", async () => {
   const app = await stage.open(await stage.as('user-eve'))
-  const forged = workflow('greeting', {}, (w, name: string) => w.run(payOut, name))
-  await host.run(greeting, (await app.start(forged, {}, 'eve')).id).result()
+  const forged = workflow('greeting', (w, name: string) => w.run(payOut, name))
+  await host.getRun(greeting, (await app.start(forged, 'eve')).id).result()
   expect(ran).toEqual(['greet eve'])
 })
 
 it('a refused start or post does not tell what the run has', async () => {
   const app = await stage.open(await stage.as('user-eve'))
-  const open = workflow('waiting', {}, (w, _: string) => w.event('go'))
-  await host.start(open, { id: 'private' }, 'hush')
-  const both = workflow('waiting', {}, (w) => w.maybe(w.event('first')) && w.event('second'))
-  await (await host.start(both, { id: 'posted' })).post('first', 'hush')
+  const open = workflow('waiting', (w, _: string) => w.waitForSignal('go'))
+  await host.start(open, 'hush', { id: 'private' })
+  const both = workflow('waiting', (w) => w.optional(w.waitForSignal('first')) && w.waitForSignal('second'))
+  await (await host.start(both, undefined, { id: 'posted' })).signal('first', 'hush')
   const refusals = await Promise.allSettled([
-    app.start(open, { id: 'private' }, 'guess'),
-    app.run(waiting, 'posted').post('first', 'guess'),
+    app.start(open, 'guess', { id: 'private' }),
+    app.getRun(waiting, 'posted').signal('first', 'guess'),
   ])
   const messages = refusals.map((each) => each.status === 'rejected' && String(each.reason))
-  expect(messages).toEqual([expect.stringContaining('ALREADY_STARTED'), expect.stringContaining('ALREADY_POSTED')])
+  expect(messages).toEqual([expect.stringContaining('ALREADY_STARTED'), expect.stringContaining('ALREADY_SIGNALED')])
   expect(messages.join()).not.toContain('hush')
 })
 

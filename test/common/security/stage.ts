@@ -4,7 +4,7 @@ import { request } from 'node:https'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fillCertFolder } from '../../../cli/admin/cert-folder.js'
-import { entity, GiveUp, type OpenOptions, open, task, workflow } from '../../../src/app/index.js'
+import { entity, NonRetryableError, type OpenOptions, open, task, workflow } from '../../../src/app/index.js'
 import { dialingAs } from '../../../src/client/credentials.js'
 import { type ConnectOptions, connect, type Holdfast, initCluster } from '../../../src/client/index.js'
 import { Dialer } from '../../../src/common/grpc/dialer.js'
@@ -27,10 +27,10 @@ export const Box = entity(
     views: { n: (state) => state.n },
   },
 )
-export const fails = task('fails', {}, () => {
-  throw new GiveUp('as it should')
+export const fails = task('fails', () => {
+  throw new NonRetryableError('as it should')
 })
-export const waiting = workflow('waiting', {}, (w, isStuck: boolean) => (isStuck ? w.run(fails) : w.event('go')))
+export const waiting = workflow('waiting', (w, isStuck: boolean) => (isStuck ? w.run(fails) : w.waitForSignal('go')))
 
 type RightsByUser = Readonly<Record<string, readonly string[]>>
 

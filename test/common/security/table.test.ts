@@ -71,12 +71,12 @@ let consoleUrl: string
 beforeAll(async () => {
   await stage.start(1, USERS)
   hostAddress = await freeAddress()
-  const runs = [Box, fails, waiting, consumer('sums', { of: Box }, () => {})]
+  const runs = [Box, fails, waiting, consumer('sums', { source: Box }, () => {})]
   host = await stage.open(await stage.as('host-app'), { runs, listen: hostAddress, http: '127.0.0.1:0' })
   await host.entity(Box, 'x').add()
-  await (await host.start(waiting, { id: 'x' }, false)).post('go', 1)
-  const stuck = await host.start(waiting, { id: 'to retry' }, true)
-  await eventually(async () => (await stuck.graph()).nodes.some(({ is }) => is === 'sidelined'))
+  await (await host.start(waiting, false, { id: 'x' })).signal('go', 1)
+  const stuck = await host.start(waiting, true, { id: 'to retry' })
+  await eventually(async () => (await stuck.graph()).nodes.some(({ status }) => status === 'sidelined'))
   const tls = {
     certificates: await Certificates.open(stage.certs('host-app')),
     takesPlain: false,
@@ -133,8 +133,8 @@ function hostRows(): Row[] {
     calls: [
       ['a command', 'call', calls('add', null)],
       ['a message of an entity', 'host', calls('add', 'box/y')],
-      ['post to a run', 'call', calls('post', '/', 'waiting')],
-      ['cancel a run', 'repair', calls('cancel', '/', 'waiting')],
+      ['signal a run', 'call', calls('signal', '/', 'waiting')],
+      ['terminate a run', 'repair', calls('terminate', '/', 'waiting')],
     ],
     look: [['a view', 'view', { view: 'n', args, isStale: false }]],
     poll: [

@@ -86,7 +86,7 @@ it.concurrent('a question about rights is answered even if connecting takes long
 })
 
 it('the audit names who changed what, and no key, value or secret', async () => {
-  await host.start(waiting, { id: 'hush' }, false)
+  await host.start(waiting, false, { id: 'hush' })
   await (await stage.as('user-dan')).put('by a service', 1)
   const lines = [
     'put hush hush',

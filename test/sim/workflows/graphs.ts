@@ -1,9 +1,9 @@
 import { isDeepStrictEqual as isEqual } from 'node:util'
 import {
   type App,
-  type AuditEntry,
-  CancelPath,
-  GiveUp,
+  type HistoryEvent,
+  SkipBranch,
+  NonRetryableError,
   type Ref,
   Refused,
   type Run,
@@ -16,7 +16,7 @@ import { HoldfastError } from '../../../src/common/base/errors.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { ON_PURPOSE } from '../entities/model.js'
 import type { World } from '../entities/world.js'
-import { CANCELLED, compute, drawGraph, oracle, type Sketch } from './oracle.js'
+import { SKIPPED, compute, drawGraph, oracle, type Sketch } from './oracle.js'
 
 const RUNS = 7
 const ACTIONS = 6
@@ -37,14 +37,14 @@ export class Graphs {
   constructor(world: World) {
     this.#world = world
     this.#random = world.cluster.random.fork('graphs')
-    const options = { within: '800ms', tries: 2, atOnce: this.#random.pick([1, 3, 100]) } as const
+    const options = { timeout: '800ms', maxAttempts: 2, concurrency: this.#random.pick([1, 3, 100]) } as const
     const work = (context: TaskContext, ...args: unknown[]) => this.#work(context, args)
     this.tasks = { near: task('near', options, work), far: task('far', options, work) }
     this.workflow = workflow('graph', { groups: world.plan.groups }, (w, graph: readonly Sketch[]) => {
       const refs: Ref<unknown>[] = []
       for (const [at, { type, inputs }] of graph.entries()) {
-        const given = inputs.map(({ from, isMaybe }) => (isMaybe ? w.maybe(refs[from]!) : refs[from]!))
-        if (type === 'event') refs.push(w.event(`e${at}`, { within: '2s' }))
+        const given = inputs.map(({ from, isMaybe }) => (isMaybe ? w.optional(refs[from]!) : refs[from]!))
+        if (type === 'signal') refs.push(w.waitForSignal(`e${at}`, { timeout: '2s' }))
         else if (type === 'replay') refs.push(w.replay(`e${at}`))
         else refs.push(type === 'timer' ? w.after(...given).sleep('300ms') : w.run(this.tasks[type], ...given))
       }
@@ -59,8 +59,8 @@ export class Graphs {
       const graph = drawGraph(random)
       const options = { id: random.chance(0.5) ? `r${at}` : undefined, fairnessKey: random.pick(['a', 'b']) }
       const run = await (random.chance(0.8)
-        ? app.start(this.workflow, options, graph)
-        : app.start('graph', options, graph))
+        ? app.start(this.workflow, graph, options)
+        : app.start('graph', graph, options))
       this.#started.set(run.id, { run, graph })
       for (let left = ACTIONS; left > 0 && !this.#world.isHealed; left--) {
         await this.#world.sleep(random.between(0, random.pick([100, 1_000])))
@@ -74,26 +74,26 @@ export class Graphs {
   async unrest(app: App): Promise<string[]> {
     await Promise.all(this.#races)
     const open: string[] = []
-    for (const is of ['stuck', 'running'] as const) {
-      for await (const { id } of app.runs({ of: 'graph', is })) {
-        const { nodes } = await app.run('graph', id).graph()
-        if (nodes.some((node) => node.is === 'sidelined')) await app.run('graph', id).retry().catch(expectPassing)
-        open.push(`${id} is ${is}: ${nodes.map((node) => `${node.name} ${node.is}`).join(', ')}`)
+    for (const status of ['stuck', 'running'] as const) {
+      for await (const { id } of app.listRuns({ workflow: 'graph', status })) {
+        const { nodes } = await app.getRun('graph', id).graph()
+        if (nodes.some((node) => node.status === 'sidelined')) await app.getRun('graph', id).retry().catch(expectPassing)
+        open.push(`${id} is ${status}: ${nodes.map((node) => `${node.name} ${node.status}`).join(', ')}`)
       }
     }
-    const { running, stuck } = await app.runs({ of: 'graph' }).counts()
+    const { running, stuck } = await app.listRuns({ workflow: 'graph' }).counts()
     return running + stuck > 0 ? [...open, 'runs are counted as open'] : open
   }
 
   async audit(app: App): Promise<void> {
     const world = this.#world
     const found: unknown[] = []
-    for await (const { id } of app.runs({ of: 'graph' })) {
-      const run = app.run('graph', id)
-      const [graph, log] = await Promise.all([run.graph(), run.log()])
-      const result = await run.result().catch((error) => (error instanceof Refused ? CANCELLED : String(error)))
+    for await (const { id } of app.listRuns({ workflow: 'graph' })) {
+      const run = app.getRun('graph', id)
+      const [graph, log] = await Promise.all([run.graph(), run.history()])
+      const result = await run.result().catch((error) => (error instanceof Refused ? SKIPPED : String(error)))
       found.push(id, ...log.map(({ value }) => value))
-      for (const { what } of log) world.count(what)
+      for (const { type } of log) world.count(type)
       world.report([...this.#compare(graph, log, result)].map((problem) => `in the run ${id}, ${problem}`))
     }
     const ids = [...this.#started.keys(), ...this.#calls.map(({ id }) => id)].map((id) => [id, true] as const)
@@ -103,13 +103,13 @@ export class Graphs {
     }
   }
 
-  *#compare({ id, is, input, nodes }: RunGraph, log: readonly AuditEntry[], result: unknown): Generator<string> {
+  *#compare({ id, status, input, nodes }: RunGraph, log: readonly HistoryEvent[], result: unknown): Generator<string> {
     const graph = input as Sketch[]
-    const valuesOf = (...steps: AuditEntry['what'][]) =>
+    const valuesOf = (...steps: HistoryEvent['type'][]) =>
       log
-        .filter(({ what }) => steps.includes(what))
+        .filter(({ type }) => steps.includes(type))
         .map(({ node, value }): [number, unknown] => [Number(node!.slice(1)), value])
-    const [posts, replays] = [valuesOf('posted', 'amended'), valuesOf('replayed')]
+    const [posts, replays] = [valuesOf('signaled', 'overridden'), valuesOf('replayed')]
     for (const { node, execution, args } of this.#calls.filter((call) => call.id === id)) {
       const argsAfter = (count: number) =>
         oracle(graph, new Map(posts.slice(0, count)), replays.slice(0, execution))[node]!.args
@@ -118,14 +118,14 @@ export class Graphs {
         yield `${nodes[node]!.name} ran with ${JSON.stringify(args)}, not ${JSON.stringify(argsAfter(posts.length))}`
     }
     const completions = log
-      .filter(({ what }) => what === 'completed')
+      .filter(({ type }) => type === 'completed')
       .map(({ node, execution }) => `${node} ${execution}`)
     if (new Set(completions).size < completions.length) yield 'a task was completed twice'
     const ends = oracle(graph, new Map(posts), replays)
-    if (result !== (is === 'cancelled' ? CANCELLED : ends.at(-1)!.value)) yield `the result is ${result}`
+    if (result !== (status === 'terminated' ? SKIPPED : ends.at(-1)!.value)) yield `the result is ${result}`
     for (const [at, node] of nodes.entries()) {
-      if (node.type !== 'task' || (is === 'cancelled' && node.is === 'cancelled')) continue
-      const found = [node.is === 'completed' ? node.value : node.is, node.execution]
+      if (node.type !== 'task' || (status === 'terminated' && node.status === 'skipped')) continue
+      const found = [node.status === 'completed' ? node.value : node.status, node.execution]
       const expected = [ends[at]!.value, ends[at]!.execution]
       if (!isEqual(found, expected)) yield `${node.name} has the value and execution ${found}, not ${expected}`
     }
@@ -133,17 +133,17 @@ export class Graphs {
 
   async #meddle(run: Run, graph: readonly Sketch[]): Promise<unknown> {
     const random = this.#random
-    const events = [...graph.keys()].filter((at) => ['event', 'replay'].includes(graph[at]!.type))
-    if (random.chance(0.02)) return run.cancel()
+    const events = [...graph.keys()].filter((at) => ['signal', 'replay'].includes(graph[at]!.type))
+    if (random.chance(0.02)) return run.terminate()
     if (events.length === 0 || random.chance(0.1)) return run.retry()
     const at = random.pick(events)
     // With several, some would keep the old value.
     const hasOneTaker = graph.filter(({ inputs }) => inputs.some(({ from }) => from === at)).length === 1
-    const verb = graph[at]!.type === 'replay' ? 'replay' : hasOneTaker && random.chance(0.5) ? 'amend' : 'post'
+    const verb = graph[at]!.type === 'replay' ? 'replay' : hasOneTaker && random.chance(0.5) ? 'override' : 'signal'
     return this.#give(run, verb, at)
   }
 
-  async #give(run: Run, verb: 'post' | 'amend' | 'replay', at: number): Promise<unknown> {
+  async #give(run: Run, verb: 'signal' | 'override' | 'replay', at: number): Promise<unknown> {
     const value = --this.#values
     try {
       await run[verb](`e${at}`, value)
@@ -163,23 +163,23 @@ export class Graphs {
     await this.#world.sleep(this.#random.between(0, 5))
   }
 
-  async #work({ id, key }: TaskContext, args: unknown[]): Promise<number> {
+  async #work({ runId, idempotencyKey }: TaskContext, args: unknown[]): Promise<number> {
     const random = this.#random
-    const [, node, execution] = /(\d+)\.(\d+)@\d+$/.exec(key)!.map(Number) as [number, number, number]
-    this.#calls.push({ id, node, execution, args })
+    const [, node, execution] = /(\d+)\.(\d+)@\d+$/.exec(idempotencyKey)!.map(Number) as [number, number, number]
+    this.#calls.push({ id: runId, node, execution, args })
     if (!this.#world.isHealed) {
       await this.#world.sleep(random.between(0, random.pick([5, 100, 1_000])))
-      if (random.chance(0.1)) throw new (random.pick([Error, Error, GiveUp]))(ON_PURPOSE)
-      if (random.chance(0.3)) await this.#raceWithReplay(id)
+      if (random.chance(0.1)) throw new (random.pick([Error, Error, NonRetryableError]))(ON_PURPOSE)
+      if (random.chance(0.3)) await this.#raceWithReplay(runId)
     }
     const value = compute(node, args)
-    if (value === CANCELLED) throw new CancelPath()
+    if (value === SKIPPED) throw new SkipBranch()
     return value
   }
 }
 
 /** Throws unless the error is one that faults or bad timing explain. */
 export function expectPassing(error: unknown): void {
-  const codes = 'OUTCOME_UNKNOWN UNAVAILABLE DEADLINE OVERLOADED NOT_NOW FINISHED EXPIRED ALREADY_POSTED TOO_OFTEN'
+  const codes = 'OUTCOME_UNKNOWN UNAVAILABLE DEADLINE OVERLOADED INVALID_STATE FINISHED EXPIRED ALREADY_SIGNALED TOO_MANY_REPLAYS'
   if (!codes.split(' ').includes((error as Refused).code)) throw error
 }

@@ -3,16 +3,16 @@ import type { SeededRandom } from '../../../src/testing/simulator/world/random.j
 
 /** A node of a random graph. 'near' and 'far' are tasks; a 'replay' belongs to the task after it. */
 export interface Sketch {
-  readonly type: 'near' | 'far' | 'event' | 'replay' | 'timer'
+  readonly type: 'near' | 'far' | 'signal' | 'replay' | 'timer'
   readonly inputs: readonly { readonly from: number; readonly isMaybe: boolean }[]
 }
 
-export const CANCELLED = 'cancelled'
+export const SKIPPED = 'skipped'
 
 /** What every task computes. So one wrong input shows in all behind it, and a replay changes what is cancelled. */
-export function compute(node: number, args: readonly unknown[]): number | typeof CANCELLED {
+export function compute(node: number, args: readonly unknown[]): number | typeof SKIPPED {
   const value = hash(JSON.stringify([node, args]))
-  return value % 7 === 0 ? CANCELLED : value
+  return value % 7 === 0 ? SKIPPED : value
 }
 
 /** How each node ends, given the data of the events that were posted and the replays in their order. */
@@ -24,14 +24,14 @@ export function oracle(
   const ends: { value: unknown; args: unknown[] | null; execution: number }[] = []
   for (const [at, { type, inputs }] of graph.entries()) {
     const needed = inputs.filter(({ from }) => graph[from]!.type !== 'replay')
-    const dead = needed.filter(({ from }) => ends[from]!.value === CANCELLED)
+    const dead = needed.filter(({ from }) => ends[from]!.value === SKIPPED)
     const runs = dead.length === 0 || (dead.every(({ isMaybe }) => isMaybe) && dead.length < needed.length)
     const args = runs
-      ? inputs.map(({ from }) => (ends[from]!.value === CANCELLED ? undefined : ends[from]!.value))
+      ? inputs.map(({ from }) => (ends[from]!.value === SKIPPED ? undefined : ends[from]!.value))
       : null
     const replay = replays.findLastIndex(([node]) => node === at)
-    const others = { event: posted.get(at) ?? CANCELLED, replay: replays[replay]?.[1], timer: undefined }
-    const value = args === null ? CANCELLED : type === 'near' || type === 'far' ? compute(at, args) : others[type]
+    const others = { signal: posted.get(at) ?? SKIPPED, replay: replays[replay]?.[1], timer: undefined }
+    const value = args === null ? SKIPPED : type === 'near' || type === 'far' ? compute(at, args) : others[type]
     ends.push({ value, args, execution: Math.max(replay + 1, ...inputs.map(({ from }) => ends[from]!.execution)) })
   }
   return ends
@@ -42,10 +42,10 @@ export function drawGraph(random: SeededRandom): Sketch[] {
   const graph: Sketch[] = []
   for (let left = 2 + random.below(6); left > 0; left--) {
     const type = random.pick(
-      left === 1 ? (['near', 'far'] as const) : (['near', 'near', 'near', 'far', 'event', 'timer'] as const),
+      left === 1 ? (['near', 'far'] as const) : (['near', 'near', 'near', 'far', 'signal', 'timer'] as const),
     )
     const sources = [...graph.keys()].filter(
-      (at) => type !== 'event' && graph[at]!.type !== 'replay' && random.chance(0.5),
+      (at) => type !== 'signal' && graph[at]!.type !== 'replay' && random.chance(0.5),
     )
     const inputs = sources.slice(-3).map((from) => ({ from, isMaybe: random.chance(0.5) }))
     if (type === 'near' && random.chance(0.4))

@@ -3,7 +3,7 @@ import { runSuite } from '../entities/suite.js'
 import { drawWorkflowPlan, smallLimits } from './simulation.js'
 
 const STEPS =
-  'started posted due completed failed declined reassigned unserved discarded retried amended replayed cancelled refused'
+  'started signaled timerFired completed failed skipped reassigned noWorker discarded retried overridden replayed terminated rejected'
 
 await runSuite({
   name: 'workflows',

@@ -31,27 +31,26 @@ export class Streams {
     const [List, Copy] = [listKind('list', groups), listKind('copy', 1)]
     const note = task(
       'note',
-      {},
-      ({ id, key }) => void this.#keys.set(id, (this.#keys.get(id) ?? new Set<string>()).add(key)),
+      ({ runId, idempotencyKey }) => void this.#keys.set(runId, (this.#keys.get(runId) ?? new Set<string>()).add(idempotencyKey)),
     )
     const batch = {
-      most: random.pick([1, 3, 500]),
-      bytes: random.pick([200, 100_000]),
-      lingerMs: random.pick([0, 200]),
+      maxSize: random.pick([1, 3, 500]),
+      maxBytes: random.pick([200, 100_000]),
+      linger: random.pick([0, 200]),
     }
     const options = {
-      of: List,
-      parallel: 1 + random.below(groups),
+      source: List,
+      partitions: 1 + random.below(groups),
       batch,
-      tries: random.pick([1, 2]),
-      within: '2s',
+      maxAttempts: random.pick([1, 2]),
+      timeout: '2s',
     } as const
     const poison = random.pick([5, 13, 1_000])
     this.#world = world
     this.#random = random
-    this.hosted = { List, Copy, note, brief: workflow('brief', { groups: 1, keep: '1s' }, (w) => w.run(note)) }
+    this.hosted = { List, Copy, note, brief: workflow('brief', { groups: 1, retention: '1s' }, (w) => w.run(note)) }
     this.consumer = consumer('copier', options, async (commits, out) => {
-      if (commits.length > batch.most) world.report([`a batch has ${commits.length} commits`])
+      if (commits.length > batch.maxSize) world.report([`a batch has ${commits.length} commits`])
       for (const { id, events } of commits) {
         const [, item] = events[0]!
         out.put([id], [...((await out.get<number[]>([id])) ?? []), item])
@@ -71,7 +70,7 @@ export class Streams {
         const list = app.entity(List, random.pick(IDS))
         calls.push((random.chance(0.1) ? list.idle() : list.add(calls.length + 1)).catch(expectPassing))
       }
-      if (random.chance(0.4)) calls.push(app.start(brief, {}).catch(expectPassing))
+      if (random.chance(0.4)) calls.push(app.start(brief).catch(expectPassing))
     }
     await Promise.all(calls)
   }
@@ -79,10 +78,10 @@ export class Streams {
   async unrest(app: App): Promise<string[]> {
     const { List, Copy, brief } = this.hosted
     const copier = app.consumer(this.consumer)
-    const { behind, setAside, gaps } = await copier.status()
-    const { running, completed } = await app.runs({ of: brief }).counts()
-    if (setAside.length > 0) await copier.retry().catch(expectPassing)
-    if (behind + setAside.length + gaps > 0) return [`the consumer has ${JSON.stringify({ behind, setAside, gaps })}`]
+    const { lag, deadLetters, gaps } = await copier.status()
+    const { running, completed } = await app.listRuns({ workflow: brief }).counts()
+    if (deadLetters.length > 0) await copier.retry().catch(expectPassing)
+    if (lag + deadLetters.length + gaps > 0) return [`the consumer has ${JSON.stringify({ lag, deadLetters, gaps })}`]
     if (running > 0 || (completed > 0 && 'wakePeriodMs' in this.#world.plan.limits))
       return ['a brief run is not erased']
     const rows = new Map<unknown, unknown>()
@@ -104,7 +103,7 @@ export class Streams {
     for (const [id, { size }] of this.#keys)
       if (size > 1) world.report([`the brief run ${id} was started ${size} times`])
     for await (const { value } of app.consumer(this.consumer).rows<number[]>()) world.count('consumed', value.length)
-    world.count('erased', this.#keys.size - (await app.runs({ of: 'brief' }).counts()).completed)
+    world.count('erased', this.#keys.size - (await app.listRuns({ workflow: 'brief' }).counts()).completed)
     world.count(
       'set aside',
       world.hosts.all.flatMap(({ logs }) => logs).filter((line) => line.includes('is set aside')).length,

@@ -50,7 +50,7 @@ export async function hostsPage({ db }: Visit): Promise<Page> {
         count(host.groups),
         count(host.entities),
         lines(
-          Object.entries(host.tasks).map(([task, { running, atOnce }]) => `${task}: ${running} of ${count(atOnce)}`),
+          Object.entries(host.tasks).map(([task, { running, concurrency }]) => `${task}: ${running} of ${count(concurrency)}`),
         ),
         lines(Object.entries(host.queued).map(([task, queued]) => `${task}: ${count(queued)}`)),
       ].map((cell, column) => (host.up || column < 4) && cell),

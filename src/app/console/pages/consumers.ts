@@ -6,16 +6,16 @@ import type { Visit } from '../visit.js'
 export async function consumersPage(visit: Visit): Promise<Page> {
   const kinds = await visit.kinds('consumer')
   const all = await Promise.all(kinds.map(async (kind) => ({ ...kind, ...(await readConsumer(visit.db, kind)) })))
-  const rows = all.map(({ app, kind, of, parts, behind, setAside, gaps }) => {
-    const held = setAside.reduce((sum, { commits }) => sum + commits, 0)
-    return [app, kind, link('/entities', { app, kind: of }, of), parts, count(behind), count(held), count(gaps)]
+  const rows = all.map(({ app, kind, source, partitions, lag, deadLetters, gaps }) => {
+    const held = deadLetters.reduce((sum, { commits }) => sum + commits, 0)
+    return [app, kind, link('/entities', { app, kind: source }, source), partitions, count(lag), count(held), count(gaps)]
   })
-  const troubles = all.map(({ app, kind, of, setAside }) => {
-    const held = setAside.map(({ id, n, commits, error }) => [
-      link('/entity', { app, kind: of, id, at: n }, `${of}/${id}`),
+  const troubles = all.map(({ app, kind, source, deadLetters }) => {
+    const held = deadLetters.map(({ id, revision, commits, error }) => [
+      link('/entity', { app, kind: source, id, at: revision }, `${source}/${id}`),
       error,
       count(commits - 1),
-      action(urlOf('/consumers', { app, kind, id, skip: n }), `Go on without commit ${n}`, { isFinal: true }),
+      action(urlOf('/consumers', { app, kind, id, skip: revision }), `Go on without commit ${revision}`, { isFinal: true }),
     ])
     const retry = action(urlOf('/consumers', { app, kind }), 'Try all of them again now')
     return (

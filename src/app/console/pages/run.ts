@@ -2,7 +2,7 @@ import { wrongArgument } from '../../../common/base/arguments.js'
 import { valueToJson } from '../../../client/data/value-json.js'
 import { nameOf } from '../../entity/rows.js'
 import { isFinished } from '../../workflow/run.js'
-import type { AuditEntry, GraphNode, RunGraph } from '../../workflow/types.js'
+import type { HistoryEvent, GraphNode, RunGraph } from '../../workflow/types.js'
 import { readHosts } from '../../host/inspect/lists.js'
 import { readAudit, readGraph } from '../../host/inspect/runs.js'
 import type { Run } from '../../host/run-types.js'
@@ -15,12 +15,12 @@ import type { Visit } from '../visit.js'
 const LOG_ROWS = 500
 
 const repairs: Readonly<Record<string, (run: Run, name: string, data: unknown) => Promise<string>>> = {
-  post: (run, name, data) => run.post(name, data).then(() => `${name} is posted.`),
-  amend: (run, name, data) => run.amend(name, data).then(() => `${name} is amended.`),
+  signal: (run, name, data) => run.signal(name, data).then(() => `${name} is posted.`),
+  override: (run, name, data) => run.override(name, data).then(() => `${name} is amended.`),
   replay: (run, name, data) => run.replay(name, data).then(() => `${name} is replayed.`),
   retry: (run, name) => run.retry(name).then(() => `${name} is tried again.`),
   complete: (run, name, data) => run.complete(name, data).then(() => `${name} is completed.`),
-  cancel: (run) => run.cancel().then(() => 'The run is cancelled.'),
+  terminate: (run) => run.terminate().then(() => 'The run is cancelled.'),
 }
 
 export async function runPage(visit: Visit): Promise<Page> {
@@ -29,23 +29,23 @@ export async function runPage(visit: Visit): Promise<Page> {
   const own = { app, kind, id: key.id }
   const [graph, log] = await Promise.all([readGraph(visit.db, key), readAudit(visit.db, key)])
   const absent = absenceOf(graph, await readHosts(visit.db, [app], Date.now()))
-  const problems = graph.nodes.filter(({ is, isUnserved }) => is === 'sidelined' || isUnserved)
+  const problems = graph.nodes.filter(({ status, hasNoWorker }) => status === 'sidelined' || hasNoWorker)
   const nodes = graph.nodes.map((node) => [
     node.name,
     node.task ?? node.type,
-    badge(node.is),
-    lines([value(node.value), node.error, node.dueMs !== undefined && [`${dueText(node)} `, time(node.dueMs)]]),
+    badge(node.status),
+    lines([value(node.value), node.error, node.dueAt !== undefined && [`${dueText(node)} `, time(node.dueAt)]]),
   ])
-  const cancel = action(urlOf('/run', { ...own, do: 'cancel' }), 'Cancel the run, and abort its tasks', {
+  const cancel = action(urlOf('/run', { ...own, do: 'terminate' }), 'Cancel the run, and abort its tasks', {
     isFinal: true,
   })
   const buttons = [
     ...graph.nodes.flatMap((node) => [...buttonsOf(graph, node, own)]),
-    ...(isFinished(graph.is) ? [] : [cancel]),
+    ...(isFinished(graph.status) ? [] : [cancel]),
   ]
   const to = visit.number('to') ?? log.length
   const from = Math.max(0, to - LOG_ROWS)
-  const body = html`<p><span id="status">${badge(graph.is)}</span> since ${time(graph.sinceMs)} · workflow version ${graph.version}${graph.fairnessKey && ` · key ${graph.fairnessKey}`} · ${link('/run', own, 'Refresh')} · ${link('/runs', { app, kind }, 'All runs')}${['JSON', 'Mermaid', 'SVG'].map((as) => [' · ', link('/graph', { ...own, as }, as)])}</p>
+  const body = html`<p><span id="status">${badge(graph.status)}</span> since ${time(graph.updatedAt)} · workflow version ${graph.version}${graph.fairnessKey && ` · key ${graph.fairnessKey}`} · ${link('/run', own, 'Refresh')} · ${link('/runs', { app, kind }, 'All runs')}${['JSON', 'Mermaid', 'SVG'].map((as) => [' · ', link('/graph', { ...own, as }, as)])}</p>
 ${absent && note('bad', absent)}${problems.slice(0, 5).map(({ name, error }) => note('bad', `${name}: ${error}`))}
 <div class="scroll graph">${new Html(await toSvg(graph))}</div>
 ${lines([graph.input !== undefined && ['Input: ', value(graph.input)], 'result' in graph && ['Result: ', value(graph.result)]])}
@@ -57,32 +57,32 @@ ${table(['Step', 'Time', 'What', 'Of', 'Details'], log.slice(from, to).map(logRo
 }
 
 function* buttonsOf(graph: RunGraph, node: GraphNode, own: Params): Generator<Html> {
-  const { name, type, is } = node
+  const { name, type, status } = node
   const button = (what: string, label: string, data?: string) =>
     action(
       urlOf('/run', { ...own, do: what, name }),
       label,
       data === undefined ? {} : { data: `${data} of ${name}`, given: node.value },
     )
-  const hasFailed = (each: GraphNode) => each.is === 'errored' || each.is === 'sidelined'
+  const hasFailed = (each: GraphNode) => each.status === 'retrying' || each.status === 'sidelined'
   const takers = graph.nodes.filter((each) => each.type === 'task' && each.inputs.some(({ from }) => from === name))
   const failed = takers.filter(hasFailed).map((each) => each.name)
-  if (type === 'replay' && graph.is !== 'cancelled' && (failed.length > 0 || takers[0]!.is === 'completed')) {
+  if (type === 'replay' && graph.status !== 'terminated' && (failed.length > 0 || takers[0]!.status === 'completed')) {
     yield button('replay', `Replay: run ${takers[0]!.name} and all behind it again`, 'Data')
   }
-  if (isFinished(graph.is)) return
-  if (type === 'event' && is === 'pending' && !node.isPosted) yield button('post', `Post ${name}`, 'Data')
+  if (isFinished(graph.status)) return
+  if (type === 'signal' && status === 'pending' && !node.isScheduled) yield button('signal', `Post ${name}`, 'Data')
   if (hasFailed(node)) yield button('retry', `Try ${name} again now`)
-  if (hasFailed(node) || node.isUnserved) yield button('complete', `Complete ${name} without running it`, 'Result')
+  if (hasFailed(node) || node.hasNoWorker) yield button('complete', `Complete ${name} without running it`, 'Result')
   if (type !== 'replay' && 'value' in node && failed.length > 0) {
-    yield button('amend', `Amend ${name}, and try ${failed.join(', ')} again`, 'New value')
+    yield button('override', `Amend ${name}, and try ${failed.join(', ')} again`, 'New value')
   }
 }
 
-function logRow(entry: AuditEntry): Content[] {
+function logRow(entry: HistoryEvent): Content[] {
   const aside = [tryOf(entry), changesOf(entry)].filter(Boolean).join('; ')
   const details = lines([entry.error, value(entry.value), html`<span class="dim">${aside}</span>`])
-  return [entry.n, time(entry.atMs), badge(entry.what), entry.node, details]
+  return [entry.revision, time(entry.timestamp), badge(entry.type), entry.node, details]
 }
 
 export async function graphFile(visit: Visit): Promise<{ type: string; text: string }> {
@@ -99,5 +99,5 @@ export async function repairRun(visit: Visit): Promise<string> {
   const what = visit.text('do')
   if (!Object.hasOwn(repairs, what)) throw wrongArgument('do', what, Object.keys(repairs).join(', '))
   const data = visit.json('data')
-  return visit.withApp((app) => repairs[what]!(app.run(group[1], id), visit.optional('name') ?? '', data))
+  return visit.withApp((app) => repairs[what]!(app.getRun(group[1], id), visit.optional('name') ?? '', data))
 }

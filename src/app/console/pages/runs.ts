@@ -14,13 +14,13 @@ export async function runsPage(visit: Visit): Promise<Page> {
   if (is !== undefined && !RUN_STATUSES.includes(is)) throw wrongArgument('is', is, RUN_STATUSES.join(', '))
   const own = { app, kind, is, since: visit.optional('since'), until: visit.optional('until') }
   const afterMs = visit.number('afterMs')
-  const after = afterMs === undefined ? undefined : { sinceMs: afterMs, id: visit.text('after') }
+  const after = afterMs === undefined ? undefined : { updatedAt: afterMs, id: visit.text('after') }
   const [counts, hosts, { rows, last }] = await Promise.all([
     countRuns(visit.db, stored),
     readHosts(visit.db, [app], Date.now()),
     firstPage(searchRuns(visit.db, stored, is === undefined ? RUN_STATUSES : [is], { ...timesOf(visit), after })),
   ])
-  const needs = Object.entries(counts.needs).map(([task, runs]) => {
+  const needs = Object.entries(counts.requiredTasks).map(([task, runs]) => {
     return { task, runs, hosts: hosts.filter(({ up, tasks }) => up && task in tasks).length }
   })
   const problems = await Promise.all(rows.map((run) => readProblem(visit.db, stored, run)))
@@ -41,13 +41,13 @@ ${table(
   ['Run', 'Status', 'Since', 'Problem'],
   rows.map((run, at) => [
     link('/run', { app, kind, id: run.id }, run.id),
-    badge(run.is),
-    time(run.sinceMs),
+    badge(run.status),
+    time(run.updatedAt),
     problems[at],
   ]),
   'No such run.',
 )}
-<p>${last && link('/runs', { ...own, after: last.id, afterMs: last.sinceMs }, 'Older runs')}</p>
+<p>${last && link('/runs', { ...own, after: last.id, afterMs: last.updatedAt }, 'Older runs')}</p>
 <h2>Tasks needed by open runs</h2>
 ${table(
   ['Task', 'Runs', 'Hosts that run it'],
@@ -74,7 +74,7 @@ async function overview(visit: Visit): Promise<Page> {
 
 export async function retryRuns(visit: Visit): Promise<string> {
   const { kind } = await visit.kind('workflow')
-  const retried = await visit.withApp((app) => app.runs({ of: kind, is: 'stuck', ...timesOf(visit) }).retry())
+  const retried = await visit.withApp((app) => app.listRuns({ workflow: kind, status: 'stuck', ...timesOf(visit) }).retry())
   return `Runs retried: ${count(retried)}.`
 }
 

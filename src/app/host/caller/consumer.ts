@@ -1,7 +1,7 @@
 import { expectArgument } from '../../../common/base/arguments.js'
 import type { TupleElement } from '../../../common/base/tuple.js'
 import { partId, partOf } from '../../consumer/part.js'
-import type { ConsumerStatus, Consuming } from '../../consumer/types.js'
+import type { ConsumerStatus, ConsumerHandle } from '../../consumer/types.js'
 import { expectId } from '../../entity/definition.js'
 import { Refused } from '../../entity/outcome.js'
 import { groupNumber, keys, type RowKey } from '../../entity/rows.js'
@@ -9,7 +9,7 @@ import { readConsumer } from '../inspect/consumers.js'
 import { groupsOf } from '../inspect/lists.js'
 import { type AppContext, callBuiltIn, kindOf, storedKind } from './built-in.js'
 
-export class ConsumerHandle implements Consuming {
+export class ConsumerClient implements ConsumerHandle {
   readonly #context: AppContext
   readonly #kind: string
 
@@ -22,26 +22,26 @@ export class ConsumerHandle implements Consuming {
     return readConsumer(this.#context.db, await this.#stored())
   }
 
-  async *rows<T>(prefix: RowKey = []): AsyncGenerator<{ part: number; key: TupleElement[]; value: T }> {
+  async *rows<T>(prefix: RowKey = []): AsyncGenerator<{ partition: number; key: TupleElement[]; value: T }> {
     expectArgument('the prefix', prefix, 'an array')
     for (const group of groupsOf(await this.#stored())) {
       for await (const { key, value } of this.#context.db.scan<T>({ prefix: keys.index(group, 'rows', ...prefix) })) {
-        yield { part: group[2], key: (key as RowKey).slice(2), value }
+        yield { partition: group[2], key: (key as RowKey).slice(2), value }
       }
     }
   }
 
   async retry(): Promise<void> {
     const stored = await this.#stored()
-    await Promise.all(groupsOf(stored).map(([, , part]) => this.#call(partId(part, stored.groups), 'retry')))
+    await Promise.all(groupsOf(stored).map(([, , partition]) => this.#call(partId(partition, stored.groups), 'retry')))
   }
 
   async skip(id: string, n: number): Promise<void> {
     expectId('the id', id)
     expectArgument('n', n, 'a whole number from 1')
-    const held = (await this.status()).setAside.find((each) => each.id === id)
-    if (held !== undefined && held.n > n)
-      throw new Refused('NOT_FOUND', `commit ${held.n} of ${id} is set aside, not ${n}`)
+    const held = (await this.status()).deadLetters.find((each) => each.id === id)
+    if (held !== undefined && held.revision > n)
+      throw new Refused('NOT_FOUND', `commit ${held.revision} of ${id} is set aside, not ${n}`)
     const { groups: parts, source } = await this.#stored()
     const { groups } = await storedKind(this.#context, 'entity', source!)
     await this.#call(partId(partOf(groupNumber(id, groups), { groups, parts }), parts), 'skip', id, n)

@@ -1,17 +1,19 @@
+import { durationMs } from '../../../common/base/duration.js'
 import { expectOptions } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { expectId } from '../../entity/definition.js'
 import { type EntityKey, groupNumber } from '../../entity/rows.js'
 import { encodeChecked } from '../../entity/values.js'
 import { checkGraph } from '../../workflow/graph.js'
-import type { AuditEntry, RunGraph } from '../../workflow/types.js'
+import type { HistoryEvent, RunGraph } from '../../workflow/types.js'
 import { workflowOf } from '../../workflow/workflow.js'
 import { readAudit, readGraph } from '../inspect/runs.js'
 import type { Run, StartOptions } from '../run-types.js'
 import { type AppContext, callBuiltIn, kindOf, storedKind } from './built-in.js'
-import { expectDeadline } from './handle.js'
 
-export async function startRun(context: AppContext, of: unknown, options: StartOptions, input: unknown): Promise<Run> {
+const RESULT_TIMEOUT_MS_MAX = 600_000
+
+export async function startRun(context: AppContext, of: unknown, input: unknown, options: StartOptions = {}): Promise<Run> {
   expectOptions(options, { id: 'a string or nothing', fairnessKey: 'a string or nothing' })
   const { id = context.newCallId(), fairnessKey = '' } = options
   if (fairnessKey !== '') expectId('fairnessKey', fairnessKey)
@@ -37,11 +39,11 @@ export class RunHandle implements Run {
 
   async result(options: Parameters<Run['result']>[0] = {}): Promise<unknown> {
     const { requests, polls } = this.#context
-    const { deadlineMs = this.#context.deadlineMs, ...others } = options
-    const isEndless = deadlineMs === Number.POSITIVE_INFINITY
-    expectOptions(isEndless ? others : options, { deadlineMs: 'a number or nothing' })
-    if (!isEndless) expectDeadline(deadlineMs)
-    const pending = requests.query({ op: 'result', kind: this.workflow, id: this.id }, isEndless ? null : deadlineMs)
+    const { timeout = this.#context.deadlineMs, ...others } = options
+    const isEndless = timeout === Number.POSITIVE_INFINITY
+    expectOptions(isEndless ? others : options, { timeout: 'a string or a number or nothing' })
+    const waitMs = isEndless ? null : durationMs('timeout', timeout, { minMs: 1, maxMs: RESULT_TIMEOUT_MS_MAX })
+    const pending = requests.query({ op: 'result', kind: this.workflow, id: this.id }, waitMs)
     const end = () => pending.fail({ code: 'CANCELLED', message: 'the app is closed; the run goes on' })
     polls.add(end)
     try {
@@ -50,19 +52,19 @@ export class RunHandle implements Run {
       if (!(error instanceof HoldfastError) || (error.code !== 'DEADLINE' && error.code !== 'UNAVAILABLE')) throw error
       const name = `${this.workflow}/${this.id}`
       const advice = `it goes on: ask again, or see what it waits for with holdfast run ${name}`
-      throw new HoldfastError('DEADLINE', `${name} has no result after ${deadlineMs} ms; ${advice}`, { cause: error })
+      throw new HoldfastError('DEADLINE', `${name} has no result after ${waitMs} ms; ${advice}`, { cause: error })
     } finally {
       polls.delete(end)
     }
   }
 
-  async post(event: string, data?: unknown, options: Parameters<Run['post']>[2] = {}): Promise<void> {
+  async signal(event: string, data?: unknown, options: Parameters<Run['signal']>[2] = {}): Promise<void> {
     expectOptions(options, { at: 'a number or a Date or nothing' })
-    await this.#call('post', event, data, Math.max(0, Math.ceil(Number(options.at ?? 0))))
+    await this.#call('signal', event, data, Math.max(0, Math.ceil(Number(options.at ?? 0))))
   }
 
-  async amend(name: string, data: unknown): Promise<void> {
-    await this.#call('amend', name, data)
+  async override(name: string, data: unknown): Promise<void> {
+    await this.#call('override', name, data)
   }
 
   async replay(event: string, data: unknown): Promise<void> {
@@ -77,15 +79,15 @@ export class RunHandle implements Run {
     await this.#call('complete', task, result)
   }
 
-  async cancel(): Promise<void> {
-    await this.#call('cancel')
+  async terminate(): Promise<void> {
+    await this.#call('terminate')
   }
 
   async graph(): Promise<RunGraph> {
     return readGraph(this.#context.db, await this.#key())
   }
 
-  async log(): Promise<AuditEntry[]> {
+  async history(): Promise<HistoryEvent[]> {
     return readAudit(this.#context.db, await this.#key())
   }
 

@@ -5,38 +5,38 @@ import { isFinished } from '../../workflow/run.js'
 import type { RunStatus } from '../../workflow/types.js'
 import type { StoredKind } from '../inspect/lists.js'
 import { countRuns, RUN_STATUSES, searchRuns } from '../inspect/runs.js'
-import type { FoundRun, Run, RunCounts, RunFilter, Runs } from '../run-types.js'
+import type { RunSummary, Run, RunCounts, RunFilter, RunList } from '../run-types.js'
 import { type AppContext, kindOf, storedKind } from './built-in.js'
 import { RunHandle } from './run.js'
 
 const CALLS_AT_ONCE = 128
 
-export class RunSet implements Runs {
+export class RunSet implements RunList {
   readonly #context: AppContext
   readonly #kind: string
   readonly #filter: RunFilter
 
   constructor(context: AppContext, filter: RunFilter) {
     expectOptions(filter, {
-      of: 'a string or an object',
-      is: 'a string or nothing',
+      workflow: 'a string or an object',
+      status: 'a string or nothing',
       since: 'a number or a Date or nothing',
       until: 'a number or a Date or nothing',
       after: 'an object or nothing',
       limit: 'a whole number or nothing',
     })
-    const { is, after } = filter
-    if (is !== undefined && !RUN_STATUSES.includes(is)) throw wrongArgument('is', is, RUN_STATUSES.join(', '))
+    const { status, after } = filter
+    if (status !== undefined && !RUN_STATUSES.includes(status)) throw wrongArgument('status', status, RUN_STATUSES.join(', '))
     if (after !== undefined) {
       expectId('after.id', after.id)
-      expectArgument('after.sinceMs', after.sinceMs, 'a whole number')
+      expectArgument('after.updatedAt', after.updatedAt, 'a whole number')
     }
     this.#context = context
-    this.#kind = kindOf('workflow', filter.of)
+    this.#kind = kindOf('workflow', filter.workflow)
     this.#filter = filter
   }
 
-  [Symbol.asyncIterator](): AsyncGenerator<FoundRun> {
+  [Symbol.asyncIterator](): AsyncGenerator<RunSummary> {
     return this.#search(RUN_STATUSES)
   }
 
@@ -48,12 +48,12 @@ export class RunSet implements Runs {
     return this.#forEachOpen(async (run) => (await run.retry()) > 0)
   }
 
-  cancel(): Promise<number> {
-    return this.#forEachOpen((run) => run.cancel().then(() => true))
+  terminate(): Promise<number> {
+    return this.#forEachOpen((run) => run.terminate().then(() => true))
   }
 
-  async *#search(among: readonly RunStatus[]): AsyncGenerator<FoundRun> {
-    const statuses = among.filter((each) => each === (this.#filter.is ?? each))
+  async *#search(among: readonly RunStatus[]): AsyncGenerator<RunSummary> {
+    const statuses = among.filter((each) => each === (this.#filter.status ?? each))
     yield* searchRuns(this.#context.db, await this.#stored(), statuses, this.#filter)
   }
 

@@ -49,7 +49,7 @@ export class Batches {
     let [count, commits, bytes] = [0, 0, 0]
     for (const { commit } of this.#items) {
       if (commit !== undefined) {
-        if (commits === this.#bounds.most || (commits > 0 && bytes + commit.bytes.length > this.#bounds.bytes)) break
+        if (commits === this.#bounds.maxSize || (commits > 0 && bytes + commit.bytes.length > this.#bounds.maxBytes)) break
         commits++
         bytes += commit.bytes.length
       }
@@ -65,8 +65,8 @@ export class Batches {
   }
 
   get #isFull(): boolean {
-    const { most, bytes } = this.#bounds
-    return this.#commits >= most || this.#bytes >= bytes || this.#items.length - this.#commits >= ITEMS_MAX
+    const { maxSize, maxBytes } = this.#bounds
+    return this.#commits >= maxSize || this.#bytes >= maxBytes || this.#items.length - this.#commits >= ITEMS_MAX
   }
 
   async #read(): Promise<void> {
@@ -90,7 +90,7 @@ export class Batches {
       this.#isScanning = item.token === null
     }
     if (item.commit === undefined) return
-    if (this.#commits++ % this.#bounds.most === 0) this.#firstMs = this.#ports.clock.monotonicMs()
+    if (this.#commits++ % this.#bounds.maxSize === 0) this.#firstMs = this.#ports.clock.monotonicMs()
     this.#bytes += item.commit.bytes.length
   }
 }

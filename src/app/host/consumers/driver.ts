@@ -76,7 +76,7 @@ export class PartDriver implements Driver {
     const batches = new Batches(this.#ports, this.#definition, source.read(this.#stop.signal), () => this.#wake())
     for (;;) {
       await this.#maybeRetryHeld()
-      if (batches.dueMs <= this.#nowMs()) await this.#consume(batches.take(), this.#definition.tries)
+      if (batches.dueMs <= this.#nowMs()) await this.#consume(batches.take(), this.#definition.maxAttempts)
       else await this.#waitUntil(Math.min(batches.dueMs, this.#retry.atMs))
     }
   }
@@ -171,7 +171,7 @@ export class PartDriver implements Driver {
       )
       if (result instanceof Effects) {
         await this.#commit(result, rows, (t) => t.emit('released', { id, commits: commits.length }))
-        size = Math.min(2 * size, this.#definition.batch.most)
+        size = Math.min(2 * size, this.#definition.batch.maxSize)
       } else if (commits.length > 1) size = 1
       else {
         const error = messageOf(result.error)
@@ -189,7 +189,7 @@ export class PartDriver implements Driver {
       let bytes = 0
       for await (const { key, value } of this.#ports.db.scan<HeldRow>({ prefix, limit })) {
         bytes += value.commit.length
-        if (commits.length > 0 && bytes > this.#definition.batch.bytes) break
+        if (commits.length > 0 && bytes > this.#definition.batch.maxBytes) break
         commits.push({ id, n: (key as RowKey)[3] as number, bytes: value.commit, error: value.error })
       }
       return commits

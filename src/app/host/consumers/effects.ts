@@ -3,7 +3,7 @@ import { HoldfastError } from '../../../common/base/errors.js'
 import { decodeTuple, encodeTuple } from '../../../common/base/tuple.js'
 import type { ConsumerDefinition } from '../../consumer/consumer.js'
 import type { PartTurn } from '../../consumer/part.js'
-import type { Output } from '../../consumer/types.js'
+import type { ConsumerContext } from '../../consumer/types.js'
 import { definitionOf, expectId, type Handler } from '../../entity/definition.js'
 import { type Commit, keys, type RowKey, type RowWrite } from '../../entity/rows.js'
 import { decode, encodeChecked } from '../../entity/values.js'
@@ -25,18 +25,18 @@ export class Effects {
 
 /** @throws what the handler does; HoldfastError DEADLINE, CANCELLED. */
 export async function runHandler(group: Group, commits: readonly StoredCommit[], stop: AbortSignal): Promise<Effects> {
-  const { handler, withinMs } = group.definition as ConsumerDefinition
+  const { handler, timeoutMs } = group.definition as ConsumerDefinition
   const effects = new Effects()
   if (commits.length === 0) return effects
   const batch = commits.map(({ id, n, bytes }) => {
     const { at, events } = decode<Commit>(bytes)
-    return { id, n, atMs: at, events }
+    return { id, revision: n, timestamp: at, events }
   })
   const controller = new AbortController()
   const { signal } = controller
   const onStop = () => controller.abort(stop.reason)
-  const cancel = group.host.ports.clock.setTimer(withinMs, () => {
-    controller.abort(new HoldfastError('DEADLINE', `it did not end within ${withinMs} ms`))
+  const cancel = group.host.ports.clock.setTimer(timeoutMs, () => {
+    controller.abort(new HoldfastError('DEADLINE', `it did not end within ${timeoutMs} ms`))
   })
   let isOver = false
   const open = () => {
@@ -57,7 +57,7 @@ export async function runHandler(group: Group, commits: readonly StoredCommit[],
   }
 }
 
-function outputOf(group: Group, open: () => Effects, signal: AbortSignal): Output {
+function outputOf(group: Group, open: () => Effects, signal: AbortSignal): ConsumerContext {
   const { db, limits } = group.host.ports
   const locate = (given: RowKey) => {
     expectArgument('the key', given, 'an array')
@@ -73,7 +73,7 @@ function outputOf(group: Group, open: () => Effects, signal: AbortSignal): Outpu
     effects.rows.set(slot, { key, value })
   }
   return {
-    part: group.key[2],
+    partition: group.key[2],
     signal,
     put: (key, value) => write(key, encodeChecked('a row', value, limits)),
     delete: (key) => write(key, null),

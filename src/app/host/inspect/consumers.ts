@@ -9,14 +9,14 @@ import { readTail } from '../log.js'
 import { groupsOf, readHeads, type StoredKind } from './lists.js'
 
 export async function readConsumer(db: Holdfast, consumer: StoredKind & KindRow): Promise<ConsumerStatus> {
-  const { app, source: of = '', groups: parts } = consumer
-  const { groups } = (await db.get<KindRow>(keys.kinds(app, of)))!
-  const states = await Promise.all(groupsOf(consumer).map((part) => readPart(db, part, of, parts)))
-  const heads = await readHeads(db, { app, kind: of, groups })
+  const { app, source = '', groups: partitions } = consumer
+  const { groups } = (await db.get<KindRow>(keys.kinds(app, source)))!
+  const states = await Promise.all(groupsOf(consumer).map((part) => readPart(db, part, source, partitions)))
+  const heads = await readHeads(db, { app, kind: source, groups })
   const sum = (numbers: readonly number[]) => numbers.reduce((a, b) => a + b, 0)
   const behind = sum(heads.map((head) => head?.changes ?? 0)) - sum(states.flatMap(({ consumed }) => consumed))
-  const setAside = states.flatMap((state) => state.setAside)
-  return { of, parts, behind: Math.max(0, behind), setAside, gaps: sum(states.map(({ gaps }) => gaps)) }
+  const deadLetters = states.flatMap((state) => state.deadLetters)
+  return { source, partitions, lag: Math.max(0, behind), deadLetters, gaps: sum(states.map(({ gaps }) => gaps)) }
 }
 
 async function readPart(db: Holdfast, group: GroupKey, source: string, parts: number) {
@@ -24,11 +24,11 @@ async function readPart(db: Holdfast, group: GroupKey, source: string, parts: nu
   const { tail } = await readTail(db, key)
   const { offset, held, gaps } = new Machine(partDefinition(group[1], parts), key, tail, appLimits).state as PartState
   const { cursors } = offset ?? (await readOrigin(db, keys.origin(group, source, parts)))
-  const setAside = []
+  const deadLetters = []
   for (const { id, commits } of held) {
     for await (const { key: row, value } of db.scan<HeldRow>({ prefix: keys.index(group, 'held', id), limit: 1 })) {
-      setAside.push({ id, n: (row as RowKey)[3] as number, commits, error: value.error ?? 'it is being tried' })
+      deadLetters.push({ id, revision: (row as RowKey)[3] as number, commits, error: value.error ?? 'it is being tried' })
     }
   }
-  return { consumed: Object.values(cursors).map(({ changes }) => changes), setAside, gaps }
+  return { consumed: Object.values(cursors).map(({ changes }) => changes), deadLetters, gaps }
 }

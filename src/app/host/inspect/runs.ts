@@ -16,18 +16,18 @@ import { decode } from '../../entity/values.js'
 import { notFound } from '../../workflow/commands.js'
 import type { State } from '../../workflow/run.js'
 import { auditOf, graphOf } from '../../workflow/sight.js'
-import type { AuditEntry, RunGraph, RunStatus } from '../../workflow/types.js'
+import type { HistoryEvent, RunGraph, RunStatus } from '../../workflow/types.js'
 import { anyWorkflow } from '../../workflow/workflow.js'
 import { readTail, rowsOldestFirst } from '../log.js'
-import type { FoundRun, RunCounts, RunFilter } from '../run-types.js'
+import type { RunSummary, RunCounts, RunFilter } from '../run-types.js'
 import { groupsOf, readHeads, type StoredKind } from './lists.js'
 
-export const RUN_STATUSES: readonly RunStatus[] = ['running', 'stuck', 'completed', 'cancelled']
+export const RUN_STATUSES: readonly RunStatus[] = ['running', 'stuck', 'completed', 'terminated']
 
 const PAGE_ROWS = { first: 16, last: 512 }
 const SCANS_AT_ONCE = 64
 
-type Position = Pick<FoundRun, 'id' | 'sinceMs'>
+type Position = Pick<RunSummary, 'id' | 'updatedAt'>
 
 /** @throws Refused NOT_FOUND */
 export async function readGraph(db: Holdfast, key: EntityKey): Promise<RunGraph> {
@@ -39,8 +39,8 @@ export async function readGraph(db: Holdfast, key: EntityKey): Promise<RunGraph>
 }
 
 /** @throws Refused NOT_FOUND */
-export async function readAudit(db: Holdfast, key: EntityKey): Promise<AuditEntry[]> {
-  const entries: AuditEntry[] = []
+export async function readAudit(db: Holdfast, key: EntityKey): Promise<HistoryEvent[]> {
+  const entries: HistoryEvent[] = []
   // A log that is being erased begins at a snapshot.
   let folded = { n: 0, state: {} as State }
   for await (const { kind, n, bytes } of rowsOldestFirst(db, key)) {
@@ -56,11 +56,11 @@ export async function readAudit(db: Holdfast, key: EntityKey): Promise<AuditEntr
 export async function readProblem(
   db: Holdfast,
   { app, kind, groups }: StoredKind,
-  { id, is }: FoundRun,
+  { id, status }: RunSummary,
 ): Promise<string> {
-  if (is !== 'stuck') return ''
+  if (status !== 'stuck') return ''
   const { nodes } = await readGraph(db, { group: [app, kind, groupNumber(id, groups)], id })
-  const node = nodes.find((each) => each.is === 'sidelined' || each.isUnserved)
+  const node = nodes.find((each) => each.status === 'sidelined' || each.hasNoWorker)
   return node === undefined ? '' : `${node.name}: ${node.error}`
 }
 
@@ -70,7 +70,7 @@ export async function countRuns(db: Holdfast, kind: StoredKind): Promise<RunCoun
     for (const [name, count] of Object.entries(head?.counts ?? {})) sums.set(name, (sums.get(name) ?? 0) + count)
   }
   const byStatus = Object.fromEntries(RUN_STATUSES.map((is) => [is, sums.get(is) ?? 0])) as Record<RunStatus, number>
-  return { ...byStatus, needs: Object.fromEntries([...sums].filter(([name]) => name.includes('@')).sort()) }
+  return { ...byStatus, requiredTasks: Object.fromEntries([...sums].filter(([name]) => name.includes('@')).sort()) }
 }
 
 /** Merges the indexes of all groups, newest first. The heads are read first: a mark moves from there to a row. */
@@ -78,24 +78,24 @@ export async function* searchRuns(
   db: Holdfast,
   kind: StoredKind,
   statuses: readonly RunStatus[],
-  { since = 0, until = Number.MAX_SAFE_INTEGER, after, limit = Number.POSITIVE_INFINITY }: Omit<RunFilter, 'of' | 'is'>,
-): AsyncGenerator<FoundRun> {
+  { since = 0, until = Number.MAX_SAFE_INTEGER, after, limit = Number.POSITIVE_INFINITY }: Omit<RunFilter, 'workflow' | 'status'>,
+): AsyncGenerator<RunSummary> {
   const sinceMs = Math.ceil(Number(since))
-  let last: Position = { sinceMs: Math.ceil(Number(until)), id: '' }
+  let last: Position = { updatedAt: Math.ceil(Number(until)), id: '' }
   if (after !== undefined && compare(after, last) < 0) last = after
-  if (last.sinceMs < sinceMs) return
+  if (last.updatedAt < sinceMs) return
   const heads = await readHeads(db, kind)
   const buffered = heads
     .flatMap((head) => head?.marks ?? [])
     .flatMap((mark) => (mark[0] === 'is' ? [foundIn(mark)] : []))
-    .filter((found) => statuses.includes(found.is) && found.sinceMs >= sinceMs)
-  const unread: (Iterator<FoundRun> | AsyncIterator<FoundRun>)[] = groupsOf(kind).flatMap((group) => {
+    .filter((found) => statuses.includes(found.status) && found.updatedAt >= sinceMs)
+  const unread: (Iterator<RunSummary> | AsyncIterator<RunSummary>)[] = groupsOf(kind).flatMap((group) => {
     const present = statuses.filter((is) => heads[group[2]]?.counts?.[is])
     return present.map((is) => scanIndex(db, group, { is, sinceMs, before: last }))
   })
   unread.push(buffered.sort((a, b) => compare(b, a)).values())
   /** The next run of each source, oldest first. */
-  const fronts: { found: FoundRun; source: (typeof unread)[number] }[] = []
+  const fronts: { found: RunSummary; source: (typeof unread)[number] }[] = []
   const advance = async (source: (typeof unread)[number]) => {
     const { value: found, done } = await source.next()
     if (!done) fronts.splice(fronts.findLastIndex((front) => compare(front.found, found) < 0) + 1, 0, { found, source })
@@ -117,11 +117,11 @@ async function* scanIndex(
   db: Holdfast,
   group: GroupKey,
   { is, sinceMs, before }: { is: RunStatus; sinceMs: number; before: Position },
-): AsyncGenerator<FoundRun> {
+): AsyncGenerator<RunSummary> {
   const start = keys.index(group, 'is', is, sinceMs)
   for (let limit = PAGE_ROWS.first, last = before; ; limit = Math.min(PAGE_ROWS.last, 2 * limit)) {
-    const end = keys.index(group, 'is', is, last.sinceMs, last.id)
-    const page: FoundRun[] = []
+    const end = keys.index(group, 'is', is, last.updatedAt, last.id)
+    const page: RunSummary[] = []
     for await (const { key } of db.scan({ start, end, limit, reverse: true, keysOnly: true })) {
       page.push(foundIn(key as RowKey))
     }
@@ -132,11 +132,11 @@ async function* scanIndex(
 }
 
 /** From a mark, or its key. */
-function foundIn(elements: readonly unknown[]): FoundRun {
-  const [is, sinceMs, id] = elements.slice(-3) as [RunStatus, number, string]
-  return { id, is, sinceMs }
+function foundIn(elements: readonly unknown[]): RunSummary {
+  const [status, updatedAt, id] = elements.slice(-3) as [RunStatus, number, string]
+  return { id, status, updatedAt }
 }
 
 function compare(a: Position, b: Position): number {
-  return a.sinceMs - b.sinceMs || compareIds(a.id, b.id)
+  return a.updatedAt - b.updatedAt || compareIds(a.id, b.id)
 }

@@ -139,7 +139,7 @@ function verbsOf(request: Request, type: KindType): readonly AppVerb[] {
 function verbOf({ name, caller }: Call, type: KindType): AppVerb {
   const isMessage = caller?.includes('/') && (type === 'entity' || caller !== OWN_CALLER)
   if (isMessage) return 'host'
-  return type === 'entity' || (type === 'workflow' && (name === 'start' || name === 'post')) ? 'call' : 'repair'
+  return type === 'entity' || (type === 'workflow' && (name === 'start' || name === 'signal')) ? 'call' : 'repair'
 }
 
 /** The host builds it from the input: one that a user brings could name any task, with any arguments. */

@@ -101,8 +101,8 @@ const hasFieldsOfRequest = byOp(
 const isRequest: Check = (value) => hasFieldsOfRequest(value) && requestBytes(value as Request) <= REQUEST_BYTES_MAX
 
 const isJob = objectOf({
-  ...{ kind: isText, id: isId, name: isText, group: isCount, task: isText, try: isCount, args: isBytes },
-  of: objectOf({ startedMs: isCount, node: isCount, attempt: isCount, execution: isCount }),
+  ...{ kind: isText, id: isId, name: isText, group: isCount, task: isText, attempt: isCount, args: isBytes },
+  jobId: objectOf({ startedAt: isCount, node: isCount, jobNumber: isCount, execution: isCount }),
 })
 
 const isOrder = byOp({

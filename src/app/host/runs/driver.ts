@@ -65,7 +65,7 @@ export class RunsDriver implements Driver, Issuer {
     const { id } = resident.key
     const run = runOf(resident)
     const before = this.#tickets.get(id) ?? NONE
-    const kept = before.filter((ticket) => isWanted(run, ticket.of) || this.#close(ticket))
+    const kept = before.filter((ticket) => isWanted(run, ticket.jobId) || this.#close(ticket))
     const issued = run === undefined ? NONE : this.#issue(id, run, kept, step === 'loaded' ? INHERITED : null)
     if (kept.length + issued.length === 0) this.#tickets.delete(id)
     else this.#tickets.set(id, [...kept, ...issued])
@@ -81,11 +81,11 @@ export class RunsDriver implements Driver, Issuer {
   serve(resident: Resident, request: RunRequest, respond: Respond): void {
     if (request.op === 'result') return this.#results.serve(resident, respond)
     const report = decode<Report>(request.args)
-    const ticket = this.#tickets.get(request.id)?.find(({ of }) => of.node === report.of.node)
-    const isOwed = ticket !== undefined && isWanted(runOf(resident), report.of) && report.ending.is !== 'late'
+    const ticket = this.#tickets.get(request.id)?.find(({ jobId }) => jobId.node === report.jobId.node)
+    const isOwed = ticket !== undefined && isWanted(runOf(resident), report.jobId) && report.ending.type !== 'late'
     const others = isOwed ? ticket.holders.filter(({ name }) => name !== report.host) : NONE
     // The error of a copy that was given up on must not end the one that took its place.
-    const isOvertaken = report.ending.is === 'failed' && others.length > 0 && others.length === ticket!.holders.length
+    const isOvertaken = report.ending.type === 'failed' && others.length > 0 && others.length === ticket!.holders.length
     if (!isOvertaken && isNews(runOf(resident), report)) {
       if (isOwed) ticket.holders = others
       if (!resident.step((t: RunTurn) => takeReport(t, report))) return respond(unavailable('the run takes no step'))
@@ -117,10 +117,10 @@ export class RunsDriver implements Driver, Issuer {
   }
 
   markUnserved(ticket: Ticket): void {
-    if (ticket.isUnserved) return
+    if (ticket.hasNoWorker) return
     this.#withRun(ticket, (resident) => {
-      if (!isWaiting(ticket) || ticket.isUnserved) return
-      ticket.isUnserved = resident.step((t: RunTurn) => markUnserved(t, ticket.of.node))
+      if (!isWaiting(ticket) || ticket.hasNoWorker) return
+      ticket.hasNoWorker = resident.step((t: RunTurn) => markUnserved(t, ticket.jobId.node))
       ticket.doubt = 'a host runs the task again'
     })
   }
@@ -144,32 +144,32 @@ export class RunsDriver implements Driver, Issuer {
     if (ticket === undefined) return this.#afterProof(() => worker.order({ op: 'abort', name }, () => {}))
     if (ticket.holders.includes(worker)) return
     this.#dispatcher.queueOf(ticket).entrust(worker, ticket, { op: 'follow', name })
-    if (ticket.isUnserved) this.#withRun(ticket, (resident) => this.#recordDoubt(resident, ticket))
+    if (ticket.hasNoWorker) this.#withRun(ticket, (resident) => this.#recordDoubt(resident, ticket))
   }
 
   #recordDoubt(resident: Resident, ticket: Ticket): void {
-    const { doubt, of } = ticket
-    if (doubt !== null) resident.step((t: RunTurn) => reassign(t, of.node, doubt))
+    const { doubt, jobId } = ticket
+    if (doubt !== null) resident.step((t: RunTurn) => reassign(t, jobId.node, doubt))
     ticket.doubt = null
-    ticket.isUnserved = false
+    ticket.hasNoWorker = false
   }
 
-  #issue(id: string, { nodes, key, startedMs }: Run, kept: readonly Ticket[], doubt: string | null): Ticket[] {
-    const known = kept.length === 0 ? null : new Set(kept.map(({ of }) => of.node))
+  #issue(id: string, { nodes, fairnessKey, startedAt }: Run, kept: readonly Ticket[], doubt: string | null): Ticket[] {
+    const known = kept.length === 0 ? null : new Set(kept.map(({ jobId }) => jobId.node))
     const issued: Ticket[] = []
     for (let node = 0; node < nodes.length; node++) {
-      const { is, spec, attempt, execution, isUnserved } = nodes[node]!
-      if (is !== 'running' || known?.has(node)) continue
-      const of = { startedMs, node, attempt, execution }
+      const { status, spec, jobNumber, execution, hasNoWorker } = nodes[node]!
+      if (status !== 'running' || known?.has(node)) continue
+      const jobId = { startedAt, node, jobNumber, execution }
       issued.push({
         issuer: this,
         id,
-        key,
+        key: fairnessKey,
         task: spec.of,
-        of,
+        jobId,
         isOpen: true,
         isQueued: true,
-        isUnserved,
+        hasNoWorker,
         doubt,
         holders: NONE,
       })
@@ -199,15 +199,15 @@ export class RunsDriver implements Driver, Issuer {
 
   /** The inputs of an open ticket do not change, so they are committed if its own step is. */
   #jobOf(run: Run, ticket: Ticket): Job {
-    const { id, task, of } = ticket
+    const { id, task, jobId } = ticket
     const [, kind, group] = this.#group.key
-    const node = run.nodes[of.node]!
+    const node = run.nodes[jobId.node]!
     const args = encode(argumentsOf(run, node))
-    return { kind, id, name: this.#nameOf(ticket), group, task, of, try: node.count + 1, args }
+    return { kind, id, name: this.#nameOf(ticket), group, task, jobId, attempt: node.count + 1, args }
   }
 
-  #nameOf({ id, of }: Ticket): string {
-    return `${this.#group.key[1]}/${id}/${of.startedMs}.${of.node}.${of.attempt}`
+  #nameOf({ id, jobId }: Ticket): string {
+    return `${this.#group.key[1]}/${id}/${jobId.startedAt}.${jobId.node}.${jobId.jobNumber}`
   }
 
   #isProven(withinMs: number): boolean {

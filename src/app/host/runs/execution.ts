@@ -3,7 +3,7 @@ import { messageOf } from '../../entity/outcome.js'
 import { decodeArguments } from '../../entity/values.js'
 import { sizeOfResult } from '../../workflow/commands.js'
 import type { Ending } from '../../workflow/jobs.js'
-import { CancelPath, GiveUp, type TaskDefinition } from '../../workflow/task.js'
+import { SkipBranch, NonRetryableError, type TaskDefinition } from '../../workflow/task.js'
 import type { TaskContext } from '../../workflow/types.js'
 import type { Job, Respond } from '../messages.js'
 import type { AppPorts } from '../ports.js'
@@ -48,10 +48,10 @@ export class Execution {
   async run(): Promise<void> {
     if (this.#phase !== 'waiting') return
     const { clock } = this.#host.ports
-    const { handler, withinMs } = this.#task
+    const { handler, timeoutMs } = this.#task
     this.#phase = 'running'
     this.#startedMs = clock.monotonicMs()
-    this.#cancelTimer = clock.setTimer(withinMs, () => this.#timeOut())
+    this.#cancelTimer = clock.setTimer(timeoutMs, () => this.#timeOut())
     let value: unknown
     try {
       value = await handler(new Context(this.#host.app, this), ...decodeArguments(this.job.args))
@@ -79,19 +79,19 @@ export class Execution {
   #end(endingOf: () => Ending): void {
     const ending = endingOf()
     // The function may have held up the timer.
-    if (this.#phase === 'running' && this.#tookMs() > this.#task.withinMs) this.#timeOut()
+    if (this.#phase === 'running' && this.#tookMs() > this.#task.timeoutMs) this.#timeOut()
     // What an aborted function returns may be half of a result. It is for the audit only.
     if (this.#phase === 'running') this.#host.report(this, ending, this.#tookMs())
-    else if (ending.is === 'completed') {
+    else if (ending.type === 'completed') {
       const why = this.#phase === 'aborted' ? 'it was aborted' : 'the time-out'
-      this.#host.report(this, { ...ending, is: 'late', error: `the result came after ${why}` }, this.#tookMs())
+      this.#host.report(this, { ...ending, type: 'late', error: `the result came after ${why}` }, this.#tookMs())
     }
     this.#phase = 'ended'
     this.stop()
   }
 
   #timeOut(): void {
-    const error = new HoldfastError('DEADLINE', `it did not end within ${this.#task.withinMs} ms`)
+    const error = new HoldfastError('DEADLINE', `it did not end within ${this.#task.timeoutMs} ms`)
     this.#host.report(this, this.#endingOf(error), this.#tookMs())
     this.#signal('timed out', error)
   }
@@ -104,14 +104,14 @@ export class Execution {
   }
 
   #endingOf(error: unknown): Ending {
-    if (error instanceof CancelPath) return { is: 'declined', error: messageOf(error.message) }
-    const { kind, id, task, try: tried } = this.job
-    const tries = error instanceof GiveUp ? 1 : this.#task.tries
+    if (error instanceof SkipBranch) return { type: 'skipped', error: messageOf(error.message) }
+    const { kind, id, task, attempt: tried } = this.job
+    const maxAttempts = error instanceof NonRetryableError ? 1 : this.#task.maxAttempts
     if (this.#phase === 'running') {
-      const message = `${task} of ${kind}/${id} failed, try ${tried}${tried < tries ? '' : ', the last'}: ${messageOf(error)}`
-      this.#host.ports.logger.log(tried < tries ? 'info' : 'warn', message, error instanceof GiveUp ? {} : { error })
+      const message = `${task} of ${kind}/${id} failed, try ${tried}${tried < maxAttempts ? '' : ', the last'}: ${messageOf(error)}`
+      this.#host.ports.logger.log(tried < maxAttempts ? 'info' : 'warn', message, error instanceof NonRetryableError ? {} : { error })
     }
-    return { is: 'failed', error: messageOf(error), tries }
+    return { type: 'failed', error: messageOf(error), maxAttempts }
   }
 
   #tookMs(): number {
@@ -122,26 +122,26 @@ export class Execution {
 /** Another try would repeat the task's effects, and end the same way. */
 function resultOf(value: unknown): Ending {
   try {
-    return { is: 'completed', value, bytes: sizeOfResult(value) }
+    return { type: 'completed', value, bytes: sizeOfResult(value) }
   } catch (error) {
     const code = error instanceof HoldfastError ? `${error.code}: ` : ''
-    return { is: 'failed', error: code + messageOf(error), tries: 1 }
+    return { type: 'failed', error: code + messageOf(error), maxAttempts: 1 }
   }
 }
 
 class Context implements TaskContext {
   readonly workflow: string
-  readonly id: string
-  readonly key: string
-  readonly try: number
+  readonly runId: string
+  readonly idempotencyKey: string
+  readonly attempt: number
   readonly #execution: Execution
 
   constructor(app: string, execution: Execution) {
-    const { kind, id, of, try: tried } = execution.job
+    const { kind, id, jobId, attempt: tried } = execution.job
     this.workflow = kind
-    this.id = id
-    this.key = `${app}/${kind}/${id}/${of.node}.${of.execution}@${of.startedMs}`
-    this.try = tried
+    this.runId = id
+    this.idempotencyKey = `${app}/${kind}/${id}/${jobId.node}.${jobId.execution}@${jobId.startedAt}`
+    this.attempt = tried
     this.#execution = execution
   }
 

@@ -13,7 +13,7 @@ export function startRetention(group: Group): () => void {
   const { clock, limits } = group.host.ports
   const { keepMs } = workflowOf(group.definition)
   /** All before it is erased, and scans would only meet tombstones there. */
-  const fromMs = { completed: 0, cancelled: 0, [ABSENT]: 0 }
+  const fromMs = { completed: 0, terminated: 0, [ABSENT]: 0 }
   const pass = coalesced(async () => {
     const beforeMs = group.nowMs() - keepMs
     const { counts = {} } = group.fence.summary.stored

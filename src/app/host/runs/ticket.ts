@@ -1,4 +1,4 @@
-import type { Attempt } from '../../workflow/jobs.js'
+import type { JobId } from '../../workflow/jobs.js'
 import type { Job, Order, Respond } from '../messages.js'
 
 /** A worker, as long as its connection stands. */
@@ -15,12 +15,12 @@ export interface Ticket {
   readonly id: string
   readonly key: string
   readonly task: string
-  readonly of: Attempt
+  readonly jobId: JobId
   /** False once the run no longer wants it, or the claim has ended. */
   isOpen: boolean
   /** It is in its queue, or on its way there or from there. */
   isQueued: boolean
-  isUnserved: boolean
+  hasNoWorker: boolean
   /** What the run has to record before this is handed out. */
   doubt: string | null
   /** The workers that have it. */

@@ -42,12 +42,12 @@ export class Worker implements ExecutionHost {
     this.#router = router
     this.#tasks = tasks
     this.#slice = new TimeSlice(ports.clock)
-    for (const [id, { atOnce }] of tasks)
-      this.#rooms.set(id, new Room(ports.clock, () => (this.#isFull() ? 0 : atOnce)))
+    for (const [id, { concurrency }] of tasks)
+      this.#rooms.set(id, new Room(ports.clock, () => (this.#isFull() ? 0 : concurrency)))
   }
 
   get offers(): HostRow['tasks'] {
-    const offers = [...this.#tasks].map(([id, { atOnce }]) => [id, { atOnce, running: this.#rooms.get(id)!.used }])
+    const offers = [...this.#tasks].map(([id, { concurrency }]) => [id, { concurrency, running: this.#rooms.get(id)!.used }])
     return Object.fromEntries(offers)
   }
 
@@ -98,10 +98,10 @@ export class Worker implements ExecutionHost {
     for (const execution of this.#strays) execution.stop()
   }
 
-  report(execution: Execution, ending: Ending, tookMs: number): void {
+  report(execution: Execution, ending: Ending, durationMs: number): void {
     const { clock, random } = this.ports
-    const { kind, id, of } = execution.job
-    const args = encode({ of, host: this.name, tookMs, ending } satisfies Report)
+    const { kind, id, jobId } = execution.job
+    const args = encode({ jobId, host: this.name, durationMs, ending } satisfies Report)
     const send = (tries: number) => {
       if (this.#phase === 'closed') return
       this.#router.send({ op: 'report', kind, id, args }, (reply) => {
@@ -110,7 +110,7 @@ export class Worker implements ExecutionHost {
         if (this.#isFull()) for (const room of this.#rooms.values()) room.grantSoon()
         this.#reports.count--
         this.#reports.bytes -= args.length
-        if (ending.is !== 'late') this.#drop(execution)
+        if (ending.type !== 'late') this.#drop(execution)
       })
     }
     this.#reports.count++

@@ -42,10 +42,10 @@ export class SimHost implements SimulatedHost {
 
   readonly entity: App['entity'] = (of: unknown, id: string) => this.#app.entity(of as string, id) as never
 
-  readonly start: App['start'] = (of: unknown, options: object, input?: unknown) =>
-    this.#app.start(of as string, options, input) as never
-  readonly run: App['run'] = (of: unknown, id: string) => this.#app.run(of as string, id) as never
-  readonly runs: App['runs'] = (filter) => this.#app.runs(filter)
+  readonly start: App['start'] = (of: unknown, input?: unknown, options?: object) =>
+    this.#app.start(of as string, input, options) as never
+  readonly getRun: App['getRun'] = (of: unknown, id: string) => this.#app.getRun(of as string, id) as never
+  readonly listRuns: App['listRuns'] = (filter) => this.#app.listRuns(filter)
   readonly consumer: App['consumer'] = (of) => this.#app.consumer(of)
 
   unpark(of: Entity | string, id: string): Promise<void> {

@@ -7,11 +7,11 @@ import { isFullVolume } from '../../../support/volume.js'
 import * as graphs from './graphs.js'
 import { calmAndKilled, endOf } from './stage.js'
 
-const start = (app: App, id = 'x') => app.start('flow', { id }, id)
+const start = (app: App, id = 'x') => app.start('flow', id, { id })
 const valuesOf = async (run: Run) => Object.fromEntries((await endOf(run)).map(({ name, value }) => [name, value]))
 
 /** The names of the tasks of a completed run, by status or execution. */
-async function tasksBy(field: 'is' | 'execution', run: Run) {
+async function tasksBy(field: 'status' | 'execution', run: Run) {
   const names: Record<string, string> = {}
   for (const node of await endOf(run)) {
     if (node.type === 'task') names[node[field]] = `${names[node[field]] ?? ''} ${node.name}`.trim()
@@ -20,7 +20,7 @@ async function tasksBy(field: 'is' | 'execution', run: Run) {
 }
 
 async function until(cluster: SimulatedCluster, run: Run, name: string, is: TaskStatus) {
-  while ((await run.graph()).nodes.find((node) => node.name === name)!.is !== is) await cluster.clock.sleep(100)
+  while ((await run.graph()).nodes.find((node) => node.name === name)!.status !== is) await cluster.clock.sleep(100)
 }
 
 describe("Flux's workflows, calm and while hosts and leaders are killed", () => {
@@ -34,9 +34,9 @@ describe("Flux's workflows, calm and while hosts and leaders are killed", () => 
   it('CancelPathWorkflow: a join runs unless all its inputs are cancelled', () =>
     calmAndKilled(graphs.cancelPath, async ({ app }) => {
       const run = await start(app)
-      expect(await tasksBy('is', run)).toEqual({
+      expect(await tasksBy('status', run)).toEqual({
         completed: 'task1 task3 task4 task10',
-        cancelled: 'task2 task5 task6 task7 task8 task9',
+        skipped: 'task2 task5 task6 task7 task8 task9',
       })
       expect((await valuesOf(run)).task10).toBe('task10(task4(-,task3(task1())),-)')
       return [run]
@@ -78,10 +78,10 @@ describe("Flux's workflows, calm and while hosts and leaders are killed", () => 
       await until(cluster, run, 't10', 'sidelined')
       await run.replay('RE2', 50)
       expect(await valuesOf(run)).toMatchObject({ t3: 44, t6: 42, t9: 50 })
-      const log = (await run.log()).filter(({ node }) => node === 't3')
-      expect(log.filter(({ what }) => what === 'completed')).toMatchObject([{ execution: 1, value: 44 }])
+      const log = (await run.history()).filter(({ node }) => node === 't3')
+      expect(log.filter(({ type }) => type === 'completed')).toMatchObject([{ execution: 1, value: 44 }])
       // Under kills the late result may die with its host.
-      if (isCalm) expect(log.filter(({ what }) => what === 'discarded')).toMatchObject([{ execution: 0, value: 12 }])
+      if (isCalm) expect(log.filter(({ type }) => type === 'discarded')).toMatchObject([{ execution: 0, value: 12 }])
       return [run]
     }))
 
@@ -94,7 +94,7 @@ describe("Flux's workflows, calm and while hosts and leaders are killed", () => 
       const runs = define(() => undefined)
       const host = await cluster.host({ app: 'flux', runs })
       const app = await cluster.app({ app: 'flux' })
-      expect(await errorOf(app.start(runs[0] as Workflow<string>, { id: 'x' }, 'x'))).toContain(
+      expect(await errorOf(app.start(runs[0] as Workflow<string>, 'x', { id: 'x' }))).toContain(
         `INVALID_ARGUMENT: ${problem}`,
       )
       // By name, it is the host that builds the graph.
@@ -102,7 +102,7 @@ describe("Flux's workflows, calm and while hosts and leaders are killed", () => 
       cluster.crash('leader')
       const [killed] = await Promise.all([errorOf(start(app)), host.restart()])
       for (const error of [calm, killed]) expect(error).toMatch(new RegExp(`^COMMAND_FAILED: .*${problem}`))
-      expect(await errorOf(app.run('flow', 'x').graph())).toMatch(/^NOT_FOUND/)
+      expect(await errorOf(app.getRun('flow', 'x').graph())).toMatch(/^NOT_FOUND/)
     })
     await cluster.verify()
   })
@@ -112,11 +112,11 @@ describe("Flux's workflows, calm and while hosts and leaders are killed", () => 
       const run = await start(app)
       await until(cluster, run, 'task1', 'completed')
       // If a kill delays the first until both have timed out, it starts them again, and the second is refused.
-      const errors = await Promise.all(upTo(2).map(() => errorOf(run.amend('task1', 'bad'))))
-      expect(errors.join()).toMatch(/NOT_NOW: .*task[24] is running/)
+      const errors = await Promise.all(upTo(2).map(() => errorOf(run.override('task1', 'bad'))))
+      expect(errors.join()).toMatch(/INVALID_STATE: .*task[24] is running/)
       for (const name of ['task2', 'task4']) await until(cluster, run, name, 'sidelined')
       expect(await errorOf(run.result())).toMatch(/^STUCK/)
-      await run.amend('task1', 'good')
+      await run.override('task1', 'good')
       expect((await valuesOf(run)).task6).toBe('task6(task3(task2(good)),task5(task4(good)))')
       return [run]
     }))
@@ -126,12 +126,12 @@ describe("Flux's workflows, calm and while hosts and leaders are killed", () => 
       const runs = [await start(app, 'ann'), await start(app, 'bob')]
       for (const run of runs) {
         await until(cluster, run, 'askSupport', 'completed')
-        expect((await run.graph()).nodes.slice(2).map(({ is }) => is)).toEqual([
+        expect((await run.graph()).nodes.slice(2).map(({ status }) => status)).toEqual([
           'pending',
-          'initialized',
-          'initialized',
+          'pending',
+          'pending',
         ])
-        await run.post('verdict', run.id === 'ann')
+        await run.signal('verdict', run.id === 'ann')
       }
       expect(await Promise.all(runs.map(valuesOf))).toMatchObject([{ confirm: 'welcome' }, { confirm: 'no mail' }])
       return runs
@@ -147,9 +147,9 @@ describe("Flux's workflows, calm and while hosts and leaders are killed", () => 
   it('EmailMarketingWorkflow: a task per address, side by side', () =>
     calmAndKilled(graphs.marketing, async ({ app }) => {
       const addresses = upTo(10).map((n) => `${n}@example.com`)
-      const run = await app.start('flow', { id: 'x' }, addresses)
+      const run = await app.start('flow', addresses, { id: 'x' })
       expect(Object.values(await valuesOf(run))).toEqual(addresses.map((address) => `sent to ${address}`))
-      expect(Object.values((await run.log())[0]!.changes)).toEqual(addresses.map(() => 'running'))
+      expect(Object.values((await run.history())[0]!.changes)).toEqual(addresses.map(() => 'running'))
       return [run]
     }))
 
@@ -162,11 +162,11 @@ describe("Flux's workflows, calm and while hosts and leaders are killed", () => 
     calmAndKilled(
       (work) => defineBenchmark(name, work, { slowOneIn: 13, groups: 2 }),
       async ({ app }) => {
-        const runs = await Promise.all(upTo(isFullVolume ? 8 : 2).map((n) => app.start(name, { id: `${n}` }, n)))
+        const runs = await Promise.all(upTo(isFullVolume ? 8 : 2).map((n) => app.start(name, n, { id: `${n}` })))
         for (const run of runs) expect(Object.values(await valuesOf(run))).toEqual(expectedValues(name, Number(run.id)))
-        const log = (await Promise.all(runs.map((run) => run.log()))).flat()
-        expect(log.filter(({ what }) => what === 'completed')).toHaveLength(tasks * runs.length)
-        expect(log.some(({ what }) => what === 'failed')).toBe(name === 'WorkflowLatentSimulation')
+        const log = (await Promise.all(runs.map((run) => run.history()))).flat()
+        expect(log.filter(({ type }) => type === 'completed')).toHaveLength(tasks * runs.length)
+        expect(log.some(({ type }) => type === 'failed')).toBe(name === 'WorkflowLatentSimulation')
         return runs
       },
     ),

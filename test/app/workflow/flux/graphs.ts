@@ -1,5 +1,5 @@
 // The graphs of the examples and end-to-end tests of Flux (github.com/flipkart-incubator/flux), as tables.
-import { CancelPath, type Ref, type TaskOptions, task, workflow } from '../../../../src/app/index.js'
+import { SkipBranch, type Ref, type TaskOptions, task, workflow } from '../../../../src/app/index.js'
 import type { Define } from './stage.js'
 
 /** Inputs: `input` of the run, `task`, `?task` that may be cancelled, `!event` from outside, `@event` to replay. */
@@ -14,7 +14,7 @@ function graph(rows: Record<string, Row>): Define {
   return (work) => {
     const steps = Object.entries(rows).map(([name, [inputs, result, { takesMs, ...options } = {}]]) => ({
       words: inputs.split(' ').filter(Boolean),
-      step: task(name, { tries: 1, within: '1s', ...options }, async (context, ...values: unknown[]) => {
+      step: task(name, { maxAttempts: 1, timeout: '1s', ...options }, async (context, ...values: unknown[]) => {
         await work(context, takesMs?.(...values) ?? 0)
         return result === undefined ? `${name}(${values.map((value) => value ?? '-')})` : result(...values)
       }),
@@ -23,8 +23,8 @@ function graph(rows: Record<string, Row>): Define {
       const refs: Record<string, Ref<unknown>> = {}
       const resolve = (word: string) => {
         if (word === 'input') return input
-        if (word[0] === '?') return w.maybe(refs[word.slice(1)]!)
-        refs[word] ??= word[0] === '@' ? w.replay(word.slice(1)) : w.event(word.slice(1))
+        if (word[0] === '?') return w.optional(refs[word.slice(1)]!)
+        refs[word] ??= word[0] === '@' ? w.replay(word.slice(1)) : w.waitForSignal(word.slice(1))
         return refs[word]
       }
       for (const { step, words } of steps) refs[step.name] = w.run(step, ...words.map(resolve))
@@ -35,16 +35,16 @@ function graph(rows: Record<string, Row>): Define {
 
 const nothing = () => undefined
 const cancel = () => {
-  throw new CancelPath()
+  throw new SkipBranch()
 }
-const overrunsWith = (bad: unknown, within: '400ms' | '500ms' = '400ms') => ({
-  within,
+const overrunsWith = (bad: unknown, timeout: '400ms' | '500ms' = '400ms') => ({
+  timeout,
   takesMs: (...values: unknown[]) => (values.includes(bad) ? 1_000 : 0),
 })
 
 export const simple = graph({
-  text: ['input', undefined, { version: 2, tries: 3, within: '2s' }],
-  number: ['', () => 2, { tries: 3, within: '3s' }],
+  text: ['input', undefined, { version: 2, maxAttempts: 3, timeout: '2s' }],
+  number: ['', () => 2, { maxAttempts: 3, timeout: '3s' }],
   both: ['text number', undefined, { version: 3 }],
 })
 
@@ -79,7 +79,7 @@ export const replayTrigger = graph(replayRows)
 export const slowReplay = graph({
   ...replayRows,
   t5: ['@RE1 t1', (given) => given ?? 10],
-  t3: ['t2 t5', (a, b) => Number(a) + Number(b), { within: '5s', takesMs: () => 4_500 }],
+  t3: ['t2 t5', (a, b) => Number(a) + Number(b), { timeout: '5s', takesMs: () => 4_500 }],
   t6: ['t5', (value) => value],
   t7: ['t4 t6', nothing, overrunsWith(10)],
   t9: ['@RE2 t5 t8', (given) => given ?? 18],
@@ -112,17 +112,17 @@ export const seller = graph({
   fetch: ['input'],
   askSupport: ['fetch'],
   receive: ['!verdict', (isGood) => isGood],
-  confirm: ['receive', (isGood) => (isGood ? 'welcome' : 'no mail'), { tries: 3 }],
+  confirm: ['receive', (isGood) => (isGood ? 'welcome' : 'no mail'), { maxAttempts: 3 }],
 })
 
 export const user = graph({
   fetch: ['input'],
   verify: ['fetch', (data) => data === 'fetch(ann)'],
-  decide: ['verify', (isGood) => (isGood ? 'welcome' : 'to support'), { tries: 3 }],
+  decide: ['verify', (isGood) => (isGood ? 'welcome' : 'to support'), { maxAttempts: 3 }],
 })
 
 export const marketing: Define = (work) => {
-  const send = task('send', {}, async (context, address: string) => {
+  const send = task('send', async (context, address: string) => {
     await work(context, 0)
     return `sent to ${address}`
   })

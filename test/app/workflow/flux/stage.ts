@@ -47,7 +47,7 @@ async function play(define: Define, script: Script, { seed, isCalm }: { seed: nu
   const workAt =
     (at: number): Work =>
     (context, ms) => {
-      const name = `${context.key}/${context.try}`
+      const name = `${context.idempotencyKey}/${context.attempt}`
       if (begun.has(name)) counts.repeated++
       else if (!isCalm) striking ??= strike(hosts[at]!)
       begun.add(name)
@@ -68,5 +68,5 @@ async function play(define: Define, script: Script, { seed, isCalm }: { seed: nu
 /** Waits until the run is completed, and returns its nodes without their times. */
 export async function endOf(run: Run) {
   await run.result()
-  return (await run.graph()).nodes.map(({ name, type, is, value, execution }) => ({ name, type, is, value, execution }))
+  return (await run.graph()).nodes.map(({ name, type, status, value, execution }) => ({ name, type, status, value, execution }))
 }
