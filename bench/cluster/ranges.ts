@@ -4,7 +4,7 @@ import { runCommand } from '../../jepsen-like-tests/runner/command.js'
 import { eventually, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
 import { limits } from '../../src/common/base/limits.js'
 import type { Holdfast, HoldfastError } from '../../src/client/index.js'
-import { stretchFor } from '../../src/store/replicas/maintenance/jobs.js'
+import { scanIntervalFactor } from '../../src/store/replicas/maintenance/jobs.js'
 import { KEY_COUNT, keyAt, measureLoad, VALUE } from '../lib/load.js'
 import { anonymousBytes, processorSeconds } from '../lib/memory.js'
 import { Page } from '../lib/node-metrics.js'
@@ -14,7 +14,7 @@ const SETTLE_SECONDS = 25
 /** Ten minutes after its last write a range raises its floors, compares digests and is collected. Then it is idle for good. */
 const UPKEEP_SECONDS = limits.historyKeptMs / 1_000 + 180
 const IDLE_SECONDS = 15
-/** Times `stretchFor`, the longest period of a node's walks over its replicas: a shorter look sees them by chance. */
+/** Times `scanIntervalFactor`, the longest period of a node's walks over its replicas: a shorter look sees them by chance. */
 const WALKS_SECONDS = 10
 const LOOK_EVERY_MS = 100
 const PROBES = 10
@@ -104,7 +104,7 @@ async function measure({ nodes }: ProcessCluster, db: Holdfast, { size, isLast }
   // Writes leave work behind: sizes, digests, checkpoints, and code that V8 compiles.
   const afterwards = await busiestPercent(nodes, SETTLE_SECONDS)
   const upkeep = isLast && { 'the same until their history is collected': await busiestPercent(nodes, UPKEEP_SECONDS) }
-  const idle = await busiestPercent(nodes, Math.max(IDLE_SECONDS, WALKS_SECONDS * stretchFor({ size })))
+  const idle = await busiestPercent(nodes, Math.max(IDLE_SECONDS, WALKS_SECONDS * scanIntervalFactor({ size })))
   const scrapes: number[] = []
   for (let probe = 0; probe < PROBES; probe++) await timed(scrapes, () => Page.of(nodes[0]!.httpAddress))
   return {

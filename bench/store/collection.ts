@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import { runCommand } from '../../jepsen-like-tests/runner/command.js'
 import type { Key, RangeId, StorageId, Version } from '../../src/common/base/ids.js'
 import { limits } from '../../src/common/base/limits.js'
-import { unknownRange } from '../../src/store/replicas/factory.js'
-import { type Swept, sweep } from '../../src/store/replicas/maintenance/sweep.js'
+import { placeholderBookkeeping } from '../../src/store/replicas/factory.js'
+import { type SweepBaseline, sweep } from '../../src/store/replicas/maintenance/sweep.js'
 import { VALUE } from '../lib/load.js'
 import { openState } from '../lib/state.js'
 
@@ -48,13 +48,13 @@ await runCommand(
       }
     }, 100)
     scope.defer('writes', () => clearInterval(writer))
-    let last: Swept | null = null
+    let last: SweepBaseline | null = null
     for (const what of ['collection over all keys', 'collection by the journal']) {
       await write(changed)
-      const durable = { ...unknownRange(range, span), clock, collectionFloor: clock }
+      const durable = { ...placeholderBookkeeping(range, span), clock, collectionFloor: clock }
       await timed(what, (done) =>
-        sweep({ state, limits }, { replica: { storages: [{ storage, span }] }, durable, floor: clock, last }, (end) => {
-          last = end.swept
+        sweep({ state, limits }, { replica: { storages: [{ storage, span }] }, durable, gcThreshold: clock, last }, (end) => {
+          last = end.baseline
           done()
         }),
       )

@@ -19,7 +19,7 @@ export interface EventOptions {
 /** Prints a line for every change of the cluster, until `stop`. */
 export async function followEvents(first: ClusterStatus, options: EventOptions, stop: AbortSignal): Promise<void> {
   const { db, say } = options
-  const nodes = new NodeWatch(first, options)
+  const nodes = new NodeHeartbeats(first, options)
   let before = first
   let wantsSplit = options.ranges > 1
   for (let poll = 1; !stop.aborted; poll += 1) {
@@ -42,7 +42,7 @@ async function splitOnce({ db, ranges, say }: EventOptions): Promise<boolean> {
 }
 
 /** Distinguishes nodes that were restarted from nodes that temporarily do not answer. */
-class NodeWatch {
+class NodeHeartbeats {
   readonly #supervisor: Supervisor
   readonly #say: (line: string) => void
   readonly #pids = new Map<number, number | null>()

@@ -1,5 +1,5 @@
-import type { StoreFigures } from '../store/replicas/figures.js'
-import type { Lag } from '../store/replicas/quiescence/tally.js'
+import type { StoreStats } from '../store/replicas/stats.js'
+import type { Lag } from '../store/replicas/quiescence/replica-counters.js'
 import type { Certificates } from '../common/security/certificates.js'
 import type { ClientFigures, ClientServer } from './api/client-server.js'
 import type { PeerServer } from './peers/peer-server.js'
@@ -13,13 +13,13 @@ export interface Watched {
   readonly clients: ClientServer | null
   readonly peerServer: PeerServer | null
   readonly certificates: Certificates | null
-  ready(figures: StoreFigures): Readiness
+  ready(figures: StoreStats): Readiness
 }
 
 /** Gauges that are computed when metrics are requested; 0 until the node is open. */
 export function nodeGauges(watched: Watched): Readonly<Record<string, SampledGauge>> {
-  let scraped: StoreFigures | null = null
-  const figures = <Value>(value: (figures: StoreFigures) => Value, closed: Value): Value => {
+  let scraped: StoreStats | null = null
+  const figures = <Value>(value: (figures: StoreStats) => Value, closed: Value): Value => {
     const { open } = watched
     if (open === null) return closed
     // They take a walk over the replicas with work in hand, and all gauges of a scrape are sampled in one tick.
@@ -27,14 +27,14 @@ export function nodeGauges(watched: Watched): Readonly<Record<string, SampledGau
       setImmediate(() => {
         scraped = null
       })
-    scraped ??= open.store.figures()
+    scraped ??= open.store.stats()
     return value(scraped)
   }
-  const store = (help: string, value: (figures: StoreFigures) => number): SampledGauge => ({
+  const store = (help: string, value: (figures: StoreStats) => number): SampledGauge => ({
     help,
     sample: () => figures(value, 0),
   })
-  const lag = (help: string, value: (figures: StoreFigures) => Lag): SampledGauge => ({
+  const lag = (help: string, value: (figures: StoreStats) => Lag): SampledGauge => ({
     help,
     label: 'over_ranges',
     sample: () => ({ ...figures(value, { sum: 0, max: 0 }) }),
@@ -53,7 +53,7 @@ export function nodeGauges(watched: Watched): Readonly<Record<string, SampledGau
     },
     ready: store('1: /readyz says yes', (now) => (watched.ready(now).ready ? 1 : 0)),
     replicas: store('Replicas on this node', ({ replicas }) => replicas),
-    replicas_resting: store('Replicas that are idle, and need no heartbeats', ({ resting }) => resting),
+    replicas_resting: store('Replicas that are idle, and need no heartbeats', ({ quiescent }) => quiescent),
     leaders: store('Ranges that this node leads', ({ leaders }) => leaders),
     ranges_without_leader: store('Ranges here whose leader is not known', ({ leaderless }) => leaderless.length),
     queue_proposals: store('Writes waiting or on their way through the log', ({ proposals }) => proposals),
@@ -62,8 +62,8 @@ export function nodeGauges(watched: Watched): Readonly<Record<string, SampledGau
     queue_cold_reads: store('Reads waiting for the disk', ({ coldReads }) => coldReads),
     queue_frames: store('Frames of other nodes not looked at yet', ({ frames }) => frames),
     disk_full: store('1: no room for writes', ({ diskFull }) => (diskFull ? 1 : 0)),
-    overlay_bytes: store('Applied and not yet in the state database', ({ overlayBytes }) => overlayBytes),
-    log_bytes: store('Size of all log segments', ({ logBytes }) => logBytes),
+    overlay_bytes: store('Applied and not yet in the state database', ({ writeBufferBytes }) => writeBufferBytes),
+    log_bytes: store('Size of all log segments', ({ walBytes }) => walBytes),
     uncommitted_entries: lag('Entries in the log not known to be committed', ({ uncommitted }) => uncommitted),
     unapplied_entries: lag('Committed entries not applied yet', ({ unapplied }) => unapplied),
     history_held_seconds: store(

@@ -1,5 +1,5 @@
 import type { RangeId } from '../common/base/ids.js'
-import type { StoreFigures } from '../store/replicas/figures.js'
+import type { StoreStats } from '../store/replicas/stats.js'
 
 /** starting: the node is not a member yet, or its replicas are not open. draining: it is shutting down. */
 export type Phase = 'starting' | 'running' | 'draining'
@@ -23,7 +23,7 @@ export type Readiness =
 export function readinessOf(node: {
   readonly phase: Phase
   readonly isMember: boolean
-  readonly figures: StoreFigures | null
+  readonly figures: StoreStats | null
 }): Readiness {
   if (node.phase === 'draining') return { ready: false, reason: 'draining' }
   if (node.phase === 'running' && !node.isMember) return { ready: false, reason: 'no cluster' }

@@ -64,22 +64,22 @@ export interface OpenNode {
  * simulated ports.
  */
 export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
-  const { self, boot, bootOf, limits, clock, logger, metrics, fatal, onRejected } = options
+  const { self, boot: incarnation, bootOf, limits, clock, logger, metrics, fatal, onRejected } = options
   const hasPeers = options.roster.hasKnownPeers
-  const { log, identity } = await openMemberWal({ ...options, incarnation: options.boot, hasPeers, clock: realClock, newToken })
-  const known = knownState(log)
+  const { log: wal, identity } = await openMemberWal({ ...options, incarnation: options.boot, hasPeers, clock: realClock, newToken })
+  const known = knownState(wal)
   const overload = new Overload(realClock, limits, metrics)
   const { db, health } = await openStateDb(join(options.dataDirectory, 'state'), {
-    directoryToken: log.node.directoryToken,
-    marker: log.node.stateMarker,
+    directoryToken: wal.node.directoryToken,
+    marker: wal.node.stateMarker,
     verifyAll: options.suspect,
-    nextStorage: log.node.nextStorage,
+    nextStorage: wal.node.nextStorage,
     ...known,
     writeBufferBytes: writeBufferBytesOf(self.node),
     backoff: overload,
     logger,
   }).catch(async (error: unknown) => {
-    await log.close()
+    await wal.close()
     throw error
   })
   if (health.kind !== 'intact') {
@@ -92,13 +92,13 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     newestVersion: known.newestVersion,
     clock: realClock,
     backoff: overload,
-    onCorruption: (damage) => store.stateDamaged(damage),
+    onCorruption: (damage) => store.reportCorruption(damage),
     fatal,
     logger,
   })
   const cluster = identity.cluster!
-  const own = { cluster, node: self.node, boot, info: self, history: incarnationHistoryOf(identity), rangeVersion: RANGE_VERSION }
-  const lastBatch = () => log.lastBatch
+  const own = { cluster, node: self.node, boot: incarnation, info: self, history: incarnationHistoryOf(identity), rangeVersion: RANGE_VERSION }
+  const lastBatch = () => wal.lastBatch
   const peers = new GrpcPeers({
     identity: own,
     lastBatch,
@@ -109,7 +109,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     random: realRandom,
     onRejected,
   })
-  const birth = identity.bootstrap ?? { nodes: [], ranges: [] }
+  const bootstrap = identity.bootstrap ?? { nodes: [], ranges: [] }
   const store: Store = new Store({
     limits,
     stateVerdict: health,
@@ -117,9 +117,9 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     self,
     site: options.site,
     security: options.security,
-    boot,
-    birth,
-    log,
+    incarnation,
+    bootstrap,
+    wal,
     state,
     codec: replicaCodec,
     transport: peers,
@@ -138,7 +138,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
   peers.onDown = (node) => store.peerDown(node)
   const closeParts = async (): Promise<void> => {
     await peers.close()
-    await log.close()
+    await wal.close()
     await state.close()
   }
   try {

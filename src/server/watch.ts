@@ -44,7 +44,7 @@ export class Watch implements HttpPages {
     return open === null || this.#loop.runs(() => open.store.submit([], nobody))
   }
 
-  ready(figures = this.open?.store.figures() ?? null): Readiness {
+  ready(figures = this.open?.store.stats() ?? null): Readiness {
     return readinessOf({ phase: this.phase, isMember: this.#isMember(), figures })
   }
 

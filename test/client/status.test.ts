@@ -5,7 +5,7 @@ import { heldOf, mergeStatus } from '../../src/client/status.js'
 import { type ReplicaStatus, status, writeStatus } from '../../src/common/protocol/status.js'
 import { Reader } from '../../src/common/protocol/wire/reader.js'
 import { Writer } from '../../src/common/protocol/wire/writer.js'
-import { unknownRange } from '../../src/store/replicas/factory.js'
+import { placeholderBookkeeping } from '../../src/store/replicas/factory.js'
 import {
   addressOf,
   CLUSTER,
@@ -80,7 +80,7 @@ describe('the combined status', () => {
   })
 
   it('includes a node on which a replica waits for its first snapshot', () => {
-    const waiting = { ...replicaStatus(unknownRange(2 as RangeId).descriptor), hasState: false }
+    const waiting = { ...replicaStatus(placeholderBookkeeping(2 as RangeId).descriptor), hasState: false }
     const writer = new Writer()
     writeStatus(writer, nodeStatus(2, [waiting]))
     const received = answer(2, status.readReply(new Reader(writer.take())).status.replicas)

@@ -5,7 +5,7 @@ import net from 'node:net'
 import { join } from 'node:path'
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import { initCluster } from '../../src/client/index.js'
-import { figuresOf, type StoreFigures } from '../../src/store/replicas/figures.js'
+import { storeStats, type StoreStats } from '../../src/store/replicas/stats.js'
 import { ReplicaMap } from '../../src/store/replicas/index/replica-map.js'
 import { nodeGauges } from '../../src/server/gauges.js'
 import { readinessOf } from '../../src/server/health.js'
@@ -119,7 +119,7 @@ describe('a client of the HTTP port', () => {
 })
 
 test('a node with a full disk is not ready, and reports that before other problems', () => {
-  const figures = { diskFull: true, leaderless: [2] } as unknown as StoreFigures
+  const figures = { diskFull: true, leaderless: [2] } as unknown as StoreStats
   const readiness = (parts: Partial<Parameters<typeof readinessOf>[0]>) =>
     readinessOf({ phase: 'running', isMember: true, figures, ...parts })
   expect(readiness({})).toEqual({ ready: false, reason: 'disk full' })
@@ -163,7 +163,7 @@ describe('the metrics of a node', () => {
   })
 
   test('take one walk over the replicas for each scrape', async () => {
-    const figures = vi.fn(() => figuresOf({ replicas: new ReplicaMap(), state: {}, log: {}, snapshots: {} } as never))
+    const figures = vi.fn(() => storeStats({ replicas: new ReplicaMap(), state: {}, log: {}, snapshots: {} } as never))
     const open = { store: { figures }, peers: { figures: () => ({}) } } as never
     const gauges = nodeGauges({
       open,

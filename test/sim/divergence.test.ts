@@ -151,7 +151,7 @@ describe('a damaged entry that no other replica has any more', () => {
       expect.stringMatching(/^entry \d+ of its log is damaged, and no other replica has it$/),
     ])
     expect(await cluster.runWhile(() => !isWhole(cluster), 20_000)).toBe(true)
-    expect(cluster.node(3).store!.replica(DATA)!.incarnation).toBeGreaterThan(0)
+    expect(cluster.node(3).store!.replica(DATA)!.stateEpoch).toBeGreaterThan(0)
     await cluster.run(() => db.put('d', 'after'))
     cluster.crash(1)
     expect(await cluster.run(() => db.getMany(['b', 'c', 'd']))).toEqual(['DAMAGE ME', 'behind', 'after'])

@@ -56,7 +56,7 @@ async function restart(cluster: SimCluster, id: number): Promise<void> {
     }),
   )
   await until(cluster, () => isDrained)
-  expect([...store!.replicas].filter(({ leads }) => leads)).toEqual([])
+  expect([...store!.replicas].filter(({ isLeader }) => isLeader)).toEqual([])
   cluster.crash(id)
   await sleep(cluster, 300)
   cluster.restart(id)

@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { Digests } from '../../src/store/replicas/maintenance/digests.js'
+import { ConsistencyChecker } from '../../src/store/replicas/maintenance/consistency-checker.js'
 import { SimCluster } from '../../src/testing/simulator/cluster.js'
 import { rawKey } from '../../src/testing/simulator/workload/registers.js'
 
@@ -9,7 +9,7 @@ it.each(['resting', 'busy'])('%s ranges compare their digests some at a time, an
   const cluster = new SimCluster({ seed: 1, nodes: 1, splitAt, limits: { digestEveryMs: 11_000 } })
   await cluster.start()
   const db = cluster.client()
-  const ask = vi.spyOn(Digests.prototype, 'ask')
+  const ask = vi.spyOn(ConsistencyChecker.prototype, 'startCheck')
   onTestFinished(() => ask.mockRestore())
   for (let halves = 0; halves < 70; halves++) {
     const before = ask.mock.calls.length

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import type { NodeId, RangeId } from '../../src/common/base/ids.js'
 import { SnapshotReceiver } from '../../src/store/replicas/snapshots/receiver.js'
-import { Unfinished } from '../../src/store/replicas/snapshots/unfinished.js'
+import { PartialSnapshots } from '../../src/store/replicas/snapshots/partial-snapshots.js'
 import { rawKey } from '../../src/testing/simulator/workload/registers.js'
 import { Client, get } from '../store/replicas/requests.js'
 import { keysOf, type Stage, staged } from './placement-stage.js'
@@ -135,7 +135,7 @@ it('a wiped node throws nothing away that it has received, though each snapshot 
     }
     const stop = callers(stage, { 1: 'k10', 2: 'k11' })
     await sleep(2_000)
-    const dropped = vi.spyOn(Unfinished.prototype, 'drop')
+    const dropped = vi.spyOn(PartialSnapshots.prototype, 'drop')
     cluster.wipe(3)
     cluster.restart(3)
     const missing = () => keysOf(16).filter((_, at) => !cluster.node(3).store || !replica(3, 2 + at)?.hasState).length

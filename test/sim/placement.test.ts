@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from 'vitest'
 import type { NodeId, RangeId } from '../../src/common/base/ids.js'
 import type { PlacementReport } from '../../src/client/index.js'
-import { MetaDuties } from '../../src/store/replicas/index/meta-duties.js'
+import { MetaPublisher } from '../../src/store/replicas/index/meta-publisher.js'
 import { readinessOf } from '../../src/server/health.js'
 import { JOURNAL, storageOf } from '../../src/testing/simulator/faults/state-damage.js'
 import { rangeOfChangeLogKey } from '../../src/store/storage/state/keys.js'
@@ -30,7 +30,7 @@ describe('a node that joins', () => {
       await db.cluster.decommission(3)
       await left(3)
       await db.cluster.transfer({ range: 2, to: 4 })
-      const reported = vi.spyOn(MetaDuties.prototype, 'reported')
+      const reported = vi.spyOn(MetaPublisher.prototype, 'onReport')
       await db.cluster.split('m')
       await sleep(1_000)
       const count = () => reported.mock.calls.flatMap(([descriptors]) => descriptors).length
@@ -80,7 +80,7 @@ it.each([false, true])(
         await db.cluster.transfer({ range: 2, to: 1 })
         for (const key of keysOf(20)) await db.put(key, new Uint8Array(1_000))
         const { raft } = replica(1, 2)!
-        const lose = () => replica(3, 2)!.giveUpState({ isRepairable: false })
+        const lose = () => replica(3, 2)!.invalidateState({ isRepairable: false })
         if (!isLate) lose()
         await db.cluster.configure({ replicas: 1, paused: true })
         await sleep(300)
@@ -146,7 +146,7 @@ describe('decommission', () => {
     staged({ ranges: 1, nodes: 4, replicas: 3 }, async ({ db, cluster, left, sleep }) => {
       const readiness = async () => {
         await sleep(15_000)
-        return readinessOf({ phase: 'running', isMember: true, figures: cluster.node(1).store!.figures() })
+        return readinessOf({ phase: 'running', isMember: true, figures: cluster.node(1).store!.stats() })
       }
       await db.cluster.decommission(1)
       await left(1)

@@ -28,7 +28,7 @@ describe('after a power cut', () => {
         await writeAll(2)
         expect(cluster.scheduler.nowMs - backMs).toBeLessThan(SOON_MS)
         for (const { store } of cluster.nodes) {
-          const led = [...store!.replicas].filter(({ leads }) => leads).length
+          const led = [...store!.replicas].filter(({ isLeader }) => isLeader).length
           expect(led).toBeLessThan(RANGES / 2)
         }
         expect(cluster.violations).toEqual([])

@@ -54,7 +54,7 @@ describe('a node that was down for too long', () => {
     const more = await fill(cluster, 'c', 300, 500)
     expect(await cluster.runWhile(() => !cluster.isQuiet, 30_000)).toBe(true)
     const replica = cluster.node(3).store!.replica(DATA as RangeId)!
-    expect(replica.incarnation).toBeGreaterThan(0)
+    expect(replica.stateEpoch).toBeGreaterThan(0)
     expect(replicasOf(cluster, DATA)).toEqual(['1@1 voter', '2@2 voter', '3@3 voter'])
     cluster.crash(cluster.leaderOf(DATA)!)
     await expectAll(cluster, written)
@@ -77,7 +77,7 @@ describe('a node that was down for too long', () => {
       cluster.crash(away)
       const written = [await fill(cluster, 'b', 300, 500)]
       cluster.restart(away)
-      const incarnation = () => cluster.node(away).store?.replica(DATA as RangeId)?.incarnation ?? 0
+      const incarnation = () => cluster.node(away).store?.replica(DATA as RangeId)?.stateEpoch ?? 0
       expect(await cluster.runWhile(() => incarnation() === 0, 30_000)).toBe(true)
       if (how === 'crashed') cluster.crash(away)
       else for (const [from, to] of ways) cluster.network.block(from, to)
@@ -103,7 +103,7 @@ describe('a node that was down for too long', () => {
     await fill(cluster, 'b', 300, 500)
     cluster.restart(3)
     expect(await cluster.runWhile(() => !cluster.isQuiet, 10_000)).toBe(true)
-    expect(cluster.node(3).store!.replica(DATA as RangeId)!.incarnation).toBe(0)
+    expect(cluster.node(3).store!.replica(DATA as RangeId)!.stateEpoch).toBe(0)
   })
 })
 
@@ -247,7 +247,7 @@ describe('a voter that was removed', () => {
     expect(await cluster.runWhile(() => cluster.node(out).store!.replica(DATA as RangeId) !== undefined, 10_000)).toBe(
       true,
     )
-    expect([replica.raft.term, replica.leads]).toEqual([term, true])
+    expect([replica.raft.term, replica.isLeader]).toEqual([term, true])
     // The removal must survive a restart.
     await cluster.runFor(1_000)
     cluster.crash(out)

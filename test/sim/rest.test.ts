@@ -216,9 +216,9 @@ it('a leader whose connections break keeps its busy ranges for as long as its le
 it('the figures of a node count its replicas as they are, through writes, a split and elections', async () => {
   const { cluster, rafts } = await restingCluster()
   const expectCounts = (node: number) => {
-    const { leaders, resting, leaderless, uncommitted } = cluster.node(node).store!.figures()
+    const { leaders, quiescent, leaderless, uncommitted } = cluster.node(node).store!.stats()
     const all = rafts(node)
-    expect({ leaders, resting, leaderless: leaderless.length, uncommitted: uncommitted.sum }).toEqual({
+    expect({ leaders, resting: quiescent, leaderless: leaderless.length, uncommitted: uncommitted.sum }).toEqual({
       leaders: all.filter(({ role }) => role === 'leader').length,
       resting: all.filter(({ isResting }) => isResting).length,
       leaderless: all.filter(({ leader }) => leader === null).length,

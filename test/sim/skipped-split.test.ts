@@ -42,7 +42,7 @@ describe('a node that was down during a split, and gets a later state by a snaps
     const back = await cluster.runWhile(() => !(here(cluster, away, child)?.hasState && cluster.isQuiet), 10_000)
     expect(cluster.violations).toEqual([])
     expect([back, replicasOf(cluster, child)]).toEqual([true, before])
-    expect(here(cluster, away, DATA)!.incarnation).toBeGreaterThan(0)
+    expect(here(cluster, away, DATA)!.stateEpoch).toBeGreaterThan(0)
     expect(here(cluster, away, child)!.id).toBe(away)
     // The new voter counts: any other one may lose its disk now.
     const lost = cluster.leaderOf(child)!
@@ -128,10 +128,10 @@ describe('a node with a split in its log that does not know that it is committed
     cluster.restart(holder)
     const back = await cluster.runWhile(() => cluster.lack !== null || !cluster.isQuiet, 30_000)
     expect([back, cluster.lack, cluster.unrest]).toEqual([true, null, null])
-    expect(here(cluster, holder, DATA)!.incarnation).toBeGreaterThan(0)
+    expect(here(cluster, holder, DATA)!.stateEpoch).toBeGreaterThan(0)
     // No snapshot has brought this state: it is the node's own copy, not that of the disk that could have been lost
     // meanwhile.
-    expect(here(cluster, holder, child)!.incarnation).toBe(0)
+    expect(here(cluster, holder, child)!.stateEpoch).toBe(0)
     await expectAll(cluster, written)
     cluster.checkQuiet()
     expect(cluster.violations).toEqual([])

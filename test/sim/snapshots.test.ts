@@ -62,7 +62,7 @@ describe('a replica that was down for some time', () => {
     for (const [key, value] of await fill(cluster, 'b', 60, 100)) written.set(key, value)
     cluster.restart(away)
     expect(await cluster.runWhile(() => !cluster.isQuiet, 6_000)).toBe(true)
-    expect([stateOn(cluster, away)!.incarnation > 0, storageOn(cluster, away)]).toEqual([true, storage])
+    expect([stateOn(cluster, away)!.stateEpoch > 0, storageOn(cluster, away)]).toEqual([true, storage])
     cluster.crash(other)
     await expectAll(cluster, written)
     expect(cluster.violations).toEqual([])

@@ -27,7 +27,7 @@ it.each([1, 2, 3])(
             : `${error}`
       })
     })
-    expect(store!.replica(DATA)!.leads).toBe(false)
+    expect(store!.replica(DATA)!.isLeader).toBe(false)
     expect(said).toBe('OUTCOME_UNKNOWN, may have been applied: true')
     cluster.network.healAll()
     expect(await cluster.run(() => db.get('a', { deadlineMs: 20_000 }))).toBe('after')

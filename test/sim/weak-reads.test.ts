@@ -169,7 +169,7 @@ describe('a read under the leader lease', () => {
     cluster.crash(voter)
     cluster.restart(voter)
     scene.part(old, voter)
-    const elected = () => [voter, rival].find((id) => cluster.node(id).store?.replica(DATA)?.leads)
+    const elected = () => [voter, rival].find((id) => cluster.node(id).store?.replica(DATA)?.isLeader)
     await cluster.runWhile(() => elected() === undefined, leaseMsOf(limits))
     const successor = elected()
     if (successor !== undefined) await scene.putAt(successor, 'after')

@@ -38,7 +38,7 @@ it.each(Array.from({ length: 20 }, (_, at) => at + 1))(
     await fillSome(120)
     await cluster.runFor(1_000)
     cluster.network.healAll()
-    expect(await cluster.runWhile(() => replica.incarnation === 0, 10_000)).toBe(true)
+    expect(await cluster.runWhile(() => replica.stateEpoch === 0, 10_000)).toBe(true)
     const had = late.store!.replica(child)?.id
     // So that the power fails before or after the switch is durable.
     await cluster.runFor(seed % 8)

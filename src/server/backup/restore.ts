@@ -8,7 +8,7 @@ import { contains, overlaps } from '../../common/base/span.js'
 import { nextVersion, VERSION_TICKS_PER_MS, versionMs } from '../../common/base/version.js'
 import type { StateRecord } from '../../store/kv/types.js'
 import { RangeMap } from '../../common/range/range-map.js'
-import { NOTHING, unwritten } from '../../store/replicas/factory.js'
+import { LOG_START, initialBookkeeping } from '../../store/replicas/factory.js'
 import { encodeBatch } from '../../store/storage/state/encode-batch.js'
 import { readRecords, type SnapshotPage } from '../../store/storage/state/snapshot-read.js'
 import type { WalItem, Wal, SnapshotPosition, StateDb } from '../../store/storage/types.js'
@@ -189,14 +189,14 @@ function hasUsers(policy: string): boolean {
 
 function checkpointOf({ descriptor, storage }: Own, node: NodeId, clock: Version): WalItem {
   const { range, span, replicas } = descriptor
-  const empty = unwritten(descriptor)
+  const empty = initialBookkeeping(descriptor)
   const rangeVersion = range === META_RANGE ? POLICY_VERSION : empty.rangeVersion
   const checkpoint = {
     replica: replicas.find((each) => each.node === node)!.replica,
     bookkeeping: { ...empty, rangeVersion, clock, sessionFloor: clock, collectionFloor: clock },
     storages: [{ span, storage }],
-    applied: NOTHING,
-    truncated: NOTHING,
+    applied: LOG_START,
+    truncated: LOG_START,
   }
   return { kind: 'checkpoint', range, checkpoint }
 }

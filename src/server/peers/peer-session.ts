@@ -124,14 +124,14 @@ export class PeerSession {
     maybeWiden(this.#call, RECEIVE_WINDOW_BYTES)
     this.#answer(own, hello)
     this.#handler.nodeSeen(hello.info, hello.rangeVersion)
-    this.#handler.frame({ from: hello.info.node, boot: hello.boot, wallMs: hello.wallMs, messages: [] })
+    this.#handler.frame({ from: hello.info.node, incarnation: hello.boot, wallMs: hello.wallMs, messages: [] })
   }
 
-  #frame(bytes: Buffer, { info, boot }: PeerHello): void {
-    const { wallMs, batch, messages } = decodePeerFrame(bytes, boot)
-    this.#handler.logReaches({ node: info.node, boot, batch })
+  #frame(bytes: Buffer, { info, boot: incarnation }: PeerHello): void {
+    const { wallMs, batch, messages } = decodePeerFrame(bytes, incarnation)
+    this.#handler.logReaches({ node: info.node, boot: incarnation, batch })
     if (messages.length === 0) this.#answer(null, null)
-    this.#handler.frame({ from: info.node, boot, wallMs, messages })
+    this.#handler.frame({ from: info.node, incarnation, wallMs, messages })
   }
 
   #answer(own: PeerIdentity | null, to: PeerHello | null): void {

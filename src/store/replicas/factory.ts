@@ -13,17 +13,17 @@ import type { Checkpoint, Wal, RecoveredRange } from '../storage/types.js'
 import { configurationOf } from './configuration.js'
 import { AddressBook } from './index/address-book.js'
 import { Replica } from './replica.js'
-import type { ReplicaHost } from './replica-parts.js'
-import { type Contacts, RangeLiveness } from './quiescence/contacts.js'
+import type { ReplicaHost } from './replica-types.js'
+import { type Reachability, RangeLiveness } from './quiescence/reachability.js'
 
 /** The nodes and ranges that a new cluster starts with. */
-export interface Birth {
+export interface BootstrapConfig {
   readonly nodes: readonly NodeInfo[]
   readonly ranges: readonly Descriptor[]
 }
 
-export const NOTHING = { index: NO_INDEX, term: NO_TERM }
-export const FRESH: Omit<RecoveredRange, 'checkpoint'> = {
+export const LOG_START = { index: NO_INDEX, term: NO_TERM }
+export const EMPTY_RAFT_STATE: Omit<RecoveredRange, 'checkpoint'> = {
   hardState: { term: NO_TERM, vote: null, commit: NO_INDEX },
   lastIndex: NO_INDEX,
   lastTerm: NO_TERM,
@@ -36,36 +36,36 @@ export const FRESH: Omit<RecoveredRange, 'checkpoint'> = {
 /** Assumed bytes per log entry found at the start; only new entries are measured. */
 const BYTES_PER_ENTRY = 512
 
-interface FactoryParts {
+interface ReplicaFactoryDeps {
   readonly host: ReplicaHost
-  readonly boot: BootId
+  readonly incarnation: BootId
   readonly random: Random
-  readonly log: Wal
-  readonly contacts: Contacts
+  readonly wal: Wal
+  readonly reachability: Reachability
 }
 
 /** Creates replicas: recovered from the log, from the cluster's bootstrap, by a split, or empty to receive a snapshot. */
 export class ReplicaFactory {
-  readonly #parts: FactoryParts
+  readonly #deps: ReplicaFactoryDeps
   readonly #tails: Tails
 
-  constructor(parts: FactoryParts) {
-    this.#parts = parts
-    this.#tails = new Tails(parts.host.limits)
+  constructor(deps: ReplicaFactoryDeps) {
+    this.#deps = deps
+    this.#tails = new Tails(deps.host.limits)
   }
 
   /**
    * A replica recovered from its checkpoint and the log after it. Both hold all its votes and acknowledgements, so it
    * may vote even without a state. The caller restores the sessions before anything is applied.
    */
-  recovered(range: RangeId, found: Omit<RecoveredRange, 'checkpoint'>, checkpoint: Checkpoint): Replica {
-    return this.#make({
+  fromCheckpoint(range: RangeId, raftState: Omit<RecoveredRange, 'checkpoint'>, checkpoint: Checkpoint): Replica {
+    return this.#create({
       range,
       id: checkpoint.replica,
-      found,
+      raftState,
       bookkeeping: checkpoint.bookkeeping,
       sessions: null,
-      ...(checkpoint.isInvalidated ? { storages: [], givenUp: checkpoint.storages } : { storages: checkpoint.storages }),
+      ...(checkpoint.isInvalidated ? { storages: [], invalidatedStorages: checkpoint.storages } : { storages: checkpoint.storages }),
       // If the whole state database was lost after the damage, nothing is left to be mended.
       isRepairable: checkpoint.isRepairable === true && checkpoint.storages.length > 0,
       applied: checkpoint.applied,
@@ -76,15 +76,15 @@ export class ReplicaFactory {
   }
 
   /** A replica without state, span or configuration, until it installs a snapshot. */
-  empty(range: RangeId, id: ReplicaId): Replica {
-    return this.#make({
+  uninitialized(range: RangeId, id: ReplicaId): Replica {
+    return this.#create({
       range,
       id,
-      found: { ...FRESH },
-      bookkeeping: unknownRange(range),
+      raftState: { ...EMPTY_RAFT_STATE },
+      bookkeeping: placeholderBookkeeping(range),
       sessions: null,
       storages: [],
-      applied: NOTHING,
+      applied: LOG_START,
       checkpoint: null,
       start: { kind: 'follow' },
     })
@@ -103,67 +103,67 @@ export class ReplicaFactory {
    *
    * The child has one replica on each node that has one of the parent, so each node finds its own.
    */
-  child(
+  fromSplit(
     parent: Replica,
     effect: SplitEffect,
-    given: { storages: Checkpoint['storages']; lowest: ReplicaId },
+    options: { storages: Checkpoint['storages']; minReplicaId: ReplicaId },
   ): Replica | null {
     const { descriptor } = effect.bookkeeping
-    const of = (replica: ReplicaId | null): ReplicaDescriptor | undefined => {
-      const lives = parent.descriptor.replicas.find((each) => each.replica === replica)
-      return descriptor.replicas.find(({ node }) => node === lives?.node)
+    const childReplicaOf = (replica: ReplicaId | null): ReplicaDescriptor | undefined => {
+      const parentReplica = parent.descriptor.replicas.find((each) => each.replica === replica)
+      return descriptor.replicas.find(({ node }) => node === parentReplica?.node)
     }
-    const own = of(parent.id)
+    const own = childReplicaOf(parent.id)
     const range = descriptor.range
-    const found = this.#parts.log.recovered.get(range) ?? { ...FRESH, checkpoint: null }
-    if (own === undefined || own.replica < given.lowest || found.hasLostData) return null
-    assert(found.checkpoint === null, 'a child with a state of its own is not cut again', range)
-    const first: InitialState['start'] =
-      parent.leads && own.role !== 'learner'
+    const raftState = this.#deps.wal.recovered.get(range) ?? { ...EMPTY_RAFT_STATE, checkpoint: null }
+    if (own === undefined || own.replica < options.minReplicaId || raftState.hasLostData) return null
+    assert(raftState.checkpoint === null, 'a child with a state of its own is not cut again', range)
+    const firstStart: InitialState['start'] =
+      parent.isLeader && own.role !== 'learner'
         ? { kind: 'campaign' }
-        : { kind: 'yield', to: of(parent.raft.leader)?.replica ?? null }
-    return this.#make({
+        : { kind: 'yield', to: childReplicaOf(parent.raft.leader)?.replica ?? null }
+    return this.#create({
       range,
       id: own.replica,
-      found,
+      raftState,
       bookkeeping: effect.bookkeeping,
       sessions: effect.childSessions,
-      storages: given.storages,
-      applied: NOTHING,
+      storages: options.storages,
+      applied: LOG_START,
       checkpoint: null,
-      start: found.hardState.term === NO_TERM ? first : { kind: 'follow' },
+      start: raftState.hardState.term === NO_TERM ? firstStart : { kind: 'follow' },
     })
   }
 
-  #make(parts: {
+  #create(init: {
     range: RangeId
     id: ReplicaId
-    found: Omit<RecoveredRange, 'checkpoint'>
+    raftState: Omit<RecoveredRange, 'checkpoint'>
     bookkeeping: Bookkeeping
     sessions: SessionTable | null
     storages: Checkpoint['storages']
-    givenUp?: Checkpoint['storages']
+    invalidatedStorages?: Checkpoint['storages']
     isRepairable?: boolean
     applied: { index: LogIndex; term: Term }
     checkpoint: Checkpoint | null
     start: InitialState['start']
     votesKnown?: boolean
   }): Replica {
-    const { host, boot, random, log } = this.#parts
+    const { host, incarnation, random, wal } = this.#deps
     const { limits } = host
-    const { range, id, found, bookkeeping, givenUp = [], isRepairable = false } = parts
-    const { truncated } = parts.checkpoint ?? { truncated: NOTHING }
-    const reader: LogReader = log.reader(range)
-    const hardState: HardState = found.hardState
+    const { range, id, raftState, bookkeeping, invalidatedStorages = [], isRepairable = false } = init
+    const { truncated } = init.checkpoint ?? { truncated: LOG_START }
+    const reader: LogReader = wal.reader(range)
+    const hardState: HardState = raftState.hardState
     // The closures below live as long as the replica, and keep alive whatever any closure of this method uses.
     const { descriptor } = bookkeeping
     let replica: Replica | null = null
-    const book = new AddressBook(() => replica?.descriptor ?? descriptor)
+    const addressBook = new AddressBook(() => replica?.descriptor ?? descriptor)
     const raft = new Raft(
       {
         range,
         replica: id,
-        boot,
+        boot: incarnation,
         heartbeatTicks: limits.heartbeatTicks,
         electionTicksMin: limits.electionTicksMin,
         electionTicksMax: limits.electionTicksMax,
@@ -177,45 +177,45 @@ export class ReplicaFactory {
       {
         hardState,
         configuration: configurationOf(descriptor.replicas),
-        configurationEntries: intactConfigurations(found, parts.applied.index),
+        configurationEntries: intactConfigurations(raftState, init.applied.index),
         truncated,
-        lastIndex: found.lastIndex,
-        lastTerm: found.lastTerm,
-        lastTimestamp: maxVersion(found.lastTimestamp, bookkeeping.clock),
-        applied: parts.applied.index,
+        lastIndex: raftState.lastIndex,
+        lastTerm: raftState.lastTerm,
+        lastTimestamp: maxVersion(raftState.lastTimestamp, bookkeeping.clock),
+        applied: init.applied.index,
         tick: host.tick(),
-        start: parts.start,
-        votesKnown: parts.votesKnown ?? false,
+        start: init.start,
+        votesKnown: init.votesKnown ?? false,
       },
       reader,
       {
         random,
         tails: this.#tails,
-        liveness: new RangeLiveness(this.#parts.contacts, book),
+        liveness: new RangeLiveness(this.#deps.reachability, addressBook),
         nextTimestamp: (above: Version) => replica?.timestampAbove(above) ?? maxVersion(nextVersion(above), host.now()),
         decodeConfiguration: (payload) => {
           const replicas = replicasIn(host.codec.decodeCommands(payload))
-          book.logged(replicas)
+          addressBook.onConfigurationAppended(replicas)
           return configurationOf(replicas)
         },
       },
     )
-    const logBytes = (found.lastIndex - truncated.index) * BYTES_PER_ENTRY
-    replica = new Replica(host, { ...parts, givenUp, isRepairable, raft, book, logBytes })
+    const logBytes = (raftState.lastIndex - truncated.index) * BYTES_PER_ENTRY
+    replica = new Replica(host, { ...init, invalidatedStorages, isRepairable, raft, addressBook, logBytes })
     return replica
   }
 }
 
-function intactConfigurations(found: Omit<RecoveredRange, 'checkpoint'>, above: LogIndex): LogIndex[] {
-  const damaged = new Set(found.corruptIndexes)
-  return found.configurations.filter((index) => index > above && !damaged.has(index))
+function intactConfigurations(raftState: Omit<RecoveredRange, 'checkpoint'>, above: LogIndex): LogIndex[] {
+  const damaged = new Set(raftState.corruptIndexes)
+  return raftState.configurations.filter((index) => index > above && !damaged.has(index))
 }
 
-const NOWHERE: Span = { start: '' as Key, end: '' as Key }
+const EMPTY_SPAN: Span = { start: '' as Key, end: '' as Key }
 
 /** The bookkeeping of a range whose state is yet to come. `span`: its last known span. */
-export function unknownRange(range: RangeId, span = NOWHERE): Bookkeeping {
-  return unwritten({
+export function placeholderBookkeeping(range: RangeId, span = EMPTY_SPAN): Bookkeeping {
+  return initialBookkeeping({
     range,
     span,
     generation: 0 as Generation,
@@ -226,7 +226,7 @@ export function unknownRange(range: RangeId, span = NOWHERE): Bookkeeping {
 }
 
 /** The bookkeeping of a range before its first entry. */
-export function unwritten(descriptor: Descriptor): Bookkeeping {
+export function initialBookkeeping(descriptor: Descriptor): Bookkeeping {
   return {
     descriptor,
     clock: NO_VERSION,

@@ -6,7 +6,7 @@ import type { PeerMessage, PeerTransport } from './ports.js'
  * Collects what the node sends at the end of a turn: one frame per peer, one message per client connection. The maps are
  * replaced, not cleared (docs/reference/performance.md, "Code that runs per entry").
  */
-export class Outbox {
+export class StoreOutbox {
   #messages = new Map<NodeId, PeerMessage[]>()
   #replies = new Map<ReplySink, Reply[]>()
 

@@ -34,12 +34,12 @@ export interface RecoveredMessage {
 }
 
 /** The sender's disk has no room for writes. Repeated while that lasts. */
-export interface FullMessage {
+export interface DiskFullMessage {
   readonly type: 'full'
 }
 
 /** From each node to each other one, every heartbeat interval: it stands in for the heartbeats of resting ranges. */
-export interface BeatMessage {
+export interface NodeHeartbeatMessage {
   readonly type: 'beat'
   /** The nodes whose beats the sender gets. */
   readonly hears: readonly NodeId[]
@@ -134,7 +134,7 @@ export interface SnapshotOfferMessage extends BetweenReplicas {
  * Which part of a range's state a replica has: the journal up to version `upTo`, and for keys up to `after`, everything
  * written up to there, as far back as old versions are kept. A snapshot can add the rest.
  */
-export interface Held {
+export interface SnapshotProgress {
   readonly upTo: Version
   /** The last key and version in the order of a snapshot; null: all keys. */
   readonly after: SnapshotPosition | null
@@ -146,7 +146,7 @@ export interface SnapshotPullMessage extends BetweenReplicas {
   readonly id: number
   readonly sequence: number
   /** Only with the first pull: what the receiver already has and need not be sent. */
-  readonly held: Held | null
+  readonly held: SnapshotProgress | null
   /** Clients use the receiving node, so the snapshot is to be paced. */
   readonly hasCallers: boolean
 }
@@ -157,9 +157,9 @@ export interface SnapshotChunkMessage extends BetweenReplicas {
   readonly sequence: number
   readonly last: boolean
   /** The snapshot builds on this, so only a receiver that has it can use the snapshot. */
-  readonly since: Held
+  readonly since: SnapshotProgress
   /** What the receiver has after this chunk and all before it. */
-  readonly held: Held
+  readonly held: SnapshotProgress
   /** What it counts against the pace of both nodes, in bytes; 0: it is not paced. */
   readonly cost: number
   /** Encoded by storage (codec/chunk) with its own checksum. At most limits.frameBytesMax. */
@@ -167,7 +167,7 @@ export interface SnapshotChunkMessage extends BetweenReplicas {
 }
 
 /** From either side: the transfer ends here, for this reason. */
-export interface SnapshotRefusedMessage extends BetweenReplicas {
+export interface SnapshotRejectedMessage extends BetweenReplicas {
   readonly type: 'snapshotRefused'
   readonly id: number
   readonly reason: string
@@ -219,27 +219,27 @@ export interface InviteMessage {
 }
 
 /** It would; the nonce is that of `vacant`. */
-export interface WillingMessage {
+export interface InviteAcceptedMessage {
   readonly type: 'willing'
   readonly range: RangeId
   readonly nonce: number
 }
 
 /** Was the sender's replica removed? Answered only if it was. */
-export interface DoubtMessage extends AboutReplica {
+export interface RemovalCheckMessage extends AboutReplica {
   readonly type: 'doubt'
 }
 
 // ---- placement ----
 
 /** From the arranger to each node, every second. `heard`: the survey whose answer it got last; 0: none. */
-export interface SurveyMessage {
+export interface StatsRequestMessage {
   readonly type: 'survey'
   readonly survey: number
   readonly heard: number
 }
 
-export interface RangeFigures {
+export interface RangeStats {
   readonly range: RangeId
   /** In which the sender leads. */
   readonly term: Term
@@ -248,7 +248,7 @@ export interface RangeFigures {
   readonly isPinned: boolean
 }
 
-export interface FiguresMessage {
+export interface StatsResponseMessage {
   readonly type: 'figures'
   readonly survey: number
   readonly domains: readonly string[]
@@ -258,11 +258,11 @@ export interface FiguresMessage {
   /** It has a replica besides that of the meta range. */
   readonly hasData: boolean
   /** What has changed since the answer that the arranger got last. */
-  readonly ranges: readonly RangeFigures[]
+  readonly ranges: readonly RangeStats[]
 }
 
 /** A hint, repeated until it is done. A replica with a newer descriptor than the arranger's ignores it. */
-export interface OrderMessage {
+export interface PlacementOperationMessage {
   readonly type: 'order'
   readonly range: RangeId
   readonly generation: Generation
@@ -280,11 +280,11 @@ export interface PinMessage {
   readonly term: Term
 }
 
-export type ArrangerMessage = SurveyMessage | FiguresMessage | OrderMessage | PinMessage
+export type AllocatorMessage = StatsRequestMessage | StatsResponseMessage | PlacementOperationMessage | PinMessage
 
-export type MoveMessage = ArrangerMessage | InviteMessage | WillingMessage | DoubtMessage
+export type MoveMessage = AllocatorMessage | InviteMessage | InviteAcceptedMessage | RemovalCheckMessage
 
-export type SnapshotMessage = SnapshotOfferMessage | SnapshotPullMessage | SnapshotChunkMessage | SnapshotRefusedMessage
+export type SnapshotMessage = SnapshotOfferMessage | SnapshotPullMessage | SnapshotChunkMessage | SnapshotRejectedMessage
 
 export type ReplicaMessage =
   | AdvanceMessage
@@ -299,12 +299,12 @@ export type PlacementMessage = AbsentMessage | RemovedMessage | PlaceMessage | V
 
 export type PeerMessage =
   | Message
-  | BeatMessage
+  | NodeHeartbeatMessage
   | ReportMessage
   | RecoveredMessage
   | AllocateMessage
   | AllocatedMessage
-  | FullMessage
+  | DiskFullMessage
   | ReplicaMessage
   | PlacementMessage
   | MoveMessage
@@ -312,7 +312,7 @@ export type PeerMessage =
 /** A frame from another node. All its messages come from one boot of that node. */
 export interface PeerFrame {
   readonly from: NodeId
-  readonly boot: BootId
+  readonly incarnation: BootId
   /** The sender's wall clock at the time of sending. */
   readonly wallMs: number
   readonly messages: readonly PeerMessage[]

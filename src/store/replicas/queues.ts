@@ -4,7 +4,7 @@ import type { Replica } from './replica.js'
 import { EXTRA_SLOTS } from './snapshots/urgency.js'
 
 /** Something that is waiting, and its limit. `length` and `bound` have the same unit, which the name states. */
-export interface Queue {
+export interface QueueUsage {
   readonly name: string
   readonly length: number
   readonly bound: number
@@ -14,17 +14,17 @@ export interface Queue {
  * Every queue that others can fill, with its limit. For queues per range, the fullest one is shown. `bound` includes
  * what may exceed the configured limit, such as one more entry of the largest size.
  */
-export function queuesOf(parts: {
+export function queueUsages(deps: {
   readonly limits: Limits
   readonly replicas: Iterable<Replica>
-  readonly others: readonly Queue[]
-  readonly versionReadBytes: number
+  readonly others: readonly QueueUsage[]
+  readonly followerReadBytes: number
   readonly snapshotsIn: number
   readonly snapshotsOut: number
   readonly state: Pick<StateStore, 'writeBufferBytes'>
-}): readonly Queue[] {
-  const all = [...parts.replicas]
-  const most = (value: (replica: Replica) => number) => all.reduce((max, each) => Math.max(max, value(each)), 0)
+}): readonly QueueUsage[] {
+  const all = [...deps.replicas]
+  const maxOverReplicas = (value: (replica: Replica) => number) => all.reduce((max, each) => Math.max(max, value(each)), 0)
   const {
     rangeProposalBytesMax,
     rangeReadBytesMax,
@@ -33,16 +33,16 @@ export function queuesOf(parts: {
     snapshotsInMax,
     snapshotsOutMax,
     tailBytesMax,
-  } = parts.limits
+  } = deps.limits
   return [
     {
       name: 'proposal bytes of a range',
-      length: most(({ proposals }) => proposals.bytes),
+      length: maxOverReplicas(({ proposals }) => proposals.bytes),
       bound: rangeProposalBytesMax,
     },
     {
       name: 'uncommitted bytes of a range',
-      length: most(({ raft }) => raft.uncommittedBytes),
+      length: maxOverReplicas(({ raft }) => raft.uncommittedBytes),
       bound: rangeProposalBytesMax + entryBytesMax,
     },
     {
@@ -50,16 +50,16 @@ export function queuesOf(parts: {
       length: all.reduce((sum, { raft }) => sum + raft.spareBytes, 0),
       bound: tailBytesMax,
     },
-    { name: 'read bytes of a range', length: most(({ reads }) => reads.bytes), bound: rangeReadBytesMax },
-    { name: 'bytes of reads by version of a range', length: parts.versionReadBytes, bound: rangeReadBytesMax },
-    ...parts.others,
+    { name: 'read bytes of a range', length: maxOverReplicas(({ reads }) => reads.bytes), bound: rangeReadBytesMax },
+    { name: 'bytes of reads by version of a range', length: deps.followerReadBytes, bound: rangeReadBytesMax },
+    ...deps.others,
     {
       name: 'overlay bytes',
-      length: parts.state.writeBufferBytes,
+      length: deps.state.writeBufferBytes,
       // Each range may start applying one more entry when the limit is almost reached.
       bound: overlayBytesMax + 2 * entryBytesMax * Math.max(1, all.length),
     },
-    { name: 'snapshots in', length: parts.snapshotsIn, bound: snapshotsInMax + EXTRA_SLOTS },
-    { name: 'snapshots out', length: parts.snapshotsOut, bound: snapshotsOutMax + EXTRA_SLOTS },
+    { name: 'snapshots in', length: deps.snapshotsIn, bound: snapshotsInMax + EXTRA_SLOTS },
+    { name: 'snapshots out', length: deps.snapshotsOut, bound: snapshotsOutMax + EXTRA_SLOTS },
   ]
 }

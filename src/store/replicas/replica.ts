@@ -9,15 +9,15 @@ import type { Entry, Message, Ready } from '../raft/types.js'
 import type { Written } from '../raft/writes.js'
 import { overlaps } from '../../common/range/span.js'
 import type { Checkpoint, VacatedSpan } from '../storage/types.js'
-import type { Due } from './due-ticks.js'
+import type { Schedulable } from './timer-wheel.js'
 import type { AddressBook } from './index/address-book.js'
 import { Load } from './load/load.js'
-import type { Persisting } from './log/log-writer.js'
+import type { WalClient } from './log/wal-writer.js'
 import { vacatedBy } from './membership/skipped-splits.js'
 import type { SnapshotOfferMessage } from './ports.js'
 import { Lease, leaseMsOf } from './reads/lease.js'
-import { Reads } from './reads/reads.js'
-import type { ReplicaHost, ReplicaParts, StagedState } from './replica-parts.js'
+import { ReadIndexQueue } from './reads/read-index-queue.js'
+import type { ReplicaHost, ReplicaInit, StagedState } from './replica-types.js'
 import { AppliedState } from './state/applied-state.js'
 import { Checkpoints } from './state/checkpoints.js'
 import { Retention } from './maintenance/retention.js'
@@ -27,21 +27,21 @@ import { Proposer } from './writes/proposer.js'
 type SnapshotPosition = Pick<SnapshotOfferMessage, 'index' | 'entryTerm' | 'bookkeeping'>
 
 /** One node's replica of a range: its Raft core, its state machine, and the requests that wait for them. */
-export class Replica implements Persisting, Due {
+export class Replica implements WalClient, Schedulable {
   readonly range: RangeId
   readonly id: ReplicaId
   readonly raft: Raft
-  readonly book: AddressBook
+  readonly addressBook: AddressBook
   readonly proposals: Proposals
-  readonly reads: Reads
+  readonly reads: ReadIndexQueue
   readonly load: Load
   readonly retention: Retention
   readonly #state: AppliedState
   readonly #proposer: Proposer
   readonly #lease: Lease
-  watchedAt = 0
+  scheduledTick = 0
   /** Belongs to `Tally`. */
-  tallied = 0
+  counterFlags = 0
   readonly #host: ReplicaHost
   readonly #checkpoints: Checkpoints
   #isDraining = false
@@ -52,27 +52,27 @@ export class Replica implements Persisting, Due {
    * Index of the first damaged log entry that is not applied yet. It must be fetched from another replica before
    * anything after it can be applied.
    */
-  #damagedFrom: LogIndex | null = null
+  #firstCorruptIndex: LogIndex | null = null
   /** The tick up to which the core's clock was advanced. */
-  #toldTick: number
+  #syncedTick: number
 
-  constructor(host: ReplicaHost, parts: ReplicaParts) {
+  constructor(host: ReplicaHost, deps: ReplicaInit) {
     this.#host = host
     this.#lease = new Lease(host, leaseMsOf(host.limits))
     this.proposals = new Proposals(host.limits)
-    this.reads = new Reads(host.limits)
+    this.reads = new ReadIndexQueue(host.limits)
     this.load = new Load(host)
-    this.retention = new Retention(host.limits, () => host.monotonicMs(), parts.bookkeeping.clock)
-    this.range = parts.range
-    this.id = parts.id
-    this.raft = parts.raft
-    this.book = parts.book
-    this.#state = new AppliedState(host, parts, () => host.touch(this))
+    this.retention = new Retention(host.limits, () => host.monotonicMs(), deps.bookkeeping.clock)
+    this.range = deps.range
+    this.id = deps.id
+    this.raft = deps.raft
+    this.addressBook = deps.addressBook
+    this.#state = new AppliedState(host, deps, () => host.markActive(this))
     this.#proposer = new Proposer({ host, raft: this.raft, state: this.#state, proposals: this.proposals })
-    this.#checkpoints = new Checkpoints(parts)
-    this.#isBeingRepaired = parts.isRepairable
-    this.#toldTick = host.tick()
-    this.#tellFitness()
+    this.#checkpoints = new Checkpoints(deps)
+    this.#isBeingRepaired = deps.isRepairable
+    this.#syncedTick = host.tick()
+    this.#updateFitness()
   }
 
   get machine(): RangeMachine {
@@ -94,20 +94,20 @@ export class Replica implements Persisting, Due {
   }
 
   /** The storages from which other replicas may get records. The state may lack some, if the database knows of that. */
-  get readable(): Checkpoint['storages'] {
-    return this.isRepairable ? this.#state.givenUp : this.storages
+  get readableStorages(): Checkpoint['storages'] {
+    return this.isRepairable ? this.#state.invalidatedStorages : this.storages
   }
 
   /**
    * All storages that the replica may still need: of its state, of a damaged one not yet replaced, and of the
    * checkpoints in our log.
    */
-  get held(): readonly Checkpoint['storages'][number][] {
-    return [...this.#state.storages, ...this.#state.givenUp, ...this.#checkpoints.storages]
+  get referencedStorages(): readonly Checkpoint['storages'][number][] {
+    return [...this.#state.storages, ...this.#state.invalidatedStorages, ...this.#checkpoints.storages]
   }
 
-  get incarnation(): number {
-    return this.#state.incarnation
+  get stateEpoch(): number {
+    return this.#state.stateEpoch
   }
 
   /** Bookkeeping as of the last durable checkpoint; null if there is none yet. */
@@ -120,7 +120,7 @@ export class Replica implements Persisting, Due {
   }
 
   /** The ranges whose journals are needed to rebuild its sessions, its own first. */
-  get journals(): readonly RangeId[] {
+  get changeLogs(): readonly RangeId[] {
     return journalsOf(this.machine.bookkeeping)
   }
 
@@ -159,7 +159,7 @@ export class Replica implements Persisting, Due {
   }
 
   /** Whether it serves writes and reads as the leader. Without a state it may only lead until another replica can. */
-  get leads(): boolean {
+  get isLeader(): boolean {
     return this.raft.role === 'leader' && this.hasState
   }
 
@@ -169,7 +169,7 @@ export class Replica implements Persisting, Due {
   }
 
   nodeOf(replica: ReplicaId): NodeId | null {
-    return this.book.nodeOf(replica)
+    return this.addressBook.nodeOf(replica)
   }
 
   storageOf(key: Key): StorageId {
@@ -180,17 +180,17 @@ export class Replica implements Persisting, Due {
 
   /** A removed replica gets no more turns, so its time stands still, though it may be in the timer wheel. */
   get dueAt(): number {
-    return this.#isRemoved ? Number.POSITIVE_INFINITY : this.#toldTick + this.raft.ticksUntilDue
+    return this.#isRemoved ? Number.POSITIVE_INFINITY : this.#syncedTick + this.raft.ticksUntilDue
   }
 
   /**
    * Advances the core's clock to the current tick. This is done only when the replica has something else to do. Call it
    * before passing anything to the core: otherwise a timeout that starts now would be shortened by earlier ticks.
    */
-  takeTicks(): void {
-    const ticks = this.#host.tick() - this.#toldTick
+  syncTicks(): void {
+    const ticks = this.#host.tick() - this.#syncedTick
     if (ticks === 0 || this.#isRemoved) return
-    this.#toldTick += ticks
+    this.#syncedTick += ticks
     this.raft.tick(ticks)
   }
 
@@ -226,7 +226,7 @@ export class Replica implements Persisting, Due {
   /** Call this before the frames of the turn are sent: the lease counts from when a round is sent. */
   observeLease(): void {
     const { raft } = this
-    if (!this.leads) return this.#lease.observe(null)
+    if (!this.isLeader) return this.#lease.observe(null)
     const { last: lastRound, confirmed: confirmedRound } = raft.readRounds
     this.#lease.observe({ term: raft.term, lastRound, confirmedRound, mayLease: raft.mayLease })
   }
@@ -237,11 +237,11 @@ export class Replica implements Persisting, Due {
   }
 
   /** Handles the core's effects: what must be written is in `ready`, what must be sent goes to the host. */
-  accept(ready: Ready): void {
+  handleReady(ready: Ready): void {
     for (const message of ready.sendNow) this.#host.send(this, message)
     for (const { context, index } of ready.reads) this.reads.confirm(context, index)
     if (ready.leadership !== null) this.#host.onLeadership(this)
-    this.#checkpoints.logged(ready.entries)
+    this.#checkpoints.onAppended(ready.entries)
     if (ready.snapshots.length > 0) this.#host.onSnapshotsNeeded(this, ready.snapshots)
   }
 
@@ -255,11 +255,11 @@ export class Replica implements Persisting, Due {
   /** Called when a write is durable. Ignored once the replica is removed. */
   persisted(written: Written): void {
     if (this.#isRemoved) return
-    this.takeTicks()
+    this.syncTicks()
     const { role, commit } = this.raft
     this.raft.persisted(written)
     // Nothing else follows from a durable write but votes and acknowledgements, which `release` sends.
-    if (written.restored !== null || this.raft.commit > commit || this.raft.role !== role) this.#host.touch(this)
+    if (written.restored !== null || this.raft.commit > commit || this.raft.role !== role) this.#host.markActive(this)
   }
 
   release(messages: readonly Message[]): void {
@@ -274,7 +274,7 @@ export class Replica implements Persisting, Due {
   }
 
   /** Committed entries must wait until LevelDB has taken over earlier ones. Check again at the next tick. */
-  get isHeld(): boolean {
+  get isApplyBlocked(): boolean {
     return this.hasUnapplied && this.#host.limits.exceeds('overlayBytesMax', this.#host.state.writeBufferBytes)
   }
 
@@ -283,15 +283,15 @@ export class Replica implements Persisting, Due {
    * they are read. Limited per turn, and by what LevelDB has not taken over yet.
    */
   applyCommitted(): void {
-    if (this.#state.isFetching || !this.hasUnapplied || !this.hasState || this.isHeld) return
+    if (this.#state.isFetching || !this.hasUnapplied || !this.hasState || this.isApplyBlocked) return
     const from = (this.applied + 1) as LogIndex
-    if (from === this.#damagedFrom) return
+    if (from === this.#firstCorruptIndex) return
     for (const entry of this.raft.committedEntries({ from, bytesMax: this.#host.limits.applyBytesPerTurn })) {
-      if (!this.#applyEntry(entry) || this.isHeld) return
+      if (!this.#applyEntry(entry) || this.isApplyBlocked) return
     }
     if (!this.hasUnapplied) return
     this.#host.limits.met('applyBytesPerTurn')
-    this.#host.touch(this)
+    this.#host.markActive(this)
   }
 
   #applyEntry(entry: Entry): boolean {
@@ -303,8 +303,8 @@ export class Replica implements Persisting, Due {
     if (proposed !== null) settleAll(proposed.proposals, applied.outcomes)
     this.raft.appliedTo(entry.index)
     if (applied.replicas !== null) {
-      this.book.applied()
-      this.#host.onReplicas(this)
+      this.addressBook.onDescriptorApplied()
+      this.#host.onMembershipChange(this)
     }
     // The entry may have removed the replica, or shown that its state differs from the others'.
     return !this.#isRemoved && this.hasState
@@ -323,16 +323,16 @@ export class Replica implements Persisting, Due {
    * be lost here. They are part of the parent's state, and this replica counted for the child when the split was
    * committed (decision 0014). Whether the entries are committed may have to be learned from the snapshot.
    */
-  goesOnBefore({ index, entryTerm, bookkeeping }: SnapshotPosition): boolean {
-    return this.goesOnTo([...bookkeeping.splits, { index, term: entryTerm }])
+  mustApplyLogBefore({ index, entryTerm, bookkeeping }: SnapshotPosition): boolean {
+    return this.catchUpTo([...bookkeeping.splits, { index, term: entryTerm }])
   }
 
-  goesOnTo(committed: Bookkeeping['splits']): boolean {
+  catchUpTo(committed: Bookkeeping['splits']): boolean {
     if (!this.hasState) return false
     this.raft.learnCommitted(committed)
     const next = (this.applied + 1) as LogIndex
-    if (!this.hasUnapplied || next === this.#damagedFrom) return false
-    this.#host.touch(this)
+    if (!this.hasUnapplied || next === this.#firstCorruptIndex) return false
+    this.#host.markActive(this)
     return true
   }
 
@@ -343,22 +343,22 @@ export class Replica implements Persisting, Due {
   install(staged: StagedState): void {
     const before = this.descriptor
     this.#state.install(staged)
-    this.#checkpoints.restart(staged.applied, vacatedBy(this.id, { before, after: this.descriptor }))
+    this.#checkpoints.onStateInstalled(staged.applied, vacatedBy(this.id, { before, after: this.descriptor }))
     this.#proposer.raiseTo(this.clock)
-    this.retention.wrote(this.clock)
-    this.book.applied()
+    this.retention.recordWrite(this.clock)
+    this.addressBook.onDescriptorApplied()
     this.#fitnessChanged()
   }
 
   /** The state is damaged: from now on the replica has none. `isRepairable`: it only lacks records at known places. */
-  giveUpState({ isRepairable }: { readonly isRepairable: boolean }): void {
-    this.#state.giveUp({ isRepairable })
+  invalidateState({ isRepairable }: { readonly isRepairable: boolean }): void {
+    this.#state.invalidate({ isRepairable })
     this.isBeingRepaired = isRepairable
   }
 
   /** The given up state is complete again. `machine` continues from it. */
   resume(machine: RangeMachine): void {
-    const { givenUp: storages, applied } = this.#state
+    const { invalidatedStorages: storages, applied } = this.#state
     this.#state.install({ machine, storages, applied })
     this.#proposer.raiseTo(this.clock)
     this.isBeingRepaired = false
@@ -378,7 +378,7 @@ export class Replica implements Persisting, Due {
   remove(): void {
     this.#isRemoved = true
     this.raft.end()
-    this.#state.giveUp({ isRepairable: false })
+    this.#state.invalidate({ isRepairable: false })
   }
 
   /** This node shall not lead any range again. */
@@ -395,21 +395,21 @@ export class Replica implements Persisting, Due {
     this.#fitnessChanged()
   }
 
-  set damagedFrom(index: LogIndex | null) {
-    this.#damagedFrom = index
+  set firstCorruptIndex(index: LogIndex | null) {
+    this.#firstCorruptIndex = index
     this.#fitnessChanged()
   }
 
   /** May change when the core is due, so its clock must be right before, and the store must look again afterwards. */
   #fitnessChanged(): void {
-    this.takeTicks()
-    this.#tellFitness()
-    this.#host.touch(this)
+    this.syncTicks()
+    this.#updateFitness()
+    this.#host.markActive(this)
   }
 
-  #tellFitness(): void {
+  #updateFitness(): void {
     const needsSnapshot = !this.hasState && !this.#isBeingRepaired
-    const mayAssist = this.#damagedFrom === null && !this.#isDraining
+    const mayAssist = this.#firstCorruptIndex === null && !this.#isDraining
     const mayCampaign = this.hasState && mayAssist
     this.raft.setFitness({ mayCampaign, mayAssist, campaignsLate: this.#isFull, needsSnapshot })
   }
@@ -418,40 +418,40 @@ export class Replica implements Persisting, Due {
 
   /** The checkpoint as of this turn. It is written to our log once the state up to it is durable. */
   checkpoint(truncateTo: LogIndex = this.truncated): Checkpoint {
-    const { applied, storages, givenUp } = this.#state
+    const { applied, storages, invalidatedStorages } = this.#state
     return {
       replica: this.id,
       applied,
       bookkeeping: this.machine.bookkeeping,
       truncated: this.#checkpoints.truncation(truncateTo, applied, (index) => this.raft.termAt(index)),
-      ...(this.hasState || givenUp.length === 0 ? { storages } : { storages: givenUp, ...this.#mark }),
+      ...(this.hasState || invalidatedStorages.length === 0 ? { storages } : { storages: invalidatedStorages, ...this.#invalidationFlags }),
       ...(this.vacated === null ? {} : { vacated: this.vacated }),
     }
   }
 
-  get #mark(): Pick<Checkpoint, 'isInvalidated' | 'isRepairable'> {
+  get #invalidationFlags(): Pick<Checkpoint, 'isInvalidated' | 'isRepairable'> {
     return this.#state.isRepairable ? { isInvalidated: true, isRepairable: true } : { isInvalidated: true }
   }
 
   /** The checkpoint that marks the state as damaged for the next start. Null: there is no checkpoint that needs it. */
-  givenUpCheckpoint(): Checkpoint | null {
-    return this.#checkpoints.givenUp(this.#mark)
+  invalidatedCheckpoint(): Checkpoint | null {
+    return this.#checkpoints.markInvalidated(this.#invalidationFlags)
   }
 
   /** This replica's part in deciding where its log may be truncated. */
-  get truncatable(): { applied: LogIndex; allPersisted: LogIndex; keptAbove(index: LogIndex): number } {
+  get truncatable(): { applied: LogIndex; allPersisted: LogIndex; bytesAbove(index: LogIndex): number } {
     const { lastIndex: last, allPersisted } = this.raft
     return { applied: this.applied, ...this.#checkpoints.truncatable({ last, allPersisted }) }
   }
 
-  cutLogTo(index: LogIndex): void {
-    this.#checkpoints.cutLogTo(index)
+  allowTruncationTo(index: LogIndex): void {
+    this.#checkpoints.allowTruncationTo(index)
     this.raft.lostEntry(index)
   }
 
   /** Whether there is something to write into a checkpoint: a state, or the loss of a state that no checkpoint mentions yet. */
   get isCheckpointable(): boolean {
-    return this.hasState || (this.#state.givenUp.length > 0 && !this.isCheckpointed)
+    return this.hasState || (this.#state.invalidatedStorages.length > 0 && !this.isCheckpointed)
   }
 
   needsCheckpoint(truncateTo: LogIndex): boolean {
@@ -459,12 +459,12 @@ export class Replica implements Persisting, Due {
   }
 
   get isCheckpointed(): boolean {
-    return this.#checkpoints.isThere
+    return this.#checkpoints.coversCurrentState
   }
 
   /** If this replica leads: how much longer history is kept because of reads, in milliseconds. */
   get historyHeldMs(): number {
-    return this.leads ? this.retention.historyHeldMs : 0
+    return this.isLeader ? this.retention.historyHeldMs : 0
   }
 
   status(): ReplicaStatus {
@@ -485,14 +485,14 @@ export class Replica implements Persisting, Due {
   }
 
   /** The checkpoint is being written to our log. The core must learn about truncated entries before they are gone. */
-  checkpointLeaves(checkpoint: Checkpoint): void {
+  beginCheckpointWrite(checkpoint: Checkpoint): void {
     const { truncated } = checkpoint
     if (truncated.index > this.truncated) this.raft.truncatedTo(truncated)
-    this.#checkpoints.leaves(checkpoint)
+    this.#checkpoints.beginWrite(checkpoint)
   }
 
   /** The checkpoint is durable in our log. */
-  checkpointWritten(checkpoint: Checkpoint): void {
-    this.#checkpoints.written(checkpoint)
+  finishCheckpointWrite(checkpoint: Checkpoint): void {
+    this.#checkpoints.finishWrite(checkpoint)
   }
 }

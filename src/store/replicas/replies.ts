@@ -9,7 +9,7 @@ import type { Reply, ReplyError } from '../../common/protocol/requests.js'
 import type { Route } from '../../common/protocol/routes.js'
 
 /** The result of a proposal: an outcome of apply, or an error. */
-export type Settled = Outcome | { readonly kind: 'failed'; readonly error: ReplyError }
+export type ProposalResult = Outcome | { readonly kind: 'failed'; readonly error: ReplyError }
 
 export function failure(
   code: ErrorCode,
@@ -26,7 +26,7 @@ export function overloaded(message: string): ReplyError {
   return failure('OVERLOADED', message, { retryAfterMs: RETRY_AFTER_MS })
 }
 
-export function failed(error: ReplyError): Settled {
+export function failed(error: ReplyError): ProposalResult {
   return { kind: 'failed', error }
 }
 
@@ -35,25 +35,25 @@ export function errorReply(id: number, error: ReplyError, version: Version = NO_
 }
 
 /** The CLI and clients in other languages get this only as part of the message. */
-function presentOf({ key, version }: FailedCondition): string {
+function describeCurrentVersion({ key, version }: FailedCondition): string {
   return version === NO_VERSION ? `${nameOfKey(key)} is absent` : `${nameOfKey(key)} has version ${version}`
 }
 
 /** `movedRoutes` is called only if the range has moved. */
-export function outcomeReply(id: number, settled: Settled, movedRoutes: () => readonly Route[]): Reply {
-  switch (settled.kind) {
+export function outcomeReply(id: number, result: ProposalResult, movedRoutes: () => readonly Route[]): Reply {
+  switch (result.kind) {
     case 'written':
-      return { kind: 'written', id, version: settled.version, results: settled.results }
+      return { kind: 'written', id, version: result.version, results: result.results }
     case 'split':
-      return { kind: 'split', id, version: settled.version, child: settled.child }
+      return { kind: 'split', id, version: result.version, child: result.child }
     case 'done':
     case 'allocated':
-      return { kind: 'written', id, version: settled.version, results: [] }
+      return { kind: 'written', id, version: result.version, results: [] }
     case 'conditionFailed': {
-      const { failed, version } = settled
+      const { failed, version } = result
       const error = failure(
         'CONDITION_FAILED',
-        `a condition did not hold, nothing was written: ${presentOf(failed[0]!)}`,
+        `a condition did not hold, nothing was written: ${describeCurrentVersion(failed[0]!)}`,
       )
       return errorReply(id, { ...error, failed }, version)
     }
@@ -69,17 +69,17 @@ export function outcomeReply(id: number, settled: Settled, movedRoutes: () => re
       return errorReply(
         id,
         failure('SESSION_EXPIRED', 'the range no longer remembers the requests of this session'),
-        settled.version,
+        result.version,
       )
     case 'notNow':
-      return errorReply(id, failure('UNAVAILABLE', settled.reason))
+      return errorReply(id, failure('UNAVAILABLE', result.reason))
     case 'lost':
       return errorReply(id, failure('DATA_LOST', 'what the write depends on is damaged, and there is no other copy'))
     case 'invalid':
-      return errorReply(id, failure('INVALID_ARGUMENT', settled.reason))
+      return errorReply(id, failure('INVALID_ARGUMENT', result.reason))
     case 'failed':
-      return errorReply(id, settled.error)
+      return errorReply(id, result.error)
     default:
-      return assertNever(settled)
+      return assertNever(result)
   }
 }

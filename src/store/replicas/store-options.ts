@@ -6,10 +6,10 @@ import type { Buggify, Clock, Fatal, Logger, Metrics, Random } from '../../commo
 import type { AppliedEntry } from '../kv/types.js'
 import type { NodeSecurity } from '../../common/protocol/status.js'
 import type { Wal, StateStore, StateDbHealth } from '../storage/types.js'
-import type { Birth } from './factory.js'
+import type { BootstrapConfig } from './factory.js'
 import type { PeerTransport, Roster } from './ports.js'
 import type { Replica } from './replica.js'
-import type { EntryCodec } from './replica-parts.js'
+import type { EntryCodec } from './replica-types.js'
 
 /** Where a node stands. */
 export interface Site {
@@ -26,10 +26,10 @@ export interface StoreOptions {
   readonly site: Site
   /** Only for the status. */
   readonly security?: NodeSecurity
-  readonly boot: BootId
+  readonly incarnation: BootId
   /** The nodes and ranges that the cluster started with. Ranges without a replica on this node are ignored. */
-  readonly birth: Birth
-  readonly log: Wal
+  readonly bootstrap: BootstrapConfig
+  readonly wal: Wal
   readonly state: StateStore
   readonly codec: EntryCodec
   readonly transport: PeerTransport

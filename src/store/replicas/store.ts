@@ -5,51 +5,51 @@ import { type Buggify, neverBuggify } from '../../common/base/ports.js'
 import type { ReplySink, Request, ServerHello } from '../../common/protocol/requests.js'
 import type { NodeStatus } from '../../common/protocol/status.js'
 import type { StateCorruption } from '../storage/types.js'
-import { figuresOf, type StoreFigures } from './figures.js'
-import type { JoinResult } from './index/meta-duties.js'
+import { storeStats, type StoreStats } from './stats.js'
+import type { JoinResult } from './index/meta-publisher.js'
 import type { PeerFrame, PeerMessage } from './ports.js'
-import { type Queue, queuesOf } from './queues.js'
+import { type QueueUsage, queueUsages } from './queues.js'
 import type { Replica } from './replica.js'
 import { failure } from './replies.js'
 import { openReplicas } from './state/open-replicas.js'
 import type { StoreOptions } from './store-options.js'
-import { StoreParts } from './store-parts.js'
+import { StoreComponents } from './store-components.js'
 import { transferTargetsOf } from './maintenance/drain.js'
-import { Deferrals } from './writes/deferrals.js'
+import { DeferredAppends } from './writes/deferred-appends.js'
 
 /** The longest delay of a turn that nobody waits for. */
-const PATIENCE_MS = 5
+const LAZY_WAKE_MS = 5
 
 const STOPPING = failure('UNAVAILABLE', 'this node is stopping')
 
 /** One node: its replicas and the event loop that drives them. Calls only enqueue their input; everything happens in turns. */
 export class Store {
   readonly #options: StoreOptions
-  readonly #parts: StoreParts
+  readonly #components: StoreComponents
   readonly #buggify: Buggify
 
   #frames: { readonly frame: PeerFrame; readonly monotonicMs: number }[] = []
-  #damages: StateCorruption[] = []
-  #arrived: { readonly requests: readonly Request[]; readonly sink: ReplySink }[] = []
+  #corruptions: StateCorruption[] = []
+  #incomingRequests: { readonly requests: readonly Request[]; readonly sink: ReplySink }[] = []
   /** Replicas with something to do in this turn. */
   #active = new Set<Replica>()
   #scheduled = false
-  #isPatient = false
-  readonly #deferring: Deferrals<Replica>
+  #isLazyWakeArmed = false
+  readonly #deferredAppends: DeferredAppends<Replica>
   /** This turn has not finished reading its inputs: a replica that becomes active now is still part of it. */
-  #taking = false
+  #isReadingInputs = false
   #serving = false
   #stopped = false
 
   constructor(options: StoreOptions) {
     this.#options = options
-    this.#deferring = new Deferrals(options.limits)
+    this.#deferredAppends = new DeferredAppends(options.limits)
     this.#buggify = options.buggify ?? neverBuggify
-    this.#parts = new StoreParts(options, {
+    this.#components = new StoreComponents(options, {
       wake: () => this.#wake(),
       wakeSoon: () => this.#wakeSoon(),
-      touch: (replica) => this.#touch(replica),
-      hasTouched: () => this.#active.size > 0,
+      markActive: (replica) => this.#markActive(replica),
+      hasActiveReplicas: () => this.#active.size > 0,
     })
   }
 
@@ -58,17 +58,17 @@ export class Store {
   /** Restores all replicas from the log and the state store, then starts serving and calls `done`. */
   start(done: () => void): void {
     const { stateVerdict = { kind: 'intact' } } = this.#options
-    const { writer, factory, index, nodes, recovery, maintenance, ticker } = this.#parts
+    const { writer, factory, index, nodes, recovery, maintenance, ticker } = this.#components
     openReplicas({ ...this.#options, stateVerdict, writer, factory, index }, ({ replicas, broken }) => {
       for (const replica of replicas) {
-        this.#parts.replicas.set(replica.range, replica)
-        this.#touch(replica)
+        this.#components.replicas.set(replica.range, replica)
+        this.#markActive(replica)
       }
-      nodes.follow(index)
+      nodes.syncFromIndex(index)
       recovery.countClocks()
       this.#serving = true
-      maintenance.opened(broken)
-      this.#parts.nodeWatch.waking.opened()
+      maintenance.onStartup(broken)
+      this.#components.nodeHeartbeats.unquiesceQueue.onStartup()
       ticker.start()
       this.#wake()
       done()
@@ -86,10 +86,10 @@ export class Store {
     if (this.#stopped) return done()
     this.#stopped = true
     this.#serving = false
-    const { ticker, replicas, requests, ids, stateSync, writer } = this.#parts
+    const { ticker, replicas, requests, ids, stateSync, writer } = this.#components
     ticker.stop()
-    for (const replica of replicas.values()) requests.refuseAll(replica, STOPPING)
-    ids.refuseAll(STOPPING)
+    for (const replica of replicas.values()) requests.rejectAll(replica, STOPPING)
+    ids.rejectAll(STOPPING)
     stateSync.close(done)
     writer.force()
     this.#wake()
@@ -101,7 +101,7 @@ export class Store {
    */
   drain(done: () => void): void {
     if (this.#stopped || !this.#serving) return done()
-    this.#parts.maintenance.drain(done)
+    this.#components.maintenance.drain(done)
     this.#wake()
   }
 
@@ -109,10 +109,10 @@ export class Store {
 
   receive(frame: PeerFrame): void {
     if (this.#stopped) return
-    const { nodeWatch, ticker, time } = this.#parts
+    const { nodeHeartbeats, ticker, time } = this.#components
     ticker.catchUp()
     const monotonicMs = this.#options.clock.monotonicMs()
-    if (!nodeWatch.received(frame) && time.isSure) return time.heard(frame.from, { wallMs: frame.wallMs, monotonicMs })
+    if (!nodeHeartbeats.onFrame(frame) && time.isReliable) return time.observePeerClock(frame.from, { wallMs: frame.wallMs, monotonicMs })
     this.#frames.push({ frame, monotonicMs })
     if (frame.messages.every((message) => this.#canWait(message))) this.#wakeSoon()
     else this.#wake()
@@ -120,28 +120,28 @@ export class Store {
 
   /** An empty list also causes a turn, which shows that the loop is running. */
   submit(requests: readonly Request[], sink: ReplySink): void {
-    this.#arrived.push({ requests, sink })
+    this.#incomingRequests.push({ requests, sink })
     this.#wake()
   }
 
   /** The transport has connected to a node. */
   peerUp(node: NodeId): void {
-    this.#parts.nodeWatch.contacts.connected(node)
-    this.#parts.recovery.peerUp(node)
-    for (const replica of this.#parts.replicas.values()) {
+    this.#components.nodeHeartbeats.reachability.connected(node)
+    this.#components.recovery.peerUp(node)
+    for (const replica of this.#components.replicas.values()) {
       if (replica.raft.isResting) continue
       for (const peer of replica.descriptor.replicas) {
-        if (peer.node === node && replica.raft.maybeGreet(peer.replica)) this.#touch(replica)
+        if (peer.node === node && replica.raft.maybeGreet(peer.replica)) this.#markActive(replica)
       }
     }
   }
 
   /** The transport has lost its connection to a node. */
   peerDown(node: NodeId): void {
-    this.#parts.nodes.lost(node)
-    this.#parts.nodeWatch.disconnected(node)
-    this.#parts.maintenance.sender.peerDown(node)
-    for (const replica of this.#parts.replicas.values()) {
+    this.#components.nodes.onDisconnected(node)
+    this.#components.nodeHeartbeats.disconnected(node)
+    this.#components.maintenance.sender.peerDown(node)
+    for (const replica of this.#components.replicas.values()) {
       // At rest nothing was under way.
       if (replica.raft.isResting) continue
       for (const peer of replica.descriptor.replicas) if (peer.node === node) replica.raft.unreachable(peer.replica)
@@ -150,12 +150,12 @@ export class Store {
 
   /** A node announced its id and addresses; at the start of a session also the newest range version that its program supports. */
   nodeSeen(info: NodeInfo, rangeVersion?: number): void {
-    this.#parts.nodes.seen(info, rangeVersion)
+    this.#components.nodes.onAnnounced(info, rangeVersion)
   }
 
   /** The state store has found damaged data. */
-  stateDamaged(damage: StateCorruption): void {
-    this.#damages.push(damage)
+  reportCorruption(corruption: StateCorruption): void {
+    this.#corruptions.push(corruption)
     this.#wake()
   }
 
@@ -165,7 +165,7 @@ export class Store {
     done: (result: JoinResult) => void,
   ): void {
     if (this.#stopped) return done({ kind: 'redirect', leader: null })
-    this.#parts.duties.join(request, done)
+    this.#components.metaPublisher.join(request, done)
     this.#wake()
   }
 
@@ -177,7 +177,7 @@ export class Store {
     this.#options.clock.defer(() => {
       this.#scheduled = false
       try {
-        this.#turn()
+        this.#runIteration()
       } catch (error) {
         // The message says what is wrong; this is no internal error.
         if (error instanceof HoldfastError) this.#options.fatal(error.message)
@@ -188,32 +188,32 @@ export class Store {
 
   /** A turn costs more than a small write in it, and a write of one caller needs only some of the events that it causes. */
   #wakeSoon(): void {
-    if (!this.#scheduled) this.#wakeLater()
+    if (!this.#scheduled) this.#armLazyWake()
   }
 
-  #wakeLater(): void {
-    if (this.#isPatient) return
-    this.#isPatient = true
-    this.#options.clock.setTimer(PATIENCE_MS, () => {
-      this.#isPatient = false
-      for (const replica of this.#deferring.takeDue()) {
+  #armLazyWake(): void {
+    if (this.#isLazyWakeArmed) return
+    this.#isLazyWakeArmed = true
+    this.#options.clock.setTimer(LAZY_WAKE_MS, () => {
+      this.#isLazyWakeArmed = false
+      for (const replica of this.#deferredAppends.takeDue()) {
         replica.raft.sendDeferred()
-        this.#touch(replica)
+        this.#markActive(replica)
       }
-      if (!this.#deferring.isEmpty) this.#wakeLater()
+      if (!this.#deferredAppends.isEmpty) this.#armLazyWake()
       this.#wake()
     })
   }
 
   #canWait(message: PeerMessage): boolean {
-    return message.type === 'appendAccepted' && !!this.#parts.replicas.get(message.range)?.raft.isSettled(message)
+    return message.type === 'appendAccepted' && !!this.#components.replicas.get(message.range)?.raft.isSettled(message)
   }
 
-  #touch(replica: Replica): void {
+  #markActive(replica: Replica): void {
     this.#active.add(replica)
     // For a new replica, as ticks may pass before its first turn.
-    if (replica.watchedAt === 0) this.#parts.dueTicks.watch(replica, this.#parts.ticker.now)
-    if (!this.#taking) this.#wake()
+    if (replica.scheduledTick === 0) this.#components.timerWheel.schedule(replica, this.#components.ticker.now)
+    if (!this.#isReadingInputs) this.#wake()
   }
 
   /**
@@ -235,57 +235,57 @@ export class Store {
    *
    * Messages that result from applying entries are sent in the next turn, as a peer gets only one frame per turn.
    */
-  #turn(): void {
-    const { ticker, time, writer, outbox, stateSync } = this.#parts
+  #runIteration(): void {
+    const { ticker, time, writer, outbox, stateSync } = this.#components
     ticker.resume()
     if (this.#serving) time.read()
-    this.#taking = this.#serving
+    this.#isReadingInputs = this.#serving
     // First, as a finished checkpoint says that a replica's journal is complete, unless that is known to be damaged.
-    if (this.#serving) this.#takeDamages()
+    if (this.#serving) this.#handleCorruptions()
     writer.drainFinished()
-    const active = this.#serving ? this.#takeInputs() : []
-    this.#taking = false
+    const active = this.#serving ? this.#handleInputs() : []
+    this.#isReadingInputs = false
     for (const replica of active) this.#propose(replica)
     outbox.flushMessages(this.#options.transport)
     writer.flush()
     for (const replica of active) this.#apply(replica)
     if (this.#serving) stateSync.maybeStart()
-    if (this.#stopped) this.#refuseArrived()
+    if (this.#stopped) this.#rejectIncomingRequests()
     outbox.flushReplies()
     this.#options.state.onWalDurable(writer.durable)
     if (outbox.hasMessages) this.#wake()
   }
 
   /** Returns the replicas with something to do in this turn. */
-  #takeInputs(): Iterable<Replica> {
-    this.#parts.nodeWatch.expireLeases()
-    this.#parts.peerMessages.takeEarlyVotes()
-    this.#takeFrames()
-    this.#takeRequests()
-    if (this.#parts.ticker.take()) this.#tick(this.#parts.ticker.now)
-    this.#parts.nodeWatch.turn()
+  #handleInputs(): Iterable<Replica> {
+    this.#components.nodeHeartbeats.expireLeases()
+    this.#components.dispatcher.deliverEarlyVotes()
+    this.#handleFrames()
+    this.#handleRequests()
+    if (this.#components.ticker.take()) this.#tick(this.#components.ticker.now)
+    this.#components.nodeHeartbeats.onIteration()
     const active = this.#active
     this.#active = new Set()
-    for (const replica of active) if (!this.#isHere(replica)) active.delete(replica)
+    for (const replica of active) if (!this.#isRegistered(replica)) active.delete(replica)
     return active
   }
 
-  #isHere(replica: Replica): boolean {
-    return this.#parts.replicas.get(replica.range) === replica
+  #isRegistered(replica: Replica): boolean {
+    return this.#components.replicas.get(replica.range) === replica
   }
 
   #propose(replica: Replica): void {
-    replica.takeTicks()
+    replica.syncTicks()
     replica.propose()
-    if (this.#buggify('late round')) this.#touch(replica)
-    else this.#beginRound(replica)
-    if (replica.leads && this.#buggify('leadership transferred')) transferLead(replica)
-    this.#collect(replica)
+    if (this.#buggify('late round')) this.#markActive(replica)
+    else this.#startReadRound(replica)
+    if (replica.isLeader && this.#buggify('leadership transferred')) transferLead(replica)
+    this.#handleReady(replica)
   }
 
-  #beginRound(replica: Replica): void {
+  #startReadRound(replica: Replica): void {
     if (!replica.reads.hasArrived) return
-    const refused = replica.reads.begin(
+    const rejected = replica.reads.begin(
       (context) => replica.raft.readIndex(context),
       () => {
         // Heartbeats renew the lease for as long as it is used.
@@ -293,77 +293,77 @@ export class Store {
         return replica.leaseIndex()
       },
     )
-    this.#parts.requests.refuseReads(refused, replica)
+    this.#components.requests.rejectReads(rejected, replica)
   }
 
   #apply(replica: Replica): void {
     replica.applyCommitted()
-    if (!this.#isHere(replica)) return
-    for (const read of replica.reads.takeServable(replica.applied)) this.#parts.requests.serve(replica, read)
-    this.#parts.versionReads.turned(replica)
-    this.#parts.watches.turned(replica)
-    if (replica.proposals.waiting > 0 && replica.raft.canPropose()) this.#touch(replica)
-    this.#parts.recent.add(replica)
-    this.#parts.replicas.tally.note(replica)
-    if (replica.isHeld) this.#parts.held.add(replica)
-    this.#parts.dueTicks.watch(replica, this.#parts.ticker.now)
+    if (!this.#isRegistered(replica)) return
+    for (const read of replica.reads.takeServable(replica.applied)) this.#components.requests.serve(replica, read)
+    this.#components.followerReads.afterApply(replica)
+    this.#components.watches.afterApply(replica)
+    if (replica.proposals.waiting > 0 && replica.raft.canPropose()) this.#markActive(replica)
+    this.#components.recent.add(replica)
+    this.#components.replicas.counters.update(replica)
+    if (replica.isApplyBlocked) this.#components.applyBlocked.add(replica)
+    this.#components.timerWheel.schedule(replica, this.#components.ticker.now)
   }
 
-  #collect(replica: Replica): void {
+  #handleReady(replica: Replica): void {
     const ready = replica.raft.takeReady()
     if (ready !== null) {
-      replica.accept(ready)
-      for (const context of ready.failedReads) this.#parts.requests.refuseReads(replica.reads.fail(context), replica)
-      if (ready.restored !== null) this.#parts.maintenance.lifecycle.switched(replica, ready.restored)
-      this.#parts.writer.add(replica.range, replica, ready)
-      if (replica.raft.hasMoreToSend) this.#touch(replica)
+      replica.handleReady(ready)
+      for (const context of ready.failedReads) this.#components.requests.rejectReads(replica.reads.fail(context), replica)
+      if (ready.restored !== null) this.#components.maintenance.lifecycle.persistSwitch(replica, ready.restored)
+      this.#components.writer.add(replica.range, replica, ready)
+      if (replica.raft.hasMoreToSend) this.#markActive(replica)
     }
     if (replica.raft.hasDeferred) {
-      this.#deferring.add(replica)
-      this.#wakeLater()
+      this.#deferredAppends.add(replica)
+      this.#armLazyWake()
     }
     replica.observeLease()
   }
 
-  #takeDamages(): void {
-    for (const damage of this.#damages.splice(0)) this.#parts.maintenance.lifecycle.damaged(damage)
+  #handleCorruptions(): void {
+    for (const corruption of this.#corruptions.splice(0)) this.#components.maintenance.lifecycle.onCorruption(corruption)
   }
 
-  #takeFrames(): void {
-    const { time, peerMessages } = this.#parts
+  #handleFrames(): void {
+    const { time, dispatcher } = this.#components
     if (this.#frames.length === 0) return
     const frames = this.#frames
     this.#frames = []
     for (const { frame, monotonicMs } of frames) {
-      time.heard(frame.from, { wallMs: frame.wallMs, monotonicMs })
-      for (const message of frame.messages) peerMessages.take(frame.from, message)
+      time.observePeerClock(frame.from, { wallMs: frame.wallMs, monotonicMs })
+      for (const message of frame.messages) dispatcher.dispatch(frame.from, message)
     }
   }
 
-  #takeRequests(): void {
-    if (this.#arrived.length === 0) return
-    const arrived = this.#arrived
-    this.#arrived = []
-    for (const { requests, sink } of arrived) for (const request of requests) this.#parts.requests.take(request, sink)
+  #handleRequests(): void {
+    if (this.#incomingRequests.length === 0) return
+    const arrived = this.#incomingRequests
+    this.#incomingRequests = []
+    for (const { requests, sink } of arrived) for (const request of requests) this.#components.requests.handle(request, sink)
   }
 
-  #refuseArrived(): void {
-    for (const { requests, sink } of this.#arrived.splice(0)) {
-      for (const request of requests) this.#parts.requests.refuse(request, sink, STOPPING)
+  #rejectIncomingRequests(): void {
+    for (const { requests, sink } of this.#incomingRequests.splice(0)) {
+      for (const request of requests) this.#components.requests.reject(request, sink, STOPPING)
     }
   }
 
   #tick(now: number): void {
-    const { dueTicks, held, maintenance, duties, ids, versionReads, watches, transfers } = this.#parts
-    for (const replica of [...dueTicks.take(now), ...held]) this.#active.add(replica)
-    held.clear()
-    this.#parts.recent.tick(now)
-    this.#parts.nodeWatch.tick(now)
-    maintenance.upkeep.run(now)
-    if (duties.isDue(now)) duties.report(now, this.#parts.recent.values())
+    const { timerWheel, applyBlocked, maintenance, metaPublisher, ids, followerReads, watches, transfers } = this.#components
+    for (const replica of [...timerWheel.take(now), ...applyBlocked]) this.#active.add(replica)
+    applyBlocked.clear()
+    this.#components.recent.tick(now)
+    this.#components.nodeHeartbeats.tick(now)
+    maintenance.scheduler.run(now)
+    if (metaPublisher.isDue(now)) metaPublisher.report(now, this.#components.recent.values())
     ids.tick(this.#options.clock.monotonicMs())
-    if (this.#parts.arrangement.isDue(now)) this.#parts.arrangement.look()
-    versionReads.tick()
+    if (this.#components.arrangement.isDue(now)) this.#components.arrangement.look()
+    followerReads.tick()
     if (watches.isDue(now)) watches.tick(now)
     transfers.tick()
   }
@@ -371,73 +371,73 @@ export class Store {
   // ---- what others may ask ----
 
   get now(): Version {
-    return this.#parts.time.now
+    return this.#components.time.now
   }
 
   hello(): ServerHello {
-    const { time, nodes } = this.#parts
+    const { time, nodes } = this.#components
     if (this.#serving) time.read()
     const { cluster, self } = this.#options
     return { cluster, node: self.node, nodes: nodes.all, version: time.now }
   }
 
   replica(range: RangeId): Replica | undefined {
-    return this.#parts.replicas.get(range)
+    return this.#components.replicas.get(range)
   }
 
   get replicas(): Iterable<Replica> {
-    return this.#parts.replicas.values()
+    return this.#components.replicas.values()
   }
 
   get replicaCount(): number {
-    return this.#parts.replicas.size
+    return this.#components.replicas.size
   }
 
   /** If this node leads the range, its replicas compare their state's digests now instead of at the next regular time. */
   compareDigests(range: RangeId): void {
-    const replica = this.#parts.replicas.get(range)
-    if (replica?.leads) this.#parts.maintenance.digests.ask(replica)
+    const replica = this.#components.replicas.get(range)
+    if (replica?.isLeader) this.#components.maintenance.consistency.startCheck(replica)
   }
 
   node(id: NodeId): NodeInfo | undefined {
-    return this.#parts.nodes.byId.get(id)
+    return this.#components.nodes.byId.get(id)
   }
 
   status(): NodeStatus {
-    return this.#parts.status()
+    return this.#components.status()
   }
 
   /** Number of snapshots being received and sent. */
-  get snapshots(): StoreFigures['snapshots'] {
-    const { sender, receiver } = this.#parts.maintenance
-    return { in: receiver.open, out: sender.open }
+  get snapshots(): StoreStats['snapshots'] {
+    const { sender, receiver } = this.#components.maintenance
+    return { in: receiver.activeCount, out: sender.activeCount }
   }
 
-  figures(): StoreFigures {
-    const { requests, replicas, time } = this.#parts
-    const { state, log } = this.#options
-    return figuresOf({
+  stats(): StoreStats {
+    const { requests, replicas, time } = this.#components
+    const { state, wal } = this.#options
+    return storeStats({
       replicas,
       coldReads: requests.coldReads,
       frames: this.#frames.length,
       clockAheadMs: time.aheadMs,
       snapshots: this.snapshots,
       state,
-      log,
+      wal,
     })
   }
 
   /** Everything that waits in this node, with its limits. */
-  queues(): readonly Queue[] {
-    const { requests, replicas, maintenance, transfers, versionReads, watches } = this.#parts
+  queues(): readonly QueueUsage[] {
+    const { requests, replicas, maintenance, transfers, followerReads, watches } = this.#components
     const { sender, receiver } = maintenance
-    return queuesOf({
+    return queueUsages({
       limits: this.#options.limits,
       replicas: replicas.values(),
       others: [...requests.coldQueues, ...watches.queues, transfers.queue],
-      versionReadBytes: versionReads.bytesMost,
-      snapshotsIn: receiver.open,
-      snapshotsOut: sender.open,
+      followerReadBytes: followerReads.largestQueueBytes,
+      snapshotsIn: receiver.activeCount,
+      snapshotsOut: sender.activeCount,
       state: this.#options.state,
     })
   }

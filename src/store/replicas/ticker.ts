@@ -37,15 +37,15 @@ export class Ticker {
   #due = false
   #cancel: (() => void) | null = null
   #lastMs = 0
-  #heldTicks = 0
-  #freeTicks: number
+  #pausedTicks = 0
+  #ticksSincePause: number
   /** Idle ticks that come before the one for which the timer is set. */
-  #skipped = 0
+  #coalescedTicks = 0
 
   constructor(clock: Clock, limits: Limits, { isIdle, wake, overload }: TickerHost) {
     this.#clock = clock
     this.#limits = limits
-    this.#freeTicks = limits.electionTicksMax
+    this.#ticksSincePause = limits.electionTicksMax
     this.#isIdle = isIdle
     this.#wake = wake
     this.#overload = overload
@@ -64,18 +64,18 @@ export class Ticker {
   stop(): void {
     this.#cancel?.()
     this.#cancel = null
-    this.#skipped = 0
+    this.#coalescedTicks = 0
   }
 
   /** Call this before an input is handled outside a turn. */
   catchUp(): void {
-    if (this.#skipped === 0) return
+    if (this.#coalescedTicks === 0) return
     const { tickMs } = this.#limits
     const nowMs = this.#clock.monotonicMs()
-    const hasStalled = nowMs - this.#lastMs > (this.#skipped + 2) * tickMs
+    const hasStalled = nowMs - this.#lastMs > (this.#coalescedTicks + 2) * tickMs
     if (hasStalled) return
-    while (this.#skipped > 0 && nowMs - this.#lastMs >= tickMs && this.#isIdle(this.#now + 1)) {
-      this.#skipped--
+    while (this.#coalescedTicks > 0 && nowMs - this.#lastMs >= tickMs && this.#isIdle(this.#now + 1)) {
+      this.#coalescedTicks--
       this.#lastMs += tickMs
       this.#count()
     }
@@ -84,7 +84,7 @@ export class Ticker {
   /** Call this first in a turn, which may set a timeout for one of the skipped ticks. */
   resume(): void {
     this.catchUp()
-    if (this.#skipped === 0) return
+    if (this.#coalescedTicks === 0) return
     this.stop()
     this.#arm()
   }
@@ -92,32 +92,32 @@ export class Ticker {
   #arm(): void {
     const { tickMs, heartbeatTicks, electionTicksMax } = this.#limits
     const passedMs = Math.floor(this.#clock.monotonicMs() - this.#lastMs)
-    const dueMs = this.#lastMs + (this.#skipped + 1) * tickMs
-    this.#cancel = this.#clock.setTimer(Math.max(0, (this.#skipped + 1) * tickMs - passedMs), () => {
+    const dueMs = this.#lastMs + (this.#coalescedTicks + 1) * tickMs
+    this.#cancel = this.#clock.setTimer(Math.max(0, (this.#coalescedTicks + 1) * tickMs - passedMs), () => {
       this.catchUp()
-      this.#skipped = 0
+      this.#coalescedTicks = 0
       const now = this.#clock.monotonicMs()
       const lateMs = now - this.#lastMs - tickMs
       this.#lastMs = now
-      if (lateMs > tickMs * heartbeatTicks && this.#freeTicks >= electionTicksMax) {
-        this.#heldTicks = heartbeatTicks
-        this.#freeTicks = 0
+      if (lateMs > tickMs * heartbeatTicks && this.#ticksSincePause >= electionTicksMax) {
+        this.#pausedTicks = heartbeatTicks
+        this.#ticksSincePause = 0
       }
       this.#overload?.timerFired(now - dueMs)
-      this.#fired()
+      this.#onTimer()
       this.#arm()
     })
   }
 
-  #fired(): void {
-    if (this.#heldTicks > 0) {
-      this.#heldTicks--
+  #onTimer(): void {
+    if (this.#pausedTicks > 0) {
+      this.#pausedTicks--
       this.#due = false
       // The other nodes expect beats meanwhile.
       this.#wake()
     } else if (!this.#due && this.#isIdle(this.#now + 1)) {
       this.#count()
-      while (this.#skipped < this.#limits.heartbeatTicks && this.#isIdle(this.#now + this.#skipped + 1)) this.#skipped++
+      while (this.#coalescedTicks < this.#limits.heartbeatTicks && this.#isIdle(this.#now + this.#coalescedTicks + 1)) this.#coalescedTicks++
     } else {
       this.#due = true
       this.#wake()
@@ -134,6 +134,6 @@ export class Ticker {
 
   #count(): void {
     this.#now++
-    this.#freeTicks++
+    this.#ticksSincePause++
   }
 }

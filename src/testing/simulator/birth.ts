@@ -2,7 +2,7 @@ import type { Descriptor, NodeInfo, Span } from '../../common/base/descriptor.js
 import type { Generation, Key, NodeId, RangeId, ReplicaId } from '../../common/base/ids.js'
 import { META_RANGE } from '../../common/base/ids.js'
 import { DATA_SPAN, META_SPAN } from '../../common/base/keyspace.js'
-import type { Birth } from '../../store/replicas/factory.js'
+import type { BootstrapConfig } from '../../store/replicas/factory.js'
 
 interface Initial {
   readonly nodes: number
@@ -13,7 +13,7 @@ interface Initial {
 }
 
 /** The initial state of a simulated cluster: its nodes, the meta range and the data ranges. */
-export function birthOf({ nodes, replicas = nodes, splitAt = [] }: Initial): Birth {
+export function birthOf({ nodes, replicas = nodes, splitAt = [] }: Initial): BootstrapConfig {
   const infos = Array.from({ length: nodes }, (_, at) => infoOf(at + 1))
   return { nodes: infos, ranges: birthRanges(infos.slice(0, replicas), splitAt) }
 }

@@ -315,7 +315,7 @@ export class SimCluster {
     let best: { node: NodeId; term: Term } | null = null
     for (const node of this.#nodes) {
       const replica = node.store?.replica(range as RangeId)
-      if (replica?.leads !== true) continue
+      if (replica?.isLeader !== true) continue
       if (best === null || replica.raft.term > best.term) best = { node: node.id, term: replica.raft.term }
     }
     return best?.node ?? null
@@ -325,7 +325,7 @@ export class SimCluster {
   busiestNode(): NodeId | null {
     let best: { node: NodeId; leads: number } | null = null
     for (const node of this.#nodes) {
-      const leads = [...(node.store?.replicas ?? [])].filter((replica) => replica.leads).length
+      const leads = [...(node.store?.replicas ?? [])].filter((replica) => replica.isLeader).length
       if (leads > (best?.leads ?? 0)) best = { node: node.id, leads }
     }
     return best?.node ?? null

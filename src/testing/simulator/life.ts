@@ -4,7 +4,7 @@ import type { BootId } from '../../common/base/ids.js'
 import { Overload } from '../../common/base/overload.js'
 import { type Buggify, silentLogger, silentMetrics } from '../../common/base/ports.js'
 import type { RecoveryRecord } from '../../common/base/recovery.js'
-import type { Birth } from '../../store/replicas/factory.js'
+import type { BootstrapConfig } from '../../store/replicas/factory.js'
 import { knownState } from '../../store/replicas/state/known-state.js'
 import { Store } from '../../store/replicas/store.js'
 import { PeerIncarnations } from '../../store/storage/peer-incarnations.js'
@@ -170,7 +170,7 @@ export class NodeLife {
     })
   }
 
-  #compose(log: Wal, birth: Birth, peers: PeerSessions, roster: PeerIncarnations): Store {
+  #compose(log: Wal, bootstrap: BootstrapConfig, peers: PeerSessions, roster: PeerIncarnations): Store {
     const { cluster, info, limits, observer, logger = silentLogger } = this.#options
     const { clock, fatal } = this.process
     const { directoryToken, stateMarker: marker } = log.node
@@ -185,7 +185,7 @@ export class NodeLife {
       limits,
       newestVersion: known.newestVersion,
       backoff: overload,
-      onCorruption: (damage) => this.#store?.stateDamaged(damage),
+      onCorruption: (damage) => this.#store?.reportCorruption(damage),
       ...{ clock, fatal, logger },
     })
     this.#state = state
@@ -194,9 +194,9 @@ export class NodeLife {
       cluster,
       self: info,
       site: { domains: [`host=node${info.node}`], capacityBytes: null },
-      boot: this.#boot,
-      birth,
-      log: new ObservedLog(log, (items) => observer.logs(this.#node, items)),
+      incarnation: this.#boot,
+      bootstrap,
+      wal: new ObservedLog(log, (items) => observer.logs(this.#node, items)),
       state,
       stateVerdict,
       roster,

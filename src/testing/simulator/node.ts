@@ -8,7 +8,7 @@ import { RANGE_VERSION } from '../../common/base/range-version.js'
 import type { RecoveryRecord } from '../../common/base/recovery.js'
 import { versionMs } from '../../common/base/version.js'
 import type { AppliedEntry } from '../../store/kv/types.js'
-import type { Birth } from '../../store/replicas/factory.js'
+import type { BootstrapConfig } from '../../store/replicas/factory.js'
 import type { PeerMessage } from '../../store/replicas/ports.js'
 import type { Replica } from '../../store/replicas/replica.js'
 import { knownState } from '../../store/replicas/state/known-state.js'
@@ -64,7 +64,7 @@ export interface NodeObserver {
 export interface SimNodeOptions {
   readonly cluster: ClusterId
   readonly info: NodeInfo
-  readonly birth: Birth
+  readonly birth: BootstrapConfig
   readonly scheduler: Scheduler
   readonly random: SeededRandom
   readonly observer: NodeObserver

@@ -12,7 +12,7 @@ import type { Row } from '../../../src/common/protocol/rows.js'
 import type { NodeStatus } from '../../../src/common/protocol/status.js'
 import type { Write } from '../../../src/common/protocol/writes.js'
 import type { Entry } from '../../../src/store/raft/types.js'
-import type { Held, PeerMessage } from '../../../src/store/replicas/ports.js'
+import type { SnapshotProgress, PeerMessage } from '../../../src/store/replicas/ports.js'
 
 /** Random messages of every kind, with integers up to 2^53 - 1. */
 
@@ -280,7 +280,7 @@ const bookkeeping = record<Bookkeeping>({
   digest: count,
 })
 const place = record({ key: binary, version })
-const held = record<Held>({ upTo: version, after: sometimes(place) })
+const held = record<SnapshotProgress>({ upTo: version, after: sometimes(place) })
 const type = <Type extends string>(name: Type) => ({ type: fc.constant(name), ...envelope })
 export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
   fc

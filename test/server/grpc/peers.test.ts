@@ -156,7 +156,7 @@ describe('two nodes', () => {
     const messages = [heartbeat(1), append(0, 100), { type: 'allocate' as const, request: 1, count: 2 }]
     peers.send(TWO, messages)
     const frame = await node.frames.find(withMessages)
-    expect(frame).toEqual({ from: 1, boot: 1_000, wallMs: clock.wallMs(), messages })
+    expect(frame).toEqual({ from: 1, incarnation: 1_000, wallMs: clock.wallMs(), messages })
   })
 
   test('frames that wait for the stream travel as one, in order', async () => {

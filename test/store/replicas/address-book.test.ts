@@ -1,22 +1,22 @@
 import { expect, test } from 'vitest'
 import type { NodeId, RangeId, ReplicaId } from '../../../src/common/base/ids.js'
-import { unknownRange } from '../../../src/store/replicas/factory.js'
+import { placeholderBookkeeping } from '../../../src/store/replicas/factory.js'
 import { AddressBook } from '../../../src/store/replicas/index/address-book.js'
 
 test('a replica is no longer heard once its removal is applied', () => {
   const voter = { replica: 1 as ReplicaId, node: 7 as NodeId, role: 'voter' } as const
-  let descriptor = { ...unknownRange(2 as RangeId).descriptor, replicas: [voter], nextReplica: 2 as ReplicaId }
+  let descriptor = { ...placeholderBookkeeping(2 as RangeId).descriptor, replicas: [voter], nextReplica: 2 as ReplicaId }
   const book = new AddressBook(() => descriptor)
-  expect(book.hears(voter.replica, voter.node)).toBe(true)
+  expect(book.acceptSender(voter.replica, voter.node)).toBe(true)
   descriptor = { ...descriptor, replicas: [] }
-  book.applied()
+  book.onDescriptorApplied()
   expect(book.nodeOf(voter.replica)).toBeNull()
-  expect(book.hears(voter.replica, voter.node)).toBe(false)
+  expect(book.acceptSender(voter.replica, voter.node)).toBe(false)
 })
 
 test('a replica is heard on its node, though a truncated entry gave its id to another', () => {
-  const book = new AddressBook(() => unknownRange(2 as RangeId).descriptor)
+  const book = new AddressBook(() => placeholderBookkeeping(2 as RangeId).descriptor)
   const replica = 4 as ReplicaId
-  book.logged([{ replica, node: 5 as NodeId, role: 'learner' }])
-  expect([book.hears(replica, 6 as NodeId), book.nodeOf(replica)]).toEqual([true, 6])
+  book.onConfigurationAppended([{ replica, node: 5 as NodeId, role: 'learner' }])
+  expect([book.acceptSender(replica, 6 as NodeId), book.nodeOf(replica)]).toEqual([true, 6])
 })

@@ -184,7 +184,7 @@ export class Bench {
       fatal,
       logger: silentLogger,
     })
-    const log = new ObservedLog(opened, (items) => {
+    const wal = new ObservedLog(opened, (items) => {
       const batch = { turn: this.#turn, items, durable: false }
       this.batches.push(batch)
       return () => {
@@ -212,14 +212,14 @@ export class Bench {
       limits: own,
       cluster: '0'.repeat(32) as ClusterId,
       self: this.#options.router ? infoOf(this.#birth.nodes.length + 1) : this.#birth.nodes[0]!,
-      boot: this.#random.id() as BootId,
-      birth: this.#birth,
+      incarnation: this.#random.id() as BootId,
+      bootstrap: this.#birth,
       roster: {
         ...{ peers: [], hasKnownPeers: false, records: [], durableRecords: [] },
         isKeptOut: () => false,
         keep: (_, done) => done(),
       },
-      log,
+      wal,
       state,
       codec: replicaCodec,
       transport: { send: (to, messages) => this.#send(to, messages) },
@@ -234,7 +234,7 @@ export class Bench {
       },
       ...(onApplied === undefined ? {} : { onApplied }),
     })
-    this.#life = { store, process, state, log }
+    this.#life = { store, process, state, log: wal }
     return store
   }
 
@@ -296,7 +296,7 @@ export class Bench {
   /** Delivers a frame of another node. */
   receive(from: number, ...messages: readonly PeerMessage[]): void {
     const wallMs = 1_800_000_000_000 + Math.floor(this.scheduler.nowMs)
-    this.#process.enter(() => this.store.receive({ from: from as NodeId, boot: BOOT, wallMs, messages }))
+    this.#process.enter(() => this.store.receive({ from: from as NodeId, incarnation: BOOT, wallMs, messages }))
   }
 
   async runFor(ms: number): Promise<void> {
@@ -323,7 +323,7 @@ export class Bench {
   async leads(range: number): Promise<Replica> {
     await this.runWhile(() => {
       const replica = this.store.replica(range as RangeId)
-      return !(replica?.leads === true && replica.appliedTerm === replica.raft.term)
+      return !(replica?.isLeader === true && replica.appliedTerm === replica.raft.term)
     })
     return this.replica(range)
   }

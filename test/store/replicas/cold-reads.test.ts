@@ -3,7 +3,7 @@ import type { Key, Version } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import type { Stored } from '../../../src/store/kv/types.js'
 import type { Row } from '../../../src/common/protocol/rows.js'
-import { ColdReads, type Found } from '../../../src/store/replicas/reads/cold-reads.js'
+import { ColdReads, type ColdReadResult } from '../../../src/store/replicas/reads/cold-reads.js'
 import type { KeyLookup, PreparedFetch, StateStore } from '../../../src/store/storage/types.js'
 
 type Page = Parameters<StateStore['scan']>[0]
@@ -61,7 +61,7 @@ function lookups(count: number, first = 1): KeyLookup[] {
   return Array.from({ length: count }, (_, i) => ({ storage: 1, key: 'k', upTo: (first + i) as Version }) as KeyLookup)
 }
 
-function fetch(cold: ColdReads, lookups: readonly KeyLookup[], done: (found: Found) => void, isAwaited = () => true) {
+function fetch(cold: ColdReads, lookups: readonly KeyLookup[], done: (found: ColdReadResult) => void, isAwaited = () => true) {
   return cold.fetch({ lookups, done, isAwaited })
 }
 
@@ -101,7 +101,7 @@ describe('reads that need the disk', () => {
     const disk = new Disk(1_000)
     const cold = new ColdReads(disk, { ...limits, getBytesMax: 40_000 })
     const answers: number[] = []
-    const count = (found: Found) => answers.push(found.length)
+    const count = (found: ColdReadResult) => answers.push(found.length)
     fetch(cold, lookups(40), count)
     fetch(cold, lookups(1_000), count)
     let pieces = 0

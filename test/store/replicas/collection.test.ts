@@ -4,7 +4,7 @@ import { limits as usual } from '../../../src/common/base/limits.js'
 import { LAST_VERSION } from '../../../src/common/base/version.js'
 import type { Bookkeeping } from '../../../src/store/kv/types.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
-import { Collector } from '../../../src/store/replicas/maintenance/collector.js'
+import { GarbageCollector } from '../../../src/store/replicas/maintenance/garbage-collector.js'
 import { k, v } from './requests.js'
 
 const range = 2 as RangeId
@@ -12,7 +12,7 @@ const range = 2 as RangeId
 const limits = { ...usual, collectPassKeysMax: 0 }
 
 describe('collection', () => {
-  type State = ConstructorParameters<typeof Collector>[0]['state']
+  type State = ConstructorParameters<typeof GarbageCollector>[0]['state']
   const idle: State = {
     gc: (_, done) => done({ read: 0, deleted: 0, next: null, deferredKeys: [] }),
     gcChangeLog: (_, done) => done(0, false),
@@ -23,7 +23,7 @@ describe('collection', () => {
 
   it('of a journal stops if a new replica may need the rest', () => {
     const durable = { collectionFloor: v(90), sessionFloor: v(90), clock: v(99) }
-    const parent = { range, incarnation: 0, durable, lineage: null, hasState: true, storages: [] }
+    const parent = { range, stateEpoch: 0, durable, lineage: null, hasState: true, storages: [] }
     const replicas = new Map([[range, parent as unknown as Replica]])
     const passes: { readonly of: string; readonly more: () => void }[] = []
     const gcChangeLog: State['gcChangeLog'] = (work, done) => {
@@ -33,10 +33,10 @@ describe('collection', () => {
       get all() {
         return [...replicas.values()]
       },
-      arrivals: 0,
-      isUnborn: () => false,
+      addedCount: 0,
+      awaitsSplitReplay: () => false,
     }
-    new Collector({
+    new GarbageCollector({
       limits,
       state: { ...idle, gcChangeLog },
       replicas,
@@ -44,12 +44,12 @@ describe('collection', () => {
       snapshots: () => [],
       sync: () => {},
       monotonicMs: () => 0,
-    }).look()
+    }).poll()
     passes[0]!.more()
     const needs = { ...durable, collectionFloor: v(40), sessionFloor: v(40) }
     const child = { ...parent, range: 3, durable: needs, lineage: { range, to: v(80), before: null } }
     replicas.set(3 as RangeId, child as unknown as Replica)
-    lifecycle.arrivals++
+    lifecycle.addedCount++
     passes[1]!.more()
     expect(passes.map(({ of }) => of)).toEqual(['2 up to 89', '2 up to 89'])
   })
@@ -67,7 +67,7 @@ describe('collection', () => {
     const snapshots: Bookkeeping[] = []
     const replicas = fakes.map((fake) => ({
       ...fake,
-      incarnation: 0,
+      stateEpoch: 0,
       hasState: true,
       storages: (fake.storages ?? [fake.range]).map((storage) => ({ span, storage })),
       lineage: fake.cutFrom === undefined ? null : { ...fake.cutFrom, before: null },
@@ -99,10 +99,10 @@ describe('collection', () => {
       changeLogs: present,
     }
     const map = new Map(replicas.map((each) => [each.range as RangeId, each as unknown as Replica]))
-    const lifecycle = { all: [...map.values()], arrivals: 0, isUnborn: (of: RangeId) => of === 13 }
+    const lifecycle = { all: [...map.values()], addedCount: 0, awaitsSplitReplay: (of: RangeId) => of === 13 }
     const sync = (done: () => void) => syncs.push(done)
     const monotonicMs = () => clock.nowMs
-    const collector = new Collector({
+    const collector = new GarbageCollector({
       limits,
       state,
       replicas: map,
@@ -119,8 +119,8 @@ describe('collection', () => {
       { range: 2, durable: { collectionFloor: 7, sessionFloor: 0, clock: 9 } },
       { range: 3, durable: null },
     ])
-    collector.look()
-    collector.look()
+    collector.poll()
+    collector.poll()
     expect(passes).toEqual(['2 from a below 7 as of 9', '2 from m below 7 as of 9'])
   })
 
@@ -129,7 +129,7 @@ describe('collection', () => {
     const { collector, passes, clock } = collecting([{ range: 2, durable }])
     for (; clock.nowMs < 2_000; clock.nowMs += 10) {
       if (clock.nowMs < 1_200) durable.collectionFloor++
-      collector.look()
+      collector.poll()
     }
     // Two passes each time, with 120 ms in between.
     expect(passes).toHaveLength(2 * 11)
@@ -140,7 +140,7 @@ describe('collection', () => {
     const replica = {
       range,
       hasState: true,
-      incarnation: 1,
+      stateEpoch: 1,
       lineage: null,
       storages: [{ span: { start: k('a'), end: k('z') }, storage: 2 }],
     }
@@ -150,7 +150,7 @@ describe('collection', () => {
     }) as unknown as Replica
     const turns: string[] = []
     let nowMs = 0
-    const collector = new Collector({
+    const collector = new GarbageCollector({
       limits,
       state: {
         ...idle,
@@ -163,13 +163,13 @@ describe('collection', () => {
         },
       },
       replicas: new Map([[range, moving]]),
-      lifecycle: { all: [moving], arrivals: 0, isUnborn: () => false },
+      lifecycle: { all: [moving], addedCount: 0, awaitsSplitReplay: () => false },
       snapshots: () => [],
       sync: () => {},
       monotonicMs: () => (nowMs += 1_000),
     })
-    collector.look()
-    collector.look()
+    collector.poll()
+    collector.poll()
     expect(turns).toEqual(['values', 'journal', 'values', 'journal'])
   })
 
@@ -178,13 +178,13 @@ describe('collection', () => {
       { range: 2, durable: { collectionFloor: 7, sessionFloor: 0, clock: 9 } },
     ])
     tombstones.add(2)
-    collector.look()
-    collector.look()
+    collector.poll()
+    collector.poll()
     expect([passes.length, syncs.length]).toEqual([2, 1])
     syncs[0]!()
     clock.nowMs += 1_000
-    collector.look()
-    collector.look()
+    collector.poll()
+    collector.poll()
     expect([passes.length, syncs.length]).toEqual([4, 1])
   })
 
@@ -192,10 +192,10 @@ describe('collection', () => {
     const { collector, passes, replicas } = collecting([
       { range: 2, durable: { collectionFloor: 7, sessionFloor: 0, clock: 9 } },
     ])
-    collector.look()
-    Object.assign(replicas[0]!, { incarnation: 1, storages: [{ ...replicas[0]!.storages[0]!, storage: 5 }] })
-    collector.look()
-    collector.look()
+    collector.poll()
+    Object.assign(replicas[0]!, { stateEpoch: 1, storages: [{ ...replicas[0]!.storages[0]!, storage: 5 }] })
+    collector.poll()
+    collector.poll()
     expect(passes.map((pass) => pass[0])).toEqual(['2', '2', '5', '5'])
   })
 
@@ -204,13 +204,13 @@ describe('collection', () => {
       { range: 2, durable: { collectionFloor: 50, sessionFloor: 40, clock: 60 } },
       { range: 3, durable: { collectionFloor: 50, sessionFloor: 30, clock: 60 }, cutFrom: { range: 2, to: 35 } },
     ])
-    collector.look()
+    collector.poll()
     expect(journals).toEqual(['3 up to 29', '2 up to 29'])
     const young = collecting([
       { range: 2, durable: { collectionFloor: 50, sessionFloor: 40, clock: 60 } },
       { range: 3, durable: null, cutFrom: { range: 2, to: 35 } },
     ])
-    young.collector.look()
+    young.collector.poll()
     expect(young.journals).toEqual([])
   })
 
@@ -223,7 +223,7 @@ describe('collection', () => {
     }
     const { collector, journals, snapshots } = collecting([], [2])
     snapshots.push(incoming as unknown as Bookkeeping)
-    collector.look()
+    collector.poll()
     expect(journals).toEqual(['3 up to 29', '2 up to 29'])
   })
 
@@ -232,7 +232,7 @@ describe('collection', () => {
       { range: 2, durable: { collectionFloor: 50, sessionFloor: 40, clock: 60 } },
       { range: 3, durable: { collectionFloor: 30, sessionFloor: 30, clock: 31 }, cutFrom: { range: 2, to: 20 } },
     ])
-    collector.look()
+    collector.poll()
     expect(journals).toEqual(['3 up to 29', '2 up to 39'])
   })
 
@@ -246,11 +246,11 @@ describe('collection', () => {
       [3, 4, 5, 7, 9, 13],
     )
     held.isSo = true
-    collector.look()
+    collector.poll()
     expect(journals.splice(0)).toEqual(['3 up to 29', '5 up to 29', '4 up to 29', '7 up to the end', '9 up to the end'])
     held.isSo = false
-    collector.look()
-    collector.look()
+    collector.poll()
+    collector.poll()
     expect(journals).toEqual(['3 up to 29', '5 up to 29', '4 up to 29', '7 up to the end', '9 up to the end'])
   })
 })

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest'
 import type { LogIndex } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
-import { Deferrals } from '../../../src/store/replicas/writes/deferrals.js'
+import { DeferredAppends } from '../../../src/store/replicas/writes/deferred-appends.js'
 
 /** Leaders whose last entry is 5, and what is due in each of the next six rounds. */
 function roundsOf(commits: readonly number[]) {
   const leaders = commits.map((commit) => ({ raft: { commit: commit as LogIndex, lastIndex: 5 as LogIndex } }))
-  const deferrals = new Deferrals({ ...limits, promptDeferralsMax: 2 })
+  const deferrals = new DeferredAppends({ ...limits, promptDeferralsMax: 2 })
   for (const leader of leaders) deferrals.add(leader)
   const rounds = Array.from({ length: 6 }, () => deferrals.takeDue().map(({ raft }) => raft.commit))
   expect(deferrals.isEmpty).toBe(true)

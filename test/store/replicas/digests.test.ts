@@ -4,7 +4,7 @@ import type { LogIndex, NodeId, RangeId, ReplicaId } from '../../../src/common/b
 import { limits } from '../../../src/common/base/limits.js'
 import type { DigestMessage, PeerMessage } from '../../../src/store/replicas/ports.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
-import { Digests } from '../../../src/store/replicas/maintenance/digests.js'
+import { ConsistencyChecker } from '../../../src/store/replicas/maintenance/consistency-checker.js'
 
 const range = 2 as RangeId
 const replicas: readonly ReplicaDescriptor[] = [1, 2, 3].map((id) => ({
@@ -18,15 +18,15 @@ function first() {
   const sent: { to: NodeId; message: PeerMessage }[] = []
   const diverged: string[] = []
   const replica = { range, id: 1, applied: 7, hasState: true, descriptor: { replicas } } as unknown as Replica
-  const digests = new Digests({
+  const digests = new ConsistencyChecker({
     limits,
     replicas: new Map([[range, replica]]),
     send: (to, message) => sent.push({ to, message }),
-    touch: () => {},
+    markActive: () => {},
     onDivergence: (_, what) => diverged.push(what),
   })
   const told = (from: number, digest: number, index = 7): void =>
-    digests.received({ type: 'digest', range, from, to: 1, index, digest } as unknown as DigestMessage)
+    digests.onDigest({ type: 'digest', range, from, to: 1, index, digest } as unknown as DigestMessage)
   return { digests, replica, sent, diverged, told }
 }
 

@@ -3,7 +3,7 @@ import type { LogIndex, NodeId, RangeId, ReplicaId, Term, Version } from '../../
 import { limits } from '../../../src/common/base/limits.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
 import type { Entry } from '../../../src/store/raft/types.js'
-import { LogWriter } from '../../../src/store/replicas/log/log-writer.js'
+import { WalWriter } from '../../../src/store/replicas/log/wal-writer.js'
 import type { PeerMessage } from '../../../src/store/replicas/ports.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
 import { EntryRepair } from '../../../src/store/replicas/maintenance/entry-repair.js'
@@ -21,8 +21,8 @@ function damaged() {
     range,
     id: 1,
     applied: 5,
-    damagedFrom: null,
-    cutLogTo: () => {},
+    firstCorruptIndex: null,
+    allowTruncationTo: () => {},
     descriptor: { replicas },
     raft,
     leaderNode: null,
@@ -32,16 +32,16 @@ function damaged() {
   const repair = new EntryRepair({
     limits,
     replicas: new Map([[range, replica as unknown as Replica]]),
-    log: { corruptIndexes: () => log.indexes, reader: () => ({ term: () => log.term }) } as unknown as Wal,
+    wal: { corruptIndexes: () => log.indexes, reader: () => ({ term: () => log.term }) } as unknown as Wal,
     repair: () => {},
     onLost: (_, what) => lost.push(what),
     send: (_, message) => sent.push(message),
-    touch: () => {},
+    markActive: () => {},
     logger: silentLogger,
   })
   repair.watch(replica as unknown as Replica)
   const hasNot = (from: number): void =>
-    repair.answered({
+    repair.onFetched({
       type: 'fetchedEntry',
       range,
       from: from as ReplicaId,
@@ -55,14 +55,14 @@ function damaged() {
 describe('a damaged entry in our log', () => {
   it('that nobody has: the state is given up, and the replica recovers when a snapshot has passed the entry', () => {
     const { repair, replica, log, lost, hasNot } = damaged()
-    expect(replica.damagedFrom).toBe(SEVEN)
+    expect(replica.firstCorruptIndex).toBe(SEVEN)
     for (const from of [2, 3]) hasNot(from)
-    repair.look()
+    repair.poll()
     expect(lost).toHaveLength(1)
     log.indexes = []
     replica.applied = 9
-    repair.look()
-    expect(replica.damagedFrom).toBeNull()
+    repair.poll()
+    expect(replica.firstCorruptIndex).toBeNull()
     expect(repair.isWaiting).toBe(false)
   })
 
@@ -70,20 +70,20 @@ describe('a damaged entry in our log', () => {
     const { repair, replica, lost, hasNot } = damaged()
     replica.raft.leader = 3 as ReplicaId
     hasNot(2)
-    repair.look()
+    repair.poll()
     expect(lost).toHaveLength(0)
     hasNot(3)
-    repair.look()
+    repair.poll()
     expect(lost).toHaveLength(1)
   })
 
   it('that nobody has, after the installed snapshot: it is requested again', () => {
     const { repair, replica, sent, hasNot } = damaged()
     for (const from of [2, 3]) hasNot(from)
-    repair.look()
+    repair.poll()
     replica.applied = 6
     sent.length = 0
-    repair.look()
+    repair.poll()
     expect(sent.map(({ type }) => type)).toEqual(['fetchEntry', 'fetchEntry'])
   })
 
@@ -100,7 +100,7 @@ describe('a damaged entry in our log', () => {
         done = then
       },
     } as unknown as Wal
-    const writer = new LogWriter(log, limits, { wake() {}, wakeSoon() {} })
+    const writer = new WalWriter(log, limits, { wake() {}, wakeSoon() {} })
     const entry = (term: number): Entry => ({
       index: SEVEN,
       term: term as Term,

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import type { NodeId } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import type { PeerFrame } from '../../../src/store/replicas/ports.js'
-import { NodeWatch, type NodeWatchParts } from '../../../src/store/replicas/quiescence/node-watch.js'
+import { NodeHeartbeats, type NodeHeartbeatsDeps } from '../../../src/store/replicas/quiescence/node-heartbeats.js'
 
 const OTHER = 2 as NodeId
 
@@ -10,13 +10,13 @@ const OTHER = 2 as NodeId
 function watching() {
   const now = { tick: 0, ms: 0 }
   const parts = { self: 1, limits, replicas: new Map(), tick: () => now.tick, monotonicMs: () => now.ms, wake() {} }
-  const watch = new NodeWatch(parts as unknown as NodeWatchParts)
+  const watch = new NodeHeartbeats(parts as unknown as NodeHeartbeatsDeps)
   const receive = (type: string, from: number = OTHER) =>
-    watch.received({ from, boot: 1, messages: [{ type, hears: [1] }] } as unknown as PeerFrame)
+    watch.onFrame({ from, boot: 1, messages: [{ type, hears: [1] }] } as unknown as PeerFrame)
   const isLeaseOverAt = (ms: number) => {
     now.ms = ms
     watch.expireLeases()
-    return watch.contacts.isLeaseOver(OTHER)
+    return watch.reachability.isLeaseOver(OTHER)
   }
   receive('beat')
   return { now, watch, receive, isLeaseOverAt }
@@ -33,7 +33,7 @@ it('the leases of a lost node end 500 ms after its last frame, even one without 
 it('the leases of a node that is not lost, or not known, do not end with those of another', () => {
   const { watch, receive, isLeaseOverAt } = watching()
   receive('heartbeat', 3)
-  expect([isLeaseOverAt(5_000), watch.contacts.isLeaseOver(null)]).toEqual([false, false])
+  expect([isLeaseOverAt(5_000), watch.reachability.isLeaseOver(null)]).toEqual([false, false])
 })
 
 it.each([
@@ -43,5 +43,5 @@ it.each([
 ])('a node that was silent for $tick ticks and $ms ms is lost: $isLost', ({ tick, ms, isLost }) => {
   const { now, watch } = watching()
   Object.assign(now, { tick, ms })
-  expect(watch.contacts.dropSilent()).toBe(isLost)
+  expect(watch.reachability.dropSilent()).toBe(isLost)
 })

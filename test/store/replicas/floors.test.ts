@@ -4,7 +4,7 @@ import { type LimitValues, limits } from '../../../src/common/base/limits.js'
 import { VERSION_TICKS_PER_MS } from '../../../src/common/base/version.js'
 import type { Command, JournalRecord } from '../../../src/store/kv/types.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
-import { Floors } from '../../../src/store/replicas/maintenance/floors.js'
+import { ThresholdAdvancer } from '../../../src/store/replicas/maintenance/threshold-advancer.js'
 import { Retention } from '../../../src/store/replicas/maintenance/retention.js'
 import type { Proposal } from '../../../src/store/replicas/writes/proposals.js'
 import { Bench } from './bench.js'
@@ -17,7 +17,7 @@ describe('the collection floor', () => {
   /** One range whose commands are applied immediately. Minutes are those of log time. */
   class Scene {
     minute = 0
-    isFullHere = false
+    isLocalDiskFull = false
     readonly told: Version[] = []
     readonly floors: number[] = []
     readonly retention = new Retention(limits, () => this.minute * MINUTE_MS, v(0))
@@ -29,12 +29,12 @@ describe('the collection floor', () => {
       machine: { bookkeeping: { collectionFloor: v(0) }, sessions: { size: 0, floor: at(1e6) } },
       proposals: { offer: (proposal: Proposal) => this.#apply(proposal) },
     }
-    readonly #duty = new Floors({
+    readonly #duty = new ThresholdAdvancer({
       limits,
       replicas: new Map([[DATA, this.replica as unknown as Replica]]),
-      touch: () => {},
-      room: this,
-      tellLeader: (_, version) => void this.told.push(version),
+      markActive: () => {},
+      diskSpace: this,
+      reportReadToLeader: (_, version) => void this.told.push(version),
     })
 
     #apply(proposal: Proposal): boolean {
@@ -47,7 +47,7 @@ describe('the collection floor', () => {
     }
 
     write(): void {
-      this.retention.wrote(at(this.minute))
+      this.retention.recordWrite(at(this.minute))
     }
 
     /**
@@ -56,8 +56,8 @@ describe('the collection floor', () => {
      */
     until(minute: number, reads?: number): void {
       for (; this.minute <= minute; this.minute += 0.25) {
-        if (reads !== undefined) this.retention.readers.read(at(reads))
-        this.#duty.look()
+        if (reads !== undefined) this.retention.readers.record(at(reads))
+        this.#duty.poll()
       }
     }
   }
@@ -116,7 +116,7 @@ describe('the collection floor', () => {
     }
     expect(scene.floors.at(-1)).toBeGreaterThan(105)
     expect(scene.floors.at(-1)).toBeLessThan(100 + 0.2 * day)
-    scene.isFullHere = true
+    scene.isLocalDiskFull = true
     scene.until(scene.minute, 105)
     expect(scene.floors.at(-1)).toBeGreaterThan(scene.minute - 25)
   })
@@ -135,7 +135,7 @@ describe('the collection floor', () => {
     scene.write()
     scene.until(108)
     scene.minute = 120
-    scene.retention.readers.forget()
+    scene.retention.readers.markUnknown()
     scene.until(120)
     expect(scene.floors).toEqual([])
     scene.until(122)

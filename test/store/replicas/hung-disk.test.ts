@@ -17,13 +17,13 @@ describe('a node whose disk hangs', () => {
       hung.disk.hang()
       // The first write that needs the hanging disk; it is still committed by a majority of the others.
       await cluster.run(() => db.put('during', 2))
-      expect(await cluster.runWhile(() => replica.leads, 1_000)).toBe(true)
+      expect(await cluster.runWhile(() => replica.isLeader, 1_000)).toBe(true)
       await cluster.run(() => db.put('after', 3), 3_000)
       expect(cluster.leaderOf(DATA_RANGE)).not.toBe(hung.id)
       expect(await cluster.run(() => db.getMany(['before', 'during', 'after']))).toEqual([1, 2, 3])
       // The node takes no part in elections while its disk hangs, and does so again afterwards.
       await cluster.runFor(5_000)
-      expect(replica.leads).toBe(false)
+      expect(replica.isLeader).toBe(false)
       hung.disk.release()
       expect(await cluster.runWhile(() => !cluster.isQuiet, 5_000)).toBe(true)
       cluster.checkQuiet()

@@ -4,7 +4,7 @@ import type { LogIndex, RangeId, ReplicaId, StorageId, Term } from '../../../src
 import { silentLogger } from '../../../src/common/base/ports.js'
 import type { SnapshotOfferMessage } from '../../../src/store/replicas/ports.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
-import { Lifecycle, type LifecycleParts } from '../../../src/store/replicas/state/lifecycle.js'
+import { ReplicaLifecycle, type ReplicaLifecycleDeps } from '../../../src/store/replicas/state/lifecycle.js'
 import { corruptionAfterRepair } from '../../../src/store/storage/corruption.js'
 import { boundsOf } from '../../../src/store/storage/state/bounds.js'
 import { changeLogKey } from '../../../src/store/storage/state/keys.js'
@@ -27,7 +27,7 @@ const offer = {
   },
 } as unknown as SnapshotOfferMessage
 
-const staged = { storages: [{ span: SPAN, storage: 7 as StorageId }], incarnation: null }
+const staged = { storages: [{ span: SPAN, storage: 7 as StorageId }], stateEpoch: null }
 
 interface FakeParts {
   readonly range?: number
@@ -63,8 +63,8 @@ function replicaOf(parts: FakeParts = {}) {
       return fake.storages.length > 0
     },
     overlaps: () => false,
-    takeTicks: () => {},
-    goesOnBefore: (_: SnapshotOfferMessage) => false,
+    syncTicks: () => {},
+    mustApplyLogBefore: (_: SnapshotOfferMessage) => false,
     raft: { restore: () => true, configuration: { voters: [1, 2, 3], outgoing: [], learners: [] } },
     install: (state: { storages: { span: Span; storage: number }[] }) => {
       fake.storages = state.storages
@@ -74,10 +74,10 @@ function replicaOf(parts: FakeParts = {}) {
     get held() {
       return [...fake.storages, ...fake.named.map((storage) => ({ span, storage }))]
     },
-    giveUpState: () => {
+    invalidateState: () => {
       fake.storages = []
     },
-    givenUpCheckpoint: () =>
+    invalidatedCheckpoint: () =>
       ({ storages: fake.named.map((storage) => ({ span, storage })), isInvalidated: true }) as unknown as Checkpoint,
     checkpoint: () =>
       ({
@@ -85,8 +85,8 @@ function replicaOf(parts: FakeParts = {}) {
         applied: { index: 9 },
         bookkeeping: fake.machine.bookkeeping,
       }) as unknown as Checkpoint,
-    checkpointLeaves: () => {},
-    checkpointWritten: (checkpoint: Checkpoint) => {
+    beginCheckpointWrite: () => {},
+    finishCheckpointWrite: (checkpoint: Checkpoint) => {
       fake.named = checkpoint.storages.map(({ storage }) => storage)
     },
     remove: () => {
@@ -145,17 +145,17 @@ function lifecycle(...fakes: ReturnType<typeof replicaOf>[]) {
     },
     codec: { recordDigest: () => 0, rangeVersion: 1 },
     logger: silentLogger,
-    touch: () => {},
+    markActive: () => {},
     onStateGone: () => told.push('gone'),
     onChild: () => told.push('child'),
     inUse: () => sent,
-    onMendable: () => {},
-  } as unknown as LifecycleParts
+    onRepairable: () => {},
+  } as unknown as ReplicaLifecycleDeps
   const end = (list: (() => void)[]) => {
     for (const done of list.splice(0)) done()
   }
-  const life = new Lifecycle(parts)
-  life.look()
+  const life = new ReplicaLifecycle(parts)
+  life.deleteOrphanedData()
   return { life, replicas, sent, gaps, told, synced: () => end(syncs), durable: () => end(batches) }
 }
 
@@ -169,7 +169,7 @@ describe('a replica that is removed', () => {
     expect(told.slice(2)).toEqual(['tombstone 2'])
     durable()
     expect(told.slice(3)).toEqual(['drop 1'])
-    expect(life.lowestAllowed(range)).toBe(2)
+    expect(life.minReplicaId(range)).toBe(2)
   })
 
   it('only deletes its own part of a storage that it shares with the other half of a split', () => {
@@ -194,7 +194,7 @@ describe('an installed snapshot', () => {
     const installed: boolean[] = []
     all.life.install(replica as unknown as Replica, offer, staged, (done) => installed.push(done))
     const switched = () =>
-      all.life.switched(replica as unknown as Replica, { index: offer.index, term: offer.entryTerm })
+      all.life.persistSwitch(replica as unknown as Replica, { index: offer.index, term: offer.entryTerm })
     return { ...all, replica, installed, switched }
   }
 
@@ -232,7 +232,7 @@ describe('an installed snapshot', () => {
     stale.replica.raft.restore = () => false
     stale.synced()
     const ahead = installing()
-    ahead.replica.goesOnBefore = (of) => of === offer
+    ahead.replica.mustApplyLogBefore = (of) => of === offer
     ahead.synced()
     for (const each of [gone, overlapped, stale, ahead]) {
       expect([each.installed, each.told, each.replica.storages[0]!.storage]).toEqual([[false], ['sync'], 1])
@@ -255,11 +255,11 @@ describe('a damaged state', () => {
     life.quarantine(replica as unknown as Replica, 'again')
     expect(told).toEqual(['gone', 'checkpoint of 1, given up'])
     durable()
-    life.look()
+    life.deleteOrphanedData()
     life.install(replica as unknown as Replica, offer, staged, () => {})
     synced()
-    life.switched(replica as unknown as Replica, { index: offer.index, term: offer.entryTerm })
-    life.look()
+    life.persistSwitch(replica as unknown as Replica, { index: offer.index, term: offer.entryTerm })
+    life.deleteOrphanedData()
     expect(told.slice(2)).toEqual(['sync', 'checkpoint of 7'])
     durable()
     expect(told.slice(4)).toEqual(['filled', 'drop 1'])
@@ -285,7 +285,7 @@ describe('a damaged state', () => {
     life.quarantine(child as unknown as Replica, 'the journal of its parent is damaged', { isRepairable: true })
     life.install(parent as unknown as Replica, offer, staged, () => {})
     synced()
-    life.switched(parent as unknown as Replica, { index: offer.index, term: offer.entryTerm })
+    life.persistSwitch(parent as unknown as Replica, { index: offer.index, term: offer.entryTerm })
     durable()
     expect(gaps).toEqual([{ from: at(15), to: at(20), upTo: v(60) }])
   })
@@ -298,7 +298,7 @@ describe('a damaged state', () => {
     life.quarantine(replica as unknown as Replica, 'its journal is damaged')
     life.install(replica as unknown as Replica, offer, staged, () => {})
     synced()
-    life.switched(replica as unknown as Replica, { index: offer.index, term: offer.entryTerm })
+    life.persistSwitch(replica as unknown as Replica, { index: offer.index, term: offer.entryTerm })
     parts.clock = 60
     durable()
     expect(gaps).toEqual([])
@@ -321,7 +321,7 @@ describe('a damaged state', () => {
       replicaOf({ range: 4, storages: [3], cutFrom: 9 }),
     ]
     const { life } = lifecycle(...all)
-    life.damaged({ reason: '', storages: [1 as StorageId], changeLogs: [9 as RangeId], gaps: [] })
+    life.onCorruption({ reason: '', storages: [1 as StorageId], changeLogs: [9 as RangeId], gaps: [] })
     expect(all.map(({ hasState }) => hasState)).toEqual([false, true, false])
   })
 })
@@ -331,7 +331,7 @@ describe('a snapshot found to be damaged before its installation', () => {
     const replica = replicaOf({ storages: [] })
     const { life, synced } = lifecycle(replica)
     const installed: boolean[] = []
-    life.damaged({ reason: '', ...damage, gaps: [] })
+    life.onCorruption({ reason: '', ...damage, gaps: [] })
     const target = { ...staged, storages: [{ span: SPAN, storage: storage as StorageId }] }
     life.install(replica as unknown as Replica, offer, target, (done) => installed.push(done))
     synced()
@@ -353,7 +353,7 @@ describe('a new replica', () => {
   it('is created only after a durable tombstone for older ids', () => {
     const { life, replicas, told, durable } = lifecycle()
     life.create(range, 4 as ReplicaId)
-    expect([told, replicas.size, life.lowestAllowed(range)]).toEqual([['tombstone 4'], 0, 4])
+    expect([told, replicas.size, life.minReplicaId(range)]).toEqual([['tombstone 4'], 0, 4])
     durable()
     expect(replicas.size).toBe(1)
     expect(() => life.create(range, 3 as ReplicaId)).toThrow('comes back')

@@ -32,10 +32,10 @@ async function open(ranges = 1) {
         return true
       },
     },
-    room: { isFullHere: false },
+    diskSpace: { isLocalDiskFull: false },
     clock: bench.clock,
     logger: { log: (_level, _message, fields) => warnings.push(fields) },
-    touch() {},
+    markActive() {},
   })
   /** Twenty requests a second, under an order to split. Returns where the range ends. */
   async function ordered(seconds: number, requestAt: (n: number) => Request): Promise<Key | null> {
@@ -102,11 +102,11 @@ describe('the size of a range', () => {
     const { bench, replica, splitter, disk } = await open(99)
     await bench.runFor(2_000)
     expect(splitter.bytesOf(replica)).toBeNull()
-    splitter.look()
+    splitter.poll()
     Object.assign(disk, { bytes: 7, asked: 0 })
-    splitter.look()
+    splitter.poll()
     expect(disk.asked).toBe(50)
-    splitter.look()
+    splitter.poll()
     expect([...bench.store.replicas].map((each) => splitter.bytesOf(each))).toEqual(Array(100).fill(7))
   })
 
@@ -114,7 +114,7 @@ describe('the size of a range', () => {
     const { splitter, warnings, disk } = await open()
     for (const times of [1, 2, 3, 4, 5]) {
       disk.bytes = times * limits.splitBytes
-      splitter.look()
+      splitter.poll()
     }
     expect(warnings).toEqual([2, 4].map((times) => ({ range: DATA, bytes: times * limits.splitBytes })))
   })

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { LogIndex } from '../../../src/common/base/ids.js'
-import { LogKept, type Truncatable, truncationPoints } from '../../../src/store/replicas/log/log-kept.js'
+import { RaftLogSize, type Truncatable, truncationPoints } from '../../../src/store/replicas/log/truncation.js'
 
 const at = (index: number) => index as LogIndex
 
@@ -11,7 +11,7 @@ function range(parts: { applied: number; all: number; bytes: number; pinned?: nu
     applied: at(applied),
     allPersisted: at(all),
     pinned: pinned === undefined ? null : at(pinned),
-    keptAbove: (index) => (applied - index) * bytes,
+    bytesAbove: (index) => (applied - index) * bytes,
   }
 }
 
@@ -43,17 +43,17 @@ describe('how much log a range keeps', () => {
   const entries = (count: number) => Array.from({ length: count }, () => ({ payload: new Uint8Array(36) }))
 
   it('is estimated from recorded positions, and decreases with truncation', () => {
-    const kept = new LogKept(at(10), 500)
-    expect(kept.above(at(10))).toBe(500)
-    kept.added(entries(10))
-    kept.note(at(20))
-    kept.added(entries(5))
-    kept.note(at(25))
-    expect(kept.above(at(10))).toBe(2_000)
-    expect(kept.above(at(20))).toBe(500)
-    expect(kept.above(at(22))).toBe(500)
-    expect(kept.above(at(30))).toBe(0)
+    const kept = new RaftLogSize(at(10), 500)
+    expect(kept.bytesAbove(at(10))).toBe(500)
+    kept.append(entries(10))
+    kept.mark(at(20))
+    kept.append(entries(5))
+    kept.mark(at(25))
+    expect(kept.bytesAbove(at(10))).toBe(2_000)
+    expect(kept.bytesAbove(at(20))).toBe(500)
+    expect(kept.bytesAbove(at(22))).toBe(500)
+    expect(kept.bytesAbove(at(30))).toBe(0)
     kept.truncated(at(22))
-    expect(kept.above(at(22))).toBe(500)
+    expect(kept.bytesAbove(at(22))).toBe(500)
   })
 })

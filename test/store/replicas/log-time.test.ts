@@ -11,7 +11,7 @@ describe('log time where two clocks are known, and one is a day ahead', () => {
   it('follows the other one, and so does the limit for advancing a log for readers', () => {
     const time = new LogTime({ wallMs: () => NOW_MS, monotonicMs: () => 5_000 }, limits)
     time.needMajorityOf(3)
-    time.heard(2 as NodeId, { wallMs: NOW_MS + DAY_MS, monotonicMs: 5_000 })
+    time.observePeerClock(2 as NodeId, { wallMs: NOW_MS + DAY_MS, monotonicMs: 5_000 })
     time.read()
     expect(versionMs(time.now)).toBe(NOW_MS)
     expect(versionMs(time.horizon)).toBe(NOW_MS + limits.versionAheadMsMax)
@@ -24,15 +24,15 @@ it('log time is uncertain after a suspension until other clocks are heard again'
   let monotonicMs = 5_000
   const time = new LogTime({ wallMs: () => wallMs, monotonicMs: () => monotonicMs }, limits)
   time.needMajorityOf(3)
-  time.heard(2 as NodeId, { wallMs, monotonicMs: 5_000 })
+  time.observePeerClock(2 as NodeId, { wallMs, monotonicMs: 5_000 })
   time.read()
   wallMs += 60_000
   monotonicMs += 60_000
   time.read()
-  expect(time.isSure).toBe(true)
+  expect(time.isReliable).toBe(true)
   wallMs += 3_000
   time.read()
-  expect(time.isSure).toBe(false)
+  expect(time.isReliable).toBe(false)
 })
 
 it('log time is uncertain when frames that waited during a pause tell an old time', () => {
@@ -40,9 +40,9 @@ it('log time is uncertain when frames that waited during a pause tell an old tim
   const time = new LogTime({ wallMs: () => NOW_MS + passedMs, monotonicMs: () => passedMs }, limits)
   const hear = (sentMs: number, arrivedMs: number) => {
     passedMs = arrivedMs
-    time.heard(2 as NodeId, { wallMs: NOW_MS + sentMs, monotonicMs: passedMs })
+    time.observePeerClock(2 as NodeId, { wallMs: NOW_MS + sentMs, monotonicMs: passedMs })
     time.read()
-    return time.isSure
+    return time.isReliable
   }
   hear(0, 0)
   expect([hear(20_000, 20_000), hear(20_100, 120_000), hear(130_000, 130_000)]).toEqual([true, false, true])
@@ -55,10 +55,10 @@ it('a node that needs no other clock follows its own over a gap only once anothe
     time.read()
     return [versionMs(time.now), time.clusterMs]
   }
-  for (const node of [2, 3]) time.heard(node as NodeId, { wallMs, monotonicMs: 0 })
+  for (const node of [2, 3]) time.observePeerClock(node as NodeId, { wallMs, monotonicMs: 0 })
   read()
   wallMs += DAY_MS
   expect(read()).toEqual([NOW_MS, wallMs])
-  time.heard(2 as NodeId, { wallMs, monotonicMs: 0 })
+  time.observePeerClock(2 as NodeId, { wallMs, monotonicMs: 0 })
   expect(read()).toEqual([wallMs, wallMs])
 })

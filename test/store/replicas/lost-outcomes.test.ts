@@ -14,7 +14,7 @@ it('lost outcomes that a range has given up still count as missing for one that 
     replicas,
     state: { markChangeLogRepaired: (range) => healed.push(range) },
     stateSync: { start: (done) => done() },
-    touch: () => {},
+    markActive: () => {},
   })
   lost.add(sole as unknown as Replica)
   expect(healed).toEqual([3, 1])
@@ -32,7 +32,7 @@ it('a gap in the journal is forgotten only when both floors are durably above it
     done()
   }
   const state = { markChangeLogRepaired: () => steps.push('forgotten') }
-  const lost = new LostOutcomes({ replicas: new Map(), state, stateSync: { start }, touch: () => {} })
+  const lost = new LostOutcomes({ replicas: new Map(), state, stateSync: { start }, markActive: () => {} })
   lost.add({ range: 3, journals: [3], leads: true, proposals: { offer } } as unknown as Replica)
   expect(steps).toEqual(['sessionFloor', 'collectionFloor', 'sync', 'forgotten'])
 })

@@ -4,7 +4,7 @@ import type { Generation, NodeId, RangeId, ReplicaId } from '../../../src/common
 import { META_RANGE } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import type { PublishCommand } from '../../../src/store/kv/types.js'
-import { MetaDuties } from '../../../src/store/replicas/index/meta-duties.js'
+import { MetaPublisher } from '../../../src/store/replicas/index/meta-publisher.js'
 import { MetaIndex } from '../../../src/store/replicas/index/meta-index.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
 import type { Proposal } from '../../../src/store/replicas/writes/proposals.js'
@@ -66,14 +66,14 @@ describe('the ranges of a cluster whose keys are long', () => {
 
 describe('an index that could not be read at a start', () => {
   it('is published again until that has succeeded, although nothing changes in the state', () => {
-    const birth = { ranges: [rangeOf(META_RANGE, '', '1'), rangeOf(2, '1', '2')], nodes: [node] }
+    const bootstrap = { ranges: [rangeOf(META_RANGE, '', '1'), rangeOf(2, '1', '2')], nodes: [node] }
     const settle: (() => void)[] = []
-    const replicas = birth.ranges.map((descriptor) => ({
+    const replicas = bootstrap.ranges.map((descriptor) => ({
       ...{ descriptor, leads: true },
       proposals: { offer: (proposal: Proposal) => settle.push(() => proposal.settle({ kind: 'done', version: v(9) })) },
     }))
-    const duties = new MetaDuties({
-      ...{ limits, birth, self: () => node, index: new MetaIndex(), others: () => [], send: () => {}, touch: () => {} },
+    const duties = new MetaPublisher({
+      ...{ limits, bootstrap, self: () => node, index: new MetaIndex(), others: () => [], send: () => {}, markActive: () => {} },
       isKeptOut: () => false,
       replicas: new Map(replicas.map((each) => [each.descriptor.range, each as unknown as Replica])),
     })

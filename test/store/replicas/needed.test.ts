@@ -4,8 +4,8 @@ import { limits } from '../../../src/common/base/limits.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
 import type { Lineage } from '../../../src/store/kv/types.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
-import { neededBy } from '../../../src/store/replicas/state/needed.js'
-import { StateRepair, type StateRepairParts } from '../../../src/store/replicas/maintenance/state-repair.js'
+import { piecesNeededBy } from '../../../src/store/replicas/state/needed-pieces.js'
+import { StateRepair, type StateRepairDeps } from '../../../src/store/replicas/maintenance/state-repair.js'
 import { v } from './requests.js'
 
 /** Each range was split from the one before. */
@@ -22,7 +22,7 @@ function chain(count: number): readonly Replica[] {
 }
 
 it('what many ranges need of the journal of a common ancestor is listed once, as far as it overlaps', () => {
-  expect(neededBy(chain(3))).toEqual([
+  expect(piecesNeededBy(chain(3))).toEqual([
     { kind: 'changeLog', range: 2, from: 7, to: 99 },
     { kind: 'changeLog', range: 3, from: 20, to: 99 },
     { kind: 'changeLog', range: 4, from: 21, to: 99 },
@@ -31,7 +31,7 @@ it('what many ranges need of the journal of a common ancestor is listed once, as
   const { bookkeeping } = first!.machine
   const late = { ...first!, machine: { bookkeeping: { ...bookkeeping, sessionFloor: v(50), collectionFloor: v(50) } } }
   expect(
-    neededBy([third!, late as unknown as Replica]).filter((piece) => 'range' in piece && piece.range === 2),
+    piecesNeededBy([third!, late as unknown as Replica]).filter((piece) => 'range' in piece && piece.range === 2),
   ).toEqual([
     { kind: 'changeLog', range: 2, from: 7, to: 20 },
     { kind: 'changeLog', range: 2, from: 49, to: 99 },
@@ -41,11 +41,11 @@ it('what many ranges need of the journal of a common ancestor is listed once, as
 it('replicas that wait for their repair are not compared with all others again and again', () => {
   const replicas = chain(20)
   let compared = 0
-  const mending = { isBarred: () => ++compared < 0 }
+  const mending = { requiresSnapshot: () => ++compared < 0 }
   const parts = { limits, mending, replicas: new Map(replicas.map((each) => [each.range, each])) }
   const rest = { boot: 1 as BootId, monotonicMs: () => 0, logger: silentLogger }
-  const repair = new StateRepair({ ...parts, ...rest } as unknown as StateRepairParts)
+  const repair = new StateRepair({ ...parts, ...rest } as unknown as StateRepairDeps)
   for (const replica of replicas) repair.watch(replica)
-  repair.look()
+  repair.poll()
   expect(compared).toBe(limits.repairsMax)
 })

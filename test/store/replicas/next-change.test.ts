@@ -32,7 +32,7 @@ function next(
 ) {
   return nextChange({
     descriptor,
-    answers: (id) => answering.includes(id),
+    isResponsive: (id) => answering.includes(id),
     isGone: (id) => gone.includes(id),
     isCaughtUp: (id) => caughtUp.includes(id),
   })
@@ -125,25 +125,25 @@ describe('a replica counts as gone', () => {
 
   it('when its node has reported that for a second, and still does', () => {
     const vacancies = new Vacancies()
-    for (let nowMs = 0; nowMs <= 900; nowMs += 100) vacancies.heard(id, { node, nonce: 5, nowMs })
+    for (let nowMs = 0; nowMs <= 900; nowMs += 100) vacancies.record(id, { node, nonce: 5, nowMs })
     expect(vacancies.isGone(id, 950)).toBe(false)
-    vacancies.heard(id, { node, nonce: 5, nowMs: 1_000 })
+    vacancies.record(id, { node, nonce: 5, nowMs: 1_000 })
     expect(vacancies.isGone(id, 1_000)).toBe(true)
     expect(vacancies.isGone(id, 2_001)).toBe(false)
   })
 
   it('not because of late copies of an old answer, or answers of two boots', () => {
     const vacancies = new Vacancies()
-    vacancies.heard(id, { node, nonce: 5, nowMs: 0 })
-    vacancies.heard(id, { node, nonce: 5, nowMs: 5_000 })
+    vacancies.record(id, { node, nonce: 5, nowMs: 0 })
+    vacancies.record(id, { node, nonce: 5, nowMs: 5_000 })
     expect(vacancies.isGone(id, 5_000)).toBe(false)
-    vacancies.heard(id, { node, nonce: 6, nowMs: 5_900 })
+    vacancies.record(id, { node, nonce: 6, nowMs: 5_900 })
     expect(vacancies.isGone(id, 6_100)).toBe(false)
   })
 
   it('and its replacement is created with the nonce given for it', () => {
     const vacancies = new Vacancies()
-    vacancies.heard(id, { node, nonce: 5, nowMs: 0 })
+    vacancies.record(id, { node, nonce: 5, nowMs: 0 })
     vacancies.placed({ replica: 4 as ReplicaId, for: id })
     expect(vacancies.nonceFor(4 as ReplicaId)).toBe(5)
     expect(vacancies.nonceFor(id)).toBeNull()
@@ -161,12 +161,12 @@ describe('the next step of a move', () => {
     ['dead', [1, 2, 4], [1, 4], false],
     ['copies', [1, 2], [1, 3], false],
   ] as const)('for %s to %j, while %j answer, changes the voters: %s', (rule, voters, live, isJoined) => {
-    const answers = (id: number) => live.some((each) => each === id)
+    const isResponsive = (id: number) => live.some((each) => each === id)
     const view = {
       descriptor: descriptorOf([...three, replica(4, 4, 'learner')], 5),
-      answers,
-      isCaughtUp: answers,
-      isWilling: answers,
+      isResponsive,
+      isCaughtUp: isResponsive,
+      acceptedInvite: isResponsive,
     }
     const change = nextMove(view, { rule, voters: voters.map((node) => node as NodeId), standbys: [] })
     expect(change !== null && isJoint(change)).toBe(isJoined)

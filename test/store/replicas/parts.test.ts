@@ -3,11 +3,11 @@ import type { Descriptor, NodeInfo } from '../../../src/common/base/descriptor.j
 import type { Generation, NodeId, RangeId, ReplicaId } from '../../../src/common/base/ids.js'
 import { type LimitValues, limits } from '../../../src/common/base/limits.js'
 import { descriptorKey, encodeMeta, nodeKey } from '../../../src/store/kv/meta.js'
-import type { JoinResult } from '../../../src/store/replicas/index/meta-duties.js'
+import type { JoinResult } from '../../../src/store/replicas/index/meta-publisher.js'
 import { MetaIndex } from '../../../src/store/replicas/index/meta-index.js'
 import { failure } from '../../../src/store/replicas/replies.js'
 import { Ticker } from '../../../src/store/replicas/ticker.js'
-import { IdPool } from '../../../src/store/replicas/writes/id-pool.js'
+import { RangeIdPool } from '../../../src/store/replicas/writes/range-id-pool.js'
 import { SimProcess } from '../../../src/testing/simulator/world/process.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { Scheduler } from '../../../src/testing/simulator/world/scheduler.js'
@@ -130,10 +130,10 @@ describe('ticks', () => {
 describe('the pool of range ids', () => {
   function pool(own: Partial<LimitValues> = {}) {
     const asked: number[] = []
-    const ids = new IdPool(new SeededRandom('ids'), { ...limits, ...own }, (request) => asked.push(request))
+    const ids = new RangeIdPool(new SeededRandom('ids'), { ...limits, ...own }, (request) => asked.push(request))
     const got: (number | string)[] = []
     const take = (expiresAt = 1_000) =>
-      ids.take({ expiresAt, use: (id) => got.push(id), refuse: ({ code }) => got.push(code) })
+      ids.take({ expiresAt, use: (id) => got.push(id), reject: ({ code }) => got.push(code) })
     return { ids, asked, got, take }
   }
 
@@ -141,7 +141,7 @@ describe('the pool of range ids', () => {
     const { ids, asked, got, take } = pool()
     for (let i = 0; i < 3; i++) take()
     expect(asked).toHaveLength(1)
-    ids.allocated(asked[0]!, 10)
+    ids.onAllocated(asked[0]!, 10)
     expect(got).toEqual([10, 11, 12])
     take()
     expect(got).toEqual([10, 11, 12, 13])
@@ -157,9 +157,9 @@ describe('the pool of range ids', () => {
   it('accepts an answer once, and none without a request', () => {
     const { ids, asked, got, take } = pool()
     for (let i = 0; i < 6; i++) take()
-    ids.allocated(asked[0]!, 10)
-    ids.allocated(asked[0]!, 10)
-    ids.allocated(asked[0]! + 1_000, 90)
+    ids.onAllocated(asked[0]!, 10)
+    ids.onAllocated(asked[0]!, 10)
+    ids.onAllocated(asked[0]! + 1_000, 90)
     expect(got).toEqual([10, 11, 12, 13])
   })
 
@@ -168,9 +168,9 @@ describe('the pool of range ids', () => {
     take()
     for (let tick = 0; tick < 25; tick++) ids.tick(0)
     expect(asked).toHaveLength(2)
-    ids.allocated(asked[1]!, null)
+    ids.onAllocated(asked[1]!, null)
     expect(got).toEqual([])
-    ids.allocated(asked[0]!, 10)
+    ids.onAllocated(asked[0]!, 10)
     expect(got).toEqual([10])
     for (let tick = 0; tick < 100; tick++) ids.tick(0)
     expect(asked).toHaveLength(2)
@@ -179,8 +179,8 @@ describe('the pool of range ids', () => {
   it('accepts the answer of the node that has ids, even if another one answered first that it has none', () => {
     const { ids, asked, got, take } = pool()
     take()
-    ids.allocated(asked[0]!, null)
-    ids.allocated(asked[0]!, 10)
+    ids.onAllocated(asked[0]!, null)
+    ids.onAllocated(asked[0]!, 10)
     expect(got).toEqual([10])
   })
 
@@ -192,10 +192,10 @@ describe('the pool of range ids', () => {
     ids.tick(50)
     expect(got).toEqual(['DEADLINE'])
     expect(take()).toBe(true)
-    ids.refuseAll(failure('UNAVAILABLE', ''))
+    ids.rejectAll(failure('UNAVAILABLE', ''))
     expect(got).toHaveLength(1_001)
     expect(got.at(-1)).toBe('UNAVAILABLE')
-    ids.allocated(asked[0]!, 10)
+    ids.onAllocated(asked[0]!, 10)
     expect(got).toHaveLength(1_001)
   })
 })
@@ -223,7 +223,7 @@ const info = (node: number, pid = node): NodeInfo => ({
 
 describe('the meta index', () => {
   const indexed = (index: MetaIndex, found: Descriptor) =>
-    index.applied({ key: descriptorKey(found.span.end), value: encodeMeta(found) })
+    index.apply({ key: descriptorKey(found.span.end), value: encodeMeta(found) })
 
   it('has a descriptor and all older ones of its range', () => {
     const index = new MetaIndex()
@@ -261,7 +261,7 @@ describe('the meta index', () => {
 
   it('reports a node when its record is applied, and has it only with this address and process', () => {
     const index = new MetaIndex()
-    expect(index.applied({ key: nodeKey(7 as NodeId), value: encodeMeta(info(7)) })).toEqual(info(7))
+    expect(index.apply({ key: nodeKey(7 as NodeId), value: encodeMeta(info(7)) })).toEqual(info(7))
     expect(indexed(index, descriptor(5))).toBeNull()
     expect([index.hasNode(info(7)), index.hasNode(info(7, 99)), index.hasNode(info(8))]).toEqual([true, false, false])
   })

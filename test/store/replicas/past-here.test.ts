@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import type { RangeId } from '../../../src/common/base/ids.js'
 import type { Bookkeeping, Lineage } from '../../../src/store/kv/types.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
-import { pastHere } from '../../../src/store/replicas/snapshots/past-here.js'
+import { localAncestorLogEnd } from '../../../src/store/replicas/snapshots/ancestor-logs.js'
 import type { ChangeLogSpan } from '../../../src/store/storage/types.js'
 import { v } from './requests.js'
 
@@ -40,7 +40,7 @@ function here(fakes: readonly Fake[], hasChangeLogGap: (span: ChangeLogSpan) => 
     const replica = { hasState: fake.hasState ?? true, machine: { bookkeeping: bookkeepingOf(fake) } }
     return [fake.range as RangeId, replica as unknown as Replica] as const
   })
-  return pastHere(incoming, { replicas: new Map(replicas), state: { hasChangeLogGap } })
+  return localAncestorLogEnd(incoming, { replicas: new Map(replicas), state: { hasChangeLogGap } })
 }
 
 describe('the journals that a range inherits are on a node already', () => {

@@ -3,7 +3,7 @@ import type { Descriptor } from '../../../src/common/base/descriptor.js'
 import type { Generation, NodeId, RangeId, ReplicaId } from '../../../src/common/base/ids.js'
 import { overlaps } from '../../../src/common/base/span.js'
 import type { Message } from '../../../src/store/raft/types.js'
-import { Placement } from '../../../src/store/replicas/membership/placement.js'
+import { ReplicaCreator } from '../../../src/store/replicas/membership/replica-creator.js'
 import type { PeerMessage } from '../../../src/store/replicas/ports.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
@@ -35,10 +35,10 @@ function node(lowest = 0, isSkipped = false) {
   const created: number[] = []
   const voters: number[] = []
   const discarded: Replica[] = []
-  const placement = new Placement({
+  const placement = new ReplicaCreator({
     replicas,
     random: new SeededRandom(1),
-    lowestAllowed: () => id(lowest),
+    minReplicaId: () => id(lowest),
     create: (_, replica) => created.push(replica),
     createSplitVoter: (_, replica) => voters.push(replica),
     skippedSplits: {
@@ -49,9 +49,9 @@ function node(lowest = 0, isSkipped = false) {
     send: (_, message) => sent.push(message),
   })
   const append = (to: number, type: Message['type'] = 'append') =>
-    placement.unknown(leader, { type, range, to } as unknown as Message)
+    placement.onUnknownReplica(leader, { type, range, to } as unknown as Message)
   const place = (replica: number, nonce: number | null, by = descriptor) =>
-    placement.place(leader, { type: 'place', replica: id(replica), descriptor: by, nonce })
+    placement.onPlace(leader, { type: 'place', replica: id(replica), descriptor: by, nonce })
   const nonce = () => sent.flatMap((message) => (message.type === 'vacant' ? [message.nonce] : [])).at(-1)!
   return { replicas, sent, created, voters, discarded, append, place, nonce }
 }

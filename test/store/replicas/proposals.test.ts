@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import type { LogIndex, Term, Version } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import type { Command } from '../../../src/store/kv/types.js'
-import { failed, failure, type Settled } from '../../../src/store/replicas/replies.js'
+import { failed, failure, type ProposalResult } from '../../../src/store/replicas/replies.js'
 import { type Proposal, Proposals } from '../../../src/store/replicas/writes/proposals.js'
 import { v } from './requests.js'
 
@@ -10,7 +10,7 @@ const NOW = { above: v(0), now: v(0), monotonicMs: 1_000 }
 const at = (index: number, term: number) => ({ index: index as LogIndex, term: term as Term })
 
 class Asked {
-  readonly settled: Settled[] = []
+  readonly settled: ProposalResult[] = []
   readonly versions: Version[] = []
 
   proposal(parts: Partial<Proposal> = {}): Proposal {
@@ -116,7 +116,7 @@ describe('waiting and in-flight proposals', () => {
     proposals.proposed(at(5, 1).index, { ...proposals.takeEntry(NOW)!, term: 1 as Term })
     const waiting = new Asked()
     proposals.offer(waiting.proposal({ bytes: limits.rangeProposalBytesMax / 2 }))
-    proposals.leadLost(failed(failure('NOT_LEADER', '')), failed(failure('OUTCOME_UNKNOWN', '')))
+    proposals.onLeadershipLost(failed(failure('NOT_LEADER', '')), failed(failure('OUTCOME_UNKNOWN', '')))
     expect(waiting.codes).toEqual(['NOT_LEADER'])
     expect(asked.codes).toEqual(['OUTCOME_UNKNOWN'])
     expect([proposals.waiting, proposals.inFlight]).toEqual([0, 0])
@@ -129,7 +129,7 @@ describe('waiting and in-flight proposals', () => {
     const again = new Asked()
     const asked = new Asked().proposal({ settle: () => proposals.offer(again.proposal()) })
     proposals.offer(asked)
-    proposals.leadLost(failed(failure('NOT_LEADER', '')), failed(failure('OUTCOME_UNKNOWN', '')))
+    proposals.onLeadershipLost(failed(failure('NOT_LEADER', '')), failed(failure('OUTCOME_UNKNOWN', '')))
     expect(proposals.waiting).toBe(1)
     expect(again.codes).toEqual([])
     expect(proposals.takeEntry(NOW)?.commands).toHaveLength(1)

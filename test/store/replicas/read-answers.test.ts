@@ -4,8 +4,8 @@ import { type Limits, limits } from '../../../src/common/base/limits.js'
 import { neverBuggify } from '../../../src/common/base/ports.js'
 import type { GetRequest, Reply, ScanRequest } from '../../../src/common/protocol/requests.js'
 import type { Routes } from '../../../src/store/replicas/index/routes.js'
-import type { Outbox } from '../../../src/store/replicas/outbox.js'
-import { ReadAnswers } from '../../../src/store/replicas/reads/read-answers.js'
+import type { StoreOutbox } from '../../../src/store/replicas/outbox.js'
+import { ReadExecutor } from '../../../src/store/replicas/reads/read-executor.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
 import type { KeyLookup, StateStore } from '../../../src/store/storage/types.js'
 import { Client, get, scan, v } from './requests.js'
@@ -41,14 +41,14 @@ function reading(over: { state?: StateStore; replies?: Reply[]; limits?: Limits 
     raft: { configuration: { voters: [1, 2], outgoing: [] } },
     retention: { readers: { read: () => {} } },
   }
-  const answers = new ReadAnswers({
+  const answers = new ReadExecutor({
     limits: over.limits ?? limits,
     state: over.state ?? state,
-    outbox: { reply: (_: unknown, reply: Reply) => replies.push(reply) } as unknown as Outbox,
+    outbox: { reply: (_: unknown, reply: Reply) => replies.push(reply) } as unknown as StoreOutbox,
     routes: { of: () => [], forKeys: () => [] } as unknown as Routes,
     buggify: neverBuggify,
     monotonicMs: () => 0,
-    touch: () => {},
+    markActive: () => {},
   })
   const ask = (request: GetRequest | ScanRequest) =>
     answers.serve(replica as unknown as Replica, { request, sink: new Client(), bytes: 1, expiresAt: 1 })

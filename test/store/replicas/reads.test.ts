@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { LogIndex } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
-import { type PendingRead, Reads } from '../../../src/store/replicas/reads/reads.js'
+import { type PendingRead, ReadIndexQueue } from '../../../src/store/replicas/reads/read-index-queue.js'
 import { Bench } from './bench.js'
 import { Followers, heartbeat } from './followers.js'
 import { bytes, Client, DATA, get, k, put, putWrite, scan, split, v, write } from './requests.js'
@@ -28,11 +28,11 @@ describe('a read', () => {
     const followers = new Followers(bench)
     followers.deafTo.add('append')
     const client = new Client()
-    await bench.runWhile(() => !bench.replica(DATA).leads)
+    await bench.runWhile(() => !bench.replica(DATA).isLeader)
     const read = get(['a'])
     bench.submit(client, read)
     await bench.runFor(100)
-    expect(bench.replica(DATA).leads).toBe(true)
+    expect(bench.replica(DATA).isLeader).toBe(true)
     expect(client.said(read)).toBe('nothing')
     followers.deafTo.delete('append')
     await bench.runWhile(() => client.said(read) === 'nothing')
@@ -171,20 +171,20 @@ describe('a read', () => {
 
 describe('the reads of a range', () => {
   it('are limited in bytes until they are answered, in any way', () => {
-    const reads = new Reads(limits)
+    const reads = new ReadIndexQueue(limits)
     const full = pending(limits.rangeReadBytesMax)
     const refill = () => {
-      expect(reads.arrive(full)).toBe(true)
-      expect(reads.arrive(pending())).toBe(false)
+      expect(reads.enqueue(full)).toBe(true)
+      expect(reads.enqueue(pending())).toBe(false)
     }
     refill()
     expect(reads.begin(() => false, noLease)).toEqual([full])
     refill()
     reads.begin(() => true, noLease)
-    expect(reads.arrive(pending())).toBe(false)
+    expect(reads.enqueue(pending())).toBe(false)
     reads.confirm(2, 5 as LogIndex)
     expect(reads.takeServable(4 as LogIndex)).toEqual([])
-    expect(reads.arrive(pending())).toBe(false)
+    expect(reads.enqueue(pending())).toBe(false)
     expect(reads.takeServable(5 as LogIndex)).toEqual([full])
     refill()
     reads.begin(() => true, noLease)
@@ -195,12 +195,12 @@ describe('the reads of a range', () => {
   })
 
   it('with leaderLease need no round while the lease is valid, and join one otherwise', () => {
-    const reads = new Reads(limits)
+    const reads = new ReadIndexQueue(limits)
     const [strong, leased] = [
       pending(),
       { ...pending(), request: { ...get(['a']), weak: { kind: 'leaderLease' } as const } },
     ]
-    reads.arrive(leased)
+    reads.enqueue(leased)
     expect(
       reads.begin(
         () => false,
@@ -209,11 +209,11 @@ describe('the reads of a range', () => {
     ).toEqual([])
     expect(reads.takeServable(3 as LogIndex)).toEqual([])
     expect(reads.takeServable(4 as LogIndex)).toEqual([leased])
-    reads.arrive(strong)
-    reads.arrive(leased)
+    reads.enqueue(strong)
+    reads.enqueue(leased)
     expect(reads.begin(() => false, noLease)).toEqual([strong, leased])
-    reads.arrive(strong)
-    reads.arrive(leased)
+    reads.enqueue(strong)
+    reads.enqueue(leased)
     expect(
       reads.begin(
         () => false,
@@ -234,11 +234,11 @@ describe('the reads of a range', () => {
   })
 
   it('are served after their confirmation although leadership is lost, when their index is applied', () => {
-    const reads = new Reads(limits)
+    const reads = new ReadIndexQueue(limits)
     const [confirmed, open] = [pending(), pending()]
-    reads.arrive(confirmed)
+    reads.enqueue(confirmed)
     reads.begin(() => true, noLease)
-    reads.arrive(open)
+    reads.enqueue(open)
     reads.begin(() => true, noLease)
     reads.confirm(1, 7 as LogIndex)
     expect(reads.fail(2)).toEqual([open])

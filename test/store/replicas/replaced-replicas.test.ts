@@ -111,7 +111,7 @@ describe('a replica that gives up its state', () => {
     }
     expect(cuts()).toHaveLength(1)
     expect(bench.batches.at(-1)!.durable).toBe(false)
-    bench.store.stateDamaged(EVERYTHING)
+    bench.store.reportCorruption(EVERYTHING)
     await bench.runFor(100)
     expect(bench.failures).toEqual([])
     expect(itemsOf(bench, 'checkpoint').at(-1)!.checkpoint).toMatchObject({ isInvalidated: true })
@@ -141,7 +141,7 @@ describe('a replica that gives up its state', () => {
     const client = new Client()
     const request = put('a', '1', { origin: origin('writer', 1) })
     await bench.ask(client, request)
-    bench.store.stateDamaged(EVERYTHING)
+    bench.store.reportCorruption(EVERYTHING)
     const again = { ...request, id: request.id + 1_000_000 }
     await bench.ask(client, again)
     expect([client.said(request), client.said(again)]).toEqual(['written', 'NOT_LEADER'])
@@ -151,7 +151,7 @@ describe('a replica that gives up its state', () => {
     const bench = await Bench.open({ nodes: 3 })
     await sendSnapshot(bench)
     await bench.runWhile(() => bench.replica(DATA).applied < 20)
-    bench.store.stateDamaged(EVERYTHING)
+    bench.store.reportCorruption(EVERYTHING)
     await bench.runFor(100)
     expect(bench.replica(DATA).hasState).toBe(false)
     expect(itemsOf(bench, 'checkpoint').at(-1)!.checkpoint).toMatchObject({ applied: { index: 20 }, isInvalidated: true })
@@ -172,5 +172,5 @@ it.each([150, 450, 750, 1_050])('a replica removed at %i ms, as its timeout is s
   await bench.runFor(2_000)
   expect(bench.store.replica(DATA)).toBeUndefined()
   // As a snapshot does that ends late.
-  expect(() => replica.takeTicks()).not.toThrow()
+  expect(() => replica.syncTicks()).not.toThrow()
 })

@@ -75,6 +75,6 @@ it('replicas are found by key without a look at the others, also after a removal
   set(100, 515, 520)
   set(1, 502, 600)
   const seen = new Set<number>()
-  const found = replicas.within(spanOf(505, 800), 3, (each) => seen.add(each.range) && each.range !== 1)
+  const found = replicas.overlapping(spanOf(505, 800), 3, (each) => seen.add(each.range) && each.range !== 1)
   expect([found.map((each) => each.range), seen.size]).toEqual([[500, 100, 520], 4])
 })

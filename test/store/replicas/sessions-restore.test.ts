@@ -5,7 +5,7 @@ import { limits } from '../../../src/common/base/limits.js'
 import { RANGE_VERSION } from '../../../src/common/base/range-version.js'
 import { RangeMachine } from '../../../src/store/kv/machine.js'
 import type { JournalRecord, Lineage } from '../../../src/store/kv/types.js'
-import { unknownRange } from '../../../src/store/replicas/factory.js'
+import { placeholderBookkeeping } from '../../../src/store/replicas/factory.js'
 import { restoreAllSessions } from '../../../src/store/replicas/state/sessions-restore.js'
 import type { StateStore } from '../../../src/store/storage/types.js'
 
@@ -54,7 +54,7 @@ it('ranges that are restored together get the sessions that each gets alone, wha
         })
       const restore = (some: typeof ranges) => {
         const machines = some.map(({ range, lineage, clock, floor }) => {
-          const bookkeeping = { ...unknownRange(range), lineage, clock, sessionFloor: floor }
+          const bookkeeping = { ...placeholderBookkeeping(range), lineage, clock, sessionFloor: floor }
           return new RangeMachine(range, bookkeeping as never, { limits, rangeVersion: RANGE_VERSION } as never)
         })
         const results: unknown[] = []

@@ -49,8 +49,8 @@ it('a voter of a later range is created if its parent was removed here as a memb
   const creates = ({ id = 1, generation = 3, lowest = 0 }) => {
     const descriptor = descriptorOf({ start: 'a', end: null, generation })
     const vacated = vacatedByRemoval({ id: id as ReplicaId, descriptor, vacated: null })
-    const log = { recovered: new Map(), vacated: new Map(vacated === null ? [] : [[DATA, vacated]]) }
-    const skipped = new SkippedSplits({ replicas: new Map(), log, lowestAllowed: () => lowest as ReplicaId })
+    const wal = { recovered: new Map(), vacated: new Map(vacated === null ? [] : [[DATA, vacated]]) }
+    const skipped = new SkippedSplits({ replicas: new Map(), wal, minReplicaId: () => lowest as ReplicaId })
     return skipped.mayHaveCreated(CHILD) && skipped.haveCreated(child, TWO)
   }
   expect([{}, { id: 4 }, { generation: 4 }, { lowest: 3 }].map(creates)).toEqual([true, false, false, false])
@@ -67,8 +67,8 @@ describe('a range was created by a split that this node skipped', () => {
     const known = parts.knows === undefined ? [] : [[parts.knows, {} as RecoveredRange] as const]
     return new SkippedSplits({
       replicas: new Map([[DATA, { ...parent, descriptor } as unknown as Replica]]),
-      log: { recovered: new Map(known), vacated: new Map() },
-      lowestAllowed: () => (parts.lowest ?? 0) as ReplicaId,
+      wal: { recovered: new Map(known), vacated: new Map() },
+      minReplicaId: () => (parts.lowest ?? 0) as ReplicaId,
     })
   }
 

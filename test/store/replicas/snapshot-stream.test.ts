@@ -5,10 +5,10 @@ import { limits } from '../../../src/common/base/limits.js'
 import { noBackoff } from '../../../src/common/base/overload.js'
 import { neverBuggify, silentLogger } from '../../../src/common/base/ports.js'
 import type { JournalRecord, StateRecord } from '../../../src/store/kv/types.js'
-import type { Held, PeerMessage, SnapshotChunkMessage, SnapshotOfferMessage } from '../../../src/store/replicas/ports.js'
+import type { SnapshotProgress, PeerMessage, SnapshotChunkMessage, SnapshotOfferMessage } from '../../../src/store/replicas/ports.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
-import { Pace } from '../../../src/store/replicas/snapshots/pace.js'
-import { NOTHING_HELD } from '../../../src/store/replicas/snapshots/plan.js'
+import { SnapshotThrottle } from '../../../src/store/replicas/snapshots/throttle.js'
+import { NO_PROGRESS } from '../../../src/store/replicas/snapshots/plan.js'
 import { SnapshotReceiver } from '../../../src/store/replicas/snapshots/receiver.js'
 import { SnapshotSender } from '../../../src/store/replicas/snapshots/sender.js'
 import { hasSlot, URGENCY } from '../../../src/store/replicas/snapshots/urgency.js'
@@ -105,7 +105,7 @@ function sending({ bytesPerSecond = 1e9, boot = 0, progress = [] as object[], vo
     machine: { bookkeeping },
     storages: [{ span: bookkeeping.descriptor.span, storage: 1 }],
     nodeOf: () => to,
-    takeTicks: () => {},
+    syncTicks: () => {},
     raft: {
       term: 3,
       status: () => ({ progress, configuration: { voters, outgoing: [] } }),
@@ -113,23 +113,23 @@ function sending({ bytesPerSecond = 1e9, boot = 0, progress = [] as object[], vo
     },
   } as unknown as Replica
   const sender = new SnapshotSender({
-    pace: new Pace(limits, () => 0, noBackoff),
-    boot: boot as BootId,
+    throttle: new SnapshotThrottle(limits, () => 0, noBackoff),
+    incarnation: boot as BootId,
     state: state as unknown as StateStore,
     encodeChunk: (chunk) => Uint8Array.from(Buffer.from(JSON.stringify(chunk.records.map(({ key }) => key)))),
     send: (_, message) => sent.push(message),
     monotonicMs: () => nowMs,
-    touch: () => {},
+    markActive: () => {},
     logger: silentLogger,
     metrics,
     limits: { ...limits, snapshotChunkBytes: 1_000, snapshotBytesPerSecond: bytesPerSecond },
   })
-  const pull = (sequence: number, id = 1, held: Held | null = null, hasCallers = false) =>
-    sender.pulled(to, { type: 'snapshotPull', range, from: learner, to: leader, id, sequence, held, hasCallers })
+  const pull = (sequence: number, id = 1, held: SnapshotProgress | null = null, hasCallers = false) =>
+    sender.onPull(to, { type: 'snapshotPull', range, from: learner, to: leader, id, sequence, held, hasCallers })
   const chunks = () => sent.filter((message): message is SnapshotChunkMessage => message.type === 'snapshotChunk')
   const pass = (ms: number) => {
     nowMs += ms
-    sender.look()
+    sender.poll()
   }
   return { state, sent, results, replica, sender, pull, chunks, pass, counted }
 }
@@ -140,7 +140,7 @@ describe('snapshots are counted', () => {
     sender.start(replica, learner)
     for (let sequence = 1; sequence <= 5; sequence++) pull(sequence)
     sender.start(replica, learner)
-    sender.refused(to, { type: 'snapshotRefused', range, from: learner, to: leader, id: 2, reason: 'has it' })
+    sender.onRejected(to, { type: 'snapshotRefused', range, from: learner, to: leader, id: 2, reason: 'has it' })
     sender.start(replica, learner)
     pass(limits.snapshotIdleMs + 1)
     expect(counted).toEqual({
@@ -202,9 +202,9 @@ describe('a snapshot being sent', () => {
     expect(chunks().flatMap(({ bytes }) => JSON.parse(Buffer.from(bytes).toString()))).toEqual(
       records.map(({ key }) => key),
     )
-    expect([results, sender.needs]).toEqual([[], [bookkeeping]])
+    expect([results, sender.pinnedStates]).toEqual([[], [bookkeeping]])
     pull(5)
-    expect([results, sender.needs, sender.open]).toEqual([[7], [], 0])
+    expect([results, sender.pinnedStates, sender.activeCount]).toEqual([[7], [], 0])
   })
 
   it('repeats a lost chunk unchanged, but not one that is too early or too late', () => {
@@ -264,7 +264,7 @@ describe('a snapshot being sent', () => {
     pass(1_000)
     expect(sent.filter(({ type }) => type === 'snapshotOffer')).toHaveLength(2)
     pass(limits.snapshotIdleMs)
-    expect([results, sender.open]).toEqual([[null], 0])
+    expect([results, sender.activeCount]).toEqual([[null], 0])
   })
 
   it("is offered again after its last chunk, as the receiver's final message may be lost", () => {
@@ -279,7 +279,7 @@ describe('a snapshot being sent', () => {
     expect(offers()).toBe(1)
     pass(1_000)
     expect(offers()).toBe(2)
-    sender.refused(to, { type: 'snapshotRefused', range, from: learner, to: leader, id: 1, reason: 'has it' })
+    sender.onRejected(to, { type: 'snapshotRefused', range, from: learner, to: leader, id: 1, reason: 'has it' })
     expect(results).toEqual([null])
   })
 
@@ -288,7 +288,7 @@ describe('a snapshot being sent', () => {
     all.sender.start(all.replica, learner)
     for (let sequence = 1; sequence <= 4; sequence++) all.pull(sequence)
     all.pull(1)
-    expect([all.results, all.sender.open]).toEqual([[null], 0])
+    expect([all.results, all.sender.activeCount]).toEqual([[null], 0])
     expect(all.sent.at(-1)).toMatchObject({ type: 'snapshotRefused', id: 1 })
 
     const broken = sending()
@@ -297,7 +297,7 @@ describe('a snapshot being sent', () => {
     broken.sender.peerDown(2 as NodeId)
     expect(broken.results).toEqual([])
     broken.sender.peerDown(to)
-    expect([broken.results, broken.sender.open]).toEqual([[null], 0])
+    expect([broken.results, broken.sender.activeCount]).toEqual([[null], 0])
   })
 
   it('sends a receiver with part of the state what was written since, and then the rest', () => {
@@ -336,7 +336,7 @@ describe('a snapshot being sent', () => {
       [1, true, held],
       [1, true, held],
     ])
-    pull(1, 1, NOTHING_HELD)
+    pull(1, 1, NO_PROGRESS)
     expect([chunks().length, sent.at(-1)!.type, results]).toEqual([2, 'snapshotRefused', [null]])
   })
 
@@ -346,9 +346,9 @@ describe('a snapshot being sent', () => {
     state.slow = []
     pull(1)
     sender.drop(replica)
-    expect([sender.open, sender.needs, sender.storages]).toEqual([0, [bookkeeping], replica.storages])
+    expect([sender.activeCount, sender.pinnedStates, sender.storages]).toEqual([0, [bookkeeping], replica.storages])
     state.slow[0]!()
-    expect([sender.needs, sender.storages]).toEqual([[], []])
+    expect([sender.pinnedStates, sender.storages]).toEqual([[], []])
   })
 
   it("is refused if the receiver's state is too old for it", () => {
@@ -386,7 +386,7 @@ describe('a snapshot being sent', () => {
   it('is limited in number: more are refused, and the core asks again later', () => {
     const { sender, replica, results } = sending()
     for (let at = 0; at < limits.snapshotsOutMax + 1; at++) sender.start(replica, (learner + at) as ReplicaId)
-    expect([sender.open, results]).toEqual([limits.snapshotsOutMax, [null]])
+    expect([sender.activeCount, results]).toEqual([limits.snapshotsOutMax, [null]])
   })
 
   it('is the only one to its receiver: one from before a loss of leadership ends without a report to the core', () => {
@@ -394,7 +394,7 @@ describe('a snapshot being sent', () => {
     sender.start(replica, learner)
     pull(1)
     sender.start(replica, learner)
-    expect([sender.open, results]).toEqual([1, []])
+    expect([sender.activeCount, results]).toEqual([1, []])
     pull(2)
     expect(sent.at(-1)).toMatchObject({ type: 'snapshotRefused', id: 1 })
     pull(1, 2)
@@ -443,13 +443,13 @@ function receiving() {
   let other: Replica | null = null
   const disk = { isFull: false }
   const next = { cost: 0, pauseMs: 0 }
-  const pace = new Pace(limits, () => 0, next)
-  const fake = { range, id: learner, hasState: false, held: [], applied: 0, goesOnBefore: () => false }
+  const throttle = new SnapshotThrottle(limits, () => 0, next)
+  const fake = { range, id: learner, hasState: false, held: [], applied: 0, mustApplyLogBefore: () => false }
   const replica = { ...fake, descriptor: bookkeeping.descriptor } as unknown as Replica
   const replicas = new Map([[range, replica]])
   const diverged: Replica[] = []
   const receiver = new SnapshotReceiver({
-    pace,
+    throttle,
     limits,
     replicas,
     state: {
@@ -470,13 +470,13 @@ function receiving() {
     install: (_, __, ___, done) => installs.push(done),
     send: (_, message) => sent.push(message),
     monotonicMs: () => nowMs,
-    touch: () => {},
+    markActive: () => {},
     buggify: neverBuggify,
     logger: silentLogger,
     metrics,
   })
   const offer = (parts: Partial<SnapshotOfferMessage> = {}) =>
-    receiver.offered(from, {
+    receiver.onOffer(from, {
       type: 'snapshotOffer',
       range,
       from: leader,
@@ -505,7 +505,7 @@ function receiving() {
   const refusals = () => sent.filter(({ type }) => type === 'snapshotRefused').length
   const pass = (ms: number) => {
     nowMs += ms
-    receiver.look()
+    receiver.poll()
   }
   const allocated = () => {
     for (const each of allocations.splice(0)) each()
@@ -517,7 +517,7 @@ function receiving() {
     receiver,
     disk,
     next,
-    pace,
+    pace: throttle,
     replica,
     replicas,
     ingested,
@@ -547,9 +547,9 @@ describe('a snapshot being received', () => {
     chunk(1)
     written()
     pass(999)
-    expect([pulls(), pace.out.hasSome(999)]).toEqual([[1], true])
+    expect([pulls(), pace.out.hasTokens(999)]).toEqual([[1], true])
     pass(2)
-    expect([pulls(), pace.in.hasSome(1_001)]).toEqual([[1, 2], true])
+    expect([pulls(), pace.in.hasTokens(1_001)]).toEqual([[1, 2], true])
   })
 
   it.each([
@@ -602,28 +602,28 @@ describe('a snapshot being received', () => {
     overtaken.chunk(1, true)
     overtaken.written()
     overtaken.installs[0]!(false)
-    expect([overtaken.dropped, overtaken.refusals(), overtaken.receiver.open]).toEqual([[storage], 1, 0])
+    expect([overtaken.dropped, overtaken.refusals(), overtaken.receiver.activeCount]).toEqual([[storage], 1, 0])
   })
 
   it('that ended early is continued by the next one, whichever node sends it', () => {
     const { offer, allocated, chunk, written, receiver, pulledWith, dropped, installs, ingested } = receiving()
     offer()
     allocated()
-    expect(pulledWith()).toEqual(NOTHING_HELD)
+    expect(pulledWith()).toEqual(NO_PROGRESS)
     chunk(1)
-    receiver.refused(from, { type: 'snapshotRefused', range, from: leader, to: learner, id: 1, reason: '' })
+    receiver.onRejected(from, { type: 'snapshotRefused', range, from: leader, to: learner, id: 1, reason: '' })
     // A chunk that is being written is finished first.
     offer({ id: 2 })
-    expect(receiver.open).toBe(1)
+    expect(receiver.activeCount).toBe(1)
     written()
-    expect([receiver.open, receiver.needs]).toEqual([0, [bookkeeping]])
+    expect([receiver.activeCount, receiver.pinnedStates]).toEqual([0, [bookkeeping]])
     offer({ id: 2, timestamp: v(20), bookkeeping: { ...bookkeeping, clock: v(20) } as never })
     expect(pulledWith()).toEqual({ upTo: v(10), after: { key: k('k3'), version: v(4) } })
     chunk(1, true, Uint8Array.of(1), 2)
     written()
     expect(ingested.map(({ records: [first] }) => first!.storage)).toEqual([storage, storage])
     installs[0]!(true)
-    expect([dropped, receiver.needs]).toEqual([[], []])
+    expect([dropped, receiver.pinnedStates]).toEqual([[], []])
   })
 
   it("that ended early is deleted if the next one can't continue it; an older one is refused", () => {
@@ -634,7 +634,7 @@ describe('a snapshot being received', () => {
       all.chunk(1)
       all.written()
       all.pass(limits.snapshotIdleMs + 1)
-      expect([all.receiver.open, all.dropped]).toEqual([0, []])
+      expect([all.receiver.activeCount, all.dropped]).toEqual([0, []])
       return all
     }
     const behind = interrupted()
@@ -642,11 +642,11 @@ describe('a snapshot being received', () => {
     expect([behind.refusals(), behind.dropped]).toEqual([1, []])
     behind.offer({ id: 3 })
     behind.offer({ id: 2, bookkeeping: { ...bookkeeping, clock: v(9) } as never })
-    expect([behind.refusals(), behind.receiver.open]).toEqual([2, 1])
+    expect([behind.refusals(), behind.receiver.activeCount]).toEqual([2, 1])
     const collected = interrupted()
     collected.offer({ id: 2, bookkeeping: { ...bookkeeping, collectionFloor: v(11), clock: v(20) } as never })
     collected.allocated()
-    expect([collected.dropped, collected.pulledWith()]).toEqual([[storage], NOTHING_HELD])
+    expect([collected.dropped, collected.pulledWith()]).toEqual([[storage], NO_PROGRESS])
     const late = interrupted()
     late.pass(limits.historyKeptMs)
     expect([late.dropped, late.receiver.isWaiting]).toEqual([[storage], false])
@@ -680,12 +680,12 @@ describe('a snapshot being received', () => {
     chunk(1)
     offerChild()
     // A chunk that is being written is finished first.
-    expect([receiver.needs[0]!.descriptor.range, refusals()]).toEqual([range, 1])
+    expect([receiver.pinnedStates[0]!.descriptor.range, refusals()]).toEqual([range, 1])
     written()
     offerChild()
-    expect([receiver.open, refusals(), dropped]).toEqual([1, 1, []])
+    expect([receiver.activeCount, refusals(), dropped]).toEqual([1, 1, []])
     offer({ id: 3 })
-    expect([receiver.open, refusals()]).toEqual([1, 2])
+    expect([receiver.activeCount, refusals()]).toEqual([1, 2])
   })
 
   it('that ended early is not continued by an older one, which needs outcomes that the first one no longer had', () => {
@@ -696,14 +696,14 @@ describe('a snapshot being received', () => {
     written()
     pass(limits.snapshotIdleMs + 1)
     offer({ id: 2, bookkeeping: { ...bookkeeping, clock: v(19) } as never })
-    expect([refusals(), receiver.open]).toEqual([1, 0])
+    expect([refusals(), receiver.activeCount]).toEqual([1, 0])
     offer({ id: 3, bookkeeping: { ...bookkeeping, clock: v(20) } as never })
-    expect([refusals(), receiver.open]).toEqual([1, 1])
+    expect([refusals(), receiver.activeCount]).toEqual([1, 1])
   })
 
   it('lacks the journals that came with another range, unless the replica has had a state: both may have diverged', () => {
     const lineage = { range: 7 as RangeId, to: v(5), before: null }
-    const pulled = (held: Replica['held']) => {
+    const pulled = (held: Replica['referencedStorages']) => {
       const { offer, allocated, replicas, replica, pulledWith } = receiving()
       const machine = { bookkeeping: { ...bookkeeping, descriptor: { range: 7 } } }
       replicas.set(7 as RangeId, { hasState: true, machine } as unknown as Replica)
@@ -712,8 +712,8 @@ describe('a snapshot being received', () => {
       allocated()
       return pulledWith()
     }
-    expect(pulled([])).toEqual({ ...NOTHING_HELD, upTo: v(5) })
-    expect(pulled([{ span: bookkeeping.descriptor.span, storage }])).toEqual(NOTHING_HELD)
+    expect(pulled([])).toEqual({ ...NO_PROGRESS, upTo: v(5) })
+    expect(pulled([{ span: bookkeeping.descriptor.span, storage }])).toEqual(NO_PROGRESS)
   })
 
   it('brings a replica with a state only what was written since, until that advances by itself', () => {
@@ -745,7 +745,7 @@ describe('a snapshot being received', () => {
       all.offer()
       Object.assign(all.replica, change)
       all.chunk(1)
-      expect([all.ingested, all.refusals(), all.receiver.open]).toEqual([[], 1, 0])
+      expect([all.ingested, all.refusals(), all.receiver.activeCount]).toEqual([[], 1, 0])
     }
     const other = follower()
     Object.assign(other.replica, { machine: { bookkeeping: { digest: 4 } } })
@@ -757,7 +757,7 @@ describe('a snapshot being received', () => {
     const past = follower()
     past.offer({ bookkeeping: { ...bookkeeping, collectionFloor: v(7) } as never })
     past.allocated()
-    expect(past.pulledWith()).toEqual(NOTHING_HELD)
+    expect(past.pulledWith()).toEqual(NO_PROGRESS)
   })
 
   it('refuses a chunk that continues from an earlier state, as the same snapshot may have started over', () => {
@@ -783,10 +783,10 @@ describe('a snapshot being received', () => {
     const { offer, disk, refusals, receiver } = receiving()
     disk.isFull = true
     offer()
-    expect([refusals(), receiver.open]).toEqual([1, 0])
+    expect([refusals(), receiver.activeCount]).toEqual([1, 0])
     disk.isFull = false
     offer()
-    expect([refusals(), receiver.open]).toEqual([1, 1])
+    expect([refusals(), receiver.activeCount]).toEqual([1, 1])
   })
 
   it('is refused without its replica, if that is as far or has entries to apply, if another range overlaps, or above the limit', () => {
@@ -798,17 +798,17 @@ describe('a snapshot being received', () => {
     overlap(null)
     Object.assign(replica, { hasState: true, applied: 7 })
     offer()
-    expect([refusals(), receiver.open]).toEqual([4, 0])
-    Object.assign(replica, { hasState: true, applied: 3, goesOnBefore: () => true })
+    expect([refusals(), receiver.activeCount]).toEqual([4, 0])
+    Object.assign(replica, { hasState: true, applied: 3, mustApplyLogBefore: () => true })
     offer()
-    expect([refusals(), receiver.open]).toEqual([5, 0])
+    expect([refusals(), receiver.activeCount]).toEqual([5, 0])
     for (let at = 0; at < limits.snapshotsInMax + 1; at++) {
       const other = (10 + at) as RangeId
-      replicas.set(other, { ...replica, range: other, goesOnBefore: () => false } as unknown as Replica)
+      replicas.set(other, { ...replica, range: other, mustApplyLogBefore: () => false } as unknown as Replica)
       const descriptor = { ...bookkeeping.descriptor, range: other, span: { start: k(`m${at}`), end: k(`m${at + 1}`) } }
       offer({ range: other, id: at, bookkeeping: { ...bookkeeping, descriptor } as never })
     }
-    expect([refusals(), receiver.open]).toEqual([6, limits.snapshotsInMax])
+    expect([refusals(), receiver.activeCount]).toEqual([6, limits.snapshotsInMax])
   })
 })
 

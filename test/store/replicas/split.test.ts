@@ -51,7 +51,7 @@ describe('a split', () => {
     const { bench, client } = await leading()
     const before = bench.sent.length
     const child = await cut(bench, client, 'm')
-    await bench.runWhile(() => bench.store.replica(child)?.leads !== true)
+    await bench.runWhile(() => bench.store.replica(child)?.isLeader !== true)
     const sent = bench.sent.slice(before).filter(({ message }) => 'range' in message && message.range === child)
     expect(sent.some(({ message }) => message.type === 'preVote')).toBe(false)
     expect(sent[0]?.message).toMatchObject({ type: 'vote', term: 1, transfer: true })

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import type { LogIndex, RangeId } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import { neverBuggify } from '../../../src/common/base/ports.js'
-import type { LogWriter } from '../../../src/store/replicas/log/log-writer.js'
+import type { WalWriter } from '../../../src/store/replicas/log/wal-writer.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
 import { StateSync } from '../../../src/store/replicas/state/state-sync.js'
 import type { Wal, StateStore } from '../../../src/store/storage/types.js'
@@ -12,11 +12,11 @@ function replicaOf(range: number) {
     range: range as RangeId,
     incarnation: 0,
     isCheckpointable: true,
-    truncatable: { applied: 5 as LogIndex, allPersisted: 5 as LogIndex, keptAbove: () => 0 },
+    truncatable: { applied: 5 as LogIndex, allPersisted: 5 as LogIndex, bytesAbove: () => 0 },
     needsCheckpoint: () => true,
     checkpoint: () => ({ range }),
-    checkpointLeaves: () => {},
-    checkpointWritten() {
+    beginCheckpointWrite: () => {},
+    finishCheckpointWrite() {
       this.written++
     },
     written: 0,
@@ -29,7 +29,7 @@ function parts() {
   let synced: () => void = () => {}
   let durable: () => void = () => {}
   const stateSync = new StateSync({
-    log: { appendedBytes: 0 } as Wal,
+    wal: { appendedBytes: 0 } as Wal,
     state: { marker: 9, sync: (done: () => void) => (synced = done) } as unknown as StateStore,
     writer: {
       node: () => {},
@@ -37,7 +37,7 @@ function parts() {
         written.push(list.map(({ range }) => range))
         durable = done
       },
-    } as unknown as LogWriter,
+    } as unknown as WalWriter,
     replicas: replicas as unknown as ReadonlyMap<RangeId, Replica>,
     wake: () => {},
     buggify: neverBuggify,
@@ -60,7 +60,7 @@ describe('a state sync', () => {
   it('starts immediately after a split, as the child has no checkpoint before it', () => {
     const { stateSync, written, synced, durable } = parts()
     expect(stateSync.maybeStart()).toBe(false)
-    stateSync.wantForChild()
+    stateSync.requestForChild()
     expect(stateSync.maybeStart()).toBe(true)
     synced()
     durable()

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import type { RangeId, StorageId } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import type { Bookkeeping, JournalRecord, Lineage } from '../../../src/store/kv/types.js'
-import { type SweepParts, sweep } from '../../../src/store/replicas/maintenance/sweep.js'
+import { type SweepDeps, sweep } from '../../../src/store/replicas/maintenance/sweep.js'
 import { k, v } from './requests.js'
 
 const span = { start: k('a'), end: k('b') }
@@ -13,7 +13,7 @@ function secondSweep({ keys, ancestors = 0, pages = 1 }: { keys: string[]; ances
   let lineage: Lineage | null = null
   for (let at = 0; at < ancestors; at++) lineage = { range: (10 + at) as RangeId, to: v(10 + at), before: lineage }
   const read = { pages: 0, keys: 0 as number | 'all' }
-  const state: SweepParts['state'] = {
+  const state: SweepDeps['state'] = {
     gc(work, done) {
       read.keys = work.keys?.length ?? 'all'
       done({ read: 160, deleted: 0, next: null, deferredKeys: [] })
@@ -23,12 +23,12 @@ function secondSweep({ keys, ancestors = 0, pages = 1 }: { keys: string[]; ances
       done([record as unknown as JournalRecord], ++read.pages < pages)
     },
   }
-  const upTo = (floor: number) => {
-    const durable = { descriptor: { range: 2, span }, lineage, collectionFloor: floor, clock: floor } as Bookkeeping
-    return { replica, durable, floor: v(floor) }
+  const upTo = (gcThreshold: number) => {
+    const durable = { descriptor: { range: 2, span }, lineage, collectionFloor: gcThreshold, clock: gcThreshold } as Bookkeeping
+    return { replica, durable, gcThreshold: v(gcThreshold) }
   }
-  sweep({ state, limits }, { ...upTo(1), last: null }, ({ swept }) =>
-    sweep({ state, limits }, { ...upTo(5_000), last: swept }, () => {}),
+  sweep({ state, limits }, { ...upTo(1), last: null }, ({ baseline }) =>
+    sweep({ state, limits }, { ...upTo(5_000), last: baseline }, () => {}),
   )
   return read
 }

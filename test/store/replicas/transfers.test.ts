@@ -48,7 +48,7 @@ describe('a requested leadership transfer', () => {
     const request = transfer(1)
     await bench.ask(client, request)
     expect(client.said(request)).toBe('transferred')
-    expect(replica.leads).toBe(true)
+    expect(replica.isLeader).toBe(true)
     expect(replica.raft.isTransferring).toBe(false)
   })
 
@@ -104,7 +104,7 @@ describe('a requested leadership transfer', () => {
     await bench.runFor(300)
     expect(client.reply(request)).toMatchObject({ error: { code: 'OUTCOME_UNKNOWN' } })
     expect(client.said(written)).toBe('written')
-    expect(replica.leads).toBe(true)
+    expect(replica.isLeader).toBe(true)
   })
 
   it.each([0, 1, 2, 3, 4])('gives the other one a whole election timeout, %i ticks into an interval', async (ticks) => {

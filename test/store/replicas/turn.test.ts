@@ -181,7 +181,7 @@ describe('a leader that is deposed', () => {
     for (const type of ['append', 'heartbeat', 'preVote'] as const) followers.deafTo.add(type)
     const requests = [put('a', '1'), put('b', '1')]
     bench.submit(client, ...requests)
-    await bench.runWhile(() => bench.replica(DATA).leads, limits.tickMs * limits.electionTicksMax)
+    await bench.runWhile(() => bench.replica(DATA).isLeader, limits.tickMs * limits.electionTicksMax)
     await bench.runFor(1)
     expect(requests.map((request) => client.said(request))).toEqual(['OUTCOME_UNKNOWN', 'OUTCOME_UNKNOWN'])
   })

@@ -1,14 +1,14 @@
 import type { Key, Version } from '../../../common/base/ids.js'
 import type { Reader } from '../../../common/protocol/wire/reader.js'
 import { bytes, fixed64, type Writer } from '../../../common/protocol/wire/writer.js'
-import type { Held } from '../../../store/replicas/ports.js'
+import type { SnapshotProgress } from '../../../store/replicas/ports.js'
 
-export type SnapshotPosition = NonNullable<Held['after']>
+export type SnapshotPosition = NonNullable<SnapshotProgress['after']>
 
 const HELD = { upTo: fixed64(1), after: bytes(2) }
 const PLACE = { key: bytes(1), version: fixed64(2) }
 
-export function writeHeld(writer: Writer, tag: number, { upTo, after }: Held): void {
+export function writeHeld(writer: Writer, tag: number, { upTo, after }: SnapshotProgress): void {
   writer.open(tag, (after?.key.length ?? 0) + 32)
   writer.fixed(HELD.upTo, upTo)
   if (after !== null) writeSnapshotPlace(writer, HELD.after, after)
@@ -22,10 +22,10 @@ export function writeSnapshotPlace(writer: Writer, tag: number, { key, version }
   writer.close()
 }
 
-export function readHeld(reader: Reader): Held {
+export function readHeld(reader: Reader): SnapshotProgress {
   const outer = reader.enter()
   let upTo = 0
-  let after: Held['after'] = null
+  let after: SnapshotProgress['after'] = null
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
     if (tag === HELD.upTo) upTo = reader.fixed()
     else if (tag === HELD.after) after = readSnapshotPlace(reader)

@@ -5,7 +5,7 @@ import { readDescriptor, writeDescriptor } from '../../../common/protocol/wire/d
 import type { Reader } from '../../../common/protocol/wire/reader.js'
 import { type Field, flag, id, nested, optional, repeated, shape, text, uint } from '../../../common/protocol/wire/shape.js'
 import type { Writer } from '../../../common/protocol/wire/writer.js'
-import type { MoveMessage, RangeFigures, RemovedMessage } from '../../../store/replicas/ports.js'
+import type { MoveMessage, RangeStats, RemovedMessage } from '../../../store/replicas/ports.js'
 import { MESSAGE } from './peer-tags.js'
 
 type Type = MoveMessage['type']
@@ -15,7 +15,7 @@ const replica = id<ReplicaId>('replica id')
 const node = id<NodeId>('node id')
 const term = uint as Field<Term>
 const place = shape<SplitPlace>({ index: [1, uint as Field<LogIndex>], term: [2, term] })
-const figures = shape<RangeFigures>({
+const figures = shape<RangeStats>({
   range: [1, range],
   term: [2, term],
   bytes: [3, optional(uint)],

@@ -7,8 +7,8 @@ import type { Append, Entry, Message } from '../../../store/raft/types.js'
 import type {
   AllocatedMessage,
   AllocateMessage,
-  BeatMessage,
-  FullMessage,
+  NodeHeartbeatMessage,
+  DiskFullMessage,
   MoveMessage,
   PeerMessage,
   PlaceMessage,
@@ -126,11 +126,11 @@ function frequentMessage(body: Body, { range, from, to, boot, term }: Envelope):
 
 type NodesMessage =
   | MoveMessage
-  | BeatMessage
+  | NodeHeartbeatMessage
   | ReportMessage
   | AllocateMessage
   | AllocatedMessage
-  | FullMessage
+  | DiskFullMessage
   | PlaceMessage
   | RecoveredMessage
 type AboutBody = Exclude<PlacementBody, PlaceMessage>
@@ -288,7 +288,7 @@ function readAppend(reader: Reader): Body {
   } satisfies Omit<Append, keyof Envelope>
 }
 
-function readBeat(reader: Reader): BeatMessage {
+function readBeat(reader: Reader): NodeHeartbeatMessage {
   const outer = reader.enter()
   const hears: NodeId[] = []
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {

@@ -5,7 +5,7 @@ import { idOf, readDescriptor, readNumbers } from '../../../common/protocol/wire
 import { type Reader, WireError } from '../../../common/protocol/wire/reader.js'
 import type { Entry } from '../../../store/raft/types.js'
 import type {
-  Held,
+  SnapshotProgress,
   PlaceMessage,
   PlacementMessage,
   ReplicaMessage,
@@ -256,7 +256,7 @@ function readPull(reader: Reader): ReplicaBody {
   let id = 0
   let sequence = 0
   let hasCallers = false
-  let held: Held | null = null
+  let held: SnapshotProgress | null = null
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
     if (tag === SNAPSHOT_PULL.id) id = reader.uint()
     else if (tag === SNAPSHOT_PULL.sequence) sequence = reader.uint()
@@ -275,8 +275,8 @@ function readChunk(reader: Reader): ReplicaBody {
   let last = false
   let cost = 0
   let data: Uint8Array = EMPTY
-  let since: Held | null = null
-  let held: Held | null = null
+  let since: SnapshotProgress | null = null
+  let held: SnapshotProgress | null = null
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
     if (tag === SNAPSHOT_CHUNK.id) id = reader.uint()
     else if (tag === SNAPSHOT_CHUNK.sequence) sequence = reader.uint()

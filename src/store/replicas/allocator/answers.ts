@@ -6,7 +6,7 @@ import type { ConfigureRequest, PlacementRequest, Reply, ReplyError } from '../.
 import { arrange, plan } from '../../placement/arrange.js'
 import { explain, problemsOf, refusalOf } from '../../placement/explain.js'
 import { isLeaving, type NodePicture, type Order, type Picture } from '../../placement/picture.js'
-import { errorReply, failure, outcomeReply, type Settled } from '../replies.js'
+import { errorReply, failure, outcomeReply, type ProposalResult } from '../replies.js'
 import type { Arranger } from './arranger.js'
 
 export function placementReply(arranger: Arranger, self: NodeId, request: PlacementRequest): Reply {
@@ -58,7 +58,7 @@ export function configure(arranger: Arranger, request: ConfigureRequest, reply: 
   arranger.store(settings, (settled) => reply(configuredReply(id, settled)))
 }
 
-export function configuredReply(id: number, settled: Settled): Reply {
+export function configuredReply(id: number, settled: ProposalResult): Reply {
   const isDone = settled.kind === 'written' || settled.kind === 'done'
   return isDone ? { kind: 'configured', id, version: NO_VERSION } : outcomeReply(id, settled, () => [])
 }

@@ -7,11 +7,11 @@ import { encodeSettings, SETTINGS_KEY, type Settings } from '../../kv/meta.js'
 import { arrange } from '../../placement/arrange.js'
 import { BUSY_PERCENT } from '../../placement/lead-rules.js'
 import { isLive, type NodePicture, type Order, type Picture, type RangePicture } from '../../placement/picture.js'
-import type { Birth } from '../factory.js'
+import type { BootstrapConfig } from '../factory.js'
 import type { MetaIndex } from '../index/meta-index.js'
-import type { OrderMessage, SurveyMessage } from '../ports.js'
+import type { PlacementOperationMessage, StatsRequestMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
-import { failed, overloaded, type Settled } from '../replies.js'
+import { failed, overloaded, type ProposalResult } from '../replies.js'
 import { Census } from './census.js'
 import { Orders, type Present } from './orders.js'
 
@@ -26,15 +26,15 @@ const RANGES_PER_LOOK = 500
 
 export interface ArrangerParts {
   readonly limits: Limits
-  readonly birth: Birth
+  readonly bootstrap: BootstrapConfig
   readonly index: MetaIndex
   readonly logger: Logger
   others(): readonly NodeId[]
-  unheardTicks(node: NodeId): number
+  unreachableTicks(node: NodeId): number
   /** Also to this node. */
-  send(to: NodeId, message: SurveyMessage | OrderMessage): void
+  send(to: NodeId, message: StatsRequestMessage | PlacementOperationMessage): void
   standBy(nodes: readonly NodeId[]): void
-  touch(replica: Replica): void
+  markActive(replica: Replica): void
 }
 
 /**
@@ -59,12 +59,12 @@ export class Arranger {
     this.#meta = meta
     this.#term = meta.raft.term
     const lookMs = LOOK_TICKS * parts.limits.tickMs
-    this.census = new Census(SURVEY_LOOKS * lookMs, (node) => parts.unheardTicks(node) * parts.limits.tickMs)
+    this.census = new Census(SURVEY_LOOKS * lookMs, (node) => parts.unreachableTicks(node) * parts.limits.tickMs)
     this.orders = new Orders(parts.logger, () => this.#looks * lookMs)
   }
 
   get isInOffice(): boolean {
-    return this.#meta.leads && this.#meta.raft.term === this.#term
+    return this.#meta.isLeader && this.#meta.raft.term === this.#term
   }
 
   /** Whether its picture is good for a decision, and no change of settings is under way. */
@@ -74,17 +74,17 @@ export class Arranger {
   }
 
   get settings(): Settings {
-    const { index, birth, others } = this.#parts
+    const { index, bootstrap, others } = this.#parts
     if (index.settings !== null) return index.settings
     const { descriptor } = this.#meta
     // Only a recovery raises the meta range's generation. The settings that it has lost may have asked for more copies.
     const least = descriptor.generation > 1 && others().length > 0 ? REPLICAS_RECOVERED : 1
-    const replicas = Math.max(least, voterNodes(birth.ranges[0] ?? descriptor).length)
+    const replicas = Math.max(least, voterNodes(bootstrap.ranges[0] ?? descriptor).length)
     return { replicas, deadAfterMs: DEAD_AFTER_MS.usual, paused: false, intents: {} }
   }
 
   /** Only while `isReady`: with one writer and one write at a time, no change is lost. */
-  store(settings: Settings, done: (settled: Settled) => void = () => {}): void {
+  store(settings: Settings, done: (settled: ProposalResult) => void = () => {}): void {
     const value = encodeSettings(settings)
     const { generation } = this.#meta.descriptor
     const writes = [{ kind: 'put', key: SETTINGS_KEY, codec: 'json', value }] as const
@@ -107,7 +107,7 @@ export class Arranger {
       expiresAt: Number.POSITIVE_INFINITY,
       endsEntry: false,
     })
-    if (this.#isStoring) this.#parts.touch(this.#meta)
+    if (this.#isStoring) this.#parts.markActive(this.#meta)
     else done(failed(overloaded('too many proposals are waiting for the meta range')))
   }
 

@@ -1,14 +1,14 @@
 import type { NodeId, RangeId } from '../../../common/base/ids.js'
 import type { NodeHealth } from '../../../common/base/placement.js'
 import type { NodePicture } from '../../placement/picture.js'
-import type { FiguresMessage, RangeFigures, SurveyMessage } from '../ports.js'
+import type { StatsResponseMessage, RangeStats, StatsRequestMessage } from '../ports.js'
 import { differs } from './figures.js'
 
 const QUIET_AFTER_SURVEYS = 3
 const YOUNG_SURVEYS = 60
 
 interface Asked {
-  figures: Omit<FiguresMessage, 'ranges'> | null
+  figures: Omit<StatsResponseMessage, 'ranges'> | null
   /** Surveys since its last answer. They are its measure of time, so an arranger that stood still blames nobody. */
   missed: number
   /** For how long it had been silent before the first survey; 0 once it has answered. */
@@ -21,7 +21,7 @@ export class Census {
   readonly #surveyMs: number
   readonly #silentMs: (node: NodeId) => number
   readonly #nodes = new Map<NodeId, Asked>()
-  readonly #ranges = new Map<RangeId, RangeFigures & { readonly leader: NodeId }>()
+  readonly #ranges = new Map<RangeId, RangeStats & { readonly leader: NodeId }>()
   #surveys = 0
   /** Rises when the figures of a range change. */
   revision = 0
@@ -35,7 +35,7 @@ export class Census {
     this.#silentMs = silentMs
   }
 
-  survey(nodes: readonly NodeId[], send: (to: NodeId, message: SurveyMessage) => void): void {
+  survey(nodes: readonly NodeId[], send: (to: NodeId, message: StatsRequestMessage) => void): void {
     this.#surveys++
     for (const node of nodes) {
       const silentBeforeMs = this.#surveys === 1 ? this.#silentMs(node) : 0
@@ -46,7 +46,7 @@ export class Census {
     }
   }
 
-  heard(from: NodeId, { ranges, ...figures }: FiguresMessage): void {
+  heard(from: NodeId, { ranges, ...figures }: StatsResponseMessage): void {
     const asked = this.#nodes.get(from)
     if (asked === undefined) return
     if (asked.missed > QUIET_AFTER_SURVEYS) asked.youngUntil = this.#surveys + YOUNG_SURVEYS

@@ -1,8 +1,8 @@
 import { META_RANGE, type NodeId, type RangeId, type Term } from '../../../common/base/ids.js'
-import type { FiguresMessage, RangeFigures, SurveyMessage } from '../ports.js'
+import type { StatsResponseMessage, RangeStats, StatsRequestMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
 import type { Site } from '../store-options.js'
-import { stretchFor } from '../maintenance/jobs.js'
+import { scanIntervalFactor } from '../maintenance/jobs.js'
 
 const RANGES_PER_MESSAGE = 2_000
 const WALK_EVERY_SURVEYS = 5
@@ -24,7 +24,7 @@ export function differs(a: number, b: number): boolean {
 /** Answers the arranger's surveys: with this node's figures, and those of the ranges led here that it does not have. */
 export class Figures {
   readonly #parts: FiguresParts
-  #told = new WeakMap<Replica, RangeFigures>()
+  #told = new WeakMap<Replica, RangeStats>()
   #last: { readonly to: NodeId; readonly survey: number } | null = null
   /** Their figures may have changed. */
   readonly #due = new Set<RangeId>()
@@ -48,26 +48,26 @@ export class Figures {
     return this.#pinned.get(replica) === replica.raft.term
   }
 
-  answer(to: NodeId, { survey, heard }: SurveyMessage): FiguresMessage {
+  answer(to: NodeId, { survey, heard }: StatsRequestMessage): StatsResponseMessage {
     const { replicas, site, busyShare, isFull } = this.#parts
     const hasMissed = this.#last?.to !== to || this.#last.survey !== heard
     this.#last = { to, survey }
     if (hasMissed) this.#told = new WeakMap()
-    if (hasMissed || survey % (WALK_EVERY_SURVEYS * stretchFor(replicas)) === 0) {
-      for (const replica of replicas.values()) if (replica.leads) this.led(replica)
+    if (hasMissed || survey % (WALK_EVERY_SURVEYS * scanIntervalFactor(replicas)) === 0) {
+      for (const replica of replicas.values()) if (replica.isLeader) this.led(replica)
     }
     const node = { ...site, busyPercent: Math.round(100 * busyShare()), isFull: isFull() }
     const hasData = replicas.size > Number(replicas.has(META_RANGE))
     return { type: 'figures', survey, ...node, hasData, ranges: this.#takeNews() }
   }
 
-  #takeNews(): RangeFigures[] {
-    const news: RangeFigures[] = []
+  #takeNews(): RangeStats[] {
+    const news: RangeStats[] = []
     for (const range of this.#due) {
       if (news.length === RANGES_PER_MESSAGE) break
       this.#due.delete(range)
       const replica = this.#parts.replicas.get(range)
-      if (!replica?.leads) continue
+      if (!replica?.isLeader) continue
       const bytes = this.#parts.bytesOf(replica)
       const load = Math.round(replica.load.perSecond)
       const figures = { range, term: replica.raft.term, bytes, load, isPinned: this.isPinned(replica) }
@@ -81,7 +81,7 @@ export class Figures {
   }
 }
 
-function isNews(now: RangeFigures, told: RangeFigures | undefined): boolean {
+function isNews(now: RangeStats, told: RangeStats | undefined): boolean {
   if (told?.term !== now.term || told.isPinned !== now.isPinned || differs(told.load, now.load)) return true
   return now.bytes !== null && (told.bytes === null || differs(told.bytes, now.bytes))
 }

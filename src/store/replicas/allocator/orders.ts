@@ -69,7 +69,7 @@ export class Orders {
 
   give(order: Order, before: Present): void {
     this.#open.set(order.range, { order, before, sinceMs: this.#nowMs() })
-    this.#log('order given', order)
+    this.#wal('order given', order)
   }
 
   review(presentOf: (range: RangeId) => Present): void {
@@ -101,7 +101,7 @@ export class Orders {
     const order = { ...open.order, isLate: true, why: `${why}; late: see the logs of its leader and its target` }
     this.#open.set(order.range, { ...open, order })
     this.revision++
-    this.#log('order late', order)
+    this.#wal('order late', order)
   }
 
   #completed(order: Order): void {
@@ -126,10 +126,10 @@ export class Orders {
   #end(how: string, order: Order): void {
     this.#open.delete(order.range)
     this.revision++
-    this.#log(how, order)
+    this.#wal(how, order)
   }
 
-  #log(message: string, order: Order): void {
+  #wal(message: string, order: Order): void {
     this.#logger.log('info', message, { range: order.range, order: describeOrder(order), why: order.why })
   }
 }

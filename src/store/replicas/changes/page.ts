@@ -16,12 +16,12 @@ export function pageOf(
   { upTo, bytesMax }: { readonly upTo: Version; readonly bytesMax: number },
 ): ChangePage {
   const changes: StoredChange[] = []
-  let whole = 0
+  let completeCount = 0
   let bytes = 0
   for (const change of all) {
-    if (change.version !== changes.at(-1)?.version) whole = changes.length
+    if (change.version !== changes.at(-1)?.version) completeCount = changes.length
     bytes += bytesOfChange(change)
-    if (bytes > bytesMax && whole > 0) return { changes: changes.slice(0, whole), upTo: changes[whole - 1]!.version }
+    if (bytes > bytesMax && completeCount > 0) return { changes: changes.slice(0, completeCount), upTo: changes[completeCount - 1]!.version }
     changes.push(change)
   }
   return { changes, upTo }

@@ -4,7 +4,7 @@ import { contains, isBefore } from '../../../common/base/span.js'
 import { bytesOfChange, type StoredChange } from '../../../common/protocol/changes.js'
 
 /** Trimming moves the whole list, so it makes room for more than the next change. */
-const KEPT_BY_TRIM = 0.75
+const TRIM_TARGET_FRACTION = 0.75
 
 /** The latest changes of a range, by ascending version. Shared by all watchers that keep up. */
 export class RecentChanges {
@@ -37,14 +37,14 @@ export class RecentChanges {
   maybeTrim(bytesMax: number): boolean {
     if (this.#bytes <= bytesMax) return false
     let count = 0
-    while (this.#bytes > bytesMax * KEPT_BY_TRIM) this.#bytes -= bytesOfChange(this.#changes[count++]!)
+    while (this.#bytes > bytesMax * TRIM_TARGET_FRACTION) this.#bytes -= bytesOfChange(this.#changes[count++]!)
     this.#after = this.#changes[count - 1]!.version
     this.#changes.splice(0, count)
     return true
   }
 
   /** The version reached with `count` changes above `after`; null if there are fewer. */
-  reach({ after, count }: { after: Version; count: number }): Version | null {
+  versionAfter({ after, count }: { after: Version; count: number }): Version | null {
     return this.#changes[this.#firstAbove(after) + count - 1]?.version ?? null
   }
 
@@ -73,11 +73,11 @@ export class RecentChanges {
 }
 
 /** Binary search; the length of the list if there is none. */
-function firstWhere<T>(sorted: readonly T[], holds: (item: T) => boolean): number {
+function firstWhere<T>(sorted: readonly T[], predicate: (item: T) => boolean): number {
   let low = 0
   for (let high = sorted.length; low < high; ) {
     const middle = (low + high) >>> 1
-    if (holds(sorted[middle]!)) high = middle
+    if (predicate(sorted[middle]!)) high = middle
     else low = middle + 1
   }
   return low

@@ -4,13 +4,13 @@ import type { AppliedEntry } from '../../kv/types.js'
 import type { StoredChange } from '../../../common/protocol/changes.js'
 import type { ChangesRequest, ReplyError, ReplySink } from '../../../common/protocol/requests.js'
 import type { Routes } from '../index/routes.js'
-import { isCurrent } from '../is-current.js'
-import type { Outbox } from '../outbox.js'
-import type { Queue } from '../queues.js'
+import { matchesDescriptor } from '../matches-descriptor.js'
+import type { StoreOutbox } from '../outbox.js'
+import type { QueueUsage } from '../queues.js'
 import type { Replica } from '../replica.js'
 import { errorReply, failure } from '../replies.js'
-import { isSole, stateless } from '../state/lost-state.js'
-import { hasJournalAbove, type JournalPage, type JournalParts, readJournalPage } from './journal-page.js'
+import { isSoleVoter, noStateError } from '../state/lost-state.js'
+import { hasChangeLogAbove, type ChangeLogPageResult, type ChangeLogPageDeps, readChangeLogPage } from './change-log-page.js'
 import { type ChangePage, pageOf } from './page.js'
 import { RecentChanges } from './recent.js'
 
@@ -20,8 +20,8 @@ const RETRY_AFTER_MS = 250
 const EMPTY = new Uint8Array(0)
 const START_AGAIN = 'start again with a snapshot'
 
-export interface WatchParts extends JournalParts {
-  readonly outbox: Outbox
+export interface WatchesDeps extends ChangeLogPageDeps {
+  readonly outbox: StoreOutbox
   readonly routes: Routes
   /** Makes the range's log reach `to`: proposes an empty entry, or asks the leader to do so. */
   advance(replica: Replica, to: Version): void
@@ -40,9 +40,9 @@ interface Poll {
   after: Version
 }
 
-interface Watched {
+interface WatchedRange {
   /** `recent` and `waiting` are valid as long as the replica has these two. */
-  readonly incarnation: number
+  readonly stateEpoch: number
   readonly generation: number
   readonly recent: RecentChanges
   /** False: a command may have had changes that are lost, which only the journal names. */
@@ -51,7 +51,7 @@ interface Watched {
   waiting: Poll[]
   /** The replica's clock at the end of its last turn, and when it last moved. */
   clock: Version
-  movedMs: number
+  advancedAtMs: number
   requestedMs: number
 }
 
@@ -64,8 +64,8 @@ interface Watched {
  * the collection floor, which rises to just above the last write.
  */
 export class Watches {
-  readonly #parts: WatchParts
-  readonly #watched = new Map<Replica, Watched>()
+  readonly #deps: WatchesDeps
+  readonly #watched = new Map<Replica, WatchedRange>()
   /** Requests that wait for the disk. Apart from other reads, which watchers that catch up must not delay. */
   #queued: Poll[] = []
   #reading = 0
@@ -74,12 +74,12 @@ export class Watches {
   #waiting = 0
   #dueTick = 0
 
-  constructor(parts: WatchParts) {
-    this.#parts = parts
+  constructor(deps: WatchesDeps) {
+    this.#deps = deps
   }
 
-  get queues(): readonly Queue[] {
-    const { changesWaitingMax, changesReadsOpenMax, recentChangesBytesMax } = this.#parts.limits
+  get queues(): readonly QueueUsage[] {
+    const { changesWaitingMax, changesReadsOpenMax, recentChangesBytesMax } = this.#deps.limits
     const bytes = [...this.#watched.values()].reduce((sum, { recent }) => sum + recent.bytes, 0)
     return [
       { name: 'requests for changes', length: this.#waiting + this.#queued.length, bound: changesWaitingMax },
@@ -88,16 +88,16 @@ export class Watches {
     ]
   }
 
-  arrive(replica: Replica, request: ChangesRequest, sink: ReplySink): void {
+  enqueue(replica: Replica, request: ChangesRequest, sink: ReplySink): void {
     const { after, waitMs, deadlineMs } = request
-    const untilMs = this.#parts.monotonicMs() + Math.min(waitMs, deadlineMs / 2)
+    const untilMs = this.#deps.monotonicMs() + Math.min(waitMs, deadlineMs / 2)
     // Like a scan, a watcher that is catching up keeps the history that it has still to read.
     const { collectionFloor } = replica.machine.bookkeeping
-    if (hasJournalAbove(replica, after)) replica.retention.readers.read(maxVersion(after, collectionFloor))
+    if (hasChangeLogAbove(replica, after)) replica.retention.readers.record(maxVersion(after, collectionFloor))
     this.#serve({ replica, request, sink, untilMs, after })
   }
 
-  applied(replica: Replica, { records, outcomes }: AppliedEntry): void {
+  onApplied(replica: Replica, { records, outcomes }: AppliedEntry): void {
     const watched = this.#watched.size > 0 ? this.#watched.get(replica) : undefined
     if (watched === undefined) return
     watched.recent.add(records)
@@ -105,12 +105,12 @@ export class Watches {
   }
 
   /** Called at the end of the replica's part of a turn: answers the requests whose keys have changed. */
-  turned(replica: Replica): void {
-    const watched = this.#watched.size > 0 ? this.#valid(replica) : undefined
+  afterApply(replica: Replica): void {
+    const watched = this.#watched.size > 0 ? this.#revalidate(replica) : undefined
     if (watched === undefined || watched.clock === replica.clock) return
     const hasChanged = watched.recent.changedAbove(watched.clock)
     watched.clock = replica.clock
-    watched.movedMs = this.#parts.monotonicMs()
+    watched.advancedAtMs = this.#deps.monotonicMs()
     const woken = this.#take(watched, ({ request }) => hasChanged(request))
     for (const poll of watched.waiting) poll.after = maxVersion(poll.after, watched.clock)
     for (const poll of woken) this.#serve(poll)
@@ -122,15 +122,15 @@ export class Watches {
   }
 
   tick(tick: number): void {
-    const { heartbeatTicks, changesIdleMs, changesWaitMs } = this.#parts.limits
-    const nowMs = this.#parts.monotonicMs()
+    const { heartbeatTicks, changesIdleMs, changesWaitMs } = this.#deps.limits
+    const nowMs = this.#deps.monotonicMs()
     this.#dueTick = tick + heartbeatTicks
     this.#queued = this.#queued.filter(isAwaited)
     for (const [replica, watched] of [...this.#watched]) {
       for (const poll of this.#take(watched, (each) => each.untilMs <= nowMs || !isAwaited(each))) this.#serve(poll)
-      if (this.#valid(replica) !== watched) continue
+      if (this.#revalidate(replica) !== watched) continue
       if (nowMs - watched.requestedMs > WATCHED_WAITS * changesWaitMs) this.#watched.delete(replica)
-      else if (nowMs - watched.movedMs >= changesIdleMs) this.#parts.advance(replica, nextVersion(replica.clock))
+      else if (nowMs - watched.advancedAtMs >= changesIdleMs) this.#deps.advance(replica, nextVersion(replica.clock))
     }
   }
 
@@ -144,56 +144,56 @@ export class Watches {
   #serve(poll: Poll): void {
     if (!this.#mayServe(poll)) return
     const { replica, after } = poll
-    const { limits, monotonicMs } = this.#parts
+    const { limits, monotonicMs } = this.#deps
     const nowMs = monotonicMs()
-    const watched = this.#valid(replica) ?? this.#watch(replica)
+    const watched = this.#revalidate(replica) ?? this.#watch(replica)
     watched.requestedMs = nowMs
-    if (after < watched.recent.after) return this.#enqueue(poll)
+    if (after < watched.recent.after) return this.#queueDiskRead(poll)
     const page = this.#recentPage(watched, poll)
-    if (page.changes.length > 0 || page.upTo < replica.clock) return this.#answer(poll, page)
-    if (nowMs - watched.movedMs > limits.changesIdleMs + limits.changesWaitMs) {
+    if (page.changes.length > 0 || page.upTo < replica.clock) return this.#reply(poll, page)
+    if (nowMs - watched.advancedAtMs > limits.changesIdleMs + limits.changesWaitMs) {
       return this.#unavailable(poll, 'gets no entries from a leader')
     }
     if (nowMs < poll.untilMs) return this.#wait(watched, poll)
     if (replica.clock < after) return this.#unavailable(poll, `has not reached version ${after}`)
-    this.#answer(poll, page)
+    this.#reply(poll, page)
   }
 
   /** False: the request was cancelled, or is refused. */
   #mayServe(poll: Poll): boolean {
     const { replica, request } = poll
-    const { routes } = this.#parts
+    const { routes } = this.#deps
     if (!isAwaited(poll)) return false
-    if (replica.hasState && isCurrent(replica, request)) return true
+    if (replica.hasState && matchesDescriptor(replica, request)) return true
     const error = replica.hasState
       ? failure('RANGE_MOVED', 'the range was split', { routes: routes.forKeys([request.start]) })
-      : stateless(replica, routes)
-    this.#refuse(poll, error)
+      : noStateError(replica, routes)
+    this.#reject(poll, error)
     return false
   }
 
   // ---- from memory ----
 
   /** The search is limited: many watchers of rare keys may come back in one turn, each far behind. */
-  #recentPage({ recent }: Watched, { replica, request, after }: Poll): ChangePage {
-    const { limits } = this.#parts
-    const upTo = recent.reach({ after, count: limits.recentChangesSearchedMax }) ?? replica.clock
+  #recentPage({ recent }: WatchedRange, { replica, request, after }: Poll): ChangePage {
+    const { limits } = this.#deps
+    const upTo = recent.versionAfter({ after, count: limits.recentChangesSearchedMax }) ?? replica.clock
     const page = pageOf(recent.between({ after, upTo }, request), { upTo, bytesMax: request.bytesMax })
     if (page.upTo < replica.clock) limits.met(page.upTo < upTo ? 'changesBytesMax' : 'recentChangesSearchedMax')
     return page
   }
 
-  #watch(replica: Replica): Watched {
-    const { incarnation, clock, descriptor } = replica
-    const nowMs = this.#parts.monotonicMs()
+  #watch(replica: Replica): WatchedRange {
+    const { stateEpoch, clock, descriptor } = replica
+    const nowMs = this.#deps.monotonicMs()
     const watched = {
-      incarnation,
+      stateEpoch,
       generation: descriptor.generation,
       recent: new RecentChanges(clock),
       isComplete: true,
       waiting: [],
       clock,
-      movedMs: nowMs,
+      advancedAtMs: nowMs,
       requestedMs: nowMs,
     }
     this.#watched.set(replica, watched)
@@ -202,10 +202,10 @@ export class Watches {
   }
 
   /** Starts anew after a split, and after a snapshot, which moves the clock past changes that were not applied here. */
-  #valid(replica: Replica): Watched | undefined {
+  #revalidate(replica: Replica): WatchedRange | undefined {
     const watched = this.#watched.get(replica)
     if (watched === undefined) return undefined
-    const isSame = watched.incarnation === replica.incarnation && watched.generation === replica.descriptor.generation
+    const isSame = watched.stateEpoch === replica.stateEpoch && watched.generation === replica.descriptor.generation
     if (isSame && watched.isComplete) return watched
     for (const poll of this.#unwatch(replica)) this.#serve(poll)
     return this.#watched.get(replica)
@@ -217,40 +217,40 @@ export class Watches {
     return watched === undefined ? [] : this.#take(watched, () => true)
   }
 
-  #trim({ recent }: Watched): void {
-    const { limits } = this.#parts
+  #trim({ recent }: WatchedRange): void {
+    const { limits } = this.#deps
     if (recent.maybeTrim(limits.recentChangesBytesMax / this.#watched.size)) limits.met('recentChangesBytesMax')
   }
 
-  #wait(watched: Watched, poll: Poll): void {
+  #wait(watched: WatchedRange, poll: Poll): void {
     if (this.#isFull()) return this.#overloaded(poll)
     poll.after = maxVersion(poll.after, poll.replica.clock)
     watched.waiting.push(poll)
     this.#waiting++
   }
 
-  #take(watched: Watched, isTaken: (poll: Poll) => boolean): readonly Poll[] {
+  #take(watched: WatchedRange, isTaken: (poll: Poll) => boolean): readonly Poll[] {
     const taken: Poll[] = []
-    const left: Poll[] = []
-    for (const poll of watched.waiting) (isTaken(poll) ? taken : left).push(poll)
-    watched.waiting = left
+    const remaining: Poll[] = []
+    for (const poll of watched.waiting) (isTaken(poll) ? taken : remaining).push(poll)
+    watched.waiting = remaining
     this.#waiting -= taken.length
     return taken
   }
 
   #isFull(): boolean {
-    return this.#parts.limits.exceeds('changesWaitingMax', this.#waiting + this.#queued.length + 1)
+    return this.#deps.limits.exceeds('changesWaitingMax', this.#waiting + this.#queued.length + 1)
   }
 
   #overloaded(poll: Poll): void {
-    const message = `${this.#parts.limits.changesWaitingMax} requests for changes are waiting at this node, which is the maximum`
-    this.#refuse(poll, failure('OVERLOADED', message, { retryAfterMs: RETRY_AFTER_MS }))
+    const message = `${this.#deps.limits.changesWaitingMax} requests for changes are waiting at this node, which is the maximum`
+    this.#reject(poll, failure('OVERLOADED', message, { retryAfterMs: RETRY_AFTER_MS }))
   }
 
   // ---- from disk ----
 
   /** Idle watchers ask again at once, and could keep every place for ever: one of them gives way to who is behind. */
-  #enqueue(poll: Poll): void {
+  #queueDiskRead(poll: Poll): void {
     if (this.#isFull()) {
       const idle = [...this.#watched.values()].find(({ waiting }) => waiting.length > 0)?.waiting.pop()
       this.#overloaded(idle ?? poll)
@@ -265,7 +265,7 @@ export class Watches {
     // A read of a known gap ends at once, and there may be thousands: no recursion.
     if (this.#isStartingReads) return
     this.#isStartingReads = true
-    while (this.#queued.length > 0 && !this.#parts.limits.exceeds('changesReadsOpenMax', this.#reading + 1)) {
+    while (this.#queued.length > 0 && !this.#deps.limits.exceeds('changesReadsOpenMax', this.#reading + 1)) {
       const poll = this.#queued.shift()!
       if (this.#mayServe(poll)) this.#read(poll)
     }
@@ -274,47 +274,47 @@ export class Watches {
 
   #read(poll: Poll): void {
     const { replica, after } = poll
-    if (!hasJournalAbove(replica, after)) return this.#belowFloor(poll)
+    if (!hasChangeLogAbove(replica, after)) return this.#rejectCompacted(poll)
     if (after >= replica.clock) return this.#finish(poll, 'outdated')
     this.#reading++
-    readJournalPage(this.#parts, poll, (page) => {
+    readChangeLogPage(this.#deps, poll, (page) => {
       this.#reading--
       this.#finish(poll, page)
       this.#startReads()
-      this.#parts.wake()
+      this.#deps.wake()
     })
   }
 
-  #finish(poll: Poll, page: JournalPage): void {
-    if (page === 'collected') return this.#belowFloor(poll)
+  #finish(poll: Poll, page: ChangeLogPageResult): void {
+    if (page === 'collected') return this.#rejectCompacted(poll)
     if (page === 'outdated') return this.#unavailable(poll, 'has changed its state during the read')
-    if (page !== 'damaged') return this.#answer(poll, page)
-    if (!isSole(poll.replica)) return this.#unavailable(poll, 'has found its state damaged')
+    if (page !== 'damaged') return this.#reply(poll, page)
+    if (!isSoleVoter(poll.replica)) return this.#unavailable(poll, 'has found its state damaged')
     const message = `changes of range ${poll.replica.range} are damaged, and no other node has them: ${START_AGAIN}`
-    this.#refuse(poll, failure('DATA_LOST', message))
+    this.#reject(poll, failure('DATA_LOST', message))
   }
 
   // ---- replies ----
 
-  #answer({ replica, request, sink }: Poll, page: ChangePage): void {
+  #reply({ replica, request, sink }: Poll, page: ChangePage): void {
     const changes = request.keysOnly ? page.changes.map(withoutValue) : page.changes
     const splitVersion =
       request.start === replica.descriptor.span.start ? (replica.lineage?.to ?? NO_VERSION) : LAST_VERSION
-    this.#parts.outbox.reply(sink, { kind: 'changed', id: request.id, version: page.upTo, changes, splitVersion })
+    this.#deps.outbox.reply(sink, { kind: 'changed', id: request.id, version: page.upTo, changes, splitVersion })
   }
 
-  #belowFloor(poll: Poll): void {
+  #rejectCompacted(poll: Poll): void {
     const { replica, after } = poll
     const kept = `range ${replica.range} keeps only those after ${replica.machine.bookkeeping.collectionFloor}`
-    this.#refuse(poll, failure('BELOW_FLOOR', `changes after version ${after} are needed, but ${kept}: ${START_AGAIN}`))
+    this.#reject(poll, failure('BELOW_FLOOR', `changes after version ${after} are needed, but ${kept}: ${START_AGAIN}`))
   }
 
-  #unavailable(poll: Poll, why: string): void {
-    this.#refuse(poll, failure('UNAVAILABLE', `the replica of range ${poll.replica.range} on this node ${why}`))
+  #unavailable(poll: Poll, reason: string): void {
+    this.#reject(poll, failure('UNAVAILABLE', `the replica of range ${poll.replica.range} on this node ${reason}`))
   }
 
-  #refuse({ request, sink }: Poll, error: ReplyError): void {
-    this.#parts.outbox.reply(sink, errorReply(request.id, error))
+  #reject({ request, sink }: Poll, error: ReplyError): void {
+    this.#deps.outbox.reply(sink, errorReply(request.id, error))
   }
 }
 

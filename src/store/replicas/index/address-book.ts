@@ -11,22 +11,22 @@ import type { NodeId, ReplicaId } from '../../../common/base/ids.js'
 export class AddressBook {
   readonly #descriptor: () => Descriptor
   /** Null until there is a membership change. */
-  #logged: Map<ReplicaId, NodeId> | null = null
-  #heard: Map<ReplicaId, NodeId> | null = null
+  #fromLog: Map<ReplicaId, NodeId> | null = null
+  #fromMessages: Map<ReplicaId, NodeId> | null = null
   /** The nodes found in the applied descriptor so far, by replica id: every message needs one. */
-  #applied: (NodeId | undefined)[] = []
+  #fromDescriptor: (NodeId | undefined)[] = []
 
   constructor(descriptor: () => Descriptor) {
     this.#descriptor = descriptor
   }
 
   nodeOf(replica: ReplicaId): NodeId | null {
-    return this.#surelyOn(replica) ?? this.#logged?.get(replica) ?? null
+    return this.#confirmedNodeOf(replica) ?? this.#fromLog?.get(replica) ?? null
   }
 
-  #surelyOn(replica: ReplicaId): NodeId | null {
-    this.#applied[replica] ??= this.#descriptor().replicas.find((each) => each.replica === replica)?.node
-    return this.#applied[replica] ?? this.#heard?.get(replica) ?? null
+  #confirmedNodeOf(replica: ReplicaId): NodeId | null {
+    this.#fromDescriptor[replica] ??= this.#descriptor().replicas.find((each) => each.replica === replica)?.node
+    return this.#fromDescriptor[replica] ?? this.#fromMessages?.get(replica) ?? null
   }
 
   /** The id was assigned once and is not in the applied descriptor: it was removed for good, since ids are never reused. */
@@ -39,29 +39,29 @@ export class AddressBook {
    * A configuration entry was appended. Its content is kept even if the entry is truncated, until an applied descriptor
    * says otherwise.
    */
-  logged(replicas: readonly ReplicaDescriptor[]): void {
-    this.#logged ??= new Map()
-    for (const { replica, node } of replicas) this.#logged.set(replica, node)
+  onConfigurationAppended(replicas: readonly ReplicaDescriptor[]): void {
+    this.#fromLog ??= new Map()
+    for (const { replica, node } of replicas) this.#fromLog.set(replica, node)
   }
 
   /**
    * A message claims that `replica` is on `node`. False: it is known to be on another node or removed, and the message
    * must be ignored.
    */
-  hears(replica: ReplicaId, node: NodeId): boolean {
-    const known = this.#surelyOn(replica)
+  acceptSender(replica: ReplicaId, node: NodeId): boolean {
+    const known = this.#confirmedNodeOf(replica)
     if (known !== null) return known === node
     if (this.isRemoved(replica)) return false
-    this.#heard ??= new Map()
-    this.#heard.set(replica, node)
+    this.#fromMessages ??= new Map()
+    this.#fromMessages.set(replica, node)
     return true
   }
 
   /** The applied descriptor changed: forgets what it now covers. */
-  applied(): void {
-    this.#applied = []
+  onDescriptorApplied(): void {
+    this.#fromDescriptor = []
     const { nextReplica } = this.#descriptor()
-    for (const book of [this.#logged, this.#heard]) {
+    for (const book of [this.#fromLog, this.#fromMessages]) {
       if (book === null) continue
       for (const replica of book.keys()) if (replica < nextReplica) book.delete(replica)
     }

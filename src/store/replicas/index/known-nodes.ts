@@ -7,16 +7,16 @@ export class KnownNodes {
   readonly #self: NodeInfo
   readonly #nodes = new Map<NodeId, NodeInfo>()
   /** Nodes that announced themselves and are still connected: the index may have older addresses for them. */
-  readonly #met = new Set<NodeId>()
+  readonly #connected = new Set<NodeId>()
   /** The newest range version that each node's program supports, as last announced; for a node that is down, as before. */
   readonly #rangeVersions = new Map<NodeId, number>()
   readonly #onNode: (info: NodeInfo) => void
 
   /** `onNode` is called for a new node or changed addresses, but not for those of `born`. */
-  constructor(self: NodeInfo, born: readonly NodeInfo[], onNode: (info: NodeInfo) => void) {
+  constructor(self: NodeInfo, initialNodes: readonly NodeInfo[], onNode: (info: NodeInfo) => void) {
     this.#self = self
     this.#onNode = onNode
-    for (const node of [...born, self]) this.#nodes.set(node.node, node)
+    for (const node of [...initialNodes, self]) this.#nodes.set(node.node, node)
   }
 
   get byId(): ReadonlyMap<NodeId, NodeInfo> {
@@ -32,10 +32,10 @@ export class KnownNodes {
   }
 
   /** A node announced its own id and addresses. */
-  seen(info: NodeInfo, rangeVersion?: number): void {
+  onAnnounced(info: NodeInfo, rangeVersion?: number): void {
     if (rangeVersion !== undefined) this.#rangeVersions.set(info.node, rangeVersion)
-    this.#met.add(info.node)
-    this.#take(info)
+    this.#connected.add(info.node)
+    this.#update(info)
   }
 
   /**
@@ -43,30 +43,30 @@ export class KnownNodes {
    * dialling the old address would fail, and the node would then hear from no leader to which it could report the new
    * one.
    */
-  listed(info: NodeInfo): void {
-    if (!this.#met.has(info.node)) this.#take(info)
+  onIndexed(info: NodeInfo): void {
+    if (!this.#connected.has(info.node)) this.#update(info)
   }
 
   /** Takes over the nodes of the index, and forgets those that have left and are not connected. Returns these. */
-  follow({ nodes, settings }: Pick<MetaIndex, 'nodes' | 'settings'>): NodeId[] {
-    const hasLeft = (node: NodeId) => settings?.intents[node] === 'left'
-    for (const info of nodes) if (!hasLeft(info.node)) this.listed(info)
-    const gone = this.others.filter((node) => hasLeft(node) && !this.#met.has(node))
+  syncFromIndex({ nodes, settings }: Pick<MetaIndex, 'nodes' | 'settings'>): NodeId[] {
+    const isDecommissioned = (node: NodeId) => settings?.intents[node] === 'left'
+    for (const info of nodes) if (!isDecommissioned(info.node)) this.onIndexed(info)
+    const gone = this.others.filter((node) => isDecommissioned(node) && !this.#connected.has(node))
     for (const node of gone) this.#nodes.delete(node)
     return gone
   }
 
   /** The newest range version that the program on that node supports; null if it has not announced it yet. */
-  rangeVersionKnownBy(node: NodeId): number | null {
+  maxRangeVersionOf(node: NodeId): number | null {
     return this.#rangeVersions.get(node) ?? null
   }
 
   /** The connection to the node was lost. */
-  lost(node: NodeId): void {
-    this.#met.delete(node)
+  onDisconnected(node: NodeId): void {
+    this.#connected.delete(node)
   }
 
-  #take(info: NodeInfo): void {
+  #update(info: NodeInfo): void {
     const known = this.#nodes.get(info.node)
     const same =
       known?.clientAddress === info.clientAddress && known.peerAddress === info.peerAddress && known.pid === info.pid

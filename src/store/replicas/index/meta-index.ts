@@ -27,7 +27,7 @@ export class MetaIndex {
   revision = 0
 
   /** Applies a record of the meta range; call it in log order. Returns the node if the record describes one. */
-  applied(record: Pick<StateRecord, 'key' | 'value'>): NodeInfo | null {
+  apply(record: Pick<StateRecord, 'key' | 'value'>): NodeInfo | null {
     if (record.value === null) return null
     this.revision++
     if (record.key === SETTINGS_KEY) this.settings = decodeSettings(record.value)
@@ -53,7 +53,7 @@ export class MetaIndex {
    * damaged, some records can't be read at a start, and publishing them again changes nothing in the state: without
    * this, that would be repeated for ever.
    */
-  published({ ranges, nodes }: { readonly ranges: readonly Descriptor[]; readonly nodes: readonly NodeInfo[] }): void {
+  onPublished({ ranges, nodes }: { readonly ranges: readonly Descriptor[]; readonly nodes: readonly NodeInfo[] }): void {
     for (const descriptor of ranges) if (!this.has(descriptor)) this.#add(descriptor)
     for (const node of nodes) if (!this.#nodes.has(node.node)) this.#nodes.set(node.node, node)
   }
@@ -64,7 +64,7 @@ export class MetaIndex {
     this.#byId.clear()
     this.#nodes.clear()
     this.settings = null
-    for (const record of records) this.applied(record)
+    for (const record of records) this.apply(record)
   }
 
   /** True if nothing was ever published. */

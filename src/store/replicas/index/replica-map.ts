@@ -2,16 +2,16 @@ import type { Span } from '../../../common/base/descriptor.js'
 import type { Key, RangeId } from '../../../common/base/ids.js'
 import { isBefore, overlaps } from '../../../common/range/span.js'
 import type { Replica } from '../replica.js'
-import { Tally } from '../quiescence/tally.js'
+import { ReplicaCounters } from '../quiescence/replica-counters.js'
 
 /** A node's replicas by range, and in the order of their first keys. Only a snapshot changes that key: `set` it again then. */
 export class ReplicaMap extends Map<RangeId, Replica> {
-  readonly tally = new Tally()
+  readonly counters = new ReplicaCounters()
   readonly #sorted: { readonly start: Key; readonly range: RangeId }[] = []
 
   override set(range: RangeId, replica: Replica): this {
     this.#forget(range)
-    this.tally.note(replica)
+    this.counters.update(replica)
     const { start } = replica.descriptor.span
     this.#sorted.splice(this.#countUpTo(start), 0, { start, range })
     return super.set(range, replica)
@@ -23,14 +23,14 @@ export class ReplicaMap extends Map<RangeId, Replica> {
   }
 
   /** The first `limit` of those that count and share a key with the span. Those that count must not overlap each other. */
-  within(span: Span, limit: number, counts: (replica: Replica) => boolean): Replica[] {
+  overlapping(span: Span, limit: number, matches: (replica: Replica) => boolean): Replica[] {
     const replicaAt = (at: number) => this.get(this.#sorted[at]!.range)!
     let at = Math.max(0, this.#countUpTo(span.start) - 1)
-    while (at > 0 && !counts(replicaAt(at))) at--
+    while (at > 0 && !matches(replicaAt(at))) at--
     const found: Replica[] = []
     for (; at < this.size && found.length < limit && isBefore(this.#sorted[at]!.start, span.end); at++) {
       const replica = replicaAt(at)
-      if (counts(replica) && overlaps(replica.descriptor.span, span)) found.push(replica)
+      if (matches(replica) && overlaps(replica.descriptor.span, span)) found.push(replica)
     }
     return found
   }
@@ -38,7 +38,7 @@ export class ReplicaMap extends Map<RangeId, Replica> {
   #forget(range: RangeId): void {
     const replica = this.get(range)
     if (replica === undefined) return
-    this.tally.delete(replica)
+    this.counters.delete(replica)
     const at = this.#sorted.findIndex((each) => each.range === range)
     this.#sorted.splice(at, 1)
   }

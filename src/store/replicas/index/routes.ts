@@ -6,7 +6,7 @@ import type { Reply, ReplyError, RoutesRequest } from '../../../common/protocol/
 import type { Route } from '../../../common/protocol/routes.js'
 import type { Replica } from '../replica.js'
 import { errorReply, failure } from '../replies.js'
-import { isSole } from '../state/lost-state.js'
+import { isSoleVoter } from '../state/lost-state.js'
 import type { MetaIndex } from './meta-index.js'
 import type { ReplicaMap } from './replica-map.js'
 
@@ -20,16 +20,16 @@ export class Routes {
   readonly #nodes: ReadonlyMap<NodeId, NodeInfo>
   readonly #limits: Limits
 
-  constructor(parts: {
+  constructor(deps: {
     replicas: ReplicaMap
     index: MetaIndex
     nodes: ReadonlyMap<NodeId, NodeInfo>
     limits: Limits
   }) {
-    this.#limits = parts.limits
-    this.#replicas = parts.replicas
-    this.#index = parts.index
-    this.#nodes = parts.nodes
+    this.#limits = deps.limits
+    this.#replicas = deps.replicas
+    this.#index = deps.index
+    this.#nodes = deps.nodes
   }
 
   /**
@@ -60,7 +60,7 @@ export class Routes {
   }
 
   #forKey(key: Key): Route | null {
-    const [own] = this.#replicas.within({ start: key, end: `${key}\0` as Key }, 1, knowsItsRange)
+    const [own] = this.#replicas.overlapping({ start: key, end: `${key}\0` as Key }, 1, knowsItsRange)
     if (own !== undefined) return ownRoute(own)
     const indexed = this.#index.from(key, 1)[0]
     return indexed === undefined ? null : this.#route(indexed)
@@ -82,7 +82,7 @@ export class Routes {
     for (const descriptor of indexed) routes.set(descriptor.range, this.#route(descriptor))
     // The index may not show a split yet that this node has applied. What begins behind a full page is not needed.
     const page = { start: request.from, end: indexed[limit - 1]?.span.end ?? null }
-    for (const replica of this.#replicas.within(page, limit, knowsItsRange))
+    for (const replica of this.#replicas.overlapping(page, limit, knowsItsRange))
       routes.set(replica.range, ownRoute(replica))
     // The last range has no end, so a node that knows any later range finds one here. If nothing is found, other nodes
     // know: the client asks them.
@@ -102,7 +102,7 @@ export class Routes {
  * has a state either, the client must hear from this one why the range is not served.
  */
 function knowsItsRange(replica: Replica): boolean {
-  return replica.hasState || isSole(replica)
+  return replica.hasState || isSoleVoter(replica)
 }
 
 function ownRoute({ descriptor, leaderNode }: Replica): Route {

@@ -1,5 +1,5 @@
 import type { RequestBody } from '../../../common/protocol/operations.js'
-import type { ReplicaHost } from '../replica-parts.js'
+import type { ReplicaHost } from '../replica-types.js'
 import { CutFinder, type Finding } from './cut-finder.js'
 
 const HALF_LIFE_MS = 10_000

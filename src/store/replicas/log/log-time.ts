@@ -24,7 +24,7 @@ export class LogTime {
   #now: Version = NO_VERSION
   #versionMax: Version = NO_VERSION
   #clusterMs: number | null = null
-  #isSure = false
+  #isReliable = false
 
   constructor(clock: Pick<Clock, 'wallMs' | 'monotonicMs'>, limits: Limits) {
     this.#clock = clock
@@ -37,7 +37,7 @@ export class LogTime {
     this.#logClock.needMajorityOf(nodes)
   }
 
-  heard(node: NodeId, reading: ClockReading): void {
+  observePeerClock(node: NodeId, reading: ClockReading): void {
     this.#logClock.heard({ node, ...reading })
   }
 
@@ -46,12 +46,12 @@ export class LogTime {
     const own = { wallMs: this.#clock.wallMs(), monotonicMs: this.#clock.monotonicMs() }
     this.#distrustAfterGap(own)
     this.#clusterMs = null
-    this.#isSure = false
+    this.#isReliable = false
     if (!this.#logClock.isKnown) return
     this.#clusterMs = this.#logClock.upperMedianMs(own)
     this.#now = versionAt(this.#logClock.logTimeMs(own))
     this.#versionMax = this.#logClock.versionMax(own)
-    this.#isSure = !this.#logClock.isInDoubt(own)
+    this.#isReliable = !this.#logClock.isInDoubt(own)
   }
 
   /** The lowest version for a command proposed now. */
@@ -73,8 +73,8 @@ export class LogTime {
   }
 
   /** Whether `versionMax` can be relied on: of the first clocks heard, most may be wrong. */
-  get isSure(): boolean {
-    return this.#isSure
+  get isReliable(): boolean {
+    return this.#isReliable
   }
 
   /** The cluster's current time in milliseconds since the epoch; null if too few clocks are known. */

@@ -2,49 +2,49 @@ import type { RangeId, ReplicaId } from '../../../common/base/ids.js'
 import type { Replica } from '../replica.js'
 
 /** After this time draining ends, even if this node still leads ranges. */
-const GIVE_UP_MS = 5_000
+const DRAIN_TIMEOUT_MS = 5_000
 
 /** Transfers every leadership of this node to the voter with the most up-to-date log (thesis 3.10). */
 export class Drain {
   readonly #replicas: ReadonlyMap<RangeId, Replica>
-  readonly #touch: (replica: Replica) => void
+  readonly #markActive: (replica: Replica) => void
   readonly #untilMs: number
   readonly #done: () => void
   /** Attempts per range: if a voter does not take over it may be dead, so the next one is tried. */
-  readonly #tries = new Map<RangeId, number>()
-  #over = false
+  readonly #attempts = new Map<RangeId, number>()
+  #isFinished = false
 
-  constructor(parts: {
+  constructor(deps: {
     replicas: ReadonlyMap<RangeId, Replica>
-    touch(replica: Replica): void
+    markActive(replica: Replica): void
     nowMs: number
     done(): void
   }) {
-    this.#replicas = parts.replicas
-    this.#touch = parts.touch
-    this.#untilMs = parts.nowMs + GIVE_UP_MS
-    this.#done = parts.done
+    this.#replicas = deps.replicas
+    this.#markActive = deps.markActive
+    this.#untilMs = deps.nowMs + DRAIN_TIMEOUT_MS
+    this.#done = deps.done
   }
 
   /** Also covers ranges that were created meanwhile by a split, and new replicas. */
-  look(nowMs: number): void {
-    if (this.#over) return
-    let waits = false
+  poll(nowMs: number): void {
+    if (this.#isFinished) return
+    let hasLeaderships = false
     for (const replica of this.#replicas.values()) {
       // Only when it no longer leads: a leader that may not campaign steps down at once, without a successor.
-      if (!replica.leads) replica.setDraining()
-      if (!replica.leads) continue
+      if (!replica.isLeader) replica.setDraining()
+      if (!replica.isLeader) continue
       const targets = transferTargetsOf(replica)
       if (targets.length === 0) continue
-      waits = true
+      hasLeaderships = true
       if (replica.raft.isTransferring) continue
-      const tries = this.#tries.get(replica.range) ?? 0
-      this.#tries.set(replica.range, tries + 1)
-      replica.takeTicks()
-      if (replica.raft.transferLead(targets[tries % targets.length]!)) this.#touch(replica)
+      const attempts = this.#attempts.get(replica.range) ?? 0
+      this.#attempts.set(replica.range, attempts + 1)
+      replica.syncTicks()
+      if (replica.raft.transferLead(targets[attempts % targets.length]!)) this.#markActive(replica)
     }
-    if (waits && nowMs < this.#untilMs) return
-    this.#over = true
+    if (hasLeaderships && nowMs < this.#untilMs) return
+    this.#isFinished = true
     this.#done()
   }
 }

@@ -1,12 +1,12 @@
-const REPLICAS_PER_WALK = 1_000
+const REPLICAS_PER_SCAN = 1_000
 
 /** By how much the time between two walks over all replicas is stretched, so that many cost no more per second than few. */
-export function stretchFor(replicas: { readonly size: number }): number {
-  return Math.max(1, Math.ceil(replicas.size / REPLICAS_PER_WALK))
+export function scanIntervalFactor(replicas: { readonly size: number }): number {
+  return Math.max(1, Math.ceil(replicas.size / REPLICAS_PER_SCAN))
 }
 
 /** A periodic task. */
-export interface Job {
+export interface PeriodicJob {
   readonly everyTicks: number
   /** Whether there is something to do; checked before a turn is run for it. Default: always. */
   isWaiting?(tick: number): boolean
@@ -14,10 +14,10 @@ export interface Job {
 }
 
 /** Runs a node's periodic tasks, each at its own interval. */
-export class Upkeep {
-  readonly #jobs: readonly Job[]
+export class JobScheduler {
+  readonly #jobs: readonly PeriodicJob[]
 
-  constructor(jobs: readonly Job[]) {
+  constructor(jobs: readonly PeriodicJob[]) {
     this.#jobs = jobs
   }
 
@@ -30,6 +30,6 @@ export class Upkeep {
   }
 }
 
-function isDue({ everyTicks, isWaiting }: Job, tick: number): boolean {
+function isDue({ everyTicks, isWaiting }: PeriodicJob, tick: number): boolean {
   return tick % everyTicks === 0 && (isWaiting === undefined || isWaiting(tick))
 }

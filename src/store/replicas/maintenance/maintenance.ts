@@ -5,47 +5,47 @@ import { neverBuggify, silentMetrics } from '../../../common/base/ports.js'
 import type { Wal, StateStore } from '../../storage/types.js'
 import type { ReplicaFactory } from '../factory.js'
 import type { MetaIndex } from '../index/meta-index.js'
-import type { LogWriter } from '../log/log-writer.js'
-import { Placement } from '../membership/placement.js'
-import { Replacement } from '../membership/replacement.js'
+import type { WalWriter } from '../log/wal-writer.js'
+import { ReplicaCreator } from '../membership/replica-creator.js'
+import { MembershipChanger } from '../membership/membership-changer.js'
 import { SkippedSplits } from '../membership/skipped-splits.js'
-import { Strays } from '../membership/strays.js'
+import { OrphanedReplicas } from '../membership/orphaned-replicas.js'
 import type { PeerMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
-import type { EntryCodec } from '../replica-parts.js'
+import type { EntryCodec } from '../replica-types.js'
 import { PERIOD_TICKS, type RecentReplicas } from '../quiescence/recent-replicas.js'
-import type { Pace } from '../snapshots/pace.js'
+import type { SnapshotThrottle } from '../snapshots/throttle.js'
 import { SnapshotReceiver } from '../snapshots/receiver.js'
 import { SnapshotSender } from '../snapshots/sender.js'
-import { Lifecycle } from '../state/lifecycle.js'
-import { Mending } from '../state/mending.js'
+import { ReplicaLifecycle } from '../state/lifecycle.js'
+import { RepairFinalizer } from '../state/repair-finalizer.js'
 import type { StateSync } from '../state/state-sync.js'
-import type { IdPool } from '../writes/id-pool.js'
-import { Collector } from './collector.js'
-import { Digests } from './digests.js'
-import type { DiskRoom } from './disk-room.js'
+import type { RangeIdPool } from '../writes/range-id-pool.js'
+import { GarbageCollector } from './garbage-collector.js'
+import { ConsistencyChecker } from './consistency-checker.js'
+import type { DiskSpace } from './disk-space.js'
 import { Drain } from './drain.js'
 import { EntryRepair } from './entry-repair.js'
-import { Floors, isBehindItsFloors } from './floors.js'
-import { type Job, stretchFor, Upkeep } from './jobs.js'
+import { ThresholdAdvancer, hasUncheckpointedThresholds } from './threshold-advancer.js'
+import { type PeriodicJob, scanIntervalFactor, JobScheduler } from './jobs.js'
 import { RangeVersions } from './range-versions.js'
 import { Splitter } from './splitter.js'
 import { StateRepair } from './state-repair.js'
 
-export interface MaintenanceParts {
+export interface MaintenanceDeps {
   readonly replicas: Map<RangeId, Replica>
   readonly recent: RecentReplicas
   readonly factory: ReplicaFactory
-  readonly log: Wal
+  readonly wal: Wal
   readonly state: StateStore
-  readonly writer: LogWriter
+  readonly writer: WalWriter
   readonly stateSync: StateSync
-  readonly room: DiskRoom
-  readonly pace: Pace
+  readonly diskSpace: DiskSpace
+  readonly throttle: SnapshotThrottle
   readonly index: MetaIndex
-  readonly ids: IdPool
+  readonly ids: RangeIdPool
   readonly codec: EntryCodec
-  readonly boot: BootId
+  readonly incarnation: BootId
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
@@ -55,29 +55,29 @@ export interface MaintenanceParts {
   now(): Version
   others(): readonly NodeId[]
   /** Makes the known nodes those of the index, and counts their clocks. */
-  followIndex(): void
+  syncNodesFromIndex(): void
   /** Tells the range's leader that somebody reads it here at a version. */
-  tellLeader(replica: Replica, version: Version): void
+  reportReadToLeader(replica: Replica, version: Version): void
   /** The newest range version that the program on that node supports; null if it has not announced it yet. */
-  rangeVersionKnownBy(node: NodeId): number | null
+  maxRangeVersionOf(node: NodeId): number | null
   send(to: NodeId, message: PeerMessage): void
-  touch(replica: Replica): void
+  markActive(replica: Replica): void
   /** Refuses everything that waits at the replica. */
-  refuseAll(replica: Replica): void
+  rejectAll(replica: Replica): void
 }
 
 /** Intervals in ticks of 20 ms. */
-const EVERY = {
+const INTERVAL_TICKS = {
   chunks: 1,
   snapshots: 5,
   repair: 10,
   stateRepair: 5,
-  room: 10,
+  diskSpace: 10,
   drain: 2,
   membership: 5,
-  strays: 250,
+  orphans: 250,
   nodes: 50,
-  collection: 250,
+  gc: 250,
   floors: 25,
   digests: 500,
   sizes: 500,
@@ -90,78 +90,78 @@ const EVERY = {
  * collection, splits, draining.
  */
 export class Maintenance {
-  readonly lifecycle: Lifecycle
-  readonly placement: Placement
-  readonly replacement: Replacement
-  readonly strays: Strays
+  readonly lifecycle: ReplicaLifecycle
+  readonly creator: ReplicaCreator
+  readonly membership: MembershipChanger
+  readonly orphans: OrphanedReplicas
   readonly sender: SnapshotSender
   readonly receiver: SnapshotReceiver
   readonly repair: EntryRepair
   readonly stateRepair: StateRepair
-  readonly digests: Digests
+  readonly consistency: ConsistencyChecker
   readonly splitter: Splitter
   readonly versions: RangeVersions
-  readonly upkeep: Upkeep
-  readonly #parts: MaintenanceParts
+  readonly scheduler: JobScheduler
+  readonly #deps: MaintenanceDeps
   #drain: Drain | null = null
 
-  constructor(parts: MaintenanceParts) {
-    this.#parts = parts
-    const { replicas, factory, log, state, writer, stateSync, index, codec, random, logger, limits, send, touch } =
-      parts
-    const monotonicMs = () => parts.clock.monotonicMs()
-    const metrics = parts.metrics ?? silentMetrics
+  constructor(deps: MaintenanceDeps) {
+    this.#deps = deps
+    const { replicas, factory, wal, state, writer, stateSync, index, codec, random, logger, limits, send, markActive } =
+      deps
+    const monotonicMs = () => deps.clock.monotonicMs()
+    const metrics = deps.metrics ?? silentMetrics
     const inUse = () => [...this.sender.storages, ...this.stateRepair.storages]
-    this.lifecycle = new Lifecycle({
+    this.lifecycle = new ReplicaLifecycle({
       limits,
       replicas,
       factory,
-      log,
+      wal,
       writer,
       state,
       stateSync,
       index,
       codec,
       logger,
-      touch,
-      onStateGone: (replica) => this.#stateGone(replica),
+      markActive,
+      onStateGone: (replica) => this.#onStateGone(replica),
       onChild: (replica) => this.repair.watch(replica),
-      onMendable: (replica) => this.stateRepair.watch(replica),
+      onRepairable: (replica) => this.stateRepair.watch(replica),
       inUse,
     })
-    const knownBy = parts.rangeVersionKnownBy
-    this.versions = new RangeVersions({ replicas: parts.recent, known: codec.rangeVersion, knownBy, touch, logger })
+    const supportedBy = deps.maxRangeVersionOf
+    this.versions = new RangeVersions({ replicas: deps.recent, supported: codec.rangeVersion, supportedBy, markActive, logger })
     const { lifecycle } = this
-    const lowestAllowed = (range: RangeId) => lifecycle.lowestAllowed(range)
-    const skippedSplits = new SkippedSplits({ replicas, log, lowestAllowed })
+    const minReplicaId = (range: RangeId) => lifecycle.minReplicaId(range)
+    const skippedSplits = new SkippedSplits({ replicas, wal, minReplicaId })
     const remove = (replica: Replica) => lifecycle.remove(replica)
-    this.placement = new Placement({
+    this.creator = new ReplicaCreator({
       replicas,
       random,
-      lowestAllowed,
+      minReplicaId,
       skippedSplits,
       create: (range, replica) => lifecycle.create(range, replica),
       createSplitVoter: (of, replica) => lifecycle.createSplitVoter(of, replica),
       discard: remove,
       send,
     })
-    this.replacement = new Replacement({ limits, replicas, send, monotonicMs, touch, logger })
-    this.strays = new Strays({ ...parts, remove })
+    this.membership = new MembershipChanger({ limits, replicas, send, monotonicMs, markActive, logger })
+    this.orphans = new OrphanedReplicas({ ...deps, remove })
     this.sender = new SnapshotSender({
-      pace: parts.pace,
-      boot: parts.boot,
+      throttle: deps.throttle,
+      incarnation: deps.incarnation,
       state,
       encodeChunk: (chunk) => codec.encodeChunk(chunk),
       send,
       monotonicMs,
-      touch,
+      markActive,
       logger,
       metrics,
       limits,
     })
     const onDivergence = (replica: Replica, what: string) => lifecycle.quarantine(replica, what)
     this.receiver = new SnapshotReceiver({
-      pace: parts.pace,
+      throttle: deps.throttle,
       limits,
       replicas,
       state,
@@ -172,77 +172,77 @@ export class Maintenance {
       allocateStorage: (done) => lifecycle.allocateStorage(done),
       overlapping: (replica, offer) => lifecycle.overlapping(replica, offer),
       install: (replica, offer, target, done) => lifecycle.install(replica, offer, target, done),
-      isFull: () => parts.room.isFullHere,
-      buggify: parts.buggify ?? neverBuggify,
+      isFull: () => deps.diskSpace.isLocalDiskFull,
+      buggify: deps.buggify ?? neverBuggify,
       send,
       monotonicMs,
-      touch,
+      markActive,
       logger,
       metrics,
     })
     this.repair = new EntryRepair({
       limits,
       replicas,
-      log,
+      wal,
       repair: (range, entry, done) => writer.repair(range, entry, done),
       onLost: (replica, what) => lifecycle.quarantine(replica, what),
       send,
-      touch,
+      markActive,
       logger,
     })
     this.stateRepair = new StateRepair({
-      boot: parts.boot,
+      incarnation: deps.incarnation,
       limits,
       replicas,
       state,
-      mending: new Mending({ limits, codec, state, writer, stateSync, index, lifecycle }),
+      finalizer: new RepairFinalizer({ limits, codec, state, writer, stateSync, index, lifecycle }),
       encodeChunk: (chunk) => codec.encodeChunk(chunk),
       decodeChunk: (bytes) => codec.decodeChunk(bytes),
       send,
       monotonicMs,
-      touch,
+      markActive,
       logger,
     })
-    this.digests = new Digests({ limits, replicas, send, touch, onDivergence })
-    this.splitter = new Splitter(parts)
+    this.consistency = new ConsistencyChecker({ limits, replicas, send, markActive, onDivergence })
+    this.splitter = new Splitter(deps)
     const sync = (done: () => void) => stateSync.start(done)
-    const snapshots = () => [...this.sender.needs, ...this.receiver.needs]
-    this.upkeep = this.#jobs(
-      new Collector({ limits, state, replicas, lifecycle, snapshots, sync, monotonicMs }),
-      new Floors({ ...parts, replicas: parts.recent }),
+    const snapshots = () => [...this.sender.pinnedStates, ...this.receiver.pinnedStates]
+    this.scheduler = this.#jobs(
+      new GarbageCollector({ limits, state, replicas, lifecycle, snapshots, sync, monotonicMs }),
+      new ThresholdAdvancer({ ...deps, replicas: deps.recent }),
     )
   }
 
-  #jobs(collector: Collector, floors: Floors): Upkeep {
-    const { sender, receiver, repair, stateRepair, replacement, digests, versions } = this
-    const { now, recent, room, stateSync } = this.#parts
-    const walk = (everyTicks: number, run: () => void): Job => ({
+  #jobs(collector: GarbageCollector, thresholds: ThresholdAdvancer): JobScheduler {
+    const { sender, receiver, repair, stateRepair, membership, consistency, versions } = this
+    const { now, recent, diskSpace, stateSync } = this.#deps
+    const fullScanJob = (everyTicks: number, run: () => void): PeriodicJob => ({
       everyTicks,
-      isWaiting: (tick) => tick % (everyTicks * stretchFor(this.#parts.replicas)) === 0,
+      isWaiting: (tick) => tick % (everyTicks * scanIntervalFactor(this.#deps.replicas)) === 0,
       run,
     })
-    return new Upkeep([
-      { everyTicks: EVERY.chunks, isWaiting: () => sender.isHeldBack, run: () => sender.goOn() },
-      { everyTicks: EVERY.chunks, isWaiting: () => receiver.isHeldBack, run: () => receiver.goOn() },
-      { everyTicks: EVERY.snapshots, isWaiting: () => sender.isWaiting, run: () => sender.look() },
-      { everyTicks: EVERY.snapshots, isWaiting: () => receiver.isWaiting, run: () => receiver.look() },
-      { everyTicks: EVERY.repair, isWaiting: () => repair.isWaiting, run: () => repair.look() },
-      { everyTicks: EVERY.stateRepair, isWaiting: () => stateRepair.isWaiting, run: () => stateRepair.look() },
-      { everyTicks: EVERY.membership, isWaiting: () => replacement.isWaiting, run: () => replacement.look() },
-      walk(EVERY.strays, () => this.strays.look()),
-      { everyTicks: EVERY.nodes, run: () => this.#parts.followIndex() },
-      { everyTicks: EVERY.room, isWaiting: () => room.isWaiting, run: () => room.look() },
-      { everyTicks: EVERY.drain, isWaiting: () => this.#drain !== null, run: () => this.#lookDrain() },
-      { everyTicks: EVERY.floors, run: () => floors.look() },
-      walk(EVERY.collection, () => this.#lookForCollection(collector)),
+    return new JobScheduler([
+      { everyTicks: INTERVAL_TICKS.chunks, isWaiting: () => sender.isThrottled, run: () => sender.resumeThrottled() },
+      { everyTicks: INTERVAL_TICKS.chunks, isWaiting: () => receiver.isThrottled, run: () => receiver.resumeThrottled() },
+      { everyTicks: INTERVAL_TICKS.snapshots, isWaiting: () => sender.isWaiting, run: () => sender.poll() },
+      { everyTicks: INTERVAL_TICKS.snapshots, isWaiting: () => receiver.isWaiting, run: () => receiver.poll() },
+      { everyTicks: INTERVAL_TICKS.repair, isWaiting: () => repair.isWaiting, run: () => repair.poll() },
+      { everyTicks: INTERVAL_TICKS.stateRepair, isWaiting: () => stateRepair.isWaiting, run: () => stateRepair.poll() },
+      { everyTicks: INTERVAL_TICKS.membership, isWaiting: () => membership.isWaiting, run: () => membership.poll() },
+      fullScanJob(INTERVAL_TICKS.orphans, () => this.orphans.poll()),
+      { everyTicks: INTERVAL_TICKS.nodes, run: () => this.#deps.syncNodesFromIndex() },
+      { everyTicks: INTERVAL_TICKS.diskSpace, isWaiting: () => diskSpace.isWaiting, run: () => diskSpace.poll() },
+      { everyTicks: INTERVAL_TICKS.drain, isWaiting: () => this.#drain !== null, run: () => this.#pollDrain() },
+      { everyTicks: INTERVAL_TICKS.floors, run: () => thresholds.poll() },
+      fullScanJob(INTERVAL_TICKS.gc, () => this.#runGc(collector)),
       {
         everyTicks: PERIOD_TICKS,
-        isWaiting: (tick) => !recent.areAll || tick % EVERY.digests === 0,
-        run: () => digests.look(recent.share(), now()),
+        isWaiting: (tick) => !recent.coversAll || tick % INTERVAL_TICKS.digests === 0,
+        run: () => consistency.poll(recent.rotation(), now()),
       },
-      { everyTicks: EVERY.sizes, run: () => this.splitter.look() },
-      { everyTicks: EVERY.replay, isWaiting: () => stateSync.isReplayLong, run: () => stateSync.want() },
-      { everyTicks: EVERY.rangeVersions, isWaiting: () => versions.isWaiting, run: () => versions.look() },
+      { everyTicks: INTERVAL_TICKS.sizes, run: () => this.splitter.poll() },
+      { everyTicks: INTERVAL_TICKS.replay, isWaiting: () => stateSync.isReplayLong, run: () => stateSync.request() },
+      { everyTicks: INTERVAL_TICKS.rangeVersions, isWaiting: () => versions.isWaiting, run: () => versions.poll() },
     ])
   }
 
@@ -250,46 +250,46 @@ export class Maintenance {
    * Collection uses the floors of the last durable checkpoint. If little is written, a new checkpoint must be requested
    * when they rise.
    */
-  #lookForCollection(collector: Collector): void {
-    this.lifecycle.look()
-    if ([...this.#parts.replicas.values()].some(isBehindItsFloors)) this.#parts.stateSync.want()
-    collector.look()
+  #runGc(collector: GarbageCollector): void {
+    this.lifecycle.deleteOrphanedData()
+    if ([...this.#deps.replicas.values()].some(hasUncheckpointedThresholds)) this.#deps.stateSync.request()
+    collector.poll()
   }
 
   /** The parts that handle messages of other nodes. */
-  get hearers() {
-    const { strays, placement, replacement, sender, receiver, repair, stateRepair, digests } = this
-    return { strays, placement, replacement, sender, receiver, repair, stateRepair, digests }
+  get messageHandlers() {
+    const { orphans, creator, membership, sender, receiver, repair, stateRepair, consistency } = this
+    return { orphans, creator, membership, sender, receiver, repair, stateRepair, consistency }
   }
 
   /** The replicas were restored at the start; for those in `broken`, some of what their sessions are rebuilt from is missing. */
-  opened(broken: readonly Replica[]): void {
-    for (const replica of this.#parts.replicas.values()) {
+  onStartup(broken: readonly Replica[]): void {
+    for (const replica of this.#deps.replicas.values()) {
       this.repair.watch(replica)
       this.stateRepair.watch(replica)
     }
     for (const replica of broken) {
       this.lifecycle.quarantine(replica, 'its journal is damaged', { isRepairable: true })
-      this.lifecycle.lacksOutcomes(replica)
+      this.lifecycle.onOutcomesLost(replica)
     }
-    this.lifecycle.opened()
+    this.lifecycle.onStartup()
   }
 
   /** Transfers all leaderships to other nodes; calls `done` once this node leads nothing, or after five seconds. */
   drain(done: () => void): void {
-    const { replicas, touch, clock } = this.#parts
-    this.#drain = new Drain({ replicas, touch, nowMs: clock.monotonicMs(), done })
-    this.#lookDrain()
+    const { replicas, markActive, clock } = this.#deps
+    this.#drain = new Drain({ replicas, markActive, nowMs: clock.monotonicMs(), done })
+    this.#pollDrain()
   }
 
-  #lookDrain(): void {
-    this.#drain?.look(this.#parts.clock.monotonicMs())
+  #pollDrain(): void {
+    this.#drain?.poll(this.#deps.clock.monotonicMs())
   }
 
-  #stateGone(replica: Replica): void {
-    this.#parts.refuseAll(replica)
+  #onStateGone(replica: Replica): void {
+    this.#deps.rejectAll(replica)
     this.sender.drop(replica)
-    this.digests.drop(replica.range)
-    if (this.#parts.replicas.get(replica.range) !== replica) this.receiver.drop(replica)
+    this.consistency.drop(replica.range)
+    if (this.#deps.replicas.get(replica.range) !== replica) this.receiver.drop(replica)
   }
 }

@@ -4,20 +4,20 @@ import type { Logger } from '../../../common/base/ports.js'
 import { POLICY_VERSION, SETTINGS_VERSION } from '../../../common/base/range-version.js'
 import type { ReplyError } from '../../../common/protocol/requests.js'
 import type { Replica } from '../replica.js'
-import { failed, failure, overloaded, type Settled } from '../replies.js'
+import { failed, failure, overloaded, type ProposalResult } from '../replies.js'
 
 const COMMAND_BYTES = 64
 
-export interface RangeVersionParts {
+export interface RangeVersionsDeps {
   readonly replicas: { values(): Iterable<Replica> }
   /** The newest range version that this program supports. */
-  readonly known: number
+  readonly supported: number
   /**
    * The newest range version that the program on a node supports; null if that node has not announced it since this one
    * started.
    */
-  knownBy(node: NodeId): number | null
-  touch(replica: Replica): void
+  supportedBy(node: NodeId): number | null
+  markActive(replica: Replica): void
   readonly logger: Logger
 }
 
@@ -27,30 +27,30 @@ export interface RangeVersionParts {
  * 0015).
  */
 export class RangeVersions {
-  readonly #parts: RangeVersionParts
+  readonly #deps: RangeVersionsDeps
 
-  constructor(parts: RangeVersionParts) {
-    this.#parts = parts
+  constructor(deps: RangeVersionsDeps) {
+    this.#deps = deps
   }
 
   /** Whether a range led here has a lower range version than this node's program supports. */
   get isWaiting(): boolean {
-    for (const replica of this.#parts.replicas.values()) if (this.#isBelow(replica)) return true
+    for (const replica of this.#deps.replicas.values()) if (this.#canUpgrade(replica)) return true
     return false
   }
 
-  #isBelow(replica: Replica): boolean {
-    return replica.leads && replica.hasState && gainOf(replica, this.#parts.known) !== null
+  #canUpgrade(replica: Replica): boolean {
+    return replica.isLeader && replica.hasState && upgradeTarget(replica, this.#deps.supported) !== null
   }
 
-  look(): void {
-    for (const replica of this.#parts.replicas.values()) if (this.#isBelow(replica)) this.#maybeRaise(replica)
+  poll(): void {
+    for (const replica of this.#deps.replicas.values()) if (this.#canUpgrade(replica)) this.#maybeRaise(replica)
   }
 
   /** Raises the meta range to the version at which it stores users. */
-  closeWayBack(meta: Replica, done: (settled: Settled) => void): void {
+  closeWayBack(meta: Replica, done: (settled: ProposalResult) => void): void {
     if (meta.machine.bookkeeping.rangeVersion >= POLICY_VERSION) return done({ kind: 'done', version: meta.clock })
-    const old = meta.descriptor.replicas.find(({ node }) => (this.#parts.knownBy(node) ?? 0) < POLICY_VERSION)
+    const old = meta.descriptor.replicas.find(({ node }) => (this.#deps.supportedBy(node) ?? 0) < POLICY_VERSION)
     if (old === undefined) this.#raise(meta, POLICY_VERSION, done)
     else
       done(
@@ -59,17 +59,17 @@ export class RangeVersions {
   }
 
   #maybeRaise(replica: Replica): void {
-    const known = Math.min(...replica.descriptor.replicas.map(({ node }) => this.#parts.knownBy(node) ?? 0))
-    const to = gainOf(replica, known)
+    const supported = Math.min(...replica.descriptor.replicas.map(({ node }) => this.#deps.supportedBy(node) ?? 0))
+    const to = upgradeTarget(replica, supported)
     if (to !== null) this.#raise(replica, to, () => {})
   }
 
-  #raise(replica: Replica, to: number, done: (settled: Settled) => void): void {
+  #raise(replica: Replica, to: number, done: (settled: ProposalResult) => void): void {
     const raised = { range: replica.range, from: replica.machine.bookkeeping.rangeVersion, to }
-    const isTaken = replica.proposals.offer({
+    const accepted = replica.proposals.offer({
       make: (version) => ({ kind: 'rangeVersion', version, to }),
       settle: (settled) => {
-        if (settled.kind === 'done') this.#parts.logger.log('info', 'range version raised', raised)
+        if (settled.kind === 'done') this.#deps.logger.log('info', 'range version raised', raised)
         done(settled)
       },
       bytes: COMMAND_BYTES,
@@ -77,18 +77,18 @@ export class RangeVersions {
       expiresAt: Number.POSITIVE_INFINITY,
       endsEntry: false,
     })
-    if (!isTaken) done(failed(overloaded(`too many proposals are waiting for range ${replica.range}`)))
-    this.#parts.touch(replica)
+    if (!accepted) done(failed(overloaded(`too many proposals are waiting for range ${replica.range}`)))
+    this.#deps.markActive(replica)
   }
 }
 
 /** The version to which a range goes by itself once all programs support `known`; null: it stays. */
-function gainOf({ range, machine, descriptor }: Replica, known: number): number | null {
+function upgradeTarget({ range, machine, descriptor }: Replica, supported: number): number | null {
   const { rangeVersion } = machine.bookkeeping
-  if (known <= POLICY_VERSION && range !== META_RANGE) return null
+  if (supported <= POLICY_VERSION && range !== META_RANGE) return null
   // A cluster that is just being made has no release to go back to. Only a recovery raises this generation.
   const isNew = rangeVersion < SETTINGS_VERSION && descriptor.generation === 1
-  const to = known === POLICY_VERSION && !isNew ? SETTINGS_VERSION : known
+  const to = supported === POLICY_VERSION && !isNew ? SETTINGS_VERSION : supported
   return to > rangeVersion ? to : null
 }
 

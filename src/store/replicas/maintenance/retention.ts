@@ -2,8 +2,8 @@ import type { Version } from '../../../common/base/ids.js'
 import { NO_VERSION } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import { maxVersion, nextVersion, VERSION_TICKS_PER_MS } from '../../../common/base/version.js'
-import { Past } from '../log/past.js'
-import { Readers } from '../reads/readers.js'
+import { WriteTimeline } from './write-timeline.js'
+import { OldestReadTracker } from '../reads/oldest-read-tracker.js'
 
 /**
  * From which version on a range's history and the outcomes of its requests are to be kept, as one of its replicas sees
@@ -15,25 +15,25 @@ import { Readers } from '../reads/readers.js'
  * replica that has just started does not know the time before, and so keeps data longer.
  */
 export class Retention {
-  readonly readers: Readers
+  readonly readers: OldestReadTracker
   readonly #limits: Limits
   readonly #monotonicMs: () => number
-  readonly #sessions: Past
-  readonly #history: Past
+  readonly #sessions: WriteTimeline
+  readonly #history: WriteTimeline
   /** The longest history that readers can make the range keep. */
-  readonly #heldHistory: Past
+  readonly #pinnedHistory: WriteTimeline
   #written: Version
-  #lookAtMs = 0
+  #nextSampleMs = 0
 
   /** `clock`: the range's clock when this replica starts. */
   constructor(limits: Limits, monotonicMs: () => number, clock: Version) {
     this.#limits = limits
     this.#monotonicMs = monotonicMs
     this.#written = clock
-    this.readers = new Readers(limits.readHeldMs, monotonicMs)
-    this.#sessions = new Past(limits.sessionKeptMs)
-    this.#history = new Past(limits.historyKeptMs)
-    this.#heldHistory = new Past(limits.historyKeptMs + limits.historyHeldMsMax)
+    this.readers = new OldestReadTracker(limits.readHeldMs, monotonicMs)
+    this.#sessions = new WriteTimeline(limits.sessionKeptMs)
+    this.#history = new WriteTimeline(limits.historyKeptMs)
+    this.#pinnedHistory = new WriteTimeline(limits.historyKeptMs + limits.historyHeldMsMax)
   }
 
   /**
@@ -43,40 +43,40 @@ export class Retention {
   inherit(parent: Retention): void {
     this.#sessions.inherit(parent.#sessions)
     this.#history.inherit(parent.#history)
-    this.#heldHistory.inherit(parent.#heldHistory)
+    this.#pinnedHistory.inherit(parent.#pinnedHistory)
     const { lowest } = parent.readers
-    if (lowest !== null) this.readers.read(lowest)
+    if (lowest !== null) this.readers.record(lowest)
   }
 
   /** An entry has written records or outcomes of requests. */
-  wrote(version: Version): void {
+  recordWrite(version: Version): void {
     this.#written = maxVersion(this.#written, version)
-    this.#lookAtMs = 0
+    this.#nextSampleMs = 0
   }
 
   /** Call this often. */
-  look(): void {
+  poll(): void {
     const nowMs = this.#monotonicMs()
-    if (nowMs < this.#lookAtMs) return
-    const pasts = [this.#sessions, this.#history, this.#heldHistory]
-    this.#lookAtMs = Math.min(...pasts.map((past) => past.look(nowMs, this.#written)))
+    if (nowMs < this.#nextSampleMs) return
+    const timelines = [this.#sessions, this.#history, this.#pinnedHistory]
+    this.#nextSampleMs = Math.min(...timelines.map((timeline) => timeline.sample(nowMs, this.#written)))
   }
 
-  get sessionsFrom(): Version {
-    return behind(this.#sessions.before(this.#monotonicMs()))
+  get sessionExpiryTarget(): Version {
+    return thresholdAbove(this.#sessions.versionBefore(this.#monotonicMs()))
   }
 
   /** Where the history to be kept begins if nobody reads at old versions. */
-  get historyFrom(): Version {
-    return behind(this.#history.before(this.#monotonicMs()))
+  get gcTarget(): Version {
+    return thresholdAbove(this.#history.versionBefore(this.#monotonicMs()))
   }
 
   /** The same with readers, which can extend it by a day at most. */
-  get readHistoryFrom(): Version {
-    const { historyFrom } = this
+  get gcTargetWithReaders(): Version {
+    const { gcTarget } = this
     const { lowest } = this.readers
-    if (lowest === null || lowest >= historyFrom) return historyFrom
-    const least = behind(this.#heldHistory.before(this.#monotonicMs()))
+    if (lowest === null || lowest >= gcTarget) return gcTarget
+    const least = thresholdAbove(this.#pinnedHistory.versionBefore(this.#monotonicMs()))
     if (lowest >= least) return lowest
     if (lowest > NO_VERSION) this.#limits.met('historyHeldMsMax')
     return least
@@ -89,7 +89,7 @@ export class Retention {
   get oldRead(): Version | null {
     const { lowest } = this.readers
     if (lowest === null) return null
-    const old = this.#history.before(this.#monotonicMs(), this.#limits.historyKeptMs / 2)
+    const old = this.#history.versionBefore(this.#monotonicMs(), this.#limits.historyKeptMs / 2)
     return old === null || lowest <= old ? lowest : null
   }
 
@@ -97,10 +97,10 @@ export class Retention {
   get historyHeldMs(): number {
     const { lowest } = this.readers
     if (lowest === null || lowest === NO_VERSION) return 0
-    return Math.max(0, Math.round((this.historyFrom - lowest) / VERSION_TICKS_PER_MS))
+    return Math.max(0, Math.round((this.gcTarget - lowest) / VERSION_TICKS_PER_MS))
   }
 }
 
-function behind(written: Version | null): Version {
+function thresholdAbove(written: Version | null): Version {
   return written === null ? NO_VERSION : nextVersion(written)
 }

@@ -4,26 +4,26 @@ import type { Limits } from '../../../common/base/limits.js'
 import type { Clock, Logger } from '../../../common/base/ports.js'
 import type { SplitEstimate, StateStore } from '../../storage/types.js'
 import type { Replica } from '../replica.js'
-import type { IdPool } from '../writes/id-pool.js'
-import type { DiskRoom } from './disk-room.js'
-import { stretchFor } from './jobs.js'
+import type { RangeIdPool } from '../writes/range-id-pool.js'
+import type { DiskSpace } from './disk-space.js'
+import { scanIntervalFactor } from './jobs.js'
 
 const COMMAND_BYTES = 64
-const PATIENCE_MS = 5_000
+const SPLIT_TIMEOUT_MS = 5_000
 /** No smaller part of `splitBytes` is cut off, or a large group would shed a range for each key written beside it. */
-const SMALLEST_PART = 1 / 8
+const SPLIT_FRACTION_MIN = 1 / 8
 /** About so many ranges are measured in a round though they have applied nothing: flushes and compactions change sizes too. */
 const IDLE_PER_ROUND = 64
 
-export interface SplitterParts {
+export interface SplitterDeps {
   readonly limits: Limits
   readonly replicas: ReadonlyMap<RangeId, Replica>
   readonly state: Pick<StateStore, 'estimateSplit'>
-  readonly ids: Pick<IdPool, 'take'>
-  readonly room: Pick<DiskRoom, 'isFullHere'>
+  readonly ids: Pick<RangeIdPool, 'take'>
+  readonly diskSpace: Pick<DiskSpace, 'isLocalDiskFull'>
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly logger: Logger
-  touch(replica: Replica): void
+  markActive(replica: Replica): void
 }
 
 /**
@@ -32,7 +32,7 @@ export interface SplitterParts {
  * whatever is outdated. What fails is found again.
  */
 export class Splitter {
-  readonly #parts: SplitterParts
+  readonly #deps: SplitterDeps
   /** `settledAt`: the entry at which it was found to need no split. */
   readonly #measured = new WeakMap<Replica, { readonly bytes: number; readonly settledAt: LogIndex | null }>()
   readonly #reportedBytes = new WeakMap<Replica, number>()
@@ -42,8 +42,8 @@ export class Splitter {
   /** The rest of this round, measured one at a time. */
   #round: Replica[] | null = null
 
-  constructor(parts: SplitterParts) {
-    this.#parts = parts
+  constructor(deps: SplitterDeps) {
+    this.#deps = deps
   }
 
   /** The size on disk when it was last measured, which only a leader does. Null: it never was. */
@@ -52,8 +52,8 @@ export class Splitter {
   }
 
   /** Among thousands of replicas it waits for the next round, as their elections go first. */
-  led(replica: Replica): void {
-    if (stretchFor(this.#parts.replicas) === 1) this.measureSoon(replica)
+  onBecameLeader(replica: Replica): void {
+    if (scanIntervalFactor(this.#deps.replicas) === 1) this.measureSoon(replica)
   }
 
   /** Its leader or its span has changed. Placement waits for its size; a split can wait for the next round. */
@@ -65,11 +65,11 @@ export class Splitter {
 
   #measureChanged(): void {
     for (const replica of this.#changed) {
-      if (!replica.leads) {
+      if (!replica.isLeader) {
         this.#changed.delete(replica)
         continue
       }
-      return this.#parts.state.estimateSplit({ ...replica.storages[0]!, aboveBytes: Number.POSITIVE_INFINITY }, (halving) => {
+      return this.#deps.state.estimateSplit({ ...replica.storages[0]!, aboveBytes: Number.POSITIVE_INFINITY }, (halving) => {
         if (halving !== null) this.#measured.set(replica, { bytes: halving.bytes, settledAt: null })
         this.#changed.delete(replica)
         this.#measureChanged()
@@ -83,27 +83,27 @@ export class Splitter {
     if (found === null) return
     if (found.at !== null) return this.#propose(replica, replica.descriptor.generation, found.at)
     const fields = { range: replica.range, hottestPercent: Math.round(100 * found.hottest) }
-    this.#parts.logger.log('warn', 'a busy range is not split, as no key would halve its load', fields)
+    this.#deps.logger.log('warn', 'a busy range is not split, as no key would halve its load', fields)
   }
 
-  look(): void {
+  poll(): void {
     if (this.#round !== null) return
-    const led = [...this.#parts.replicas.values()].filter(({ leads }) => leads)
-    const every = Math.ceil(led.length / IDLE_PER_ROUND)
-    const turn = this.#rounds++ % every
-    this.#round = led.filter((each, at) => at % every === turn || each.applied !== this.#measured.get(each)?.settledAt)
+    const leaders = [...this.#deps.replicas.values()].filter(({ isLeader }) => isLeader)
+    const every = Math.ceil(leaders.length / IDLE_PER_ROUND)
+    const offset = this.#rounds++ % every
+    this.#round = leaders.filter((each, at) => at % every === offset || each.applied !== this.#measured.get(each)?.settledAt)
     this.#measureNext(this.#round)
   }
 
   #measureNext(round: Replica[]): void {
-    while (round.at(-1)?.leads === false) round.pop()
+    while (round.at(-1)?.isLeader === false) round.pop()
     const replica = round.pop()
     if (replica === undefined) {
       this.#round = null
       return
     }
     const { applied, descriptor, storages } = replica
-    this.#parts.state.estimateSplit({ ...storages[0]!, aboveBytes: this.#parts.limits.splitBytes }, (halving) => {
+    this.#deps.state.estimateSplit({ ...storages[0]!, aboveBytes: this.#deps.limits.splitBytes }, (halving) => {
       if (halving !== null) {
         const isSplit = this.#maybeSplit(replica, descriptor.generation, halving)
         this.#measured.set(replica, { bytes: halving.bytes, settledAt: isSplit ? null : applied })
@@ -113,9 +113,9 @@ export class Splitter {
   }
 
   #maybeSplit(replica: Replica, generation: Generation, { bytes, split }: SplitEstimate): boolean {
-    const { limits, logger } = this.#parts
+    const { limits, logger } = this.#deps
     if (split === null || replica.range === META_RANGE) return false
-    if (split.smallerBytes > SMALLEST_PART * limits.splitBytes) {
+    if (split.smallerBytes > SPLIT_FRACTION_MIN * limits.splitBytes) {
       this.#propose(replica, generation, split.key)
       return true
     }
@@ -127,9 +127,9 @@ export class Splitter {
   }
 
   #propose(replica: Replica, generation: Generation, at: Key): void {
-    const { clock, ids, limits, room, touch } = this.#parts
-    if (room.isFullHere || !maySplit(replica)) return
-    const expiresAt = clock.monotonicMs() + PATIENCE_MS
+    const { clock, ids, limits, diskSpace, markActive } = this.#deps
+    if (diskSpace.isLocalDiskFull || !maySplit(replica)) return
+    const expiresAt = clock.monotonicMs() + SPLIT_TIMEOUT_MS
     const use = (child: RangeId) => {
       if (!maySplit(replica)) return
       limits.met('splitBytes')
@@ -141,13 +141,13 @@ export class Splitter {
         expiresAt,
         endsEntry: true,
       })
-      touch(replica)
+      markActive(replica)
     }
-    ids.take({ expiresAt, use, refuse() {} })
+    ids.take({ expiresAt, use, reject() {} })
   }
 }
 
 /** Learners do not prevent it: a range that is too large to be sent to one needs it most. */
-function maySplit({ leads, range, descriptor, raft }: Replica): boolean {
-  return leads && range !== META_RANGE && !isJoint(descriptor) && raft.configuration.outgoing.length === 0
+function maySplit({ isLeader, range, descriptor, raft }: Replica): boolean {
+  return isLeader && range !== META_RANGE && !isJoint(descriptor) && raft.configuration.outgoing.length === 0
 }

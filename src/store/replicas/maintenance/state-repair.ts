@@ -9,25 +9,25 @@ import type { Bookkeeping } from '../../kv/types.js'
 import type { Checkpoint, SnapshotPosition, StateChunk, StateSlice, StateStore } from '../../storage/types.js'
 import type { FetchedRecordsMessage, FetchRecordsMessage, FoundRecords, PeerMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
-import { journalFrom, NOTHING_HELD } from '../snapshots/plan.js'
-import { type Mending, sharesKeys } from '../state/mending.js'
-import { othersOf } from './entry-repair.js'
+import { changeLogStart, NO_PROGRESS } from '../snapshots/plan.js'
+import { type RepairFinalizer, sharesKeys } from '../state/repair-finalizer.js'
+import { repairSources } from './entry-repair.js'
 
 /** If a replica does not answer within this time, the next one is asked, and gets twice as long. */
-const ASK_AGAIN_MS = 500
+const FETCH_TIMEOUT_MS = 500
 
-export interface StateRepairParts {
-  readonly boot: BootId
+export interface StateRepairDeps {
+  readonly incarnation: BootId
   readonly limits: Limits
   readonly replicas: ReadonlyMap<RangeId, Replica>
   readonly state: Pick<StateStore, 'gaps' | 'ingest' | 'readSnapshot' | 'readChangeLog'>
-  readonly mending: Pick<Mending, 'missing' | 'isBarred' | 'mended'>
+  readonly finalizer: Pick<RepairFinalizer, 'missing' | 'requiresSnapshot' | 'finalize'>
   encodeChunk(chunk: StateChunk): Uint8Array
   /** Null: damaged on the way, or not a chunk. */
   decodeChunk(bytes: Uint8Array): StateChunk | null
   send(to: NodeId, message: PeerMessage): void
   monotonicMs(): number
-  touch(replica: Replica): void
+  markActive(replica: Replica): void
   readonly logger: Logger
 }
 
@@ -37,18 +37,18 @@ interface Repair {
   /** What was missing at the beginning. Null: not determined yet. */
   pieces: readonly StateSlice[] | null
   /** The piece that is being fetched, and the place behind what has come of it. */
-  at: number
+  pieceIndex: number
   after: SnapshotPosition
   /** The highest collection floor of those that sent records. */
-  floor: Version
+  gcThreshold: Version
   phase: 'fetching' | 'writing' | 'ending'
   /** Names the place in requests. So a late answer counts too, whoever sends it, as long as nothing else has come. */
   id: number
   /** When the last request was sent, and how long its answer may take. Null: it was answered. */
-  asked: { readonly atMs: number; readonly patienceMs: number } | null
+  request: { readonly atMs: number; readonly timeoutMs: number } | null
   /** Number of replicas that did not answer in time or could not help, and of the latter since something came. */
   failures: number
-  refusals: number
+  rejections: number
   progressMs: number
 }
 
@@ -76,14 +76,14 @@ interface Repair {
  * nobody can help for `repairIdleMs`, the replica also asks for a snapshot, and takes what comes first.
  */
 export class StateRepair {
-  readonly #parts: StateRepairParts
+  readonly #deps: StateRepairDeps
   readonly #repairs = new Map<RangeId, Repair>()
   /** Starts at another number after each restart, as answers to earlier questions may still come. */
   #nextId: number
 
-  constructor(parts: StateRepairParts) {
-    this.#parts = parts
-    this.#nextId = (parts.boot % 2 ** 32) * 2 ** 16 + 1
+  constructor(deps: StateRepairDeps) {
+    this.#deps = deps
+    this.#nextId = (deps.incarnation % 2 ** 32) * 2 ** 16 + 1
   }
 
   get isWaiting(): boolean {
@@ -100,51 +100,51 @@ export class StateRepair {
     if (!replica.isRepairable) return
     this.#repairs.set(replica.range, {
       replica,
-      storages: replica.readable,
+      storages: replica.readableStorages,
       pieces: null,
-      at: 0,
+      pieceIndex: 0,
       after: { key: '' as Key, version: NO_VERSION },
-      floor: NO_VERSION,
+      gcThreshold: NO_VERSION,
       phase: 'fetching',
       id: this.#nextId++,
-      asked: null,
+      request: null,
       failures: 0,
-      refusals: 0,
-      progressMs: this.#parts.monotonicMs(),
+      rejections: 0,
+      progressMs: this.#deps.monotonicMs(),
     })
   }
 
   /** Call this regularly. */
-  look(): void {
-    const { limits, mending, monotonicMs } = this.#parts
+  poll(): void {
+    const { limits, finalizer, monotonicMs } = this.#deps
     const nowMs = monotonicMs()
     let open = 0
     for (const [range, repair] of [...this.#repairs]) {
-      const { replica, phase, asked } = repair
+      const { replica, phase, request } = repair
       if (phase === 'writing') open++
       else if (!this.#isCurrent(repair)) this.#repairs.delete(range)
       else if (limits.exceeds('repairsMax', ++open)) repair.progressMs = nowMs
       // Compares it with all replicas, so this is not checked for those that wait.
-      else if (mending.isBarred(replica)) {
+      else if (finalizer.requiresSnapshot(replica)) {
         this.#repairs.delete(range)
-        this.#wantSnapshot(replica)
+        this.#fallBackToSnapshot(replica)
       } else if (phase === 'ending' || !replica.isCheckpointed) continue
       else if (limits.exceeds('repairIdleMs', nowMs - repair.progressMs)) this.#postpone(repair, nowMs)
-      else if (asked === null) this.#goOn(repair)
-      else if (nowMs - asked.atMs >= asked.patienceMs) {
+      else if (request === null) this.#fetchNext(repair)
+      else if (nowMs - request.atMs >= request.timeoutMs) {
         repair.failures++
-        this.#goOn(repair, 2 * asked.patienceMs)
+        this.#fetchNext(repair, 2 * request.timeoutMs)
       }
     }
   }
 
   #isCurrent({ replica, storages }: Repair): boolean {
-    return this.#parts.replicas.get(replica.range) === replica && replica.isRepairable && replica.readable === storages
+    return this.#deps.replicas.get(replica.range) === replica && replica.isRepairable && replica.readableStorages === storages
   }
 
-  #wantSnapshot(replica: Replica): void {
+  #fallBackToSnapshot(replica: Replica): void {
     replica.isBeingRepaired = false
-    this.#parts.touch(replica)
+    this.#deps.markActive(replica)
   }
 
   /** Lets other replicas have their turn. */
@@ -153,32 +153,32 @@ export class StateRepair {
     this.#repairs.delete(replica.range)
     this.#repairs.set(replica.range, repair)
     repair.progressMs = nowMs
-    if (replica.isBeingRepaired) this.#wantSnapshot(replica)
+    if (replica.isBeingRepaired) this.#fallBackToSnapshot(replica)
   }
 
-  #goOn(repair: Repair, patienceMs = ASK_AGAIN_MS): void {
+  #fetchNext(repair: Repair, timeoutMs = FETCH_TIMEOUT_MS): void {
     if (repair.pieces === null) {
-      repair.pieces = this.#parts.mending.missing(repair.replica)
-      repair.at = 0
+      repair.pieces = this.#deps.finalizer.missing(repair.replica)
+      repair.pieceIndex = 0
       repair.after = startOf(repair.pieces[0])
     }
-    const piece = repair.pieces[repair.at]
+    const piece = repair.pieces[repair.pieceIndex]
     if (piece === undefined) this.#end(repair, repair.pieces)
-    else this.#ask(repair, piece, patienceMs)
+    else this.#sendFetch(repair, piece, timeoutMs)
   }
 
-  #ask(repair: Repair, piece: StateSlice, patienceMs: number): void {
+  #sendFetch(repair: Repair, piece: StateSlice, timeoutMs: number): void {
     const { replica, after, id } = repair
-    const others = othersOf(replica)
+    const others = repairSources(replica)
     const other = others[repair.failures % others.length]
     if (other === undefined) return
-    repair.asked = { atMs: this.#parts.monotonicMs(), patienceMs }
+    repair.request = { atMs: this.#deps.monotonicMs(), timeoutMs }
     const { range, clock } = replica
     const what =
       piece.kind === 'records'
         ? { journal: null, end: piece.span.end, upTo: clock }
         : { journal: piece.range, end: null, upTo: piece.to }
-    this.#parts.send(other.node, {
+    this.#deps.send(other.node, {
       type: 'fetchRecords',
       range,
       from: replica.id,
@@ -193,13 +193,13 @@ export class StateRepair {
   asked(node: NodeId, message: FetchRecordsMessage): void {
     const { range, from: to, to: from, id, journal, after, end, upTo } = message
     const answer = (found: FoundRecords | null): void =>
-      this.#parts.send(node, { type: 'fetchedRecords', range, from, to, id, found })
+      this.#deps.send(node, { type: 'fetchedRecords', range, from, to, id, found })
     const source = this.#sourceOf(message)
     if (source === null) return answer(null)
     const { replica, storage, span } = source
-    const { incarnation } = replica
-    const { state, replicas, limits, encodeChunk } = this.#parts
-    const isUnchanged = (): boolean => replicas.get(replica.range) === replica && replica.incarnation === incarnation
+    const { stateEpoch } = replica
+    const { state, replicas, limits, encodeChunk } = this.#deps
+    const isUnchanged = (): boolean => replicas.get(replica.range) === replica && replica.stateEpoch === stateEpoch
     const bytesMax = limits.snapshotChunkBytes
     if (journal !== null) {
       const part = state.gaps.readablePrefix({ kind: 'changeLog', range: journal, from: after.version, to: upTo })
@@ -209,8 +209,8 @@ export class StateRepair {
         const end = more ? found.at(-1)!.timestamp : part.to
         const next = end === upTo ? null : { key: '' as Key, version: end }
         const changeLogs = found.map((record) => ({ range: journal, record }))
-        const floor = journalFrom(floorsOf(replica), NOTHING_HELD)
-        answer({ floor, next, bytes: encodeChunk({ records: [], changeLogs }) })
+        const gcThreshold = changeLogStart(thresholdsOf(replica), NO_PROGRESS)
+        answer({ floor: gcThreshold, next, bytes: encodeChunk({ records: [], changeLogs }) })
       })
     }
     // The range may have been split since: another replica here has the rest.
@@ -223,46 +223,46 @@ export class StateRepair {
       const rest = part.span.end === end ? null : { key: part.span.end!, version: LAST_VERSION }
       const next = more && last !== undefined ? { key: last.key, version: last.version } : rest
       // As of now: what was deleted during the read was below this floor.
-      const floor = floorsOf(replica).collectionFloor
-      answer({ floor, next, bytes: encodeChunk({ records, changeLogs: [] }) })
+      const gcThreshold = thresholdsOf(replica).collectionFloor
+      answer({ floor: gcThreshold, next, bytes: encodeChunk({ records, changeLogs: [] }) })
     })
   }
 
   /** A replica here that has these records, except those that it lacks itself. */
   #sourceOf({ range, journal, after, upTo }: FetchRecordsMessage) {
-    const { replicas } = this.#parts
+    const { replicas } = this.#deps
     for (const replica of replicas.values()) {
-      const isOf = replica.range === range || (journal === null && comesFrom(replica.lineage, range))
-      if (!isOf || replica.clock < upTo) continue
-      const piece = replica.readable.find(({ span }) => journal !== null || contains(span, after.key))
+      const isRelated = replica.range === range || (journal === null && comesFrom(replica.lineage, range))
+      if (!isRelated || replica.clock < upTo) continue
+      const piece = replica.readableStorages.find(({ span }) => journal !== null || contains(span, after.key))
       if (piece !== undefined && !sharesKeys(replica, replicas.values())) return { replica, ...piece }
     }
     return null
   }
 
-  answered({ range, id, found }: FetchedRecordsMessage): void {
+  onFetched({ range, id, found }: FetchedRecordsMessage): void {
     const repair = this.#repairs.get(range)
     if (repair?.id !== id || repair.phase !== 'fetching' || !this.#isCurrent(repair)) return
-    const piece = repair.pieces![repair.at]!
-    const chunk = found === null ? null : this.#parts.decodeChunk(found.bytes)
+    const piece = repair.pieces![repair.pieceIndex]!
+    const chunk = found === null ? null : this.#deps.decodeChunk(found.bytes)
     if (found === null || chunk === null || !isEnough(found, repair, piece)) {
       repair.failures++
       // After all of them, the next round waits for the next call of look().
-      if (++repair.refusals % othersOf(repair.replica).length !== 0) this.#goOn(repair, repair.asked?.patienceMs)
-      else repair.asked = null
+      if (++repair.rejections % repairSources(repair.replica).length !== 0) this.#fetchNext(repair, repair.request?.timeoutMs)
+      else repair.request = null
       return
     }
     repair.phase = 'writing'
     this.#write(repair, { piece, chunk, next: found.next }, () => {
       repair.phase = 'fetching'
       repair.id = this.#nextId++
-      repair.asked = null
-      repair.refusals = 0
-      repair.progressMs = this.#parts.monotonicMs()
-      if (piece.kind === 'records') repair.floor = maxVersion(repair.floor, found.floor)
-      if (found.next === null) repair.after = startOf(repair.pieces![++repair.at])
+      repair.request = null
+      repair.rejections = 0
+      repair.progressMs = this.#deps.monotonicMs()
+      if (piece.kind === 'records') repair.gcThreshold = maxVersion(repair.gcThreshold, found.floor)
+      if (found.next === null) repair.after = startOf(repair.pieces![++repair.pieceIndex])
       else repair.after = found.next
-      if (this.#isCurrent(repair)) this.#goOn(repair)
+      if (this.#isCurrent(repair)) this.#fetchNext(repair)
     })
   }
 
@@ -271,38 +271,38 @@ export class StateRepair {
     { piece, chunk, next }: { piece: StateSlice; chunk: StateChunk; next: SnapshotPosition | null },
     done: () => void,
   ): void {
-    const { state } = this.#parts
+    const { state } = this.#deps
     if (piece.kind === 'changeLog') return state.ingest({ records: [], changeLogs: chunk.changeLogs }, done)
     const { storage, span } = piece
     state.gaps.fill({ storage, span, after, next, upTo: replica.clock, records: chunk.records }, done)
   }
 
   #end(repair: Repair, pieces: readonly StateSlice[]): void {
-    const { replica, floor } = repair
+    const { replica, gcThreshold } = repair
     repair.phase = 'ending'
-    const done = (isMended: boolean): void => {
+    const done = (isRepaired: boolean): void => {
       repair.phase = 'fetching'
       repair.id = this.#nextId++
-      repair.asked = null
+      repair.request = null
       repair.pieces = null
-      if (!isMended) return
+      if (!isRepaired) return
       this.#repairs.delete(replica.range)
-      this.#parts.logger.log('info', 'state repaired', { range: replica.range, gaps: pieces.length })
-      this.#parts.touch(replica)
+      this.#deps.logger.log('info', 'state repaired', { range: replica.range, gaps: pieces.length })
+      this.#deps.markActive(replica)
     }
-    this.#parts.mending.mended({ replica, pieces, floor, done })
+    this.#deps.finalizer.finalize({ replica, pieces, gcThreshold, done })
   }
 }
 
 /** A state that was just repaired has its higher collection floor only in our log until it is used again. */
-function floorsOf({ machine, durable }: Replica): Pick<Bookkeeping, 'sessionFloor' | 'collectionFloor'> {
+function thresholdsOf({ machine, durable }: Replica): Pick<Bookkeeping, 'sessionFloor' | 'collectionFloor'> {
   const { sessionFloor, collectionFloor } = machine.bookkeeping
   return { sessionFloor, collectionFloor: maxVersion(collectionFloor, durable?.collectionFloor ?? NO_VERSION) }
 }
 
 /** Whether the sender had everything that the replica needs. */
-function isEnough({ floor }: FoundRecords, { replica, after }: Repair, { kind }: StateSlice): boolean {
-  return floor <= (kind === 'records' ? replica.clock : after.version)
+function isEnough({ floor: gcThreshold }: FoundRecords, { replica, after }: Repair, { kind }: StateSlice): boolean {
+  return gcThreshold <= (kind === 'records' ? replica.clock : after.version)
 }
 
 function startOf(piece: StateSlice | undefined): SnapshotPosition {

@@ -7,7 +7,7 @@ export interface MembershipView {
   /** The replica's node reports that it has no such replica and would accept a new one instead. */
   isGone(replica: ReplicaId): boolean
   /** The replica has acknowledged something to this leader and still answers. */
-  answers(replica: ReplicaId): boolean
+  isResponsive(replica: ReplicaId): boolean
   /** It answers, has a state, and its log has everything that was committed a moment ago. */
   isCaughtUp(replica: ReplicaId): boolean
 }
@@ -34,29 +34,29 @@ export interface ReplicasChange {
  */
 export function nextChange(view: MembershipView): ReplicasChange | null {
   const { replicas } = view.descriptor
-  if (isJoint(view.descriptor)) return change(view, leave(replicas))
+  if (isJoint(view.descriptor)) return change(view, leaveJoint(replicas))
   const lost = replicas.find(({ replica, role }) => role === 'learner' && view.isGone(replica))
   if (lost !== undefined) return replace(view, lost)
-  const needless = replicas.find((each) => each.role === 'learner' && voterAnswers(view, each.node))
-  if (needless !== undefined) {
-    const rest = replicas.filter((each) => each !== needless)
+  const redundant = replicas.find((each) => each.role === 'learner' && hasResponsiveVoter(view, each.node))
+  if (redundant !== undefined) {
+    const rest = replicas.filter((each) => each !== redundant)
     return change(view, rest)
   }
   const hasLearner = (node: number) => replicas.some((each) => each.role === 'learner' && each.node === node)
   const gone = replicas.find(
     ({ replica, node, role }) =>
-      role === 'voter' && !hasLearner(node) && !view.answers(replica) && view.isGone(replica),
+      role === 'voter' && !hasLearner(node) && !view.isResponsive(replica) && view.isGone(replica),
   )
   if (gone !== undefined) return addLearner(view, gone)
   return promote(view)
 }
 
-function voterAnswers(view: MembershipView, on: NodeId): boolean {
+function hasResponsiveVoter(view: MembershipView, on: NodeId): boolean {
   const { replicas } = view.descriptor
-  return replicas.some(({ replica, node, role }) => node === on && role === 'voter' && view.answers(replica))
+  return replicas.some(({ replica, node, role }) => node === on && role === 'voter' && view.isResponsive(replica))
 }
 
-function leave(replicas: readonly ReplicaDescriptor[]): readonly ReplicaDescriptor[] {
+function leaveJoint(replicas: readonly ReplicaDescriptor[]): readonly ReplicaDescriptor[] {
   return replicas
     .filter(({ role }) => role !== 'outgoing')
     .map((each) => (each.role === 'incoming' ? { ...each, role: 'voter' } : each))

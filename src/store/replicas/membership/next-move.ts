@@ -4,7 +4,7 @@ import { isRepair, type PlacementRule } from '../../../common/base/placement.js'
 import type { MembershipView, ReplicasChange } from './next-change.js'
 
 /** Where a range should be. It names the end and not the way, so a repeated or late order can't remove a second voter. */
-export interface Goal {
+export interface PlacementGoal {
   readonly voters: readonly NodeId[]
   /** Nodes that are to have a learner for good, unless they vote. */
   readonly standbys: readonly NodeId[]
@@ -13,11 +13,11 @@ export interface Goal {
 
 export type MoveView = Omit<MembershipView, 'isGone'> & {
   /** The node has answered an invitation. */
-  isWilling(node: NodeId): boolean
+  acceptedInvite(node: NodeId): boolean
 }
 
 /** The nodes of the goal that have no replica yet. */
-export function newcomers({ replicas }: MoveView['descriptor'], { voters, standbys }: Goal): NodeId[] {
+export function nodesToAdd({ replicas }: MoveView['descriptor'], { voters, standbys }: PlacementGoal): NodeId[] {
   return [...new Set([...voters, ...standbys])].filter((node) => !replicas.some((each) => each.node === node))
 }
 
@@ -25,20 +25,20 @@ export function newcomers({ replicas }: MoveView['descriptor'], { voters, standb
  * The next single step towards the goal, where `nextChange` has none; or null. A new node gets a learner, which enters a
  * joint change with the voter that leaves once it has caught up. Learners that the goal has no use for are dropped.
  */
-export function nextMove(view: MoveView, goal: Goal): ReplicasChange | null {
+export function nextMove(view: MoveView, goal: PlacementGoal): ReplicasChange | null {
   const { replicas, nextReplica } = view.descriptor
   const joint = enterJoint(view, goal)
   if (joint !== null) return { replicas: joint, nextReplica, placed: null }
   const wanted = [...voterNodes(view.descriptor), ...goal.voters, ...goal.standbys]
   const kept = replicas.filter(({ node }) => wanted.includes(node))
   if (kept.length < replicas.length) return { replicas: kept, nextReplica, placed: null }
-  const node = newcomers(view.descriptor, goal).find((each) => view.isWilling(each))
+  const node = nodesToAdd(view.descriptor, goal).find((each) => view.acceptedInvite(each))
   if (node === undefined) return null
   const learner = { replica: nextReplica, node, role: 'learner' } as const
   return { replicas: [...replicas, learner], nextReplica: (nextReplica + 1) as ReplicaId, placed: null }
 }
 
-function enterJoint(view: MoveView, goal: Goal): readonly ReplicaDescriptor[] | null {
+function enterJoint(view: MoveView, goal: PlacementGoal): readonly ReplicaDescriptor[] | null {
   const { replicas } = view.descriptor
   const voters = replicas.filter(({ role }) => role === 'voter')
   const staying = voters.filter(({ node }) => goal.voters.includes(node))
@@ -66,7 +66,7 @@ function isSafe(
 ): boolean {
   const live = (among: readonly ReplicaDescriptor[]) => among.filter(({ replica }) => view.isCaughtUp(replica)).length
   if (!isRepair(rule)) return [...voters, ...next].every(({ replica }) => view.isCaughtUp(replica))
-  if (rule === 'dead' && outgoing.some(({ replica }) => view.answers(replica))) return false
+  if (rule === 'dead' && outgoing.some(({ replica }) => view.isResponsive(replica))) return false
   const hasMajorities = [voters, next].every((among) => 2 * live(among) > among.length)
   return hasMajorities && live(next) >= Math.min(live(voters), next.length)
 }

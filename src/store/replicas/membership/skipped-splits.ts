@@ -6,15 +6,15 @@ import type { Replica } from '../replica.js'
 
 /** The span and generation that a replica had before a snapshot, if that may have skipped splits of its range; else null. */
 export function vacatedBy(id: ReplicaId, { before, after }: { before: Descriptor; after: Descriptor }): VacatedSpan | null {
-  return after.generation === before.generation ? null : heldAsMember(id, before)
+  return after.generation === before.generation ? null : spanIfMember(id, before)
 }
 
 /** The same for a replica that is removed, and will not apply the rest of its range's log. */
 export function vacatedByRemoval(replica: Pick<Replica, 'id' | 'descriptor' | 'vacated'>): VacatedSpan | null {
-  return replica.vacated ?? heldAsMember(replica.id, replica.descriptor)
+  return replica.vacated ?? spanIfMember(replica.id, replica.descriptor)
 }
 
-function heldAsMember(id: ReplicaId, { replicas, span, generation }: Descriptor): VacatedSpan | null {
+function spanIfMember(id: ReplicaId, { replicas, span, generation }: Descriptor): VacatedSpan | null {
   return replicas.some(({ replica }) => replica === id) ? { span, generation } : null
 }
 
@@ -45,24 +45,24 @@ function heldAsMember(id: ReplicaId, { replicas, span, generation }: Descriptor)
  */
 export class SkippedSplits {
   readonly #replicas: ReadonlyMap<RangeId, Replica>
-  readonly #log: Pick<Wal, 'recovered' | 'vacated'>
-  readonly #lowestAllowed: (range: RangeId) => ReplicaId
+  readonly #wal: Pick<Wal, 'recovered' | 'vacated'>
+  readonly #minReplicaId: (range: RangeId) => ReplicaId
 
-  constructor(parts: {
+  constructor(deps: {
     readonly replicas: ReadonlyMap<RangeId, Replica>
-    readonly log: Pick<Wal, 'recovered' | 'vacated'>
-    lowestAllowed(range: RangeId): ReplicaId
+    readonly wal: Pick<Wal, 'recovered' | 'vacated'>
+    minReplicaId(range: RangeId): ReplicaId
   }) {
-    this.#replicas = parts.replicas
-    this.#log = parts.log
-    this.#lowestAllowed = (range) => parts.lowestAllowed(range)
+    this.#replicas = deps.replicas
+    this.#wal = deps.wal
+    this.#minReplicaId = (range) => deps.minReplicaId(range)
   }
 
   /** Whether a split was skipped that may have created this range. */
   mayHaveCreated(range: RangeId): boolean {
     if (this.#hadReplica(range)) return false
     for (const { vacated } of this.#replicas.values()) if (vacated !== null) return true
-    return this.#log.vacated.size > 0
+    return this.#wal.vacated.size > 0
   }
 
   /** Whether a skipped split has created the descriptor's range. False if a replica of that range was ever here, under any id. */
@@ -72,7 +72,7 @@ export class SkippedSplits {
       if (vacated === null || generation <= vacated.generation) continue
       if (overlaps(vacated.span, span) && !overlaps(descriptor.span, span)) return true
     }
-    const isChild = [...this.#log.vacated.values()].some(
+    const isChild = [...this.#wal.vacated.values()].some(
       (parent) => generation > parent.generation && overlaps(parent.span, span),
     )
     // A new learner can wait for a nonce.
@@ -81,6 +81,6 @@ export class SkippedSplits {
 
   /** Removed replicas have left a tombstone. */
   #hadReplica(range: RangeId): boolean {
-    return this.#replicas.has(range) || this.#log.recovered.has(range) || this.#lowestAllowed(range) > 0
+    return this.#replicas.has(range) || this.#wal.recovered.has(range) || this.#minReplicaId(range) > 0
   }
 }

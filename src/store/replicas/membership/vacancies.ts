@@ -1,7 +1,7 @@
 import type { NodeId, ReplicaId } from '../../../common/base/ids.js'
 
 /** A replica counts as gone once its node has reported that for this long. */
-const SURE_AFTER_MS = 1_000
+const CONFIRM_AFTER_MS = 1_000
 /** A report that is not repeated within this time is dropped: a delayed copy of an old answer proves nothing. */
 const STALE_AFTER_MS = 1_000
 
@@ -9,7 +9,7 @@ interface Vacancy {
   readonly node: NodeId
   readonly nonce: number
   readonly sinceMs: number
-  heardMs: number
+  lastReportMs: number
 }
 
 /** The reports on replicas that are gone, as the leader of a range received them in its term. */
@@ -18,17 +18,17 @@ export class Vacancies {
   /** For the ids that this leader assigned: the nonce with which the node will create the replica. */
   readonly #nonces = new Map<ReplicaId, number>()
 
-  heard(replica: ReplicaId, { node, nonce, nowMs }: { node: NodeId; nonce: number; nowMs: number }): void {
+  record(replica: ReplicaId, { node, nonce, nowMs }: { node: NodeId; nonce: number; nowMs: number }): void {
     const known = this.#vacancies.get(replica)
-    const isRepeated = known?.nonce === nonce && known.node === node && nowMs - known.heardMs <= STALE_AFTER_MS
-    if (isRepeated) known.heardMs = nowMs
-    else this.#vacancies.set(replica, { node, nonce, sinceMs: nowMs, heardMs: nowMs })
+    const isRepeated = known?.nonce === nonce && known.node === node && nowMs - known.lastReportMs <= STALE_AFTER_MS
+    if (isRepeated) known.lastReportMs = nowMs
+    else this.#vacancies.set(replica, { node, nonce, sinceMs: nowMs, lastReportMs: nowMs })
   }
 
   isGone(replica: ReplicaId, nowMs: number): boolean {
     const known = this.#vacancies.get(replica)
-    if (known === undefined || nowMs - known.heardMs > STALE_AFTER_MS) return false
-    return nowMs - known.sinceMs >= SURE_AFTER_MS
+    if (known === undefined || nowMs - known.lastReportMs > STALE_AFTER_MS) return false
+    return nowMs - known.sinceMs >= CONFIRM_AFTER_MS
   }
 
   /** The new id replaces one that is gone: the node creates it when it gets the nonce that it sent for the old one. */

@@ -2,7 +2,7 @@ import type { RangeId } from '../../../common/base/ids.js'
 import type { Replica } from '../replica.js'
 
 export const PERIOD_TICKS = 50
-const RESTING_PER_PERIOD = 400
+const ROTATION_SIZE = 400
 
 /**
  * What frequent jobs look at instead of all replicas: those that have had a turn in this second or the last, and by turns
@@ -10,49 +10,49 @@ const RESTING_PER_PERIOD = 400
  */
 export class RecentReplicas {
   readonly #all: ReadonlyMap<RangeId, Replica>
-  #now = new Set<Replica>()
-  #before = new Set<Replica>()
-  #share: Replica[] = []
-  #rest: Iterator<Replica, undefined>
+  #currentPeriod = new Set<Replica>()
+  #previousPeriod = new Set<Replica>()
+  #rotation: Replica[] = []
+  #rotationCursor: Iterator<Replica, undefined>
 
   constructor(all: ReadonlyMap<RangeId, Replica>) {
     this.#all = all
-    this.#rest = all.values()
+    this.#rotationCursor = all.values()
   }
 
-  get areAll(): boolean {
-    return this.#all.size <= RESTING_PER_PERIOD
+  get coversAll(): boolean {
+    return this.#all.size <= ROTATION_SIZE
   }
 
   add(replica: Replica): void {
-    if (!this.areAll) this.#now.add(replica)
+    if (!this.coversAll) this.#currentPeriod.add(replica)
   }
 
   tick(tick: number): void {
     if (tick % PERIOD_TICKS !== 0) return
-    this.#before = this.#now
-    this.#now = new Set()
-    this.#share = []
-    for (let left = this.areAll ? 0 : RESTING_PER_PERIOD; left > 0; left--) {
-      const { value } = this.#rest.next()
-      if (value === undefined) this.#rest = this.#all.values()
-      else this.#share.push(value)
+    this.#previousPeriod = this.#currentPeriod
+    this.#currentPeriod = new Set()
+    this.#rotation = []
+    for (let remaining = this.coversAll ? 0 : ROTATION_SIZE; remaining > 0; remaining--) {
+      const { value } = this.#rotationCursor.next()
+      if (value === undefined) this.#rotationCursor = this.#all.values()
+      else this.#rotation.push(value)
     }
-    for (const replica of this.#share) this.#before.add(replica)
+    for (const replica of this.#rotation) this.#previousPeriod.add(replica)
   }
 
   /** Only those that this period takes by turns: few, even when thousands have just elected. */
-  share(): Iterable<Replica> {
-    return this.areAll ? this.#all.values() : this.#present(this.#share)
+  rotation(): Iterable<Replica> {
+    return this.coversAll ? this.#all.values() : this.#stillRegistered(this.#rotation)
   }
 
   values(): Iterable<Replica> {
-    if (this.areAll) return this.#all.values()
-    for (const replica of this.#now) this.#before.add(replica)
-    return this.#present([...this.#before])
+    if (this.coversAll) return this.#all.values()
+    for (const replica of this.#currentPeriod) this.#previousPeriod.add(replica)
+    return this.#stillRegistered([...this.#previousPeriod])
   }
 
-  #present(replicas: readonly Replica[]): Replica[] {
+  #stillRegistered(replicas: readonly Replica[]): Replica[] {
     return replicas.filter((replica) => this.#all.get(replica.range) === replica)
   }
 }

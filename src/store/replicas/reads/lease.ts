@@ -15,7 +15,7 @@ interface Round {
   readonly wallMs: number
 }
 
-export interface BothClocks {
+export interface LeaseClocks {
   monotonicMs(): number
   wallMs(): number
 }
@@ -31,15 +31,15 @@ export interface BothClocks {
  * not wait for any timeout.
  */
 export class Lease {
-  readonly #clocks: BothClocks
+  readonly #clocks: LeaseClocks
   readonly #leaseMs: number
   #term: Term | null = null
-  #isGivenUp = false
+  #isRevoked = false
   /** Rounds that were sent and may still be confirmed, oldest first. */
-  #open: Round[] = []
-  #held: Round | null = null
+  #unconfirmed: Round[] = []
+  #lastConfirmed: Round | null = null
 
-  constructor(clocks: BothClocks, leaseMs: number) {
+  constructor(clocks: LeaseClocks, leaseMs: number) {
     this.#clocks = clocks
     this.#leaseMs = leaseMs
   }
@@ -49,20 +49,20 @@ export class Lease {
     const term = leading?.term ?? null
     if (term !== this.#term) this.#reset(term)
     if (leading === null) return
-    if (!leading.mayLease) this.#isGivenUp = true
-    if (leading.lastRound > (this.#open.at(-1)?.round ?? this.#held?.round ?? 0)) {
+    if (!leading.mayLease) this.#isRevoked = true
+    if (leading.lastRound > (this.#unconfirmed.at(-1)?.round ?? this.#lastConfirmed?.round ?? 0)) {
       const { lastRound: round } = leading
-      this.#open.push({ round, monotonicMs: this.#clocks.monotonicMs(), wallMs: this.#clocks.wallMs() })
+      this.#unconfirmed.push({ round, monotonicMs: this.#clocks.monotonicMs(), wallMs: this.#clocks.wallMs() })
     }
-    while (this.#open.length > 0 && this.#open[0]!.round <= leading.confirmedRound) this.#held = this.#open.shift()!
+    while (this.#unconfirmed.length > 0 && this.#unconfirmed[0]!.round <= leading.confirmedRound) this.#lastConfirmed = this.#unconfirmed.shift()!
   }
 
   /** Reads both clocks. Call this after the frame with the read has arrived, and never keep the result. */
   isHeld(): boolean {
-    if (this.#held === null || this.#isGivenUp) return false
+    if (this.#lastConfirmed === null || this.#isRevoked) return false
     return (
-      this.#isWithin(this.#clocks.monotonicMs() - this.#held.monotonicMs) &&
-      this.#isWithin(this.#clocks.wallMs() - this.#held.wallMs)
+      this.#isWithin(this.#clocks.monotonicMs() - this.#lastConfirmed.monotonicMs) &&
+      this.#isWithin(this.#clocks.wallMs() - this.#lastConfirmed.wallMs)
     )
   }
 
@@ -72,8 +72,8 @@ export class Lease {
 
   #reset(term: Term | null): void {
     this.#term = term
-    this.#isGivenUp = false
-    this.#open = []
-    this.#held = null
+    this.#isRevoked = false
+    this.#unconfirmed = []
+    this.#lastConfirmed = null
   }
 }

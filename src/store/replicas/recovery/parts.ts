@@ -3,26 +3,26 @@ import type { ReplicaFactory } from '../factory.js'
 import type { KnownNodes } from '../index/known-nodes.js'
 import type { MetaIndex } from '../index/meta-index.js'
 import type { LogTime } from '../log/log-time.js'
-import type { LogWriter } from '../log/log-writer.js'
+import type { WalWriter } from '../log/wal-writer.js'
 import type { PeerMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
-import type { Lifecycle } from '../state/lifecycle.js'
+import type { ReplicaLifecycle } from '../state/lifecycle.js'
 import type { StateSync } from '../state/state-sync.js'
 import type { StoreOptions } from '../store-options.js'
-import type { IdPool } from '../writes/id-pool.js'
+import type { RangeIdPool } from '../writes/range-id-pool.js'
 
 export interface RecoveryParts
-  extends Pick<StoreOptions, 'self' | 'log' | 'state' | 'codec' | 'clock' | 'logger' | 'roster'> {
+  extends Pick<StoreOptions, 'self' | 'wal' | 'state' | 'codec' | 'clock' | 'logger' | 'roster'> {
   readonly replicas: ReadonlyMap<RangeId, Replica>
   readonly index: MetaIndex
   readonly nodes: KnownNodes
-  readonly ids: IdPool
+  readonly ids: RangeIdPool
   readonly time: LogTime
-  readonly writer: LogWriter
+  readonly writer: WalWriter
   readonly stateSync: StateSync
   readonly factory: ReplicaFactory
-  readonly lifecycle: Lifecycle
+  readonly lifecycle: ReplicaLifecycle
   send(to: NodeId, message: PeerMessage): void
-  touch(replica: Replica): void
+  markActive(replica: Replica): void
   wake(): void
 }

@@ -8,9 +8,9 @@ import { counterKey, encodeMeta } from '../../kv/meta.js'
 import type { Bookkeeping } from '../../kv/types.js'
 import type { Entry } from '../../raft/types.js'
 import type { Checkpoint, WalItem } from '../../storage/types.js'
-import { FRESH, NOTHING, unwritten } from '../factory.js'
+import { EMPTY_RAFT_STATE, LOG_START, initialBookkeeping } from '../factory.js'
 import type { Replica } from '../replica.js'
-import { cutStorages } from '../state/storages.js'
+import { clipStorages } from '../state/storages.js'
 import type { RecoveryParts } from './parts.js'
 
 export interface Heir {
@@ -33,8 +33,8 @@ export function refound(
   const founded = heirs.map((heir) => {
     const bookkeeping = bookkeepingOf(parts, { source, heir, next })
     const { replica } = bookkeeping.descriptor.replicas[0]!
-    const own = cutStorages(storages, heir.span)
-    const checkpoint = { replica, bookkeeping, storages: own, applied: NOTHING, truncated: NOTHING }
+    const own = clipStorages(storages, heir.span)
+    const checkpoint = { replica, bookkeeping, storages: own, applied: LOG_START, truncated: LOG_START }
     const entry = heir.range === META_RANGE ? countersEntry(parts, bookkeeping, next) : null
     return { range: heir.range, checkpoint, ...logOf(heir.range, checkpoint, entry) }
   })
@@ -43,16 +43,16 @@ export function refound(
     // The new clock uncovers committed records from an unfinished snapshot, or from before a crash.
     assert(state.tryActivateIngested(storages), 'a removed replica has written after a state sync', source?.range)
     for (const { range, checkpoint, found } of founded) {
-      const replica = factory.recovered(range, found, checkpoint)
+      const replica = factory.fromCheckpoint(range, found, checkpoint)
       parts.lifecycle.add(replica)
       logger.log('warn', 'range recovered', { range, from: source?.range ?? null, keptUpTo: source?.clock ?? null })
-      parts.touch(replica)
+      parts.markActive(replica)
     }
     done()
   }
   if (source !== null) return parts.lifecycle.remove(source, { items, open })
   writer.append(items)
-  writer.after(open)
+  writer.whenDurable(open)
 }
 
 /**
@@ -73,7 +73,7 @@ function bookkeepingOf(
   }
   const now = maxVersion(time.now, versionAt(Math.floor(time.clusterMs ?? clock.wallMs())))
   const floor = nextVersion(maxVersion(now, source?.raft.lastTimestamp ?? NO_VERSION))
-  const empty = unwritten(descriptor)
+  const empty = initialBookkeeping(descriptor)
   const { rangeVersion, digest } = source?.machine.bookkeeping ?? empty
   return { ...empty, rangeVersion, digest, clock: floor, sessionFloor: floor, collectionFloor: floor }
 }
@@ -92,10 +92,10 @@ function countersEntry({ codec }: RecoveryParts, { clock, descriptor }: Bookkeep
 }
 
 /** What begins the log of a new range, and what a start would find of it. */
-function logOf(range: RangeId, checkpoint: Checkpoint, entry: Entry | null): { items: WalItem[]; found: typeof FRESH } {
+function logOf(range: RangeId, checkpoint: Checkpoint, entry: Entry | null): { items: WalItem[]; found: typeof EMPTY_RAFT_STATE } {
   const items: WalItem[] = [{ kind: 'checkpoint', range, checkpoint }]
-  if (entry === null) return { items, found: FRESH }
-  const hardState = { ...FRESH.hardState, term: entry.term }
+  if (entry === null) return { items, found: EMPTY_RAFT_STATE }
+  const hardState = { ...EMPTY_RAFT_STATE.hardState, term: entry.term }
   return {
     items: [
       // The meta range keeps its id, so the log may have remains of it.
@@ -104,6 +104,6 @@ function logOf(range: RangeId, checkpoint: Checkpoint, entry: Entry | null): { i
       { kind: 'hardState', range, hardState },
       { kind: 'entries', range, entries: [entry] },
     ],
-    found: { ...FRESH, hardState, lastIndex: entry.index, lastTerm: entry.term, lastTimestamp: entry.timestamp },
+    found: { ...EMPTY_RAFT_STATE, hardState, lastIndex: entry.index, lastTerm: entry.term, lastTimestamp: entry.timestamp },
   }
 }

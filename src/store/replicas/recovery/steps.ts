@@ -48,10 +48,10 @@ function unchanged(parts: RecoveryParts, { range, replica: id, reach }: Surveyed
 }
 
 function replay(parts: RecoveryParts, replica: Replica, { reach }: Surveyed): void {
-  replica.takeTicks()
+  replica.syncTicks()
   replica.raft.stepDown()
   replica.raft.learnCommitted([reach])
-  parts.touch(replica)
+  parts.markActive(replica)
 }
 
 /** Whether the source has all keys of the new range, with its whole log applied, and no other replica here has any. */
@@ -87,7 +87,7 @@ function withIds(
         heirs.push({ range, span })
         add()
       },
-      refuse: () => done(null),
+      reject: () => done(null),
     })
     if (!isTaken) done(null)
   }

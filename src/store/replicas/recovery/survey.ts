@@ -11,13 +11,13 @@ export function surveyOf(replica: Replica, parts: RecoveryParts): ReplicaSurvey 
     descriptor,
     voters: [raft.configuration.voters, raft.configuration.outgoing].filter((set) => set.length > 0),
     state: stateOf(replica),
-    serves: replica.leads && raft.isReadyToServe(),
+    serves: replica.isLeader && raft.isReadyToServe(),
     clock,
     truncated,
     applied,
     reach: reachOf(replica, parts),
     last: { index: raft.lastIndex, term: raft.termAt(raft.lastIndex) },
-    isLogDamaged: parts.log.corruptIndexes(range).some((index) => index > applied),
+    isLogDamaged: parts.wal.corruptIndexes(range).some((index) => index > applied),
   }
 }
 
@@ -27,25 +27,25 @@ function stateOf(replica: Replica): ReplicaSurvey['state'] {
   return replica.isBeingRepaired ? 'repairing' : 'damaged'
 }
 
-export function reachOf(replica: Replica, { log }: RecoveryParts): LogPlace {
+export function reachOf(replica: Replica, { wal }: RecoveryParts): LogPlace {
   const { range, raft, applied } = replica
-  const damaged = log.corruptIndexes(range).find((index) => index > applied) ?? Number.POSITIVE_INFINITY
+  const damaged = wal.corruptIndexes(range).find((index) => index > applied) ?? Number.POSITIVE_INFINITY
   const end = replica.hasState ? Math.min(damaged, raft.status().persisted + 1) : applied
   const index = Math.max(applied, end - 1) as LogIndex
   return { index, term: raft.termAt(index) }
 }
 
 /** The highest ids that this node has come across. */
-export function highestIds({ replicas, index, log, ids, nodes }: RecoveryParts): Ids {
+export function highestIds({ replicas, index, wal, ids, nodes }: RecoveryParts): Ids {
   const own = [...replicas.values()].map(({ descriptor }) => descriptor)
   const descriptors = [...own, ...index.all]
-  const ranges = [...descriptors.map(({ range }) => range), ...log.recovered.keys(), ...log.tombstones.keys()]
+  const ranges = [...descriptors.map(({ range }) => range), ...wal.recovered.keys(), ...wal.tombstones.keys()]
   const meta = replicas.get(META_RANGE)
   return {
     node: highest([...nodes.all, ...index.nodes].map(({ node }) => node)) as NodeId,
     range: highest([...ranges, ...ids.unused]) as RangeId,
     generation: highest(descriptors.map(({ generation }) => generation)) as Generation,
-    metaReplica: highest([meta?.id, meta?.descriptor.nextReplica, log.tombstones.get(META_RANGE)]) as ReplicaId,
+    metaReplica: highest([meta?.id, meta?.descriptor.nextReplica, wal.tombstones.get(META_RANGE)]) as ReplicaId,
   }
 }
 

@@ -4,27 +4,27 @@ import { LAST_VERSION, maxVersion } from '../../../common/base/version.js'
 import { pastOf } from '../../kv/lineage.js'
 import type { Bookkeeping } from '../../kv/types.js'
 import type { Checkpoint, SnapshotPosition, StateSlice } from '../../storage/types.js'
-import type { Held } from '../ports.js'
+import type { SnapshotProgress } from '../ports.js'
 
-export type JournalPiece = StateSlice & { readonly kind: 'changeLog' }
+export type ChangeLogPiece = StateSlice & { readonly kind: 'changeLog' }
 
 /**
  * The journal records from which a range's sessions are rebuilt: its own and those of the ranges it was split from,
  * above the session floor.
  */
-export function sessionJournal(bookkeeping: Bookkeeping): readonly JournalPiece[] {
-  return journalAbove(bookkeeping, below(bookkeeping.sessionFloor))
+export function sessionChangeLog(bookkeeping: Bookkeeping): readonly ChangeLogPiece[] {
+  return changeLogAbove(bookkeeping, below(bookkeeping.sessionFloor))
 }
 
 /** An outcome exactly at the floor is still remembered. */
-function below(floor: Version): Version {
-  return Math.max(floor - 1, NO_VERSION) as Version
+function below(threshold: Version): Version {
+  return Math.max(threshold - 1, NO_VERSION) as Version
 }
 
 /** The journal records after `above` of the range and of those it was split from, oldest first. */
-export function journalAbove(bookkeeping: Bookkeeping, above: Version): readonly JournalPiece[] {
+export function changeLogAbove(bookkeeping: Bookkeeping, above: Version): readonly ChangeLogPiece[] {
   const { descriptor, clock } = bookkeeping
-  const pieces: JournalPiece[] = []
+  const pieces: ChangeLogPiece[] = []
   let from = above
   for (const { range, to } of [...pastOf(bookkeeping), { range: descriptor.range, to: clock }]) {
     if (to > from) pieces.push({ kind: 'changeLog', range, from, to })
@@ -36,13 +36,13 @@ export function journalAbove(bookkeeping: Bookkeeping, above: Version): readonly
 /** Sorts before all keys, as those start with a key space. */
 const BEFORE_ALL: SnapshotPosition = { key: '' as Key, version: LAST_VERSION }
 
-export const NOTHING_HELD: Held = { upTo: NO_VERSION, after: BEFORE_ALL }
+export const NO_PROGRESS: SnapshotProgress = { upTo: NO_VERSION, after: BEFORE_ALL }
 
-export function holdsKeys({ after }: Held): boolean {
+export function includesKeys({ after }: SnapshotProgress): boolean {
   return after === null || after.key > BEFORE_ALL.key
 }
 
-export function isSame(a: Held, b: Held): boolean {
+export function isSameProgress(a: SnapshotProgress, b: SnapshotProgress): boolean {
   return a.upTo === b.upTo && a.after?.key === b.after?.key && a.after?.version === b.after?.version
 }
 
@@ -50,8 +50,8 @@ export function isSame(a: Held, b: Held): boolean {
  * Whether a replica that has `held` can be brought to this state by sending only what was written since. That needs all
  * versions above `held.upTo`, tombstones included; they are complete if the collection floor is not above it.
  */
-export function leadsTo(held: Held, { collectionFloor, clock }: Bookkeeping): boolean {
-  return held.upTo <= clock && (held.upTo >= collectionFloor || !holdsKeys(held))
+export function canResumeFrom(progress: SnapshotProgress, { collectionFloor, clock }: Bookkeeping): boolean {
+  return progress.upTo <= clock && (progress.upTo >= collectionFloor || !includesKeys(progress))
 }
 
 /**
@@ -60,20 +60,20 @@ export function leadsTo(held: Held, { collectionFloor, clock }: Bookkeeping): bo
  * journal is sent as far back as old versions are kept, not only as sessions need it: so the receiver can later send
  * others only what was written since.
  */
-export function piecesOf(
+export function snapshotPieces(
   bookkeeping: Bookkeeping,
   storages: Checkpoint['storages'],
-  held: Held,
+  progress: SnapshotProgress,
 ): readonly StateSlice[] {
-  const journal = journalAbove(bookkeeping, journalFrom(bookkeeping, held))
+  const changeLog = changeLogAbove(bookkeeping, changeLogStart(bookkeeping, progress))
   const records = storages.map(({ storage, span }): StateSlice => ({ kind: 'records', storage, span }))
-  return held.after === null ? journal : [...journal, ...records]
+  return progress.after === null ? changeLog : [...changeLog, ...records]
 }
 
 /** The journal is sent from after this version on. */
-export function journalFrom(
+export function changeLogStart(
   { sessionFloor, collectionFloor }: Pick<Bookkeeping, 'sessionFloor' | 'collectionFloor'>,
-  { upTo }: Held,
+  { upTo }: SnapshotProgress,
 ): Version {
   return maxVersion(upTo, below(sessionFloor < collectionFloor ? sessionFloor : collectionFloor))
 }

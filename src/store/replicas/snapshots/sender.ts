@@ -10,12 +10,12 @@ import type {
   SnapshotChunkMessage,
   SnapshotOfferMessage,
   SnapshotPullMessage,
-  SnapshotRefusedMessage,
+  SnapshotRejectedMessage,
 } from '../ports.js'
 import type { Replica } from '../replica.js'
-import { costOf, type Pace } from './pace.js'
-import { isSame, leadsTo, NOTHING_HELD } from './plan.js'
-import { type Cursor, SnapshotReader } from './reader.js'
+import { chunkCost, type SnapshotThrottle } from './throttle.js'
+import { isSameProgress, canResumeFrom, NO_PROGRESS } from './plan.js'
+import { type SnapshotCursor, SnapshotReader } from './reader.js'
 import { TokenBucket } from './token-bucket.js'
 import { hasSlot, URGENCY, urgencyOf } from './urgency.js'
 
@@ -31,26 +31,26 @@ const CATCH_UP_MS = 10_000
  * After the last chunk the receiver has to make everything durable before it answers, so it gets this many times the
  * usual timeout.
  */
-const LAST_CHUNK_PATIENCE = 6
+const LAST_CHUNK_TIMEOUT_FACTOR = 6
 /** A range that has not committed its open entries for this long may be waiting for the receiver. */
 const STALLED_MS = 1_000
 
-export interface SenderParts {
+export interface SnapshotSenderDeps {
   /** Identifies this start of the node. */
-  readonly boot: BootId
+  readonly incarnation: BootId
   readonly state: Pick<StateStore, 'readSnapshot' | 'readChangeLog' | 'readRecordsById'>
   encodeChunk(chunk: StateChunk): Uint8Array
   send(to: NodeId, message: PeerMessage): void
   monotonicMs(): number
-  touch(replica: Replica): void
+  markActive(replica: Replica): void
   readonly logger: Logger
   readonly metrics: Pick<Metrics, 'count'>
   readonly limits: Limits
-  readonly pace: Pace
+  readonly throttle: SnapshotThrottle
 }
 
 /** A snapshot that is being sent. The receiver pulls it: each chunk is read when it is requested, and only one is in memory. */
-interface Outgoing {
+interface OutgoingSnapshot {
   readonly replica: Replica
   readonly to: ReplicaId
   readonly node: NodeId
@@ -59,7 +59,7 @@ interface Outgoing {
   /** Null: the receiver has not reported yet what it has. */
   reader: SnapshotReader | null
   readonly startedMs: number
-  touchedMs: number
+  lastActivityMs: number
   offeredMs: number
   /**
    * The last chunk that was read, kept for repeated pulls. It must not be read again: a deletion that started earlier
@@ -67,14 +67,14 @@ interface Outgoing {
    */
   chunk: SnapshotChunkMessage | null
   /** Start of the following chunk; null: the beginning. */
-  next: Cursor | null
+  next: SnapshotCursor | null
   /** Sequence of a pull that waits for the rate limit. */
-  wanted: number | null
+  pendingPull: number | null
   /** When a pull was last taken up. */
   servedMs: number
-  receiverHasCallers: boolean
+  receiverHasClientLoad: boolean
   /** Since when the range is seen with open entries at this commit index. */
-  open: { readonly commit: LogIndex; readonly sinceMs: number } | null
+  uncommitted: { readonly commit: LogIndex; readonly sinceMs: number } | null
   /** Decided only in `look`: on an overloaded node two looks may be more than STALLED_MS apart. */
   isStalled: boolean
 }
@@ -99,10 +99,10 @@ interface CatchingUp {
  * `snapshotMsMax` one of the current state takes its place, and continues from what the receiver has.
  */
 export class SnapshotSender {
-  readonly #parts: SenderParts
-  readonly #outgoing = new Map<number, Outgoing>()
+  readonly #deps: SnapshotSenderDeps
+  readonly #outgoing = new Map<number, OutgoingSnapshot>()
   /** Snapshots from which a chunk is being read. They may have ended already. */
-  readonly #reading = new Set<Outgoing>()
+  readonly #reading = new Set<OutgoingSnapshot>()
   readonly #bucket: TokenBucket
   #catchingUp: CatchingUp[] = []
   /**
@@ -111,17 +111,17 @@ export class SnapshotSender {
    */
   #nextId: number
 
-  constructor(parts: SenderParts) {
-    this.#parts = parts
-    this.#nextId = (parts.boot % 2 ** 32) * 2 ** 16 + 1
+  constructor(deps: SnapshotSenderDeps) {
+    this.#deps = deps
+    this.#nextId = (deps.incarnation % 2 ** 32) * 2 ** 16 + 1
     this.#bucket = new TokenBucket({
-      perSecond: parts.limits.snapshotBytesPerSecond,
+      perSecond: deps.limits.snapshotBytesPerSecond,
       burstMs: 1_000,
-      nowMs: parts.monotonicMs(),
+      nowMs: deps.monotonicMs(),
     })
   }
 
-  get open(): number {
+  get activeCount(): number {
     return this.#outgoing.size
   }
 
@@ -130,31 +130,31 @@ export class SnapshotSender {
   }
 
   /** A pull waits for a rate limit. */
-  get isHeldBack(): boolean {
-    for (const { wanted } of this.#outgoing.values()) if (wanted !== null) return true
+  get isThrottled(): boolean {
+    for (const { pendingPull } of this.#outgoing.values()) if (pendingPull !== null) return true
     return false
   }
 
   /** Call this at every tick while `isHeldBack`, so that chunks leave evenly. */
-  goOn(): void {
+  resumeThrottled(): void {
     for (const outgoing of this.#outgoing.values()) this.#maybeSendNext(outgoing)
   }
 
   /** The storages that are being read. They must be kept even if their replicas are gone. */
   get storages(): Checkpoint['storages'] {
-    return this.#read.flatMap(({ storages }) => storages)
+    return this.#inUse.flatMap(({ storages }) => storages)
   }
 
   /** The bookkeeping of the states that are being sent: what they need must not be collected. */
-  get needs(): readonly Bookkeeping[] {
-    return this.#read.map(({ offer }) => offer.bookkeeping)
+  get pinnedStates(): readonly Bookkeeping[] {
+    return this.#inUse.map(({ offer }) => offer.bookkeeping)
   }
 
   /**
    * Includes snapshots that have ended while a chunk is still being read: a record that is named in the journal but
    * missing would count as damage.
    */
-  get #read(): readonly Outgoing[] {
+  get #inUse(): readonly OutgoingSnapshot[] {
     return [...new Set([...this.#outgoing.values(), ...this.#reading])]
   }
 
@@ -165,7 +165,7 @@ export class SnapshotSender {
   start(replica: Replica, to: ReplicaId): void {
     this.#supersede(replica, to)
     const node = replica.nodeOf(to)
-    const { limits } = this.#parts
+    const { limits } = this.#deps
     const isFull = !hasSlot(urgencyOf(replica, to, limits), this.#outgoing, { limits, limit: 'snapshotsOutMax' })
     if (node === null || !replica.hasState || isFull) replica.raft.snapshotSent(to, null)
     else this.#offer(replica, to, node)
@@ -175,15 +175,15 @@ export class SnapshotSender {
    * The new offer is sent instead of the next chunk, so it finds the receiver waiting, and takes over the slot at both ends.
    * If it had to queue up again, what has arrived could be too old to continue by its turn.
    */
-  #renew({ replica, to, node, offer }: Outgoing): void {
+  #renew({ replica, to, node, offer }: OutgoingSnapshot): void {
     const peer = progressOf(replica, to)
     const isWanted = peer?.state === 'snapshot' || peer?.needsSnapshot
     if (!isWanted || replica.raft.term !== offer.term || !replica.hasState) return this.#end(offer.id, 'failed')
     // It may have an extra slot that it no longer deserves.
-    if (urgencyOf(replica, to, this.#parts.limits) < offer.urgency) return this.#end(offer.id, 'failed')
+    if (urgencyOf(replica, to, this.#deps.limits) < offer.urgency) return this.#end(offer.id, 'failed')
     this.#supersede(replica, to)
     this.#offer(replica, to, node)
-    this.#parts.touch(replica)
+    this.#deps.markActive(replica)
   }
 
   #offer(replica: Replica, to: ReplicaId, node: NodeId): void {
@@ -200,9 +200,9 @@ export class SnapshotSender {
       entryTerm: replica.appliedTerm,
       timestamp: bookkeeping.clock,
       bookkeeping,
-      urgency: urgencyOf(replica, to, this.#parts.limits),
+      urgency: urgencyOf(replica, to, this.#deps.limits),
     }
-    const nowMs = this.#parts.monotonicMs()
+    const nowMs = this.#deps.monotonicMs()
     this.#outgoing.set(id, {
       replica,
       to,
@@ -211,17 +211,17 @@ export class SnapshotSender {
       storages: replica.storages,
       reader: null,
       startedMs: nowMs,
-      touchedMs: nowMs,
+      lastActivityMs: nowMs,
       offeredMs: nowMs,
       chunk: null,
       next: null,
-      wanted: null,
+      pendingPull: null,
       servedMs: nowMs,
-      receiverHasCallers: false,
-      open: null,
+      receiverHasClientLoad: false,
+      uncommitted: null,
       isStalled: false,
     })
-    this.#parts.send(node, offer)
+    this.#deps.send(node, offer)
   }
 
   /**
@@ -233,27 +233,27 @@ export class SnapshotSender {
     for (const [id, outgoing] of this.#outgoing) {
       if (outgoing.replica !== replica || outgoing.to !== to) continue
       this.#outgoing.delete(id)
-      this.#parts.metrics.count('snapshots_total', 1, 'out failed')
+      this.#deps.metrics.count('snapshots_total', 1, 'out failed')
     }
   }
 
-  pulled(from: NodeId, message: SnapshotPullMessage): void {
+  onPull(from: NodeId, message: SnapshotPullMessage): void {
     const outgoing = this.#find(from, message)
-    if (outgoing === null) return this.#refuse(from, message, 'the sender knows of no such snapshot')
+    if (outgoing === null) return this.#reject(from, message, 'the sender knows of no such snapshot')
     const { sequence } = message
     const last = sequenceOf(outgoing)
     if (sequence === 1 && last > 1 && isAllRead(outgoing)) {
-      this.#refuse(from, message, 'the receiver lost what it had of it')
+      this.#reject(from, message, 'the receiver lost what it had of it')
       return this.#end(message.id, 'failed')
     }
-    outgoing.touchedMs = this.#parts.monotonicMs()
+    outgoing.lastActivityMs = this.#deps.monotonicMs()
     if (sequence === last + 1 && isAllRead(outgoing)) return this.#end(message.id, 'done')
-    const ageMs = outgoing.touchedMs - outgoing.startedMs
-    if (sequence === last + 1 && this.#parts.limits.exceeds('snapshotMsMax', ageMs)) return this.#renew(outgoing)
+    const ageMs = outgoing.lastActivityMs - outgoing.startedMs
+    if (sequence === last + 1 && this.#deps.limits.exceeds('snapshotMsMax', ageMs)) return this.#renew(outgoing)
     if (sequence === 0 || sequence < last || sequence > last + 1) return
     if (sequence === 1 && !this.#maybeBegin(outgoing, message)) return
-    outgoing.wanted = sequence
-    outgoing.receiverHasCallers = message.hasCallers
+    outgoing.pendingPull = sequence
+    outgoing.receiverHasClientLoad = message.hasCallers
     this.#maybeSendNext(outgoing)
   }
 
@@ -261,51 +261,51 @@ export class SnapshotSender {
    * If what the receiver has differs from what it reported first, it lost it or got more. Then this snapshot ends, and
    * a new one starts from there.
    */
-  #maybeBegin(outgoing: Outgoing, pull: SnapshotPullMessage): boolean {
+  #maybeBegin(outgoing: OutgoingSnapshot, pull: SnapshotPullMessage): boolean {
     const { offer, storages, reader } = outgoing
     const { bookkeeping } = offer
-    const held = pull.held ?? NOTHING_HELD
-    if (reader === null ? !leadsTo(held, bookkeeping) : !isSame(held, reader.since)) {
-      this.#refuse(outgoing.node, pull, 'it does not go on from what the receiver has')
+    const progress = pull.held ?? NO_PROGRESS
+    if (reader === null ? !canResumeFrom(progress, bookkeeping) : !isSameProgress(progress, reader.since)) {
+      this.#reject(outgoing.node, pull, 'it does not go on from what the receiver has')
       this.#end(offer.id, 'failed')
       return false
     }
-    const { pace, limits } = this.#parts
+    const { throttle, limits } = this.#deps
     const bytesMax = () =>
-      this.#isPaced(outgoing) ? pace.chunkBytes(this.#isRepair(outgoing)) : limits.snapshotChunkBytes
-    outgoing.reader ??= new SnapshotReader(this.#parts.state, { bookkeeping, storages, held, bytesMax })
+      this.#shouldThrottle(outgoing) ? throttle.chunkBytes(this.#isRepair(outgoing)) : limits.snapshotChunkBytes
+    outgoing.reader ??= new SnapshotReader(this.#deps.state, { bookkeeping, storages, progress, bytesMax })
     return true
   }
 
-  #refuse(node: NodeId, { range, id, from, to }: SnapshotPullMessage, reason: string): void {
-    this.#parts.send(node, { type: 'snapshotRefused', range, from: to, to: from, id, reason })
+  #reject(node: NodeId, { range, id, from, to }: SnapshotPullMessage, reason: string): void {
+    this.#deps.send(node, { type: 'snapshotRefused', range, from: to, to: from, id, reason })
   }
 
-  refused(from: NodeId, message: SnapshotRefusedMessage): void {
+  onRejected(from: NodeId, message: SnapshotRejectedMessage): void {
     if (this.#find(from, message) === null) return
-    this.#parts.logger.log('info', 'snapshot refused', { range: message.range, to: from, reason: message.reason })
+    this.#deps.logger.log('info', 'snapshot refused', { range: message.range, to: from, reason: message.reason })
     this.#end(message.id, 'refused')
   }
 
-  #find(from: NodeId, message: { range: RangeId; from: ReplicaId; to: ReplicaId; id: number }): Outgoing | null {
+  #find(from: NodeId, message: { range: RangeId; from: ReplicaId; to: ReplicaId; id: number }): OutgoingSnapshot | null {
     const found = this.#outgoing.get(message.id)
     if (found === undefined || found.node !== from || found.to !== message.from) return null
     return found.replica.range === message.range && found.replica.id === message.to ? found : null
   }
 
-  #maybeSendNext(outgoing: Outgoing): void {
-    const { wanted, chunk, reader } = outgoing
-    if (wanted === null || reader === null || this.#reading.has(outgoing)) return
-    const { pace, limits, monotonicMs } = this.#parts
-    if (!this.#bucket.hasSome(monotonicMs())) return limits.met('snapshotBytesPerSecond')
-    const isPaced = this.#isPaced(outgoing)
-    if (isPaced && !pace.out.hasSome(monotonicMs())) return limits.met('snapshotPacedBytesPerSecond')
-    if (isPaced && monotonicMs() - outgoing.servedMs < pace.backoff.pauseMs && !this.#isRepair(outgoing)) return
+  #maybeSendNext(outgoing: OutgoingSnapshot): void {
+    const { pendingPull, chunk, reader } = outgoing
+    if (pendingPull === null || reader === null || this.#reading.has(outgoing)) return
+    const { throttle, limits, monotonicMs } = this.#deps
+    if (!this.#bucket.hasTokens(monotonicMs())) return limits.met('snapshotBytesPerSecond')
+    const shouldThrottle = this.#shouldThrottle(outgoing)
+    if (shouldThrottle && !throttle.out.hasTokens(monotonicMs())) return limits.met('snapshotPacedBytesPerSecond')
+    if (shouldThrottle && monotonicMs() - outgoing.servedMs < throttle.backoff.pauseMs && !this.#isRepair(outgoing)) return
     outgoing.servedMs = monotonicMs()
-    outgoing.wanted = null
-    if (chunk !== null && wanted === chunk.sequence) return this.#send(outgoing, chunk)
+    outgoing.pendingPull = null
+    if (chunk !== null && pendingPull === chunk.sequence) return this.#send(outgoing, chunk)
     // A pull that was repeated may arrive when the following chunk has been read already.
-    if (wanted !== sequenceOf(outgoing) + 1) return
+    if (pendingPull !== sequenceOf(outgoing) + 1) return
     this.#reading.add(outgoing)
     reader.read(outgoing.next ?? reader.start, (read) => {
       this.#reading.delete(outgoing)
@@ -314,7 +314,7 @@ export class SnapshotSender {
       const { range, from, to, id } = outgoing.offer
       if (read === null) {
         // An only copy is offered again and again, and would keep its slot at the receiver for ever.
-        this.#parts.send(outgoing.node, {
+        this.#deps.send(outgoing.node, {
           type: 'snapshotRefused',
           range,
           from,
@@ -324,21 +324,21 @@ export class SnapshotSender {
         })
         return this.#end(id, 'failed')
       }
-      const bytes = this.#parts.encodeChunk(read.chunk)
-      const cost = isPaced ? costOf(read.chunk, bytes.length, this.#isRepair(outgoing)) : 0
-      pace.out.take(cost)
+      const bytes = this.#deps.encodeChunk(read.chunk)
+      const cost = shouldThrottle ? chunkCost(read.chunk, bytes.length, this.#isRepair(outgoing)) : 0
+      throttle.out.take(cost)
       outgoing.next = read.next
-      if (!read.last) this.#parts.limits.met('snapshotChunkBytes')
-      const places = { since: reader.since, held: reader.heldAt(read.next) }
+      if (!read.last) this.#deps.limits.met('snapshotChunkBytes')
+      const positions = { since: reader.since, held: reader.progressAt(read.next) }
       outgoing.chunk = {
         type: 'snapshotChunk',
         range,
         from,
         to,
         id,
-        sequence: wanted,
+        sequence: pendingPull,
         last: read.last,
-        ...places,
+        ...positions,
         cost,
         bytes,
       }
@@ -347,40 +347,40 @@ export class SnapshotSender {
   }
 
   /** Changes are never paced: they must be sent faster than they are written, or the receiver would never catch up. */
-  #isPaced({ offer, reader, next, receiverHasCallers, isStalled }: Outgoing): boolean {
-    const { pace } = this.#parts
+  #shouldThrottle({ offer, reader, next, receiverHasClientLoad, isStalled }: OutgoingSnapshot): boolean {
+    const { throttle } = this.#deps
     if (reader?.isInChanges(next ?? reader.start) || isStalled) return false
-    return offer.urgency < URGENCY.outage && (pace.hasCallers || receiverHasCallers)
+    return offer.urgency < URGENCY.outage && (throttle.hasClientLoad || receiverHasClientLoad)
   }
 
   /** Asked for each chunk: a move becomes a repair when another replica is lost meanwhile. */
-  #isRepair({ replica, to }: Outgoing): boolean {
-    return urgencyOf(replica, to, this.#parts.limits) > URGENCY.move
+  #isRepair({ replica, to }: OutgoingSnapshot): boolean {
+    return urgencyOf(replica, to, this.#deps.limits) > URGENCY.move
   }
 
-  #send(outgoing: Outgoing, chunk: SnapshotChunkMessage): void {
+  #send(outgoing: OutgoingSnapshot, chunk: SnapshotChunkMessage): void {
     this.#bucket.take(chunk.bytes.length)
-    this.#parts.metrics.count('snapshot_bytes_total', chunk.bytes.length, 'out')
-    this.#parts.send(outgoing.node, chunk)
-    this.#parts.touch(outgoing.replica)
+    this.#deps.metrics.count('snapshot_bytes_total', chunk.bytes.length, 'out')
+    this.#deps.send(outgoing.node, chunk)
+    this.#deps.markActive(outgoing.replica)
   }
 
   /** Call this regularly: repeats offers, continues when the rate limit allows it, and ends snapshots that make no progress. */
-  look(): void {
-    const nowMs = this.#parts.monotonicMs()
-    const { limits } = this.#parts
+  poll(): void {
+    const nowMs = this.#deps.monotonicMs()
+    const { limits } = this.#deps
     if (this.#catchingUp.length > 0) this.#catchingUp = this.#catchingUp.filter((each) => isCatchingUp(each, nowMs))
     for (const [id, outgoing] of this.#outgoing) {
       const { commit, lastIndex } = outgoing.replica.raft
-      if (commit === lastIndex) outgoing.open = null
-      else if (commit !== outgoing.open?.commit) outgoing.open = { commit, sinceMs: nowMs }
-      outgoing.isStalled = outgoing.open !== null && nowMs - outgoing.open.sinceMs > STALLED_MS
-      const idleMs = (nowMs - outgoing.touchedMs) / (isAllRead(outgoing) ? LAST_CHUNK_PATIENCE : 1)
-      if (isAllRead(outgoing) && isThere(outgoing)) this.#end(id, 'done')
+      if (commit === lastIndex) outgoing.uncommitted = null
+      else if (commit !== outgoing.uncommitted?.commit) outgoing.uncommitted = { commit, sinceMs: nowMs }
+      outgoing.isStalled = outgoing.uncommitted !== null && nowMs - outgoing.uncommitted.sinceMs > STALLED_MS
+      const idleMs = (nowMs - outgoing.lastActivityMs) / (isAllRead(outgoing) ? LAST_CHUNK_TIMEOUT_FACTOR : 1)
+      if (isAllRead(outgoing) && isInstalled(outgoing)) this.#end(id, 'done')
       else if (limits.exceeds('snapshotIdleMs', idleMs)) this.#end(id, 'failed')
-      else if (!this.#reading.has(outgoing) && isToBeOfferedAgain(outgoing, nowMs)) {
+      else if (!this.#reading.has(outgoing) && shouldRepeatOffer(outgoing, nowMs)) {
         outgoing.offeredMs = nowMs
-        this.#parts.send(outgoing.node, outgoing.offer)
+        this.#deps.send(outgoing.node, outgoing.offer)
       } else this.#maybeSendNext(outgoing)
     }
   }
@@ -389,17 +389,17 @@ export class SnapshotSender {
     const outgoing = this.#outgoing.get(id)
     if (outgoing === undefined) return
     this.#outgoing.delete(id)
-    this.#parts.metrics.count('snapshots_total', 1, `out ${outcome}`)
+    this.#deps.metrics.count('snapshots_total', 1, `out ${outcome}`)
     const { replica, to, offer } = outgoing
     const { index } = offer
     const done = outcome === 'done'
     if (done) {
-      const untilMs = this.#parts.monotonicMs() + CATCH_UP_MS
+      const untilMs = this.#deps.monotonicMs() + CATCH_UP_MS
       this.#catchingUp.push({ replica, to, index, last: replica.raft.lastIndex, untilMs })
     }
-    replica.takeTicks()
+    replica.syncTicks()
     replica.raft.snapshotSent(to, done ? { index } : null)
-    this.#parts.touch(replica)
+    this.#deps.markActive(replica)
   }
 
   /** The connection to a node was lost. The node may have restarted, and then it no longer has what it was sent. */
@@ -430,21 +430,21 @@ export class SnapshotSender {
 }
 
 /** Sequence of the last chunk read; 0 if none was. */
-function sequenceOf({ chunk }: Outgoing): number {
+function sequenceOf({ chunk }: OutgoingSnapshot): number {
   return chunk?.sequence ?? 0
 }
 
-function isAllRead({ chunk }: Outgoing): boolean {
+function isAllRead({ chunk }: OutgoingSnapshot): boolean {
   return chunk?.last === true
 }
 
-function isToBeOfferedAgain({ chunk, offeredMs, touchedMs }: Outgoing, nowMs: number): boolean {
+function shouldRepeatOffer({ chunk, offeredMs, lastActivityMs }: OutgoingSnapshot, nowMs: number): boolean {
   if (chunk?.last === false) return false
-  return nowMs - Math.max(offeredMs, touchedMs) >= OFFER_AGAIN_MS
+  return nowMs - Math.max(offeredMs, lastActivityMs) >= OFFER_AGAIN_MS
 }
 
 /** The receiver's match index shows that it has installed the snapshot, though the pull that reports this has not arrived. */
-function isThere({ replica, to, offer }: Outgoing): boolean {
+function isInstalled({ replica, to, offer }: OutgoingSnapshot): boolean {
   return matchOf(replica, to) >= offer.index
 }
 

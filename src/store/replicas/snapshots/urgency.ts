@@ -31,6 +31,6 @@ export function hasSlot(
   { limits, limit }: { limits: Limits; limit: 'snapshotsInMax' | 'snapshotsOutMax' },
 ): boolean {
   if (!limits.exceeds(limit, open.size + 1)) return true
-  const most = limits[limit] + Math.min(urgency, EXTRA_SLOTS)
-  return open.size < most && [...open.values()].every(({ offer }) => offer.urgency < urgency)
+  const slots = limits[limit] + Math.min(urgency, EXTRA_SLOTS)
+  return open.size < slots && [...open.values()].every(({ offer }) => offer.urgency < urgency)
 }

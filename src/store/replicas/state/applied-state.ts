@@ -7,9 +7,9 @@ import type { AppliedEntry, Command, JournalRecord, SplitEffect, Stored } from '
 import type { Entry } from '../../raft/types.js'
 import { contains } from '../../../common/range/span.js'
 import type { Checkpoint } from '../../storage/types.js'
-import type { ReplicaHost, ReplicaParts, StagedState } from '../replica-parts.js'
-import { isSole } from './lost-state.js'
-import { cutStorages } from './storages.js'
+import type { ReplicaHost, ReplicaInit, StagedState } from '../replica-types.js'
+import { isSoleVoter } from './lost-state.js'
+import { clipStorages } from './storages.js'
 
 const NONE: ReadonlyMap<Key, Version> = new Map()
 
@@ -25,16 +25,16 @@ interface Lookup {
  */
 export class AppliedState {
   readonly #range: RangeId
-  readonly #host: Pick<ReplicaHost, 'state' | 'codec' | 'logBatch'>
-  readonly #self: Pick<ReplicaParts, 'id' | 'raft'>
+  readonly #host: Pick<ReplicaHost, 'state' | 'codec' | 'walBatch'>
+  readonly #self: Pick<ReplicaInit, 'id' | 'raft'>
   readonly #onFetched: () => void
   #machine: RangeMachine
   #storages: Checkpoint['storages']
-  #givenUp: Checkpoint['storages']
+  #invalidatedStorages: Checkpoint['storages']
   #isRepairable: boolean
   #applied: { readonly index: LogIndex; readonly term: Term }
   /** Incremented with each new state: results read from an earlier one, and checkpoints made of it, are void. */
-  #incarnation = 0
+  #stateEpoch = 0
   #fetching = false
   /** All records that the next entry reads, once they are complete. */
   #prefetched: ReadonlyMap<Key, Stored | null> | null = null
@@ -42,17 +42,17 @@ export class AppliedState {
   #lost: ReadonlyMap<Key, Version> = NONE
 
   /** `onFetched`: the records that the next entry needs are in memory. */
-  constructor(host: ReplicaHost, parts: ReplicaParts, onFetched: () => void) {
+  constructor(host: ReplicaHost, deps: ReplicaInit, onFetched: () => void) {
     this.#host = host
-    this.#self = { id: parts.id, raft: parts.raft }
+    this.#self = { id: deps.id, raft: deps.raft }
     this.#onFetched = onFetched
-    this.#range = parts.range
+    this.#range = deps.range
     const ports = { recordDigest: host.codec.recordDigest, rangeVersion: host.codec.rangeVersion, limits: host.limits }
-    this.#machine = new RangeMachine(parts.range, parts.bookkeeping, ports, parts.sessions ?? undefined)
-    this.#storages = parts.storages
-    this.#givenUp = parts.givenUp
-    this.#isRepairable = parts.isRepairable
-    this.#applied = parts.applied
+    this.#machine = new RangeMachine(deps.range, deps.bookkeeping, ports, deps.sessions ?? undefined)
+    this.#storages = deps.storages
+    this.#invalidatedStorages = deps.invalidatedStorages
+    this.#isRepairable = deps.isRepairable
+    this.#applied = deps.applied
   }
 
   get machine(): RangeMachine {
@@ -65,8 +65,8 @@ export class AppliedState {
   }
 
   /** The storages of a damaged state that no other one has replaced yet. */
-  get givenUp(): Checkpoint['storages'] {
-    return this.#givenUp
+  get invalidatedStorages(): Checkpoint['storages'] {
+    return this.#invalidatedStorages
   }
 
   /** That state only lacks records, at places that the state database knows. */
@@ -78,8 +78,8 @@ export class AppliedState {
     return this.#applied
   }
 
-  get incarnation(): number {
-    return this.#incarnation
+  get stateEpoch(): number {
+    return this.#stateEpoch
   }
 
   /** The next entry waits for the disk. */
@@ -94,10 +94,10 @@ export class AppliedState {
   }
 
   /** Starts reading the records that the commands' conditions will need, while the entry is being replicated. */
-  warm(commands: readonly Command[]): void {
+  prefetch(commands: readonly Command[]): void {
     const needs = this.#machine.needs(commands)
     if (needs.length === 0) return
-    const { missing } = this.#look(needs)
+    const { missing } = this.#lookUpInMemory(needs)
     if (missing.length > 0) this.#host.state.fetch(missing, () => {})
   }
 
@@ -105,7 +105,7 @@ export class AppliedState {
    * Looks up these keys in memory. Returns the records found and those that must be read from disk. Keys outside the
    * range are skipped.
    */
-  #look(keys: readonly Key[]): { prefetched: Map<Key, Stored | null>; missing: Lookup[] } {
+  #lookUpInMemory(keys: readonly Key[]): { prefetched: Map<Key, Stored | null>; missing: Lookup[] } {
     const { descriptor, clock } = this.#machine.bookkeeping
     const prefetched = new Map<Key, Stored | null>()
     const missing: Lookup[] = []
@@ -128,7 +128,7 @@ export class AppliedState {
     assert(entry.index === this.#applied.index + 1, 'entries apply in order', this.#range, entry.index)
     const needs = this.#prefetched === null ? this.#machine.needs(commands) : []
     if (needs.length > 0) {
-      const { prefetched, missing } = this.#look(needs)
+      const { prefetched, missing } = this.#lookUpInMemory(needs)
       if (missing.length > 0) {
         this.#fetch(prefetched, missing)
         return null
@@ -139,23 +139,23 @@ export class AppliedState {
       { index: entry.index, term: entry.term, timestamp: entry.timestamp, commands },
       { latest: (key) => this.#latest(key), lost: this.#lost },
     )
-    let { journal } = applied
+    let { journal: changeLogRecord } = applied
     for (const [at, { kind }] of applied.outcomes.entries()) {
-      if (kind === 'lost') journal = withChanges(journal, entry.timestamp, this.#forget(commands[at]!))
+      if (kind === 'lost') changeLogRecord = withChanges(changeLogRecord, entry.timestamp, this.#markWritesLost(commands[at]!))
     }
     this.#prefetched = null
     this.#lost = NONE
     this.#applied = { index: entry.index, term: entry.term }
-    this.#write(applied, journal)
+    this.#write(applied, changeLogRecord)
     return applied
   }
 
   #fetch(prefetched: Map<Key, Stored | null>, missing: readonly Lookup[]): void {
     this.#fetching = true
-    const incarnation = this.#incarnation
+    const stateEpoch = this.#stateEpoch
     this.#host.state.fetch(missing, (found, lost = []) => {
-      if (incarnation !== this.#incarnation) return
-      if (lost.length > 0 && isSole(this.#self)) {
+      if (stateEpoch !== this.#stateEpoch) return
+      if (lost.length > 0 && isSoleVoter(this.#self)) {
         this.#lost = new Map([...this.#lost, ...lost.map(({ key, upTo }) => [key as Key, upTo] as const)])
         const others = missing.filter(({ key }) => !this.#lost.has(key))
         return this.#fetch(prefetched, others)
@@ -176,7 +176,7 @@ export class AppliedState {
    * so now the keys that it writes count as lost too (test: 'does not report an earlier write as done if data that its
    * condition needed is lost'). Returns them: the journal must name them, or watchers would skip the command.
    */
-  #forget(command: Command): JournalRecord['changes'] {
+  #markWritesLost(command: Command): JournalRecord['changes'] {
     const { version } = command
     if (!keysNeeded([command]).some((key) => (this.#lost.get(key) ?? NO_VERSION) >= version)) return []
     this.#host.state.markLost(keysWritten(command).map((key) => ({ storage: this.storageOf(key), key, upTo: version })))
@@ -189,41 +189,41 @@ export class AppliedState {
     return stored
   }
 
-  #write(applied: AppliedEntry, journal: JournalRecord | null): void {
-    if (applied.records.length === 0 && journal === null) return
+  #write(applied: AppliedEntry, changeLogRecord: JournalRecord | null): void {
+    if (applied.records.length === 0 && changeLogRecord === null) return
     const records = applied.records.map((record) => ({ storage: this.storageOf(record.key), record }))
-    const changeLogs = journal === null ? [] : [{ range: this.#range, record: journal }]
-    this.#host.state.write({ records, changeLogs }, this.#host.logBatch())
+    const changeLogs = changeLogRecord === null ? [] : [{ range: this.#range, record: changeLogRecord }]
+    this.#host.state.write({ records, changeLogs }, this.#host.walBatch())
   }
 
   /** Returns the child's storages. A split moves no data: both ranges read the same storage ids. */
   split(effect: SplitEffect): Checkpoint['storages'] {
-    const childStorages = cutStorages(this.#storages, effect.bookkeeping.descriptor.span)
-    this.#storages = cutStorages(this.#storages, this.#machine.bookkeeping.descriptor.span)
+    const childStorages = clipStorages(this.#storages, effect.bookkeeping.descriptor.span)
+    this.#storages = clipStorages(this.#storages, this.#machine.bookkeeping.descriptor.span)
     return childStorages
   }
 
   install({ machine, storages, applied }: StagedState): void {
     assert(machine.bookkeeping.descriptor.range === this.#range, 'a state of another range', this.#range)
-    this.#end()
+    this.#nextEpoch()
     this.#machine = machine
     this.#storages = storages
-    this.#givenUp = []
+    this.#invalidatedStorages = []
     this.#isRepairable = false
     this.#applied = applied
   }
 
   /** The state is not read any more, but kept until it is repaired or another one is installed. */
-  giveUp({ isRepairable }: { readonly isRepairable: boolean }): void {
-    this.#end()
-    this.#givenUp = [...this.#givenUp, ...this.#storages]
+  invalidate({ isRepairable }: { readonly isRepairable: boolean }): void {
+    this.#nextEpoch()
+    this.#invalidatedStorages = [...this.#invalidatedStorages, ...this.#storages]
     this.#isRepairable = isRepairable
     this.#storages = []
   }
 
   /** Results of reads in progress are void. */
-  #end(): void {
-    this.#incarnation++
+  #nextEpoch(): void {
+    this.#stateEpoch++
     this.#fetching = false
     this.#prefetched = null
     this.#lost = NONE
@@ -231,11 +231,11 @@ export class AppliedState {
 }
 
 function withChanges(
-  journal: JournalRecord | null,
+  changeLogRecord: JournalRecord | null,
   timestamp: Version,
   added: JournalRecord['changes'],
 ): JournalRecord | null {
-  if (added.length === 0) return journal
-  const changes = [...(journal?.changes ?? []), ...added].sort((a, b) => a.version - b.version)
-  return { timestamp, outcomes: journal?.outcomes ?? [], changes }
+  if (added.length === 0) return changeLogRecord
+  const changes = [...(changeLogRecord?.changes ?? []), ...added].sort((a, b) => a.version - b.version)
+  return { timestamp, outcomes: changeLogRecord?.outcomes ?? [], changes }
 }

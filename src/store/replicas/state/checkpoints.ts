@@ -4,91 +4,91 @@ import { NO_INDEX, NO_TERM } from '../../../common/base/ids.js'
 import type { Bookkeeping } from '../../kv/types.js'
 import type { Entry } from '../../raft/types.js'
 import type { Checkpoint, VacatedSpan } from '../../storage/types.js'
-import { LogKept } from '../log/log-kept.js'
+import { RaftLogSize } from '../log/truncation.js'
 
-interface Place {
+interface LogPosition {
   readonly index: LogIndex
   readonly term: Term
 }
 
-const START: Place = { index: NO_INDEX, term: NO_TERM }
+const START: LogPosition = { index: NO_INDEX, term: NO_TERM }
 
 /** A replica's checkpoints in our log, and where its log begins. */
 export class Checkpoints {
-  #truncated: Place
+  #truncated: LogPosition
   /** The one that a start would find now. */
-  #inLog: Checkpoint | null
+  #durableCheckpoint: Checkpoint | null
   /** The one that is being written to our log, or the last one written. */
   #newest: Checkpoint | null
   /** False: they belong to an earlier state than the current one. */
-  #isThere: boolean
+  #coversCurrentState: boolean
   #vacated: VacatedSpan | null
   /** The log may be truncated up to here, even if other replicas need it. */
-  #cutTo: LogIndex = NO_INDEX
-  readonly #kept: LogKept
+  #forcedTruncationIndex: LogIndex = NO_INDEX
+  readonly #logSize: RaftLogSize
 
   constructor({ checkpoint, logBytes }: { checkpoint: Checkpoint | null; logBytes: number }) {
     this.#truncated = checkpoint?.truncated ?? START
-    this.#inLog = checkpoint
+    this.#durableCheckpoint = checkpoint
     this.#newest = checkpoint
-    this.#isThere = checkpoint !== null
+    this.#coversCurrentState = checkpoint !== null
     this.#vacated = checkpoint?.vacated ?? null
-    this.#kept = new LogKept(this.#truncated.index, logBytes)
+    this.#logSize = new RaftLogSize(this.#truncated.index, logBytes)
   }
 
-  get truncated(): Place {
+  get truncated(): LogPosition {
     return this.#truncated
   }
 
   /** Bookkeeping as of the last durable checkpoint; null if there is none yet. */
   get durable(): Bookkeeping | null {
-    return this.#isThere ? this.#inLog!.bookkeeping : null
+    return this.#coversCurrentState ? this.#durableCheckpoint!.bookkeeping : null
   }
 
-  get isThere(): boolean {
-    return this.#isThere
+  get coversCurrentState(): boolean {
+    return this.#coversCurrentState
   }
 
   /** The storages of the state that a start would find, now or after the write in progress. */
   get storages(): Checkpoint['storages'] {
-    return [...(this.#inLog?.storages ?? []), ...(this.#newest?.storages ?? [])]
+    return [...(this.#durableCheckpoint?.storages ?? []), ...(this.#newest?.storages ?? [])]
   }
 
   /** The newest checkpoint, from now on marked as having a damaged state. */
-  givenUp(mark: Pick<Checkpoint, 'isInvalidated' | 'isRepairable'>): Checkpoint | null {
+  markInvalidated(flags: Pick<Checkpoint, 'isInvalidated' | 'isRepairable'>): Checkpoint | null {
     if (this.#newest !== null) {
       const { isRepairable: _, ...newest } = this.#newest
-      this.#newest = { ...newest, ...mark }
+      this.#newest = { ...newest, ...flags }
     }
     return this.#newest
   }
 
   isNeeded({ applied, truncateTo }: { applied: LogIndex; truncateTo: LogIndex }): boolean {
-    if (!this.#isThere || applied > this.#inLog!.applied.index) return true
+    if (!this.#coversCurrentState || applied > this.#durableCheckpoint!.applied.index) return true
     return truncateTo > this.#truncated.index
   }
 
-  logged(entries: readonly Entry[]): void {
-    this.#kept.added(entries)
+  onAppended(entries: readonly Entry[]): void {
+    this.#logSize.append(entries)
   }
 
   /** Entries up to here are damaged and already applied, so other replicas can't get them from this log either. */
-  cutLogTo(index: LogIndex): void {
-    if (index > this.#cutTo) this.#cutTo = index
+  allowTruncationTo(index: LogIndex): void {
+    if (index > this.#forcedTruncationIndex) this.#forcedTruncationIndex = index
   }
 
   /** What limits the truncation of the log. `last` is its last index. */
   truncatable({ last, allPersisted }: { last: LogIndex; allPersisted: LogIndex }): {
     allPersisted: LogIndex
-    keptAbove(index: LogIndex): number
+    bytesAbove(index: LogIndex): number
   } {
-    this.#kept.note(last)
-    const all = Math.max(allPersisted, this.#cutTo) as LogIndex
-    return { allPersisted: all, keptAbove: (index) => this.#kept.above(index) }
+    this.#logSize.mark(last)
+    const all = Math.max(allPersisted, this.#forcedTruncationIndex) as LogIndex
+    return { allPersisted: all, bytesAbove: (index) => this.#logSize.bytesAbove(index) }
   }
 
   /** The truncation point for a new checkpoint: `to`, or the present one if that is higher. */
-  truncation(to: LogIndex, applied: Place, termAt: (index: LogIndex) => Term): Place {
+  truncation(to: LogIndex, applied: LogPosition, termAt: (index: LogIndex) => Term): LogPosition {
     if (to <= this.#truncated.index) return this.#truncated
     assert(to <= applied.index, 'the log goes no further than what is applied', to, applied.index)
     return to === applied.index ? applied : { index: to, term: termAt(to) }
@@ -98,17 +98,17 @@ export class Checkpoints {
    * A checkpoint is being written to our log. Later checkpoints must not have a lower truncation point, even if this
    * one is void by the time it is durable (test: 'while a checkpoint that truncates its log is being written').
    */
-  leaves(checkpoint: Checkpoint): void {
+  beginWrite(checkpoint: Checkpoint): void {
     this.#truncated = checkpoint.truncated
     this.#newest = checkpoint
   }
 
   /** The checkpoint is durable in our log. */
-  written(checkpoint: Checkpoint): void {
-    this.#inLog = checkpoint
-    this.#isThere = true
+  finishWrite(checkpoint: Checkpoint): void {
+    this.#durableCheckpoint = checkpoint
+    this.#coversCurrentState = true
     this.#truncated = checkpoint.truncated
-    this.#kept.truncated(checkpoint.truncated.index)
+    this.#logSize.truncated(checkpoint.truncated.index)
   }
 
   /** The span before the first snapshot that skipped a split. All ranges split off and skipped later are within it. */
@@ -117,9 +117,9 @@ export class Checkpoints {
   }
 
   /** Another state was installed, which may have `vacated` a span; it has no durable checkpoint yet. */
-  restart(truncated: Place, vacated: VacatedSpan | null): void {
+  onStateInstalled(truncated: LogPosition, vacated: VacatedSpan | null): void {
     this.#truncated = truncated
-    this.#isThere = false
+    this.#coversCurrentState = false
     this.#vacated ??= vacated
   }
 }

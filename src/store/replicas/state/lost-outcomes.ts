@@ -4,13 +4,13 @@ import type { StateStore } from '../../storage/types.js'
 import type { Replica } from '../replica.js'
 import type { StateSync } from './state-sync.js'
 
-const FLOOR_COMMAND_BYTES = 64
+const THRESHOLD_COMMAND_BYTES = 64
 
-interface Parts {
+interface LostOutcomesDeps {
   readonly replicas: ReadonlyMap<RangeId, Replica>
   readonly state: Pick<StateStore, 'markChangeLogRepaired'>
   readonly stateSync: Pick<StateSync, 'start'>
-  touch(replica: Replica): void
+  markActive(replica: Replica): void
 }
 
 /**
@@ -20,44 +20,44 @@ interface Parts {
  * watcher skips the lost changes. Afterwards the lost part of the journal is not needed any more.
  */
 export class LostOutcomes {
-  readonly #parts: Parts
+  readonly #deps: LostOutcomesDeps
   readonly #replicas = new Set<Replica>()
 
-  constructor(parts: Parts) {
-    this.#parts = parts
+  constructor(deps: LostOutcomesDeps) {
+    this.#deps = deps
   }
 
   add(replica: Replica): void {
     this.#replicas.add(replica)
-    this.led(replica)
+    this.onBecameLeader(replica)
   }
 
   /** Call this when the replica has become the leader. */
-  led(replica: Replica): void {
-    if (!replica.leads || !this.#replicas.has(replica)) return
-    const sync = (): void => this.#parts.stateSync.start(() => this.#raised(replica))
+  onBecameLeader(replica: Replica): void {
+    if (!replica.isLeader || !this.#replicas.has(replica)) return
+    const sync = (): void => this.#deps.stateSync.start(() => this.#onThresholdsDurable(replica))
     this.#raise(replica, 'sessionFloor', () => this.#raise(replica, 'collectionFloor', sync))
   }
 
-  #raise(replica: Replica, floor: 'sessionFloor' | 'collectionFloor', done: () => void): void {
+  #raise(replica: Replica, threshold: 'sessionFloor' | 'collectionFloor', done: () => void): void {
     replica.proposals.offer({
-      make: (version) => ({ kind: floor, version, floor: version }),
+      make: (version) => ({ kind: threshold, version, floor: version }),
       settle: ({ kind }) => {
         if (kind === 'done') done()
       },
-      bytes: FLOOR_COMMAND_BYTES,
+      bytes: THRESHOLD_COMMAND_BYTES,
       seen: NO_VERSION,
       expiresAt: Number.POSITIVE_INFINITY,
       endsEntry: false,
     })
-    this.#parts.touch(replica)
+    this.#deps.markActive(replica)
   }
 
-  #raised(replica: Replica): void {
-    const ranges = new Set<RangeId>([replica.range, ...replica.journals])
+  #onThresholdsDurable(replica: Replica): void {
+    const ranges = new Set<RangeId>([replica.range, ...replica.changeLogs])
     this.#replicas.delete(replica)
-    const repaired = [...this.#parts.replicas.values()].filter(({ isRepairable }) => isRepairable)
-    for (const other of [...this.#replicas, ...repaired]) for (const range of other.journals) ranges.delete(range)
-    for (const range of ranges) this.#parts.state.markChangeLogRepaired(range)
+    const underRepair = [...this.#deps.replicas.values()].filter(({ isRepairable }) => isRepairable)
+    for (const other of [...this.#replicas, ...underRepair]) for (const range of other.changeLogs) ranges.delete(range)
+    for (const range of ranges) this.#deps.state.markChangeLogRepaired(range)
   }
 }

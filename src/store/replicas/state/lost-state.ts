@@ -6,23 +6,23 @@ import type { Replica } from '../replica.js'
 import { failure } from '../replies.js'
 
 /** Whether this is the only voter of its range: then no other replica has what this one lost. */
-export function isSole({ id, raft }: Pick<Replica, 'id' | 'raft'>): boolean {
+export function isSoleVoter({ id, raft }: Pick<Replica, 'id' | 'raft'>): boolean {
   const { voters, outgoing } = raft.configuration
   return voters.length > 0 && [...voters, ...outgoing].every((voter) => voter === id)
 }
 
 /** The same for the replica of a checkpoint. */
-export function isSoleIn({ replica, bookkeeping }: Checkpoint): boolean {
+export function isSoleVoterIn({ replica, bookkeeping }: Checkpoint): boolean {
   const voters = bookkeeping.descriptor.replicas.filter(({ role }) => role !== 'learner')
   return voters.length > 0 && voters.every((voter) => voter.replica === replica)
 }
 
 /** Logs for the operator that part of the state is damaged and has no other copy, and what to do. */
-export function logDamagedState(logger: Logger, { range, id }: Replica, what: string): void {
-  const outcome =
+export function logUnrepairableState(logger: Logger, { range, id }: Replica, what: string): void {
+  const message =
     'part of a range is damaged, and no other node has a copy: requests for the damaged part fail with DATA_LOST, all others are served. ' +
     'Restore the data directory from a copy, or write the values again'
-  logger.log('error', outcome, { range, replica: id, what })
+  logger.log('error', message, { range, replica: id, what })
 }
 
 /** Logs for the operator that a replica has lost its state, and what happens next. */
@@ -31,19 +31,19 @@ export function logLostState(
   replica: Replica,
   { what, isRepairable }: { readonly what: string; readonly isRepairable: boolean },
 ): void {
-  const outcome = isSole(replica)
+  const message = isSoleVoter(replica)
     ? 'the state of a range is lost: it has no other replica to fetch it from, so it is not served until the data directory is ' +
       'restored from a copy'
     : isRepairable
       ? 'a replica has lost part of its state, which is fetched from other replicas'
       : 'a replica has lost its state, a snapshot will replace it'
-  logger.log('error', outcome, { range: replica.range, replica: replica.id, what })
+  logger.log('error', message, { range: replica.range, replica: replica.id, what })
 }
 
 /** The refusal of a request by a replica without state, with the node that serves the range. */
-export function stateless(replica: Replica, routes: Pick<Routes, 'of'>): ReplyError {
-  const why = isSole(replica)
+export function noStateError(replica: Replica, routes: Pick<Routes, 'of'>): ReplyError {
+  const message = isSoleVoter(replica)
     ? `the state of range ${replica.range} is lost, and it has no other replica to fetch it from`
     : `range ${replica.range} has no state on this node yet`
-  return failure('NOT_LEADER', why, { routes: routes.of(replica) })
+  return failure('NOT_LEADER', message, { routes: routes.of(replica) })
 }

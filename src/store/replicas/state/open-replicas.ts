@@ -6,33 +6,33 @@ import type { Logger } from '../../../common/base/ports.js'
 import { mustKnow } from '../../../common/base/range-version.js'
 import { journalsOf } from '../../kv/lineage.js'
 import type { Checkpoint, Wal, RecoveredRange, StateStore, StateDbHealth } from '../../storage/types.js'
-import { type Birth, FRESH, NOTHING, type ReplicaFactory, unwritten } from '../factory.js'
+import { type BootstrapConfig, EMPTY_RAFT_STATE, LOG_START, type ReplicaFactory, initialBookkeeping } from '../factory.js'
 import { readIndex } from '../index/index-rows.js'
 import type { MetaIndex } from '../index/meta-index.js'
-import type { LogWriter } from '../log/log-writer.js'
+import type { WalWriter } from '../log/wal-writer.js'
 import type { Replica } from '../replica.js'
-import type { EntryCodec } from '../replica-parts.js'
-import { isSoleIn, logDamagedState, logLostState } from './lost-state.js'
+import type { EntryCodec } from '../replica-types.js'
+import { isSoleVoterIn, logUnrepairableState, logLostState } from './lost-state.js'
 import { restoreAllSessions } from './sessions-restore.js'
 
-interface OpenParts {
+interface OpenReplicasDeps {
   readonly limits: Limits
   readonly self: NodeInfo
-  readonly birth: Birth
-  readonly log: Wal
+  readonly bootstrap: BootstrapConfig
+  readonly wal: Wal
   readonly state: StateStore
   readonly stateVerdict: StateDbHealth
-  readonly writer: LogWriter
+  readonly writer: WalWriter
   readonly factory: ReplicaFactory
   readonly index: MetaIndex
   readonly codec: Pick<EntryCodec, 'rangeVersion'>
   readonly logger: Logger
 }
 
-const FORGOT =
+const LOST_VOTES_MESSAGE =
   'the log may have lost votes or acknowledgements of a replica, so it is not started: its range replaces it'
 
-interface Found {
+interface RecoveredReplica {
   readonly recovered: Omit<RecoveredRange, 'checkpoint'>
   readonly checkpoint: Checkpoint
 }
@@ -51,112 +51,112 @@ interface Found {
  * program supports.
  */
 export function openReplicas(
-  parts: OpenParts,
+  deps: OpenReplicasDeps,
   done: (opened: { replicas: readonly Replica[]; broken: readonly Replica[] }) => void,
 ): void {
-  for (const [range, { checkpoint }] of parts.log.recovered) {
-    if (checkpoint !== null) mustKnow(checkpoint.bookkeeping.rangeVersion, { known: parts.codec.rangeVersion, range })
+  for (const [range, { checkpoint }] of deps.wal.recovered) {
+    if (checkpoint !== null) mustKnow(checkpoint.bookkeeping.rangeVersion, { known: deps.codec.rangeVersion, range })
   }
-  const found = new Map<RangeId, Found>()
-  const written: { range: RangeId; checkpoint: Checkpoint }[] = []
-  for (const [range, recovered] of parts.log.recovered) {
-    if (recovered.hasLostData) parts.logger.log('error', FORGOT, { range })
+  const found = new Map<RangeId, RecoveredReplica>()
+  const toWrite: { range: RangeId; checkpoint: Checkpoint }[] = []
+  for (const [range, recovered] of deps.wal.recovered) {
+    if (recovered.hasLostData) deps.logger.log('error', LOST_VOTES_MESSAGE, { range })
     if (recovered.checkpoint === null || recovered.hasLostData) continue
-    const checkpoint = judged(recovered.checkpoint, parts)
-    if (checkpoint !== recovered.checkpoint) written.push({ range, checkpoint })
+    const checkpoint = applyVerdict(recovered.checkpoint, deps)
+    if (checkpoint !== recovered.checkpoint) toWrite.push({ range, checkpoint })
     found.set(range, { recovered, checkpoint })
   }
-  const born = bornCheckpoints(parts)
-  for (const { range, checkpoint } of born) found.set(range, { recovered: FRESH, checkpoint })
-  written.push(...born)
-  if (written.length === 0) return restoreAll(parts, found, done)
-  const nextStorage = (parts.log.node.nextStorage + born.length) as StorageId
-  parts.writer.node({ nextStorage, stateMarker: parts.state.marker })
-  parts.writer.checkpoints(written, () => restoreAll(parts, found, done))
+  const initial = bootstrapCheckpoints(deps)
+  for (const { range, checkpoint } of initial) found.set(range, { recovered: EMPTY_RAFT_STATE, checkpoint })
+  toWrite.push(...initial)
+  if (toWrite.length === 0) return restoreAll(deps, found, done)
+  const nextStorage = (deps.wal.node.nextStorage + initial.length) as StorageId
+  deps.writer.updateNodeRecord({ nextStorage, stateMarker: deps.state.marker })
+  deps.writer.writeCheckpoints(toWrite, () => restoreAll(deps, found, done))
 }
 
 /** The checkpoint, changed if the state that it refers to was lost. */
-function judged(
+function applyVerdict(
   checkpoint: Checkpoint,
-  { state, stateVerdict: verdict }: Pick<OpenParts, 'state' | 'stateVerdict'>,
+  { state, stateVerdict: verdict }: Pick<OpenReplicasDeps, 'state' | 'stateVerdict'>,
 ): Checkpoint {
-  if (checkpoint.storages.length === 0 || !isHit(verdict, checkpoint)) return checkpoint
+  if (checkpoint.storages.length === 0 || !isAffected(verdict, checkpoint)) return checkpoint
   if (verdict.kind === 'lost') return { ...checkpoint, storages: [] }
   // There is no other copy: the intact part is served.
-  if (isSoleIn(checkpoint)) return checkpoint
+  if (isSoleVoterIn(checkpoint)) return checkpoint
   if (checkpoint.isInvalidated) return checkpoint
   const isRepairable = !checkpoint.storages.some(({ storage }) => state.gaps.lacksAll(storage))
   return { ...checkpoint, isInvalidated: true, ...(isRepairable ? { isRepairable } : {}) }
 }
 
-function whatWasLost(verdict: StateDbHealth): string {
+function describeLoss(verdict: StateDbHealth): string {
   if (verdict.kind === 'intact') return 'it was lost before this start'
   return verdict.kind === 'lost' ? verdict.reason : verdict.corruption.reason
 }
 
 /** Whether data that the checkpoint refers to is lost, or may be. */
-function isHit(verdict: StateDbHealth, { storages, bookkeeping }: Checkpoint): boolean {
+function isAffected(verdict: StateDbHealth, { storages, bookkeeping }: Checkpoint): boolean {
   if (verdict.kind !== 'corrupt') return verdict.kind === 'lost'
-  const { storages: hit } = verdict.corruption
-  return storages.some(({ storage }) => hit.includes(storage)) || isJournalHit(verdict, { bookkeeping })
+  const { storages: affected } = verdict.corruption
+  return storages.some(({ storage }) => affected.includes(storage)) || isChangeLogAffected(verdict, { bookkeeping })
 }
 
-function isJournalHit(verdict: StateDbHealth, { bookkeeping }: Pick<Checkpoint, 'bookkeeping'>): boolean {
+function isChangeLogAffected(verdict: StateDbHealth, { bookkeeping }: Pick<Checkpoint, 'bookkeeping'>): boolean {
   return verdict.kind === 'corrupt' && journalsOf(bookkeeping).some((each) => verdict.corruption.changeLogs.includes(each))
 }
 
 function restoreAll(
-  parts: OpenParts,
-  found: ReadonlyMap<RangeId, Found>,
+  deps: OpenReplicasDeps,
+  found: ReadonlyMap<RangeId, RecoveredReplica>,
   done: (opened: { replicas: readonly Replica[]; broken: readonly Replica[] }) => void,
 ): void {
   const replicas: Replica[] = []
   for (const [range, { recovered, checkpoint }] of found) {
-    const replica = parts.factory.recovered(range, recovered, checkpoint)
+    const replica = deps.factory.fromCheckpoint(range, recovered, checkpoint)
     replicas.push(replica)
-    const wasPlaced = replica.descriptor.replicas.length > 0
-    const what = whatWasLost(parts.stateVerdict)
-    if (!replica.hasState && wasPlaced) logLostState(parts.logger, replica, { what, isRepairable: replica.isRepairable })
-    else if (isHit(parts.stateVerdict, checkpoint)) logDamagedState(parts.logger, replica, what)
+    const wasInitialized = replica.descriptor.replicas.length > 0
+    const what = describeLoss(deps.stateVerdict)
+    if (!replica.hasState && wasInitialized) logLostState(deps.logger, replica, { what, isRepairable: replica.isRepairable })
+    else if (isAffected(deps.stateVerdict, checkpoint)) logUnrepairableState(deps.logger, replica, what)
   }
   const withState = replicas.filter(({ hasState }) => hasState)
   const machines = withState.map(({ machine }) => machine)
   const meta = withState.find(({ range }) => range === META_RANGE)
-  restoreAllSessions(parts.state, machines, (incomplete) =>
-    restoreIndex(parts, meta, (isIndexWhole) => {
+  restoreAllSessions(deps.state, machines, (incomplete) =>
+    restoreIndex(deps, meta, (isIndexIntact) => {
       const isBroken = ({ machine }: Replica) =>
         incomplete.has(machine) ||
-        isJournalHit(parts.stateVerdict, machine) ||
-        (machine === meta?.machine && !isIndexWhole)
+        isChangeLogAffected(deps.stateVerdict, machine) ||
+        (machine === meta?.machine && !isIndexIntact)
       done({ replicas, broken: withState.filter(isBroken) })
     }),
   )
 }
 
-function bornCheckpoints(parts: OpenParts): { range: RangeId; checkpoint: Checkpoint }[] {
-  const { log, birth, self } = parts
-  const born: { range: RangeId; checkpoint: Checkpoint }[] = []
-  for (const descriptor of birth.ranges) {
+function bootstrapCheckpoints(deps: OpenReplicasDeps): { range: RangeId; checkpoint: Checkpoint }[] {
+  const { wal, bootstrap, self } = deps
+  const initial: { range: RangeId; checkpoint: Checkpoint }[] = []
+  for (const descriptor of bootstrap.ranges) {
     const own = descriptor.replicas.find((each) => each.node === self.node)
     // Created only once: a range that is in our log existed before, or was removed.
-    if (own === undefined || log.recovered.has(descriptor.range) || log.tombstones.has(descriptor.range)) continue
-    const storage = (log.node.nextStorage + born.length) as StorageId
-    const bookkeeping = unwritten(descriptor)
+    if (own === undefined || wal.recovered.has(descriptor.range) || wal.tombstones.has(descriptor.range)) continue
+    const storage = (wal.node.nextStorage + initial.length) as StorageId
+    const bookkeeping = initialBookkeeping(descriptor)
     const storages = [{ span: descriptor.span, storage }]
-    born.push({
+    initial.push({
       range: descriptor.range,
-      checkpoint: { replica: own.replica, applied: NOTHING, bookkeeping, storages, truncated: NOTHING },
+      checkpoint: { replica: own.replica, applied: LOG_START, bookkeeping, storages, truncated: LOG_START },
     })
   }
-  return born
+  return initial
 }
 
 /** Rebuilds the meta index as of the checkpoint. `done(false)`: some of the data for it is damaged. */
-function restoreIndex(parts: OpenParts, meta: Replica | undefined, done: (whole: boolean) => void): void {
+function restoreIndex(deps: OpenReplicasDeps, meta: Replica | undefined, done: (isIntact: boolean) => void): void {
   if (meta === undefined) return done(true)
   const { span } = meta.descriptor
-  readIndex(parts, { storage: meta.storageOf(span.start), at: meta.clock, span }, (rows) => {
-    for (const row of rows ?? []) parts.index.applied(row)
+  readIndex(deps, { storage: meta.storageOf(span.start), at: meta.clock, span }, (rows) => {
+    for (const row of rows ?? []) deps.index.apply(row)
     done(rows !== null)
   })
 }

@@ -3,12 +3,12 @@ import type { RangeMachine } from '../../kv/machine.js'
 import type { SessionTable } from '../../kv/sessions.js'
 import type { JournalRecord } from '../../kv/types.js'
 import type { ChangeLogSpan, StateStore } from '../../storage/types.js'
-import { sessionJournal } from '../snapshots/plan.js'
+import { sessionChangeLog } from '../snapshots/plan.js'
 
 /** Each holds an iterator of LevelDB, with its buffers. */
-const READS_AT_ONCE = 64
+const CONCURRENT_READS_MAX = 64
 
-type Journals = Pick<StateStore, 'forEachChangeLogRecord'>
+type ChangeLogSource = Pick<StateStore, 'forEachChangeLogRecord'>
 
 interface Reader {
   readonly machine: RangeMachine
@@ -20,7 +20,7 @@ interface Reader {
  * Rebuilds the session table of a state machine from the journal in the state store. `done(false)`: part of the journal
  * is damaged, so the table is incomplete, and the caller must not apply entries on top of it.
  */
-export function restoreSessions(state: Journals, machine: RangeMachine, done: (whole: boolean) => void): void {
+export function restoreSessions(state: ChangeLogSource, machine: RangeMachine, done: (isIntact: boolean) => void): void {
   restoreAllSessions(state, [machine], (incomplete) => done(incomplete.size === 0))
 }
 
@@ -29,53 +29,53 @@ export function restoreSessions(state: Journals, machine: RangeMachine, done: (w
  * read its older pieces. That moment comes, as no range is its own ancestor.
  */
 export function restoreAllSessions(
-  state: Journals,
+  state: ChangeLogSource,
   machines: readonly RangeMachine[],
   done: (incomplete: ReadonlySet<RangeMachine>) => void,
 ): void {
-  const all = machines.map((machine): Reader => ({ machine, pieces: [...sessionJournal(machine.bookkeeping)] }))
-  const journals = new Map<RangeId, { wantedBy: number; readonly arrived: Reader[] }>()
+  const all = machines.map((machine): Reader => ({ machine, pieces: [...sessionChangeLog(machine.bookkeeping)] }))
+  const changeLogs = new Map<RangeId, { wantedBy: number; readonly waiting: Reader[] }>()
   for (const { range } of all.flatMap(({ pieces }) => pieces)) {
-    journals.set(range, { wantedBy: 1 + (journals.get(range)?.wantedBy ?? 0), arrived: [] })
+    changeLogs.set(range, { wantedBy: 1 + (changeLogs.get(range)?.wantedBy ?? 0), waiting: [] })
   }
   const incomplete = new Set<RangeMachine>()
   const ready: Reader[][] = []
   let [unfinished, reading] = [all.length, 0]
   // Damage may concern only some of them.
-  const separate = (readers: readonly Reader[]): void => void ready.push(...readers.map((reader) => [reader]))
-  const arrive = (reader: Reader): void => {
-    const journal = reader.pieces[0] && journals.get(reader.pieces[0].range)
-    if (journal === undefined) unfinished--
-    else if (journal.arrived.push(reader) === journal.wantedBy) {
-      if (journal.arrived.some(({ machine }) => incomplete.has(machine))) separate(journal.arrived)
-      else ready.push(journal.arrived)
+  const readSeparately = (readers: readonly Reader[]): void => void ready.push(...readers.map((reader) => [reader]))
+  const queueNextPiece = (reader: Reader): void => {
+    const changeLog = reader.pieces[0] && changeLogs.get(reader.pieces[0].range)
+    if (changeLog === undefined) unfinished--
+    else if (changeLog.waiting.push(reader) === changeLog.wantedBy) {
+      if (changeLog.waiting.some(({ machine }) => incomplete.has(machine))) readSeparately(changeLog.waiting)
+      else ready.push(changeLog.waiting)
     }
   }
-  const ended = (readers: readonly Reader[], whole: boolean): void => {
+  const finishRead = (readers: readonly Reader[], isIntact: boolean): void => {
     reading--
-    if (!whole && readers.length > 1) return separate(readers)
+    if (!isIntact && readers.length > 1) return readSeparately(readers)
     for (const reader of readers) {
-      if (!whole) incomplete.add(reader.machine)
+      if (!isIntact) incomplete.add(reader.machine)
       reader.pieces.shift()
-      arrive(reader)
+      queueNextPiece(reader)
     }
   }
-  const goOn = (): void => {
+  const startReads = (): void => {
     if (unfinished === 0) return done(incomplete)
-    while (reading < READS_AT_ONCE && ready.length > 0) {
+    while (reading < CONCURRENT_READS_MAX && ready.length > 0) {
       const readers = ready.pop()!
       reading++
-      const onRead = (whole: boolean): void => {
-        ended(readers, whole)
-        goOn()
+      const onRead = (isIntact: boolean): void => {
+        finishRead(readers, isIntact)
+        startReads()
       }
       const { machine, pieces } = readers[0]!
       if (readers.length > 1) readTogether(state, readers, onRead)
       else state.forEachChangeLogRecord(pieces[0]!, (record) => machine.restore(record), onRead)
     }
   }
-  for (const reader of all) arrive(reader)
-  goOn()
+  for (const reader of all) queueNextPiece(reader)
+  startReads()
 }
 
 /**
@@ -83,7 +83,7 @@ export function restoreAllSessions(
  * table takes the records, and each reader gets a copy where its piece ends, as it did at its split. Nothing changes if
  * the journal is damaged.
  */
-function readTogether(state: Journals, readers: readonly Reader[], done: (whole: boolean) => void): void {
+function readTogether(state: ChangeLogSource, readers: readonly Reader[], done: (isIntact: boolean) => void): void {
   const oldest = readers.reduce((a, b) => (b.machine.sessions.floor < a.machine.sessions.floor ? b : a))
   const table = oldest.machine.sessions.clone()
   const ends = [...new Set(readers.map(({ pieces }) => pieces[0]!.to))].sort((a, b) => b - a)
@@ -92,8 +92,8 @@ function readTogether(state: Journals, readers: readonly Reader[], done: (whole:
     while (ends.at(-1)! < timestamp) copies.set(ends.pop()!, table.clone())
     for (const { origin, outcome } of outcomes) table.remember(origin, outcome)
   }
-  state.forEachChangeLogRecord({ ...oldest.pieces[0]!, to: ends[0]! }, each, (whole) => {
-    if (whole) for (const { machine, pieces } of readers) machine.restoreFrom(copies.get(pieces[0]!.to) ?? table)
-    done(whole)
+  state.forEachChangeLogRecord({ ...oldest.pieces[0]!, to: ends[0]! }, each, (isIntact) => {
+    if (isIntact) for (const { machine, pieces } of readers) machine.restoreFrom(copies.get(pieces[0]!.to) ?? table)
+    done(isIntact)
   })
 }

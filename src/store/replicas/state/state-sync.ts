@@ -2,14 +2,14 @@ import type { LogIndex, RangeId } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Buggify } from '../../../common/base/ports.js'
 import type { Checkpoint, Wal, StateStore } from '../../storage/types.js'
-import { truncationPoints } from '../log/log-kept.js'
-import type { LogWriter } from '../log/log-writer.js'
+import { truncationPoints } from '../log/truncation.js'
+import type { WalWriter } from '../log/wal-writer.js'
 import type { Replica } from '../replica.js'
 
-interface Picture {
+interface PendingCheckpoint {
   readonly range: RangeId
   readonly replica: Replica
-  readonly incarnation: number
+  readonly stateEpoch: number
   readonly checkpoint: Checkpoint
 }
 
@@ -32,29 +32,29 @@ interface Picture {
  * it').
  */
 export class StateSync {
-  readonly #log: Wal
+  readonly #wal: Wal
   readonly #state: StateStore
-  readonly #writer: LogWriter
+  readonly #writer: WalWriter
   readonly #replicas: ReadonlyMap<RangeId, Replica>
   readonly #wake: () => void
   readonly #limits: Limits
   readonly #buggify: Buggify
   readonly #pinned: (replica: Replica) => LogIndex | null
   #running = false
-  #isWanted = false
-  #loggedAtLast = 0
+  #isRequested = false
+  #walBytesAtLastSync = 0
   /** Commands applied since the last sync started. */
-  #applied = 0
+  #appliedCommands = 0
   /** Callers that need a complete sync which starts after their call. One sync serves all of them. */
   #waiting: (() => void)[] = []
   /** Set by `close`: called after the last sync. */
-  #last: (() => void) | null = null
+  #onClosed: (() => void) | null = null
   #closed = false
 
-  constructor(parts: {
-    log: Wal
+  constructor(deps: {
+    wal: Wal
     state: StateStore
-    writer: LogWriter
+    writer: WalWriter
     replicas: ReadonlyMap<RangeId, Replica>
     wake: () => void
     limits: Limits
@@ -62,46 +62,46 @@ export class StateSync {
     /** Receivers of snapshots need the log above this index; null if there are none. */
     pinned: (replica: Replica) => LogIndex | null
   }) {
-    this.#log = parts.log
-    this.#state = parts.state
-    this.#writer = parts.writer
-    this.#replicas = parts.replicas
-    this.#wake = parts.wake
-    this.#pinned = parts.pinned
-    this.#limits = parts.limits
-    this.#buggify = parts.buggify
+    this.#wal = deps.wal
+    this.#state = deps.state
+    this.#writer = deps.writer
+    this.#replicas = deps.replicas
+    this.#wake = deps.wake
+    this.#pinned = deps.pinned
+    this.#limits = deps.limits
+    this.#buggify = deps.buggify
   }
 
   maybeStart(): boolean {
     if (this.#running) return false
-    const loggedBytes = this.#log.appendedBytes - this.#loggedAtLast
-    const isDue = this.#isWanted || this.#limits.exceeds('stateSyncEveryBytes', loggedBytes)
+    const loggedBytes = this.#wal.appendedBytes - this.#walBytesAtLastSync
+    const isDue = this.#isRequested || this.#limits.exceeds('stateSyncEveryBytes', loggedBytes)
     if (!isDue && !this.#buggify('early sync')) return false
     this.start(() => {})
     return true
   }
 
   /** Counts applied commands, those of a replay included: every start replays them until a checkpoint covers them. */
-  applied(commands: number): void {
-    this.#applied += commands
+  countApplied(commands: number): void {
+    this.#appliedCommands += commands
   }
 
   /** Whether replay would delay a start. Check this at intervals: under load it is soon true again, and each sync costs an fsync. */
   get isReplayLong(): boolean {
-    return this.#limits.exceeds('replayCommandsTarget', this.#applied)
+    return this.#limits.exceeds('replayCommandsTarget', this.#appliedCommands)
   }
 
   /** Makes the next turn start a sync, however little was logged. */
-  want(): void {
-    this.#isWanted = true
+  request(): void {
+    this.#isRequested = true
   }
 
   /**
    * A split was applied. The child has no checkpoint before the next sync. Until then its votes and log on this node
    * are usable only as long as the parent's state exists, from which a start would recreate it.
    */
-  wantForChild(): void {
-    this.#isWanted ||= !this.#buggify('late checkpoint')
+  requestForChild(): void {
+    this.#isRequested ||= !this.#buggify('late checkpoint')
   }
 
   /** Calls `done` after a complete sync that starts after this call. */
@@ -114,25 +114,25 @@ export class StateSync {
   /** Runs the last sync, after all that were requested before, and then calls `done`. */
   close(done: () => void): void {
     this.#closed = true
-    if (this.#running) this.#last = done
+    if (this.#running) this.#onClosed = done
     else this.#begin(done)
   }
 
   #begin(done: () => void): void {
     this.#running = true
-    this.#isWanted = false
-    this.#applied = 0
-    this.#loggedAtLast = this.#log.appendedBytes
-    const pictures = this.#pictures()
+    this.#isRequested = false
+    this.#appliedCommands = 0
+    this.#walBytesAtLastSync = this.#wal.appendedBytes
+    const captured = this.#captureCheckpoints()
     this.#state.sync(() => {
-      const current = pictures.filter(({ replica, incarnation }) => this.#isCurrent(replica, incarnation))
-      for (const { replica, checkpoint } of current) replica.checkpointLeaves(checkpoint)
-      this.#writer.node({ stateMarker: this.#state.marker })
-      this.#writer.checkpoints(current, () => {
-        for (const { replica, checkpoint, incarnation } of current) {
-          if (!this.#isCurrent(replica, incarnation)) continue
+      const current = captured.filter(({ replica, stateEpoch }) => this.#isCurrent(replica, stateEpoch))
+      for (const { replica, checkpoint } of current) replica.beginCheckpointWrite(checkpoint)
+      this.#writer.updateNodeRecord({ stateMarker: this.#state.marker })
+      this.#writer.writeCheckpoints(current, () => {
+        for (const { replica, checkpoint, stateEpoch } of current) {
+          if (!this.#isCurrent(replica, stateEpoch)) continue
           if (!replica.isCheckpointed && replica.hasState) this.#state.markChangeLogRepaired(replica.range)
-          replica.checkpointWritten(checkpoint)
+          replica.finishCheckpointWrite(checkpoint)
         }
         this.#finish(done)
       })
@@ -140,37 +140,37 @@ export class StateSync {
     })
   }
 
-  #pictures(): readonly Picture[] {
-    const replicas = [...this.#replicas.values()].filter((each) => !isSettled(each) && each.isCheckpointable)
+  #captureCheckpoints(): readonly PendingCheckpoint[] {
+    const replicas = [...this.#replicas.values()].filter((each) => !isFullyCheckpointed(each) && each.isCheckpointable)
     const ranges = replicas.map((replica) => ({ ...replica.truncatable, pinned: this.#pinned(replica) }))
-    const isLetGo = this.#buggify('log cut early')
+    const truncateEarly = this.#buggify('log cut early')
     const { logKeptForSlowBytes, logKeptForSnapshotsBytes: forSnapshots } = this.#limits
-    const points = truncationPoints(ranges, { forSlow: isLetGo ? 0 : logKeptForSlowBytes, forSnapshots })
-    const isSlowLeft = ranges.some(({ allPersisted }, at) => points[at]! > allPersisted)
-    if (isSlowLeft && !isLetGo) this.#limits.met('logKeptForSlowBytes')
+    const points = truncationPoints(ranges, { forSlow: truncateEarly ? 0 : logKeptForSlowBytes, forSnapshots })
+    const truncatesPastSlowReplica = ranges.some(({ allPersisted }, at) => points[at]! > allPersisted)
+    if (truncatesPastSlowReplica && !truncateEarly) this.#limits.met('logKeptForSlowBytes')
     if (ranges.some(({ pinned }, at) => pinned !== null && points[at]! > pinned))
       this.#limits.met('logKeptForSnapshotsBytes')
     return replicas.flatMap((replica, at) => {
       if (!replica.needsCheckpoint(points[at]!)) return []
-      const { range, incarnation } = replica
-      return [{ range, replica, incarnation, checkpoint: replica.checkpoint(points[at]!) }]
+      const { range, stateEpoch } = replica
+      return [{ range, replica, stateEpoch, checkpoint: replica.checkpoint(points[at]!) }]
     })
   }
 
-  #isCurrent(replica: Replica, incarnation: number): boolean {
-    return this.#replicas.get(replica.range) === replica && replica.incarnation === incarnation
+  #isCurrent(replica: Replica, stateEpoch: number): boolean {
+    return this.#replicas.get(replica.range) === replica && replica.stateEpoch === stateEpoch
   }
 
   #finish(done: () => void): void {
     this.#running = false
     const waiting = this.#waiting.splice(0)
-    const last = this.#last
+    const last = this.#onClosed
     if (waiting.length > 0) {
       this.#begin(() => {
         for (const each of waiting) each()
       })
     } else if (last !== null) {
-      this.#last = null
+      this.#onClosed = null
       this.#begin(last)
     }
     done()
@@ -178,6 +178,6 @@ export class StateSync {
 }
 
 /** Its log is empty, and its checkpoint says so: true of most ranges at rest. */
-function isSettled(replica: Replica): boolean {
+function isFullyCheckpointed(replica: Replica): boolean {
   return !replica.needsCheckpoint(replica.truncated) && replica.truncated === replica.raft.lastIndex
 }

@@ -3,13 +3,13 @@ import type { LogIndex, Term, Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import { maxVersion, nextVersion } from '../../../common/base/version.js'
 import type { Command } from '../../kv/types.js'
-import { failed, failure, type Settled } from '../replies.js'
+import { failed, failure, type ProposalResult } from '../replies.js'
 
 /** A command to be put into the log. `settle` is called exactly once. */
 export interface Proposal {
   /** Builds the command when its version is known. */
   make(version: Version): Command
-  settle(settled: Settled): void
+  settle(settled: ProposalResult): void
   readonly bytes: number
   /** The command's version must be higher than this one. */
   readonly seen: Version
@@ -134,7 +134,7 @@ export class Proposals {
    * This node lost leadership: waiting proposals were never in the log, but those in flight may still be committed by
    * the next leader.
    */
-  leadLost(settleWaiting: Settled, settleInFlight: Settled): void {
+  onLeadershipLost(settleWaiting: ProposalResult, settleInFlight: ProposalResult): void {
     const waiting = this.#waiting
     const inFlight = [...this.#inFlight.values()].flatMap((entry) => entry.proposals)
     // `settle` may offer new proposals at once.
@@ -147,8 +147,8 @@ export class Proposals {
 }
 
 export function settleAll(
-  proposals: readonly { settle(settled: Settled): void }[],
-  outcomes: readonly Settled[],
+  proposals: readonly { settle(settled: ProposalResult): void }[],
+  outcomes: readonly ProposalResult[],
 ): void {
   assert(proposals.length === outcomes.length, 'one outcome per command', proposals.length, outcomes.length)
   for (let at = 0; at < proposals.length; at++) proposals[at]!.settle(outcomes[at]!)

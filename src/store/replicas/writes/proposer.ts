@@ -5,13 +5,13 @@ import { maxVersion, nextVersion } from '../../../common/base/version.js'
 import type { Command } from '../../kv/types.js'
 import type { Raft } from '../../raft/raft.js'
 import { configurationOf, isSameConfiguration } from '../configuration.js'
-import type { ReplicaHost } from '../replica-parts.js'
+import type { ReplicaHost } from '../replica-types.js'
 import type { AppliedState } from '../state/applied-state.js'
 import type { Proposals } from './proposals.js'
 
 const NO_PAYLOAD = new Uint8Array(0)
 
-interface ProposerParts {
+interface ProposerDeps {
   readonly host: ReplicaHost
   readonly raft: Raft
   readonly state: AppliedState
@@ -31,7 +31,7 @@ export class Proposer {
   /** The highest version that this node has assigned to a command of this range. */
   #lastProposed: Version
 
-  constructor({ host, raft, state, proposals }: ProposerParts) {
+  constructor({ host, raft, state, proposals }: ProposerDeps) {
     this.#host = host
     this.#raft = raft
     this.#state = state
@@ -67,7 +67,7 @@ export class Proposer {
     assert(at !== null, 'a leader takes proposals', this.#descriptor.range)
     this.#lastProposed = timestamp
     this.#proposals.proposed(at.index, { term: at.term, commands, proposals, bytes })
-    this.#state.warm(commands)
+    this.#state.prefetch(commands)
   }
 
   /** Whether a membership change may be proposed: the last one is applied, and the core would accept one. */
@@ -91,8 +91,8 @@ export class Proposer {
 
   /** Timestamp for an entry that the core itself writes, such as the no-op of a new term. */
   timestampAbove(above: Version): Version {
-    const floor = maxVersion(maxVersion(above, this.#lastProposed), this.#clock)
-    this.#lastProposed = maxVersion(nextVersion(floor), this.#host.now())
+    const highest = maxVersion(maxVersion(above, this.#lastProposed), this.#clock)
+    this.#lastProposed = maxVersion(nextVersion(highest), this.#host.now())
     return this.#lastProposed
   }
 

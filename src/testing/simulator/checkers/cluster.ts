@@ -116,7 +116,7 @@ export class ClusterCheckers {
       clock: bookkeeping.clock,
       digest: bookkeeping.digest,
       generation: bookkeeping.descriptor.generation,
-      incarnation: replica.incarnation,
+      incarnation: replica.stateEpoch,
     }
     if (this.applied.applied(node, state)) {
       this.#appliedFirst(state, bookkeeping.descriptor, applied)

@@ -10,7 +10,7 @@ import type { SimNode } from '../node.js'
  */
 export function leftoverOn({ disk, store, place }: SimNode): string | null {
   const replicas = [...(store?.replicas ?? [])]
-  const ranges = new Set(replicas.flatMap(({ range, journals }) => [range, ...journals]))
+  const ranges = new Set(replicas.flatMap(({ range, changeLogs }) => [range, ...changeLogs]))
   for (const physical of disk.db.keys()) {
     const storage = storageOf(physical) as StorageId
     if (storage === JOURNAL) {

@@ -59,7 +59,7 @@ export async function checkOneFault(cluster: SimCluster, random: SeededRandom): 
   const end = begin(cluster, id)
   await cluster.runFor(FAULT_TICKS * tickMs)
   const others = cluster.nodes.filter((node) => node.id !== id)
-  const unled = () => [...before.keys()].find((range) => !others.some(({ store }) => store?.replica(range)?.leads))
+  const unled = () => [...before.keys()].find((range) => !others.some(({ store }) => store?.replica(range)?.isLeader))
   if (!(await cluster.runWhile(() => unled() !== undefined, REST_TICKS * tickMs)))
     cluster.report(`node ${id} was ${name}, and range ${unled()} got no other leader`)
   end()
@@ -92,6 +92,6 @@ function awakeOf({ nodes }: SimCluster): string | null {
 /** Of the ranges that have a majority without any one node. */
 function termsOf({ nodes }: SimCluster): Map<RangeId, Term> {
   const replicas = nodes.flatMap(({ store }) => [...(store?.replicas ?? [])])
-  const led = replicas.filter(({ leads, descriptor }) => leads && voterNodes(descriptor).length >= 3)
+  const led = replicas.filter(({ isLeader, descriptor }) => isLeader && voterNodes(descriptor).length >= 3)
   return new Map(led.map(({ range, raft }) => [range, raft.term]))
 }

@@ -1,5 +1,5 @@
 import type { NodeId } from '../../../common/base/ids.js'
-import type { Queue } from '../../../store/replicas/queues.js'
+import type { QueueUsage } from '../../../store/replicas/queues.js'
 import type { Violations } from './violations.js'
 
 /** Checks that every queue stays within its limit. */
@@ -16,7 +16,7 @@ export class QueueChecker {
     return Object.fromEntries(this.#longest)
   }
 
-  saw(node: NodeId, queues: readonly Queue[]): void {
+  saw(node: NodeId, queues: readonly QueueUsage[]): void {
     for (const { name, length, bound } of queues) {
       this.#violations.require(
         length >= 0 && length <= bound,

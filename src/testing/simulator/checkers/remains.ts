@@ -35,9 +35,9 @@ function ofState({ disk }: SimNode): string | null {
 }
 
 function ofLog({ store }: SimNode, { logSegmentBytes }: { readonly logSegmentBytes: number }): string | null {
-  const { logBytes } = store!.figures()
+  const { walBytes } = store!.stats()
   const segmentBytes = Math.max(logSegmentBytes, RANGE_BYTES * [...store!.replicas].length)
-  return logBytes > SEGMENTS_MAX * segmentBytes ? `${logBytes} bytes of log` : null
+  return walBytes > SEGMENTS_MAX * segmentBytes ? `${walBytes} bytes of log` : null
 }
 
 function ofMemory({ store }: SimNode): string | null {

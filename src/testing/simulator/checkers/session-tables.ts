@@ -17,7 +17,7 @@ interface Executed {
 interface Remembering {
   readonly range: RangeId
   readonly applied: LogIndex
-  readonly incarnation: number
+  readonly stateEpoch: number
   readonly machine: { readonly sessions: Pick<SessionTable, 'image' | 'floor'> }
 }
 
@@ -59,7 +59,7 @@ export class SessionTableChecker {
 
   /** Checks the session table when the replica has applied the first entry after it was created. */
   maybeLook(node: NodeId, replica: Remembering): void {
-    const table = `${node}/${replica.range}/${replica.incarnation}`
+    const table = `${node}/${replica.range}/${replica.stateEpoch}`
     if (this.#looked.has(table)) return
     this.#looked.add(table)
     this.look(node, replica)

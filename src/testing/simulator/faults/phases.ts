@@ -87,9 +87,9 @@ export class Phases {
       if (descriptor.replicas.some((each) => isPassing(each, descriptor))) return true
     }
     return this.#running().some(({ store }) =>
-      some(store!.replicas, ({ leads, raft, descriptor }) => {
+      some(store!.replicas, ({ isLeader, raft, descriptor }) => {
         const { outgoing, learners } = raft.configuration
-        return leads && (outgoing.length > 0 || learners.includes(descriptor.nextReplica))
+        return isLeader && (outgoing.length > 0 || learners.includes(descriptor.nextReplica))
       }),
     )
   }
@@ -108,10 +108,10 @@ export class Phases {
 function hasLeaderlessRange(nodes: readonly SimNode[]): boolean {
   const best = new Map<RangeId, { readonly term: Term; readonly leads: boolean }>()
   for (const { store } of nodes) {
-    for (const { range, raft, leads } of store!.replicas) {
+    for (const { range, raft, isLeader } of store!.replicas) {
       const known = best.get(range)
-      if (known === undefined || raft.term > known.term || (raft.term === known.term && leads)) {
-        best.set(range, { term: raft.term, leads })
+      if (known === undefined || raft.term > known.term || (raft.term === known.term && isLeader)) {
+        best.set(range, { term: raft.term, leads: isLeader })
       }
     }
   }
@@ -133,8 +133,8 @@ function isSplitting(nodes: readonly SimNode[]): boolean {
 }
 
 /** Whether the log has a split that this node proposed as the leader. */
-function hasSplitInLog({ leads, applied, raft, proposals }: Replica): boolean {
-  if (!leads) return false
+function hasSplitInLog({ isLeader, applied, raft, proposals }: Replica): boolean {
+  if (!isLeader) return false
   for (let at = applied + 1; at <= raft.lastIndex; at++) {
     const index = at as LogIndex
     if (proposals.commandsAt({ index, term: raft.termAt(index) })?.at(-1)?.kind === 'split') return true

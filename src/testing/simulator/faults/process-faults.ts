@@ -74,12 +74,12 @@ export class ProcessFaults {
 
   /** The target can be any other node, even one that is down. */
   #transfer(node: SimNode): Undo {
-    const led = [...node.store!.replicas].filter(({ leads }) => leads)
+    const led = [...node.store!.replicas].filter(({ isLeader }) => isLeader)
     let begun = 0
     node.listener!.process.enter(() => {
       for (const replica of led) {
         const { voters } = replica.raft.configuration
-        replica.takeTicks()
+        replica.syncTicks()
         const others = voters.filter((id) => id !== replica.id)
         if (replica.raft.transferLead(this.#tools.random.pick(others))) begun++
       }

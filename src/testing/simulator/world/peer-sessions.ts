@@ -92,7 +92,7 @@ export class PeerSessions {
 
   #sendIn(session: number, to: NodeId, messages: readonly PeerMessage[]): void {
     const { identity, process, wire, lastBatch } = this.#parts
-    const frame = { from: identity.node, boot: identity.boot, wallMs: process.clock.wallMs(), messages }
+    const frame = { from: identity.node, incarnation: identity.boot, wallMs: process.clock.wallMs(), messages }
     wire.send(to, { kind: 'frame', session, batch: lastBatch(), frame })
   }
 
@@ -231,15 +231,15 @@ export class PeerSessions {
     )
   }
 
-  #begin(session: number, { info, boot, wallMs, rangeVersion }: PeerHello): void {
+  #begin(session: number, { info, boot: incarnation, wallMs, rangeVersion }: PeerHello): void {
     for (const [other, from] of this.#accepted) {
-      if (from.node === info.node && from.boot !== boot) this.#accepted.delete(other)
+      if (from.node === info.node && from.boot !== incarnation) this.#accepted.delete(other)
     }
-    this.#accepted.set(session, { node: info.node, boot })
+    this.#accepted.set(session, { node: info.node, boot: incarnation })
     this.#welcome(info.node, session)
     this.#parts.nodeSeen(info, rangeVersion)
     this.#wake(info.node)
-    this.#parts.frame({ from: info.node, boot, wallMs, messages: [] })
+    this.#parts.frame({ from: info.node, incarnation, wallMs, messages: [] })
   }
 
   #welcome(to: NodeId, session: number): void {
@@ -255,7 +255,7 @@ export class PeerSessions {
   #frame(from: NodeId, { session, batch, frame }: Packet & { kind: 'frame' }): void {
     if (this.#parts.bootsSeen.isKeptOut(from)) this.forget(from)
     if (this.#accepted.has(session)) {
-      this.#parts.bootsSeen.onFrame({ node: frame.from, boot: frame.boot, batch })
+      this.#parts.bootsSeen.onFrame({ node: frame.from, boot: frame.incarnation, batch })
       return this.#parts.frame(frame)
     }
     this.#parts.wire.send(from, { kind: 'reset', session })

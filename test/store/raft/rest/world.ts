@@ -1,7 +1,7 @@
 import { assert } from '../../../../src/common/base/assert.js'
 import type { BootId, NodeId, Version } from '../../../../src/common/base/ids.js'
 import type { Message } from '../../../../src/store/raft/types.js'
-import { Contacts, RangeLiveness } from '../../../../src/store/replicas/quiescence/contacts.js'
+import { Reachability, RangeLiveness } from '../../../../src/store/replicas/quiescence/reachability.js'
 import { voters } from '../configuration.js'
 import { Node, seededRandom, testConfig } from '../node.js'
 
@@ -10,7 +10,7 @@ const { heartbeatTicks, electionTicksMin } = testConfig
 /** A node with one replica, of the same id. */
 export class Member extends Node {
   readonly node = this.id as number as NodeId
-  contacts!: Contacts
+  contacts!: Reachability
   ticks = 0
   /** Real time, in which a tick takes a millisecond. It passes while the process is stopped, too. */
   nowMs = 0
@@ -20,7 +20,7 @@ export class Member extends Node {
 
   reboot(kind: 'follow' | 'campaign' = 'follow'): void {
     this.process = 'running'
-    this.contacts = new Contacts({
+    this.contacts = new Reachability({
       self: this.node,
       limits: { electionTicksMin, tickMs: 1 },
       tick: () => this.ticks,
@@ -98,7 +98,7 @@ export class World {
     const [message] = this.messages.splice(at, 1) as [Message]
     const to = this.members[message.to - 1]!
     if (!this.isOpen(this.members[message.from - 1]!, to)) return
-    to.contacts.received(message.from as number as NodeId)
+    to.contacts.onFrame(message.from as number as NodeId)
     to.raft?.step(message)
     this.turn(to)
   }
@@ -141,8 +141,8 @@ export class World {
       for (const to of this.members) {
         if (from === to || from.process !== 'running' || !this.isOpen(from, to)) continue
         to.contacts.connected(from.node)
-        to.contacts.received(from.node)
-        if (to.contacts.heard(from.node, (from.id * 1000 + from.boot) as BootId, from.contacts.beat)) this.turn(to)
+        to.contacts.onFrame(from.node)
+        if (to.contacts.onHeartbeat(from.node, (from.id * 1000 + from.boot) as BootId, from.contacts.heartbeat)) this.turn(to)
       }
     }
   }

@@ -1,0 +1,193 @@
+import type { RangeId, StorageId } from '../../../common/base/ids.js'
+import type { Limits } from '../../../common/base/limits.js'
+import type { Entry, Message, Ready } from '../../raft/types.js'
+import type { Written } from '../../raft/writes.js'
+import type { Checkpoint, WalItem, Wal, NodeRecord } from '../../storage/types.js'
+
+/** A replica that waits for a log batch: it learns what became durable, then its messages may be sent. */
+export interface WalClient {
+  /** Whether anything can proceed once this is durable. If not, it is enough to report it with the next turn. */
+  waitsFor(ready: Ready): boolean
+  persisted(written: Written): void
+  release(messages: readonly Message[]): void
+}
+
+interface Waiter {
+  readonly replica: WalClient
+  readonly ready: Ready
+}
+
+interface Batch {
+  readonly number: number
+  readonly items: WalItem[]
+  readonly waiters: Waiter[]
+  readonly callbacks: (() => void)[]
+  /** False while the batch has only commit indexes. They need no sync and are written with the next batch that does. */
+  mustSync: boolean
+}
+
+/**
+ * Collects the log writes of all ranges into numbered batches, one in flight at a time. While one is being synced the
+ * next is filled: group commit without a timer.
+ *
+ * The order matters: a message of `sendAfterPersist` is sent only after the batch with everything that its replica
+ * wrote before it. Otherwise an acknowledgement or a vote might not survive a power cut (test: 'acknowledges only what
+ * is synced').
+ */
+export class WalWriter {
+  readonly #wal: Wal
+  readonly #limits: Limits
+  readonly #wake: () => void
+  readonly #wakeSoon: () => void
+  #collecting: Batch = newBatch(1)
+  #inFlight: Batch | null = null
+  readonly #finished: Batch[] = []
+  #durable = 0
+  #node: NodeRecord
+
+  constructor(wal: Wal, limits: Limits, { wake, wakeSoon }: { wake(): void; wakeSoon(): void }) {
+    this.#wal = wal
+    this.#limits = limits
+    this.#node = wal.node
+    this.#wake = wake
+    this.#wakeSoon = wakeSoon
+  }
+
+  /**
+   * Number of the batch after which all entries added so far are durable. A batch with only commit indexes does not
+   * count: on an idle node it might never be written, and whatever waits for it would hang (test: 'scans a range to
+   * which nobody writes any more').
+   */
+  get lastNumber(): number {
+    if (this.#collecting.mustSync) return this.#collecting.number
+    return this.#inFlight?.number ?? this.#durable
+  }
+
+  /** Number of the last durable batch. */
+  get durable(): number {
+    return this.#durable
+  }
+
+  add(range: RangeId, replica: WalClient, ready: Ready): void {
+    const writes = ready.entries.length > 0 || ready.mustSync
+    const batch = this.#collecting
+    if (ready.hardState !== null) batch.items.push({ kind: 'hardState', range, hardState: ready.hardState })
+    if (ready.entries.length > 0) batch.items.push({ kind: 'entries', range, entries: ready.entries })
+    if (writes) batch.mustSync = true
+    // Nobody waits for a commit index.
+    else if (ready.sendAfterPersist.length === 0) return
+    if (batch.mustSync) batch.waiters.push({ replica, ready })
+    // Nothing to sync: these messages need only the replica's earlier writes, which are durable or in flight.
+    else if (this.#inFlight !== null) this.#inFlight.waiters.push({ replica, ready: { ...ready, hardState: null } })
+    else replica.release(ready.sendAfterPersist)
+  }
+
+  writeCheckpoints(list: readonly { range: RangeId; checkpoint: Checkpoint }[], done: () => void): void {
+    for (const { range, checkpoint } of list) this.#collecting.items.push({ kind: 'checkpoint', range, checkpoint })
+    this.whenDurable(done)
+  }
+
+  /** The replica was removed from the range; this node may only get replicas of it whose id is at least `lowest`. */
+  writeTombstone(of: Omit<Extract<WalItem, { kind: 'tombstone' }>, 'kind'>, done: () => void): void {
+    this.#collecting.items.push({ kind: 'tombstone', ...of })
+    this.whenDurable(done)
+  }
+
+  /** Adds items that no replica waits for; see `after`. */
+  append(items: readonly WalItem[]): void {
+    for (const item of items) this.#collecting.items.push(item)
+  }
+
+  /** Replaces a damaged entry that has the same index and term. */
+  repair(range: RangeId, entry: Entry, done: () => void): void {
+    this.#collecting.items.push({ kind: 'repair', range, entry })
+    this.whenDurable(done)
+  }
+
+  /** Calls `done` once everything added so far is durable. */
+  whenDurable(done: () => void): void {
+    this.#collecting.mustSync = true
+    this.#collecting.callbacks.push(done)
+  }
+
+  get nextStorage(): StorageId {
+    return this.#node.nextStorage
+  }
+
+  /** Allocates a new storage id. Its first key may be written once everything added so far is durable. */
+  allocateStorage(): StorageId {
+    const storage = this.nextStorage
+    this.updateNodeRecord({ nextStorage: (storage + 1) as StorageId })
+    return storage
+  }
+
+  /** Changes the node's record in the log. Omitted fields keep their value. */
+  updateNodeRecord(changes: Partial<NodeRecord>): void {
+    this.#node = { ...this.#node, ...changes }
+    this.#collecting.items.push({ kind: 'node', ...this.#node })
+    this.#collecting.mustSync = true
+  }
+
+  /** Passes the current batch to the log, if none is in flight. */
+  flush(): void {
+    const batch = this.#collecting
+    if (this.#inFlight !== null) return
+    if (!batch.mustSync && !this.#limits.exceeds('logItemsLazyMax', batch.items.length)) return
+    this.#inFlight = batch
+    this.#collecting = newBatch(batch.number + 1)
+    const items = batch.items.filter((item) => item.kind !== 'repair' || this.#isCorrupt(item))
+    this.#wal.append(items, () => {
+      this.#inFlight = null
+      this.#finished.push(batch)
+      if (this.#isAwaited(batch)) this.#wake()
+      else this.#wakeSoon()
+    })
+  }
+
+  #isAwaited({ callbacks, waiters }: Batch): boolean {
+    if (this.#collecting.mustSync || callbacks.length > 0) return true
+    return waiters.some(({ replica, ready }) => replica.waitsFor(ready))
+  }
+
+  /** False if the batch before has replaced or truncated the entry. */
+  #isCorrupt({ range, entry }: { range: RangeId; entry: Entry }): boolean {
+    return this.#wal.corruptIndexes(range).includes(entry.index) && this.#wal.reader(range).term(entry.index) === entry.term
+  }
+
+  /**
+   * Makes the next flush write pending commit indexes too. Used before a shutdown, so that the next start knows how far
+   * to replay.
+   */
+  force(): void {
+    if (this.#collecting.items.length > 0) this.#collecting.mustSync = true
+  }
+
+  get idle(): boolean {
+    return this.#inFlight === null && this.#finished.length === 0 && !this.#collecting.mustSync
+  }
+
+  /** Run at the start of a turn: tells the replicas what became durable. Returns whether there was anything. */
+  drainFinished(): boolean {
+    if (this.#finished.length === 0) return false
+    for (const batch of this.#finished.splice(0)) {
+      this.#durable = batch.number
+      for (const { replica, ready } of batch.waiters) {
+        const last = ready.entries.at(-1)
+        if (ready.hardState !== null || last !== undefined) {
+          replica.persisted({
+            hardState: ready.hardState,
+            restored: ready.restored,
+            lastEntry: last === undefined ? null : { index: last.index, term: last.term },
+          })
+        }
+        if (ready.sendAfterPersist.length > 0) replica.release(ready.sendAfterPersist)
+      }
+      for (const action of batch.callbacks) action()
+    }
+    return true
+  }
+}
+
+function newBatch(number: number): Batch {
+  return { number, items: [], waiters: [], callbacks: [], mustSync: false }
+}

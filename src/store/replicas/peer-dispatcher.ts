@@ -1,0 +1,149 @@
+import type { NodeId, RangeId, Version } from '../../common/base/ids.js'
+import type { Message } from '../raft/types.js'
+import type { Arrangement } from './allocator/arrangement.js'
+import { EarlyVotes } from './early-votes.js'
+import type { KnownNodes } from './index/known-nodes.js'
+import type { MetaPublisher } from './index/meta-publisher.js'
+import type { ReplicaCreator } from './membership/replica-creator.js'
+import type { MembershipChanger } from './membership/membership-changer.js'
+import { removalNotice, type OrphanedReplicas } from './membership/orphaned-replicas.js'
+import type { AdvanceMessage, PeerMessage } from './ports.js'
+import type { Recovery } from './recovery/recovery.js'
+import type { Replica } from './replica.js'
+import type { SnapshotReceiver } from './snapshots/receiver.js'
+import type { SnapshotSender } from './snapshots/sender.js'
+import type { ConsistencyChecker } from './maintenance/consistency-checker.js'
+import type { DiskSpace } from './maintenance/disk-space.js'
+import type { EntryRepair } from './maintenance/entry-repair.js'
+import type { StateRepair } from './maintenance/state-repair.js'
+import type { RangeIdPool } from './writes/range-id-pool.js'
+
+export interface PeerDispatcherDeps {
+  readonly replicas: ReadonlyMap<RangeId, Replica>
+  readonly nodes: KnownNodes
+  readonly metaPublisher: MetaPublisher
+  readonly ids: RangeIdPool
+  readonly recovery: Recovery
+  readonly diskSpace: DiskSpace
+  readonly arrangement: Arrangement
+  readonly orphans: OrphanedReplicas
+  readonly creator: ReplicaCreator
+  readonly membership: MembershipChanger
+  readonly sender: SnapshotSender
+  readonly receiver: SnapshotReceiver
+  readonly repair: EntryRepair
+  readonly stateRepair: StateRepair
+  readonly consistency: ConsistencyChecker
+  /** Makes the log of a range reach a version, which the leader does with an empty entry if necessary. */
+  advance(replica: Replica, version: Version): void
+  monotonicMs(): number
+  send(to: NodeId, message: PeerMessage): void
+  markActive(replica: Replica): void
+}
+
+/** Dispatches the messages of other nodes. */
+export class PeerDispatcher {
+  readonly #deps: PeerDispatcherDeps
+  readonly #earlyVotes: EarlyVotes
+
+  constructor(deps: PeerDispatcherDeps) {
+    this.#deps = deps
+    this.#earlyVotes = new EarlyVotes(deps.monotonicMs)
+  }
+
+  deliverEarlyVotes(): void {
+    if (this.#earlyVotes.isEmpty) return
+    for (const { from, message } of this.#earlyVotes.take(this.#deps.replicas)) this.#step(from, message)
+  }
+
+  dispatch(from: NodeId, message: PeerMessage): void {
+    const { metaPublisher, ids, diskSpace, nodes, creator, membership, sender, receiver, repair, stateRepair, consistency } =
+      this.#deps
+    switch (message.type) {
+      case 'report':
+        for (const node of message.nodes) nodes.onAnnounced(node)
+        return metaPublisher.onReport(message.descriptors, message.nodes)
+      case 'allocate':
+        return metaPublisher.allocateRanges(message.count, (first) =>
+          this.#deps.send(from, { type: 'allocated', request: message.request, first }),
+        )
+      case 'recovered':
+        return this.#deps.recovery.keep(message.record)
+      case 'allocated':
+        return ids.onAllocated(message.request, message.first)
+      case 'full':
+        return diskSpace.onPeerFull(from)
+      case 'absent':
+        return membership.onAbsent(from, message)
+      case 'vacant':
+        return membership.onVacant(from, message)
+      case 'place':
+        return creator.onPlace(from, message)
+      case 'removed':
+        return this.#deps.orphans.onRemoved(message)
+      case 'doubt':
+        return this.#deps.orphans.onRemovalCheck(from, message)
+      case 'invite':
+        return creator.onInvite(from, message)
+      case 'willing':
+        return membership.onInviteAccepted(from, message)
+      case 'survey':
+      case 'figures':
+      case 'order':
+      case 'pin':
+        return this.#deps.arrangement.take(from, message)
+      case 'snapshotOffer':
+        return receiver.onOffer(from, message)
+      case 'snapshotPull':
+        return sender.onPull(from, message)
+      case 'snapshotChunk':
+        return receiver.chunk(from, message)
+      case 'snapshotRefused':
+        receiver.onRejected(from, message)
+        return sender.onRejected(from, message)
+      case 'fetchEntry':
+        return repair.onFetch(from, message)
+      case 'fetchedEntry':
+        return repair.onFetched(message)
+      case 'fetchRecords':
+        return stateRepair.asked(from, message)
+      case 'fetchedRecords':
+        return stateRepair.onFetched(message)
+      case 'digest':
+        return consistency.onDigest(message)
+      case 'beat':
+        // NodeHeartbeats took it on arrival.
+        return
+      case 'advance':
+        return this.#advance(message)
+      default:
+        return this.#step(from, message)
+    }
+  }
+
+  #advance({ range, version }: AdvanceMessage): void {
+    const replica = this.#deps.replicas.get(range)
+    if (!replica?.isLeader) return
+    replica.retention.readers.record(version)
+    this.#deps.advance(replica, version)
+  }
+
+  #step(from: NodeId, message: Message): void {
+    const replica = this.#deps.replicas.get(message.range)
+    if (replica === undefined && message.type === 'vote') this.#earlyVotes.add(from, message)
+    if (replica === undefined || replica.id !== message.to) return this.#deps.creator.onUnknownReplica(from, message)
+    if (replica.addressBook.acceptSender(message.from, from)) {
+      replica.syncTicks()
+      replica.raft.step(message)
+      return this.#deps.markActive(replica)
+    }
+    // A removed replica can't depose the leader, but would ask for votes for ever if it were not told (thesis 4.2.3).
+    if (replica.addressBook.isRemoved(message.from) && expectsReply(message)) {
+      this.#deps.send(from, removalNotice(message.from, replica))
+    }
+  }
+}
+
+function expectsReply({ type }: Message): boolean {
+  return type === 'preVote' || type === 'vote' || type === 'wake' || type === 'append' || type === 'heartbeat'
+}

@@ -1,0 +1,87 @@
+import type { Replica } from '../replica.js'
+
+export interface Lag {
+  readonly sum: number
+  readonly max: number
+}
+
+const IS_LEADER = 1
+const IS_QUIESCENT = 2
+const IS_LEADERLESS = 4
+const HAS_WORK = 8
+
+/**
+ * Sums over a node's replicas, for its metrics, as of the end of their last turns. Only those with work in hand are looked
+ * at again: a walk over 10,000 replicas holds a node up for 20 to 100 ms, also in the middle of their elections.
+ */
+export class ReplicaCounters {
+  #leaders = 0
+  #quiescent = 0
+  readonly #leaderless = new Set<Replica>()
+  readonly #working = new Set<Replica>()
+
+  /** Call this for a new replica, and at the end of each of its turns. */
+  update(replica: Replica): void {
+    const { raft, isLeader } = replica
+    const hasWork = (isLeader && replica.retention.readers.mayPinHistory) || (!isIdle(replica) && hasPendingWork(replica))
+    const role = (isLeader ? IS_LEADER : 0) | (raft.leader === null ? IS_LEADERLESS : 0)
+    this.#set(replica, role | (raft.isResting ? IS_QUIESCENT : 0) | (hasWork ? HAS_WORK : 0))
+  }
+
+  delete(replica: Replica): void {
+    this.#set(replica, 0)
+  }
+
+  #set(replica: Replica, flags: number): void {
+    const changed = flags ^ replica.counterFlags
+    if (changed === 0) return
+    replica.counterFlags = flags
+    if (changed & IS_LEADER) this.#leaders += flags & IS_LEADER ? 1 : -1
+    if (changed & IS_QUIESCENT) this.#quiescent += flags & IS_QUIESCENT ? 1 : -1
+    if (changed & IS_LEADERLESS) this.#leaderless[flags & IS_LEADERLESS ? 'add' : 'delete'](replica)
+    if (changed & HAS_WORK) this.#working[flags & HAS_WORK ? 'add' : 'delete'](replica)
+  }
+
+  totals() {
+    const totals = {
+      leaders: this.#leaders,
+      quiescent: this.#quiescent,
+      leaderless: Array.from(this.#leaderless, ({ range }) => range).sort((a, b) => a - b),
+      proposals: 0,
+      proposalBytes: 0,
+      reads: 0,
+      historyHeldMs: 0,
+      uncommitted: { sum: 0, max: 0 },
+      unapplied: { sum: 0, max: 0 },
+    }
+    for (const replica of this.#working) {
+      const { raft, historyHeldMs, proposals, reads, applied } = replica
+      totals.historyHeldMs = Math.max(totals.historyHeldMs, historyHeldMs)
+      // Its readers end with time alone.
+      if (isIdle(replica)) {
+        this.update(replica)
+        continue
+      }
+      totals.proposals += proposals.count
+      totals.proposalBytes += proposals.bytes
+      totals.reads += reads.waiting
+      addLag(totals.uncommitted, raft.lastIndex - raft.commit)
+      addLag(totals.unapplied, raft.commit - applied)
+    }
+    return totals
+  }
+}
+
+/** One that is parked rests too, but may have open entries. */
+function isIdle({ raft }: Replica): boolean {
+  return raft.isResting && raft.leader !== null
+}
+
+function hasPendingWork({ raft, applied, proposals, reads }: Replica): boolean {
+  return raft.lastIndex > applied || proposals.count > 0 || reads.waiting > 0
+}
+
+function addLag(lag: { sum: number; max: number }, entries: number): void {
+  lag.sum += entries
+  lag.max = Math.max(lag.max, entries)
+}

@@ -1,0 +1,127 @@
+import type { Version } from '../../../common/base/ids.js'
+import type { Limits } from '../../../common/base/limits.js'
+import { maxVersion } from '../../../common/base/version.js'
+import type { Replica } from '../replica.js'
+import type { PendingRead } from './read-index-queue.js'
+
+interface WaitingRead {
+  readonly read: PendingRead
+  /** The read may be answered once this version is applied. */
+  readonly minVersion: Version
+}
+
+interface RangeReads {
+  waiting: WaitingRead[]
+  bytes: number
+  /** The version that the range was last asked to reach, and the number of ticks since. */
+  requestedVersion: Version | null
+  ticksSinceRequest: number
+}
+
+export interface FollowerReadsDeps {
+  readonly limits: Limits
+  serve(replica: Replica, read: PendingRead): void
+  /** Makes the range's log reach `to`: proposes an empty entry, or asks the leader to do so. */
+  advance(replica: Replica, to: Version): void
+  monotonicMs(): number
+}
+
+/**
+ * Reads that any replica can answer. Entry timestamps strictly increase along a log, so a replica that has applied an
+ * entry with timestamp T has everything up to T. A read that needs version T is answered once this replica's clock has
+ * reached T, whether it leads or not. If nothing is written the clock stands still, so an empty entry is requested.
+ */
+export class FollowerReads {
+  readonly #deps: FollowerReadsDeps
+  readonly #ranges = new Map<Replica, RangeReads>()
+
+  constructor(deps: FollowerReadsDeps) {
+    this.#deps = deps
+  }
+
+  get isWaiting(): boolean {
+    return this.#ranges.size > 0
+  }
+
+  /** Size of the waiting reads, for the replica where it is largest. */
+  get largestQueueBytes(): number {
+    let largest = 0
+    for (const { bytes } of this.#ranges.values()) largest = Math.max(largest, bytes)
+    return largest
+  }
+
+  /** False: too many reads wait, and this one was not accepted. It is answered at the end of this turn at the earliest. */
+  enqueue(replica: Replica, read: PendingRead, minVersion: Version): boolean {
+    let reads = this.#ranges.get(replica)
+    if (reads === undefined) {
+      reads = { waiting: [], bytes: 0, requestedVersion: null, ticksSinceRequest: 0 }
+      this.#ranges.set(replica, reads)
+    }
+    if (this.#deps.limits.exceeds('rangeReadBytesMax', reads.bytes + read.bytes)) return false
+    reads.bytes += read.bytes
+    reads.waiting.push({ read, minVersion })
+    return true
+  }
+
+  /**
+   * Called at the end of the replica's part of a turn: answers the reads whose version is applied, and makes the log
+   * reach the others.
+   */
+  afterApply(replica: Replica): void {
+    const reads = this.#ranges.get(replica)
+    if (reads === undefined) return
+    const { clock } = replica
+    for (const read of take(reads, ({ minVersion }) => minVersion <= clock)) this.#deps.serve(replica, read)
+    this.#requestAdvance(replica, reads)
+  }
+
+  tick(): void {
+    const nowMs = this.#deps.monotonicMs()
+    for (const [replica, reads] of this.#ranges) {
+      // `serve` refuses these with DEADLINE: the leader could not be reached, or this replica lags.
+      for (const read of take(reads, (waiting) => waiting.read.expiresAt <= nowMs)) this.#deps.serve(replica, read)
+      reads.ticksSinceRequest += 1
+      // If nothing has happened after this time, the `advance` message or its answer was lost.
+      if (reads.ticksSinceRequest >= this.#deps.limits.heartbeatTicks) reads.requestedVersion = null
+      this.#requestAdvance(replica, reads)
+    }
+  }
+
+  /** Removes and returns all waiting reads, of one replica or of all. */
+  takeAll(only?: Replica): PendingRead[] {
+    const taken: PendingRead[] = []
+    for (const [replica, reads] of this.#ranges) {
+      if (only !== undefined && replica !== only) continue
+      taken.push(...take(reads, () => true))
+      this.#ranges.delete(replica)
+    }
+    return taken
+  }
+
+  #requestAdvance(replica: Replica, reads: RangeReads): void {
+    if (reads.waiting.length === 0) {
+      this.#ranges.delete(replica)
+      return
+    }
+    const minVersion = reads.waiting.reduce(
+      (highest, waiting) => maxVersion(highest, waiting.minVersion),
+      reads.waiting[0]!.minVersion,
+    )
+    if (reads.requestedVersion !== null && reads.requestedVersion >= minVersion) return
+    reads.requestedVersion = minVersion
+    reads.ticksSinceRequest = 0
+    this.#deps.advance(replica, minVersion)
+  }
+}
+
+function take(reads: RangeReads, isTaken: (waiting: WaitingRead) => boolean): PendingRead[] {
+  const taken: PendingRead[] = []
+  const remaining: WaitingRead[] = []
+  for (const waiting of reads.waiting) {
+    if (isTaken(waiting)) taken.push(waiting.read)
+    else remaining.push(waiting)
+  }
+  reads.waiting = remaining
+  for (const { bytes } of taken) reads.bytes -= bytes
+  return taken
+}

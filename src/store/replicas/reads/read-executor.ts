@@ -1,0 +1,228 @@
+import type { Key, Version } from '../../../common/base/ids.js'
+import { nameOfKey } from '../../../common/base/key-name.js'
+import type { Limits } from '../../../common/base/limits.js'
+import type { Buggify } from '../../../common/base/ports.js'
+import type { Stored } from '../../kv/types.js'
+import { requestKeys } from '../../../common/protocol/operations.js'
+import type { GetRequest, RangeRequest, ReplyError, ReplySink, ScanRequest } from '../../../common/protocol/requests.js'
+import type { Row } from '../../../common/protocol/rows.js'
+import type { StateStore } from '../../storage/types.js'
+import type { Routes } from '../index/routes.js'
+import { matchesDescriptor } from '../matches-descriptor.js'
+import type { StoreOutbox } from '../outbox.js'
+import type { QueueUsage } from '../queues.js'
+import type { Replica } from '../replica.js'
+import { errorReply, failure, overloaded } from '../replies.js'
+import { isSoleVoter, noStateError } from '../state/lost-state.js'
+import { ColdReads, type ColdReadResult } from './cold-reads.js'
+import type { PendingRead } from './read-index-queue.js'
+
+/** Estimated bytes of a row in a reply besides its key and value. */
+const ROW_OVERHEAD_BYTES = 32
+const COLD_FULL = 'as many reads wait for the disk as may'
+
+export interface ReadExecutorDeps {
+  readonly limits: Limits
+  readonly state: StateStore
+  readonly outbox: StoreOutbox
+  readonly routes: Routes
+  readonly buggify: Buggify
+  monotonicMs(): number
+  /** Schedules the next turn. */
+  markActive(replica: Replica): void
+}
+
+interface ReadContext<T> {
+  readonly request: T
+  readonly sink: ReplySink
+  /** Whether the replica still has the state that was read. False: the read was started again. */
+  validateOrRetry(): boolean
+}
+
+interface VersionedRead {
+  readonly request: GetRequest | ScanRequest
+  readonly at: Version
+  readonly sink: ReplySink
+}
+
+/** Answers confirmed reads from memory or from disk. */
+export class ReadExecutor {
+  readonly #deps: ReadExecutorDeps
+  readonly #cold: ColdReads
+
+  constructor(deps: ReadExecutorDeps) {
+    this.#deps = deps
+    this.#cold = new ColdReads(deps.state, deps.limits)
+  }
+
+  /** Reads that wait for the disk. */
+  get waiting(): number {
+    return this.#cold.waiting
+  }
+
+  get queues(): readonly QueueUsage[] {
+    return this.#cold.queues
+  }
+
+  /**
+   * Answers a read whose index is applied. Span and generation are checked again, as a split may have been applied
+   * meanwhile.
+   *
+   * A read from disk uses a storage id that is deleted once the replica has a new state, no state, or no longer these
+   * keys. So its result is used only if none of that has happened (test: 'is repeated if the state that it read has
+   * been replaced').
+   */
+  serve(replica: Replica, read: PendingRead): void {
+    const { request, sink, expiresAt } = read
+    if (!sink.isAwaited(request.id)) return
+    if (expiresAt <= this.#deps.monotonicMs()) {
+      return this.#reject(request, sink, failure('DEADLINE', 'the deadline passed while the read waited'))
+    }
+    if (!replica.hasState) return this.#reject(request, sink, noStateError(replica, this.#deps.routes))
+    if (!matchesDescriptor(replica, request)) {
+      const routes = this.#deps.routes.forKeys(requestKeys(request))
+      return this.#reject(request, sink, failure('RANGE_MOVED', 'the range was split', { routes }))
+    }
+    const { stateEpoch } = replica
+    const validateOrRetry = (): boolean => {
+      if (replica.stateEpoch === stateEpoch && matchesDescriptor(replica, request)) return true
+      this.serve(replica, read)
+      this.#deps.markActive(replica)
+      return false
+    }
+    if (request.kind === 'get') this.#get(replica, { request, sink, validateOrRetry })
+    else this.#scan(replica, { request, sink, validateOrRetry })
+  }
+
+  #get(replica: Replica, { request, sink, validateOrRetry }: ReadContext<GetRequest>): void {
+    const version = replica.clock
+    const records = request.keys.map((key) => ({ key, storage: replica.storageOf(key) }))
+    const cached = records.map((record) => this.#deps.state.peek(record))
+    const lookups = records.filter((_, at) => cached[at] === undefined).map((record) => ({ ...record, upTo: version }))
+    const answer = (found: readonly (Stored | null)[]): void => {
+      const rows = this.#rows(request.keys, cached, found)
+      this.#deps.outbox.reply(sink, { kind: 'rows', id: request.id, version, rows })
+    }
+    if (lookups.length === 0) return answer([])
+    const isAwaited = (): boolean => sink.isAwaited(request.id)
+    const done = (found: ColdReadResult): void => {
+      if (!validateOrRetry()) return
+      if (found === 'damaged' || (found === 'lost' && !isSoleVoter(replica))) return this.#rejectCorrupt(replica, request, sink)
+      if (found === 'lost') return this.#rejectDataLoss(replica, request, { sink, what: 'one of these keys' })
+      if (this.#rejectIfCompacted(replica, { request, at: version, sink })) return
+      answer(found)
+      this.#deps.markActive(replica)
+    }
+    if (!this.#cold.fetch({ lookups, isAwaited, done })) this.#reject(request, sink, overloaded(COLD_FULL))
+  }
+
+  /**
+   * Rows for the first keys, as many as fit into a reply; the client asks for the rest. `found`: the values that were
+   * not in memory, in order.
+   */
+  #rows(
+    keys: readonly Key[],
+    cached: readonly (Stored | null | undefined)[],
+    found: readonly (Stored | null)[],
+  ): readonly (Row | null)[] {
+    const { limits } = this.#deps
+    const rows: (Row | null)[] = []
+    const rest = found.values()
+    let bytes = 0
+    for (const [at, key] of keys.entries()) {
+      const stored = cached[at] === undefined ? rest.next().value : cached[at]
+      if (stored === undefined) break
+      const row = toRow(key, stored)
+      bytes += ROW_OVERHEAD_BYTES + key.length + (row?.value.length ?? 0)
+      if (rows.length > 0 && limits.exceeds('getBytesMax', bytes)) break
+      rows.push(row)
+    }
+    return rows
+  }
+
+  /**
+   * Damaged data is never returned. The replica gets a new state from a snapshot, and another node may lead when the
+   * client retries.
+   */
+  #rejectCorrupt(replica: Replica, request: RangeRequest, sink: ReplySink): void {
+    this.#reject(request, sink, failure('UNAVAILABLE', `range ${replica.range} found its state damaged on this node`))
+    this.#deps.markActive(replica)
+  }
+
+  #rejectDataLoss(replica: Replica, request: RangeRequest, { sink, what }: { sink: ReplySink; what: string }): void {
+    const message = `of range ${replica.range} a part is damaged that no other node has: it may have held ${what}`
+    this.#reject(request, sink, failure('DATA_LOST', message))
+    this.#deps.markActive(replica)
+  }
+
+  /** Later pages of a scan name the version of the first one. The range has applied that version, and records never change. */
+  #scan(replica: Replica, { request, sink, validateOrRetry }: ReadContext<ScanRequest>): void {
+    const at = request.at ?? replica.clock
+    if (at > replica.clock) {
+      return this.#reject(
+        request,
+        sink,
+        failure('INVALID_ARGUMENT', `version ${at} is above ${replica.clock}, the newest of range ${replica.range}`),
+      )
+    }
+    if (at < replica.machine.bookkeeping.collectionFloor) return this.#rejectCompacted(replica, { request, at, sink })
+    replica.retention.readers.record(at)
+    const { start, end, reverse, keysOnly } = request
+    const { limits, buggify } = this.#deps
+    const page = {
+      storage: replica.storageOf(start),
+      span: { start, end },
+      at,
+      reverse,
+      keysOnly,
+      limit: buggify('short page') ? 1 : Math.min(request.limit, limits.scanRowsMax),
+      bytesMax: Math.min(request.bytesMax, limits.scanBytesMax),
+    }
+    const accepted = this.#cold.scan(page, (rows, next) => {
+      if (!validateOrRetry()) return
+      if (rows === null && next !== null && isSoleVoter(replica)) {
+        const place = `keys up to ${nameOfKey(next)}, from where a scan can go on`
+        return this.#rejectDataLoss(replica, request, { sink, what: place })
+      }
+      if (rows === null) return this.#rejectCorrupt(replica, request, sink)
+      if (this.#rejectIfCompacted(replica, { request, at, sink })) return
+      if (next !== null && rows.length === limits.scanRowsMax) limits.met('scanRowsMax')
+      this.#deps.outbox.reply(sink, { kind: 'page', id: request.id, version: at, rows, next })
+      this.#deps.markActive(replica)
+    })
+    if (!accepted) this.#reject(request, sink, overloaded(COLD_FULL))
+  }
+
+  /**
+   * Whether the collection floor has risen above the read's version while it waited for the disk: records that it
+   * should see may have been deleted. If the client did not choose the version, it can retry at a newer one.
+   */
+  #rejectIfCompacted(replica: Replica, read: VersionedRead): boolean {
+    if (read.at >= replica.machine.bookkeeping.collectionFloor) return false
+    const { request, sink } = read
+    if (request.kind === 'scan' && request.at !== null) this.#rejectCompacted(replica, read)
+    else
+      this.#reject(
+        request,
+        sink,
+        failure('UNAVAILABLE', 'the history that the read needs was deleted while it waited for the disk'),
+      )
+    this.#deps.markActive(replica)
+    return true
+  }
+
+  #rejectCompacted(replica: Replica, { request, at, sink }: VersionedRead): void {
+    const { collectionFloor } = replica.machine.bookkeeping
+    const message = `version ${at} lies below ${collectionFloor}: what it would show may have been deleted`
+    this.#reject(request, sink, failure('BELOW_FLOOR', message))
+  }
+
+  #reject(request: { readonly id: number }, sink: ReplySink, error: ReplyError): void {
+    this.#deps.outbox.reply(sink, errorReply(request.id, error))
+  }
+}
+
+function toRow(key: Key, stored: Stored | null): Row | null {
+  if (stored === null || stored.value === null) return null
+  return { key, version: stored.version, codec: stored.codec, value: stored.value }
+}

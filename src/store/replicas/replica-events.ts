@@ -1,0 +1,84 @@
+import { META_RANGE } from '../../common/base/ids.js'
+import type { Logger } from '../../common/base/ports.js'
+import type { AppliedEntry } from '../kv/types.js'
+import type { KnownNodes } from './index/known-nodes.js'
+import type { MetaPublisher } from './index/meta-publisher.js'
+import type { MetaIndex } from './index/meta-index.js'
+import { isRemovedFrom } from './membership/replica-creator.js'
+import type { StoreOutbox } from './outbox.js'
+import type { Replica } from './replica.js'
+import type { ReplicaHost } from './replica-types.js'
+import type { RequestHandler } from './request-handler.js'
+import type { Maintenance } from './maintenance/maintenance.js'
+
+/** The callbacks by which replicas report events during a turn. */
+export type ReplicaEvents = Pick<
+  ReplicaHost,
+  'send' | 'onApplied' | 'onSplit' | 'onLeadership' | 'onMembershipChange' | 'onSnapshotsNeeded'
+>
+
+interface ReplicaEventDeps {
+  readonly index: MetaIndex
+  readonly nodes: KnownNodes
+  readonly outbox: StoreOutbox
+  readonly logger: Logger
+  /** Called late, as these are created after the replicas' host. */
+  metaPublisher(): MetaPublisher
+  requests(): RequestHandler
+  maintenance(): Maintenance
+  /** It has begun to lead, or to lead another span. */
+  onLeading(replica: Replica): void
+  onApplied(replica: Replica, applied: AppliedEntry): void
+}
+
+/** Passes the replicas' reports to the parts that handle them. */
+export function replicaEventHandlers(deps: ReplicaEventDeps): ReplicaEvents {
+  const { index, nodes, outbox, logger, metaPublisher, requests, maintenance } = deps
+  return {
+    send(replica, message) {
+      const node = replica.nodeOf(message.to)
+      if (node !== null) outbox.message(node, message)
+    },
+    onApplied(replica, applied) {
+      if (replica.range === META_RANGE) {
+        for (const record of applied.records) {
+          const node = index.apply(record)
+          if (node !== null) nodes.onIndexed(node)
+        }
+      }
+      if (applied.journal !== null) replica.retention.recordWrite(replica.clock)
+      deps.onApplied(replica, applied)
+      // Last, as the replica may find that its state has diverged, and give it up.
+      if (applied.digest !== null) maintenance().consistency.applied(replica, applied.digest)
+    },
+    onSplit(parent, effect, storages) {
+      parent.load.restart()
+      maintenance().splitter.measureSoon(parent)
+      if (parent.isLeader) deps.onLeading(parent)
+      if (maintenance().lifecycle.split(parent, effect, storages)) metaPublisher().reportSoon()
+    },
+    onLeadership(replica) {
+      const { raft, leaderNode, range } = replica
+      const { role, term, leader } = raft
+      // Of the steps of an election, its beginning and its end.
+      if (leader !== null || role === 'preCandidate')
+        logger.log('info', 'leadership', { range, role, term, leader, leaderNode })
+      replica.load.restart()
+      if (!replica.isLeader) return requests().onLeadershipLost(replica)
+      replica.retention.readers.markUnknown()
+      if (!index.has(replica.descriptor)) metaPublisher().reportSoon()
+      maintenance().lifecycle.onBecameLeader(replica)
+      maintenance().membership.onRangeChanged(replica)
+      maintenance().splitter.onBecameLeader(replica)
+      deps.onLeading(replica)
+    },
+    onMembershipChange(replica) {
+      metaPublisher().reportSoon()
+      maintenance().membership.onRangeChanged(replica)
+      if (isRemovedFrom(replica, replica.descriptor)) maintenance().lifecycle.remove(replica)
+    },
+    onSnapshotsNeeded(replica, to) {
+      for (const each of to) maintenance().sender.start(replica, each)
+    },
+  }
+}

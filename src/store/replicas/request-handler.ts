@@ -1,0 +1,388 @@
+import { assertNever } from '../../common/base/assert.js'
+import { isJoint } from '../../common/base/descriptor.js'
+import { splitPoint } from '../../common/base/group.js'
+import type { RangeId, Version } from '../../common/base/ids.js'
+import { META_RANGE, NO_VERSION } from '../../common/base/ids.js'
+import type { Limits } from '../../common/base/limits.js'
+import type { Buggify } from '../../common/base/ports.js'
+import { maxVersion, versionAt } from '../../common/base/version.js'
+import { requestBytes, requestKeys } from '../../common/protocol/operations.js'
+import type {
+  ChangesRequest,
+  ConfigureRequest,
+  GetRequest,
+  PlacementRequest,
+  RangeRequest,
+  RecoverRequest,
+  Reply,
+  ReplyError,
+  ReplySink,
+  Request,
+  RoutesRequest,
+  ScanRequest,
+  SplitRequest,
+  TransferRequest,
+  WriteRequest,
+} from '../../common/protocol/requests.js'
+import type { WeakRead } from '../../common/protocol/weak-read.js'
+import { writeKind } from '../../common/protocol/writes.js'
+import type { StateStore } from '../storage/types.js'
+import type { Watches } from './changes/watches.js'
+import type { Routes } from './index/routes.js'
+import { matchesDescriptor } from './matches-descriptor.js'
+import type { StoreOutbox } from './outbox.js'
+import type { QueueUsage } from './queues.js'
+import { ReadExecutor } from './reads/read-executor.js'
+import type { PendingRead } from './reads/read-index-queue.js'
+import type { FollowerReads } from './reads/follower-reads.js'
+import type { Replica } from './replica.js'
+import { errorReply, failed, failure, outcomeReply, overloaded, type ProposalResult } from './replies.js'
+import type { SnapshotThrottle } from './snapshots/throttle.js'
+import { noStateError } from './state/lost-state.js'
+import type { DiskSpace } from './maintenance/disk-space.js'
+import { refusalOfPolicy } from './maintenance/range-versions.js'
+import type { RangeIdPool } from './writes/range-id-pool.js'
+import type { Proposal } from './writes/proposals.js'
+import type { LeaderTransfers } from './writes/leader-transfers.js'
+
+export interface RequestHandlerDeps {
+  readonly limits: Limits
+  readonly replicas: ReadonlyMap<RangeId, Replica>
+  readonly routes: Routes
+  readonly ids: RangeIdPool
+  readonly throttle: Pick<SnapshotThrottle, 'countRequests'>
+  readonly state: StateStore
+  readonly outbox: StoreOutbox
+  readonly buggify: Buggify
+  monotonicMs(): number
+  readonly diskSpace: Pick<DiskSpace, 'isLocalDiskFull' | 'quorumHasSpace'>
+  /** The version is further ahead of the cluster's clocks than a client may ask for, and no log here has reached it. */
+  isTooFarAhead(version: Version): boolean
+  /** The cluster's current time in milliseconds since the epoch; null if too few clocks are known. */
+  clusterMs(): number | null
+  /** The nodes' clocks have been known for a while. */
+  isTimeReliable(): boolean
+  readonly followerReads: Pick<FollowerReads, 'enqueue' | 'takeAll'>
+  readonly watches: Pick<Watches, 'enqueue' | 'takeAll'>
+  readonly transfers: Pick<LeaderTransfers, 'begin' | 'takeAll'>
+  /** Includes the replica in this turn or the next. */
+  markActive(replica: Replica): void
+  recover(request: RecoverRequest): Reply
+  status(id: number): Reply
+  handlePlacement(request: PlacementRequest | ConfigureRequest, sink: ReplySink): void
+}
+
+/** Checks client requests against the ranges that this node has, and queues them at the replica. */
+export class RequestHandler {
+  readonly #deps: RequestHandlerDeps
+  readonly #readExecutor: ReadExecutor
+
+  constructor(deps: RequestHandlerDeps) {
+    this.#deps = deps
+    this.#readExecutor = new ReadExecutor(deps)
+  }
+
+  /** Reads that wait for the disk. */
+  get coldReads(): number {
+    return this.#readExecutor.waiting
+  }
+
+  get coldQueues(): readonly QueueUsage[] {
+    return this.#readExecutor.queues
+  }
+
+  handle(request: Request, sink: ReplySink): void {
+    switch (request.kind) {
+      case 'status':
+        return this.#deps.outbox.reply(sink, this.#deps.status(request.id))
+      case 'recover':
+        return this.#deps.outbox.reply(sink, this.#deps.recover(request))
+      case 'routes':
+        return this.#routes(request, sink)
+      case 'get':
+      case 'scan':
+        return this.#read(request, sink)
+      case 'changes':
+        return this.#changes(request, sink)
+      case 'write':
+        return this.#write(request, sink)
+      case 'split':
+        return this.#split(request, sink)
+      case 'transfer':
+        return this.#transfer(request, sink)
+      case 'placement':
+      case 'configure':
+        return this.#placement(request, sink)
+      default:
+        return assertNever(request)
+    }
+  }
+
+  #routes(request: RoutesRequest, sink: ReplySink): void {
+    this.#deps.outbox.reply(sink, this.#deps.routes.reply(request))
+  }
+
+  /** The replica lost leadership. Waiting commands were never proposed, but those in flight may still be applied. */
+  onLeadershipLost(replica: Replica): void {
+    const { range, proposals } = replica
+    if (proposals.isEmpty) return
+    const routes = this.#deps.routes.of(replica)
+    proposals.onLeadershipLost(
+      failed(failure('NOT_LEADER', `range ${range} has another leader`, { routes })),
+      failed(failure('OUTCOME_UNKNOWN', `range ${range} lost its leader while the write was on its way`, { routes })),
+    )
+  }
+
+  /** Refuses everything that waits at the replica, including reads. */
+  rejectAll(replica: Replica, error: ReplyError): void {
+    const unknown = failure('OUTCOME_UNKNOWN', `${error.message}, before the outcome was known`)
+    replica.proposals.onLeadershipLost(failed(error), failed(unknown))
+    const { transfers, followerReads, watches } = this.#deps
+    const others = [
+      ...replica.reads.takeAll(),
+      ...followerReads.takeAll(replica),
+      ...transfers.takeAll(replica),
+      ...watches.takeAll(replica),
+    ]
+    for (const { request, sink } of others) this.reject(request, sink, error)
+  }
+
+  reject(request: { readonly id: number }, sink: ReplySink, error: ReplyError): void {
+    this.#deps.outbox.reply(sink, errorReply(request.id, error))
+  }
+
+  /** The replica of the requested range, leading or not; null after a refusal. */
+  #replicaFor(request: RangeRequest, sink: ReplySink): Replica | null {
+    const replica = this.#deps.replicas.get(request.range)
+    if (replica !== undefined && matchesDescriptor(replica, request)) {
+      if (replica.hasState) return replica
+      this.reject(request, sink, noStateError(replica, this.#deps.routes))
+      return null
+    }
+    const message = `range ${request.range} at generation ${request.generation} is not here for these keys`
+    const routes = this.#deps.routes.forKeys(requestKeys(request))
+    this.reject(request, sink, failure('RANGE_MOVED', message, { routes }))
+    return null
+  }
+
+  /** The replica that may execute the request; null after a refusal. All of this is checked again at execution. */
+  #leaderFor(request: RangeRequest, sink: ReplySink): Replica | null {
+    const replica = this.#replicaFor(request, sink)
+    if (replica === null) return null
+    if (!replica.isLeader) {
+      this.reject(request, sink, this.#deps.routes.notLeader(replica))
+      return null
+    }
+    return this.#rejectIfTooFarAhead(request, request.seen, sink) ? null : replica
+  }
+
+  /**
+   * Refuses a version that is too far in the future. A node that has just started can't decide that: it may know only
+   * the clocks that are wrong.
+   */
+  #rejectIfTooFarAhead(request: RangeRequest, version: Version, sink: ReplySink): boolean {
+    if (!this.#deps.isTooFarAhead(version)) return false
+    if (!this.#deps.isTimeReliable()) {
+      this.reject(
+        request,
+        sink,
+        failure('UNAVAILABLE', 'this node does not know enough clocks yet to check the version of the request'),
+      )
+      return true
+    }
+    this.#deps.limits.met('versionAheadMsMax')
+    const message = `version ${version} lies more than ${this.#deps.limits.versionAheadMsMax} ms ahead of this cluster's clocks`
+    this.reject(request, sink, failure('VERSION_TOO_FAR', message))
+    return true
+  }
+
+  #read(request: GetRequest | ScanRequest, sink: ReplySink): void {
+    this.#deps.throttle.countRequests(1)
+    const { weak } = request
+    const isForAnyReplica = weak !== undefined && weak.kind !== 'leaderLease'
+    const replica = isForAnyReplica ? this.#replicaFor(request, sink) : this.#leaderFor(request, sink)
+    if (replica === null) return
+    const expiresAt = this.#deps.monotonicMs() + request.deadlineMs
+    const read = { request, sink, bytes: requestBytes(request), expiresAt }
+    if (isForAnyReplica) return this.#followerRead(replica, read, weak)
+    replica.load.add(request, read.bytes)
+    const isFull = this.#deps.buggify('reads full')
+    if (!isFull && replica.reads.enqueue(read)) return this.#deps.markActive(replica)
+    this.#overloaded(request, sink, `too many reads are waiting for range ${replica.range}`)
+  }
+
+  /**
+   * Needs no leader and no read round, only that the replica has applied the version. Later pages of a scan need the
+   * version of the first.
+   */
+  #followerRead(replica: Replica, read: PendingRead, weak: Exclude<WeakRead, { kind: 'leaderLease' }>): void {
+    const { request, sink } = read
+    let minVersion = request.kind === 'scan' && request.at !== null ? request.at : NO_VERSION
+    if (weak.kind === 'follower') minVersion = maxVersion(minVersion, request.seen)
+    // Such a version would never be reached. Accepted, it would also block the reads that wait with it, as the highest
+    // version is requested.
+    if (this.#rejectIfTooFarAhead(request, minVersion, sink)) return
+    if (weak.kind === 'stale') {
+      const nowMs = this.#deps.clusterMs()
+      if (nowMs === null) {
+        const message = 'this node does not know the clocks of a majority yet, so it can not tell how old its data is'
+        return this.reject(request, sink, failure('UNAVAILABLE', message))
+      }
+      minVersion = maxVersion(minVersion, versionAt(Math.max(0, Math.floor(nowMs) - weak.maxStaleMs)))
+    }
+    if (this.#deps.followerReads.enqueue(replica, read, minVersion)) return this.#deps.markActive(replica)
+    this.#overloaded(request, sink, `too many reads are waiting for range ${replica.range}`)
+  }
+
+  /** Only the leader judges the version: another replica may merely lag behind it. */
+  #changes(request: ChangesRequest, sink: ReplySink): void {
+    const replica = this.#replicaFor(request, sink)
+    if (replica === null || (replica.isLeader && this.#rejectIfTooFarAhead(request, request.after, sink))) return
+    this.#deps.watches.enqueue(replica, request, sink)
+  }
+
+  #overloaded(request: RangeRequest, sink: ReplySink, message: string): void {
+    this.reject(request, sink, overloaded(message))
+  }
+
+  #write(request: WriteRequest, sink: ReplySink): void {
+    const replica = this.#admitWrite(request, sink)
+    if (replica === null) return
+    if (this.#rejectIfDiskFull(replica, request, sink)) return
+    const rejection = replica.range === META_RANGE && request.writes.length > 0 ? refusalOfPolicy(replica) : null
+    if (rejection !== null) return this.reject(request, sink, rejection)
+    const { origin, order, generation, conditions, writes, returnCurrent } = request
+    const bytes = requestBytes(request)
+    replica.load.add(request, bytes)
+    this.#enqueueProposal(replica, request, sink, {
+      make: (version) => ({ kind: 'write', version, origin, order, generation, conditions, writes, returnCurrent }),
+      bytes,
+      expiresAt: this.#deps.monotonicMs() + request.deadlineMs,
+      endsEntry: false,
+    })
+  }
+
+  /**
+   * Refuses writes if the disk is full, but not deletes, as they free space. If other nodes have room, one of them is
+   * about to lead, and the client retries by itself.
+   */
+  #rejectIfDiskFull(replica: Replica, request: WriteRequest, sink: ReplySink): boolean {
+    const { diskSpace } = this.#deps
+    const quorumHasSpace = diskSpace.quorumHasSpace(replica)
+    if ((quorumHasSpace && !diskSpace.isLocalDiskFull) || request.writes.every((write) => writeKind(write).freesSpace)) return false
+    const error = quorumHasSpace
+      ? failure(
+          'UNAVAILABLE',
+          `the disk of the node that leads range ${replica.range} is full: another node will lead it`,
+        )
+      : failure('DISK_FULL', `the disks of too many nodes with range ${replica.range} are full`)
+    this.reject(request, sink, error)
+    return true
+  }
+
+  #split(request: SplitRequest, sink: ReplySink): void {
+    const replica = this.#admitWrite(request, sink)
+    if (replica === null) return
+    // The core uses a membership change as soon as it is in the log, and a split after it would be refused when
+    // applied.
+    if (isJoint(replica.descriptor) || replica.raft.configuration.outgoing.length > 0) {
+      const message = `the voters of range ${replica.range} are changing: it is split once they have`
+      return this.reject(request, sink, failure('UNAVAILABLE', message))
+    }
+    const { origin, generation } = request
+    const at = splitPoint(request.at, replica.descriptor.span)
+    if (at === null) {
+      const message = `range ${replica.range} has room for one group of keys only, and a group is never split`
+      return this.reject(request, sink, failure('INVALID_ARGUMENT', message))
+    }
+    const expiresAt = this.#deps.monotonicMs() + request.deadlineMs
+    const accepted = this.#deps.ids.take({
+      expiresAt,
+      use: (child) =>
+        this.#enqueueProposal(replica, request, sink, {
+          make: (version) => ({ kind: 'split', version, origin, generation, at, child }),
+          bytes: requestBytes(request),
+          expiresAt,
+          endsEntry: true,
+        }),
+      reject: (error) => this.reject(request, sink, error),
+    })
+    if (!accepted) this.#overloaded(request, sink, 'as many splits wait for a range id as may')
+  }
+
+  #placement(request: PlacementRequest | ConfigureRequest, sink: ReplySink): void {
+    if (this.#leaderFor(request, sink) !== null) this.#deps.handlePlacement(request, sink)
+  }
+
+  #transfer(request: TransferRequest, sink: ReplySink): void {
+    const replica = this.#leaderFor(request, sink)
+    if (replica !== null) this.#deps.transfers.begin(replica, request, sink)
+  }
+
+  /** Checks the session table first: a repeated request gets its first answer, even if the key has moved to another range. */
+  #admitWrite(request: WriteRequest | SplitRequest, sink: ReplySink): Replica | null {
+    const local = this.#deps.replicas.get(request.range)
+    const canDeduplicate = request.origin !== null && local?.hasState === true
+    const known = canDeduplicate ? local.machine.sessions.known(request.origin) : null
+    if (known !== null) {
+      this.#settle(request, sink, known)
+      return null
+    }
+    const replica = this.#leaderFor(request, sink)
+    if (replica === null || request.origin === null) return replica
+    return this.#rejectIfTooFarAhead(request, request.origin.firstSent, sink) ? null : replica
+  }
+
+  #enqueueProposal(
+    replica: Replica,
+    request: WriteRequest | SplitRequest,
+    sink: ReplySink,
+    proposal: Pick<Proposal, 'make' | 'bytes' | 'expiresAt' | 'endsEntry'>,
+  ): void {
+    if (!replica.isLeader) {
+      this.#settle(
+        request,
+        sink,
+        failed(failure('NOT_LEADER', 'the leader has changed', { routes: this.#deps.routes.of(replica) })),
+      )
+      return
+    }
+    const isWriteBufferFull = this.#deps.limits.exceeds('overlayBytesMax', this.#deps.state.writeBufferBytes)
+    const accepted =
+      !isWriteBufferFull &&
+      !this.#deps.buggify('proposals full') &&
+      replica.proposals.offer({
+        make: proposal.make,
+        bytes: proposal.bytes,
+        endsEntry: proposal.endsEntry,
+        seen: request.seen,
+        expiresAt: proposal.expiresAt,
+        settle: (result) => this.#settle(request, sink, result),
+      })
+    if (accepted) return this.#deps.markActive(replica)
+    const message = isWriteBufferFull
+      ? 'the state store is too slow for the writes'
+      : `too many proposals are waiting for range ${replica.range}`
+    this.#overloaded(request, sink, message)
+  }
+
+  #settle(request: WriteRequest | SplitRequest, sink: ReplySink, result: ProposalResult): void {
+    this.#deps.outbox.reply(
+      sink,
+      outcomeReply(request.id, result, () => this.#deps.routes.forKeys(requestKeys(request))),
+    )
+  }
+
+  /** Answers a read whose index is applied. */
+  serve(replica: Replica, read: PendingRead): void {
+    this.#readExecutor.serve(replica, read)
+  }
+
+  rejectReads(reads: readonly PendingRead[], replica: Replica): void {
+    if (reads.length === 0) return
+    const error = failure('NOT_LEADER', `range ${replica.range} lost its leader`, {
+      routes: this.#deps.routes.of(replica),
+    })
+    for (const { request, sink } of reads) this.reject(request, sink, error)
+  }
+}

@@ -1,0 +1,84 @@
+import type { NodeInfo } from '../../common/base/descriptor.js'
+import type { ClusterId, RangeId } from '../../common/base/ids.js'
+import type { NodeStatus } from '../../common/protocol/status.js'
+import type { Wal, StateStore } from '../storage/types.js'
+import type { Replica } from './replica.js'
+import type { Lag, ReplicaCounters } from './quiescence/replica-counters.js'
+
+/** The load and health of a node at one moment. */
+export interface StoreStats {
+  readonly replicas: number
+  readonly quiescent: number
+  readonly leaders: number
+  /** Ranges with a replica here whose leader this node does not know. */
+  readonly leaderless: readonly RangeId[]
+  /** Commands that wait or are on their way through the log. */
+  readonly proposals: number
+  readonly proposalBytes: number
+  /** Reads that wait to be confirmed, or for their index to be applied. */
+  readonly reads: number
+  /** Confirmed reads that wait for the disk. */
+  readonly coldReads: number
+  /** Frames from other nodes that were not processed yet. */
+  readonly frames: number
+  /** Snapshots that are being received and sent. */
+  readonly snapshots: { readonly in: number; readonly out: number }
+  /** The disk has no room for writes. */
+  readonly diskFull: boolean
+  readonly writeBufferBytes: number
+  readonly walBytes: number
+  /** Log entries that are not known to be committed. */
+  readonly uncommitted: Lag
+  /** Committed entries that are not applied, of replicas that are awake. */
+  readonly unapplied: Lag
+  /** How far this node's wall clock is ahead of the cluster's time, which is taken from all nodes' clocks. Negative: behind. */
+  readonly clockAheadMs: number
+  /** Among the ranges led here, the longest time by which reads extend the history kept, beyond `historyKeptMs`. */
+  readonly historyHeldMs: number
+}
+
+export function storeStats(deps: {
+  readonly replicas: { readonly size: number; readonly counters: ReplicaCounters }
+  readonly coldReads: number
+  readonly frames: number
+  readonly clockAheadMs: number
+  readonly snapshots: StoreStats['snapshots']
+  readonly state: Pick<StateStore, 'writeBufferBytes' | 'isFull'>
+  readonly wal: Pick<Wal, 'diskBytes' | 'isFull'>
+}): StoreStats {
+  return {
+    ...deps.replicas.counters.totals(),
+    replicas: deps.replicas.size,
+    coldReads: deps.coldReads,
+    frames: deps.frames,
+    snapshots: deps.snapshots,
+    diskFull: deps.state.isFull || deps.wal.isFull,
+    writeBufferBytes: deps.state.writeBufferBytes,
+    walBytes: deps.wal.diskBytes,
+    clockAheadMs: deps.clockAheadMs,
+  }
+}
+
+/** The status of a node, as `holdfast status` shows it. */
+export function nodeStatus(deps: {
+  readonly cluster: ClusterId
+  readonly security?: NodeStatus['security']
+  readonly self: NodeInfo
+  readonly nodes: NodeInfo[]
+  readonly replicas: Iterable<Replica>
+  readonly uptimeMs: number
+  readonly state: Pick<StateStore, 'writeBufferBytes'>
+  readonly wal: Pick<Wal, 'diskBytes'>
+}): NodeStatus {
+  const { cluster, self: node, nodes, replicas, uptimeMs, state, wal } = deps
+  return {
+    cluster,
+    security: deps.security,
+    node,
+    nodes,
+    replicas: [...replicas].map((replica) => replica.status()),
+    uptimeMs,
+    overlayBytes: state.writeBufferBytes,
+    logBytes: wal.diskBytes,
+  }
+}

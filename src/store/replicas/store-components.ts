@@ -1,0 +1,328 @@
+import type { NodeId, Version } from '../../common/base/ids.js'
+import { NO_VERSION } from '../../common/base/ids.js'
+import { neverBuggify } from '../../common/base/ports.js'
+import type { NodeStatus } from '../../common/protocol/status.js'
+import { Arrangement } from './allocator/arrangement.js'
+import { Watches } from './changes/watches.js'
+import { TimerWheel } from './timer-wheel.js'
+import { ReplicaFactory } from './factory.js'
+import { nodeStatus } from './stats.js'
+import { KnownNodes } from './index/known-nodes.js'
+import { MetaPublisher } from './index/meta-publisher.js'
+import { MetaIndex } from './index/meta-index.js'
+import { ReplicaMap } from './index/replica-map.js'
+import { Routes } from './index/routes.js'
+import { Busy } from './load/busy.js'
+import { LogTime } from './log/log-time.js'
+import { WalWriter } from './log/wal-writer.js'
+import { StoreOutbox } from './outbox.js'
+import { PeerDispatcher } from './peer-dispatcher.js'
+import type { PeerMessage } from './ports.js'
+import { FollowerReads } from './reads/follower-reads.js'
+import { Recovery } from './recovery/recovery.js'
+import type { Replica } from './replica.js'
+import type { ReplicaHost } from './replica-types.js'
+import { failure } from './replies.js'
+import { replicaEventHandlers } from './replica-events.js'
+import { RequestHandler } from './request-handler.js'
+import { NodeHeartbeats } from './quiescence/node-heartbeats.js'
+import { RecentReplicas } from './quiescence/recent-replicas.js'
+import { SnapshotThrottle } from './snapshots/throttle.js'
+import { StateSync } from './state/state-sync.js'
+import type { StoreOptions } from './store-options.js'
+import { Ticker } from './ticker.js'
+import { DiskSpace } from './maintenance/disk-space.js'
+import { Maintenance } from './maintenance/maintenance.js'
+import { RangeIdPool } from './writes/range-id-pool.js'
+import { LeaderTransfers } from './writes/leader-transfers.js'
+
+const REMOVED = failure('UNAVAILABLE', 'this node no longer has a replica of the range')
+
+/** The event loop of the store, as its parts see it. */
+interface Loop {
+  /** Schedules another turn. */
+  wake(): void
+  /** Runs a turn within a few milliseconds, unless there is one before. */
+  wakeSoon(): void
+  /** Includes the replica in this turn or the next. */
+  markActive(replica: Replica): void
+  /** Whether a replica waits for a turn, and so may have a timeout that `timerWheel` does not know yet. */
+  hasActiveReplicas(): boolean
+}
+
+/** Creates the parts of a node's store and connects them, in the order of their dependencies. */
+export class StoreComponents {
+  readonly replicas = new ReplicaMap()
+  readonly recent = new RecentReplicas(this.replicas)
+  readonly index = new MetaIndex()
+  readonly outbox = new StoreOutbox()
+  /** Replicas by the tick at which they have a timeout. */
+  readonly timerWheel = new TimerWheel<Replica>()
+  /** Replicas whose committed entries wait for LevelDB; the next tick checks them again. */
+  readonly applyBlocked = new Set<Replica>()
+  readonly nodes: KnownNodes
+  readonly writer: WalWriter
+  readonly ticker: Ticker
+  readonly busy: Busy
+  readonly throttle: SnapshotThrottle
+  readonly time: LogTime
+  readonly stateSync: StateSync
+  readonly metaPublisher: MetaPublisher
+  readonly ids: RangeIdPool
+  readonly followerReads: FollowerReads
+  readonly watches: Watches
+  readonly diskSpace: DiskSpace
+  readonly transfers: LeaderTransfers
+  readonly requests: RequestHandler
+  readonly nodeHeartbeats: NodeHeartbeats
+  readonly factory: ReplicaFactory
+  readonly recovery: Recovery
+  readonly maintenance: Maintenance
+  readonly arrangement: Arrangement
+  readonly dispatcher: PeerDispatcher
+  readonly #options: StoreOptions
+  readonly #loop: Loop
+  readonly #startedMs: number
+
+  constructor(options: StoreOptions, loop: Loop) {
+    this.#options = options
+    this.#loop = loop
+    const { wake, markActive } = loop
+    const { wal, state, clock, bootstrap, random, incarnation, limits, buggify = neverBuggify } = options
+    const { replicas, index, outbox } = this
+    const monotonicMs = () => clock.monotonicMs()
+    const send = (to: NodeId, message: PeerMessage) => {
+      outbox.message(to, message)
+      wake()
+    }
+    this.#startedMs = monotonicMs()
+    this.busy = new Busy({ monotonicMs, busyMs: options.busyMs })
+    this.throttle = new SnapshotThrottle(limits, () => this.ticker.now, options.overload)
+    this.time = new LogTime(clock, limits)
+    this.nodes = new KnownNodes(options.self, bootstrap.nodes, (info) => options.onNode?.(info))
+    // Only a turn tells the state store what is durable.
+    const wakeSoon = () => (state.hasWaiters ? wake() : loop.wakeSoon())
+    this.writer = new WalWriter(wal, limits, { wake, wakeSoon })
+    this.ticker = new Ticker(clock, limits, { isIdle: (tick) => this.#isIdle(tick), wake, overload: options.overload })
+    const { nodes, writer, time } = this
+    this.stateSync = new StateSync({
+      wal,
+      state,
+      writer,
+      replicas,
+      wake,
+      buggify,
+      limits,
+      pinned: (replica) => this.maintenance.sender.oldestIndex(replica),
+    })
+    const { stateSync } = this
+    const self = () => options.self
+    const peers = { others: () => nodes.others, isKeptOut: (node: NodeId) => options.roster.isKeptOut(node) }
+    this.metaPublisher = new MetaPublisher({ limits, self, index, bootstrap, replicas, ...peers, send, markActive })
+    const { metaPublisher } = this
+    this.ids = new RangeIdPool(random, limits, (request, count) => metaPublisher.requestIds(this.ids, request, count))
+    const { ids } = this
+    this.followerReads = new FollowerReads({
+      limits,
+      serve: (replica, read) => this.requests.serve(replica, read),
+      advance: (replica, to) => this.#advance(replica, to),
+      monotonicMs,
+    })
+    const routes = new Routes({ replicas, index, nodes: nodes.byId, limits })
+    const advance = (replica: Replica, to: Version) => this.#advance(replica, to)
+    this.watches = new Watches({ limits, state, outbox, routes, advance, monotonicMs, wake })
+    this.diskSpace = new DiskSpace({
+      self: options.self.node,
+      replicas,
+      random,
+      isFull: () => wal.isFull || state.isFull,
+      others: () => nodes.others,
+      send,
+      monotonicMs,
+      markActive,
+    })
+    const { diskSpace } = this
+    const pin = (replica: Replica, to: NodeId) => this.arrangement.pin(replica, to)
+    this.transfers = new LeaderTransfers({ limits, pin, routes, diskSpace, outbox, monotonicMs, markActive })
+    this.requests = new RequestHandler({
+      throttle: this.throttle,
+      limits,
+      replicas,
+      routes,
+      ids,
+      state,
+      outbox,
+      buggify,
+      monotonicMs,
+      isTooFarAhead: (version) => this.#isTooFarAhead(version),
+      clusterMs: () => time.clusterMs,
+      isTimeReliable: () => time.isReliable,
+      followerReads: this.followerReads,
+      watches: this.watches,
+      transfers: this.transfers,
+      handlePlacement: (request, sink) => this.arrangement.answer(request, (reply) => outbox.reply(sink, reply)),
+      recover: (request) => this.recovery.reply(request),
+      markActive,
+      diskSpace,
+      status: (id) => ({ kind: 'status', id, version: NO_VERSION, status: this.status() }),
+    })
+    const host = this.#host()
+    this.nodeHeartbeats = new NodeHeartbeats({
+      ...host,
+      self: options.self.node,
+      replicas,
+      outbox,
+      others: () => nodes.others,
+      wake,
+    })
+    this.factory = new ReplicaFactory({ host, incarnation, random, wal, reachability: this.nodeHeartbeats.reachability })
+    const { factory } = this
+    this.maintenance = new Maintenance({
+      ...options,
+      replicas,
+      recent: this.recent,
+      factory,
+      writer,
+      stateSync,
+      throttle: this.throttle,
+      diskSpace,
+      index,
+      ids,
+      now: () => time.now,
+      others: () => nodes.others,
+      syncNodesFromIndex: () => {
+        for (const node of nodes.syncFromIndex(index)) options.onNodeLeft?.(node)
+        this.recovery.maybeCountClocks()
+      },
+      reportReadToLeader: (replica, version) => this.#advance(replica, version),
+      maxRangeVersionOf: (node) =>
+        node === options.self.node ? options.codec.rangeVersion : nodes.maxRangeVersionOf(node),
+      send,
+      markActive,
+      rejectAll: (replica) => this.requests.rejectAll(replica, REMOVED),
+    })
+    this.arrangement = this.#arrangement(send)
+    this.recovery = new Recovery({
+      ...options,
+      ...{ replicas, index, nodes, ids, time, writer, stateSync, factory, send, markActive, wake },
+      lifecycle: this.maintenance.lifecycle,
+    })
+    this.dispatcher = new PeerDispatcher({
+      recovery: this.recovery,
+      arrangement: this.arrangement,
+      advance: (replica, to) => this.#advance(replica, to),
+      ...this.maintenance.messageHandlers,
+      replicas,
+      nodes,
+      metaPublisher,
+      ids,
+      diskSpace,
+      monotonicMs,
+      send,
+      markActive,
+    })
+  }
+
+  #arrangement(send: (to: NodeId, message: PeerMessage) => void): Arrangement {
+    const { replicas, index } = this
+    const { membership, splitter } = this.maintenance
+    const { markActive } = this.#loop
+    return new Arrangement({
+      ...this.#options,
+      ...{ replicas, index, membership, send, markActive },
+      node: this.#options.self.node,
+      others: () => this.nodes.others,
+      unreachableTicks: (node) => this.nodeHeartbeats.reachability.unreachableTicks(node),
+      bytesOf: (replica) => splitter.bytesOf(replica),
+      busyShare: () => this.busy.share,
+      isFull: () => this.diskSpace.isLocalDiskFull,
+      splitByLoad: (replica) => splitter.splitByLoad(replica),
+      closeWayBack: (meta, done) => this.maintenance.versions.closeWayBack(meta, done),
+      handLead: (replica, to) => {
+        this.transfers.tryTransfer(replica, to)
+        markActive(replica)
+      },
+    })
+  }
+
+  #host(): ReplicaHost {
+    const { limits, state, codec, clock, logger, buggify = neverBuggify } = this.#options
+    const { index, nodes, outbox } = this
+    return {
+      limits,
+      state,
+      codec,
+      buggify,
+      walBatch: () => this.writer.lastNumber,
+      tick: () => this.ticker.now,
+      now: () => this.time.now,
+      monotonicMs: () => clock.monotonicMs(),
+      wallMs: () => clock.wallMs(),
+      markActive: this.#loop.markActive,
+      ...replicaEventHandlers({
+        index,
+        nodes,
+        outbox,
+        logger,
+        metaPublisher: () => this.metaPublisher,
+        requests: () => this.requests,
+        maintenance: () => this.maintenance,
+        onLeading: (replica) => this.arrangement.figures.led(replica),
+        onApplied: (replica, applied) => {
+          this.stateSync.countApplied(applied.outcomes.length)
+          this.throttle.countRequests(applied.outcomes.length)
+          this.watches.onApplied(replica, applied)
+          this.#options.onApplied?.(replica, applied)
+        },
+      }),
+    }
+  }
+
+  /** Nothing has to be done at this tick, so it needs no turn. */
+  #isIdle(tick: number): boolean {
+    return !(
+      this.#loop.hasActiveReplicas() ||
+      this.timerWheel.hasDue(tick, this.ticker.now) ||
+      this.nodeHeartbeats.isDue(tick) ||
+      this.applyBlocked.size > 0 ||
+      this.metaPublisher.isDue(tick) ||
+      this.ids.isWaiting ||
+      this.arrangement.isDue(tick) ||
+      this.followerReads.isWaiting ||
+      this.watches.isDue(tick) ||
+      this.transfers.isWaiting ||
+      this.maintenance.scheduler.isDue(tick)
+    )
+  }
+
+  /**
+   * Whether a version is too far in the future. A version that a log on this node has reached is accepted: it may come
+   * from a time when the clocks were ahead and have since been corrected. Log time continues from there only until the
+   * process restarts.
+   */
+  #isTooFarAhead(version: Version, limit = this.time.versionMax): boolean {
+    if (version <= limit) return false
+    for (const { raft } of this.replicas.values()) if (raft.lastTimestamp >= version) return false
+    return true
+  }
+
+  /** Makes the log of a range reach a version, unless that is too far in the future. */
+  #advance(replica: Replica, version: Version): void {
+    if (replica.isLeader) {
+      // `versionMax` may be a day ahead if only two clocks are known and one is wrong. Advancing the log that far would
+      // affect the whole range.
+      if (this.#isTooFarAhead(version, this.time.horizon)) return
+      replica.advanceTo(version)
+      return this.#loop.markActive(replica)
+    }
+    const { leader } = replica.raft
+    const node = replica.leaderNode
+    if (leader === null || node === null) return
+    this.outbox.message(node, { type: 'advance', range: replica.range, from: replica.id, to: leader, version })
+  }
+
+  status(): NodeStatus {
+    const uptimeMs = Math.round(this.#options.clock.monotonicMs() - this.#startedMs)
+    return nodeStatus({ ...this.#options, nodes: this.nodes.all, replicas: this.replicas.values(), uptimeMs })
+  }
+}
