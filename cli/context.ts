@@ -20,9 +20,9 @@ export async function withCluster<T>(
 ): Promise<T> {
   const db = await context.connect({
     endpoints: endpointsOf(options, context.terminal.env),
-    deadlineMs: options.deadline,
+    timeout: options.deadline,
     ...credentialsOf(options, context.terminal.env),
-    byHand: true,
+    audit: true,
   })
   try {
     return await action(db)

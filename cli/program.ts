@@ -82,7 +82,7 @@ async function createProgram(named: string | undefined, context: Context): Promi
 Keys: an argument is a string key, unless it begins with [: then it is a tuple key in JSON, as in
 '["user",7]'.
 
-With TLS: --certs or HOLDFAST_CERTS; to be known by a secret also HOLDFAST_USER and HOLDFAST_SECRET, or HOLDFAST_TOKEN.
+With TLS: --certs or HOLDFAST_CERTS; to be known by a secret also HOLDFAST_USER and HOLDFAST_PASSWORD, or HOLDFAST_TOKEN.
 
 Exit codes: 0 success, 1 not found or a condition failed, 2 wrong usage, 3 unavailable or deadline exceeded,
 4 outcome unknown, 5 refused.`,

@@ -1,6 +1,6 @@
 // Shopping carts. POST /USER/ITEM/COUNT adds items to a cart, GET /USER returns it, POST /USER/order orders its
 // contents.
-import { ConditionFailed, connect } from 'holdfast'
+import { ConditionFailedError, connect } from 'holdfast'
 import { serve } from './serve.js'
 
 type Cart = Readonly<Record<string, number>>
@@ -19,7 +19,7 @@ async function change(user: string, next: (cart: Cart) => Cart): Promise<Cart> {
       await db.put(cartOf(user), cart, { ifVersion: entry?.version ?? 0 })
       return cart
     } catch (error) {
-      if (!(error instanceof ConditionFailed)) throw error
+      if (!(error instanceof ConditionFailedError)) throw error
     }
   }
 }

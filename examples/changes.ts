@@ -6,19 +6,19 @@ await db.put('price/pen', 3)
 // A copy of all prices in memory: first the present entries, then every change.
 const prices = new Map<unknown, number>()
 let token = ''
-for await (const batch of db.changes<number>({ prefix: 'price/', from: { snapshot: true } })) {
+for await (const batch of db.watch<number>({ prefix: 'price/', from: { snapshot: true } })) {
   for (const change of batch.changes) {
     if (change.deleted) prices.delete(change.key)
     else prices.set(change.key, change.value)
   }
-  token = batch.token
+  token = batch.cursor
   if (!batch.snapshot) break // The copy is complete. A service would stay in the loop.
 }
 console.log(prices)
 
 // The token continues right behind its batch, also in another process.
 await db.put('price/ink', 5)
-for await (const { changes } of db.changes({ prefix: 'price/', from: token })) {
+for await (const { changes } of db.watch({ prefix: 'price/', from: token })) {
   for (const { key } of changes) console.log(key, 'has changed')
   if (changes.length > 0) break
 }

@@ -1,4 +1,4 @@
-import { ConditionFailed, connect } from 'holdfast'
+import { ConditionFailedError, connect } from 'holdfast'
 
 const db = await connect()
 
@@ -9,13 +9,13 @@ try {
   const { version } = await db.put([user, 'cart'], { items: ['pen'] }, { ifVersion: cart?.version ?? 0 })
 
   // A batch is atomic. All its keys must be in one range, and each can be written only once.
-  const { sums } = await db.batch([
+  const { results } = await db.batch([
     { check: [user, 'cart'], ifVersion: version },
     { put: [user, 'ordered'], value: new Date() },
-    { add: [user, 'orders'], by: 1 },
+    { increment: [user, 'orders'], by: 1 },
   ])
-  console.log(`order ${sums[0]}`)
+  console.log(`order ${results[0]}`)
 } catch (error) {
-  if (!(error instanceof ConditionFailed)) throw error // Somebody else changed the cart: read it again and retry.
+  if (!(error instanceof ConditionFailedError)) throw error // Somebody else changed the cart: read it again and retry.
 }
 await db.close()

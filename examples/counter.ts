@@ -8,7 +8,7 @@ serve(
   async (request, [page = '']) => {
     const key = ['visits', page]
     // Each request is counted exactly once, even if nodes fail meanwhile.
-    if (request.method === 'POST') return { body: await db.add(key) }
+    if (request.method === 'POST') return { body: await db.increment(key) }
     return { body: (await db.get<number>(key)) ?? 0 }
   },
   () => db.close(),

@@ -4,7 +4,7 @@
 // conditional puts, so that a lost or repeated write would show. At the end everything is read and compared.
 import { runCommand } from '../../jepsen-like-tests/runner/command.js'
 import { eventually, type NodeProcess, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
-import { ConditionFailed, type Holdfast } from '../../src/client/index.js'
+import { ConditionFailedError, type Holdfast } from '../../src/client/index.js'
 import { type AnnotationRecord, loadAnnotations } from '../lib/annotations.js'
 
 const RANGES = 8
@@ -112,7 +112,7 @@ async function append(db: Holdfast, progress: Progress): Promise<number> {
       try {
         await db.put('list', [...(entry.value as string[]), `${name}${n}`], { ifVersion: entry.version })
       } catch (error) {
-        if (error instanceof ConditionFailed) continue
+        if (error instanceof ConditionFailedError) continue
         throw error
       }
       n++
@@ -149,7 +149,7 @@ async function breakThings(cluster: ProcessCluster, db: Holdfast, progress: Prog
 async function compare(db: Holdfast, records: readonly AnnotationRecord[]): Promise<string[]> {
   const expected = new Map(records.map((record) => [JSON.stringify(record.key), JSON.stringify(record.value)]))
   const differences: string[] = []
-  for await (const { key, value } of db.scan({ namespace: 'tuple' })) {
+  for await (const { key, value } of db.scan({ keyType: 'tuple' })) {
     const name = JSON.stringify(key)
     if (expected.get(name) !== JSON.stringify(value)) differences.push(`unexpected: ${name} = ${JSON.stringify(value)}`)
     expected.delete(name)

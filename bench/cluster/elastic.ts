@@ -61,7 +61,7 @@ await runCommand(
     const rows = new Rows(mib)
     const { db, ...first } = await startFilled(scope, { rows, ranges, pace })
     const cluster = new ElasticCluster({ ...first, db, scope })
-    await db.cluster.configure({ deadAfterMs: DEAD_AFTER_MS }, { deadlineMs: 60_000 })
+    await db.cluster.configure({ deadAfter: DEAD_AFTER_MS }, { timeout: 60_000 })
     const exported = await hashOfExport(cluster)
     await cluster.settled()
     const most = (await measureLoad({ callers: CALLERS, call: () => rows.call(db) }, seconds)).perSecond

@@ -98,7 +98,7 @@ await runCommand(
     const prefixes = Array.from({ length: ranges }, (_, at) => String(at).padStart(4, '0'))
     const cluster = await ProcessCluster.start({ splitAt: prefixes.slice(1) })
     scope.defer('the cluster', () => cluster.stop())
-    const db = await cluster.connect({ deadlineMs: 60_000 })
+    const db = await cluster.connect({ timeout: 60_000 })
     scope.defer('the client', () => db.close())
     for (let from = 0; from < KEYS; from += 100) {
       const keys = Array.from({ length: 100 }, (_, at) => `${prefixes[(from + at) % ranges]}-key-${from + at}`)

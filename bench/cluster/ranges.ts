@@ -12,7 +12,7 @@ import { Page } from '../lib/node-metrics.js'
 const AT_ONCE = 8
 const SETTLE_SECONDS = 25
 /** Ten minutes after its last write a range raises its floors, compares digests and is collected. Then it is idle for good. */
-const UPKEEP_SECONDS = limits.historyKeptMs / 1_000 + 180
+const UPKEEP_SECONDS = limits.historyRetentionMs / 1_000 + 180
 const IDLE_SECONDS = 15
 /** Times `scanIntervalFactor`, the longest period of a node's walks over its replicas: a shorter look sees them by chance. */
 const WALKS_SECONDS = 10
@@ -128,12 +128,12 @@ async function spreadLeads(db: Holdfast) {
   const again = (move: { range: number; to: number }) => (error: HoldfastError) => {
     if (error.code !== 'OUTCOME_UNKNOWN') throw error
     repeated++
-    return db.cluster.transfer(move)
+    return db.cluster.transferLeader(move)
   }
   const transferSome = async () => {
     for (let range = left.pop(); range !== undefined; range = left.pop()) {
       const move = { range: range.id, to: range.replicas[left.length % range.replicas.length]! }
-      if (move.to !== range.leader) await timed(transfers, () => db.cluster.transfer(move).catch(again(move)))
+      if (move.to !== range.leader) await timed(transfers, () => db.cluster.transferLeader(move).catch(again(move)))
     }
   }
   await Promise.all(Array.from({ length: 8 * AT_ONCE }, transferSome))

@@ -44,7 +44,7 @@ await runCommand(
       flags: ['--split-mib', String(4 * (mib + SERVICE_MIB))],
       onMade: (made) => scope.defer('processes', () => made.stop()),
     })
-    const db = await cluster.connect({ deadlineMs: 60_000 })
+    const db = await cluster.connect({ timeout: 60_000 })
     scope.defer('client', () => db.close())
     await fill(db, { mib, from: 0 })
     await wholeAgain(cluster, db, 120_000)

@@ -15,7 +15,7 @@ import { contentOf, keyOf, MiB, ROWS_PER_BATCH, Rows, SteadyLoad } from '../lib/
 
 const RANGES = 32
 const BAR_MIB_PER_MINUTE = 1_024
-const PATIENCE = { deadlineMs: 120_000 }
+const PATIENCE = { timeout: 120_000 }
 
 /** `content` null: deleted. */
 interface Write {
@@ -107,7 +107,7 @@ function keepKilling(cluster: ProcessCluster, db: Holdfast, pauseMs: number): ()
       const node = await cluster.busiest(db)
       await node.end('SIGKILL')
       node.start()
-      await eventually('the restart', PATIENCE.deadlineMs, async () => (await node.isReady()) || null)
+      await eventually('the restart', PATIENCE.timeout, async () => (await node.isReady()) || null)
     }
     return count
   })()
@@ -143,7 +143,7 @@ async function restored(
     await timed(`restore of node ${at + 1}`, () => runCli([...same, '--data', directory, '--node', String(at + 1)]))
   for (const node of nodes) node.start()
   for (const node of nodes)
-    await eventually('the start', PATIENCE.deadlineMs, async () => (await node.isReady()) || null)
+    await eventually('the start', PATIENCE.timeout, async () => (await node.isReady()) || null)
   const db = await cluster.connect(PATIENCE)
   scope.defer('new client', () => db.close())
   return db
@@ -151,7 +151,7 @@ async function restored(
 
 async function digestOf(db: Holdfast): Promise<string> {
   const hash = createHash('sha256')
-  for await (const { key, version, value } of db.scan<Uint8Array>({ namespace: 'all' }))
+  for await (const { key, version, value } of db.scan<Uint8Array>({ keyType: 'all' }))
     hash.update(`${key as string} ${version}`).update(value)
   return hash.digest('hex').slice(0, 16)
 }

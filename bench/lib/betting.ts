@@ -1,6 +1,6 @@
 // One piece of game logic, as an entity and written statelessly. A table takes 1 KiB when stored.
 import { entity, type Immutable, Refused } from '../../src/app/index.js'
-import { ConditionFailed, type Holdfast } from '../../src/client/index.js'
+import { ConditionFailedError, type Holdfast } from '../../src/client/index.js'
 
 interface State {
   seats: { player: string; avatar: string; chips: number; hand: string[]; isIn: boolean }[]
@@ -52,7 +52,7 @@ export async function tryBetStatelessly(db: Holdfast, id: string, amount: number
     await db.put(['table', id], state, { ifVersion: entry?.version ?? 0 })
     return true
   } catch (error) {
-    if (error instanceof ConditionFailed) return false
+    if (error instanceof ConditionFailedError) return false
     throw error
   }
 }

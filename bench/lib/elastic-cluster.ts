@@ -60,7 +60,7 @@ export class ElasticCluster {
 
   hasLeft(id: number): Promise<void> {
     return this.#until(`node ${id} leaves`, ({ nodes }) =>
-      nodes.some((each) => each.id === id && each.intent === 'left'),
+      nodes.some((each) => each.id === id && each.membership === 'decommissioned'),
     )
   }
 
@@ -90,8 +90,8 @@ export class ElasticCluster {
   settled(): Promise<void> {
     return this.#until(
       'the cluster settles',
-      ({ settled, problems, nodes }) =>
-        settled && problems.length === 0 && nodes.filter(isLive).length === this.#running.length,
+      ({ balanced, problems, nodes }) =>
+        balanced && problems.length === 0 && nodes.filter(isLive).length === this.#running.length,
     )
   }
 
@@ -115,9 +115,9 @@ export class ElasticCluster {
     for (; ; await sleep(1_000)) {
       const ended = [...this.#received.keys()].find(({ endedByItself }) => endedByItself !== null)
       if (ended !== undefined) throw new Error(`a node has ended:\n${(await ended.lastLines(5)).join('\n')}`)
-      const placement = await this.#parts.db.cluster.placement({ deadlineMs: 60_000 })
+      const placement = await this.#parts.db.cluster.placement({ timeout: 60_000 })
       if (isSo(placement)) return
-      const done = JSON.stringify(placement.done)
+      const done = JSON.stringify(placement.completed)
       if (done !== last.done) last = { ...last, done, atMs: performance.now() }
       if (performance.now() - last.atMs <= STUCK_AFTER_MS) continue
       const moved = await this.movedBytes()
@@ -129,5 +129,5 @@ export class ElasticCluster {
 }
 
 function isLive({ health }: Placement['nodes'][number]): boolean {
-  return health === 'up' || health === 'young'
+  return health === 'up' || health === 'joining'
 }

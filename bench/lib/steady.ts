@@ -34,7 +34,7 @@ export class Rows {
       const rows = Array.from({ length: ROWS_PER_BATCH }, (_, at) => batch * ROWS_PER_BATCH + at)
       return db.batch(
         rows.map((row) => ({ put: keyOf(row), value: contentOf(row) })),
-        { deadlineMs: 60_000 },
+        { timeout: 60_000 },
       )
     })
   }

@@ -47,11 +47,11 @@ const holdfastTls: System = {
   callers: CALLERS,
   async start() {
     const cluster = await ProcessCluster.start({ hasTls: true })
-    const [root, secret] = [await cluster.connect(), randomUUID()]
-    await root.access.putRole('data', ['read:*', 'write:*'])
-    await root.access.putUser('bench', { roles: ['data'], secret })
+    const [root, password] = [await cluster.connect(), randomUUID()]
+    await root.auth.putRole('data', ['read:*', 'write:*'])
+    await root.auth.putUser('bench', { roles: ['data'], password })
     await root.close()
-    return running(cluster, await cluster.connect({ user: 'bench', secret }))
+    return running(cluster, await cluster.connect({ user: 'bench', password }))
   },
 }
 

@@ -92,8 +92,8 @@ class Overload {
     const grewMiB = Math.round((watch.take() - this.#idleBytes.get(node)!) / MiB)
     watch.stop()
     const began = performance.now()
-    await this.#db.put('after', what, { deadlineMs: RECOVER_MS_MAX })
-    if ((await this.#db.get('after', { deadlineMs: RECOVER_MS_MAX })) !== what)
+    await this.#db.put('after', what, { timeout: RECOVER_MS_MAX })
+    if ((await this.#db.get('after', { timeout: RECOVER_MS_MAX })) !== what)
       this.violations.push(`${what}: a write is gone`)
     const recoverMs = Math.round(performance.now() - began)
     const refused = (await Page.of(node.httpAddress)).answered('OVERLOADED') - before.answered('OVERLOADED')
@@ -128,7 +128,7 @@ class Overload {
     const value = new Uint8Array(SLOW_VALUE_BYTES)
     const caller = async (number: number): Promise<void> => {
       for (let n = 0; performance.now() < until; n++) {
-        await this.#db.put(`slow-${number}-${n % 100}`, value, { codec: 'bytes', deadlineMs: 30_000 })
+        await this.#db.put(`slow-${number}-${n % 100}`, value, { codec: 'bytes', timeout: 30_000 })
       }
     }
     await Promise.all(Array.from({ length: SLOW_CALLERS }, (_, number) => caller(number)))

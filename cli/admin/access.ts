@@ -1,6 +1,6 @@
 import { Command } from 'commander'
 import { HoldfastError } from '../../src/common/base/errors.js'
-import type { AccessCalls } from '../../src/client/index.js'
+import type { AuthApi } from '../../src/client/index.js'
 import { type ClusterOptions, deadlineOption, endpointOption, jsonOption } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
 import { writeJson, writeLine } from '../output/terminal.js'
@@ -29,13 +29,13 @@ export function change(
   context: Context,
   options: ChangeOptions,
   { said, secret }: { said: string; secret?: string | undefined },
-  action: (access: AccessCalls) => Promise<{ changed: boolean }>,
+  action: (access: AuthApi) => Promise<{ changed: boolean }>,
 ): Promise<void> {
   const { terminal } = context
-  return withCluster(context, options, async ({ access }) => {
-    const { user } = await access.whoAmI()
-    if (options.wayBack === false) await access.closeWayBack()
-    const { changed } = await action(access)
+  return withCluster(context, options, async ({ auth }) => {
+    const { user } = await auth.whoAmI()
+    if (options.wayBack === false) await auth.finalizeUpgrade()
+    const { changed } = await action(auth)
     if (user === '-') terminal.note('rights hold only at nodes that run with --certs and without --insecure\n')
     if (options.json) return writeJson(terminal, { changed, secret })
     if (secret !== undefined) terminal.note(`${said}, with this secret, which is shown only once:\n`)

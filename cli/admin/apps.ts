@@ -1,6 +1,6 @@
 import { Argument, type Command, InvalidArgumentError, Option } from 'commander'
 import { type App, open } from '../../src/app/index.js'
-import { wrongArgument } from '../../src/common/base/arguments.js'
+import { invalidArgument } from '../../src/common/base/arguments.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import type { Holdfast } from '../../src/client/index.js'
 import type { ConsoleSecurity } from '../../src/app/console/console.js'
@@ -39,7 +39,7 @@ export async function chosenApps(db: Holdfast, app: string | undefined): Promise
   const apps = await readApps(db)
   if (app === undefined) return apps
   if (apps.includes(app)) return [app]
-  throw wrongArgument('the app', app, apps.join(', ') || 'one that a host has opened, and there is none yet')
+  throw invalidArgument('the app', app, apps.join(', ') || 'one that a host has opened, and there is none yet')
 }
 
 /** By default of any type. */
@@ -57,7 +57,7 @@ export async function storedKind(db: Holdfast, options: AppCommandOptions, kind:
     throw new HoldfastError('INVALID_ARGUMENT', `the apps ${apps} all have a kind ${kind}; choose one with --app`)
   }
   const kinds = [...new Set(all.map((each) => each.kind))].join(', ')
-  throw wrongArgument(
+  throw invalidArgument(
     `the ${type === undefined || type === 'entity' ? 'kind' : type}`,
     kind,
     kinds || 'one that a host has run, and there is none yet',
@@ -87,7 +87,7 @@ export function parseValue(what: string, text: string): unknown {
   try {
     JSON.parse(text)
   } catch {
-    throw wrongArgument(what, text, `JSON; a string is written as in '"ann"'`)
+    throw invalidArgument(what, text, `JSON; a string is written as in '"ann"'`)
   }
   return decode(bytesOfArgument(text, 'msgpack'))
 }

@@ -1,7 +1,7 @@
 import { mkdir, readdir, rename, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ROOT } from '../../src/common/access/policy.js'
-import { wrongArgument } from '../../src/common/base/arguments.js'
+import { invalidArgument } from '../../src/common/base/arguments.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { type Applicant, contentOf, issue, type KeyPair, newAuthority } from '../../src/common/security/authority.js'
 import { FILES, readIfThere } from '../../src/common/security/certificates.js'
@@ -21,7 +21,7 @@ export interface CertOrder {
 /** Issues certificates into subfolders, and makes the authority unless it is there. Returns all that are there then. */
 export async function fillCertFolder(folder: string, order: CertOrder) {
   const present = await holdersIn(folder)
-  if (order.renew && present.length === 0) throw wrongArgument('the folder', folder, 'one with certificates to renew')
+  if (order.renew && present.length === 0) throw invalidArgument('the folder', folder, 'one with certificates to renew')
   const authority = await authorityIn(join(folder, 'authority'), order.cluster, present.length === 0)
   const root: Applicant[] = present.length === 0 ? [{ kind: 'user', name: ROOT, hosts: [] }] : []
   const pathOf = ({ kind, name }: Applicant) => join(folder, `${kind}-${name}`)
@@ -59,7 +59,7 @@ async function authorityIn(path: string, cluster: string | undefined, mayBeNew: 
     )
   }
   const own = contentOf(cert).cluster
-  if ((cluster ?? own) !== own) throw wrongArgument('the cluster', cluster, `${own}, as in ${path}`)
+  if ((cluster ?? own) !== own) throw invalidArgument('the cluster', cluster, `${own}, as in ${path}`)
   return { cert, key }
 }
 

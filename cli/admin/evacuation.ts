@@ -1,6 +1,6 @@
 import { Argument, Command } from 'commander'
 import { HoldfastError } from '../../src/common/base/errors.js'
-import type { Holdfast, NodeIntent, NodePlacement } from '../../src/client/index.js'
+import type { Holdfast, NodeMembership, NodePlacement } from '../../src/client/index.js'
 import { type ClusterOptions, deadlineOption, endpointOption, integer, jsonOption } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
 import { placementReports } from '../output/placement-reports.js'
@@ -9,7 +9,7 @@ import { type Terminal, writeJson, writeLine } from '../output/terminal.js'
 /** What `drain` and `decommission` differ in. */
 interface Evacuation {
   readonly name: 'drain' | 'decommission'
-  readonly intent: NodeIntent
+  readonly intent: NodeMembership
   /** What the node has yet to give up; null: nothing. */
   remainder(node: NodePlacement): string | null
   readonly success: string
@@ -41,12 +41,12 @@ export function evacuationCommand(context: Context, evacuation: Evacuation): Com
 
 /** A script that ends its maintenance with `drain --cancel` must not bring back a node that was retired meanwhile. */
 async function refuseOther({ name }: Evacuation, db: Holdfast, node: number): Promise<void> {
-  const { intent = 'active' } = (await db.cluster.placement()).nodes.find(({ id }) => id === node) ?? {}
-  const begunBy = intent === 'draining' ? 'drain' : 'decommission'
-  if (intent === 'active' || begunBy === name) return
-  const state = intent === 'left' ? 'has left' : `is ${intent}`
+  const { membership = 'active' } = (await db.cluster.placement()).nodes.find(({ id }) => id === node) ?? {}
+  const begunBy = membership === 'draining' ? 'drain' : 'decommission'
+  if (membership === 'active' || begunBy === name) return
+  const state = membership === 'decommissioned' ? 'has left' : `is ${membership}`
   throw new HoldfastError(
-    'NOT_PERMITTED',
+    'PERMISSION_DENIED',
     `node ${node} ${state}: \`holdfast ${begunBy} ${node} --cancel\` undoes that`,
   )
 }
@@ -67,13 +67,13 @@ async function follow(
     }
     const found = report.nodes.find(({ id }) => id === node)!
     const left = remainder(found)
-    if (left === null) return found.intent
-    if (found.intent !== intent) break
+    if (left === null) return found.membership
+    if (found.membership !== intent) break
     const [problem] = found.replicas > 0 ? report.problems : []
     const hindrance = report.settings.paused
       ? '; placement is paused, until `holdfast placement --resume`'
-      : problem && `; range ${problem.range}: ${problem.why}`
-    const moving = report.open.filter(({ from }) => from === node).length
+      : problem && `; range ${problem.range}: ${problem.reason}`
+    const moving = report.running.filter(({ from }) => from === node).length
     tell(`node ${node}: ${left}${moving > 0 ? `, ${moving} under way` : (hindrance ?? '')}`)
   }
   throw new HoldfastError('CANCELLED', `the ${name} of node ${node} was cancelled`)

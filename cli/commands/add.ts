@@ -27,7 +27,7 @@ Examples:
   holdfast add '["stock","apples"]' -3`,
     )
     .action(async (text: string, by: number, options: ClusterOptions & { raw?: true }) => {
-      const sum = await withCluster(context, options, (db) => db.add(parseKey(text, options), by))
+      const sum = await withCluster(context, options, (db) => db.increment(parseKey(text, options), by))
       if (options.json) await writeJson(context.terminal, { sum })
       else await writeLine(context.terminal, String(sum))
     })

@@ -4,9 +4,9 @@ import { timeOf } from '../../src/server/backup/layers.js'
 import { addTo, emptyTally } from '../../src/server/backup/parts.js'
 import type { Source } from '../../src/server/backup/source.js'
 import { withRepository } from '../../src/server/backup/stores/open.js'
-import { wrongArgument } from '../../src/common/base/arguments.js'
+import { invalidArgument } from '../../src/common/base/arguments.js'
 import { limits } from '../../src/common/base/limits.js'
-import { counted } from '../../src/common/base/placement.js'
+import { pluralize } from '../../src/common/base/placement.js'
 import { connectionOf } from '../../src/client/connections.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { realClock, realRandom } from '../../src/client/real-ports.js'
@@ -60,15 +60,15 @@ Examples:
 async function run(context: Context, location: string, flags: BackupFlags): Promise<void> {
   const { terminal } = context
   const { every: everyMs = EVERY_MS } = flags
-  if (everyMs > limits.historyKeptMs / 2)
-    throw wrongArgument('--every', `${everyMs / 1_000}s`, 'at most 5m, as the cluster keeps its changes for 10m')
+  if (everyMs > limits.historyRetentionMs / 2)
+    throw invalidArgument('--every', `${everyMs / 1_000}s`, 'at most 5m, as the cluster keeps its changes for 10m')
   const stop = new AbortController()
   const onSignal = () => stop.abort()
   const print = (written: Written) =>
     writeLine(terminal, flags.json ? JSON.stringify(summaryOf(written)) : lineOf(written))
   await withRepository(location, (repository) =>
     withCluster(context, flags, async (db) => {
-      const source = sourceOf(db, { deadlineMs: flags.deadline, signal: stop.signal })
+      const source = sourceOf(db, { timeout: flags.deadline, signal: stop.signal })
       const backup = new Backup({
         source,
         repository,
@@ -92,7 +92,7 @@ function sourceOf(db: Holdfast, call: Source['call']): Source {
   // Nodes of 0.1.0 would be asked again until the deadline.
   const policy = () =>
     dump(1_000).catch((error: Error) =>
-      error.message.includes('a release without users') ? '{"users":[],"roles":[]}' : dump(call.deadlineMs!),
+      error.message.includes('a release without users') ? '{"users":[],"roles":[]}' : dump(call.timeout as number),
     )
   return { core, call, clock: realClock, limits, policy }
 }
@@ -112,9 +112,9 @@ function summaryOf({ layer, manifest: { parts, ranges } }: Written) {
 function lineOf(written: Written): string {
   const { kind, version, time, records, bytes, rows } = summaryOf(written)
   const what = {
-    full: `full backup of ${counted(records, 'row')}`,
-    incremental: `incremental backup of ${counted(rows ?? 0, 'row')}, ${records} written or deleted`,
-    changes: counted(records, 'change'),
+    full: `full backup of ${pluralize(records, 'row')}`,
+    incremental: `incremental backup of ${pluralize(rows ?? 0, 'row')}, ${records} written or deleted`,
+    changes: pluralize(records, 'change'),
   }
   return `${time} (version ${version}): ${what[kind]}, ${sizeText(bytes)}`
 }

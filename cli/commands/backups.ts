@@ -2,7 +2,7 @@ import { Command, Option } from 'commander'
 import { type Catalog, timeOf } from '../../src/server/backup/layers.js'
 import { withRepository } from '../../src/server/backup/stores/open.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
-import { counted } from '../../src/common/base/placement.js'
+import { pluralize } from '../../src/common/base/placement.js'
 import { duration, jsonOption } from '../input/arguments.js'
 import { locationArgument, sizeText } from '../admin/backups.js'
 import type { Context } from '../context.js'
@@ -41,7 +41,7 @@ Examples:
         const verified = verify && (await repository.verify())
         if (verified?.problems.length) {
           const advice = 'Run `holdfast backup --full` now. docs/guides/backup.md says how to restore around a damaged picture'
-          throw new HoldfastError('DATA_LOST', [...verified.problems, advice].join('\n'))
+          throw new HoldfastError('DATA_LOSS', [...verified.problems, advice].join('\n'))
         }
         const deleted = keep && (await repository.prune(keep)).length
         const catalog = await repository.filledCatalog()
@@ -55,8 +55,8 @@ Examples:
         ])
         await terminal.write(`backups of cluster ${cluster}\n${table(['FROM', 'TO', 'LAST VERSION', 'KINDS'], rows)}`)
         if (verified)
-          await writeLine(terminal, `verified ${counted(verified.layers, 'backup')}, ${sizeText(verified.bytes)}`)
-        if (deleted !== undefined) await writeLine(terminal, `deleted ${counted(deleted, 'backup')}`)
+          await writeLine(terminal, `verified ${pluralize(verified.layers, 'backup')}, ${sizeText(verified.bytes)}`)
+        if (deleted !== undefined) await writeLine(terminal, `deleted ${pluralize(deleted, 'backup')}`)
       }),
     )
 }

@@ -1,5 +1,5 @@
 import { Command } from 'commander'
-import { wrongArgument } from '../../src/common/base/arguments.js'
+import { invalidArgument } from '../../src/common/base/arguments.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
 import { RESERVED_NAMES } from '../../src/app/entity/definition.js'
 import {
@@ -43,7 +43,7 @@ Examples:
     )
     .action(async ({ kind, id }: EntityName, name: string, texts: string[], options: CallOptions) => {
       const args = texts.map((text, at) => parseValue(`argument ${at + 1}`, text))
-      if (!options.view && RESERVED_NAMES.includes(name)) throw wrongArgument('the name', name, `a command of ${kind}`)
+      if (!options.view && RESERVED_NAMES.includes(name)) throw invalidArgument('the name', name, `a command of ${kind}`)
       const reply = await withCluster(context, options, async (db) => {
         const { app } = await storedKind(db, options, kind, 'entity')
         return withApp(db, { app, deadlineMs: options.deadline }, (opened) => {

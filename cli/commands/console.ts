@@ -51,6 +51,6 @@ function securityOf(db: Holdfast, context: Context): ConsoleSecurity | undefined
   const { kind = 'user' } = certificates.current.own ?? {}
   return {
     tls: kind === 'user' ? null : { certificates, takesPlain: false, audit },
-    connect: (login) => context.connect({ endpoints: addresses(), certs: certificates.folder, ...login, byHand: true }),
+    connect: (login) => context.connect({ endpoints: addresses(), certs: certificates.folder, ...login, audit: true }),
   }
 }

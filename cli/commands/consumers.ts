@@ -1,5 +1,5 @@
 import { Command, InvalidArgumentError, Option } from 'commander'
-import { wrongArgument } from '../../src/common/base/arguments.js'
+import { invalidArgument } from '../../src/common/base/arguments.js'
 import { readConsumer } from '../../src/app/host/inspect/consumers.js'
 import { type AppCommandOptions, storedKind, storedKinds, withApp, withAppOptions } from '../admin/apps.js'
 import { type Context, withCluster } from '../context.js'
@@ -39,7 +39,7 @@ Examples:
             ? await storedKinds(db, options, 'consumer')
             : [await storedKind(db, options, name, 'consumer')]
         if (retry || skip) {
-          if (name === undefined) throw wrongArgument('the consumer', name, 'its name')
+          if (name === undefined) throw invalidArgument('the consumer', name, 'its name')
           await withApp(db, { app: kinds[0]!.app, deadlineMs: options.deadline }, (app) => {
             return skip ? app.consumer(name).skip(...skip) : app.consumer(name).retry()
           })

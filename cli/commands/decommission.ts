@@ -1,17 +1,17 @@
 import type { Command } from 'commander'
-import { counted, mebibytes } from '../../src/common/base/placement.js'
+import { pluralize, formatMebibytes } from '../../src/common/base/placement.js'
 import type { Context } from '../context.js'
 import { evacuationCommand } from '../admin/evacuation.js'
 
 export function decommissionCommand(context: Context): Command {
   return evacuationCommand(context, {
     name: 'decommission',
-    intent: 'leaving',
-    remainder: ({ intent, replicas, bytes }) => {
-      if (intent === 'left') return null
+    intent: 'decommissioning',
+    remainder: ({ membership, replicas, bytes }) => {
+      if (membership === 'decommissioned') return null
       return replicas === 0
         ? 'no voter is left, finishing'
-        : `${counted(replicas, 'replica')} with ${mebibytes(bytes)} to go`
+        : `${pluralize(replicas, 'replica')} with ${formatMebibytes(bytes)} to go`
     },
     success: 'has left the cluster, and can be switched off',
   })

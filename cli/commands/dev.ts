@@ -134,7 +134,7 @@ async function forkAll(layout: Layout, nodes: readonly DevNode[]): Promise<void>
 function refuseOtherSize(known: DevState, options: DevOptions, layout: Layout): void {
   if (options.nodes === undefined || options.nodes === known.nodes.length) return
   throw new HoldfastError(
-    'NOT_PERMITTED',
+    'PERMISSION_DENIED',
     `the cluster in ${layout.folder} has ${known.nodes.length} nodes, not ${options.nodes}: omit --nodes to start it, add --reset to delete it first, or use another directory with --data`,
   )
 }
@@ -148,7 +148,7 @@ async function serve({ state, layout, supervisor, say, context }: Parts, stop: A
     await context.initCluster(endpoints.slice(0, 1), { replicas: Math.min(REPLICAS_MAX, state.nodes.length) })
     layout.write({ ...state, initialised: true })
   }
-  const db = await context.connect({ endpoints, deadlineMs: SERVE_MS_MAX, signal: stop })
+  const db = await context.connect({ endpoints, timeout: SERVE_MS_MAX, signal: stop })
   try {
     const status = await waitUntilServing(db, state.nodes.length, stop)
     if (status === null) return

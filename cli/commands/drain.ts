@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { counted } from '../../src/common/base/placement.js'
+import { pluralize } from '../../src/common/base/placement.js'
 import type { Context } from '../context.js'
 import { evacuationCommand } from '../admin/evacuation.js'
 
@@ -7,7 +7,7 @@ export function drainCommand(context: Context): Command {
   return evacuationCommand(context, {
     name: 'drain',
     intent: 'draining',
-    remainder: ({ leaders }) => (leaders === 0 ? null : `${counted(leaders, 'lead')} to go`),
+    remainder: ({ leaders }) => (leaders === 0 ? null : `${pluralize(leaders, 'lead')} to go`),
     success: 'leads no range',
   })
     .description('move all leads off a node, which keeps its replicas')

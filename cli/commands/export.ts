@@ -11,7 +11,7 @@ const PART_CHARACTERS = 64 * 1024
 
 interface ExportOptions extends ClusterOptions {
   readonly output?: string
-  readonly namespace: 'raw' | 'tuple' | 'all'
+  readonly keyType: 'raw' | 'tuple' | 'all'
 }
 
 export function exportCommand(context: Context): Command {
@@ -24,7 +24,7 @@ export function exportCommand(context: Context): Command {
       ),
     )
     .addOption(
-      new Option('--namespace <name>', 'string keys (raw), tuple keys, or all')
+      new Option('--key-type <name>', 'string keys (raw), tuple keys, or all')
         .choices(['raw', 'tuple', 'all'])
         .default('all'),
     )
@@ -40,12 +40,12 @@ moment, but different ranges are read at different moments.
 
 Examples:
   holdfast export > all.jsonl
-  holdfast export --namespace tuple -o users.jsonl`,
+  holdfast export --key-type tuple -o users.jsonl`,
     )
     .action(async (options: ExportOptions) => {
       const started = performance.now()
       const rows = await withCluster(context, options, (db) => {
-        const write = (sink: Sink) => writeRows(db, options.namespace, sink)
+        const write = (sink: Sink) => writeRows(db, options.keyType, sink)
         return options.output === undefined ? write(context.terminal) : OutputFile.hold(options.output, write)
       })
       const seconds = (performance.now() - started) / 1000
@@ -57,10 +57,10 @@ interface Sink {
   write(text: string): Promise<void>
 }
 
-async function writeRows(db: Holdfast, namespace: ExportOptions['namespace'], sink: Sink): Promise<number> {
+async function writeRows(db: Holdfast, keyType: ExportOptions['keyType'], sink: Sink): Promise<number> {
   let rows = 0
   let part = ''
-  for await (const entry of db.scan<Uint8Array>({ includeInternal: true, namespace, asStored: true })) {
+  for await (const entry of db.scan<Uint8Array>({ includeInternal: true, keyType, raw: true })) {
     part += `${formatRow(entry)}\n`
     rows += 1
     if (part.length >= PART_CHARACTERS) {

@@ -55,7 +55,7 @@ Examples:
     )
     .action(async (text: string, options: GetOptions) => {
       const key = parseKey(text, options)
-      const read = { ...readOptionsOf(options), asStored: true }
+      const read = { ...readOptionsOf(options), raw: true }
       const entry = await withCluster(context, options, (db) => db.getEntry<Uint8Array>(key, read))
       if (entry === undefined) {
         context.exitCode = EXIT_NOT_FOUND

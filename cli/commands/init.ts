@@ -57,11 +57,11 @@ Examples:
       const born = await context.initCluster(endpointsOf(options, context.terminal.env), {
         ...(options.replicas === undefined ? {} : { replicas: options.replicas }),
         ...(options.splitAt === undefined ? {} : { splitAt: options.splitAt.map((key) => parseKey(key)) }),
-        deadlineMs: options.deadline,
+        timeout: options.deadline,
         ...credentialsOf(options, context.terminal.env),
       })
       const briefly = { ...options, deadline: Math.min(options.deadline, SERVING_MS_MAX) }
-      if (born.made) await ignoreUnavailable(() => withCluster(context, briefly, (db) => serving(db, briefly.deadline)))
+      if (born.created) await ignoreUnavailable(() => withCluster(context, briefly, (db) => serving(db, briefly.deadline)))
       if (options.json) await writeJson(context.terminal, born)
       else await writeLine(context.terminal, `cluster ${born.cluster} with ${born.nodes.length} nodes`)
       const note = noteOn(born, options)
@@ -76,8 +76,8 @@ async function serving(db: Holdfast, withinMs: number): Promise<void> {
 }
 
 /** A note about results that the user may not expect. */
-function noteOn({ made, nodes }: InitResult, { replicas, splitAt }: InitCommandOptions): string | null {
-  if (!made) {
+function noteOn({ created, nodes }: InitResult, { replicas, splitAt }: InitCommandOptions): string | null {
+  if (!created) {
     const ignored = [replicas === undefined ? [] : ['--replicas'], splitAt === undefined ? [] : ['--split-at']].flat()
     return `the cluster already existed${ignored.length === 0 ? '' : `, so ${ignored.join(' and ')} had no effect`}`
   }

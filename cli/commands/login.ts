@@ -14,10 +14,10 @@ Pass it as HOLDFAST_TOKEN, or over gRPC and HTTP as "Authorization: Bearer TOKEN
 
 Examples:
   holdfast login --certs certs/user-ann
-  HOLDFAST_USER=ann HOLDFAST_SECRET=$(cat secret) holdfast login --certs certs/client`,
+  HOLDFAST_USER=ann HOLDFAST_PASSWORD=$(cat secret) holdfast login --certs certs/client`,
     )
     .action(async (options: ClusterOptions & { app?: string }) => {
-      const login = await withCluster(context, options, (db) => db.access.login({ app: options.app }))
+      const login = await withCluster(context, options, (db) => db.auth.login({ app: options.app }))
       await (options.json ? writeJson(context.terminal, login) : writeLine(context.terminal, login.token))
     })
 }

@@ -52,7 +52,7 @@ Examples:
       const { version } = await withCluster(context, options, (db) =>
         db.put(key, value, {
           codec: options.codec,
-          asStored: true,
+          raw: true,
           ...(options.ifVersion === undefined ? {} : { ifVersion: options.ifVersion }),
           ...(options.ifAbsent === undefined ? {} : { ifAbsent: options.ifAbsent }),
         }),

@@ -83,8 +83,8 @@ Check the settings with \`holdfast placement\`, and restart the hosts of apps.
 }
 
 function history(reports: readonly RecoveryReport[]): string {
-  const texts = reports.map(({ atMs, lost, missing }) => {
-    return `${new Date(atMs).toISOString()}, lost: ${nodes(lost)}\n${table(HEADS, missing.map(cells))}`
+  const texts = reports.map(({ timestamp, lost, missing }) => {
+    return `${new Date(timestamp).toISOString()}, lost: ${nodes(lost)}\n${table(HEADS, missing.map(cells))}`
   })
   return texts.join('\n').trimEnd() || 'this cluster was never recovered'
 }
@@ -93,7 +93,7 @@ function spansTable(spans: readonly RecoverySpan[]): string {
   const from = ({ source }: RecoverySpan) =>
     source === null
       ? 'nothing: no copy is left'
-      : `range ${source.range} on node ${source.node}${source.isDamaged ? ' (damaged)' : ''}`
+      : `range ${source.range} on node ${source.node}${source.isCorrupt ? ' (damaged)' : ''}`
   return table(
     [...HEADS, 'CONTINUES FROM'],
     spans.map((span) => [...cells(span), from(span)]),

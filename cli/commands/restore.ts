@@ -1,6 +1,6 @@
 import { Command, InvalidArgumentError, Option } from 'commander'
 import { HoldfastError } from '../../src/common/base/errors.js'
-import { counted, REPLICAS_MAX } from '../../src/common/base/placement.js'
+import { pluralize, REPLICAS_MAX } from '../../src/common/base/placement.js'
 import { addressList, integer, jsonOption } from '../input/arguments.js'
 import { locationArgument, sizeText } from '../admin/backups.js'
 import type { Context } from '../context.js'
@@ -57,7 +57,7 @@ Examples:
       if (json) return writeJson(terminal, restored)
       const { node, cluster, from, version, atMs, rows, bytes } = restored
       const lines = [
-        `restored and verified ${counted(rows, 'row')}, ${sizeText(bytes)}, as of ${new Date(atMs).toISOString()}`,
+        `restored and verified ${pluralize(rows, 'row')}, ${sizeText(bytes)}, as of ${new Date(atMs).toISOString()}`,
         `node ${node} of cluster ${cluster}, a copy of cluster ${from}`,
         ...(peers.length > 1
           ? [`Restore the other nodes with --at ${version}. If one shows another cluster id, it can't join this one.`]

@@ -26,7 +26,7 @@ Examples:
 export function roleCommand(context: Context): Command {
   const { terminal } = context
   const list = accessCommand('list', 'show all roles').action(async (options: ClusterOptions) => {
-    const { roles } = await withCluster(context, options, (db) => db.access.list())
+    const { roles } = await withCluster(context, options, (db) => db.auth.list())
     const rows = roles.map(({ name, rights }) => [name, printable(rights.join(' '))])
     await (options.json ? writeJson(terminal, roles) : terminal.write(table(['ROLE', 'RIGHTS'], rows)))
   })

@@ -1,6 +1,6 @@
 import { Argument, Command, Option } from 'commander'
 import { type App, type HistoryEvent, Refused, type Run, type RunGraph, toMermaid, toSvg } from '../../src/app/index.js'
-import { wrongArgument } from '../../src/common/base/arguments.js'
+import { invalidArgument } from '../../src/common/base/arguments.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
 import { absenceOf, changesOf, dueText, jsonOf, timeOf, tryOf } from '../../src/app/console/commit-text.js'
@@ -99,7 +99,7 @@ Examples:
   holdfast run verify-seller/s-1 --log`,
     )
     .action(({ kind, id }: EntityName, verb: string | undefined, texts: string[], options: RunOptions) => {
-      if (options.at !== undefined && verb !== 'post') throw wrongArgument('the action', verb, 'post, for --at')
+      if (options.at !== undefined && verb !== 'post') throw invalidArgument('the action', verb, 'post, for --at')
       const data = verb === undefined ? undefined : dataOf(verb, texts)
       return withCluster(context, options, async (db) => {
         const stored = await storedKind(db, options, kind, 'workflow')

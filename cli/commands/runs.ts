@@ -1,6 +1,6 @@
 import { Command, InvalidArgumentError, Option } from 'commander'
 import type { RunStatus } from '../../src/app/index.js'
-import { wrongArgument } from '../../src/common/base/arguments.js'
+import { invalidArgument } from '../../src/common/base/arguments.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { durationMs } from '../../src/app/entity/definition.js'
 import { readHosts, type StoredKind } from '../../src/app/host/inspect/lists.js'
@@ -64,7 +64,7 @@ Examples:
         const { terminal } = context
         const filter = filters.find((each) => options[each] !== undefined)
         const changes = options.retry ?? options.cancel
-        if (name === undefined && changes) throw wrongArgument('the workflow', name, 'its name, to change its runs')
+        if (name === undefined && changes) throw invalidArgument('the workflow', name, 'its name, to change its runs')
         const kinds =
           name === undefined
             ? await storedKinds(db, options, 'workflow')
@@ -129,7 +129,7 @@ async function writeRuns(terminal: Terminal, db: Holdfast, kind: StoredKind, opt
 
 async function changeRuns(terminal: Terminal, db: Holdfast, { app, kind }: StoredKind, options: RunsOptions) {
   const { is: status, since, until, limit, cancel } = options
-  if (cancel && status === undefined) throw wrongArgument('--is', status, "running or stuck, as --cancel can't be undone")
+  if (cancel && status === undefined) throw invalidArgument('--is', status, "running or stuck, as --cancel can't be undone")
   const count = await withApp(db, { app, deadlineMs: options.deadline }, (opened) => {
     const runs = opened.listRuns({ workflow: kind, status, since, until, limit: limit || undefined })
     return cancel ? runs.terminate() : runs.retry()

@@ -30,7 +30,7 @@ interface ScanCommandOptions extends ClusterOptions, ReadCommandOptions {
   readonly limit: number
   readonly reverse?: true
   readonly keysOnly?: true
-  readonly namespace?: 'raw' | 'tuple'
+  readonly keyType?: 'raw' | 'tuple'
   readonly raw?: true
 }
 
@@ -49,7 +49,7 @@ export function scanCommand(context: Context): Command {
     .addOption(new Option('--keys-only', 'omit the values'))
     .addOption(
       new Option(
-        '--namespace <name>',
+        '--key-type <name>',
         'string keys (raw) or tuple keys (default: that of the given keys, else raw)',
       ).choices(['raw', 'tuple']),
     )
@@ -63,7 +63,7 @@ export function scanCommand(context: Context): Command {
       'after',
       `
 A scan lists either string keys or tuple keys (such as \`["user",42]\`), depending on the given
-keys. Without any it lists string keys; use --namespace tuple to list all tuple keys.
+keys. Without any it lists string keys; use --key-type tuple to list all tuple keys.
 
 Each range is read at one moment, but different ranges are read at different moments. To copy all
 data exactly use \`holdfast export\`.
@@ -72,7 +72,7 @@ Examples:
   holdfast scan --prefix user/
   holdfast scan --start a --end m --limit 20
   holdfast scan --prefix '["user"]' --reverse --json
-  holdfast scan --namespace tuple --keys-only`,
+  holdfast scan --key-type tuple --keys-only`,
     )
     .action(async (options: ScanCommandOptions) => {
       const asked = scanOptions(options)
@@ -81,21 +81,21 @@ Examples:
         if (options.json) await printLines(context, rows, options)
         else await printTable(context, rows, options)
         if (rows.hasMore) context.terminal.note(`stopped after ${rows.count} rows; use --limit to see more\n`)
-        if (rows.count === 0) context.terminal.note(`${KINDS[asked.namespace]}\n`)
+        if (rows.count === 0) context.terminal.note(`${KINDS[asked.keyType]}\n`)
       })
     })
 }
 
-function scanOptions(options: ScanCommandOptions): ScanOptions & { readonly namespace: 'raw' | 'tuple' } {
+function scanOptions(options: ScanCommandOptions): ScanOptions & { readonly keyType: 'raw' | 'tuple' } {
   const keys = Object.entries({ prefix: options.prefix, start: options.start, end: options.end })
     .filter((pair): pair is [string, string] => pair[1] !== undefined)
     .map(([name, text]) => [name, parseKey(text, options)] as const)
   const first = keys[0]
   return {
     ...Object.fromEntries(keys),
-    namespace: options.namespace ?? (first === undefined ? 'raw' : namespaceOf(first[1])),
+    keyType: options.keyType ?? (first === undefined ? 'raw' : namespaceOf(first[1])),
     limit: options.limit + 1,
-    asStored: true,
+    raw: true,
     reverse: options.reverse === true,
     keysOnly: options.keysOnly === true,
     ...readOptionsOf(options),
@@ -105,8 +105,8 @@ function scanOptions(options: ScanCommandOptions): ScanOptions & { readonly name
 type Rows = AsyncIterable<Entry<Uint8Array>>
 
 const KINDS = {
-  raw: 'no string keys found (for tuple keys use --namespace tuple)',
-  tuple: 'no tuple keys found (for string keys use --namespace raw)',
+  raw: 'no string keys found (for tuple keys use --key-type tuple)',
+  tuple: 'no tuple keys found (for string keys use --key-type raw)',
 } as const
 
 class Limited implements Rows {

@@ -23,7 +23,7 @@ Examples:
   holdfast transfer 2 3`,
     )
     .action(async (range: number, to: number, options: ClusterOptions) => {
-      await withCluster(context, options, (db) => db.cluster.transfer({ range, to }))
+      await withCluster(context, options, (db) => db.cluster.transferLeader({ range, to }))
       if (options.json) await writeJson(context.terminal, { range, leader: to })
       else await writeLine(context.terminal, `range ${range} is led by node ${to}`)
     })

@@ -15,7 +15,7 @@ interface PutOptions extends ChangeOptions {
 export function userCommand(context: Context): Command {
   const { terminal } = context
   const list = accessCommand('list', 'show all users').action(async (options: ClusterOptions) => {
-    const { users } = await withCluster(context, options, (db) => db.access.list())
+    const { users } = await withCluster(context, options, (db) => db.auth.list())
     const rows = users.map(({ name, roles, hasSecret }) => [name, roles.join(',') || '-', hasSecret ? 'yes' : 'no'])
     await (options.json ? writeJson(terminal, users) : terminal.write(table(['USER', 'ROLES', 'SECRET'], rows)))
   })
@@ -27,7 +27,7 @@ export function userCommand(context: Context): Command {
       ),
     )
   const dump = accessCommand('dump', 'print all users and roles, with the hashes of secrets').action(
-    async (options: ClusterOptions) => terminal.write(await withCluster(context, options, (db) => db.access.dump())),
+    async (options: ClusterOptions) => terminal.write(await withCluster(context, options, (db) => db.auth.dump())),
   )
   const load = changeCommand('load', 'replace all users and roles by the dump on standard input').action(
     async (options: ChangeOptions) => {
@@ -68,7 +68,7 @@ function putCommand(context: Context): Command {
         options.secret === 'stdin' ? (await text(inputOf(context.terminal))).replace(/\r?\n$/, '') : undefined
       const settings = {
         roles: options.role === false ? [] : options.role,
-        secret: options.secret === 'none' ? null : (drawn ?? read),
+        password: options.secret === 'none' ? null : (drawn ?? read),
       }
       await change(context, options, { said: `user ${name} is stored`, secret: drawn }, (access) =>
         access.putUser(name, settings),

@@ -47,17 +47,17 @@ Examples:
 
 async function watch(context: Context, prefix: string | undefined, options: WatchOptions): Promise<void> {
   const { terminal } = context
-  const span = prefix === undefined ? ({ namespace: 'all' } as const) : { prefix: parseKey(prefix, options) }
+  const span = prefix === undefined ? ({ keyType: 'all' } as const) : { prefix: parseKey(prefix, options) }
   const from = options.snapshot ? { snapshot: options.snapshot } : (options.from ?? 'now')
-  const batch = options.limit === undefined ? {} : { most: 1 }
+  const batch = options.limit === undefined ? {} : { maxSize: 1 }
   let left = options.limit ?? Number.POSITIVE_INFINITY
   let isAnnounced = !terminal.notesAreTty
   await withCluster(context, options, async (db) => {
-    for await (const { changes, token, snapshot } of db.changes<Uint8Array>({ ...span, from, batch, asStored: true })) {
+    for await (const { changes, cursor, snapshot } of db.watch<Uint8Array>({ ...span, from, batch, raw: true })) {
       if (!snapshot && !isAnnounced) terminal.note('waiting for changes; Ctrl-C ends it\n')
       isAnnounced ||= !snapshot
       for (const change of changes) await writeLine(terminal, options.json ? jsonOf(change) : lineOf(change))
-      if (options.json) await writeLine(terminal, JSON.stringify({ token }))
+      if (options.json) await writeLine(terminal, JSON.stringify({ token: cursor }))
       left -= changes.length
       if (left <= 0) return
     }

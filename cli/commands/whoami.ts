@@ -8,7 +8,7 @@ export function whoamiCommand(context: Context): Command {
   return accessCommand('whoami', 'show as whom the cluster knows you, and your rights')
     .addHelpText('after', '\nExamples:\n  holdfast whoami --certs certs/user-ann')
     .action(async (options: ClusterOptions) => {
-      const { user, rights } = await withCluster(context, options, (db) => db.access.whoAmI())
+      const { user, rights } = await withCluster(context, options, (db) => db.auth.whoAmI())
       const said =
         user === '-' ? 'nobody: this node lets anybody do anything' : `${user}: ${rights.join(' ') || 'no rights'}`
       await (options.json ? writeJson(context.terminal, { user, rights }) : writeLine(context.terminal, said))

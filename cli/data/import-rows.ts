@@ -37,7 +37,7 @@ export async function importRows(
   let failure: unknown = null
   const put = async ({ codec, key, value }: StoredRow, stored: string, line: Line): Promise<void> => {
     try {
-      await db.put(key, value, { codec, asStored: true })
+      await db.put(key, value, { codec, raw: true })
       rows += 1
     } catch (error) {
       failure ??= atLine(error, line)

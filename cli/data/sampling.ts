@@ -1,4 +1,4 @@
-import { splitPoint } from '../../src/common/base/group.js'
+import { splitPoint } from '../../src/common/base/key-group.js'
 import type { Key } from '../../src/common/base/ids.js'
 import { DATA_SPAN } from '../../src/common/base/keyspace.js'
 import { decodeKey, encodeKey } from '../../src/client/data/keys.js'

@@ -22,7 +22,7 @@ export function statusWithoutKeys({ cluster, nodes, ranges }: ClusterStatus) {
 }
 
 export function recoveriesWithoutKeys(recoveries: readonly RecoveryReport[]) {
-  return recoveries.map(({ atMs, lost, missing }) => ({ atMs, lost, missingAfter: missing.map(({ after }) => after) }))
+  return recoveries.map(({ timestamp, lost, missing }) => ({ atMs: timestamp, lost, missingAfter: missing.map(({ after }) => after) }))
 }
 
 /** The lines of a page of a node's monitoring port. Rejects if it is refused; /readyz may say 503. */

@@ -16,8 +16,8 @@ export async function splitByData(db: Holdfast, ranges: number): Promise<number 
   if (present >= ranges) return 0
   const sample = new KeySample()
   let keys = 0
-  for (const namespace of ['raw', 'tuple'] as const) {
-    for await (const { key } of db.scan({ includeInternal: true, namespace, keysOnly: true, limit: KEYS_READ_MAX })) {
+  for (const keyType of ['raw', 'tuple'] as const) {
+    for await (const { key } of db.scan({ includeInternal: true, keyType, keysOnly: true, limit: KEYS_READ_MAX })) {
       sample.add(key)
       keys += 1
     }

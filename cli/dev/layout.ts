@@ -50,7 +50,7 @@ export class Layout {
     const state = this.#parse(readFileSync(this.stateFile, 'utf8'))
     if (state.format === FORMAT) return state
     throw new HoldfastError(
-      'NOT_PERMITTED',
+      'PERMISSION_DENIED',
       `${this.stateFile} has format ${state.format}, this version supports ${FORMAT}`,
     )
   }

@@ -26,7 +26,7 @@ interface Holder {
 
 function heldBy(holder: Holder | null, layout: Layout): HoldfastError {
   return new HoldfastError(
-    'NOT_PERMITTED',
+    'PERMISSION_DENIED',
     `process ${holder?.pid ?? '?'} already runs a dev cluster in ${layout.folder}: stop it with Ctrl-C, or use another directory with --data and free ports with --port 0`,
   )
 }

@@ -91,14 +91,14 @@ export function credentialsOf(
   return {
     certs: certs ?? variable('CERTS'),
     user: variable('USER'),
-    secret: variable('SECRET'),
+    password: variable('SECRET'),
     token: variable('TOKEN'),
   }
 }
 
-export const deadlineOption = (defaultMs: number = limits.defaultDeadlineMs) =>
+export const deadlineOption = (defaultMs: number = limits.defaultTimeoutMs) =>
   new Option('--deadline <ms>', 'fail a call after this many milliseconds')
-    .argParser(integer({ min: 1, max: limits.deadlineMsMax }))
+    .argParser(integer({ min: 1, max: limits.timeoutMsMax }))
     .default(defaultMs)
 
 export const consistencyOption = (explained = 'see `holdfast get --help`') =>
@@ -116,8 +116,8 @@ export interface ReadCommandOptions {
   readonly maxStaleMs?: number
 }
 
-export function readOptionsOf({ consistency, maxStaleMs }: ReadCommandOptions): ConsistencyOptions {
-  return { consistency, ...(maxStaleMs === undefined ? {} : { maxStaleMs }) }
+export function readOptionsOf({ consistency, maxStaleMs: maxStaleness }: ReadCommandOptions): ConsistencyOptions {
+  return { consistency, ...(maxStaleness === undefined ? {} : { maxStaleness }) }
 }
 
 export const jsonOption = () => new Option('--json', 'print JSON')

@@ -83,7 +83,7 @@ const OTHER_VARIABLES = [
   'HOLDFAST_ENDPOINTS',
   'HOLDFAST_PYTHON',
   'HOLDFAST_USER',
-  'HOLDFAST_SECRET',
+  'HOLDFAST_PASSWORD',
   'HOLDFAST_TOKEN',
 ]
 /** Kubernetes sets these variables in every container if there is a service named holdfast. */

@@ -37,7 +37,7 @@ function reportRefusal(terminal: Terminal, refusal: Refused, json: boolean): num
   const isSentence = typeof details === 'string' && !/\p{Cc}/u.test(details)
   const text = isSentence ? refusal.message : `${code} ${JSON.stringify(details) ?? ''}`.trimEnd()
   terminal.note(`${json ? JSON.stringify({ refused: { code, details } }) : `refused: ${text}`}\n`)
-  return code === 'NOT_FOUND' ? EXIT_NOT_FOUND : errorCatalogue.NOT_PERMITTED.exit
+  return code === 'NOT_FOUND' ? EXIT_NOT_FOUND : errorCatalogue.PERMISSION_DENIED.exit
 }
 
 function errorToJson(error: HoldfastError): Record<string, unknown> {

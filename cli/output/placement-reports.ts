@@ -11,7 +11,7 @@ const EXTRA_DEADLINE_MS = 1_000
 /** What placement adds to a status, which must also be shown in an outage. Null: it does not answer at once. */
 export async function placementBeside(db: Holdfast, { ranges }: ClusterStatus): Promise<PlacementReport | null> {
   if (!ranges.some(({ id, leader }) => id === META_RANGE && leader !== null)) return null
-  return ignoreUnavailable(() => db.cluster.placement({ deadlineMs: EXTRA_DEADLINE_MS }))
+  return ignoreUnavailable(() => db.cluster.placement({ timeout: EXTRA_DEADLINE_MS }))
 }
 
 /** A report every second, without end. While the cluster gives none: the reason. */

@@ -1,18 +1,18 @@
-import { describeBusy, describeOrder, describePlacement, describeSize, mebibytes } from '../../src/common/base/placement.js'
+import { describeBusy, describeOperation, describePlacement, describeSize, formatMebibytes } from '../../src/common/base/placement.js'
 import type { PlacementOperation, PlacementReport } from '../../src/client/index.js'
 import { table } from './tables.js'
 
 const ROWS_MAX = 10
 
 export function placementText(report: PlacementReport): string {
-  const { nodes, open, done, problems } = report
+  const { nodes, running, completed, problems } = report
   const rows = nodes.map((node) => [
     node.id,
-    node.intent === 'left' ? '-' : node.health,
-    node.intent,
-    node.domains.join() || '-',
+    node.membership === 'decommissioned' ? '-' : node.health,
+    node.membership,
+    node.locality.join() || '-',
     node.replicas,
-    mebibytes(node.bytes),
+    formatMebibytes(node.bytes),
     node.leaders,
     node.load,
     describeBusy(node),
@@ -23,16 +23,16 @@ export function placementText(report: PlacementReport): string {
     problems.length > 0 &&
       table(
         ['RANGE', 'PROBLEM'],
-        problems.slice(0, ROWS_MAX).map(({ range, why }) => [range, why]),
+        problems.slice(0, ROWS_MAX).map(({ range, reason }) => [range, reason]),
       ) + (problems.length > ROWS_MAX ? '… and more, see --json\n' : ''),
-    open.length > 0 && ordersTable('UNDER WAY', open),
-    done.length > 0 && ordersTable('DONE', done.slice(0, ROWS_MAX)),
+    running.length > 0 && ordersTable('UNDER WAY', running),
+    completed.length > 0 && ordersTable('DONE', completed.slice(0, ROWS_MAX)),
   ]
     .filter((part) => part !== false)
     .join('\n')
 }
 
 export function ordersTable(heading: string, orders: readonly PlacementOperation[]): string {
-  const rows = orders.map((order) => [order.range, describeOrder(order), describeSize(order), order.rule, order.why])
+  const rows = orders.map((order) => [order.range, describeOperation(order), describeSize(order), order.rule, order.reason])
   return table(['RANGE', heading, 'SIZE', 'RULE', 'WHY'], rows)
 }

@@ -9,7 +9,7 @@ const INSECURE =
 
 export function nodesTable(status: ClusterStatus, placement: PlacementReport | null = null): string {
   const intentOf = (node: number) => {
-    const intent = placement?.nodes.find(({ id }) => id === node)?.intent ?? 'active'
+    const intent = placement?.nodes.find(({ id }) => id === node)?.membership ?? 'active'
     return intent === 'active' ? '' : `, ${intent}`
   }
   return table(
@@ -75,7 +75,7 @@ function lacksRanges({ ranges }: ClusterStatus): boolean {
 }
 
 function placementNote(report: PlacementReport | null): string {
-  const isNotable = report !== null && (report.settings.paused || report.open.length + report.problems.length > 0)
+  const isNotable = report !== null && (report.settings.paused || report.running.length + report.problems.length > 0)
   return isNotable ? `\nSee \`holdfast placement\`: ${describePlacement(report)}` : ''
 }
 

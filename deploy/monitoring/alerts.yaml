@@ -40,7 +40,7 @@ groups:
           summary: The disk is full. Writes are refused once no node has room.
       - alert: HoldfastRequestsFail
         expr: >-
-          sum without (kind, code) (rate(holdfast_requests_total{code=~"OVERLOADED|DISK_FULL|DEADLINE|UNAVAILABLE"}[5m]))
+          sum without (kind, code) (rate(holdfast_requests_total{code=~"OVERLOADED|DISK_FULL|DEADLINE_EXCEEDED|UNAVAILABLE"}[5m]))
           / sum without (kind, code) (rate(holdfast_requests_total[5m])) > 0.01
         for: 10m
         labels: { severity: critical }

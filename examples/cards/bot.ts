@@ -76,7 +76,7 @@ async function isAccepted<H>(
     } catch (error) {
       if (error instanceof Refused) return false
       const mayPass =
-        error instanceof HoldfastError && ['OUTCOME_UNKNOWN', 'UNAVAILABLE', 'DEADLINE'].includes(error.code)
+        error instanceof HoldfastError && ['OUTCOME_UNKNOWN', 'UNAVAILABLE', 'DEADLINE_EXCEEDED'].includes(error.code)
       if (!mayPass) throw error
     }
   }

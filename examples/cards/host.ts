@@ -9,6 +9,6 @@ import { Wallet } from './wallet.js'
 process.on('disconnect', () => process.exit())
 
 const [listen, advertise] = process.argv.slice(2)
-const db = await connect({ deadlineMs: 60_000 })
+const db = await connect({ timeout: 60_000 })
 await open(db, { app: 'cards', runs: [Table, Wallet, Lobby], listen, advertise })
 process.send?.('ready')

@@ -52,7 +52,7 @@ try {
 process.exit()
 
 async function serveAndPlay(): Promise<void> {
-  const db = await connect({ endpoints: cluster.endpoints, deadlineMs: 60_000 })
+  const db = await connect({ endpoints: cluster.endpoints, timeout: 60_000 })
   const app = await open(db, {
     app: 'cards',
     deadlineMs: 60_000,

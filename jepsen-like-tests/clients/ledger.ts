@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { ConditionFailed, type Holdfast, HoldfastError } from '../../src/client/index.js'
+import { ConditionFailedError, type Holdfast, HoldfastError } from '../../src/client/index.js'
 
 const DIFFERENCES_SHOWN_MAX = 5
 
@@ -58,7 +58,7 @@ export class Ledger {
       await db.put(key, (entry?.value ?? 0) + 1, { ifVersion: entry?.version ?? 0 })
       counter.acknowledged++
     } catch (error) {
-      if (error instanceof ConditionFailed) return
+      if (error instanceof ConditionFailedError) return
       if (this.#mayBeDone(error)) counter.unknown++
     }
   }

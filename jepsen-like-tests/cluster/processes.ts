@@ -255,7 +255,7 @@ export class ProcessCluster {
 
   /** `deadlineMs`: for calls without their own deadline. Default: 20,000. */
   connect(options: ConnectOptions = {}): Promise<Holdfast> {
-    return connect({ endpoints: this.endpoints, certs: this.#root, deadlineMs: 20_000, ...options })
+    return connect({ endpoints: this.endpoints, certs: this.#root, timeout: 20_000, ...options })
   }
 
   /** The node that leads the most ranges now. */

@@ -44,7 +44,7 @@ async function whatIsMissing(
 ): Promise<string | null> {
   const ready = await Promise.all(cluster.nodes.map((node) => node.isReady()))
   const notReady = ready.indexOf(false)
-  const { nodes, ranges } = await db.cluster.status({ deadlineMs: ASK_MS })
+  const { nodes, ranges } = await db.cluster.status({ timeout: ASK_MS })
   for (const { id, leader, replicas, states } of ranges) {
     if (leader === null) return `range ${id} has no leader`
     const goal = goals.get(id) ?? Math.max(...states.map(({ commit }) => commit))

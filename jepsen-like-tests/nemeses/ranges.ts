@@ -17,7 +17,7 @@ const split: Nemesis = {
   strike: async ({ db, failed, splitKey }) => {
     const key = splitKey()
     try {
-      const { range } = await db.cluster.split(key, { deadlineMs: SPLIT_MS })
+      const { range } = await db.cluster.split(key, { timeout: SPLIT_MS })
       return { what: `split at ${key}: range ${range}`, heal: async () => {} }
     } catch (error) {
       failed(error)
@@ -66,7 +66,7 @@ function pause(): Promise<void> {
 /** Describes the transfer; null: no possible target is known, or it was refused. */
 async function transferLead({ db, failed, random }: NemesisContext): Promise<string | null> {
   try {
-    const { nodes, ranges } = await db.cluster.status({ deadlineMs: TRANSFER_MS })
+    const { nodes, ranges } = await db.cluster.status({ timeout: TRANSFER_MS })
     const isUp = new Set(nodes.filter(({ up }) => up).map(({ id }) => id))
     const possible = ranges.flatMap(({ id, leader, members }) =>
       leader === null
@@ -77,7 +77,7 @@ async function transferLead({ db, failed, random }: NemesisContext): Promise<str
     )
     if (possible.length === 0) return null
     const { leader, range, to } = pick(random, possible)
-    await db.cluster.transfer({ range, to }, { deadlineMs: TRANSFER_MS })
+    await db.cluster.transferLeader({ range, to }, { timeout: TRANSFER_MS })
     return `range ${range} from node ${leader} to node ${to}`
   } catch (error) {
     failed(error)

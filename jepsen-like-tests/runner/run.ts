@@ -175,8 +175,8 @@ class Run {
     return Promise.all(this.#options.workloads.map((workload) => workload.start(context)))
   }
 
-  async #connect(cluster: ProcessCluster, deadlineMs: number): Promise<Holdfast> {
-    const db = await eventually('a connection', STUCK_AFTER_MS, () => cluster.connect({ deadlineMs }))
+  async #connect(cluster: ProcessCluster, timeout: number): Promise<Holdfast> {
+    const db = await eventually('a connection', STUCK_AFTER_MS, () => cluster.connect({ timeout }))
     this.#scope.defer('a connection', () => db.close())
     return db
   }

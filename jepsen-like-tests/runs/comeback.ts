@@ -62,7 +62,7 @@ export async function whileLeading(
   const ask = async (): Promise<boolean | null> => {
     // Without the others it believes to be the leader for a little too long.
     if (!(await second.isReady())) return null
-    const { ranges, nodes } = await db.cluster.status({ deadlineMs: 2_000 })
+    const { ranges, nodes } = await db.cluster.status({ timeout: 2_000 })
     const id = nodes.find(({ address }) => address === node.clientAddress)?.id
     last = ranges.map((range) => `range ${range.id}: ${range.leader ?? 'nobody'}`).join(', ')
     if (ranges.length === 0 || ranges.some(({ leader }) => leader === null)) return null

@@ -59,7 +59,7 @@ export class PowercutRun {
     }
     const onMade = (made: ProcessCluster): void => scope.defer('processes', () => made.stop())
     const cluster = await ProcessCluster.start({ nodes: NODES, splitAt: ['m', 'w/4'], dataFolder, onMade })
-    const db = await cluster.connect({ deadlineMs: 120_000 })
+    const db = await cluster.connect({ timeout: 120_000 })
     return new PowercutRun({ disks, cluster, db, random })
   }
 

@@ -1,4 +1,4 @@
-import { ConditionFailed, type Holdfast, HoldfastError } from '../../src/client/index.js'
+import { ConditionFailedError, type Holdfast, HoldfastError } from '../../src/client/index.js'
 import type { Scope } from '../runner/command.js'
 import { ReplyProxy } from '../faults/reply-proxy.js'
 import { Callers, Ledger, valueFor } from '../clients/ledger.js'
@@ -65,7 +65,7 @@ export class RetryStorm {
         return proxy.address
       },
     })
-    const db = await cluster.connect({ deadlineMs: DEADLINE_MS })
+    const db = await cluster.connect({ timeout: DEADLINE_MS })
     isOn.now = true
     return new RetryStorm(options, { cluster, db, proxies })
   }
@@ -82,7 +82,7 @@ export class RetryStorm {
   async finish(): Promise<void> {
     await this.#callers.stop()
     await this.#db.close()
-    const db = await this.#cluster.connect({ deadlineMs: DEADLINE_MS })
+    const db = await this.#cluster.connect({ timeout: DEADLINE_MS })
     this.violations.push(...(await this.#ledger.check(db.scan({ prefix: 'append/' }), 'append/')))
     this.violations.push(...(await this.#ledger.checkCounters(db)))
     await db.close()
@@ -129,7 +129,7 @@ export class RetryStorm {
       this.#ledger.acknowledged.add(key)
       this.#done.append++
     } catch (error) {
-      if (error instanceof ConditionFailed) this.violations.push(`${key} was there already: the put was applied twice`)
+      if (error instanceof ConditionFailedError) this.violations.push(`${key} was there already: the put was applied twice`)
       else {
         if (error instanceof HoldfastError && error.mayHaveBeenApplied) this.#ledger.unknown.add(key)
         throw error

@@ -71,11 +71,11 @@ export class RollingRestart {
   }
 
   static async begin(options: RollingOptions): Promise<RollingRestart> {
-    const { scope, build, deadlineMs, splitAt: others = [] } = options
+    const { scope, build, deadlineMs: timeout, splitAt: others = [] } = options
     const own = Array.from({ length: 7 }, (_, at) => keyAt(((at + 1) * KEYS) / 8))
     const onMade = (made: ProcessCluster): void => scope.defer('processes', () => made.stop())
     const cluster = await ProcessCluster.start({ splitAt: [...own, ...others].sort(), build, onMade })
-    const run = new RollingRestart(cluster, await cluster.connect({ deadlineMs }), options.thinkMs)
+    const run = new RollingRestart(cluster, await cluster.connect({ timeout }), options.thinkMs)
     await wholeAgain(cluster, run.db, STUCK_AFTER_MS)
     run.#callers.start(options.callers, (caller, n) => run.#call(caller, n))
     // Warm-up, so that no unoptimised code is measured.

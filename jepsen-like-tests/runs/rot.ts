@@ -54,7 +54,7 @@ export class RotRun {
     const onMade = (made: ProcessCluster): void => options.scope.defer('processes', () => made.stop())
     const splitAt = RANGES.slice(1).map((name) => `w/${name}`)
     const cluster = await ProcessCluster.start({ splitAt, onMade })
-    const run = new RotRun(cluster, await cluster.connect({ deadlineMs: STUCK_AFTER_MS }))
+    const run = new RotRun(cluster, await cluster.connect({ timeout: STUCK_AFTER_MS }))
     await run.#write(options.keys)
     // When LevelDB is opened it writes the content of its log into a table.
     for (const node of cluster.nodes) await run.#restart(node)

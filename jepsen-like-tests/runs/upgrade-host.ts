@@ -27,5 +27,5 @@ const Counter = entity(
 )
 
 // A slow machine must not look like an endless command.
-await open(await connect({ endpoints, deadlineMs: 60_000 }), { app, runs: [Counter], watchdogMs: 0 })
+await open(await connect({ endpoints, timeout: 60_000 }), { app, runs: [Counter], watchdogMs: 0 })
 process.send!('ready')

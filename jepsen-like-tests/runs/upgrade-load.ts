@@ -52,18 +52,18 @@ export class MixedLoad {
   }
 
   async start(): Promise<void> {
-    const { scope, builds, endpoints, deadlineMs } = this.#options
+    const { scope, builds, endpoints, deadlineMs: timeout } = this.#options
     scope.defer('hosts', () => {
       for (const host of this.#hosts.values()) host.kill('SIGKILL')
     })
     for (const build of builds) {
       await this.#startHost(build)
-      const db = await (await build.sdk()).connect({ endpoints, deadlineMs })
+      const db = await (await build.sdk()).connect({ endpoints, timeout })
       this.#clients.push(db)
-      this.#apps.push(await (await build.app()).open(db, { app: APP, deadlineMs }))
+      this.#apps.push(await (await build.app()).open(db, { app: APP, deadlineMs: timeout }))
     }
     const connection = (caller: number) => this.#clients[caller % builds.length]!
-    const context = { history: this.#history, random: seeded(1), connection, hangUps: 0, deadlineMs }
+    const context = { history: this.#history, random: seeded(1), connection, hangUps: 0, deadlineMs: timeout }
     this.#running = await Promise.all(WORKLOADS.map((workload) => workload.start(context)))
     this.#callers.start(builds.length, (caller, n) => this.#increment(caller, n % COUNTERS))
   }

@@ -7,7 +7,7 @@ import { RollingRestart } from './rolling-restart.js'
 import { MixedLoad, WORKLOADS } from './upgrade-load.js'
 
 const META_RANGE = 1
-const SLOWLY = { deadlineMs: 60_000 }
+const SLOWLY = { timeout: 60_000 }
 
 interface Options {
   readonly scope: Scope
@@ -86,11 +86,11 @@ class Upgrade {
     const { cluster } = this.#rolling.db
     const to = await this.#rolling.restart(node, build)
     const lead = (range: number) =>
-      eventually(`a lead on node ${to}`, STUCK_AFTER_MS, () => cluster.transfer({ range, to }, SLOWLY).then(() => true))
+      eventually(`a lead on node ${to}`, STUCK_AFTER_MS, () => cluster.transferLeader({ range, to }, SLOWLY).then(() => true))
     await lead(META_RANGE)
     const { range } = await cluster.split(`${WORKLOADS[0]!.splitKey(this.#random)}${this.#random()}`, SLOWLY)
     await lead(range)
-    await cluster.configure({ deadAfterMs: 600_000 + to }, SLOWLY)
+    await cluster.configure({ deadAfter: 600_000 + to }, SLOWLY)
     await this.#load.served(this.#options.calls)
     console.log(`node ${to} runs ${build.name}`)
   }
@@ -113,7 +113,7 @@ class Upgrade {
 
   #putUser(flags: readonly string[]): Promise<string> {
     const endpoint = ['--endpoint', this.#rolling.cluster.nodes[0]!.clientAddress]
-    return runCli(['user', 'put', 'ann', ...flags, ...endpoint, '--deadline', `${SLOWLY.deadlineMs}`])
+    return runCli(['user', 'put', 'ann', ...flags, ...endpoint, '--deadline', `${SLOWLY.timeout}`])
   }
 
   async #isRefused(flags: readonly string[], why: RegExp): Promise<void> {
@@ -121,7 +121,7 @@ class Upgrade {
   }
 
   async #hasUsers(expected: string): Promise<void> {
-    const names = (await this.#rolling.db.access.list()).users.map(({ name }) => name).join()
+    const names = (await this.#rolling.db.auth.list()).users.map(({ name }) => name).join()
     if (names !== expected) this.#violations.push(`the users are "${names}", expected "${expected}"`)
   }
 

@@ -1,6 +1,6 @@
 import {
   type BatchOperation,
-  ConditionFailed,
+  ConditionFailedError,
   type Holdfast,
   HoldfastError,
   type PutOptions,
@@ -64,7 +64,7 @@ export class FlawedDb {
     const row = this.#rows.get(key)
     if ((ifAbsent === true && row !== undefined) || (ifValue !== undefined && row?.value !== ifValue)) {
       const failed = { key: key as never, version: (row?.version ?? 0) as never, value: null, codec: 'utf8' as const }
-      throw new ConditionFailed({ message: 'a condition did not hold', failed: [failed] } as never)
+      throw new ConditionFailedError({ message: 'a condition did not hold', failed: [failed] } as never)
     }
     if (this.#isWrong('invents')) this.#set(`${key.slice(0, key.indexOf('/'))}/zzz`, 'nobody')
     if (this.#isWrong('loses')) return { version: this.#version }

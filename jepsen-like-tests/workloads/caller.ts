@@ -1,4 +1,4 @@
-import type { ConditionFailed, Holdfast, HoldfastError } from '../../src/client/index.js'
+import type { ConditionFailedError, Holdfast, HoldfastError } from '../../src/client/index.js'
 import type { Operation } from '../../src/testing/index.js'
 import type { Call, HistoryLog } from '../clients/history.js'
 
@@ -67,7 +67,7 @@ export class Caller {
     const { db, history } = this.#options
     const begun = { client: this.#number, invoke: history.now() }
     try {
-      const value = await db.get<string>(key, { deadlineMs: this.#deadlineMs })
+      const value = await db.get<string>(key, { timeout: this.#deadlineMs })
       const result = value ?? null
       return { value: result, at: history.add({ ...begun, status: 'ok' }, { op: 'get', key, result }) }
     } catch (error) {
@@ -84,7 +84,7 @@ export class Caller {
    */
   async followed(key: string, value: string | null): Promise<string | null> {
     const { db, history } = this.#options
-    const limits = { deadlineMs: this.#deadlineMs }
+    const limits = { timeout: this.#deadlineMs }
     try {
       const seen = value === null ? await db.getEntry(key, limits) : await db.put(key, value, limits)
       if (seen === undefined) return null
@@ -107,7 +107,7 @@ export class Caller {
     const begun = { client: this.#number, invoke: history.now(), status: 'ok' as const }
     const entries: { key: string; value: string }[] = []
     try {
-      for await (const { key, value } of db.scan<string>({ prefix, deadlineMs: this.#deadlineMs }))
+      for await (const { key, value } of db.scan<string>({ prefix, timeout: this.#deadlineMs }))
         entries.push({ key: String(key), value })
     } catch (error) {
       if (!isFailure(error)) throw error
@@ -156,11 +156,11 @@ export class Caller {
     return this.#write(
       async (limits) => {
         try {
-          await this.#options.db.put(key, value, { ...limits, ...condition, wantCurrent: true })
+          await this.#options.db.put(key, value, { ...limits, ...condition, returnCurrent: true })
           return true
         } catch (error) {
           if (!isFailure(error) || error.code !== 'CONDITION_FAILED') throw error
-          const { version, value: current } = (error as ConditionFailed).current
+          const { version, value: current } = (error as ConditionFailedError).current
           found = version === 0 ? null : (current as string | undefined)
           return false
         }
@@ -171,7 +171,7 @@ export class Caller {
 
   /** `describe` is called with undefined if the call failed or the outcome is unknown. */
   async #write(
-    call: (limits: { deadlineMs: number; signal?: AbortSignal }) => Promise<boolean>,
+    call: (limits: { timeout: number; signal?: AbortSignal }) => Promise<boolean>,
     describe: (done: boolean | undefined) => readonly Call[],
   ): Promise<Written> {
     const { history, random, hangUps } = this.#options
@@ -181,7 +181,7 @@ export class Caller {
       return { status, done, at: describe(done).map((each) => history.add({ ...begun, status }, each)) }
     }
     try {
-      const calling = call({ deadlineMs: this.#deadlineMs, ...(hangUp === null ? {} : { signal: hangUp.signal }) })
+      const calling = call({ timeout: this.#deadlineMs, ...(hangUp === null ? {} : { signal: hangUp.signal }) })
       // By then the request was written to the socket, and an answer is very unlikely.
       if (hangUp !== null) setImmediate(() => setImmediate(() => hangUp.abort()))
       return ended('ok', await calling)

@@ -47,7 +47,7 @@ class RunningLongRead implements RunningWorkload {
     const firsts: string[] = []
     let count = 0
     try {
-      const scan = this.#context.connection(WRITERS).scan<string>({ prefix: `${NAME}/`, deadlineMs: PAGE_DEADLINE_MS })
+      const scan = this.#context.connection(WRITERS).scan<string>({ prefix: `${NAME}/`, timeout: PAGE_DEADLINE_MS })
       for await (const { key, value } of scan) {
         if (count < PAIRS) firsts.push(value)
         else if (value !== firsts[count - PAIRS]) {

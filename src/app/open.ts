@@ -1,7 +1,7 @@
 import { randomInt } from 'node:crypto'
 import inspector from 'node:inspector'
 import { AUDIT } from '../common/access/audit.js'
-import { type Expected, expectOptions, wrongArgument } from '../common/base/arguments.js'
+import { type ExpectedType, expectOptions, invalidArgument } from '../common/base/arguments.js'
 import { HoldfastError } from '../common/base/errors.js'
 import type { Logger, Random } from '../common/base/ports.js'
 import { connectionOf } from '../client/connections.js'
@@ -59,7 +59,7 @@ const expected = {
   http: 'a string or nothing',
   authenticate: 'a function or nothing',
   fallback: 'a function or nothing',
-} satisfies Readonly<Record<keyof OpenOptions, Expected>>
+} satisfies Readonly<Record<keyof OpenOptions, ExpectedType>>
 
 const WATCHDOG_MS = 2_000
 
@@ -79,7 +79,7 @@ const consoleLogger: Logger = {
 /**
  * Opens an app, to call its entities. With `runs` this process also becomes one of their hosts. On SIGTERM a host hands
  * its groups on and ends; if the program has a handler of its own, that has to call `close`.
- * @throws HoldfastError INVALID_ARGUMENT, also if a kind is stored with another number of groups; NOT_PERMITTED for
+ * @throws HoldfastError INVALID_ARGUMENT, also if a kind is stored with another number of groups; PERMISSION_DENIED for
  * an address outside loopback, or for a host of an app that was restored and not resumed; UNAVAILABLE.
  */
 export async function open(db: Holdfast, options: OpenOptions): Promise<OpenedApp> {
@@ -137,13 +137,13 @@ function listeningOf({ listen = '127.0.0.1:0', advertise, insecure }: OpenOption
   if (!isLoopback(host) && !hasTls && insecure !== true) {
     const problem = `listen ${listen} is outside loopback, and anyone who reaches it can call any entity under any name`
     throw new HoldfastError(
-      'NOT_PERMITTED',
+      'PERMISSION_DENIED',
       `${problem}; connect with certs, or say insecure: true if you trust the network`,
     )
   }
   const dialledAs = advertise === undefined ? host : parseDialled('advertise', advertise).host
   if (isUnnamed(dialledAs)) {
-    throw wrongArgument('advertise', advertise, `the host:port under which others reach ${listen}`)
+    throw invalidArgument('advertise', advertise, `the host:port under which others reach ${listen}`)
   }
   const addressOf = (bound: number) => advertise ?? formatAddress({ host, port: bound })
   return { host, port, addressOf, dialledAs }

@@ -23,7 +23,7 @@ interface Parts {
 
 /**
  * An app has TLS and rights if its client of the store has.
- * @throws HoldfastError INVALID_ARGUMENT or NOT_PERMITTED, if it is to listen without the certificate or right of a host.
+ * @throws HoldfastError INVALID_ARGUMENT or PERMISSION_DENIED, if it is to listen without the certificate or right of a host.
  */
 export async function openSecurity(db: Holdfast, { app, hosts, insecure, logger }: Parts) {
   const { credentials, dialing, access } = connectionOf(db)
@@ -34,7 +34,7 @@ export async function openSecurity(db: Holdfast, { app, hosts, insecure, logger 
   const audit = new Audit(logger, realClock)
   const callers = new Callers(realClock, (claim) => access.call('identify', { app, ...claim }, LEASE_MS))
   // A host never sees a secret of its callers, only a token that is worthless elsewhere.
-  const authorization = dialing.authorization ? async () => authorizationOf(await db.access.login({ app })) : null
+  const authorization = dialing.authorization ? async () => authorizationOf(await db.auth.login({ app })) : null
   return {
     user,
     dialer: new Dialer({ ...dialing, authorization, expects: SERVERS, mayBePlain: insecure }),
@@ -49,10 +49,10 @@ export async function openSecurity(db: Holdfast, { app, hosts, insecure, logger 
 
 /** The store would refuse it too, but name a key instead of the right. Returns the user, unless it may host the app. */
 async function demandRight(db: Holdfast, app: string, isHost: boolean): Promise<string | undefined> {
-  const { user, rights } = await db.access.whoAmI()
+  const { user, rights } = await db.auth.whoAmI()
   const own = new Rights(rights)
   if (own.overKind('host', app, '*')) return undefined
   if (!isHost && own.overApp(app).length > 0) return user
   const lacked = isHost ? `the right host:${app}, which runs and http need` : `a right such as call:${app}/*`
-  throw new HoldfastError('NOT_PERMITTED', `the user ${user} lacks ${lacked}`)
+  throw new HoldfastError('PERMISSION_DENIED', `the user ${user} lacks ${lacked}`)
 }

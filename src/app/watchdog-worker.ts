@@ -31,7 +31,7 @@ async function attend(turn: number): Promise<void> {
   const id = String.fromCharCode(...running.subarray(4, 4 + running[3]!))
   const entity: EntityKey = { group: [app, kinds[running[1]!]!, running[2]!], id }
   const connected = import('../client/connect.js')
-    .then(({ connect }) => connect({ ...cluster, deadlineMs: 15_000 }))
+    .then(({ connect }) => connect({ ...cluster, timeout: 15_000 }))
     .catch(() => null)
   if (await lasts(turn, limitMs / 5)) {
     const marked = connected.then((db) => mark(db, entity, suspicion))

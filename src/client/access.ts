@@ -1,5 +1,5 @@
 import type { Role } from '../common/access/policy.js'
-import { expectArgument, expectOptions, wrongArgument } from '../common/base/arguments.js'
+import { expectArgument, expectOptions, invalidArgument } from '../common/base/arguments.js'
 import { HoldfastError } from '../common/base/errors.js'
 import type { AuthRequest, AuthMethod, AuthResponse } from '../common/protocol/access.js'
 import type { ClientCore } from './core.js'
@@ -18,14 +18,14 @@ export interface UserSettings {
   /** Default: as before; none for a new user. */
   readonly roles?: readonly string[] | undefined
   /** 12 to 256 characters; null: none. Either ends the user's tokens. Default: as before. */
-  readonly secret?: string | null | undefined
+  readonly password?: string | null | undefined
 }
 
 /**
  * Users and roles (docs/guides/security.md). Changes need the right `admin`, and resolve once they are in force everywhere,
- * with whether anything has changed. They throw INVALID_ARGUMENT, NOT_PERMITTED, UNAVAILABLE or OUTCOME_UNKNOWN.
+ * with whether anything has changed. They throw INVALID_ARGUMENT, PERMISSION_DENIED, UNAVAILABLE or OUTCOME_UNKNOWN.
  */
-export interface AccessCalls {
+export interface AuthApi {
   /** The user of this client; "-" without TLS. */
   whoAmI(): Promise<{ user: string; rights: readonly string[] }>
   /** A token that stands for this user for 15 minutes; with `app` only at the hosts and HTTP fronts of that app. */
@@ -42,10 +42,10 @@ export interface AccessCalls {
   /** Replaces all users and roles by those of a dump. */
   load(dump: Uint8Array): Promise<{ changed: boolean }>
   /** Lets a cluster that was made by 0.1.0 store users. From then on its nodes can't go back to that release. */
-  closeWayBack(): Promise<void>
+  finalizeUpgrade(): Promise<void>
 }
 
-export class AccessClient implements AccessCalls {
+export class AuthClient implements AuthApi {
   readonly #core: ClientCore
   readonly #port: AuthPort | null
 
@@ -69,17 +69,17 @@ export class AccessClient implements AccessCalls {
 
   async putUser(name: string, settings: UserSettings = {}) {
     expectArgument('the settings', settings, 'an object')
-    const { roles, secret } = settings
+    const { roles, password } = settings
     expectOptions(
-      { ...settings, secret: secret ?? undefined },
-      { roles: 'an array of strings or nothing', secret: 'a string or nothing' },
+      { ...settings, password: password ?? undefined },
+      { roles: 'an array of strings or nothing', password: 'a string or nothing' },
     )
-    if (secret === '') throw wrongArgument('the secret', secret, '12 to 256 characters, or null for none')
+    if (password === '') throw invalidArgument('the secret', password, '12 to 256 characters, or null for none')
     return this.#call('putUser', {
       name,
       roles: roles ?? [],
       keepRoles: roles === undefined,
-      secret: secret === null ? '' : (secret ?? null),
+      secret: password === null ? '' : (password ?? null),
     })
   }
 
@@ -101,17 +101,17 @@ export class AccessClient implements AccessCalls {
   }
 
   async load(dump: Uint8Array) {
-    if (!(dump instanceof Uint8Array)) throw wrongArgument('the dump', typeof dump, 'the bytes that dump() returns')
+    if (!(dump instanceof Uint8Array)) throw invalidArgument('the dump', typeof dump, 'the bytes that dump() returns')
     return this.#call('load', { json: new TextDecoder().decode(dump) })
   }
 
-  closeWayBack(): Promise<void> {
-    return this.#core.configure({ noWayBack: true })
+  finalizeUpgrade(): Promise<void> {
+    return this.#core.configure({ finalizeUpgrade: true })
   }
 
   async #call<Name extends AuthMethod>(name: Name, asked: AuthRequest<Name> & object): Promise<AuthResponse<Name>> {
     if ('name' in asked) expectArgument('the name', asked.name, 'a string')
-    if (this.#port === null) throw new HoldfastError('NOT_PERMITTED', 'a simulated cluster has no users')
-    return this.#port.call(name, asked, Math.max(DEADLINE_MS_MIN, this.#core.defaultDeadlineMs))
+    if (this.#port === null) throw new HoldfastError('PERMISSION_DENIED', 'a simulated cluster has no users')
+    return this.#port.call(name, asked, Math.max(DEADLINE_MS_MIN, this.#core.defaultTimeoutMs))
   }
 }

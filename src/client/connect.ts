@@ -1,3 +1,4 @@
+import { type Duration, parseDuration } from '../common/base/duration.js'
 import { expectArgument } from '../common/base/arguments.js'
 import { HoldfastError } from '../common/base/errors.js'
 import { limits } from '../common/base/limits.js'
@@ -24,7 +25,7 @@ export interface ConnectOptions extends CredentialOptions {
    */
   readonly endpoints?: string | readonly string[]
   /** Deadline for connecting, and default for all calls, in milliseconds. Default: 5,000; at most 600,000. */
-  readonly deadlineMs?: number
+  readonly timeout?: Duration
   /** Default encoding of values. Default: msgpack. */
   readonly codec?: Codec | undefined
   /** Aborts connecting. No effect once connected. */
@@ -45,7 +46,7 @@ export interface ConnectOptions extends CredentialOptions {
  */
 export async function connect(options: ConnectOptions = {}): Promise<Holdfast> {
   checkOptions('connect', options)
-  const { codec = 'msgpack', deadlineMs = limits.defaultDeadlineMs, signal } = options
+  const { codec = 'msgpack', timeout = limits.defaultTimeoutMs, signal } = options
   if (!isCodec(codec)) throw unknownCodec(codec)
   const endpoints = options.endpoints === undefined ? defaultEndpoints() : endpointsOf(options.endpoints)
   const credentials = credentialsFrom(options)
@@ -57,11 +58,11 @@ export async function connect(options: ConnectOptions = {}): Promise<Holdfast> {
     limits,
     clock: realClock,
     random: realRandom,
-    defaultDeadlineMs: deadlineMs,
+    defaultTimeoutMs: parseDuration(timeout),
     newSessionId,
   })
   try {
-    await core.ready({ deadlineMs, signal })
+    await core.ready({ timeout, signal })
   } catch (error) {
     core.close()
     throw withNextStep(credentials.certs === undefined ? withTlsHint(error) : error, endpoints)
@@ -69,7 +70,7 @@ export async function connect(options: ConnectOptions = {}): Promise<Holdfast> {
   const addresses = () => core.addresses
   const access = new AccessConnection(dialer, addresses)
   const db = new HoldfastClient(core, codec, access)
-  connections.set(db.access, { credentials, dialing, core, access, addresses })
+  connections.set(db.auth, { credentials, dialing, core, access, addresses })
   return db
 }
 

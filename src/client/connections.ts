@@ -1,4 +1,4 @@
-import { wrongArgument } from '../common/base/arguments.js'
+import { invalidArgument } from '../common/base/arguments.js'
 import type { DialerOptions } from '../common/grpc/dialer.js'
 import type { ClientCore } from './core.js'
 import type { CredentialOptions } from './credentials.js'
@@ -15,11 +15,11 @@ export interface Connection {
 }
 
 /** Beside the clients, so that printing one shows no secret. */
-export const connections = new WeakMap<Holdfast['access'], Connection>()
+export const connections = new WeakMap<Holdfast['auth'], Connection>()
 
 /** @throws HoldfastError INVALID_ARGUMENT: a host that knew nothing of its client's TLS would let anybody in. */
 export function connectionOf(db: Holdfast): Connection {
-  const connection = connections.get(db?.access)
-  if (connection === undefined) throw wrongArgument('db', db, 'what connect() resolves to')
+  const connection = connections.get(db?.auth)
+  if (connection === undefined) throw invalidArgument('db', db, 'what connect() resolves to')
   return connection
 }

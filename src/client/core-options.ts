@@ -13,6 +13,6 @@ export interface ClientCoreOptions {
   /** Whether independent callers share this client, so that no call may wait for another one. Default false. */
   readonly isShared?: boolean
   /** Milliseconds, for calls without a deadline of their own. */
-  readonly defaultDeadlineMs: number
+  readonly defaultTimeoutMs: number
   newSessionId(): SessionId
 }

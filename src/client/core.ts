@@ -1,3 +1,4 @@
+import { parseDuration } from '../common/base/duration.js'
 import type { NodeInfo } from '../common/base/descriptor.js'
 import { HoldfastError } from '../common/base/errors.js'
 import type { Key, NodeId, RangeId, Version } from '../common/base/ids.js'
@@ -12,7 +13,7 @@ import type { Row } from '../common/protocol/rows.js'
 import type { ScanBody } from '../common/protocol/scan.js'
 import type { WriteBody } from '../common/protocol/write.js'
 import type { WriteResults } from '../common/protocol/writes.js'
-import type { Answer, Body, CallOptions, ChangesBody, Ending } from './calls/call.js'
+import type { Answer, Body, CoreCallOptions, ChangesBody, Ending } from './calls/call.js'
 import { refusedGet, refusedPage, refusedWrite } from './calls/checks.js'
 import { GetJob } from './calls/get-job.js'
 import { pageSpan } from './calls/requests.js'
@@ -26,13 +27,13 @@ import { type Page, pageOf } from './scans/pages.js'
 import { SpanWalk, type WalkAsked, type WalkParts } from './scans/walk.js'
 import { type ClusterStatus, heldOf, mergeStatus, type StatusAnswer } from './status.js'
 
-export type { CallOptions } from './calls/call.js'
+export type { CoreCallOptions } from './calls/call.js'
 export type { ClientCoreOptions } from './core-options.js'
 
 /** A node that has not returned its status after this time is reported as down. */
 const STATUS_DEADLINE_MS = 2_000
 /** Errors that do not mean that a node is down. */
-const NOT_THE_NODE = ['CANCELLED', 'NOT_PERMITTED', 'UNAUTHENTICATED']
+const NOT_THE_NODE = ['CANCELLED', 'PERMISSION_DENIED', 'UNAUTHENTICATED']
 const ASK_AGAIN_MS = 50
 
 /**
@@ -51,7 +52,7 @@ export interface Written extends WriteResults {
 /**
  * The client without conversion of keys and values: it works on stored keys, encoded values and pages of single ranges,
  * and handles routing, batching, retries under one request id, deadlines and limits. Every failure is a HoldfastError;
- * a failed condition is a ConditionRefusal with the present values.
+ * a failed condition is a RawConditionError with the present values.
  */
 export class ClientCore {
   readonly #dispatcher: Dispatcher
@@ -59,13 +60,13 @@ export class ClientCore {
   readonly #clock: Clock
   /** The last list of all routes, for transfers. A range keeps its first key, by which it is found. */
   #listed = new Map<RangeId, Route>()
-  readonly defaultDeadlineMs: number
+  readonly defaultTimeoutMs: number
 
   constructor(options: ClientCoreOptions) {
     this.#dispatcher = new Dispatcher(options)
     this.#limits = options.limits
     this.#clock = options.clock
-    this.defaultDeadlineMs = options.defaultDeadlineMs
+    this.defaultTimeoutMs = options.defaultTimeoutMs
   }
 
   /** The largest `limit` of a page. */
@@ -92,7 +93,7 @@ export class ClientCore {
    * Resolves once a node has accepted the connection. Fails with UNAVAILABLE at the deadline, naming each endpoint and
    * the reason.
    */
-  ready(call: CallOptions = {}): Promise<ServerHello> {
+  ready(call: CoreCallOptions = {}): Promise<ServerHello> {
     return this.#one({ kind: 'hello' }, call, (answer) => (answer.kind === 'hello' ? answer.hello : null), 'hello')
   }
 
@@ -103,7 +104,7 @@ export class ClientCore {
    */
   get(
     keys: readonly Key[],
-    call: CallOptions & { readonly hold?: (bytes: number) => void } = {},
+    call: CoreCallOptions & { readonly hold?: (bytes: number) => void } = {},
   ): Promise<readonly (Row | null)[]> {
     const refusal = refusedGet(keys)
     if (refusal !== null) return Promise.reject(refusal)
@@ -115,7 +116,7 @@ export class ClientCore {
   }
 
   /** Reads a span page by page. Call `end` on the result if you stop before its last page. */
-  walk(asked: WalkAsked, call: CallOptions = {}): SpanWalk {
+  walk(asked: WalkAsked, call: CoreCallOptions = {}): SpanWalk {
     const { wheel } = this.#dispatcher
     const scanPage: WalkParts['scanPage'] = (page, options) => this.scanPage(page, options)
     return new SpanWalk({ limits: this.#limits, clock: this.#clock, wheel, scanPage }, asked, call)
@@ -125,7 +126,7 @@ export class ClientCore {
    * Reads one page from one range. Continue from `resume` until it is null, with the page's `version` as long as the
    * range is the same.
    */
-  scanPage(page: PageRequest, call: CallOptions = {}): Promise<Page> {
+  scanPage(page: PageRequest, call: CoreCallOptions = {}): Promise<Page> {
     const { at = null, bytesMax = this.#limits.scanBytesMax } = page
     const body: ScanBody = { kind: 'scan', ...page, at, bytesMax, weak: call.weak }
     const refusal = refusedPage(body, this.#limits)
@@ -143,7 +144,7 @@ export class ClientCore {
   }
 
   /** See `Holdfast.changes`. The deadline applies to each request; default: the longest. */
-  changes(asked: FeedAsked, call: CallOptions = {}): AsyncIterable<StoredBatch> {
+  changes(asked: FeedAsked, call: CoreCallOptions = {}): AsyncIterable<StoredBatch> {
     const ports: FeedPorts = {
       limits: this.#limits,
       clock: this.#clock,
@@ -155,7 +156,7 @@ export class ClientCore {
   }
 
   /** See `FeedPorts.changesPage`. */
-  changesPage(body: ChangesBody, call: CallOptions): ReturnType<FeedPorts['changesPage']> {
+  changesPage(body: ChangesBody, call: CoreCallOptions): ReturnType<FeedPorts['changesPage']> {
     return new Promise((resolve, reject) => {
       this.#dispatcher.start(body, call, {
         reject,
@@ -171,14 +172,14 @@ export class ClientCore {
    * Applies a batch to one range, atomically and at most once: if every condition holds, all writes are applied, else
    * none.
    */
-  write(write: Pick<WriteBody, 'conditions' | 'writes' | 'returnCurrent'>, call: CallOptions = {}): Promise<Written> {
+  write(write: Pick<WriteBody, 'conditions' | 'writes' | 'returnCurrent'>, call: CoreCallOptions = {}): Promise<Written> {
     const refusal = refusedWrite(write, this.#limits)
     if (refusal !== null) return Promise.reject(refusal)
     return this.#one({ kind: 'write', origin: null, ...write }, call, writeResult, 'written')
   }
 
   /** Splits the range that contains `at`, which becomes the first key of the new range. */
-  split(at: Key, call: CallOptions = {}): Promise<RangeId> {
+  split(at: Key, call: CoreCallOptions = {}): Promise<RangeId> {
     return this.#one(
       { kind: 'split', origin: null, at },
       call,
@@ -187,22 +188,22 @@ export class ClientCore {
     )
   }
 
-  placement(asked: Omit<PlacementBody, 'kind'>, call: CallOptions = {}): Promise<PlacementReplyBody> {
+  placement(asked: Omit<PlacementBody, 'kind'>, call: CoreCallOptions = {}): Promise<PlacementReplyBody> {
     const take = (answer: Answer) => (answer.kind === 'placement' ? answer : null)
     return this.#one({ kind: 'placement', ...asked }, call, take, 'placement')
   }
 
-  async configure(changes: Partial<Omit<ConfigureBody, 'kind'>>, call: CallOptions = {}): Promise<void> {
-    const { replicas = null, deadAfterMs = null, paused = null, node = null, noWayBack = null } = changes
-    const body = { kind: 'configure', replicas, deadAfterMs, paused, node, noWayBack } as const
+  async configure(changes: Partial<Omit<ConfigureBody, 'kind'>>, call: CoreCallOptions = {}): Promise<void> {
+    const { replicas = null, deadAfterMs = null, paused = null, node = null, finalizeUpgrade = null } = changes
+    const body = { kind: 'configure', replicas, deadAfterMs, paused, node, finalizeUpgrade } as const
     configure.check(body, { limits: this.#limits, show: inHex })
     await this.#one(body, call, (answer) => (answer.kind === 'configured' ? answer : null), 'configured')
   }
 
   /** Makes the range's voter on node `to` its leader; succeeds at once if it is. */
-  async transfer({ range, to }: { range: RangeId; to: NodeId }, call: CallOptions = {}): Promise<void> {
-    const { deadlineMs = this.defaultDeadlineMs } = call
-    const untilMs = this.#clock.monotonicMs() + deadlineMs
+  async transfer({ range, to }: { range: RangeId; to: NodeId }, call: CoreCallOptions = {}): Promise<void> {
+    const { timeout = this.defaultTimeoutMs } = call
+    const untilMs = this.#clock.monotonicMs() + parseDuration(timeout)
     const found = await this.#routeOf(range, call, untilMs)
     const body = { kind: 'transfer', found, to } as const
     const take = (answer: Answer): Answer | null => (answer.kind === 'transferred' ? answer : null)
@@ -213,7 +214,7 @@ export class ClientCore {
    * A range created recently is not yet known to every node. So nodes are asked for their routes one after the other,
    * then all nodes for their replicas, until the range is found or certainly does not exist.
    */
-  async #routeOf(range: RangeId, call: CallOptions, untilMs: number): Promise<Route> {
+  async #routeOf(range: RangeId, call: CoreCallOptions, untilMs: number): Promise<Route> {
     const listed = this.#listed.get(range)
     if (listed !== undefined) return listed
     for (let turn = 0; ; turn++) {
@@ -230,17 +231,17 @@ export class ClientCore {
     }
   }
 
-  #until(untilMs: number, call: CallOptions): CallOptions {
-    return { ...call, deadlineMs: Math.max(1, untilMs - this.#clock.monotonicMs()) }
+  #until(untilMs: number, call: CoreCallOptions): CoreCallOptions {
+    return { ...call, timeout: Math.max(1, untilMs - this.#clock.monotonicMs()) }
   }
 
   /** All ranges, in key order, as one node knows them, and all nodes. A hint: it may be outdated. */
-  routes(call: CallOptions = {}): Promise<{ routes: readonly Route[]; nodes: readonly NodeInfo[] }> {
+  routes(call: CoreCallOptions = {}): Promise<{ routes: readonly Route[]; nodes: readonly NodeInfo[] }> {
     return this.#allRoutes(0, call)
   }
 
   /** Each `turn` asks another node. */
-  async #allRoutes(turn: number, call: CallOptions): Promise<{ routes: readonly Route[]; nodes: readonly NodeInfo[] }> {
+  async #allRoutes(turn: number, call: CoreCallOptions): Promise<{ routes: readonly Route[]; nodes: readonly NodeInfo[] }> {
     const routes: Route[] = []
     // A node returns at most this many at once; fewer means that it knows no more.
     const limit = this.#limits.routesMax
@@ -257,12 +258,12 @@ export class ClientCore {
   }
 
   /** Queries every node and merges the results; nodes that do not answer within two seconds are reported as down. */
-  async status(call: CallOptions = {}): Promise<ClusterStatus> {
+  async status(call: CoreCallOptions = {}): Promise<ClusterStatus> {
     const { cluster } = await this.ready(call)
     return mergeStatus(cluster, await this.#statuses(call))
   }
 
-  async #statuses(call: CallOptions): Promise<readonly StatusAnswer[]> {
+  async #statuses(call: CoreCallOptions): Promise<readonly StatusAnswer[]> {
     const { links } = this.#dispatcher
     const answers = new Map<number, StatusAnswer>()
     for (;;) {
@@ -284,7 +285,7 @@ export class ClientCore {
   }
 
   /** The deadline applies to each request. */
-  recovery(call: CallOptions = {}): Recovery {
+  recovery(call: CoreCallOptions = {}): Recovery {
     const take = (answer: Answer) => (answer.kind === 'recovering' ? answer.page : null)
     return new Recovery({
       clock: this.#clock,
@@ -299,20 +300,20 @@ export class ClientCore {
     this.#dispatcher.close()
   }
 
-  #statusOf(info: NodeInfo, call: CallOptions): Promise<StatusAnswer> {
+  #statusOf(info: NodeInfo, call: CoreCallOptions): Promise<StatusAnswer> {
     const link = this.#dispatcher.links.forNode(info.node)
     if (link === undefined) return Promise.resolve({ info, status: null })
-    const deadlineMs = Math.min(STATUS_DEADLINE_MS, call.deadlineMs ?? STATUS_DEADLINE_MS)
+    const timeout = Math.min(STATUS_DEADLINE_MS, parseDuration(call.timeout ?? STATUS_DEADLINE_MS))
     return new Promise((resolve, reject) => {
       const ending: Ending = {
         resolve: (answer) => resolve({ info, status: answer.kind === 'status' ? answer.status : null }),
         reject: (error) => (NOT_THE_NODE.includes(error.code) ? reject(error) : resolve({ info, status: null })),
       }
-      this.#dispatcher.start({ kind: 'status', link }, { ...call, deadlineMs }, ending)
+      this.#dispatcher.start({ kind: 'status', link }, { ...call, timeout }, ending)
     })
   }
 
-  #one<T>(body: Body, call: CallOptions, take: (answer: Answer) => T | null, expected: string): Promise<T> {
+  #one<T>(body: Body, call: CoreCallOptions, take: (answer: Answer) => T | null, expected: string): Promise<T> {
     return new Promise((resolve, reject) => {
       this.#dispatcher.start(body, call, new One(take, expected, resolve, reject))
     })

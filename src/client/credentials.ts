@@ -11,36 +11,36 @@ export interface CredentialOptions {
    * replaced at any time. Default: the environment variable HOLDFAST_CERTS.
    */
   readonly certs?: string | undefined
-  /** With `secret`. They count before a certificate. */
+  /** With `password`. They count before a certificate. */
   readonly user?: string | undefined
-  readonly secret?: string | undefined
+  readonly password?: string | undefined
   /** From `access.login`, instead of `user`. Calls fail once it has expired. */
   readonly token?: string | undefined
   /** Has the changes of this client audited, like those of the command line. Default false. */
-  readonly byHand?: boolean | undefined
+  readonly audit?: boolean | undefined
 }
 
 export const expectedCredentials = {
   certs: 'a string or nothing',
   user: 'a string or nothing',
-  secret: 'a string or nothing',
+  password: 'a string or nothing',
   token: 'a string or nothing',
-  byHand: 'true or false or nothing',
+  audit: 'true or false or nothing',
 } as const
 
 /** Adds what the environment says. @throws HoldfastError INVALID_ARGUMENT */
 export function credentialsFrom(options: CredentialOptions): CredentialOptions {
   const variable = (name: string) => process.env[`HOLDFAST_${name}`] || undefined
-  const { certs = variable('CERTS'), byHand } = options
-  const isGiven = (options.certs ?? options.user ?? options.secret ?? options.token) !== undefined
-  const { user, secret, token } = isGiven
+  const { certs = variable('CERTS'), audit } = options
+  const isGiven = (options.certs ?? options.user ?? options.password ?? options.token) !== undefined
+  const { user, password, token } = isGiven
     ? options
-    : { user: variable('USER'), secret: variable('SECRET'), token: variable('TOKEN') }
-  const all = { certs, user, secret, token, byHand }
+    : { user: variable('USER'), password: variable('PASSWORD'), token: variable('TOKEN') }
+  const all = { certs, user, password, token, audit }
   expectOptions(all, expectedCredentials)
   const problem = [
-    (user === undefined) !== (secret === undefined) &&
-      'expected both a user and a secret (HOLDFAST_USER, HOLDFAST_SECRET), or neither',
+    (user === undefined) !== (password === undefined) &&
+      'expected both a user and a password (HOLDFAST_USER, HOLDFAST_PASSWORD), or neither',
     user !== undefined && token !== undefined && 'expected a user or a token, not both',
     token !== undefined && !/^[\w.-]+$/.test(token) && 'the token is malformed; expected what `holdfast login` prints',
     (user ?? token) !== undefined &&
@@ -54,15 +54,15 @@ export function credentialsFrom(options: CredentialOptions): CredentialOptions {
 export async function dialingAs({
   certs,
   user,
-  secret = '',
+  password = '',
   token,
-  byHand = false,
+  audit = false,
 }: CredentialOptions): Promise<DialerOptions> {
-  const login = user !== undefined ? { user, secret } : token === undefined ? null : { token }
+  const login = user !== undefined ? { user, secret: password } : token === undefined ? null : { token }
   return {
     certificates: certs === undefined ? null : await Certificates.open(certs),
     authorization: login && (async () => authorizationOf(login)),
-    isByHand: byHand,
+    isByHand: audit,
   }
 }
 

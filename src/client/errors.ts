@@ -6,10 +6,10 @@ import { storedKeyToJson } from './data/key-json.js'
 
 /**
  * CONDITION_FAILED as the node returned it, with stored keys and encoded values. The SDK converts it into a
- * ConditionFailed.
+ * ConditionFailedError.
  */
-export class ConditionRefusal extends HoldfastError {
-  override readonly name = 'ConditionRefusal'
+export class RawConditionError extends HoldfastError {
+  override readonly name = 'RawConditionError'
   readonly failed: readonly FailedCondition[]
 
   constructor(message: string, failed: readonly FailedCondition[]) {
@@ -21,7 +21,7 @@ export class ConditionRefusal extends HoldfastError {
 /** Converts an error reply. A failed read never changed anything, whatever its code. */
 export function errorOf(refusal: ReplyError, call: { readonly mutation: boolean }): HoldfastError {
   const { code, message, retryAfterMs } = refusal
-  if (code === 'CONDITION_FAILED') return new ConditionRefusal(message, refusal.failed)
+  if (code === 'CONDITION_FAILED') return new RawConditionError(message, refusal.failed)
   return new HoldfastError(code, message, {
     ...(retryAfterMs === null ? {} : { retryAfterMs }),
     ...(call.mutation ? {} : { mayHaveBeenApplied: false }),

@@ -1,33 +1,35 @@
-import { expectArgument, expectOptions, wrongArgument } from '../common/base/arguments.js'
+import { durationMs } from '../common/base/duration.js'
+import { expectArgument, expectOptions, invalidArgument } from '../common/base/arguments.js'
 import { HoldfastError } from '../common/base/errors.js'
 import type { NodeId, RangeId } from '../common/base/ids.js'
-import type { NodeIntent, PlacementSettings } from '../common/base/placement.js'
+import { DEAD_AFTER_MS, type NodeMembership } from '../common/base/placement.js'
 import type { Codec } from '../common/protocol/codecs.js'
 import type { Condition } from '../common/protocol/conditions.js'
 import type { PlacementReport } from '../common/protocol/placement.js'
 import type { Write } from '../common/protocol/writes.js'
-import { type AccessCalls, AccessClient } from './access.js'
+import { type AuthApi, AuthClient } from './access.js'
 import { changeBatches } from './changes/changes.js'
-import type { CallOptions, ClientCore, Written } from './core.js'
-import { ConditionFailed, conditionsOf } from './data/conditions.js'
+import type { CoreCallOptions, ClientCore, Written } from './core.js'
+import { ConditionFailedError, conditionsOf } from './data/conditions.js'
 import { weakReadOf } from './data/consistency.js'
 import { entryOf, valueOfRow } from './data/entries.js'
 import { encodeKey, type KeyInput } from './data/keys.js'
 import { encodeValue, isCodec, unknownCodec } from './data/values.js'
-import { ConditionRefusal } from './errors.js'
+import { RawConditionError } from './errors.js'
 import { checkOptions } from './options.js'
 import type { AuthPort } from '../common/grpc/connector-port.js'
 import type { RecoveryPlan, RecoveryReport } from './recovery/types.js'
 import { scanEntries } from './scans/scan.js'
 import { type ClusterStatus, type RangeInfo, rangeInfo } from './status.js'
 import type {
-  AddOptions,
+  IncrementOptions,
   BatchOperation,
   BatchOptions,
-  CallLimits,
+  CallOptions,
   ChangeBatch,
-  ChangesOptions,
-  ClusterCalls,
+  WatchOptions,
+  ClusterApi,
+  ClusterSettings,
   DeleteOptions,
   Entry,
   Holdfast,
@@ -37,19 +39,19 @@ import type {
   ScanOptions,
 } from './types.js'
 
-class ClusterClient implements ClusterCalls {
+class ClusterClient implements ClusterApi {
   readonly #core: ClientCore
 
   constructor(core: ClientCore) {
     this.#core = core
   }
 
-  async split(key: KeyInput, options: CallLimits = {}): Promise<{ range: number }> {
+  async split(key: KeyInput, options: CallOptions = {}): Promise<{ range: number }> {
     checkOptions('call', options)
     return { range: await this.#core.split(encodeKey(key), options) }
   }
 
-  async transfer(what: { range: number; to: number }, options: CallLimits = {}): Promise<void> {
+  async transferLeader(what: { range: number; to: number }, options: CallOptions = {}): Promise<void> {
     checkOptions('call', options)
     expectOptions(what, { range: 'a whole number from 1', to: 'a whole number from 1' })
     const { range, to } = what
@@ -62,60 +64,62 @@ class ClusterClient implements ClusterCalls {
     return (await this.#core.placement({ dryRun: options.dryRun ?? false, explain: null }, options)).report
   }
 
-  async explain(range: number, options: CallLimits = {}): Promise<readonly string[]> {
+  async explain(range: number, options: CallOptions = {}): Promise<readonly string[]> {
     checkOptions('call', options)
     expectArgument('the range', range, 'a whole number from 1')
     return (await this.#core.placement({ dryRun: false, explain: range }, options)).explanation
   }
 
-  async configure(settings: Partial<PlacementSettings>, options: CallLimits = {}): Promise<void> {
+  async configure(settings: ClusterSettings, options: CallOptions = {}): Promise<void> {
     checkOptions('call', options)
     const count = 'a whole number from 1 or nothing'
-    expectOptions(settings, { replicas: count, deadAfterMs: count, paused: 'true or false or nothing' })
-    await this.#core.configure(settings, options)
+    expectOptions(settings, { replicas: count, deadAfter: 'a duration or nothing', paused: 'true or false or nothing' })
+    const { replicas = null, deadAfter, paused = null } = settings
+    const deadAfterMs = deadAfter === undefined ? null : durationMs('deadAfter', deadAfter, { minMs: DEAD_AFTER_MS.min })
+    await this.#core.configure({ replicas, deadAfterMs, paused }, options)
   }
 
-  drain(node: number, options: CallLimits = {}): Promise<void> {
+  drain(node: number, options: CallOptions = {}): Promise<void> {
     return this.#intend(node, 'draining', options)
   }
 
-  decommission(node: number, options: CallLimits = {}): Promise<void> {
-    return this.#intend(node, 'leaving', options)
+  decommission(node: number, options: CallOptions = {}): Promise<void> {
+    return this.#intend(node, 'decommissioning', options)
   }
 
-  recommission(node: number, options: CallLimits = {}): Promise<void> {
+  recommission(node: number, options: CallOptions = {}): Promise<void> {
     return this.#intend(node, 'active', options)
   }
 
-  async #intend(id: number, intent: NodeIntent, options: CallLimits): Promise<void> {
+  async #intend(id: number, intent: NodeMembership, options: CallOptions): Promise<void> {
     checkOptions('call', options)
     expectArgument('the node', id, 'a whole number from 1')
     await this.#core.configure({ node: { id, intent } }, options)
   }
 
-  async planRecovery(options: CallLimits = {}): Promise<RecoveryPlan> {
+  async planRecovery(options: CallOptions = {}): Promise<RecoveryPlan> {
     checkOptions('call', options)
     return this.#core.recovery(options).plan()
   }
 
-  async recover(what: { lost: readonly number[] }, options: CallLimits = {}): Promise<RecoveryPlan> {
+  async recover(what: { lost: readonly number[] }, options: CallOptions = {}): Promise<RecoveryPlan> {
     checkOptions('call', options)
     expectOptions(what, { lost: 'an array' })
     return this.#core.recovery(options).apply(what.lost as readonly NodeId[])
   }
 
-  async recoveries(options: CallLimits = {}): Promise<RecoveryReport[]> {
+  async recoveries(options: CallOptions = {}): Promise<RecoveryReport[]> {
     checkOptions('call', options)
     return this.#core.recovery(options).history()
   }
 
-  async ranges(options: CallLimits = {}): Promise<RangeInfo[]> {
+  async ranges(options: CallOptions = {}): Promise<RangeInfo[]> {
     checkOptions('call', options)
     const { routes } = await this.#core.routes(options)
     return routes.map(rangeInfo)
   }
 
-  async status(options: CallLimits = {}): Promise<ClusterStatus> {
+  async status(options: CallOptions = {}): Promise<ClusterStatus> {
     checkOptions('call', options)
     return this.#core.status(options)
   }
@@ -123,8 +127,8 @@ class ClusterClient implements ClusterCalls {
 
 /** Implements the SDK's interface on a ClientCore: converts keys and values. */
 export class HoldfastClient implements Holdfast {
-  readonly cluster: ClusterCalls
-  readonly access: AccessCalls
+  readonly cluster: ClusterApi
+  readonly auth: AuthApi
   readonly #accessPort: AuthPort | null
   readonly #core: ClientCore
   readonly #codec: Codec
@@ -136,7 +140,7 @@ export class HoldfastClient implements Holdfast {
     this.#codec = codec
     this.cluster = new ClusterClient(core)
     this.#accessPort = accessPort
-    this.access = new AccessClient(core, accessPort)
+    this.auth = new AuthClient(core, accessPort)
   }
 
   put(key: KeyInput, value: unknown, options: PutOptions = {}): Promise<{ version: number }> {
@@ -144,7 +148,7 @@ export class HoldfastClient implements Holdfast {
       checkOptions('put', options)
       const stored = encodeKey(key)
       const codec = options.codec ?? this.#codec
-      const bytes = encodeValue(value, options.asStored === true ? 'bytes' : codec)
+      const bytes = encodeValue(value, options.raw === true ? 'bytes' : codec)
       const conditions = conditionsOf(stored, options, codec)
       return this.#write(conditions, [{ kind: 'put', key: stored, codec, value: bytes }], options)
     }).then(versionOf, rethrow)
@@ -179,7 +183,7 @@ export class HoldfastClient implements Holdfast {
     return scanEntries<T>(this.#core, options)
   }
 
-  changes<T = unknown>(options: ChangesOptions = {}): AsyncIterable<ChangeBatch<T>> {
+  watch<T = unknown>(options: WatchOptions = {}): AsyncIterable<ChangeBatch<T>> {
     return changeBatches<T>(this.#core, options)
   }
 
@@ -187,18 +191,18 @@ export class HoldfastClient implements Holdfast {
    * An explicit `by` of undefined is refused, not taken for 1: mostly it is a missing field, as in
    * `add(stock, order.count)`.
    */
-  async add(key: KeyInput, ...more: [by?: number, options?: AddOptions]): Promise<number> {
+  async increment(key: KeyInput, ...more: [by?: number, options?: IncrementOptions]): Promise<number> {
     const [given, options = {}] = more
     const by = more.length === 0 ? 1 : (given as number)
-    checkOptions('add', options)
-    const { results } = await this.#write([], [this.#addition({ ...options, add: key, by })], options)
+    checkOptions('increment', options)
+    const { results } = await this.#write([], [this.#addition({ ...options, increment: key, by })], options)
     return results[0] as number
   }
 
   async batch(
     operations: readonly BatchOperation[],
     options: BatchOptions = {},
-  ): Promise<{ version: number; sums: number[] }> {
+  ): Promise<{ version: number; results: number[] }> {
     expectArgument('operations', operations, 'an array')
     checkOptions('batch', options)
     const conditions: Condition[] = []
@@ -208,20 +212,20 @@ export class HoldfastClient implements Holdfast {
       checkOptions(kindOf(operation), operation)
       const codec = ('codec' in operation ? operation.codec : undefined) ?? options.codec ?? this.#codec
       if ('put' in operation) {
-        const value = encodeValue(operation.value, operation.asStored === true ? 'bytes' : codec)
+        const value = encodeValue(operation.value, operation.raw === true ? 'bytes' : codec)
         writes.push({ kind: 'put', key: encodeKey(operation.put), codec, value })
       } else if ('delete' in operation) writes.push({ kind: 'delete', key: encodeKey(operation.delete) })
-      else if ('add' in operation) writes.push(this.#addition({ ...operation, codec }))
+      else if ('increment' in operation) writes.push(this.#addition({ ...operation, codec }))
       else conditions.push(...checkOf(operation, codec))
     }
     const { version, results } = await this.#write(conditions, writes, options).catch(rethrow)
-    return { version, sums: results.filter((result) => typeof result === 'number') }
+    return { version, results: results.filter((result) => typeof result === 'number') }
   }
 
-  #addition({ add, by, codec = this.#codec }: Extract<BatchOperation, { add: KeyInput }>): Write {
+  #addition({ increment, by, codec = this.#codec }: Extract<BatchOperation, { increment: KeyInput }>): Write {
     if (!isCodec(codec)) throw unknownCodec(codec)
-    if (Number.isSafeInteger(by)) return { kind: 'add', key: encodeKey(add), by, codec }
-    throw wrongArgument('by', by, 'an integer from -(2^53 - 1) to 2^53 - 1')
+    if (Number.isSafeInteger(by)) return { kind: 'add', key: encodeKey(increment), by, codec }
+    throw invalidArgument('by', by, 'an integer from -(2^53 - 1) to 2^53 - 1')
   }
 
   async close(): Promise<void> {
@@ -232,26 +236,26 @@ export class HoldfastClient implements Holdfast {
   #write(
     conditions: readonly Condition[],
     writes: readonly Write[],
-    options: CallLimits & { readonly wantCurrent?: boolean | undefined },
+    options: CallOptions & { readonly returnCurrent?: boolean | undefined },
   ): Promise<Written> {
-    return this.#core.write({ conditions, writes, returnCurrent: options.wantCurrent === true }, options)
+    return this.#core.write({ conditions, writes, returnCurrent: options.returnCurrent === true }, options)
   }
 }
 
-function readCall(options: ReadOptions): CallOptions {
+function readCall(options: ReadOptions): CoreCallOptions {
   checkOptions('read', options)
-  const { deadlineMs, signal } = options
-  return { deadlineMs, signal, weak: weakReadOf(options) }
+  const { timeout, signal } = options
+  return { timeout, signal, weak: weakReadOf(options) }
 }
 
-function kindOf(operation: BatchOperation): `${'put' | 'delete' | 'add' | 'check'} of a batch` {
+function kindOf(operation: BatchOperation): `${'put' | 'delete' | 'increment' | 'check'} of a batch` {
   if ('put' in operation) return 'put of a batch'
   if ('delete' in operation) return 'delete of a batch'
-  if ('add' in operation) return 'add of a batch'
+  if ('increment' in operation) return 'increment of a batch'
   if ('check' in operation) return 'check of a batch'
   throw new HoldfastError(
     'INVALID_ARGUMENT',
-    'an operation of a batch needs put, delete, add or check; this one has none',
+    'an operation of a batch needs put, delete, increment or check; this one has none',
   )
 }
 
@@ -275,5 +279,5 @@ function versionOf(result: Written): { version: number } {
 }
 
 function rethrow(error: unknown): never {
-  throw error instanceof ConditionRefusal ? new ConditionFailed(error) : error
+  throw error instanceof RawConditionError ? new ConditionFailedError(error) : error
 }

@@ -1,3 +1,4 @@
+import { type Duration, timeoutMs } from '../common/base/duration.js'
 import { expectOptions } from '../common/base/arguments.js'
 import { init } from './grpc/connector.js'
 import { Dialer } from '../common/grpc/dialer.js'
@@ -11,7 +12,7 @@ export interface InitOptions extends CredentialOptions {
   /** Keys at which the initial ranges are separated. */
   readonly splitAt?: readonly KeyInput[]
   /** Milliseconds; default 30,000. */
-  readonly deadlineMs?: number
+  readonly timeout?: Duration
 }
 
 /** The cluster that exists after `initCluster`. */
@@ -20,7 +21,7 @@ export interface InitResult {
   readonly cluster: string
   readonly nodes: readonly { readonly node: number; readonly clientAddress: string; readonly peerAddress: string }[]
   /** Whether this call created the cluster, with its options. False: it existed, or a concurrent call created it. */
-  readonly made: boolean
+  readonly created: boolean
 }
 
 /**
@@ -34,14 +35,16 @@ export async function initCluster(address: string | readonly string[], options: 
   expectOptions(options, {
     replicas: 'a whole number from 1 or nothing',
     splitAt: 'an array or nothing',
-    deadlineMs: 'a whole number from 1 or nothing',
+    timeout: 'a duration or nothing',
     ...expectedCredentials,
   })
-  const { splitAt, ...rest } = options
+  const { splitAt, timeout = '30s', ...rest } = options
+  const deadlineMs = timeoutMs('timeout', timeout)
   const dialing = await dialingAs(credentialsFrom(options))
-  return init(addresses, { ...rest, splitAt: splitAt?.map(encodeKey) ?? [] }, new Dialer(dialing)).catch(
+  const { cluster, nodes, made } = await init(addresses, { ...rest, deadlineMs, splitAt: splitAt?.map(encodeKey) ?? [] }, new Dialer(dialing)).catch(
     (error: unknown) => {
       throw dialing.certificates ? error : withTlsHint(error)
     },
   )
+  return { cluster, nodes, created: made }
 }

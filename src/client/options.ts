@@ -1,13 +1,15 @@
-import { expectArgument, shown } from '../common/base/arguments.js'
+import { durationMs } from '../common/base/duration.js'
+import { limits } from '../common/base/limits.js'
+import { expectArgument, formatArgument } from '../common/base/arguments.js'
 import { HoldfastError } from '../common/base/errors.js'
 import type { ConnectOptions } from './connect.js'
 import type {
-  AddOptions,
+  IncrementOptions,
   BatchOperation,
   BatchOptions,
-  CallLimits,
-  ChangesOptions,
-  DefiniteOption,
+  CallOptions,
+  WatchOptions,
+  StrictOptionName,
   DeleteOptions,
   PlacementOptions,
   PutOptions,
@@ -16,24 +18,26 @@ import type {
 } from './types.js'
 
 /** Whether an option may be given as undefined ('any'), or must be omitted instead ('definite'). */
-type Names<Options> = { readonly [Name in keyof Options]-?: Name extends DefiniteOption ? 'definite' : 'any' }
+type Names<Options> = { readonly [Name in keyof Options]-?: Name extends StrictOptionName ? 'definite' : 'any' }
 type Operation<Kind extends string> = Extract<BatchOperation, { readonly [Name in Kind]: unknown }>
 
-const calls: Names<CallLimits> = { deadlineMs: 'definite', signal: 'any' }
+const TIMEOUT_BOUNDS = { minMs: 1, maxMs: limits.timeoutMsMax }
+
+const calls: Names<CallOptions> = { timeout: 'definite', signal: 'any' }
 const conditions = { ifVersion: 'definite', ifAbsent: 'definite', ifValue: 'definite' } as const
-const writes = { ...calls, codec: 'any', wantCurrent: 'any' } as const
-const reads: Names<ReadOptions> = { ...calls, consistency: 'definite', maxStaleMs: 'definite', asStored: 'any' }
-const spans = { includeInternal: 'any', start: 'definite', end: 'definite', prefix: 'definite', namespace: 'definite' } as const
+const writes = { ...calls, codec: 'any', returnCurrent: 'any' } as const
+const reads: Names<ReadOptions> = { ...calls, consistency: 'definite', maxStaleness: 'definite', raw: 'any' }
+const spans = { includeInternal: 'any', start: 'definite', end: 'definite', prefix: 'definite', keyType: 'definite' } as const
 
 const known = {
   connect: {
     endpoints: 'definite',
     certs: 'any',
     user: 'any',
-    secret: 'any',
+    password: 'any',
     token: 'any',
-    byHand: 'any',
-    deadlineMs: 'definite',
+    audit: 'any',
+    timeout: 'definite',
     codec: 'any',
     signal: 'any',
   } satisfies Names<ConnectOptions>,
@@ -46,17 +50,17 @@ const known = {
     ...spans,
     from: 'definite',
     batch: 'any',
-    latest: 'any',
+    coalesce: 'any',
     keysOnly: 'any',
-    asStored: 'any',
-  } satisfies Names<ChangesOptions>,
-  put: { ...writes, ...conditions, asStored: 'any' } satisfies Names<PutOptions>,
+    raw: 'any',
+  } satisfies Names<WatchOptions>,
+  put: { ...writes, ...conditions, raw: 'any' } satisfies Names<PutOptions>,
   delete: { ...writes, ifVersion: 'definite', ifValue: 'definite' } satisfies Names<DeleteOptions>,
-  add: { ...calls, codec: 'any' } satisfies Names<AddOptions>,
+  increment: { ...calls, codec: 'any' } satisfies Names<IncrementOptions>,
   batch: writes satisfies Names<BatchOptions>,
-  'put of a batch': { put: 'any', value: 'any', codec: 'any', asStored: 'any' } satisfies Names<Operation<'put'>>,
+  'put of a batch': { put: 'any', value: 'any', codec: 'any', raw: 'any' } satisfies Names<Operation<'put'>>,
   'delete of a batch': { delete: 'any' } satisfies Names<Operation<'delete'>>,
-  'add of a batch': { add: 'any', by: 'any', codec: 'any' } satisfies Names<Operation<'add'>>,
+  'increment of a batch': { increment: 'any', by: 'any', codec: 'any' } satisfies Names<Operation<'increment'>>,
   'check of a batch': { check: 'any', codec: 'any', ...conditions } satisfies Names<Operation<'check'>>,
 } as const
 
@@ -68,7 +72,7 @@ const known = {
  */
 export function checkOptions(call: keyof typeof known, options: object): void {
   if (typeof options !== 'object' || options === null) {
-    throw invalid(`the options of ${call} are ${shown(options)}; expected an object`)
+    throw invalid(`the options of ${call} are ${formatArgument(options)}; expected an object`)
   }
   const names: Readonly<Record<string, 'definite' | 'any'>> = known[call]
   for (const name in options) {
@@ -79,8 +83,8 @@ export function checkOptions(call: keyof typeof known, options: object): void {
       throw invalid(`${name} is undefined; ${instead[name] ?? 'omit it, or give it a value'}`)
     }
   }
-  const { deadlineMs, signal } = options as CallLimits
-  expectArgument('deadlineMs', deadlineMs, 'a number or nothing')
+  const { timeout, signal } = options as CallOptions
+  if (timeout !== undefined) durationMs('timeout', timeout, TIMEOUT_BOUNDS)
   expectArgument('signal', signal, 'an AbortSignal or nothing')
 }
 

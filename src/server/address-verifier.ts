@@ -1,5 +1,5 @@
 import { HoldfastError } from '../common/base/errors.js'
-import type { BootId, NodeId } from '../common/base/ids.js'
+import type { IncarnationId, NodeId } from '../common/base/ids.js'
 import type { Dialer } from '../common/grpc/dialer.js'
 import { callIdentify } from './peers/peer-calls.js'
 import type { BootClaim } from './peers/peer-types.js'
@@ -13,7 +13,7 @@ const ANSWER_MS_MAX = 1_500
  * nobody reaches the clone at that address.
  */
 export class AddressVerifier {
-  readonly #found = new Map<NodeId, { readonly boot: BootId; readonly isThere: Promise<void> }>()
+  readonly #found = new Map<NodeId, { readonly boot: IncarnationId; readonly isThere: Promise<void> }>()
 
   /** Checks each boot once. Rejects with UNAVAILABLE if another process answers at the address, or none. */
   check({ info, boot }: Pick<BootClaim, 'info' | 'boot'>, dialer: Dialer): Promise<void> {
@@ -28,7 +28,7 @@ export class AddressVerifier {
   }
 }
 
-async function verify(peerAddress: string, boot: BootId, dialer: Dialer): Promise<void> {
+async function verify(peerAddress: string, boot: IncarnationId, dialer: Dialer): Promise<void> {
   const there = await callIdentify(peerAddress, { deadlineMs: ANSWER_MS_MAX, dialer }).catch((error: Error) => error)
   if (there instanceof Error) {
     throw new HoldfastError(

@@ -1,7 +1,7 @@
-import type { BirthDocument } from '../common/base/acceptor.js'
+import type { BootstrapConfig } from '../common/base/acceptor.js'
 import { type Descriptor, descriptorBytes, type NodeInfo, type ReplicaDescriptor } from '../common/base/descriptor.js'
 import { HoldfastError } from '../common/base/errors.js'
-import { splitPoint } from '../common/base/group.js'
+import { splitPoint } from '../common/base/key-group.js'
 import type { ClusterId, Generation, Key, NodeId, RangeId, ReplicaId } from '../common/base/ids.js'
 import { META_RANGE } from '../common/base/ids.js'
 import { DATA_SPAN, META_SPAN } from '../common/base/keyspace.js'
@@ -29,7 +29,7 @@ export function drawBirth(
   cluster: ClusterId,
   members: readonly Pick<NodeIdentification, 'clientAddress' | 'peerAddress' | 'pid' | 'token'>[],
   options: BirthOptions,
-): BirthDocument {
+): BootstrapConfig {
   const nodes: NodeInfo[] = members.map(({ clientAddress, peerAddress, pid }, at) => ({
     node: (at + 1) as NodeId,
     clientAddress,
@@ -41,7 +41,7 @@ export function drawBirth(
 }
 
 /** The first nodes get the replicas. */
-function drawRanges(nodes: BirthDocument['tokens'], options: BirthOptions): Descriptor[] {
+function drawRanges(nodes: BootstrapConfig['tokens'], options: BirthOptions): Descriptor[] {
   const count = options.replicas ?? Math.min(DEFAULT_REPLICAS, nodes.length)
   if (!Number.isInteger(count) || count < 1 || count > nodes.length || count > REPLICAS_MAX) {
     const most = Math.min(nodes.length, REPLICAS_MAX)

@@ -30,7 +30,7 @@ const NAME_CHARACTERS_MAX = 100
  * What the nodes know about each other is kept, so inconsistent copies, made at different moments from running nodes,
  * are still detected.
  *
- * @throws HoldfastError NOT_PERMITTED if the directory is in use; INVALID_ARGUMENT for an invalid name, or if the
+ * @throws HoldfastError PERMISSION_DENIED if the directory is in use; INVALID_ARGUMENT for an invalid name, or if the
  * directory belongs to no cluster.
  */
 export async function forkNode(options: ForkOptions): Promise<Forked> {

@@ -1,10 +1,10 @@
 import {
   type AcceptorState,
   type Ballot,
-  type BirthDocument,
+  type BootstrapConfig,
   isOlderBallot,
   isSameBallot,
-  majorityOf,
+  bootstrapQuorum,
 } from '../common/base/acceptor.js'
 import { HoldfastError } from '../common/base/errors.js'
 import type { NodeIdentification } from './peers/peer-types.js'
@@ -17,14 +17,14 @@ export interface FoundingParts<Node extends Candidate> {
   /** Rejects if nobody answers. */
   identify(peerAddress: string): Promise<Node>
   promise(to: Node, ballot: Ballot): Promise<AcceptorState>
-  accept(to: Node, ballot: Ballot, document: BirthDocument): Promise<AcceptorState>
+  accept(to: Node, ballot: Ballot, document: BootstrapConfig): Promise<AcceptorState>
   /** Joins the cluster of that node, of which this node is a founding member, too. */
   claim(peerAddress: string): Promise<void>
   /** The configuration that this node has accepted; `release` discards it. */
-  readonly accepted: () => BirthDocument | null
+  readonly accepted: () => BootstrapConfig | null
   release(): Promise<void>
   /** Creates the configuration of a cluster with these members. Null: only completes what others have begun. */
-  readonly draw: ((members: readonly Node[]) => BirthDocument) | null
+  readonly draw: ((members: readonly Node[]) => BootstrapConfig) | null
   /** Waits before another attempt, with growing random pauses, so that one of several competing nodes succeeds. */
   pause(tries: number): Promise<void>
 }
@@ -46,7 +46,7 @@ const TRIES_MAX = 60
  * @throws HoldfastError UNAVAILABLE: members do not answer, and no cluster was created; OUTCOME_UNKNOWN: it may still
  * be created; WRONG_CLUSTER: one of them belongs to a cluster that this node is not a founding member of.
  */
-export async function found<Node extends Candidate>(parts: FoundingParts<Node>): Promise<BirthDocument | null> {
+export async function found<Node extends Candidate>(parts: FoundingParts<Node>): Promise<BootstrapConfig | null> {
   const { token } = parts.self()
   let round = 0
   let isBegun = false
@@ -67,7 +67,7 @@ export async function found<Node extends Candidate>(parts: FoundingParts<Node>):
     if (taken === null && !(await isEveryoneAsked(promises, parts))) continue
     const document = taken ?? parts.draw!(members)
     const named = [...promises.keys()].filter((each) => isNamed(each, document))
-    if (named.length < majorityOf(document)) {
+    if (named.length < bootstrapQuorum(document)) {
       if (silent.length > 0) throw noAnswer(silent, true)
       continue
     }
@@ -76,7 +76,7 @@ export async function found<Node extends Candidate>(parts: FoundingParts<Node>):
     const agreed = [...answers.values()].filter(
       ({ accepted }) => accepted !== null && isSameBallot(accepted.ballot, ballot),
     )
-    if (agreed.length >= majorityOf(document)) return document
+    if (agreed.length >= bootstrapQuorum(document)) return document
   }
   throw new HoldfastError(
     'OUTCOME_UNKNOWN',
@@ -134,7 +134,7 @@ async function isClaimed<Node extends Candidate>(all: readonly Node[], parts: Fo
   const accepted = parts.accepted()
   if (accepted !== null) {
     const lost = born.filter((each) => isNamed(each, accepted)).length
-    if (accepted.tokens.length - lost >= majorityOf(accepted)) return false
+    if (accepted.tokens.length - lost >= bootstrapQuorum(accepted)) return false
     // It was not decided, and no longer can be, so this node is free to join another cluster.
     await parts.release()
   }
@@ -169,11 +169,11 @@ async function askAll<Asked, Answer>(
   return new Map(answers.flatMap((each, at) => (each.status === 'fulfilled' ? [[all[at]!, each.value]] : [])))
 }
 
-function isNamed({ token }: Candidate, { tokens }: BirthDocument): boolean {
+function isNamed({ token }: Candidate, { tokens }: BootstrapConfig): boolean {
   return tokens.some((each) => each.token === token)
 }
 
-function newestOf(acceptors: readonly AcceptorState[]): BirthDocument | null {
+function newestOf(acceptors: readonly AcceptorState[]): BootstrapConfig | null {
   let newest: AcceptorState['accepted'] = null
   for (const { accepted } of acceptors) {
     if (accepted !== null && (newest === null || isOlderBallot(newest.ballot, accepted.ballot))) newest = accepted

@@ -120,7 +120,7 @@ async function serve(
 
 function refuse(answer: ServerResponse, { code, message }: HoldfastError): void {
   if (code === 'UNAUTHENTICATED') answer.setHeader(...CHALLENGE)
-  send(answer, code === 'UNAUTHENTICATED' ? 401 : code === 'NOT_PERMITTED' ? 403 : 503, 'text/plain', `${message}\n`)
+  send(answer, code === 'UNAUTHENTICATED' ? 401 : code === 'PERMISSION_DENIED' ? 403 : 503, 'text/plain', `${message}\n`)
 }
 
 function shortened(readiness: Readiness): object {

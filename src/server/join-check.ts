@@ -1,5 +1,5 @@
 import { HoldfastError } from '../common/base/errors.js'
-import type { BootId } from '../common/base/ids.js'
+import type { IncarnationId } from '../common/base/ids.js'
 import type { NodeIdentity } from '../store/storage/identity.js'
 import type { Dialer } from '../common/grpc/dialer.js'
 import { callIdentify } from './peers/peer-calls.js'
@@ -39,7 +39,7 @@ export interface AddressCheck {
   /** The node's present peer address. */
   readonly peerAddress: string
   /** Boot id of this process, which may also answer at the old address, under another name. */
-  readonly boot: BootId
+  readonly boot: IncarnationId
   /** Whether the operator confirmed that the node was moved (`--moved`). */
   readonly hasMoved: boolean
 }
@@ -49,7 +49,7 @@ export interface AddressCheck {
  * which. If a copy runs while the original is down, the original is locked out. So the operator must confirm that the
  * node was moved.
  *
- * @throws HoldfastError NOT_PERMITTED without that confirmation, or if the node still answers at its old address.
+ * @throws HoldfastError PERMISSION_DENIED without that confirmation, or if the node still answers at its old address.
  */
 export async function refuseCopy(
   { address, cluster, node }: NodeIdentity,
@@ -62,7 +62,7 @@ export async function refuseCopy(
   const fork = `To turn copies of all nodes into a new cluster, run \`holdfast fork --data ${dataDirectory} --name NAME\` on each`
   if (!hasMoved) {
     throw new HoldfastError(
-      'NOT_PERMITTED',
+      'PERMISSION_DENIED',
       `${what}. If it is a copy, it must not replace the node at ${address}. ${fork}. If the node was moved here and no longer runs ` +
         'there, start it with --moved',
     )
@@ -70,7 +70,7 @@ export async function refuseCopy(
   const there = await callIdentify(address, { deadlineMs: ANSWER_MS_MAX, dialer }).catch(() => null)
   if (there?.node !== node || there.cluster !== cluster || there.boot === boot) return
   throw new HoldfastError(
-    'NOT_PERMITTED',
+    'PERMISSION_DENIED',
     `${what}, although the node still runs at its old address: this is a copy. ${fork}`,
   )
 }

@@ -83,7 +83,7 @@ async function startOnce(count: number): Promise<LocalCluster> {
     const db = await connect({ endpoints })
     ends.push(() => db.close())
     // Succeeds once a leader serves.
-    await db.get('ready', { deadlineMs: READY_MS_MAX })
+    await db.get('ready', { timeout: READY_MS_MAX })
     return { db, endpoints, stop, [Symbol.asyncDispose]: stop }
   } catch (error) {
     await stop().catch(() => {})
@@ -123,7 +123,7 @@ function start(place: Place, failures: string[]): Promise<RunningNode> {
     ...place,
     join: [],
     logger: silentLogger,
-    logSegmentBytes: SEGMENT_BYTES,
+    walSegmentBytes: SEGMENT_BYTES,
     fatal: (reason, cause) => {
       failures.push(`${place.listen}: ${reason}`)
       throw new Error(reason, { cause })

@@ -1,7 +1,7 @@
-import { type AcceptorState, accept, type BirthDocument, NEW_ACCEPTOR, promise } from '../common/base/acceptor.js'
+import { type AcceptorState, handleAccept, type BootstrapConfig, INITIAL_ACCEPTOR_STATE, handlePrepare } from '../common/base/acceptor.js'
 import type { NodeInfo } from '../common/base/descriptor.js'
 import { HoldfastError } from '../common/base/errors.js'
-import type { BootId, ClusterId, NodeId } from '../common/base/ids.js'
+import type { IncarnationId, ClusterId, NodeId } from '../common/base/ids.js'
 import type { Fatal, Logger } from '../common/base/ports.js'
 import type { NodeIdentity } from '../store/storage/identity.js'
 import type { CreatedCluster } from './api/client-server.js'
@@ -29,12 +29,12 @@ const PAUSES_MAX = 10
 /** Limits how many proposers of clusters this node remembers. */
 const ASKED_BY_MAX = 100
 
-type Draw = (members: readonly NodeIdentification[]) => BirthDocument
+type Draw = (members: readonly NodeIdentification[]) => BootstrapConfig
 
 export interface MembershipParts {
   readonly identity: NodeIdentity
   readonly dataDirectory: string
-  readonly boot: BootId
+  readonly boot: IncarnationId
   /** Whether the operator confirmed that this node was moved to another address. */
   readonly hasMoved: boolean
   /** Whether other nodes may have seen this node, so that a copy in its place would lock it out. */
@@ -207,11 +207,11 @@ export class Membership {
 
   promise({ ballot, from }: PromiseRequest): Promise<AcceptorState> {
     if (from !== this.#parts.self().peerAddress && this.#askedBy.size < ASKED_BY_MAX) this.#askedBy.add(from)
-    return this.#updateAcceptor((acceptor) => promise(acceptor, ballot))
+    return this.#updateAcceptor((acceptor) => handlePrepare(acceptor, ballot))
   }
 
   accept({ ballot, document }: AcceptRequest): Promise<AcceptorState> {
-    return this.#updateAcceptor((acceptor) => accept(acceptor, ballot, document))
+    return this.#updateAcceptor((acceptor) => handleAccept(acceptor, ballot, document))
   }
 
   /** Returns after the new state is on disk. */
@@ -236,7 +236,7 @@ export class Membership {
    * Becomes a founding member. The configuration is on disk before this returns; from then on the node refuses other
    * clusters.
    */
-  async birth(document: BirthDocument): Promise<void> {
+  async birth(document: BootstrapConfig): Promise<void> {
     const { cluster, token } = this.#identity
     if (cluster !== null && cluster !== document.cluster) {
       throw new HoldfastError('WRONG_CLUSTER', `this node belongs to cluster ${cluster}, not to ${document.cluster}`)
@@ -253,7 +253,7 @@ export class Membership {
         node: own.node,
         bootstrap: { nodes: [...nodes], ranges: [...ranges], tokens: [...tokens] },
         address: this.#parts.self().peerAddress,
-        acceptor: NEW_ACCEPTOR,
+        acceptor: INITIAL_ACCEPTOR_STATE,
       }
       await this.#adopt(identity)
       // All members distribute it: the node that ran `init` may be gone, or may not reach a member that this one
@@ -303,7 +303,7 @@ export class Membership {
     const { cluster, bootstrap } = this.#identity
     // A node that lost its replicas no longer has the initial configuration.
     if (cluster === null || bootstrap === null || bootstrap.ranges.length === 0) return true
-    const document: BirthDocument = { cluster, ...bootstrap }
+    const document: BootstrapConfig = { cluster, ...bootstrap }
     try {
       const there = await callIdentify(peerAddress, this.#calling)
       if (there.cluster === document.cluster) return true
@@ -340,7 +340,7 @@ export class Membership {
     const isKnown = bootstrap?.tokens.some(({ node }) => node === member?.node) ?? false
     if (!isKnown) return (await this.#parts.admit(request)) ?? { kind: 'notInitialised' }
     throw new HoldfastError(
-      'NOT_PERMITTED',
+      'PERMISSION_DENIED',
       `${peerAddress} is node ${member?.node} of cluster ${cluster}, but has a different data directory than before. It may have ` +
         'forgotten votes and acknowledged writes, so it is refused. Start it with its old data directory, or ' +
         `run \`holdfast node rejoin --data DIRECTORY --node ${member?.node} --join ${this.#parts.self().peerAddress}\`; with ` +
@@ -374,11 +374,11 @@ export class Membership {
       if (answer.kind !== 'joined') return 'there is no cluster yet: waiting for `holdfast init`'
       const bootstrap = { nodes: [...answer.nodes], ranges: [], tokens: [] }
       const { cluster, node } = answer
-      await this.#adopt({ ...this.#identity, cluster, node, bootstrap, address: peerAddress, acceptor: NEW_ACCEPTOR })
+      await this.#adopt({ ...this.#identity, cluster, node, bootstrap, address: peerAddress, acceptor: INITIAL_ACCEPTOR_STATE })
       return null
     } catch (error) {
       const message = error instanceof Error ? error.message : String(error)
-      const isRefused = error instanceof HoldfastError && error.code === 'NOT_PERMITTED'
+      const isRefused = error instanceof HoldfastError && error.code === 'PERMISSION_DENIED'
       return isRefused ? message : `no answer yet: ${message}`
     }
   }
@@ -429,7 +429,7 @@ export class Membership {
 }
 
 /** Returns why the answering node must not get the configuration, or null. Repeating it would not help. */
-function notDeliverable(there: NodeIdentification, document: BirthDocument, node: NodeId): string | null {
+function notDeliverable(there: NodeIdentification, document: BootstrapConfig, node: NodeId): string | null {
   if (there.cluster !== null) {
     return `belongs to cluster ${there.cluster}, expected ${document.cluster}: this node is missing here`
   }

@@ -1,6 +1,6 @@
 import { Counter, Gauge, Histogram, Registry } from 'prom-client'
 import { assert } from '../common/base/assert.js'
-import type { Counted, Metrics, Observed } from '../common/base/ports.js'
+import type { CounterName, Metrics, HistogramName } from '../common/base/ports.js'
 
 const PREFIX = 'holdfast_'
 
@@ -12,14 +12,14 @@ function doubling(from: number, count: number): number[] {
 /** 0.1 ms to 3.3 s. */
 const SHORT_TIMES = doubling(0.0001, 16)
 
-const histograms: Readonly<Record<Observed, { readonly help: string; readonly buckets: readonly number[] }>> = {
+const histograms: Readonly<Record<HistogramName, { readonly help: string; readonly buckets: readonly number[] }>> = {
   turn_seconds: { help: 'Length of a turn of the loop that drives all replicas', buckets: SHORT_TIMES },
   event_loop_delay_seconds: { help: 'Delay of timers in this process', buckets: SHORT_TIMES },
   log_sync_seconds: { help: 'Duration of one write and fsync of the log', buckets: SHORT_TIMES },
   log_batch_bytes: { help: 'Size of one write of the log', buckets: doubling(4_096, 12) },
 }
 
-const counters: Readonly<Record<Counted, { readonly help: string; readonly labels: readonly string[] }>> = {
+const counters: Readonly<Record<CounterName, { readonly help: string; readonly labels: readonly string[] }>> = {
   requests_total: {
     help: 'Answered requests, by kind, and by error code or OK',
     labels: ['kind', 'code'],
@@ -49,16 +49,16 @@ export interface SampledGauge {
 /** The metrics of one node, in a registry of its own, because a process can contain several nodes. */
 export class NodeMetrics implements Metrics {
   readonly #registry = new Registry()
-  readonly #observed = new Map<Observed, { readonly values: number[]; readonly sort: () => void }>()
+  readonly #observed = new Map<HistogramName, { readonly values: number[]; readonly sort: () => void }>()
   /**
    * Sums by name and labels. They are copied to prom-client only on request, because its counters cost a microsecond
    * per call.
    */
-  readonly #sums = new Map<Counted, Map<string, number>>()
+  readonly #sums = new Map<CounterName, Map<string, number>>()
 
   constructor() {
     const registers = [this.#registry]
-    for (const name of Object.keys(histograms) as Observed[]) {
+    for (const name of Object.keys(histograms) as HistogramName[]) {
       const { help, buckets } = histograms[name]
       const values: number[] = []
       const sort = (): void => {
@@ -67,15 +67,15 @@ export class NodeMetrics implements Metrics {
       const histogram = new Histogram({ name: PREFIX + name, help, buckets: [...buckets], registers, collect: sort })
       this.#observed.set(name, { values, sort })
     }
-    for (const name of Object.keys(counters) as Counted[]) this.#addCounter(name)
+    for (const name of Object.keys(counters) as CounterName[]) this.#addCounter(name)
   }
 
-  observe(name: Observed, value: number): void {
+  observe(name: HistogramName, value: number): void {
     const { values, sort } = this.#observed.get(name)!
     if (values.push(value) === OBSERVED_TOGETHER) sort()
   }
 
-  count(name: Counted, by: number, label = ''): void {
+  count(name: CounterName, by: number, label = ''): void {
     const sums = this.#sums.get(name)!
     sums.set(label, (sums.get(label) ?? 0) + by)
   }
@@ -125,7 +125,7 @@ export class NodeMetrics implements Metrics {
     return this.#registry.metrics()
   }
 
-  #addCounter(name: Counted): void {
+  #addCounter(name: CounterName): void {
     const sums = new Map<string, number>()
     this.#sums.set(name, sums)
     const { help, labels } = counters[name]

@@ -1,9 +1,9 @@
 import { join } from 'node:path'
 import type { NodeInfo } from '../common/base/descriptor.js'
 import type { HoldfastError } from '../common/base/errors.js'
-import type { BootId, NodeId } from '../common/base/ids.js'
+import type { IncarnationId, NodeId } from '../common/base/ids.js'
 import type { Limits } from '../common/base/limits.js'
-import { Overload } from '../common/base/overload.js'
+import { OverloadDetector } from '../common/base/overload.js'
 import type { Clock, Fatal, Logger, Metrics } from '../common/base/ports.js'
 import { RANGE_VERSION } from '../common/base/range-version.js'
 import type { NodeSecurity } from '../common/protocol/status.js'
@@ -33,9 +33,9 @@ export interface OpenNodeOptions {
   readonly self: NodeInfo
   readonly site: Site
   readonly security: NodeSecurity
-  readonly boot: BootId
+  readonly boot: IncarnationId
   /** The last boot seen of another node. */
-  readonly bootOf: (node: NodeId) => BootId | null
+  readonly bootOf: (node: NodeId) => IncarnationId | null
   readonly dialer: Dialer
   readonly roster: Roster
   /**
@@ -68,7 +68,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
   const hasPeers = options.roster.hasKnownPeers
   const { log: wal, identity } = await openMemberWal({ ...options, incarnation: options.boot, hasPeers, clock: realClock, newToken })
   const known = knownState(wal)
-  const overload = new Overload(realClock, limits, metrics)
+  const overload = new OverloadDetector(realClock, limits, metrics)
   const { db, health } = await openStateDb(join(options.dataDirectory, 'state'), {
     directoryToken: wal.node.directoryToken,
     marker: wal.node.stateMarker,

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import type { BootId, ClusterId } from '../common/base/ids.js'
+import type { IncarnationId, ClusterId } from '../common/base/ids.js'
 import type { Clock, Fatal, Logger, Random } from '../common/base/ports.js'
 import { endProcess } from '../common/process/end-process.js'
 
@@ -26,8 +26,8 @@ export function killingFatal(logger: Logger): Fatal {
 }
 
 /** A random safe integer that identifies one start of a node. */
-export function newBootId(): BootId {
-  return (randomBytes(6).readUIntBE(0, 6) + 1) as BootId
+export function newBootId(): IncarnationId {
+  return (randomBytes(6).readUIntBE(0, 6) + 1) as IncarnationId
 }
 
 export function newClusterId(): ClusterId {

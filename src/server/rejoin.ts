@@ -38,7 +38,7 @@ const ANSWER_MS_MAX = 2_000
  * replicas: log and state are moved aside, and a mark in its history tells the other nodes. The node must not be
  * running.
  *
- * @throws HoldfastError NOT_PERMITTED if the directory is in use, the node runs elsewhere, or holds the only replicas
+ * @throws HoldfastError PERMISSION_DENIED if the directory is in use, the node runs elsewhere, or holds the only replicas
  * of its cluster; INVALID_ARGUMENT if neither the directory nor the options identify the node; UNAVAILABLE if no node
  * answers at `join`.
  */
@@ -134,7 +134,7 @@ function holdsOnlyReplicas(
     ? 'The file FORMAT was written anew: if only that was missing, start the node. Otherwise restore the directory from a backup'
     : 'Restore the directory from a backup'
   return new HoldfastError(
-    'NOT_PERMITTED',
+    'PERMISSION_DENIED',
     `node ${node} holds the only replicas of cluster ${cluster}: without the data in ${dataDirectory}, no other node could give it ` +
       `new ones. Nothing was moved aside. ${what}`,
   )
@@ -142,7 +142,7 @@ function holdsOnlyReplicas(
 
 function stillRuns(node: number, address: string): HoldfastError {
   return new HoldfastError(
-    'NOT_PERMITTED',
+    'PERMISSION_DENIED',
     `node ${node} runs at ${address}: stop it before it rejoins. If this is a copy of its data, do not use it, or see \`holdfast fork --help\``,
   )
 }

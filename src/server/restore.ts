@@ -5,8 +5,8 @@ import type { Tally } from './backup/parts.js'
 import type { Repository } from './backup/repository.js'
 import { planRestore, type RestorePlan, restoreReplicas } from './backup/restore.js'
 import { withRepository } from './backup/stores/open.js'
-import type { BirthDocument } from '../common/base/acceptor.js'
-import { type Expected, expectArgument, expectOptions, wrongArgument } from '../common/base/arguments.js'
+import type { BootstrapConfig } from '../common/base/acceptor.js'
+import { type ExpectedType, expectArgument, expectOptions, invalidArgument } from '../common/base/arguments.js'
 import { HoldfastError } from '../common/base/errors.js'
 import type { ClusterId, NodeId } from '../common/base/ids.js'
 import { limits } from '../common/base/limits.js'
@@ -62,7 +62,7 @@ const expected = {
   node: 'a whole number from 1 or nothing',
   name: 'a string or nothing',
   replicas: 'a whole number from 1 or nothing',
-} satisfies Readonly<Record<Exclude<keyof RestoreOptions, 'at'>, Expected>>
+} satisfies Readonly<Record<Exclude<keyof RestoreOptions, 'at'>, ExpectedType>>
 
 /** A failed fsync ends the process, as in a node. */
 const logger: Logger = { log: (level, message) => void (level === 'error' && console.error(message)) }
@@ -75,8 +75,8 @@ const DESCRIPTOR_BYTES = 64 + 32 * REPLICAS_MAX
  * node, with the same options but for `node` and `dataDirectory`, and start them. After a failure no node starts on the
  * directory; repeat the call.
  *
- * @throws HoldfastError INVALID_ARGUMENT, also if the moment is not covered or the directory is not empty; DATA_LOST if
- * the backup is damaged; DISK_FULL; NOT_PERMITTED or UNAVAILABLE for the location.
+ * @throws HoldfastError INVALID_ARGUMENT, also if the moment is not covered or the directory is not empty; DATA_LOSS if
+ * the backup is damaged; DISK_FULL; PERMISSION_DENIED or UNAVAILABLE for the location.
  */
 export async function restoreNode(options: RestoreOptions): Promise<Restored> {
   expectArgument('the options', options, 'an object')
@@ -84,15 +84,15 @@ export async function restoreNode(options: RestoreOptions): Promise<Restored> {
   expectOptions(others, expected)
   const peers = options.peers.map((address) => formatAddress(parseDialled('peers', address)))
   if (peers.length === 0 || new Set(peers).size < peers.length)
-    throw wrongArgument('peers', options.peers, 'one or more addresses, each once')
+    throw invalidArgument('peers', options.peers, 'one or more addresses, each once')
   const { node, name } =
     peers.length === 1 ? { ...options, node: options.node ?? 1, name: options.name ?? newToken() } : options
   if (node === undefined || node > peers.length)
-    throw wrongArgument('node', node, `this node's place among the peers, from 1 to ${peers.length}`)
-  if (name === undefined) throw wrongArgument('name', name, 'a name for the new cluster, the same on all its nodes')
+    throw invalidArgument('node', node, `this node's place among the peers, from 1 to ${peers.length}`)
+  if (name === undefined) throw invalidArgument('name', name, 'a name for the new cluster, the same on all its nodes')
   checkClusterName(name)
   const number = at instanceof Date ? at.getTime() : at === undefined ? 0 : at
-  if (!Number.isSafeInteger(number) || number < 0) throw wrongArgument('at', at, 'a Date or a version')
+  if (!Number.isSafeInteger(number) || number < 0) throw invalidArgument('at', at, 'a Date or a version')
   const point = at === undefined ? null : at instanceof Date ? { ms: at.getTime() } : { version: at }
   const { dataDirectory, location } = options
   // The directory is marked first: else a node that is started after a failure would wait for `init`, as a new one.
@@ -115,7 +115,7 @@ export async function restoreNode(options: RestoreOptions): Promise<Restored> {
 function birthOf(
   { version, steps, picture }: RestorePlan,
   given: { peers: readonly string[]; name: string; replicas: number | null },
-): BirthDocument {
+): BootstrapConfig {
   const hash = (...parts: unknown[]) => createHash('sha256').update(JSON.stringify(parts)).digest('hex').slice(0, 32)
   const cluster = hash(
     given,
@@ -148,7 +148,7 @@ function birthOf(
 interface Filling {
   readonly repository: Repository
   readonly plan: RestorePlan
-  readonly birth: BirthDocument
+  readonly birth: BootstrapConfig
   readonly files: Files
   readonly dataDirectory: string
   readonly node: NodeId

@@ -1,4 +1,4 @@
-import { type Expected, expectOptions } from '../common/base/arguments.js'
+import { type ExpectedType, expectOptions } from '../common/base/arguments.js'
 import type { NodeInfo } from '../common/base/descriptor.js'
 import { HoldfastError } from '../common/base/errors.js'
 import type { NodeId } from '../common/base/ids.js'
@@ -67,7 +67,7 @@ export interface NodeOptions {
   /** Lets anybody do anything without TLS, also outside loopback and in spite of `certs`. Default false. */
   readonly insecure?: boolean
   /** Size of log files; two are created at the first start. Larger batches get larger files. Default 32 MiB. */
-  readonly logSegmentBytes?: number
+  readonly walSegmentBytes?: number
   /** A range that this node leads is split once it takes more mebibytes than this on disk. Default 64. */
   readonly splitMib?: number | undefined
   /**
@@ -118,13 +118,13 @@ const expected = {
   moved: 'true or false or nothing',
   certs: 'a string or nothing',
   insecure: 'true or false or nothing',
-  logSegmentBytes: 'a whole number from 1 or nothing',
+  walSegmentBytes: 'a whole number from 1 or nothing',
   splitMib: 'a whole number from 1 or nothing',
   domains: 'an array of strings or nothing',
   snapshotMib: 'a whole number from 1 or nothing',
   logger: 'an object with a function log',
   fatal: 'a function or nothing',
-} satisfies Readonly<Record<keyof NodeOptions, Expected>>
+} satisfies Readonly<Record<keyof NodeOptions, ExpectedType>>
 
 const CLOSE_GRACE_MS = 1_000
 
@@ -385,8 +385,8 @@ function admit({ store, peers }: OpenNode, request: JoinRequest): Promise<JoinAn
   })
 }
 
-function limitsOf({ logSegmentBytes = limits.logSegmentBytes, splitMib, snapshotMib }: NodeOptions): typeof limits {
+function limitsOf({ walSegmentBytes = limits.walSegmentBytes, splitMib, snapshotMib }: NodeOptions): typeof limits {
   const splitBytes = splitMib === undefined ? limits.splitBytes : splitMib * 2 ** 20
-  const paced = snapshotMib === undefined ? limits.snapshotPacedBytesPerSecond : snapshotMib * 2 ** 20
-  return { ...limits, logSegmentBytes, splitBytes, snapshotPacedBytesPerSecond: paced }
+  const paced = snapshotMib === undefined ? limits.snapshotThrottledBytesPerSecond : snapshotMib * 2 ** 20
+  return { ...limits, walSegmentBytes, splitBytes, snapshotThrottledBytesPerSecond: paced }
 }

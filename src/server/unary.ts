@@ -114,7 +114,7 @@ export class UnaryService implements UnaryHandler {
     const end = request.end === null ? keyspaceSpan(KEYSPACES[namespace]).end! : stored(namespace, request.end)
     principal.demandSpan({ start, end })
     // The usual deadline: if this node is cut off, the caller should soon continue at another one.
-    const call = { signal, deadlineMs: limits.defaultDeadlineMs }
+    const call = { signal, timeout: limits.defaultTimeoutMs }
     for await (const batch of this.client.changes({ start, end, from, keysOnly, ...CHANGES_BATCH }, call)) {
       await principal.identity.renew?.()
       principal.demandSpan({ start, end })
@@ -177,7 +177,7 @@ export class UnaryService implements UnaryHandler {
       limits,
       clock: realClock,
       random: realRandom,
-      defaultDeadlineMs: limits.defaultDeadlineMs,
+      defaultTimeoutMs: limits.defaultTimeoutMs,
       isShared: true,
       newSessionId: (): SessionId => newSessionId(),
     })

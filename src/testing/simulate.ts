@@ -1,4 +1,4 @@
-import { type Expected, expectArgument, expectOptions, wrongArgument } from '../common/base/arguments.js'
+import { type ExpectedType, expectArgument, expectOptions, invalidArgument } from '../common/base/arguments.js'
 import { assert } from '../common/base/assert.js'
 import { HoldfastClient } from '../client/holdfast.js'
 import type { Holdfast } from '../client/types.js'
@@ -107,7 +107,7 @@ export function simulate(options: SimulateOptions): SimulatedCluster {
   expectOptions(options, expected)
   const { faults = 'none' } = options
   if (typeof faults !== 'string') expectPlan(faults)
-  else if (faults !== 'none' && faults !== 'drawn') throw wrongArgument('faults', faults, "'none', 'drawn' or a plan")
+  else if (faults !== 'none' && faults !== 'drawn') throw invalidArgument('faults', faults, "'none', 'drawn' or a plan")
   return new Simulated(options)
 }
 
@@ -117,7 +117,7 @@ const expected = {
   faults: 'a string or an object or nothing',
   faultyMs: 'a number or nothing',
   keepEvents: 'a number or nothing',
-} satisfies Readonly<Record<keyof SimulateOptions, Expected>>
+} satisfies Readonly<Record<keyof SimulateOptions, ExpectedType>>
 
 const CHECK_EVERY_MS = 100
 /** Reading all rows of an app takes a round trip per group, also on slow links. */
@@ -337,7 +337,7 @@ class Simulated implements SimulatedCluster {
 
   #known(node: number): number {
     if (this.nodes.includes(node)) return node
-    throw wrongArgument('the node', node, `one of ${this.nodes.join(', ')}, or 'leader' for a fault`)
+    throw invalidArgument('the node', node, `one of ${this.nodes.join(', ')}, or 'leader' for a fault`)
   }
 
   #throwFound(): void {
@@ -352,7 +352,7 @@ class Simulated implements SimulatedCluster {
 function planOf({ seed, nodes, faults = 'none', faultyMs = 30_000 }: SimulateOptions): FaultPlan {
   if (typeof faults !== 'string') {
     if (nodes === undefined || nodes === faults.nodes) return faults
-    throw wrongArgument('nodes', nodes, `${faults.nodes}, as in the plan`)
+    throw invalidArgument('nodes', nodes, `${faults.nodes}, as in the plan`)
   }
   const bounds = {
     fromMs: FROM_MS,

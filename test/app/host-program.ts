@@ -13,6 +13,6 @@ const Spinner = entity(
 
 const [endpoints, app, watchdogMs] = process.argv.slice(2) as [string, string, string]
 process.on('disconnect', () => process.exit())
-const db = await connect({ endpoints, deadlineMs: 60_000 })
+const db = await connect({ endpoints, timeout: 60_000 })
 await open(db, { app, runs: [List, Spinner], watchdogMs: Number(watchdogMs) })
 process.send!('ready')

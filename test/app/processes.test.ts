@@ -68,7 +68,7 @@ describe('a host process', () => {
 
   it('listens outside loopback only if told that this is insecure', async () => {
     const opened = open(cluster.db, { app: 'far', runs: [List], listen: '192.0.2.1:7900' })
-    expect(await errorOf(opened)).toMatch(/^NOT_PERMITTED: .*say insecure: true/)
+    expect(await errorOf(opened)).toMatch(/^PERMISSION_DENIED: .*say insecure: true/)
   })
 })
 

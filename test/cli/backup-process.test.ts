@@ -21,7 +21,7 @@ async function stage(options: Parameters<typeof ProcessCluster.start>[0]) {
     ...options,
     onMade: (made) => onTestFinished(() => made.stop()),
   })
-  const db = await cluster.connect({ deadlineMs: 60_000 })
+  const db = await cluster.connect({ timeout: 60_000 })
   onTestFinished(() => db.close())
   return { folder, cluster, db }
 }
@@ -42,12 +42,12 @@ it('a cluster with TLS comes back on other nodes as of a moment, with its users,
   const { folder, cluster, db } = await stage({ hasTls: true, splitAt: ['h', 'q'] })
   const [location, certs] = [join(folder, 'backups'), cluster.certs!]
   const asRoot = ['--certs', join(certs, 'user-root'), '--deadline', '60000']
-  const ann = { certs: join(certs, 'client'), user: 'ann', secret: 'a secret of ann' }
-  await db.access.putRole('saver', ['backup'])
-  await db.access.putUser('ann', { roles: ['saver'], secret: ann.secret })
+  const ann = { certs: join(certs, 'client'), user: 'ann', password: 'a secret of ann' }
+  await db.auth.putRole('saver', ['backup'])
+  await db.auth.putUser('ann', { roles: ['saver'], password: ann.password })
   await db.put([['$app'], 'shop'], null)
   await db.put('a', 1)
-  const env = { ...process.env, HOLDFAST_CERTS: ann.certs, HOLDFAST_USER: ann.user, HOLDFAST_SECRET: ann.secret }
+  const env = { ...process.env, HOLDFAST_CERTS: ann.certs, HOLDFAST_USER: ann.user, HOLDFAST_PASSWORD: ann.password }
   const follower = new Spawned(['backup', location, '--every', '1s', '-e', cluster.endpoints.join()], { env })
   onTestFinished(async () => void (await follower.stop('SIGKILL')))
   await follower.until(/full backup of 3 rows/)
@@ -91,14 +91,14 @@ it('a cluster with TLS comes back on other nodes as of a moment, with its users,
   )
   for (const node of nodes) node.start()
   const [there, asAnn] = [
-    await second.connect({ deadlineMs: 120_000 }),
-    await second.connect({ ...ann, deadlineMs: 120_000 }),
+    await second.connect({ timeout: 120_000 }),
+    await second.connect({ ...ann, timeout: 120_000 }),
   ]
   onTestFinished(async () => void (await Promise.all([there.close(), asAnn.close()])))
   expect(await all(asAnn)).toEqual(expected)
   expect((await there.put('a', 'new', { ifVersion: expected[0]!.version })).version).toBeGreaterThan(accident)
-  const { token } = await asAnn.access.login()
-  const withToken = connect({ endpoints: cluster.endpoints, certs: ann.certs, token, deadlineMs: 60_000 })
+  const { token } = await asAnn.auth.login()
+  const withToken = connect({ endpoints: cluster.endpoints, certs: ann.certs, token, timeout: 60_000 })
   await expect(withToken).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
   const at = ['-e', second.endpoints.join(), ...asRoot]
   expect(await holdfastOnce('backup', location, ...at)).toMatchObject({
@@ -166,7 +166,7 @@ if (isFullVolume) {
       'off',
     ])
     onTestFinished(async () => void (await node.stop('SIGKILL')))
-    const there = await connect({ endpoints: listen!, deadlineMs: 120_000 })
+    const there = await connect({ endpoints: listen!, timeout: 120_000 })
     onTestFinished(() => there.close())
     expect(await all(there)).toEqual(await all(db))
   })

@@ -160,7 +160,7 @@ describe('get, put and del', () => {
 describe('a failed call', () => {
   it.each([
     ['UNAVAILABLE', 3],
-    ['DEADLINE', 3],
+    ['DEADLINE_EXCEEDED', 3],
     ['OUTCOME_UNKNOWN', 4],
     ['CROSSES_RANGES', 5],
     ['TOO_LARGE', 2],
@@ -200,7 +200,7 @@ describe('scan', () => {
       ['b/2', 'b/1'],
     ],
     [['--limit', '1'], ['a']],
-    [['--namespace', 'tuple'], [['t', 1]]],
+    [['--key-type', 'tuple'], [['t', 1]]],
     [['--prefix', '["t"]'], [['t', 1]]],
   ])('%j', async (argv, keys) => {
     expect(keysOf((await cli.run(['scan', '--json', ...argv])).json)).toEqual(keys)
@@ -221,7 +221,7 @@ describe('scan', () => {
 
   it('says which span it searched if it found nothing', async () => {
     const { exit, out, err } = await cli.run(['scan', '--prefix', 'x'])
-    expect([exit, out, err]).toEqual([0, '', 'no string keys found (for tuple keys use --namespace tuple)\n'])
+    expect([exit, out, err]).toEqual([0, '', 'no string keys found (for tuple keys use --key-type tuple)\n'])
   })
 
   it('never prints control characters of a value to the terminal', async () => {
@@ -264,7 +264,7 @@ describe('the cluster', () => {
       { range: 2, to: 1 },
     ])
     expect(await cli.run(['transfer', '2', 'three'])).toMatchObject({ exit: 2 })
-    cli.cluster.transfer = () => Promise.reject(new HoldfastError('OUTCOME_UNKNOWN', 'node 3 has not taken the lead'))
+    cli.cluster.transferLeader = () => Promise.reject(new HoldfastError('OUTCOME_UNKNOWN', 'node 3 has not taken the lead'))
     const late = await cli.run(['transfer', '2', '3'])
     expect(late).toMatchObject({ exit: 4, out: '', err: 'error: node 3 has not taken the lead (OUTCOME_UNKNOWN)\n' })
   })
@@ -293,7 +293,7 @@ describe('the cluster', () => {
     expect(cli.inits).toEqual([
       {
         addresses: ['h:1'],
-        options: { replicas: 1, splitAt: ['g', 'n', ['u', 5]], deadlineMs: 30_000 },
+        options: { replicas: 1, splitAt: ['g', 'n', ['u', 5]], timeout: 30_000 },
       },
     ])
   })
@@ -301,7 +301,7 @@ describe('the cluster', () => {
   it('init says which requested options were not used, and that a single node has no other copy', async () => {
     expect(await cli.run(['init'])).toMatchObject({ out: 'cluster c0ffee with 2 nodes\n', err: '' })
     const { born } = cli
-    cli.born = { ...born, made: false }
+    cli.born = { ...born, created: false }
     expect((await cli.run(['init'])).err).toBe('the cluster already existed\n')
     expect((await cli.run(['init', '--replicas', '2', '--split-at', 'm'])).err).toBe(
       'the cluster already existed, so --replicas and --split-at had no effect\n',
@@ -345,7 +345,7 @@ describe('the latencies of a bench', () => {
     const put = cli.cluster.put.bind(cli.cluster)
     let calls = 0
     cli.cluster.put = (...asked) =>
-      ++calls % 10 === 0 ? Promise.reject(new HoldfastError('DEADLINE', 'late')) : put(...asked)
+      ++calls % 10 === 0 ? Promise.reject(new HoldfastError('DEADLINE_EXCEEDED', 'late')) : put(...asked)
     const { json } = await cli.run(['bench', '--count', '100', '--deadline', '60000', '--json'])
     expect(json).toMatchObject([{ done: 90, failed: 10, p99Ms: 60_000, maxMs: 60_000 }])
     expect((json[0] as { p50Ms: number }).p50Ms).toBeLessThan(60_000)

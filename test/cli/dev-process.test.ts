@@ -135,7 +135,7 @@ describe.sequential('holdfast dev', () => {
     expect((await at('import', file)).code).toBe(0)
     await running.until(/the data was split into 4 ranges/)
     await eventually(async () => (await status()).ranges.length === 5)
-    const exported = await at('export', '--namespace', 'tuple')
+    const exported = await at('export', '--key-type', 'tuple')
     expect(exported.out.trim().split('\n')).toHaveLength(2_000)
   })
 

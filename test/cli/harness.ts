@@ -21,7 +21,7 @@ export class Harness {
   env: Record<string, string> = {}
   inputIsTty = false
   /** The result of `init`. */
-  born: InitResult = { cluster: 'c0ffee', nodes: [FIRST, { ...FIRST, node: 2 }], made: true }
+  born: InitResult = { cluster: 'c0ffee', nodes: [FIRST, { ...FIRST, node: 2 }], created: true }
   readonly #connect: Context['connect']
 
   /** `connect`: to a real cluster instead. */

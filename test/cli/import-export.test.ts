@@ -92,7 +92,7 @@ describe('export and import', () => {
   it('export one namespace into a file', async () => {
     await cli.run(['import', rowsFile(VALUES)])
     const file = join(folder, 'out.jsonl')
-    expect((await cli.run(['export', '--namespace', 'raw', '-o', file])).exit).toBe(0)
+    expect((await cli.run(['export', '--key-type', 'raw', '-o', file])).exit).toBe(0)
     expect(readFileSync(file, 'utf8').trim().split('\n')).toHaveLength(3)
   })
 

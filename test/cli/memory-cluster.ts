@@ -4,7 +4,7 @@ import { entryOf } from '../../src/client/data/entries.js'
 import { encodeKey } from '../../src/client/data/keys.js'
 import { encodeValue } from '../../src/client/data/values.js'
 import type {
-  ClusterCalls,
+  ClusterApi,
   ClusterStatus,
   ConditionOptions,
   DeleteOptions,
@@ -18,8 +18,8 @@ import type {
 import { storedSpan } from '../../src/client/scans/spans.js'
 import type { Row } from '../../src/common/protocol/rows.js'
 
-type Cluster = Pick<Holdfast, 'put' | 'get' | 'getEntry' | 'delete' | 'add' | 'scan' | 'cluster' | 'close'> &
-  ClusterCalls
+type Cluster = Pick<Holdfast, 'put' | 'get' | 'getEntry' | 'delete' | 'increment' | 'scan' | 'cluster' | 'close'> &
+  ClusterApi
 
 const NODE = { peerAddress: '127.0.0.1:7500', pid: 100, replicas: 2, leaders: 2, uptimeMs: 1 }
 
@@ -47,7 +47,7 @@ export class MemoryCluster implements Cluster {
     this.#check(stored, options)
     this.#version += 1
     const codec = options.codec ?? 'msgpack'
-    const bytes = encodeValue(value, options.asStored === true ? 'bytes' : codec)
+    const bytes = encodeValue(value, options.raw === true ? 'bytes' : codec)
     this.rows.set(stored, { key: stored, value: bytes, version: this.#version as Version, codec })
     return { version: this.#version }
   }
@@ -75,7 +75,7 @@ export class MemoryCluster implements Cluster {
     return { deleted: this.rows.delete(stored), version: this.#version }
   }
 
-  async add(key: KeyInput, by = 1): Promise<number> {
+  async increment(key: KeyInput, by = 1): Promise<number> {
     const sum = ((await this.get<number>(key)) ?? 0) + by
     await this.put(key, sum)
     return sum
@@ -96,7 +96,7 @@ export class MemoryCluster implements Cluster {
     return { range: 2 + this.splits.length }
   }
 
-  async transfer(what: { readonly range: number; readonly to: number }): Promise<void> {
+  async transferLeader(what: { readonly range: number; readonly to: number }): Promise<void> {
     this.transfers.push(what)
   }
 

@@ -27,7 +27,7 @@ it('a cluster that has lost two of three nodes is recovered, keeps them out, and
 
   await Promise.all([0, 1, 2].map((at) => start(at).until(/"msg":"ready"/)))
   await initCluster([client(0)], {})
-  const db = await connect({ endpoints: [client(0)], deadlineMs: 30_000 })
+  const db = await connect({ endpoints: [client(0)], timeout: 30_000 })
   onTestFinished(() => db.close())
   await running[2]!.until(/"msg":"serving"/)
   await running[2]!.stop('SIGKILL')

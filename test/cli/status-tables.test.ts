@@ -37,17 +37,17 @@ test('the summary says that ranges are missing of which no replica answers', () 
   expect(saysSo()).toBe(true)
 })
 
-test('a cluster with problems is not called settled, and a list that was cut is not taken for all', () => {
+test('a cluster with problems is not called balanced, and a list that was cut is not taken for all', () => {
   const settings = { replicas: 3, deadAfterMs: 5_000, paused: false }
-  const line = (length: number, health: 'quiet' | 'dead' = 'dead') =>
+  const line = (length: number, health: 'suspect' | 'dead' = 'dead') =>
     describePlacement({
       settings,
-      settled: true,
-      open: [],
+      balanced: true,
+      running: [],
       problems: Array(length),
       nodes: [{ id: 3, health, replicas: 1 }],
     })
-  expect(line(1, 'quiet')).toContain('waiting until node 3 is back or counts as dead')
+  expect(line(1, 'suspect')).toContain('waiting until node 3 is back or counts as dead')
   expect(line(1)).toMatch(/^1 range with problems, no move is possible now;/)
   expect(line(1_000)).toMatch(/^1000 ranges or more/)
 })

@@ -1,22 +1,22 @@
 import { expect, it } from 'vitest'
-import type { ChangeBatch, ChangesOptions } from '../../src/client/index.js'
+import type { ChangeBatch, WatchOptions } from '../../src/client/index.js'
 import { Harness } from './harness.js'
 
 const batches: ChangeBatch[] = [
   {
     changes: [{ key: 'a', value: Buffer.from('x'), codec: 'utf8', version: 7, deleted: false }],
-    token: 't1',
+    cursor: 't1',
     snapshot: true,
   },
-  { changes: [], token: 't2', snapshot: false },
-  { changes: [{ key: ['a', 1], version: 8, deleted: true }], token: 't3', snapshot: false },
+  { changes: [], cursor: 't2', snapshot: false },
+  { changes: [{ key: ['a', 1], version: 8, deleted: true }], cursor: 't3', snapshot: false },
 ]
 
 async function watch(...args: string[]) {
   const harness = new Harness()
-  const asked: ChangesOptions[] = []
+  const asked: WatchOptions[] = []
   Object.assign(harness.cluster, {
-    async *changes(options: ChangesOptions) {
+    async *changes(options: WatchOptions) {
       asked.push(options)
       yield* batches
     },
@@ -34,7 +34,7 @@ it('holdfast watch prints a line for each change', async () => {
 
 it('holdfast watch --json prints each token behind its changes', async () => {
   const { ran, asked } = await watch('--json', '--from', 't0')
-  expect(asked).toMatchObject([{ namespace: 'all', from: 't0' }])
+  expect(asked).toMatchObject([{ keyType: 'all', from: 't0' }])
   expect(ran.json).toEqual([
     { key: 'a', value: 'x', version: 7, codec: 'utf8' },
     { token: 't1' },

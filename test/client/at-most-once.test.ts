@@ -23,18 +23,18 @@ const afterRefusals: Record<ErrorCode, Ending> = {
   INVALID_ARGUMENT: definite('INVALID_ARGUMENT'),
   OVERLOADED: definite('OVERLOADED'),
   DISK_FULL: definite('DISK_FULL'),
-  DATA_LOST: definite('DATA_LOST'),
+  DATA_LOSS: definite('DATA_LOSS'),
   UNAVAILABLE: definite('UNAVAILABLE'),
-  DEADLINE: definite('DEADLINE'),
+  DEADLINE_EXCEEDED: definite('DEADLINE_EXCEEDED'),
   OUTCOME_UNKNOWN: unknown,
   SESSION_EXPIRED: definite('UNAVAILABLE'),
-  BELOW_FLOOR: definite('BELOW_FLOOR'),
+  COMPACTED: definite('COMPACTED'),
   WRONG_CLUSTER: definite('WRONG_CLUSTER'),
-  VERSION_TOO_FAR: definite('VERSION_TOO_FAR'),
+  CLOCK_SKEW: definite('CLOCK_SKEW'),
   UNAUTHENTICATED: definite('UNAUTHENTICATED'),
-  NOT_PERMITTED: definite('NOT_PERMITTED'),
+  PERMISSION_DENIED: definite('PERMISSION_DENIED'),
   COMMAND_FAILED: definite('COMMAND_FAILED'),
-  PARKED: definite('PARKED'),
+  SUSPENDED: definite('SUSPENDED'),
   CANCELLED: definite('CANCELLED'),
   INTERNAL: { code: 'INTERNAL', mayHaveBeenApplied: true },
 }
@@ -199,31 +199,31 @@ describe('the outcome of a write', () => {
 describe('deadlines and signals', () => {
   it('a read whose last attempt gets no answer ends with the error of the attempt before', async () => {
     const cluster = new FakeCluster({ nodes: 1 })
-    const read = outcomeOf(cluster.core.get([raw('a')], { deadlineMs: 300 }))
+    const read = outcomeOf(cluster.core.get([raw('a')], { timeout: 300 }))
     cluster.turn()
     cluster.node(1).takeOne('get').refuse('NOT_LEADER', { message: 'the state is lost' })
     cluster.clock.advance(400)
     await settled()
     expect(read.error).toMatchObject({
-      ...definite('DEADLINE'),
+      ...definite('DEADLINE_EXCEEDED'),
       message: 'node-1:7400 did not answer before the deadline; before that: the state is lost',
     })
   })
 
-  it('a read without any answer ends with DEADLINE, at most 4 ms late', async () => {
+  it('a read without any answer ends with DEADLINE_EXCEEDED, at most 4 ms late', async () => {
     const cluster = new FakeCluster({ nodes: 1 })
-    const read = outcomeOf(cluster.core.get([raw('a')], { deadlineMs: 400 }))
+    const read = outcomeOf(cluster.core.get([raw('a')], { timeout: 400 }))
     cluster.clock.advance(399)
     await settled()
     expect(read.error).toBeUndefined()
     cluster.clock.advance(5)
     await settled()
-    expect(read.error).toMatchObject(definite('DEADLINE'))
+    expect(read.error).toMatchObject(definite('DEADLINE_EXCEEDED'))
   })
 
   it('every request contains the remaining time of its caller', () => {
     const cluster = new FakeCluster()
-    cluster.write(raw('a'), { deadlineMs: 2_000 })
+    cluster.write(raw('a'), { timeout: 2_000 })
     cluster.turn()
     const first = cluster.node(1).takeOne('write')
     expect(first.request.deadlineMs).toBe(2_000)
@@ -235,12 +235,12 @@ describe('deadlines and signals', () => {
     expect(left).toBeLessThanOrEqual(1_700)
   })
 
-  it.each([0, -1, Number.NaN, 600_001])('a deadline of %d ms is refused with its value', async (deadlineMs) => {
-    const written = new FakeCluster().write(raw('a'), { deadlineMs })
+  it.each([0, -1, Number.NaN, 600_001])('a deadline of %d ms is refused with its value', async (timeout) => {
+    const written = new FakeCluster().write(raw('a'), { timeout })
     await settled()
     expect(written.error).toMatchObject({
       code: 'INVALID_ARGUMENT',
-      message: expect.stringContaining(String(deadlineMs)),
+      message: expect.stringContaining(String(timeout)),
     })
   })
 

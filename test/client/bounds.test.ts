@@ -100,8 +100,8 @@ describe('waiting for a free slot', () => {
 describe('a deadline', () => {
   it('is not further in the future than allowed', async () => {
     const cluster = new FakeCluster()
-    const deadlineMs = limits.deadlineMsMax + 1
-    await expect(cluster.core.get([raw('a')], { deadlineMs })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+    const timeout = limits.timeoutMsMax + 1
+    await expect(cluster.core.get([raw('a')], { timeout })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
   })
 })
 

@@ -180,13 +180,13 @@ describe('writes of one key whose callers do not wait', () => {
     cluster.write()
     cluster.turn()
     writesAt(cluster, 1)
-    const second = cluster.write(raw('a'), { deadlineMs: 50 })
+    const second = cluster.write(raw('a'), { timeout: 50 })
     cluster.turn()
     writesAt(cluster, 1)[0]!.refuse('OUT_OF_ORDER')
     cluster.clock.advance(100)
     await settled()
     expect(second.error).toMatchObject({
-      code: 'DEADLINE',
+      code: 'DEADLINE_EXCEEDED',
       message: expect.stringContaining('an earlier write of the same key'),
     })
   })

@@ -7,7 +7,7 @@ describe('the consistency of a read', () => {
     expect(weakReadOf({ consistency: 'linearizable' })).toBeUndefined()
     expect(weakReadOf({ consistency: 'leaderLease' })).toEqual({ kind: 'leaderLease' })
     expect(weakReadOf({ consistency: 'follower' })).toEqual({ kind: 'follower' })
-    expect(weakReadOf({ consistency: 'stale', maxStaleMs: 0 })).toEqual({ kind: 'stale', maxStaleMs: 0 })
+    expect(weakReadOf({ consistency: 'stale', maxStaleness: 0 })).toEqual({ kind: 'stale', maxStaleMs: 0 })
   })
 
   it.each([

@@ -14,7 +14,7 @@ import type {
 } from '../../src/common/base/ids.js'
 import { KEYSPACES, storedKey } from '../../src/common/base/keyspace.js'
 import { limits } from '../../src/common/base/limits.js'
-import { type CallOptions, ClientCore } from '../../src/client/core.js'
+import { type CoreCallOptions, ClientCore } from '../../src/client/core.js'
 import type { ClientConnection, ConnectionEvents, Connector } from '../../src/common/grpc/connector-port.js'
 import type { Reply, ReplyError, Request, ServerHello } from '../../src/common/protocol/requests.js'
 import type { Route } from '../../src/common/protocol/routes.js'
@@ -235,7 +235,7 @@ export class FakeCluster implements Connector {
       endpoints: options.endpoints ?? this.nodes.map((node) => this.addressOf(node)),
       clock: this.clock,
       random: steadyRandom,
-      defaultDeadlineMs: 5_000,
+      defaultTimeoutMs: 5_000,
       newSessionId: () => 'session-1'.padEnd(22, '_') as SessionId,
     })
   }
@@ -306,7 +306,7 @@ export class FakeCluster implements Connector {
     this.clock.turn()
   }
 
-  write(key = raw('a'), call: CallOptions = {}): Outcome<{ version: Version; results: readonly WriteResult[] }> {
+  write(key = raw('a'), call: CoreCallOptions = {}): Outcome<{ version: Version; results: readonly WriteResult[] }> {
     const value = Uint8Array.of(1)
     return outcomeOf(
       this.core.write(

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { endpointsOf, withNextStep } from '../../src/client/connect.js'
-import { ConditionFailed } from '../../src/client/data/conditions.js'
+import { ConditionFailedError } from '../../src/client/data/conditions.js'
 import { HoldfastClient } from '../../src/client/holdfast.js'
 import type { BatchOperation, Entry, Holdfast, ScanOptions } from '../../src/client/types.js'
 import type { Codec } from '../../src/common/protocol/codecs.js'
@@ -71,8 +71,8 @@ describe('put, get, delete', () => {
     const { db, run } = setUp()
     await expect(db.put('', 1)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
     await expect(db.put('a', undefined)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
-    await expect(run(db.add('a', undefined))).rejects.toThrow('by is undefined; expected an integer')
-    await expect(run(db.add('a', '1' as never))).rejects.toThrow('by is "1"; expected an integer')
+    await expect(run(db.increment('a', undefined))).rejects.toThrow('by is undefined; expected an integer')
+    await expect(run(db.increment('a', '1' as never))).rejects.toThrow('by is "1"; expected an integer')
     await expect(db.put('a', new Uint8Array(2 ** 20 + 1), { codec: 'bytes' })).rejects.toMatchObject({
       code: 'TOO_LARGE',
       message: expect.stringMatching(/1048577.*1048576/),
@@ -84,14 +84,14 @@ describe('put, get, delete', () => {
 })
 
 describe('values written by other languages', () => {
-  const asStored = true
+  const raw = true
   const broken = Buffer.from('{not json')
 
   it("that can't be decoded are returned as bytes or refused with their key, and do not affect others", async () => {
     const { db, run } = setUp()
     await run(db.put('a', 1))
-    await run(db.put('b', broken, { codec: 'json', asStored }))
-    await run(db.put('c', Uint8Array.of(0xff), { codec: 'utf8', asStored }))
+    await run(db.put('b', broken, { codec: 'json', raw }))
+    await run(db.put('c', Uint8Array.of(0xff), { codec: 'utf8', raw }))
     const value = new Uint8Array(broken)
     expect(await run(all(db.scan()))).toMatchObject([
       { key: 'a', value: 1, codec: 'msgpack' },
@@ -99,12 +99,12 @@ describe('values written by other languages', () => {
       { key: 'c', value: Uint8Array.of(0xff), codec: 'bytes' },
     ])
     expect(await run(db.getEntry('b'))).toMatchObject({ value, codec: 'bytes' })
-    expect(await run(db.getEntry('b', { asStored }))).toMatchObject({ value, codec: 'json' })
+    expect(await run(db.getEntry('b', { raw }))).toMatchObject({ value, codec: 'json' })
     await expect(run(db.getMany(['a', 'b']))).rejects.toThrow(/the key "b": .*is not json.*getEntry returns its bytes/)
-    await expect(run(db.put('b', 1, { ifAbsent: true, wantCurrent: true }))).rejects.toMatchObject({
+    await expect(run(db.put('b', 1, { ifAbsent: true, returnCurrent: true }))).rejects.toMatchObject({
       current: { value },
     })
-    await run(db.put('b', broken, { codec: 'json', asStored, ifValue: broken }))
+    await run(db.put('b', broken, { codec: 'json', raw, ifValue: broken }))
   })
 
   it('under an invalid tuple key can be found, read and deleted by the key that a scan returns', async () => {
@@ -112,7 +112,7 @@ describe('values written by other languages', () => {
     const key = { $stored: Buffer.from('\0\0\0\x11?', 'latin1').toString('base64') }
     await run(db.put(key, 1))
     await run(db.put(['a'], 2))
-    const [first, second] = await run(all(db.scan({ namespace: 'tuple' })))
+    const [first, second] = await run(all(db.scan({ keyType: 'tuple' })))
     expect([first, second]).toMatchObject([{ key: ['a'] }, { key }])
     expect(await run(db.get(second!.key))).toBe(1)
     expect(await run(db.delete(second!.key))).toMatchObject({ deleted: true })
@@ -128,9 +128,9 @@ describe('conditions', () => {
     const { version } = await run(db.put('a', 1, { ifAbsent: true }))
     const next = await run(db.put('a', 2, { ifVersion: version }))
     await run(db.put('a', 3, { ifValue: 2 }))
-    await expect(run(db.put('a', 4, { ifAbsent: true }))).rejects.toBeInstanceOf(ConditionFailed)
-    await expect(run(db.put('a', 4, { ifVersion: next.version }))).rejects.toBeInstanceOf(ConditionFailed)
-    await expect(run(db.delete('a', { ifValue: 2 }))).rejects.toBeInstanceOf(ConditionFailed)
+    await expect(run(db.put('a', 4, { ifAbsent: true }))).rejects.toBeInstanceOf(ConditionFailedError)
+    await expect(run(db.put('a', 4, { ifVersion: next.version }))).rejects.toBeInstanceOf(ConditionFailedError)
+    await expect(run(db.delete('a', { ifValue: 2 }))).rejects.toBeInstanceOf(ConditionFailedError)
     expect(await run(db.get('a'))).toBe(3)
     await run(db.put('b', 1, { ifVersion: 0 }))
   })
@@ -144,10 +144,10 @@ describe('conditions', () => {
       current: { version },
       failed: [{ key: ['a'], version }],
     })
-    await expect(run(db.put(['a'], 2, { ifVersion: 7, wantCurrent: true }))).rejects.toMatchObject({
+    await expect(run(db.put(['a'], 2, { ifVersion: 7, returnCurrent: true }))).rejects.toMatchObject({
       current: { version, value: 'now' },
     })
-    await expect(run(db.put('none', 2, { ifVersion: 7, wantCurrent: true }))).rejects.toMatchObject({
+    await expect(run(db.put('none', 2, { ifVersion: 7, returnCurrent: true }))).rejects.toMatchObject({
       current: { version: 0 },
     })
   })
@@ -173,7 +173,7 @@ describe('batch', () => {
           { check: 'b', ifVersion: 3 },
           { check: 'a', ifValue: 9 },
         ],
-        { wantCurrent: true },
+        { returnCurrent: true },
       ),
     )
     await expect(refused).rejects.toMatchObject({
@@ -231,8 +231,8 @@ describe('scan', () => {
     [{ limit: 3 }, ['a', 'b', 'ba']],
     [{ limit: 3, reverse: true }, ['d', 'c', 'ba']],
     [{ start: 'b', end: 'b' }, []],
-    [{ namespace: 'tuple' }, [['u', 1], ['u', 2], ['v']]],
-    [{ namespace: 'all', reverse: true, limit: 4 }, [['v'], ['u', 2], ['u', 1], 'd']],
+    [{ keyType: 'tuple' }, [['u', 1], ['u', 2], ['v']]],
+    [{ keyType: 'all', reverse: true, limit: 4 }, [['v'], ['u', 2], ['u', 1], 'd']],
     [
       { prefix: ['u'] },
       [
@@ -297,10 +297,10 @@ describe('ranges', () => {
     const { cluster, db, run } = setUp()
     await run(db.cluster.split('m'))
     cluster.routes = cluster.truth
-    await run(db.cluster.transfer({ range: 3, to: 2 }))
+    await run(db.cluster.transferLeader({ range: 3, to: 2 }))
     expect(cluster.executed.at(-1)).toMatchObject({ kind: 'transfer', range: 3, to: 2 })
     expect(cluster.truth.map(({ leader }) => leader)).toEqual([1, 2])
-    await run(db.cluster.transfer({ range: 3, to: 1 }))
+    await run(db.cluster.transferLeader({ range: 3, to: 1 }))
     expect(cluster.truth.map(({ leader }) => leader)).toEqual([1, 1])
   })
 
@@ -314,26 +314,26 @@ describe('ranges', () => {
         return answer(arrival)
       }
     }
-    await run(db.cluster.transfer({ range: 2, to: 2 }))
+    await run(db.cluster.transferLeader({ range: 2, to: 2 }))
     const first = listings
-    for (const to of [1, 2, 1]) await run(db.cluster.transfer({ range: 2, to }))
+    for (const to of [1, 2, 1]) await run(db.cluster.transferLeader({ range: 2, to }))
     expect([first > 0, listings]).toEqual([true, first])
   })
 
   it('transfer of an unknown range is refused with its id', async () => {
     const { cluster, db, run } = setUp()
-    await expect(run(db.cluster.transfer({ range: 9, to: 1 }))).rejects.toMatchObject({
+    await expect(run(db.cluster.transferLeader({ range: 9, to: 1 }))).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
       message: 'there is no range 9',
     })
-    await expect(run(db.cluster.transfer({ range: 1.5, to: 1 }))).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+    await expect(run(db.cluster.transferLeader({ range: 1.5, to: 1 }))).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
     expect(cluster.executed).toEqual([])
   })
 
   it('transfer of an unknown range is not certainly refused while a node does not answer', async () => {
     const { cluster, db, run } = setUp()
     cluster.node(2).mode = 'refuse'
-    const refused = run(db.cluster.transfer({ range: 9, to: 1 }, { deadlineMs: 500 }))
+    const refused = run(db.cluster.transferLeader({ range: 9, to: 1 }, { timeout: 500 }))
     await expect(refused).rejects.toMatchObject({ code: 'UNAVAILABLE', mayHaveBeenApplied: false })
     await expect(refused).rejects.toThrow(/no node that answers knows range 9: .*node-2:7400/)
   })
@@ -350,14 +350,14 @@ describe('ranges', () => {
       cluster.routes = told
       return isTaken
     }
-    await run(db.cluster.transfer({ range: 3, to: 2 }))
+    await run(db.cluster.transferLeader({ range: 3, to: 2 }))
     expect(cluster.executed.at(-1)).toMatchObject({ kind: 'transfer', range: 3, to: 2 })
   })
 
   it('transfer finds a range without a route on the node that has it', async () => {
     const { cluster, db, run } = setUp()
     cluster.cut(raw('m'), 1)
-    await run(db.cluster.transfer({ range: 3, to: 2 }))
+    await run(db.cluster.transferLeader({ range: 3, to: 2 }))
     expect(cluster.executed.at(-1)).toMatchObject({ kind: 'transfer', range: 3, to: 2 })
   })
 

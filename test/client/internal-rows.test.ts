@@ -27,8 +27,8 @@ it.each([false, true])("a scan skips the rows of apps and none of the user's (sp
   withRows(async (db) => {
     if (isSplit) await db.cluster.split(keys.hosts('zoo'))
     for (let limit = 1; limit <= userKeys.length + 1; limit++) {
-      expect(await scanKeys(db, { namespace: 'all', limit })).toEqual(userKeys.slice(0, limit))
-      const descending = await scanKeys(db, { namespace: 'all', limit, reverse: true })
+      expect(await scanKeys(db, { keyType: 'all', limit })).toEqual(userKeys.slice(0, limit))
+      const descending = await scanKeys(db, { keyType: 'all', limit, reverse: true })
       expect(descending).toEqual(userKeys.toReversed().slice(0, limit))
     }
   }),
@@ -36,7 +36,7 @@ it.each([false, true])("a scan skips the rows of apps and none of the user's (sp
 
 it('a scan returns the rows of apps with includeInternal, or if it selects nothing else', () =>
   withRows(async (db) => {
-    const all = await scanKeys(db, { namespace: 'all', includeInternal: true })
+    const all = await scanKeys(db, { keyType: 'all', includeInternal: true })
     expect(all).toEqual(userKeys.slice(0, 3).concat(appKeys as never, userKeys.slice(3)))
     expect(await scanKeys(db, { prefix: keys.hosts('shop') })).toEqual(appKeys.slice(1, 3))
   }))
@@ -44,7 +44,7 @@ it('a scan returns the rows of apps with includeInternal, or if it selects nothi
 it.each([false, true])('a watch reports the rows of apps only on request (includeInternal: %s)', (includeInternal) =>
   withRows(async (db) => {
     const seen: unknown[] = []
-    for await (const batch of db.changes({ namespace: 'all', from: { snapshot: true }, includeInternal })) {
+    for await (const batch of db.watch({ keyType: 'all', from: { snapshot: true }, includeInternal })) {
       if (seen.length === 0) for (const key of [keys.apps('zoo'), 'last']) await db.put(key, 1)
       seen.push(...batch.changes.map(({ key }) => key))
       if (seen.includes('last')) break

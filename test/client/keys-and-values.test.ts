@@ -64,7 +64,7 @@ describe('keys', () => {
     expect(keyToJson([Number.NEGATIVE_INFINITY])).toEqual([{ $number: '-Infinity' }])
   })
 
-  it('the bounds of ranges have JSON forms too: open is null, and the start of a namespace is an empty key', () => {
+  it('the bounds of ranges have JSON forms too: open is null, and the start of a keyType is an empty key', () => {
     expect(boundToJson(null)).toBeNull()
     expect(boundToJson('' as Key)).toBeNull()
     expect(boundToJson(META_SPAN.end)).toBe('')
@@ -121,20 +121,20 @@ describe('spans', () => {
     expect(within({ prefix: ['a'] }, ['ab'])).toBe(false)
   })
 
-  it('without bounds it is a whole namespace', () => {
+  it('without bounds it is a whole keyType', () => {
     expect(within({}, 'a')).toBe(true)
     expect(within({}, ['a'])).toBe(false)
-    expect(within({ namespace: 'tuple' }, ['a'])).toBe(true)
+    expect(within({ keyType: 'tuple' }, ['a'])).toBe(true)
     expect(within({ prefix: [] }, ['a'])).toBe(true)
     expect(within({ prefix: '' }, 'a')).toBe(true)
   })
 
   it.each([
     [{ start: 'b', end: 'a' }, /reversed.*"b".*"a"/],
-    [{ start: 'a', end: ['b'] }, /two namespaces/],
-    [{ start: 'a', namespace: 'tuple' }, /two namespaces/],
+    [{ start: 'a', end: ['b'] }, /two keyTypes/],
+    [{ start: 'a', keyType: 'tuple' }, /two keyTypes/],
     [{ prefix: 'a', start: 'a' }, /prefix.*start or end/],
-    [{ namespace: 'other' }, /namespace is "other"/],
+    [{ keyType: 'other' }, /keyType is "other"/],
   ])('%j is refused by name', (options, message) => {
     expect(() => storedSpan(options as Parameters<typeof storedSpan>[0])).toThrow(message)
   })

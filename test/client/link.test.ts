@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { limits } from '../../src/common/base/limits.js'
-import { TimerWheel } from '../../src/common/base/wheel.js'
+import { TimerWheel } from '../../src/common/base/timer-wheel.js'
 import type { Connector } from '../../src/common/grpc/connector-port.js'
 import { type LinkOwner, NodeLink } from '../../src/client/routing/link.js'
 import { FakeClock, steadyRandom } from './fake-clock.js'

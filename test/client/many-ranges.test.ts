@@ -76,7 +76,7 @@ describe('get over several ranges', () => {
   it('if one part fails or is late, the others are cancelled', async () => {
     const failed = await asked({})
     failed.arrivals[1]!.refuse('INVALID_ARGUMENT')
-    const late = await asked({ deadlineMs: 100 })
+    const late = await asked({ timeout: 100 })
     late.cluster.clock.advance(200)
     for (const [{ cluster, get }, told] of [[failed, [1, 0, 1]] as const, [late, [1, 1, 1]] as const]) {
       cluster.turn()

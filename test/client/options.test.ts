@@ -15,16 +15,16 @@ const given = (options: object): never => options as never
 const first = (db: Holdfast, options: object) => db.scan(given(options))[Symbol.asyncIterator]().next()
 
 const definite = {
-  put: ['ifVersion', 'ifAbsent', 'ifValue', 'deadlineMs'],
-  delete: ['ifVersion', 'ifValue', 'deadlineMs'],
-  get: ['consistency', 'maxStaleMs', 'deadlineMs'],
-  getEntry: ['consistency', 'maxStaleMs', 'deadlineMs'],
-  getMany: ['consistency', 'maxStaleMs', 'deadlineMs'],
-  scan: ['prefix', 'start', 'end', 'namespace', 'limit', 'consistency', 'maxStaleMs', 'deadlineMs'],
+  put: ['ifVersion', 'ifAbsent', 'ifValue', 'timeout'],
+  delete: ['ifVersion', 'ifValue', 'timeout'],
+  get: ['consistency', 'maxStaleMs', 'timeout'],
+  getEntry: ['consistency', 'maxStaleMs', 'timeout'],
+  getMany: ['consistency', 'maxStaleMs', 'timeout'],
+  scan: ['prefix', 'start', 'end', 'keyType', 'limit', 'consistency', 'maxStaleMs', 'timeout'],
   check: ['ifVersion', 'ifAbsent', 'ifValue'],
-  batch: ['deadlineMs'],
-  split: ['deadlineMs'],
-  status: ['deadlineMs'],
+  batch: ['timeout'],
+  split: ['timeout'],
+  status: ['timeout'],
 }
 
 const calls: Record<keyof typeof definite, (db: Holdfast, options: object) => Promise<unknown>> = {
@@ -97,7 +97,7 @@ it('the version from a read, or null if the key was absent, is a valid condition
 it('is checked by the compiler too, which allows omitted options', () => {
   const compile = async (db: Holdfast, entry: { version: number } | undefined, passed?: PutOptions): Promise<void> => {
     await db.put('a', 1, passed)
-    await db.put('a', 1, { ...passed, deadlineMs: 5 })
+    await db.put('a', 1, { ...passed, timeout: 5 })
     await db.put('a', 1, entry === undefined ? {} : { ifVersion: entry.version })
     await db.get<string>('a', { signal: undefined })
     // @ts-expect-error

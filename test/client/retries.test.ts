@@ -72,12 +72,12 @@ describe('retries', () => {
     const cluster = new FakeCluster()
     const timeout = new AbortController()
     const calls = [
-      cluster.write(raw('a'), { deadlineMs: 300 }),
+      cluster.write(raw('a'), { timeout: 300 }),
       cluster.write(raw('b'), { signal: timeout.signal }),
-      cluster.write(raw('c'), { deadlineMs: 300 }),
+      cluster.write(raw('c'), { timeout: 300 }),
     ]
     cluster.turn()
-    const late = cluster.write(raw('d'), { deadlineMs: 300 })
+    const late = cluster.write(raw('d'), { timeout: 300 })
     const [first, second] = writesAt(cluster)
     cluster.clock.setTimer(300, () => timeout.abort(new DOMException('it took too long', 'TimeoutError')))
     cluster.clock.jump(400, () => {
@@ -87,7 +87,7 @@ describe('retries', () => {
     await settled()
     expect(calls.map(({ value }) => value?.version)).toEqual([2_000_000, 2_000_001, undefined])
     expect(calls[2]!.error).toMatchObject({ code: 'OUTCOME_UNKNOWN' })
-    expect(late.error).toMatchObject({ code: 'DEADLINE', mayHaveBeenApplied: false })
+    expect(late.error).toMatchObject({ code: 'DEADLINE_EXCEEDED', mayHaveBeenApplied: false })
   })
 
   it('a late answer of a node that had stopped answering counts, and the node is used again', async () => {
@@ -257,7 +257,7 @@ describe('retries', () => {
 
   it('an abandoned outcome is no longer waited for', async () => {
     const cluster = new FakeCluster()
-    const given = cluster.write(raw('a'), { deadlineMs: 100 })
+    const given = cluster.write(raw('a'), { timeout: 100 })
     cluster.clock.advance(150)
     await settled()
     expect(given.error).toMatchObject({ code: 'OUTCOME_UNKNOWN' })
@@ -311,7 +311,7 @@ describe('connections', () => {
     const cluster = new FakeCluster({ endpoints: ['node-1:7400', 'node-2:7400', 'nowhere:1'] })
     cluster.node(1).mode = 'refuse'
     cluster.node(2).mode = 'hang'
-    const ready = outcomeOf(cluster.core.ready({ deadlineMs: 300 }))
+    const ready = outcomeOf(cluster.core.ready({ timeout: 300 }))
     cluster.clock.advance(400)
     await settled()
     expect(ready.error).toMatchObject({
@@ -344,7 +344,7 @@ describe('connections', () => {
     expect(ready.value).toMatchObject({ node: 1 })
     cluster.node(2).drop()
     cluster.node(2).mode = 'serve'
-    const written = cluster.write(raw('a'), { deadlineMs: 1_000 })
+    const written = cluster.write(raw('a'), { timeout: 1_000 })
     cluster.answerAll((arrival) => arrival.refuse('NOT_LEADER', { routes: [route(whole, 2)] }))
     cluster.clock.advance(1_100)
     await settled()
@@ -355,7 +355,7 @@ describe('connections', () => {
   it('a refusing node is not dialled constantly', () => {
     const cluster = new FakeCluster({ nodes: 1 })
     cluster.node(1).mode = 'refuse'
-    void outcomeOf(cluster.core.ready({ deadlineMs: 10_000 }))
+    void outcomeOf(cluster.core.ready({ timeout: 10_000 }))
     cluster.clock.advance(10_000)
     expect(cluster.dialled.length).toBeGreaterThan(5)
     expect(cluster.dialled.length).toBeLessThan(80)

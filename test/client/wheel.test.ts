@@ -1,10 +1,10 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { Timed, TimerWheel } from '../../src/common/base/wheel.js'
+import { WheelTimer, TimerWheel } from '../../src/common/base/timer-wheel.js'
 import { times } from '../support/property.js'
 import { FakeClock } from './fake-clock.js'
 
-class Alarm extends Timed {
+class Alarm extends WheelTimer {
   readonly woken: number[] = []
   action: () => void = () => {}
 

@@ -96,7 +96,7 @@ const modules: Readonly<Record<string, Module>> = {
   'src/app/host': {
     imports: ['src/common/base', 'src/app/entity', 'src/app/workflow', 'src/app/consumer'],
     types: ['src/client', 'src/common/access'],
-    files: ['src/common/base/wheel.ts'],
+    files: ['src/common/base/timer-wheel.ts'],
   },
   'src/server/backup': {
     imports: ['src/common/base', 'src/common/protocol', 'src/common/range', 'src/store/storage', 'src/client'],

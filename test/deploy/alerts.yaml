@@ -54,8 +54,8 @@ tests:
     input_series:
       - { series: 'holdfast_requests_total{instance="bad",code="OK"}', values: 0+900x30 }
       - { series: 'holdfast_requests_total{instance="good",code="OK"}', values: 0+900x30 }
-      - { series: 'holdfast_requests_total{instance="bad",code="DEADLINE"}', values: 0+20x30 }
-      - { series: 'holdfast_requests_total{instance="good",code="DEADLINE"}', values: 0+2x30 }
+      - { series: 'holdfast_requests_total{instance="bad",code="DEADLINE_EXCEEDED"}', values: 0+20x30 }
+      - { series: 'holdfast_requests_total{instance="good",code="DEADLINE_EXCEEDED"}', values: 0+2x30 }
       - { series: 'holdfast_requests_total{instance="bad",code="NOT_LEADER"}', values: 0x30 }
       - { series: 'holdfast_requests_total{instance="good",code="NOT_LEADER"}', values: 0+100x30 }
     promql_expr_test:

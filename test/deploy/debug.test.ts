@@ -20,7 +20,7 @@ function spellings(secret: string): string[] {
 
 describe('holdfast debug', () => {
   const stage = new Stage()
-  const secret = `${PLANTED} as a secret`
+  const password = `${PLANTED} as a secret`
   const secrets = [PLANTED, 'PRIVATE KEY']
   let log = ''
   let http = ''
@@ -30,9 +30,9 @@ describe('holdfast debug', () => {
     const { root, nodes } = stage
     await root.put(`${PLANTED} as a key`, `${PLANTED} as a value`)
     await root.cluster.split(`${PLANTED} as a bound`)
-    await root.access.putUser('watcher', { secret })
-    const { token } = await (await stage.as('client', { user: 'watcher', secret })).access.login()
-    const { users } = JSON.parse(Buffer.from(await root.access.dump()).toString()) as { users: { hash: string }[] }
+    await root.auth.putUser('watcher', { password })
+    const { token } = await (await stage.as('client', { user: 'watcher', password })).auth.login()
+    const { users } = JSON.parse(Buffer.from(await root.auth.dump()).toString()) as { users: { hash: string }[] }
     const identity = JSON.parse(await readFile(join(nodes[0]!.directory, 'node.json'), 'utf8')) as { token: string }
     const keys = ['node-all', 'user-root'].map((holder) => String(stage.files(holder).key).split('\n')[1]!)
     secrets.push(token, identity.token, ...keys, ...users.flatMap(({ hash }) => hash ?? []))
@@ -64,7 +64,7 @@ describe('holdfast debug', () => {
 
   it.each([
     ['root', 'user-root', {}, []],
-    ['a monitor with a secret', 'client', { HOLDFAST_USER: 'watcher', HOLDFAST_SECRET: secret }, ['recoveries']],
+    ['a monitor with a secret', 'client', { HOLDFAST_USER: 'watcher', HOLDFAST_PASSWORD: password }, ['recoveries']],
   ])('tells %s what it may know, without the secrets', async (_, holder, env, refused) => {
     const report = await eventually(async () => {
       const made = await debug(holder, { env })
@@ -114,7 +114,7 @@ describe('holdfast debug', () => {
 
 it('recoveries lose their bounds', () => {
   const missing = [{ start: PLANTED, end: PLANTED, after: 7 }]
-  expect(recoveriesWithoutKeys([{ atMs: 1, lost: [2], missing }])).toEqual([{ atMs: 1, lost: [2], missingAfter: [7] }])
+  expect(recoveriesWithoutKeys([{ timestamp: 1, lost: [2], missing }])).toEqual([{ atMs: 1, lost: [2], missingAfter: [7] }])
 })
 
 describe('a log in a report', () => {

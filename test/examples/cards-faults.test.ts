@@ -14,7 +14,7 @@ const runs = [Table, Wallet, Lobby]
 /** Commits are written once, so their rows are their changes. */
 async function ledgerOf(db: Holdfast): Promise<Ledger> {
   const changes = []
-  for await (const entry of db.scan({ namespace: 'tuple', includeInternal: true })) changes.push({ ...entry, deleted: false as const })
+  for await (const entry of db.scan({ keyType: 'tuple', includeInternal: true })) changes.push({ ...entry, deleted: false as const })
   const ledger = new Ledger()
   ledger.take(changes)
   return ledger
@@ -81,7 +81,7 @@ it('audit, ledger and referee notice a log that was tampered with', async () => 
       ['bet', { player: 'bob', amount: 5 }],
       ['left', { player: 'ann' }],
     ]
-    for await (const { key, value } of db.scan<{ call?: { name: string } } | null>({ namespace: 'all', includeInternal: true })) {
+    for await (const { key, value } of db.scan<{ call?: { name: string } } | null>({ keyType: 'all', includeInternal: true })) {
       if (value?.call?.name === 'bet') await db.put(key, { ...value, events })
     }
     expect((await referee.violations(db)).join()).toMatch(/out of turn.*not stored.*never acknowledged/)

@@ -48,18 +48,18 @@ const ODD: readonly unknown[] = [
 ]
 
 const operation = { client: 1, key: 'a', op: 'put', value: 'x', status: 'ok', invoke: 1, complete: 2 }
-const calls = { deadlineMs: 1_000, signal: new AbortController().signal }
+const calls = { timeout: 1_000, signal: new AbortController().signal }
 const plan = testing.drawFaultPlan(new testing.SeededRandom(1), { fromMs: 0, untilMs: 10_000 })
 const simulated = testing.simulate({ seed: 1 })
 
 const functions: Record<string, Row> = {
   connect: {
     call: client.connect,
-    args: [{ endpoints: [NOBODY], deadlineMs: 20, codec: 'json', signal: calls.signal }],
+    args: [{ endpoints: [NOBODY], timeout: 20, codec: 'json', signal: calls.signal }],
   },
   initCluster: {
     call: client.initCluster,
-    args: [[NOBODY], { replicas: 3, splitAt: ['m'], deadlineMs: 100 }],
+    args: [[NOBODY], { replicas: 3, splitAt: ['m'], timeout: 100 }],
   },
   startNode: {
     call: server.startNode,
@@ -74,7 +74,7 @@ const functions: Record<string, Row> = {
         join: [NOBODY],
         moved: false,
         insecure: false,
-        logSegmentBytes: 4_194_304,
+        walSegmentBytes: 4_194_304,
         logger: { log() {} },
         fatal: () => {},
       },
@@ -121,19 +121,19 @@ function startLocalCluster(options: object | undefined): unknown {
 }
 
 /** The functions of `db`: each call has its own cluster. */
-function ofClient(name: keyof client.Holdfast | keyof client.ClusterCalls, args: Args): Row {
+function ofClient(name: keyof client.Holdfast | keyof client.ClusterApi, args: Args): Row {
   const cluster = new ModelCluster()
   const db = new HoldfastClient(cluster.core, 'msgpack')
   const call = (...given: never[]) =>
     name in db.cluster
-      ? (db.cluster[name as keyof client.ClusterCalls] as Call)(...given)
+      ? (db.cluster[name as keyof client.ClusterApi] as Call)(...given)
       : (db[name as keyof client.Holdfast] as Call)(...given)
   return {
     call,
     args,
     end: async (result) =>
       cluster.run(
-        name === 'scan' || name === 'changes'
+        name === 'scan' || name === 'watch'
           ? takeAll(result as AsyncIterable<unknown>)
           : (result as Promise<unknown>),
       ),
@@ -144,27 +144,27 @@ async function takeAll(entries: AsyncIterable<unknown>): Promise<void> {
   for await (const _ of entries);
 }
 
-const read = { ...calls, consistency: 'linearizable', asStored: false }
+const read = { ...calls, consistency: 'linearizable', raw: false }
 const methods: Record<string, () => Row> = {
-  put: () => ofClient('put', ['a', 1, { ...calls, codec: 'json', ifVersion: 0, ifAbsent: true, wantCurrent: true }]),
+  put: () => ofClient('put', ['a', 1, { ...calls, codec: 'json', ifVersion: 0, ifAbsent: true, returnCurrent: true }]),
   get: () => ofClient('get', ['a', read]),
   getEntry: () => ofClient('getEntry', ['a', read]),
   getMany: () => ofClient('getMany', [['a', ['b', 1]], read]),
-  add: () => ofClient('add', ['n', 2, { ...calls, codec: 'json' }]),
+  increment: () => ofClient('increment', ['n', 2, { ...calls, codec: 'json' }]),
   delete: () => ofClient('delete', ['a', { ...calls, ifVersion: 0 }]),
-  changes: () => ofClient('changes', [{ ...calls, prefix: 'a', from: 'no token', batch: { most: 1 }, latest: true }]),
+  watch: () => ofClient('watch', [{ ...calls, prefix: 'a', from: 'no token', batch: { maxSize: 1 }, coalesce: true }]),
   scan: () =>
-    ofClient('scan', [{ ...read, start: 'a', end: 'b', limit: 3, reverse: false, keysOnly: true, namespace: 'raw' }]),
+    ofClient('scan', [{ ...read, start: 'a', end: 'b', limit: 3, reverse: false, keysOnly: true, keyType: 'raw' }]),
   batch: () =>
     ofClient('batch', [
       [{ put: 'a', value: 1 }, { delete: 'b' }, { check: 'c', ifAbsent: true }],
       { ...calls, codec: 'json' },
     ]),
   split: () => ofClient('split', ['m', calls]),
-  transfer: () => ofClient('transfer', [{ range: 2, to: 2 }, calls]),
+  transferLeader: () => ofClient('transferLeader', [{ range: 2, to: 2 }, calls]),
   placement: () => ofClient('placement', [{ ...calls, dryRun: true }]),
   explain: () => ofClient('explain', [2, calls]),
-  configure: () => ofClient('configure', [{ replicas: 3, deadAfterMs: 10_000, paused: false }, calls]),
+  configure: () => ofClient('configure', [{ replicas: 3, deadAfter: 10_000, paused: false }, calls]),
   drain: () => ofClient('drain', [2, calls]),
   decommission: () => ofClient('decommission', [2, calls]),
   recommission: () => ofClient('recommission', [2, calls]),
@@ -261,9 +261,9 @@ describe('invalid arguments always cause a HoldfastError, even without a compile
     [[], 'address is empty; expected at least one host:port'],
     [`${NOBODY},`, '"" of address is not an address'],
     ['http://127.0.0.1:1', '"http://127.0.0.1:1" of address is not an address'],
-    [NOBODY, 'deadlineMs is -1; expected a whole number from 1'],
+    [NOBODY, 'timeout is -1; expected a whole number from 1'],
   ])('and no cluster is created with %j', async (address, message) => {
-    await expect(client.initCluster(address, { deadlineMs: -1 })).rejects.toMatchObject({
+    await expect(client.initCluster(address, { timeout: -1 })).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
       message: expect.stringContaining(message),
     })

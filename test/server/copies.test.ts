@@ -35,7 +35,7 @@ describe('copies of the directories of a whole cluster', () => {
     // Also while the original node is down.
     const { code, message } = await refusal(copy!.start())
     expect([code, message]).toEqual([
-      'NOT_PERMITTED',
+      'PERMISSION_DENIED',
       expect.stringContaining(`belongs to node 1 at ${nodes[0]!.peer}, but was started at ${copy!.peer}`),
     ])
     expect(message).toContain(`run \`holdfast fork --data ${copy!.directory} --name NAME\` on each`)

@@ -29,12 +29,12 @@ describe('a node that is stopped during calls', () => {
     const [node] = await bench.cluster(1)
     const db = await bench.connect([node!])
     const keys = Array.from({ length: 400 }, (_, i) => `k${i}`)
-    const writes = keys.map((key) => db.put(key, key, { deadlineMs: 2_000 }))
+    const writes = keys.map((key) => db.put(key, key, { timeout: 2_000 }))
     // Started here, so that a rejection before it is checked counts as handled.
-    const readsEnd = ends(keys.map((key) => db.get(key, { deadlineMs: 2_000 })))
+    const readsEnd = ends(keys.map((key) => db.get(key, { timeout: 2_000 })))
     const writesEnd = ends(writes)
     await Promise.race(writes.map((write) => write.catch(() => {})))
-    const moreEnd = ends(keys.map((key) => db.put(`more-${key}`, key, { deadlineMs: 2_000 })))
+    const moreEnd = ends(keys.map((key) => db.put(`more-${key}`, key, { timeout: 2_000 })))
     const stopped = node!.stop()
     const ended = await writesEnd
     const endedMore = await moreEnd

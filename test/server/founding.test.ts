@@ -2,11 +2,11 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import {
   type AcceptorState,
-  accept,
-  type BirthDocument,
-  majorityOf,
-  NEW_ACCEPTOR,
-  promise,
+  handleAccept,
+  type BootstrapConfig,
+  bootstrapQuorum,
+  INITIAL_ACCEPTOR_STATE,
+  handlePrepare,
 } from '../../src/common/base/acceptor.js'
 import type { ClusterId, NodeId } from '../../src/common/base/ids.js'
 import { type FoundingParts, found } from '../../src/server/founding.js'
@@ -28,8 +28,8 @@ interface Life {
 /** A node without a cluster: its disk, and whoever tries to create a cluster on it. */
 class Founder {
   readonly token: string
-  acceptor: AcceptorState = NEW_ACCEPTOR
-  birth: BirthDocument | null = null
+  acceptor: AcceptorState = INITIAL_ACCEPTOR_STATE
+  birth: BootstrapConfig | null = null
   life: Life = { isOver: false }
   /** The present attempt; there is only one at a time. */
   trying: Promise<unknown> = Promise.resolve()
@@ -89,10 +89,10 @@ class World {
       promise: (to, ballot) =>
         call(to.token, (asked) => {
           if (asked !== node) asked.askedBy.add(node.token)
-          return asked.update((acceptor) => promise(acceptor, ballot))
+          return asked.update((acceptor) => handlePrepare(acceptor, ballot))
         }),
       accept: (to, ballot, document) =>
-        call(to.token, (asked) => asked.update((acceptor) => accept(acceptor, ballot, document))),
+        call(to.token, (asked) => asked.update((acceptor) => handleAccept(acceptor, ballot, document))),
       claim: (address) =>
         call(address, (to) => {
           node.birth ??= to.birth
@@ -125,7 +125,7 @@ class World {
     node.askedBy.clear()
   }
 
-  #draw(members: readonly Node[]): BirthDocument {
+  #draw(members: readonly Node[]): BootstrapConfig {
     const tokens = members.map(({ token }, at) => ({ node: (at + 1) as NodeId, token }))
     return { cluster: `cluster ${++this.#clusters}` as ClusterId, nodes: [], ranges: [], tokens }
   }
@@ -247,7 +247,7 @@ test(
         for (const cluster of new Set([...answers, ...clustersOf(nodes)])) {
           if (cluster === null) continue
           const born = nodes.filter(({ birth }) => birth?.cluster === cluster)
-          expect(born.length).toBeGreaterThanOrEqual(majorityOf(born[0]!.birth!))
+          expect(born.length).toBeGreaterThanOrEqual(bootstrapQuorum(born[0]!.birth!))
         }
         const made = new Map(nodes.flatMap(({ birth }) => (birth === null ? [] : [[birth.cluster, birth]])))
         const named = [...made.values()].flatMap(({ tokens }) => tokens.map(({ token }) => token))

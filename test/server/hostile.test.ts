@@ -212,7 +212,7 @@ describe('a client that never reads', () => {
     isOver = true
     // There are limits for replies that wait to be read, and for data being read from disk; the rest is memory that was
     // not collected yet.
-    const bound = 2 * REPLY_BYTES_MAX + 4 * limits.coldReadsOpenMax * limits.valueBytesMax
+    const bound = 2 * REPLY_BYTES_MAX + 4 * limits.coldReadsInFlightMax * limits.valueBytesMax
     expect(most - before).toBeLessThan(bound)
 
     const goOn = (): void => {

@@ -202,7 +202,7 @@ test("the HTTP port is limited to loopback like the others, and can't share thei
   const logger = { log() {} }
   const options = { dataDirectory, listen: '127.0.0.1:1234', peerListen: '127.0.0.1:0', join: [], logger }
   const outside = await refusal(startNode({ ...options, http: '0.0.0.0:7600' }))
-  expect([outside.code, outside.message]).toEqual(['NOT_PERMITTED', expect.stringMatching(/^http 0\.0\.0\.0:7600/)])
+  expect([outside.code, outside.message]).toEqual(['PERMISSION_DENIED', expect.stringMatching(/^http 0\.0\.0\.0:7600/)])
   const shared = await refusal(startNode({ ...options, http: '127.0.0.1:1234' }))
   expect([shared.code, shared.message]).toEqual(['INVALID_ARGUMENT', expect.stringContaining('they must differ')])
 })

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, test } from 'vitest'
-import type { BootId } from '../../src/common/base/ids.js'
+import type { IncarnationId } from '../../src/common/base/ids.js'
 import { silentLogger } from '../../src/common/base/ports.js'
 import { encodeKey } from '../../src/client/data/keys.js'
 import { initCluster } from '../../src/client/index.js'
@@ -26,7 +26,7 @@ function membershipOf(over: Partial<MembershipParts> = {}): Membership {
     identity: newIdentity('f'.repeat(32)),
     dataDirectory: 'here',
     dialer: plainDialer,
-    boot: 1 as BootId,
+    boot: 1 as IncarnationId,
     hasMoved: false,
     isKnownToOthers: false,
     self: () => ({ clientAddress: 'here:1', peerAddress: 'here:2' }),
@@ -76,13 +76,13 @@ describe('init', () => {
     const nodes = await bench.cluster(3)
     const again = await Promise.all(nodes.map(({ client }) => initCluster(client, { replicas: 1 })))
     expect(new Set(again.map(({ cluster }) => cluster)).size).toBe(1)
-    for (const { nodes: born, made } of again) expect([born.length, made]).toEqual([3, false])
+    for (const { nodes: born, created } of again) expect([born.length, created]).toEqual([3, false])
   })
 
   test('twice at once on one node creates one cluster', async () => {
     const nodes = await bench.unborn(2)
     const [one, two] = await Promise.all([initCluster(nodes[0]!.client), initCluster(nodes[0]!.client)])
-    expect(one).toEqual({ ...two, made: !two!.made })
+    expect(one).toEqual({ ...two, created: !two!.created })
   })
 
   test('on three nodes at the same time creates one cluster, and each returns it', async () => {
@@ -96,7 +96,7 @@ describe('init', () => {
     await Promise.all(processes.map((each) => each.until(/"msg":"ready"/)))
     const born = await Promise.all(nodes.map(({ client }, at) => initCluster(client, { replicas: 3 - (at % 2) })))
     expect(new Set(born.map(({ cluster }) => cluster)).size).toBe(1)
-    expect(born.filter(({ made }) => made)).toHaveLength(1)
+    expect(born.filter(({ created }) => created)).toHaveLength(1)
     const db = await bench.connect(nodes)
     const { nodes: serve } = await serving(db, { nodes: 3, ranges: 2 })
     expect(serve.map(({ address }) => address).sort()).toEqual(nodes.map(({ client }) => client).sort())

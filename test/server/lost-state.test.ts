@@ -53,7 +53,7 @@ describe('a node whose state is lost', () => {
     await writeFile(join(node!.directory, 'state', 'DAMAGED.json'), '{')
     await node!.start()
     const again = await bench.connect([node!])
-    expect((await refusal(again.get('a'))).code).toBe('DATA_LOST')
+    expect((await refusal(again.get('a'))).code).toBe('DATA_LOSS')
     await again.put('a', 2)
     expect(await again.get('a')).toBe(2)
     await node!.stop()
@@ -78,7 +78,7 @@ describe('a node whose state is lost', () => {
     for (let starts = 1; starts <= 3; starts++) {
       await node!.start()
       const db = await bench.connect([node!])
-      expect((await refusal(db.get('a'))).code).toBe('DATA_LOST')
+      expect((await refusal(db.get('a'))).code).toBe('DATA_LOSS')
       await node!.stop()
     }
   })
@@ -94,7 +94,7 @@ describe('a node whose state is lost', () => {
         2 * starts,
       )
       const db = await bench.connect([node!])
-      const limits = { deadlineMs: 500 }
+      const limits = { timeout: 500 }
       for (const call of [() => db.get('a', limits), () => db.put('a', 2, limits)]) {
         // The deadline may end the last attempt before its answer arrives, so the message of the node can be missing.
         const { message } = await eventually(async () => {
@@ -130,7 +130,7 @@ test('a damaged block on each of three nodes, at different places, costs nothing
   }
   await all((node) => node.start())
   const again = await bench.connect(nodes)
-  for (const [key, value] of values) expect(await again.get(key, { deadlineMs: 60_000 })).toBe(value)
+  for (const [key, value] of values) expect(await again.get(key, { timeout: 60_000 })).toBe(value)
   for (const { lines } of nodes) {
     await lines.find(/info: state repaired/)
     expect(lines.count(/info: snapshot installed/)).toBe(0)

@@ -53,7 +53,7 @@ describe('a data directory restored from an older copy', () => {
     expect(child.out).toContain('lets it rejoin: its old data is moved aside')
     await old.start()
     const { code, message } = await old.ended
-    expect(code).toBe('NOT_PERMITTED')
+    expect(code).toBe('PERMISSION_DENIED')
     expect(message).toContain('node 3 was seen here in a start that its data directory does not contain')
     expect(message).toContain(`\`holdfast node rejoin --data ${old.directory}\``)
     await old.lines.find(/error: refused by the cluster: .*node 3 was seen here/)
@@ -88,13 +88,13 @@ describe('a copy of a data directory that was made while its node ran', () => {
     // copied part of its log.
     await nodes[0]!.stop()
     const db = await bench.connect(nodes.slice(1))
-    for (const value of [1, 2, 3]) await db.put('a', value, { deadlineMs: 60_000 })
+    for (const value of [1, 2, 3]) await db.put('a', value, { timeout: 60_000 })
     await old.stop()
     await rm(old.directory, { recursive: true })
     await rename(`${old.directory}-copy`, old.directory)
     await old.start()
     const { code, message } = await old.ended
-    expect(code).toBe('NOT_PERMITTED')
+    expect(code).toBe('PERMISSION_DENIED')
     expect(message).toMatch(
       /node 3 was seen here with a log that reached batch \d+, but its next start was recorded in batch \d+/,
     )
@@ -113,7 +113,7 @@ describe('files that do not belong together', () => {
     await cp(inside(two, 'log'), inside(one!, 'log'), { recursive: true })
     const { code, message } = await refusal(one!.start())
     expect([code, message]).toEqual([
-      'NOT_PERMITTED',
+      'PERMISSION_DENIED',
       expect.stringContaining('log/ belongs to another data directory than node.json'),
     ])
     expect(message).toContain('Restore the original files. No other node has a copy')
@@ -135,7 +135,7 @@ describe('files that do not belong together', () => {
     await writeFile(inside(node!, 'node.json'), old)
     const { code, message } = await refusal(node!.start())
     expect([code, message]).toEqual([
-      'NOT_PERMITTED',
+      'PERMISSION_DENIED',
       expect.stringContaining('node.json is older than log/: it contains 1 starts, the log 3'),
     ])
     expect(message).toContain(`Restore the original files, or run \`holdfast node rejoin --data ${node!.directory}\``)
@@ -163,7 +163,7 @@ describe('files that do not belong together', () => {
     await rename(`${two!.directory}-kept`, three!.directory)
     const { code, message } = await refusal(two!.start())
     expect([code, message]).toEqual([
-      'NOT_PERMITTED',
+      'PERMISSION_DENIED',
       expect.stringContaining(`belongs to node 3 at ${three!.peer}, but was started at ${two!.peer}`),
     ])
     await Promise.all([two!.start({ moved: true }), three!.start({ moved: true })])
@@ -228,7 +228,7 @@ describe('a node with the only replicas of its cluster whose log may lack data',
       await harm(node!)
       const there = await readdir(node!.directory, { recursive: true })
       const { code, message } = await refusal(node!.start())
-      expect(code).toBe('NOT_PERMITTED')
+      expect(code).toBe('PERMISSION_DENIED')
       expect(message).toContain('node 1 holds the only replicas of its cluster, and its log has lost')
       expect(message).toContain(why)
       expect(message).not.toContain('rejoin')

@@ -14,7 +14,7 @@ describe('a node does not start, with a reason', () => {
     ['an address of a network', { listen: '192.0.2.1:7400' }, 'listen 192.0.2.1:7400 is outside loopback'],
   ])('outside loopback without --insecure: %s', async (_, over, expected) => {
     const { code, message } = await refusal((await bench.node()).start(over))
-    expect([code, message]).toEqual(['NOT_PERMITTED', expect.stringContaining(expected)])
+    expect([code, message]).toEqual(['PERMISSION_DENIED', expect.stringContaining(expected)])
     expect(message).toMatch(/neither encrypted nor authenticated.*--insecure/)
   })
 
@@ -62,7 +62,7 @@ describe('a node does not start, with a reason', () => {
     const other = await bench.node()
     Object.assign(other, { directory: holder.directory })
     const { code, message } = await refusal(other.start())
-    expect(code).toBe('NOT_PERMITTED')
+    expect(code).toBe('PERMISSION_DENIED')
     expect(message).toContain(`${holder.directory} is in use by process ${process.pid}`)
     await holder.stop()
     await other.start()

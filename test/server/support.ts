@@ -101,7 +101,7 @@ export class TestNode {
       peerListen: this.peer,
       join: this.join,
       logger: this.lines,
-      logSegmentBytes: SEGMENT_BYTES,
+      walSegmentBytes: SEGMENT_BYTES,
       fatal: (reason, cause) => {
         this.deaths.push(`${reason}: ${cause instanceof Error ? cause.stack : cause}`)
         throw new Error(reason)
@@ -169,7 +169,7 @@ export class Bench {
   }
 
   async connect(nodes: readonly TestNode[]): Promise<Holdfast> {
-    const db = await connect({ endpoints: nodes.map(({ client }) => client), deadlineMs: 30_000 })
+    const db = await connect({ endpoints: nodes.map(({ client }) => client), timeout: 30_000 })
     this.atEnd(() => db.close())
     return db
   }

@@ -84,7 +84,7 @@ test('nodes with two versions of the program store the same data; the newer form
   await nodes[1]!.stop()
   nodes[1]!.program = now
   expect(await refusal(nodes[1]!.start())).toMatchObject({
-    code: 'NOT_PERMITTED',
+    code: 'PERMISSION_DENIED',
     message: expect.stringContaining(
       `this program supports up to ${RANGE_VERSION}: start a newer version on this node`,
     ),

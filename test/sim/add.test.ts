@@ -10,13 +10,13 @@ describe('additions of many callers to one key', () => {
     await cluster.run(async () => {
       const waitedMs: number[] = []
       const sums: number[] = []
-      await cluster.db.add('visits', 0)
+      await cluster.db.increment('visits', 0)
       const caller = async (): Promise<void> => {
         const db = cluster.client()
         await db.get('visits')
         for (let time = 0; time < TIMES; time++) {
           const beganMs = cluster.clock.now()
-          sums.push(await db.add('visits'))
+          sums.push(await db.increment('visits'))
           waitedMs.push(cluster.clock.now() - beganMs)
         }
       }
@@ -33,8 +33,8 @@ it('an addition and deletes in one batch are recognized as acknowledged', async 
   const cluster = simulate({ seed: 8, nodes: 3 })
   await cluster.run(async () => {
     await cluster.db.put('there', 1)
-    const { sums } = await cluster.db.batch([{ add: 'n', by: 3 }, { delete: 'there' }, { delete: 'missing' }])
-    expect(sums).toEqual([3])
+    const { results } = await cluster.db.batch([{ increment: 'n', by: 3 }, { delete: 'there' }, { delete: 'missing' }])
+    expect(results).toEqual([3])
   })
   await cluster.verify()
 })

@@ -43,7 +43,7 @@ const many = (prefix: string, count: number) => upTo(count).map((n) => `${prefix
 
 describe('a backup', () => {
   it('after the first has only what was written or deleted since, also if the history is gone', async () => {
-    const { cluster, db, put, picture, follow, kinds, check } = await started({ limits: { historyKeptMs: 1_000 } })
+    const { cluster, db, put, picture, follow, kinds, check } = await started({ limits: { historyRetentionMs: 1_000 } })
     await put(1, ...many('a', 20), ...many('z', 20))
     await picture()
     await put(2, 'a3', 'new')
@@ -85,7 +85,7 @@ describe('a backup', () => {
 
   it('keeps the history that it needs for longer than the cluster would', async () => {
     const { cluster, db, backups, put, picture, check } = await started({
-      limits: { historyKeptMs: 2_000, readHeldMs: 1_000 },
+      limits: { historyRetentionMs: 2_000, readPinMs: 1_000 },
     })
     await put(1, 'a', 'z')
     await picture()
@@ -182,7 +182,7 @@ describe('a backup', () => {
 })
 
 describe('a follower', () => {
-  const SHORT_HISTORY = { limits: { historyKeptMs: 20_000, readHeldMs: 1_000 } }
+  const SHORT_HISTORY = { limits: { historyRetentionMs: 20_000, readPinMs: 1_000 } }
 
   /** Follows for three rounds, while both ranges are written. `between` gets the number of each round that has ended. */
   async function followed(stage: Awaited<ReturnType<typeof started>>, everyMs: number, between = (_: number) => {}) {
@@ -209,7 +209,7 @@ describe('a follower', () => {
   })
 
   it('with long pauses leaves no gap if one round fails', async () => {
-    const stage = await started({ limits: { historyKeptMs: 60_000, readHeldMs: 1_000 } })
+    const stage = await started({ limits: { historyRetentionMs: 60_000, readPinMs: 1_000 } })
     const { store } = stage.backups
     const fail = () => {
       store.operationsLeft = 0
@@ -241,7 +241,7 @@ describe('a follower', () => {
     const { backups, put, follow, kinds } = await started()
     await follow()
     await put(1, 'a')
-    backups.core.changesPage = () => Promise.reject(new HoldfastError('DATA_LOST', 'changes of range 2 are damaged'))
+    backups.core.changesPage = () => Promise.reject(new HoldfastError('DATA_LOSS', 'changes of range 2 are damaged'))
     await follow()
     expect(await kinds()).toEqual(['full', 'incremental'])
   })
@@ -255,11 +255,11 @@ describe('a restored cluster', () => {
     await put(2, 'a1', 'z')
     await cluster.run(() => db.delete('a2'))
     await follow()
-    const limits = { historyKeptMs: 2_000, readHeldMs: 1_000, sessionKeptMs: 5_000 }
+    const limits = { historyRetentionMs: 2_000, readPinMs: 1_000, sessionRetentionMs: 5_000 }
     const second = await restoredCluster(cluster, backups, { version: null, seed: 2, limits })
     const there = second.client()
     second.wipe(2)
-    await second.run(() => there.cluster.split('a5', { deadlineMs: 20_000 }))
+    await second.run(() => there.cluster.split('a5', { timeout: 20_000 }))
     await second.run(() => second.rejoin(2))
     expect(await second.runWhile(() => second.lack !== null || !second.isQuiet, 60_000)).toBe(true)
     await second.runWhile(() => second.remains !== null, 60_000)
@@ -331,7 +331,7 @@ describe('an app', () => {
       expect([(await readRoster(there, 'test')).hosts.size, await there.get(keys.hosts('no app', 'mine'))]).toEqual([
         0, 1,
       ])
-      expect(await errorOf(open())).toMatch(/^NOT_PERMITTED: .*holdfast resume test/)
+      expect(await errorOf(open())).toMatch(/^PERMISSION_DENIED: .*holdfast resume test/)
       await there.delete(keys.restored('test'))
       const app = await open()
       await app.getRun(flow, 'r').result()

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { positionOf, tokenOf } from '../../src/client/changes/token.js'
-import type { ChangeBatch, ChangesOptions, Holdfast } from '../../src/client/types.js'
+import type { ChangeBatch, WatchOptions, Holdfast } from '../../src/client/types.js'
 import { SimCluster, type SimClusterOptions } from '../../src/testing/simulator/cluster.js'
 import { rawKey } from '../../src/testing/simulator/workload/registers.js'
 import type { SeededRandom } from '../../src/testing/simulator/world/random.js'
@@ -14,8 +14,8 @@ async function started(options: Partial<SimClusterOptions> = {}) {
   const db = cluster.client()
   const put = (value: unknown, ...keys: string[]) =>
     cluster.run(() => db.batch(keys.map((key) => ({ put: key, value }))))
-  const watch = (asked: ChangesOptions = {}, client: Holdfast = db) => {
-    const batches = client.changes(asked)[Symbol.asyncIterator]()
+  const watch = (asked: WatchOptions = {}, client: Holdfast = db) => {
+    const batches = client.watch(asked)[Symbol.asyncIterator]()
     const pull = async (): Promise<ChangeBatch> => (await batches.next()).value as ChangeBatch
     const next = () => cluster.run(pull)
     /** The next batches that are not empty, with at least this many changes. */
@@ -27,7 +27,7 @@ async function started(options: Partial<SimClusterOptions> = {}) {
       })
     return { pull, next, take }
   }
-  const tokenNow = async () => (await watch().next()).token
+  const tokenNow = async () => (await watch().next()).cursor
   const lengths = (queue: string) =>
     cluster.nodes.map(({ store }) => store?.queues().find(({ name }) => name === queue)?.length ?? 0)
   const isolate = (id: number) => {
@@ -66,7 +66,7 @@ describe('a watcher', () => {
     const { version } = await put(1, 'a1', 'b')
     expect((await watcher.next()).changes).toEqual([{ key: 'a1', value: 1, version, codec: 'msgpack', deleted: false }])
     await cluster.run(() =>
-      Promise.allSettled([db.put('a1', 9, { ifAbsent: true }), db.add('a1'), db.delete('a9'), db.delete('a0')]),
+      Promise.allSettled([db.put('a1', 9, { ifAbsent: true }), db.increment('a1'), db.delete('a9'), db.delete('a0')]),
     )
     expect((await watcher.take(2)).flat()).toEqual(['a1=2', '-a0'])
   })
@@ -74,13 +74,13 @@ describe('a watcher', () => {
   it('can wait for more changes, and take only the last of each key, or only keys', async () => {
     const { put, watch, tokenNow } = await started()
     const from = await tokenNow()
-    const watcher = watch({ from, latest: true, batch: { lingerMs: 500 } })
+    const watcher = watch({ from, coalesce: true, batch: { linger: 500 } })
     await watcher.next()
     const lingering = watcher.pull()
     for (const [value, key] of ['a', 'b', 'a'].entries()) await put(value, key)
     await watcher.next()
     expect(shown(await lingering)).toEqual(['b=1', 'a=2'])
-    expect(await watch({ from, keysOnly: true, batch: { most: 2 } }).take(3)).toEqual([
+    expect(await watch({ from, keysOnly: true, batch: { maxSize: 2 } }).take(3)).toEqual([
       ['a=undefined', 'b=undefined'],
       ['a=undefined'],
     ])
@@ -98,7 +98,7 @@ describe('a watcher', () => {
     await put(5, 'z')
     for (const { id } of cluster.nodes) cluster.crash(id)
     for (const { id } of cluster.nodes) cluster.restart(id)
-    expect(await watch({ from, batch: { most: 1 } }, cluster.client()).take(10)).toEqual([
+    expect(await watch({ from, batch: { maxSize: 1 } }, cluster.client()).take(10)).toEqual([
       ['a=1', 'b=1', 'n=1', 'z=1'],
       ['z=2'],
       ['a=3', 'z=3'],
@@ -111,18 +111,18 @@ describe('a watcher', () => {
     const { put, watch } = await started({ splitAt: [rawKey('m')] })
     await put(1, 'y', 'z')
     await put(1, 'a', 'b')
-    const first = await watch({ from: { snapshot: true }, batch: { most: 1 } }).next()
+    const first = await watch({ from: { snapshot: true }, batch: { maxSize: 1 } }).next()
     expect([shown(first), first.snapshot]).toEqual([['a=1'], true])
     await put(2, 'a', 'b')
     await put(2, 'z')
-    const resumed = watch({ from: first.token })
+    const resumed = watch({ from: first.cursor })
     expect((await resumed.take(3)).flat()).toEqual(['b=1', 'y=1', 'z=1'])
     expect(await resumed.next()).toMatchObject({ changes: [], snapshot: false })
     expect((await resumed.take(3)).flat().sort()).toEqual(['a=2', 'b=2', 'z=2'])
   })
 
   it('is served by a replica that was created after the changes', async () => {
-    const { cluster, put, watch, tokenNow, preferred } = await started({ limits: { sessionKeptMs: 1_000 } })
+    const { cluster, put, watch, tokenNow, preferred } = await started({ limits: { sessionRetentionMs: 1_000 } })
     const from = await tokenNow()
     await put(1, 'a')
     await put(2, 'a')
@@ -166,28 +166,28 @@ describe('a watcher', () => {
     expect(cluster.nowMs - beforeMs).toBeLessThan(5_000)
     await cluster.runFor(6_000)
     await put(2, 'a')
-    expect(await watch({ from: batch.token }).take(1)).toEqual([['a=2']])
+    expect(await watch({ from: batch.cursor }).take(1)).toEqual([['a=2']])
   })
 
   it('keeps a valid token while nothing changes; an old token fails with advice instead of missing a delete', async () => {
-    const { cluster, db, put, watch, tokenNow } = await started({ limits: { historyKeptMs: 5_000 } })
+    const { cluster, db, put, watch, tokenNow } = await started({ limits: { historyRetentionMs: 5_000 } })
     await put(1, 'a')
     const old = await tokenNow()
     await cluster.run(() => db.delete('a'))
     const watcher = watch()
     let from = ''
-    for (const untilMs = cluster.nowMs + 15_000; cluster.nowMs < untilMs; ) from = (await watcher.next()).token
+    for (const untilMs = cluster.nowMs + 15_000; cluster.nowMs < untilMs; ) from = (await watcher.next()).cursor
     await cluster.runFor(15_000)
     await put(2, 'a')
     expect(await watch({ from }).take(1)).toEqual([['a=2']])
     await expect(watch({ from: old }).take(1)).rejects.toMatchObject({
-      code: 'BELOW_FLOOR',
+      code: 'COMPACTED',
       message: expect.stringContaining('start again with a snapshot'),
     })
   })
 
   it('can use a new token of an idle range whose last write is about to leave the history', async () => {
-    const { cluster, put, watch, tokenNow } = await started({ limits: { historyKeptMs: 5_000 } })
+    const { cluster, put, watch, tokenNow } = await started({ limits: { historyRetentionMs: 5_000 } })
     await put(1, 'a')
     await cluster.runFor(4_000)
     const from = await tokenNow()
@@ -204,14 +204,14 @@ describe('a watcher', () => {
     const from = await tokenNow()
     for (let count = 0; count < 20; count++) await put('x'.repeat(5_000), 'a')
     const beforeMs = cluster.nowMs
-    await watch({ from, batch: { bytes: 80_000, lingerMs: 5_000 } }).take(1)
+    await watch({ from, batch: { maxBytes: 80_000, linger: 5_000 } }).take(1)
     expect(cluster.nowMs - beforeMs).toBeLessThan(1_000)
   })
 
   it('ends while it waits: by its signal, by its deadline if no node answers, and when the client is closed', async () => {
     const { cluster, db, watch } = await started()
     const abort = new AbortController()
-    const watchers = [watch({ signal: abort.signal }), watch({ deadlineMs: 700 }), watch()]
+    const watchers = [watch({ signal: abort.signal }), watch({ timeout: 700 }), watch()]
     const codes: string[] = []
     for (const watcher of watchers) {
       await watcher.next()
@@ -237,8 +237,8 @@ describe('a watcher', () => {
       [{ from: { snapshot: false } }, /expected 'now', a token/],
       [{ from: token, prefix: 'a' }, /the token is for other keys/],
       [{ from: tokenOf({ ...positionOf(token), cluster: 'other' }) }, /the token is from cluster other/],
-      [{ batch: { most: 0 } }, /most is 0; expected a whole number/],
-      [{ batch: { lingerMs: -1 } }, /lingerMs is -1; expected 0 to 60000/],
+      [{ batch: { maxSize: 0 } }, /maxSize is 0; expected a whole number/],
+      [{ batch: { linger: -1 } }, /linger is -1; expected a duration from 0ms to 1m/],
       [{ start: 'a', end: 'a' }, /the span has no keys/],
       [{ limit: 1 }, /has no option "limit"/],
     ]
@@ -296,7 +296,7 @@ describe('the cost of watchers', () => {
     const watchers = Array.from({ length: 40 }, () => watch({ from }))
     const batches = await cluster.run(() => Promise.all(watchers.map(({ pull }) => pull().then(pull))))
     expect(batches.flatMap(shown)).toEqual(watchers.map(() => 'a=1'))
-    expect(Object.keys(cluster.limitsMet)).toEqual(expect.arrayContaining(['changesWaitingMax', 'changesReadsOpenMax']))
+    expect(Object.keys(cluster.limitsMet)).toEqual(expect.arrayContaining(['changesWaitingMax', 'changesReadsInFlightMax']))
     cluster.checkNow()
     expect(cluster.violations).toEqual([])
   })

@@ -75,11 +75,11 @@ describe('the SDK on the simulated cluster', () => {
     await cluster.run(() => db.put('x', 1))
     cluster.crash(1)
     cluster.crash(2)
-    expect(await cluster.run(() => unavailable(() => db.get('x', { deadlineMs: 1_000 })))).toMatch(
-      /DEADLINE|UNAVAILABLE/,
+    expect(await cluster.run(() => unavailable(() => db.get('x', { timeout: 1_000 })))).toMatch(
+      /DEADLINE_EXCEEDED|UNAVAILABLE/,
     )
-    const written = await cluster.run(() => unavailable(() => db.put('x', 2, { deadlineMs: 1_000 })))
-    expect(written).toMatch(/DEADLINE|UNAVAILABLE|OUTCOME_UNKNOWN/)
+    const written = await cluster.run(() => unavailable(() => db.put('x', 2, { timeout: 1_000 })))
+    expect(written).toMatch(/DEADLINE_EXCEEDED|UNAVAILABLE|OUTCOME_UNKNOWN/)
     cluster.restart(1)
     await cluster.run(() => db.put('x', 3))
     expect(await cluster.run(() => db.get('x'))).toBe(3)
@@ -98,8 +98,8 @@ describe('the SDK on the simulated cluster', () => {
     }
     // One client knows only the old leader, the other one has found the new one.
     const deadlineMs = 20_000
-    await cluster.run(() => other.put('x', 'after', { deadlineMs }))
-    expect(await cluster.run(() => old.get('x', { deadlineMs }))).toBe('after')
+    await cluster.run(() => other.put('x', 'after', { timeout: deadlineMs }))
+    expect(await cluster.run(() => old.get('x', { timeout: deadlineMs }))).toBe('after')
     expect(cluster.violations).toEqual([])
   })
 
@@ -109,7 +109,7 @@ describe('the SDK on the simulated cluster', () => {
     await cluster.run(() => db.put('counter', 0))
     for (let round = 1; round <= 5; round++) {
       const entry = await cluster.run(() => db.getEntry('counter'))
-      const put = cluster.run(() => db.put('counter', round, { ifVersion: entry!.version, deadlineMs: 30_000 }), 30_000)
+      const put = cluster.run(() => db.put('counter', round, { ifVersion: entry!.version, timeout: 30_000 }), 30_000)
       const leader = cluster.leaderOf(DATA_RANGE)!
       cluster.scheduler.schedule(0.3 * round, () => cluster.crash(leader))
       cluster.scheduler.schedule(1_500, () => cluster.restart(leader))

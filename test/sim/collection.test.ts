@@ -10,8 +10,8 @@ const KEYS = Array.from({ length: 20 }, (_, at) => `a${String(at).padStart(2, '0
 /** Floors rise every ten seconds, and data below them is searched every five. */
 const COLLECTED_MS = 16_000
 
-async function started(seed: string, historyKeptMs: number): Promise<{ cluster: SimCluster; core: ClientCore }> {
-  const cluster = new SimCluster({ seed, limits: { stateSyncEveryBytes: 65_536, historyKeptMs } })
+async function started(seed: string, historyRetentionMs: number): Promise<{ cluster: SimCluster; core: ClientCore }> {
+  const cluster = new SimCluster({ seed, limits: { stateSyncEveryBytes: 65_536, historyRetentionMs } })
   await cluster.start()
   return { cluster, core: cluster.clientCore().core }
 }
@@ -60,7 +60,7 @@ describe('collection of old versions', () => {
     await goOn(scene, COLLECTED_MS)
     await cluster.run(() => core.split(rawKey('a10')))
     for (const from of ['a05', 'a10']) {
-      await expect(cluster.run(() => pageOf(core, from, at))).rejects.toMatchObject({ code: 'BELOW_FLOOR' })
+      await expect(cluster.run(() => pageOf(core, from, at))).rejects.toMatchObject({ code: 'COMPACTED' })
     }
     expect(cluster.violations).toEqual([])
   })
@@ -68,8 +68,8 @@ describe('collection of old versions', () => {
   it.each([
     ['many passes', 8],
     ['a single pass', 128],
-  ])('reads only the changed keys of a range of %s, and leaves nothing behind', async (_, collectPassRowsMax) => {
-    const limits = { historyKeptMs: 1_000, sessionKeptMs: 1_000, stateReadRowsMax: 8, collectPassRowsMax }
+  ])('reads only the changed keys of a range of %s, and leaves nothing behind', async (_, gcPassRowsMax) => {
+    const limits = { historyRetentionMs: 1_000, sessionRetentionMs: 1_000, stateReadRowsMax: 8, gcPassRowsMax }
     const cluster = new SimCluster({ seed: 1, limits })
     await cluster.start()
     const keys = [...(await fill(cluster, 'a', 100, 10)).keys()]

@@ -123,7 +123,7 @@ describe('damage in the state store', () => {
   })
 
   it('never makes an acknowledged key seem absent to reads that wait for the disk', async () => {
-    const cluster = new SimCluster({ seed: 'waiting', limits: { coldReadsOpenMax: 1, latestCacheBytes: 0 } })
+    const cluster = new SimCluster({ seed: 'waiting', limits: { coldReadsInFlightMax: 1, latestCacheBytes: 0 } })
     await cluster.start()
     const written = await fill(cluster, 'k', 60, 10)
     expect(await cluster.runWhile(() => !cluster.isQuiet, 5_000)).toBe(true)

@@ -98,7 +98,7 @@ describe('a replica whose state has diverged', () => {
   it('remembers nothing afterwards of a request that it alone executed', async () => {
     const all = await started('alone')
     const { cluster, db, givenUp } = all
-    await diverged(all, { value: '5', write: () => db.add('k').catch(() => 'it is no number') })
+    await diverged(all, { value: '5', write: () => db.increment('k').catch(() => 'it is no number') })
     const lead = cluster.node(cluster.leaderOf(DATA)!)
     lead.listener!.process.enter(() => lead.store!.compareDigests(DATA))
     expect(await cluster.runWhile(() => givenUp().length === 0 || !isWhole(cluster), 20_000)).toBe(true)
@@ -108,7 +108,7 @@ describe('a replica whose state has diverged', () => {
   })
 
   it("is detected after it was down: recent writes can't be added to its state", async () => {
-    const all = await started('away', { logKeptForSlowBytes: 0, stateSyncEveryBytes: 1 })
+    const all = await started('away', { logRetainedForFollowersBytes: 0, stateSyncEveryBytes: 1 })
     const { cluster, db, givenUp } = all
     const { victim, storage } = await diverged(all)
     cluster.crash(victim)

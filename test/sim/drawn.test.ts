@@ -32,7 +32,7 @@ function run(rare: RareChances) {
   const away = { atMs: 3_500, forMs: 2_500, kind: 'crash' as const, targets: [2] }
   return simulateSeed({
     seed: 1,
-    plan: { ...plan, limits: { logSegmentBytes: 16 * 1024 }, rare, faults: [split, away, ...faults] },
+    plan: { ...plan, limits: { walSegmentBytes: 16 * 1024 }, rare, faults: [split, away, ...faults] },
   })
 }
 
@@ -49,7 +49,7 @@ describe('rare code paths', () => {
   })
 
   it('end by themselves: a log for which all nodes create a segment continues without other events', async () => {
-    const cluster = new SimCluster({ seed: 1, limits: { logSegmentBytes: 16 * 1024 }, rare: { 'spare lost': 0.9 } })
+    const cluster = new SimCluster({ seed: 1, limits: { walSegmentBytes: 16 * 1024 }, rare: { 'spare lost': 0.9 } })
     await cluster.start()
     expect(cluster.rarePaths['spare lost']).toBeGreaterThan(0)
     expect(cluster.violations).toEqual([])

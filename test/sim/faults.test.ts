@@ -18,7 +18,7 @@ function planOf(faults: readonly Fault[], nodes: number): FaultPlan {
     clockOffsetsMs: [],
     syncMsMax: 1,
     quality: calmLink,
-    limits: { logKeptForSlowBytes: 16 * KiB, stateSyncEveryBytes: 64 * KiB },
+    limits: { logRetainedForFollowersBytes: 16 * KiB, stateSyncEveryBytes: 64 * KiB },
   }
 }
 

@@ -20,10 +20,10 @@ export const limitExceptions: Readonly<Partial<Record<LimitName, string>>> = {
   electionTicksMin: TIME,
   electionTicksMax: TIME,
   loadSampleMs: TIME,
-  readHeldMs: TIME,
+  readPinMs: TIME,
   changesWaitMs: TIME,
   changesIdleMs: TIME,
-  defaultDeadlineMs: 'every simulated call names its own',
-  deadlineMsMax: 'refused before anything is sent: test/client/bounds',
+  defaultTimeoutMs: 'every simulated call names its own',
+  timeoutMsMax: 'refused before anything is sent: test/client/bounds',
   versionAheadMsMax: 'clients of a run know versions of its own cluster only: test/store/replicas/versions',
 }

@@ -11,7 +11,7 @@ describe('a scan that takes longer than history is kept', () => {
   it.each([false, true])(
     'shows all as it was at one version while writes go on, over a split, a crash, restarts and long pauses (reversed: %s)',
     async (reverse) => {
-      const limits = { historyKeptMs: KEPT_MS, readHeldMs: HELD_MS, scanRowsMax: 2 }
+      const limits = { historyRetentionMs: KEPT_MS, readPinMs: HELD_MS, scanRowsMax: 2 }
       const cluster = new SimCluster({ seed: `long ${reverse}`, limits })
       await cluster.start()
       const { core, process } = cluster.clientCore()
@@ -60,7 +60,7 @@ describe('a scan that takes longer than history is kept', () => {
   )
 
   it('ends with an error if it extends history for longer than allowed', async () => {
-    const limits = { historyKeptMs: KEPT_MS, readHeldMs: HELD_MS, historyHeldMsMax: 5_000, scanRowsMax: 2 }
+    const limits = { historyRetentionMs: KEPT_MS, readPinMs: HELD_MS, historyPinMsMax: 5_000, scanRowsMax: 2 }
     const cluster = new SimCluster({ seed: 'too long', limits })
     await cluster.start()
     const { core, process } = cluster.clientCore()
@@ -72,6 +72,6 @@ describe('a scan that takes longer than history is kept', () => {
         await new Promise<void>((resolve) => void process.clock.setTimer(1_000, resolve))
       }
     }
-    await expect(cluster.run(read)).rejects.toMatchObject({ code: 'BELOW_FLOOR' })
+    await expect(cluster.run(read)).rejects.toMatchObject({ code: 'COMPACTED' })
   })
 })

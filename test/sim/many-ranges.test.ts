@@ -6,7 +6,7 @@ import { rawKey } from '../../src/testing/simulator/workload/registers.js'
 it.each(['resting', 'busy'])('%s ranges compare their digests some at a time, and each once', async (state) => {
   const keys = Array.from({ length: 998 }, (_, at) => `k${1_000 + at}`)
   const splitAt = keys.map(rawKey)
-  const cluster = new SimCluster({ seed: 1, nodes: 1, splitAt, limits: { digestEveryMs: 11_000 } })
+  const cluster = new SimCluster({ seed: 1, nodes: 1, splitAt, limits: { digestIntervalMs: 11_000 } })
   await cluster.start()
   const db = cluster.client()
   const ask = vi.spyOn(ConsistencyChecker.prototype, 'startCheck')

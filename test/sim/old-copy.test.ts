@@ -35,7 +35,7 @@ async function meetsOldCopy(cluster: SimCluster, makeCopy: (old: number) => Prom
   expect([rejected, cluster.leaderOf(DATA)]).toEqual([[old], null])
   cluster.restart(leader)
   await cluster.run(() => cluster.rejoin(old))
-  expect(await cluster.run(() => db.get('a', { deadlineMs: 20_000 }))).toBe('after')
+  expect(await cluster.run(() => db.get('a', { timeout: 20_000 }))).toBe('after')
   expect(await cluster.runWhile(() => cluster.lack !== null || !cluster.isQuiet, 30_000)).toBe(true)
   cluster.checkQuiet()
   expect(cluster.violations).toEqual([])

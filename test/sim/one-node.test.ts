@@ -36,18 +36,18 @@ async function read(cluster: SimCluster, db: Holdfast): Promise<string[]> {
   const lost: string[] = []
   for (const name of NAMES) {
     const found = await cluster.run(codeOf(() => db.get(name)))
-    if (found === 'DATA_LOST') lost.push(name)
+    if (found === 'DATA_LOSS') lost.push(name)
     else expect(found).toEqual({ value: `of ${name}` })
   }
   return lost
 }
 
 async function tokenNow(db: Holdfast): Promise<string> {
-  return (await db.changes()[Symbol.asyncIterator]().next()).value.token
+  return (await db.watch()[Symbol.asyncIterator]().next()).value.token
 }
 
 async function firstChanged(db: Holdfast, from: string): Promise<unknown> {
-  for await (const { changes } of db.changes({ from })) if (changes.length > 0) return changes[0]!.key
+  for await (const { changes } of db.watch({ from })) if (changes.length > 0) return changes[0]!.key
   return null
 }
 
@@ -58,9 +58,9 @@ describe('the only node with a range', () => {
     // For the record after it, a newer version may be missing.
     expect(await read(cluster, db)).toEqual([NAMES[7], NAMES[8]])
     await expect(cluster.run(() => db.get(NAMES[7]!))).rejects.toThrow(/range 2 .*damaged/)
-    expect(await cluster.run(codeOf(() => db.delete(NAMES[7]!)))).toBe('DATA_LOST')
-    expect(await cluster.run(codeOf(() => db.put(NAMES[7]!, 'again', { ifAbsent: true })))).toBe('DATA_LOST')
-    expect(await cluster.run(codeOf(() => db.getMany([NAMES[1]!, NAMES[8]!])))).toBe('DATA_LOST')
+    expect(await cluster.run(codeOf(() => db.delete(NAMES[7]!)))).toBe('DATA_LOSS')
+    expect(await cluster.run(codeOf(() => db.put(NAMES[7]!, 'again', { ifAbsent: true })))).toBe('DATA_LOSS')
+    expect(await cluster.run(codeOf(() => db.getMany([NAMES[1]!, NAMES[8]!])))).toBe('DATA_LOSS')
     cluster.crash(1)
     cluster.restart(1)
     expect(await read(cluster, db)).toEqual([NAMES[7], NAMES[8]])
@@ -87,7 +87,7 @@ describe('the only node with a range', () => {
     cluster.node(1).disk.db.isAltered = true
     cluster.alters(1, DATA)
     await lose(cluster, NAMES[7]!)
-    expect(await cluster.run(codeOf(() => firstChanged(db, from)))).toBe('DATA_LOST')
+    expect(await cluster.run(codeOf(() => firstChanged(db, from)))).toBe('DATA_LOSS')
     expect(cluster.violations).toEqual([])
   })
 
@@ -98,7 +98,7 @@ describe('the only node with a range', () => {
     const scan = async (start: string): Promise<void> => {
       for await (const { key } of db.scan({ start, end: 'l' })) found.push(key as string)
     }
-    await expect(cluster.run(() => scan('key'))).rejects.toThrow(/DATA_LOST|damaged/)
+    await expect(cluster.run(() => scan('key'))).rejects.toThrow(/DATA_LOSS|damaged/)
     expect(found).toEqual(NAMES.slice(0, 6))
     found.length = 0
     await cluster.run(() => scan(NAMES[9]!))
@@ -123,7 +123,7 @@ describe('the only node with a range', () => {
         { check: NAMES[7]!, ifValue: 'x' },
         { put: NAMES[12]!, value: 'changed' },
       ])
-    expect(await cluster.run(codeOf(refused))).toBe('DATA_LOST')
+    expect(await cluster.run(codeOf(refused))).toBe('DATA_LOSS')
     cluster.crash(1)
     cluster.restart(1)
     expect(await read(cluster, db)).toEqual([NAMES[7], NAMES[8], NAMES[15]])

@@ -28,7 +28,7 @@ function callers({ cluster, sleep }: Stage, keys: Record<number, string>): () =>
 }
 
 describe('under load, at a pace of 20 kB/s, ranges of 200 kB reach a new node', () => {
-  const limits = { snapshotPacedBytesPerSecond: 20_000 }
+  const limits = { snapshotThrottledBytesPerSecond: 20_000 }
 
   interface Move {
     readonly ranges: 1 | 2
@@ -48,7 +48,7 @@ describe('under load, at a pace of 20 kB/s, ranges of 200 kB reach a new node', 
       await join()
       const leaders = [1, 2].slice(0, ranges)
       for (const leader of leaders) {
-        await db.cluster.transfer({ range: (1 + leader) as RangeId, to: leader as NodeId })
+        await db.cluster.transferLeader({ range: (1 + leader) as RangeId, to: leader as NodeId })
         for (let at = 0; at < 40; at++) await db.put(rawKey(`k${9 + leader} ${at}`), 'x'.repeat(4_000))
       }
       const beganMs = cluster.nowMs
@@ -94,14 +94,14 @@ describe('under load, at a pace of 20 kB/s, ranges of 200 kB reach a new node', 
 })
 
 describe('while a move has the only slot', () => {
-  const slow = { snapshotPacedBytesPerSecond: 2_000, logKeptForSlowBytes: 0, stateSyncEveryBytes: 1_000 }
+  const slow = { snapshotThrottledBytesPerSecond: 2_000, logRetainedForFollowersBytes: 0, stateSyncEveryBytes: 1_000 }
 
   it.each(['snapshotsOutMax', 'snapshotsInMax'])('of %s, a range gets the snapshot that its majority needs', (limit) =>
     staged({ ranges: 2, limits: { ...slow, [limit]: 1 } }, async (stage) => {
       const { db, cluster, join, move, replica, sleep } = stage
       await db.cluster.configure({ paused: true })
       await join()
-      for (const range of [1, 2, 3]) await db.cluster.transfer({ range, to: 1 })
+      for (const range of [1, 2, 3]) await db.cluster.transferLeader({ range, to: 1 })
       await move(3, [1, 2, 4])
       await db.batch(rowsOf('k10'))
       const stop = callers(stage, { 1: 'k10' })
@@ -116,7 +116,7 @@ describe('while a move has the only slot', () => {
       deaf.mockRestore()
       cluster.crash(2)
 
-      await db.put('k11', 1, { deadlineMs: 5_000 })
+      await db.put('k11', 1, { timeout: 5_000 })
       expect(replica(4, 2)?.hasState, 'the move is still under way').toBe(false)
       stop()
     }),
@@ -124,13 +124,13 @@ describe('while a move has the only slot', () => {
 })
 
 it('a wiped node throws nothing away that it has received, though each snapshot is renewed twice', () => {
-  const limits = { snapshotPacedBytesPerSecond: 20_000, snapshotsOutMax: 1, snapshotMsMax: 3_000, historyKeptMs: 7_500 }
+  const limits = { snapshotThrottledBytesPerSecond: 20_000, snapshotsOutMax: 1, snapshotMsMax: 3_000, historyRetentionMs: 7_500 }
   return staged({ ranges: 16, limits }, async (stage) => {
     const { db, cluster, replica, sleep } = stage
     await db.cluster.configure({ paused: true })
-    await db.cluster.transfer({ range: 1, to: 1 })
+    await db.cluster.transferLeader({ range: 1, to: 1 })
     for (const [at, key] of keysOf(16).entries()) {
-      await db.cluster.transfer({ range: 2 + at, to: 1 + (at % 2) })
+      await db.cluster.transferLeader({ range: 2 + at, to: 1 + (at % 2) })
       await db.batch(rowsOf(key))
     }
     const stop = callers(stage, { 1: 'k10', 2: 'k11' })
@@ -147,11 +147,11 @@ it('a wiped node throws nothing away that it has received, though each snapshot 
 })
 
 it('the first snapshot of a range is paced though its parent is at the receiver', () =>
-  staged({ ranges: 1, limits: { snapshotPacedBytesPerSecond: 20_000 } }, async (stage) => {
+  staged({ ranges: 1, limits: { snapshotThrottledBytesPerSecond: 20_000 } }, async (stage) => {
     const { db, join, move, sleep } = stage
     await db.cluster.configure({ paused: true })
     await join()
-    await db.cluster.transfer({ range: 2, to: 1 })
+    await db.cluster.transferLeader({ range: 2, to: 1 })
     await db.put('a', 1)
     const { range: child } = await db.cluster.split('m')
     for (let at = 0; at < 200; at++) await db.put(`z${at}`, at)

@@ -20,13 +20,13 @@ export class Stage {
   until = async (holds: (report: PlacementReport) => boolean) => {
     for (;;) {
       await this.sleep(500)
-      const report = await this.db.cluster.placement({ deadlineMs: 20_000 })
+      const report = await this.db.cluster.placement({ timeout: 20_000 })
       if (holds(report)) return report
     }
   }
 
-  settled = () => this.until(({ settled }) => settled)
-  left = (node: number) => this.until(({ nodes }) => nodes[node - 1]!.intent === 'left')
+  settled = () => this.until(({ balanced }) => balanced)
+  left = (node: number) => this.until(({ nodes }) => nodes[node - 1]!.membership === 'decommissioned')
 
   cut = (from: number, to: number) => this.cluster.network.block(`node ${from}`, `node ${to}`)
   replica = (node: number, range: number) => this.cluster.node(node).store!.replica(range as RangeId)
@@ -36,7 +36,7 @@ export class Stage {
     for (; ; await this.sleep(200)) {
       const descriptor = this.replica(leader, range)?.descriptor
       if (descriptor === undefined || descriptor.replicas.map(({ node }) => node).join() === voters.join()) return
-      const order = { type: 'order', kind: 'move', rule: 'leaving', to: null, voters: voters as NodeId[] } as const
+      const order = { type: 'order', kind: 'move', rule: 'decommissioning', to: null, voters: voters as NodeId[] } as const
       this.cluster.node(leader === 1 ? 2 : 1).send(leader as NodeId, { ...descriptor, ...order })
     }
   }

@@ -15,12 +15,12 @@ describe('a node that joins', () => {
       await settled()
       await db.cluster.configure({ paused: true })
       await join()
-      const { planned, open } = await db.cluster.placement({ dryRun: true })
-      expect([open, planned.map(({ to }) => to)]).toEqual([[], Array(8).fill(4)])
+      const { planned, running } = await db.cluster.placement({ dryRun: true })
+      expect([running, planned.map(({ to }) => to)]).toEqual([[], Array(8).fill(4)])
       expect((await db.cluster.explain(planned[0]!.range)).join('\n')).toMatch(/planned: move the replica .* to node 4/)
       await db.cluster.configure({ paused: false })
-      const { done, nodes } = await settled()
-      expect([done.filter(({ kind }) => kind === 'move').length, nodes[3]!.replicas]).toEqual([8, 8])
+      const { completed, nodes } = await settled()
+      expect([completed.filter(({ kind }) => kind === 'move').length, nodes[3]!.replicas]).toEqual([8, 8])
       expect(cluster.node(4).store!.replica(1 as never)?.hasState).toBe(true)
     }))
 
@@ -29,7 +29,7 @@ describe('a node that joins', () => {
       await join()
       await db.cluster.decommission(3)
       await left(3)
-      await db.cluster.transfer({ range: 2, to: 4 })
+      await db.cluster.transferLeader({ range: 2, to: 4 })
       const reported = vi.spyOn(MetaPublisher.prototype, 'onReport')
       await db.cluster.split('m')
       await sleep(1_000)
@@ -47,7 +47,7 @@ describe('a node that joins', () => {
       await expect(db.cluster.configure({ replicas: 3 })).rejects.toThrow('the cluster has 1')
       await join().then(join)
       await db.cluster.configure({ replicas: 3 })
-      await until(({ problems, open }) => problems.length + open.length === 0)
+      await until(({ problems, running }) => problems.length + running.length === 0)
       cluster.crash(1)
       expect(await db.get('a')).toBe(1)
     }))
@@ -67,7 +67,7 @@ it('a cluster is settled again within two seconds of a split', () =>
     for (const key of keysOf(3)) {
       await db.cluster.split(key)
       await sleep(2_000)
-      expect((await db.cluster.placement()).settled).toBe(true)
+      expect((await db.cluster.placement()).balanced).toBe(true)
     }
   }))
 
@@ -77,7 +77,7 @@ it.each([false, true])(
     staged(
       { ranges: 1, limits: { snapshotBytesPerSecond: 4_096, snapshotChunkBytes: 1_024 } },
       async ({ db, move, replica, sleep }) => {
-        await db.cluster.transfer({ range: 2, to: 1 })
+        await db.cluster.transferLeader({ range: 2, to: 1 })
         for (const key of keysOf(20)) await db.put(key, new Uint8Array(1_000))
         const { raft } = replica(1, 2)!
         const lose = () => replica(3, 2)!.invalidateState({ isRepairable: false })
@@ -96,7 +96,7 @@ it.each([false, true])(
 
 it('a lost replica is replaced though its node falls again, and the range rests meanwhile', () =>
   staged({ ranges: 1 }, async ({ db, cluster, sleep }) => {
-    await db.cluster.transfer({ range: 2, to: 1 })
+    await db.cluster.transferLeader({ range: 2, to: 1 })
     await sleep(500)
     cluster.wipe(3)
     cluster.restart(3)
@@ -126,7 +126,7 @@ describe('decommission', () => {
       await db.cluster.configure({ paused: true })
       await move(2, [2])
       await db.cluster.configure({ paused: false })
-      await until(({ nodes }) => nodes[1]!.replicas === 0 && nodes[1]!.intent === 'left')
+      await until(({ nodes }) => nodes[1]!.replicas === 0 && nodes[1]!.membership === 'decommissioned')
     }))
 
   it('leaves none of the 100 journal records of a range on the node', () =>
@@ -179,7 +179,7 @@ describe('decommission', () => {
       await idle.get('k11')
       const seen: unknown[] = []
       const watch = async () => {
-        for await (const { changes } of watcher.changes({ prefix: 'k', from: { snapshot: true } }))
+        for await (const { changes } of watcher.watch({ prefix: 'k', from: { snapshot: true } }))
           seen.push(...changes)
       }
       const pauses: number[] = []
@@ -187,7 +187,7 @@ describe('decommission', () => {
       const write = async () => {
         for (await sleep(500); goesOn; await sleep(50)) {
           const startMs = cluster.nowMs
-          await writer.add('k11')
+          await writer.increment('k11')
           pauses.push(cluster.nowMs - startMs)
         }
       }
@@ -219,18 +219,18 @@ describe('decommission', () => {
 
 it('a dead node is replaced after its time, once there is a place, and drops what it had when it returns', () =>
   staged({ ranges: 2 }, async ({ db, cluster, join, until, sleep }) => {
-    await db.cluster.configure({ deadAfterMs: 12_000 })
+    await db.cluster.configure({ deadAfter: 12_000 })
     cluster.switchOff(3)
     const diedMs = cluster.nowMs
     const { problems } = await until((report) => report.problems.length > 0)
-    expect(problems[0]!.why).toBe('2 of 3 voters answer, and no other node can take one')
+    expect(problems[0]!.reason).toBe('2 of 3 voters answer, and no other node can take one')
     await join()
     expect(replicasOf(await until((report) => report.problems.length === 0))).toEqual([3, 3, 0, 3])
     expect(cluster.nowMs - diedMs).toBeGreaterThan(12_000)
     // None of the voters that it knows is left to tell it.
     await join().then(join)
     for (const node of [1, 2]) await db.cluster.decommission(node)
-    await until(({ nodes }) => nodes.filter(({ intent }) => intent === 'left').length === 2)
+    await until(({ nodes }) => nodes.filter(({ membership }) => membership === 'decommissioned').length === 2)
     cluster.restart(3)
     await sleep(8_000)
     expect([...cluster.node(3).store!.replicas].map(({ range, hasState }) => [range, hasState])).toEqual([[1, true]])
@@ -238,12 +238,12 @@ it('a dead node is replaced after its time, once there is a place, and drops wha
 
 it('a dead node is replaced although no arranger stays in office for its time', () =>
   staged({ ranges: 2, nodes: 4, replicas: 3 }, async ({ db, cluster, settled, sleep }) => {
-    await db.cluster.configure({ deadAfterMs: 20_000 })
+    await db.cluster.configure({ deadAfter: 20_000 })
     await settled()
     cluster.switchOff(3)
     for (const to of [1, 2, 1, 2]) {
       await sleep(3_000)
-      await db.cluster.transfer({ range: 1, to })
+      await db.cluster.transferLeader({ range: 1, to })
       await sleep(5_000)
     }
     expect(replicasOf(await db.cluster.placement())).toEqual([3, 3, 0, 3])
@@ -251,16 +251,16 @@ it('a dead node is replaced although no arranger stays in office for its time', 
 
 it('a new arranger does not count the time in which it alone did not hear a node', () =>
   staged({ ranges: 1, nodes: 4, replicas: 3 }, async ({ db, cluster, cut, settled, sleep }) => {
-    await db.cluster.configure({ deadAfterMs: 20_000 })
+    await db.cluster.configure({ deadAfter: 20_000 })
     await settled()
-    await db.cluster.transfer({ range: 1, to: 2 })
+    await db.cluster.transferLeader({ range: 1, to: 2 })
     cut(4, 1)
     await sleep(25_000)
     cluster.kill(4)
-    await db.cluster.transfer({ range: 1, to: 1 })
+    await db.cluster.transferLeader({ range: 1, to: 1 })
     await sleep(6_000)
-    const { arranger, nodes } = await db.cluster.placement()
-    expect([arranger, nodes[3]!.health]).toEqual([1, 'quiet'])
+    const { allocator, nodes } = await db.cluster.placement()
+    expect([allocator, nodes[3]!.health]).toEqual([1, 'suspect'])
   }))
 
 it('a replica that waits for its first snapshot survives the loss of its leader', () =>
@@ -269,7 +269,7 @@ it('a replica that waits for its first snapshot survives the loss of its leader'
     await settled()
     await db.cluster.configure({ paused: true })
     await Promise.all(keysOf(40).map((key) => db.put(key, 'x'.repeat(1_000))))
-    await db.cluster.transfer({ range: 2, to: 1 })
+    await db.cluster.transferLeader({ range: 2, to: 1 })
     await join()
     await until(({ nodes }) => nodes[3]?.health === 'up')
     void move(2, [1, 2, 4]).catch(() => {})
@@ -282,12 +282,12 @@ it('a replica that waits for its first snapshot survives the loss of its leader'
 
 it('a new arranger knows the failure domains of a node that it has never heard', () =>
   staged({ ranges: 1 }, async ({ db, cluster, settled, sleep, until }) => {
-    const { arranger } = await settled()
+    const { allocator } = await settled()
     await sleep(1_000)
     await db.cluster.configure({ paused: true })
-    cluster.switchOff(arranger)
-    const { nodes } = await until((report) => report.arranger !== arranger)
-    expect(nodes.map(({ domains }) => domains)).toEqual([['host=node1'], ['host=node2'], ['host=node3']])
+    cluster.switchOff(allocator)
+    const { nodes } = await until((report) => report.allocator !== allocator)
+    expect(nodes.map(({ locality }) => locality)).toEqual([['host=node1'], ['host=node2'], ['host=node3']])
   }))
 
 it('with single copies, a jump of one clock makes no versions that the other nodes refuse', () =>
@@ -302,9 +302,9 @@ it('with single copies, a jump of one clock makes no versions that the other nod
   }))
 
 describe('a node that has missed a split', () => {
-  const spare = { ranges: 1, nodes: 4, replicas: 3, limits: { logKeptForSlowBytes: 0, stateSyncEveryBytes: 1_000 } }
+  const spare = { ranges: 1, nodes: 4, replicas: 3, limits: { logRetainedForFollowersBytes: 0, stateSyncEveryBytes: 1_000 } }
   const prepare = async ({ db, sleep }: Stage) => {
-    for (const range of [1, 2]) await db.cluster.transfer({ range, to: 1 })
+    for (const range of [1, 2]) await db.cluster.transferLeader({ range, to: 1 })
     await db.cluster.configure({ paused: true })
     await db.put('z', 1)
     await sleep(300)
@@ -356,17 +356,17 @@ describe('leads', () => {
         for (let at = 0; goesOn; await sleep(7)) await db.get(`k${(at++ * 37) % 101}`)
       }
       const reading = read()
-      const { done } = await until(({ nodes }) => nodes.filter(({ load }) => load > 30).length > 1)
+      const { completed } = await until(({ nodes }) => nodes.filter(({ load }) => load > 30).length > 1)
       goesOn = false
       await reading
-      expect(done.at(-1)).toMatchObject({ kind: 'split', rule: 'load' })
+      expect(completed.at(-1)).toMatchObject({ kind: 'split', rule: 'load' })
     }))
 
   it('leave a node that is drained, and its replicas stay', () =>
     staged({ ranges: 3 }, async ({ db, cluster, until }) => {
-      for (const range of [1, 2, 3]) await db.cluster.transfer({ range, to: 1 })
+      for (const range of [1, 2, 3]) await db.cluster.transferLeader({ range, to: 1 })
       await db.cluster.drain(1)
-      expect(replicasOf(await until(({ arranger, nodes }) => arranger !== 1 && nodes[0]!.leaders === 0))).toEqual([
+      expect(replicasOf(await until(({ allocator, nodes }) => allocator !== 1 && nodes[0]!.leaders === 0))).toEqual([
         4, 4, 4,
       ])
       expect([1, 2, 3, 4].map((range) => cluster.leaderOf(range))).not.toContain(1)
@@ -377,7 +377,7 @@ describe('leads', () => {
   it('stay where they were placed by hand, and are spread otherwise', () =>
     staged({ ranges: 12 }, async ({ db, cluster, settled }) => {
       const ids = (await db.cluster.ranges()).map(({ id }) => id)
-      for (const range of ids) await db.cluster.transfer({ range, to: 2 })
+      for (const range of ids) await db.cluster.transferLeader({ range, to: 2 })
       const { range: child } = await db.cluster.split('z')
       await settled()
       expect([...ids, child].filter((range) => cluster.leaderOf(range) !== 2)).toEqual([child])

@@ -54,7 +54,7 @@ describe('the range version', () => {
     for (const node of cluster.nodes) node.rangeVersion = 2
     await cluster.start()
     await cluster.runFor(LONG_MS)
-    const close = () => cluster.run(() => cluster.client().access.closeWayBack())
+    const close = () => cluster.run(() => cluster.client().auth.finalizeUpgrade())
     const writes = [{ kind: 'delete', key: POLICY_KEY }] as const
     const store = () => cluster.run(() => cluster.clientCore().core.write({ conditions: [], writes, returnCurrent: false }))
     for (const id of [1, 2]) await restart(cluster, id, 3)

@@ -39,7 +39,7 @@ it('a recovery keeps out lost nodes that had joined while the survivor was down'
     cluster.join()
     await cluster.runFor(2_000)
   }
-  await cluster.run(() => db.cluster.configure({ deadAfterMs: 7_000 }))
+  await cluster.run(() => db.cluster.configure({ deadAfter: 7_000 }))
   await cluster.run(() => db.cluster.decommission(2))
   await cluster.runFor(30_000)
   await recoverFromFirst([2, 3])

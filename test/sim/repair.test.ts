@@ -43,7 +43,7 @@ function whileDown(cluster: SimCluster, ids: readonly number[], harm: (id: numbe
 }
 
 async function expectAll(cluster: SimCluster, db: Holdfast): Promise<void> {
-  for (const name of NAMES) expect(await cluster.run(() => db.get(name, { deadlineMs: 20_000 }))).toBe(`of ${name}`)
+  for (const name of NAMES) expect(await cluster.run(() => db.get(name, { timeout: 20_000 }))).toBe(`of ${name}`)
   expect(await cluster.runWhile(() => cluster.lack !== null || !cluster.isQuiet, 20_000)).toBe(true)
   expect(cluster.violations).toEqual([])
 }
@@ -92,10 +92,10 @@ describe('records that a damaged state lacks are fetched from other replicas, wi
     const leader = cluster.leaderOf(DATA)!
     let isOver = false
     const load = cluster.run(async () => {
-      for (let at = 0; !isOver; at++) await db.put(`load ${at % 5}`, at, { deadlineMs: 20_000 })
+      for (let at = 0; !isOver; at++) await db.put(`load ${at % 5}`, at, { timeout: 20_000 })
     })
     damage(cluster, leader, (puts) => puts.find(({ key }) => Buffer.from(key).includes(NAMES[7]!)))
-    expect(await cluster.run(() => db.get(NAMES[7]!, { deadlineMs: 20_000 }))).toBe(`of ${NAMES[7]}`)
+    expect(await cluster.run(() => db.get(NAMES[7]!, { timeout: 20_000 }))).toBe(`of ${NAMES[7]}`)
     expect(await cluster.runWhile(() => !lines.includes('state repaired'), 10_000)).toBe(true)
     isOver = true
     await load
@@ -104,7 +104,7 @@ describe('records that a damaged state lacks are fetched from other replicas, wi
   })
 
   it('if more damage is found directly before the state is used again', async () => {
-    const { cluster, db, lines } = await filled('more', { journalPageBytes: 1 })
+    const { cluster, db, lines } = await filled('more', { changeLogPageBytes: 1 })
     const disk = cluster.node(3).disk.db
     const healed = disk.markRepaired.bind(disk)
     disk.markRepaired = (what: CorruptionRepair) => {
@@ -144,7 +144,7 @@ describe('records that a damaged state lacks are fetched from other replicas, wi
     const { cluster, db, lines } = await filled('slow', { stateReadRowsMax: 1 }, 20)
     cluster.crash(3)
     const between = Array.from({ length: 100 }, (_, at) => `${NAMES[7]}/${at}`)
-    await cluster.run(() => Promise.all(between.map((key) => db.put(key, '', { deadlineMs: 20_000 }))))
+    await cluster.run(() => Promise.all(between.map((key) => db.put(key, '', { timeout: 20_000 }))))
     lose(cluster, 3, NAMES[7]!)
     cluster.restart(3)
     expect(await cluster.runWhile(() => !lines.includes('state repaired'), 10_000)).toBe(true)
@@ -158,7 +158,7 @@ describe('records that a damaged state lacks are fetched from other replicas, wi
     for (const place of others) cluster.network.block('node 1', place)
     for (const place of others) cluster.network.block(place, 'node 1')
     const key = NAMES[7]!
-    await cluster.run(() => db.put(key, 'replaced', { deadlineMs: 20_000 }))
+    await cluster.run(() => db.put(key, 'replaced', { timeout: 20_000 }))
     await cluster.run(() => db.put(key, `of ${key}`))
     await cluster.runFor(1_000)
     const versions = (id: number) =>
@@ -201,7 +201,7 @@ describe('records that a damaged state lacks are fetched from other replicas, wi
     const leader = cluster.leaderOf(DATA)!
     const [other, gone] = [1, 2, 3].filter((id) => id !== leader) as [number, number]
     cluster.network.block(`node ${leader}`, `node ${other}`)
-    await cluster.run(() => db.put('last', 'of last', { deadlineMs: 20_000 }))
+    await cluster.run(() => db.put('last', 'of last', { timeout: 20_000 }))
     await cluster.runFor(200)
     cluster.crash(gone)
     whileDown(cluster, [leader], () => lose(cluster, leader, NAMES[7]!))
@@ -212,7 +212,7 @@ describe('records that a damaged state lacks are fetched from other replicas, wi
     await expectAll(cluster, db)
   })
   it('and a snapshot of the range that it was split from does not count for outcomes that only this one still needs', async () => {
-    const limits = { sessionKeptMs: 3_000, historyKeptMs: 3_000, repairIdleMs: 500 }
+    const limits = { sessionRetentionMs: 3_000, historyRetentionMs: 3_000, repairIdleMs: 500 }
     const { cluster, db } = await filled('split', limits)
     for (const name of NAMES) await cluster.run(() => cluster.client().put(name, `of ${name}`))
     const child = (await cluster.run(() => db.cluster.split(NAMES[10]!))).range as RangeId
@@ -241,11 +241,11 @@ describe('records that a damaged state lacks are fetched from other replicas, wi
     await expectAll(cluster, db)
   })
   it('but not from a replica that was just repaired itself and lacks an older version: others had collected that', async () => {
-    const limits = { stateSyncEveryBytes: 1, historyKeptMs: 2_000, readHeldMs: 100, journalPageBytes: 1 }
+    const limits = { stateSyncEveryBytes: 1, historyRetentionMs: 2_000, readPinMs: 100, changeLogPageBytes: 1 }
     const cluster = new SimCluster({ seed: 1, nodes: 5, limits })
     await cluster.start()
     const db = cluster.client()
-    const add = (key: string) => cluster.run(() => db.add(key, 1, { deadlineMs: 20_000 }))
+    const add = (key: string) => cluster.run(() => db.increment(key, 1, { timeout: 20_000 }))
     const write = async (ms: number) => {
       for (const untilMs = cluster.nowMs + ms; cluster.nowMs < untilMs; await cluster.runFor(10)) await add('other')
     }

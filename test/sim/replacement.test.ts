@@ -46,7 +46,7 @@ describe('a node with an empty disk', () => {
 
 describe('a node that was down for too long', () => {
   it('keeps its id and gets a snapshot if the log was truncated, and two in a row if it takes that long', async () => {
-    const cluster = await started({ seed: 'away', limits: { logKeptForSlowBytes: 40_000 } })
+    const cluster = await started({ seed: 'away', limits: { logRetainedForFollowersBytes: 40_000 } })
     await fill(cluster, 'a', 20)
     cluster.crash(3)
     const written = await fill(cluster, 'b', 600, 500)
@@ -66,7 +66,7 @@ describe('a node that was down for too long', () => {
   it.each(['crashed', 'cut off'])(
     'gets a second snapshot right behind the first, %s in between, and ends with what both brought',
     async (how) => {
-      const cluster = await started({ seed: `twice ${how}`, limits: { logKeptForSlowBytes: 40_000 } })
+      const cluster = await started({ seed: `twice ${how}`, limits: { logRetainedForFollowersBytes: 40_000 } })
       await fill(cluster, 'a', 20)
       const away = [1, 2, 3].find((id) => id !== cluster.leaderOf(DATA) && id !== cluster.leaderOf(1))!
       const others = [1, 2, 3].filter((id) => id !== away)
@@ -98,7 +98,7 @@ describe('a node that was down for too long', () => {
   )
 
   it('prevents truncation of the log if it is only a little behind', async () => {
-    const cluster = await started({ seed: 'little', limits: { logKeptForSlowBytes: 10_000_000 } })
+    const cluster = await started({ seed: 'little', limits: { logRetainedForFollowersBytes: 10_000_000 } })
     cluster.crash(3)
     await fill(cluster, 'b', 300, 500)
     cluster.restart(3)
@@ -111,7 +111,7 @@ describe('crashes while replicas are replaced', () => {
   it.each([1, 2, 3, 4, 5, 6])(
     'of any node, again and again, lose nothing and leave nothing half done (seed %i)',
     async (seed) => {
-      const cluster = await started({ seed: `crashes ${seed}`, limits: { logKeptForSlowBytes: 40_000 }, syncMsMax: 4 })
+      const cluster = await started({ seed: `crashes ${seed}`, limits: { logRetainedForFollowersBytes: 40_000 }, syncMsMax: 4 })
       const random = cluster.random.fork('crashes')
       const written = await fill(cluster, 'a', 150, 300)
       cluster.wipe(3)

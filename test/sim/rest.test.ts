@@ -7,7 +7,7 @@ import { rawKey } from '../../src/testing/simulator/workload/registers.js'
 const KEYS = Array.from({ length: 30 }, (_, at) => `k${10 + at}`)
 
 /** Its next roll call is seconds away, and only elections move its leads. */
-async function restingCluster(limits = { wakingMax: 4 }) {
+async function restingCluster(limits = { unquiescingMax: 4 }) {
   const cluster = new SimCluster({ seed: 1, splitAt: KEYS.map(rawKey), limits })
   await cluster.start()
   await cluster.run(() => cluster.client().cluster.configure({ paused: true }))
@@ -67,7 +67,7 @@ describe('ranges at rest', () => {
   it.each(['candidate', 'leader'])(
     'need six messages from a kill to the next rest, though a %s waits 150 ms for answers',
     async (waiting) => {
-      const { cluster, rafts, awake } = await restingCluster({ wakingMax: 500 })
+      const { cluster, rafts, awake } = await restingCluster({ unquiescingMax: 500 })
       const lost = rafts(1).filter(({ role }) => role === 'leader').length
       const followers = rafts(2).filter(({ role }) => role === 'follower')
       const step = vi.spyOn(Raft.prototype, 'step')
@@ -90,7 +90,7 @@ describe('ranges at rest', () => {
     { when: 'its first write after rest', isCut: false },
     { when: 'writes that one follower could not hear', isCut: true },
   ])('take one term if their leader is killed after $when', async ({ isCut }) => {
-    const { cluster, rafts, terms } = await restingCluster({ wakingMax: 500 })
+    const { cluster, rafts, terms } = await restingCluster({ unquiescingMax: 500 })
     const db = cluster.client()
     await cluster.run(() => Promise.all(KEYS.map((key) => db.get(key))))
     if (isCut) cluster.network.block(cluster.node(1).place, cluster.node(2).place)
@@ -103,7 +103,7 @@ describe('ranges at rest', () => {
   })
 
   it('ask for votes at the usual rate once the first two requests were in vain', async () => {
-    const { cluster, rafts } = await restingCluster({ wakingMax: 500 })
+    const { cluster, rafts } = await restingCluster({ unquiescingMax: 500 })
     const followers = rafts(2).filter(({ role }) => role === 'follower')
     const hasCandidates = () => followers.some(({ role }) => role === 'candidate')
     cluster.kill(1)
@@ -174,7 +174,7 @@ it.each([
 ] as const)(
   'busy ranges have new leaders $withinMs ms after a $fault, if the other nodes run only every 60 ms',
   async ({ fault, withinMs }) => {
-    const { cluster, rafts, terms } = await restingCluster({ wakingMax: 500 })
+    const { cluster, rafts, terms } = await restingCluster({ unquiescingMax: 500 })
     const db = cluster.client()
     const expected = rafts(1).map(({ term, role }) => term + (role === 'leader' ? 1 : 0))
     await cluster.run(() => Promise.all(KEYS.map((key) => db.put(key, 1))))
@@ -186,7 +186,7 @@ it.each([
 )
 
 it('a node that stood still while the leases ended answers the pre-votes of its first turn', async () => {
-  const { cluster, rafts } = await restingCluster({ wakingMax: 500 })
+  const { cluster, rafts } = await restingCluster({ unquiescingMax: 500 })
   const db = cluster.client()
   await cluster.run(() => Promise.all(KEYS.map((key) => db.put(key, 1))))
   cluster.kill(1)
@@ -202,7 +202,7 @@ it('a node that stood still while the leases ended answers the pre-votes of its 
 })
 
 it('a leader whose connections break keeps its busy ranges for as long as its leases may last', async () => {
-  const { cluster, rafts } = await restingCluster({ wakingMax: 500 })
+  const { cluster, rafts } = await restingCluster({ unquiescingMax: 500 })
   const db = cluster.client()
   await cluster.run(() => Promise.all(KEYS.map((key) => db.put(key, 1))))
   const followers = rafts(2, 3).filter(({ leader, isResting }) => leader === 1 && !isResting)

@@ -8,7 +8,7 @@ const DATA = 2
 
 /** A cluster that keeps only little log for nodes that are down. */
 async function started(seed: string): Promise<SimCluster> {
-  const cluster = new SimCluster({ syncMsMax: 2, seed, limits: { logKeptForSlowBytes: 40_000 } })
+  const cluster = new SimCluster({ syncMsMax: 2, seed, limits: { logRetainedForFollowersBytes: 40_000 } })
   await cluster.start()
   return cluster
 }

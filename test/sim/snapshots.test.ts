@@ -26,8 +26,8 @@ describe('a replica whose snapshot takes longer than old versions are kept', () 
     const cluster = await started('long', {
       snapshotBytesPerSecond: 16_000,
       snapshotMsMax: 3_000,
-      historyKeptMs: 12_000,
-      logKeptForSlowBytes: 20_000,
+      historyRetentionMs: 12_000,
+      logRetainedForFollowersBytes: 20_000,
     })
     const written = await fill(cluster, 'a', 600, 500)
     const [away, other] = followersOf(cluster)
@@ -39,7 +39,7 @@ describe('a replica whose snapshot takes longer than old versions are kept', () 
       for (const [key, value] of await fill(cluster, `b${round}`, 2, 100)) written.set(key, value)
       await cluster.runFor(1_000)
       if (round % 7 === 3) cluster.resetConnections(away)
-      if (round === 9) await cluster.run(() => cluster.client().cluster.transfer({ range: DATA, to: other as NodeId }))
+      if (round === 9) await cluster.run(() => cluster.client().cluster.transferLeader({ range: DATA, to: other as NodeId }))
     }
     expect(isThere()).toBe(true)
     expect(cluster.nowMs - begunMs).toBeGreaterThan(12_000)
@@ -52,7 +52,7 @@ describe('a replica whose snapshot takes longer than old versions are kept', () 
 
 describe('a replica that was down for some time', () => {
   it('gets only what was written since, and keeps its state', async () => {
-    const cluster = await started('little', { logKeptForSlowBytes: 0, snapshotBytesPerSecond: 20_000 })
+    const cluster = await started('little', { logRetainedForFollowersBytes: 0, snapshotBytesPerSecond: 20_000 })
     const written = await fill(cluster, 'a', 400, 500)
     const [away, other] = followersOf(cluster)
     await cluster.runFor(1_000)
@@ -144,7 +144,7 @@ describe('a snapshot of 100 kB, with a pace of 10 kB/s for repairs', () => {
   type Situation = { readonly readsAt?: 'sender' | 'receiver'; readonly hasKeys?: true; readonly isAwaited?: true }
 
   async function isThereSoon({ readsAt, hasKeys, isAwaited }: Situation): Promise<boolean> {
-    const limits = { snapshotPacedBytesPerSecond: 2_500, logKeptForSlowBytes: 0, stateSyncEveryBytes: 20_000 }
+    const limits = { snapshotThrottledBytesPerSecond: 2_500, logRetainedForFollowersBytes: 0, stateSyncEveryBytes: 20_000 }
     const cluster = await started('pace', limits)
     const [[away, other], leader] = [followersOf(cluster), cluster.leaderOf(DATA)!]
     await fill(cluster, 'a', 1, 1)
@@ -185,7 +185,7 @@ describe('a snapshot of 100 kB, with a pace of 10 kB/s for repairs', () => {
 })
 
 it('a paced snapshot ends although the journal grows faster than the pace', async () => {
-  const cluster = await started('journal', { snapshotPacedBytesPerSecond: 500, snapshotMsMax: 3_000 })
+  const cluster = await started('journal', { snapshotThrottledBytesPerSecond: 500, snapshotMsMax: 3_000 })
   const [[away], leader] = [followersOf(cluster), cluster.leaderOf(DATA)!]
   cluster.wipe(away)
   for (let ms = 0; ms < 30_000 && !stateOn(cluster, away)?.hasState; ms += 100) {

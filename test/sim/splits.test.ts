@@ -5,7 +5,7 @@ import { SimCluster } from '../../src/testing/simulator/cluster.js'
 
 const numbers = (count: number) => Array.from({ length: count }, (_, at) => at)
 const VALUE = new Uint8Array(1_000)
-const limits = { splitBytes: 40_000, overlayBytesMax: 1_000_000 }
+const limits = { splitBytes: 40_000, writeBufferBytesMax: 1_000_000 }
 
 async function simulated(body: (db: Holdfast, cluster: SimCluster) => Promise<void>, more = {}): Promise<void> {
   const cluster = new SimCluster({ seed: 1, limits: { ...limits, ...more } })
@@ -68,7 +68,7 @@ it('outcomes expire in the last range, though it is split more often than they d
       const last = cluster.node(1).store!.replica((await db.cluster.ranges()).at(-1)!.id as never)!
       expect(last.machine.bookkeeping.sessionFloor).toBeGreaterThan(0)
     },
-    { sessionKeptMs: 6_000 },
+    { sessionRetentionMs: 6_000 },
   ))
 
 it('a start goes through the outcomes of a range once, however many were split from it', async () => {

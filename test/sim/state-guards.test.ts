@@ -25,7 +25,7 @@ function planOf({ faults, limits = {} }: Case): FaultPlan {
     clockOffsetsMs: [],
     syncMsMax: 1,
     quality: calmLink,
-    limits: { logKeptForSlowBytes: 0, stateSyncEveryBytes: 4 * KiB, ...limits },
+    limits: { logRetainedForFollowersBytes: 0, stateSyncEveryBytes: 4 * KiB, ...limits },
   }
 }
 
@@ -38,7 +38,7 @@ const hidden = timesMs.map(
 )
 
 /** Replaced records are deleted soon, while others are being read. */
-const deletes = { historyKeptMs: 200, sessionKeptMs: 1_000, latestCacheBytes: 0 }
+const deletes = { historyRetentionMs: 200, sessionRetentionMs: 1_000, latestCacheBytes: 0 }
 
 const cases: readonly (readonly [StateGuard, Case])[] = [
   ['sync of all files', { faults: everywhere }],

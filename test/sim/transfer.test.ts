@@ -26,9 +26,9 @@ describe('the leadership of a range can be transferred', () => {
       for (let turn = 0; turn < 6; turn++) {
         const [to] = followers() as [NodeId]
         const before = written
-        await db.cluster.transfer({ range: DATA, to })
+        await db.cluster.transferLeader({ range: DATA, to })
         expect(leader()).toBe(to)
-        await db.cluster.transfer({ range: DATA, to })
+        await db.cluster.transferLeader({ range: DATA, to })
         expect(leader()).toBe(to)
         await until(made, () => written > before + 3)
       }
@@ -45,7 +45,7 @@ describe('the leadership of a range can be transferred', () => {
     const [dead] = followers() as [NodeId]
     made.crash(dead)
     await made.run(async () => {
-      const refused = db.cluster.transfer({ range: DATA, to: dead }, { deadlineMs: 2_000 })
+      const refused = db.cluster.transferLeader({ range: DATA, to: dead }, { timeout: 2_000 })
       await expect(refused).rejects.toMatchObject({ mayHaveBeenApplied: false })
       await db.put('a', 1)
     })
@@ -58,7 +58,7 @@ describe('the leadership of a range can be transferred', () => {
     await made.run(async () => {
       for (let round = 1; round <= 30; round++) {
         const saves = Array.from({ length: 20 }, (_, at) => db.put('a', `${round}.${at}`))
-        const moved = db.cluster.transfer({ range: DATA, to: followers()[round % 2]! })
+        const moved = db.cluster.transferLeader({ range: DATA, to: followers()[round % 2]! })
         const later = Array.from({ length: 20 }, (_, at) => db.put('a', `${round}.${20 + at}`))
         expect(await db.get('a')).toBe(`${round}.39`)
         await Promise.all([...saves, moved, ...later])

@@ -20,7 +20,7 @@ it.each([1, 2, 3])(
     for (const other of cluster.nodes) if (other.id !== leader) cluster.network.block(other.place, place)
     let said = ''
     await cluster.run(async () => {
-      await db.put('a', 'after', { deadlineMs: DEADLINE_MS }).catch((error: unknown) => {
+      await db.put('a', 'after', { timeout: DEADLINE_MS }).catch((error: unknown) => {
         said =
           error instanceof HoldfastError
             ? `${error.code}, may have been applied: ${error.mayHaveBeenApplied}`
@@ -30,7 +30,7 @@ it.each([1, 2, 3])(
     expect(store!.replica(DATA)!.isLeader).toBe(false)
     expect(said).toBe('OUTCOME_UNKNOWN, may have been applied: true')
     cluster.network.healAll()
-    expect(await cluster.run(() => db.get('a', { deadlineMs: 20_000 }))).toBe('after')
+    expect(await cluster.run(() => db.get('a', { timeout: 20_000 }))).toBe('after')
     expect(cluster.violations).toEqual([])
   },
 )

@@ -8,7 +8,7 @@ import { TOKEN_MS } from '../../src/common/security/tokens.js'
 import { Users } from '../../src/common/security/users.js'
 import { SimCluster } from '../../src/testing/simulator/cluster.js'
 
-const CALL = { deadlineMs: 60_000 }
+const CALL = { timeout: 60_000 }
 const ANN = { user: 'ann', authorization: null }
 
 /** The number of the change stands in ann's only right. */

@@ -216,7 +216,7 @@ describe('a follower read', () => {
     const behind = scene.others[0]!
     scene.isolate(behind)
     const { version } = await scene.put('news')
-    expect(await scene.read(behind, FOLLOWER, { seen: version as Version })).toBe('DEADLINE')
+    expect(await scene.read(behind, FOLLOWER, { seen: version as Version })).toBe('DEADLINE_EXCEEDED')
   })
 
   it('through the SDK sees the writes of the same client, whichever replica answers', async () => {
@@ -243,7 +243,7 @@ describe('a stale read', () => {
     await scene.put('news')
     expect(await scene.read(behind, stale(60_000))).toBe('before')
     await scene.cluster.runFor(2_000)
-    expect(await scene.read(behind, stale(1_000))).toBe('DEADLINE')
+    expect(await scene.read(behind, stale(1_000))).toBe('DEADLINE_EXCEEDED')
   })
 
   it('is possible when nothing was written for long, as the leader advances the log', async () => {
@@ -253,7 +253,7 @@ describe('a stale read', () => {
   })
 
   it.each([
-    { how: 'stopped', suspended: false, said: 'DEADLINE' },
+    { how: 'stopped', suspended: false, said: 'DEADLINE_EXCEEDED' },
     { how: 'suspended, its monotonic clock with it', suspended: true, said: 'UNAVAILABLE' },
   ])('respects its limit on a replica that was $how', async ({ suspended, said }) => {
     const scene = await Scene.open(13)
@@ -298,7 +298,7 @@ describe('a clock that is set back', () => {
     await cluster.runFor(5_000)
     cluster.node(behind).jumpClock(-3_600_000)
     await cluster.runFor(500)
-    expect(await scene.read(behind, { kind: 'stale', maxStaleMs: 1_000 })).toBe('DEADLINE')
+    expect(await scene.read(behind, { kind: 'stale', maxStaleMs: 1_000 })).toBe('DEADLINE_EXCEEDED')
   })
 })
 

@@ -12,7 +12,7 @@ it.each(Array.from({ length: 20 }, (_, at) => at + 1))(
   async (seed) => {
     const cluster = new SimCluster({
       seed: `young ${seed}`,
-      limits: { logKeptForSlowBytes: 16 * 1024, stateSyncEveryBytes: 32 * 1024 },
+      limits: { logRetainedForFollowersBytes: 16 * 1024, stateSyncEveryBytes: 32 * 1024 },
       syncMsMax: 2,
     })
     await cluster.start()

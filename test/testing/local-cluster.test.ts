@@ -51,7 +51,7 @@ describe('a real cluster in a unit test', () => {
       expect(await other.get('greeting')).toBe('hello')
       await other.close()
     }
-    await expect(connect({ endpoints, deadlineMs: 200 })).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+    await expect(connect({ endpoints, timeout: 200 })).rejects.toMatchObject({ code: 'UNAVAILABLE' })
     await expect.poll(() => openedSince(handlesBefore), { timeout: 30_000 }).toEqual([])
   })
 

@@ -29,7 +29,7 @@ describe('a simulated cluster for users', () => {
       const cluster = simulate({ seed, faults: 'drawn', faultyMs: 4_000 })
       await cluster.run(async () => {
         for (let at = 0; at < 20; at++) {
-          await cluster.db.put(`key ${at}`, at, { deadlineMs: 30_000 }).catch(() => {})
+          await cluster.db.put(`key ${at}`, at, { timeout: 30_000 }).catch(() => {})
           await cluster.clock.sleep(200)
         }
       })
@@ -44,8 +44,8 @@ describe('a simulated cluster for users', () => {
     await cluster.run(async () => {
       await cluster.db.put('x', 'before')
       const mend = cluster.partition('leader', 'peers')
-      await cluster.client().put('x', 'after', { deadlineMs: 20_000 })
-      expect(await cluster.db.get('x', { deadlineMs: 20_000 })).toBe('after')
+      await cluster.client().put('x', 'after', { timeout: 20_000 })
+      expect(await cluster.db.get('x', { timeout: 20_000 })).toBe('after')
       mend()
       mend()
       const paused = cluster.pause(2)
@@ -144,10 +144,10 @@ describe('an acknowledged write', () => {
         const key = `key ${at % 5}`
         if (at % 10 === 5) cluster.clock.setTimer(900, cluster.partition('leader', 'peers'))
         const calls = [
-          cluster.db.put(key, at, { deadlineMs: 40 }),
-          other.put(key, -at, { codec: 'json', deadlineMs: 40 }),
+          cluster.db.put(key, at, { timeout: 40 }),
+          other.put(key, -at, { codec: 'json', timeout: 40 }),
           other.put(key, at, { ifAbsent: true }),
-          other.delete(key, { deadlineMs: 40 }),
+          other.delete(key, { timeout: 40 }),
           cluster.db.delete('never there'),
           other.batch([{ delete: key }, { put: `${key} too`, value: at }, { check: 'never there', ifAbsent: true }]),
           other.batch([{ check: 'never there', ifAbsent: true }]),

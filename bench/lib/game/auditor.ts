@@ -5,7 +5,7 @@ import { connect } from '../../../src/client/index.js'
 import { Ledger } from './ledger.js'
 import type { AuditorReport } from './types.js'
 
-const db = await connect({ endpoints: workerData as string[], deadlineMs: 60_000 })
+const db = await connect({ endpoints: workerData as string[], timeout: 60_000 })
 const ledger = new Ledger()
 let endVersion = Number.POSITIVE_INFINITY
 let isFollowing = false
@@ -14,7 +14,7 @@ parentPort!.once('message', () => {
     endVersion = version
   })
 })
-for await (const { changes } of db.changes({ namespace: 'tuple', includeInternal: true, batch: { lingerMs: 500 } })) {
+for await (const { changes } of db.watch({ keyType: 'tuple', includeInternal: true, batch: { linger: 500 } })) {
   if (!isFollowing) parentPort!.postMessage('following')
   isFollowing = true
   ledger.take(changes)

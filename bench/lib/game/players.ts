@@ -14,7 +14,7 @@ const OPENING_MS_PER_TABLE = 8
 const DEADLINE_MS = 60_000
 
 const { endpoints, tables: count, thinkMs } = workerData as PlayersData
-const db = await connect({ endpoints, deadlineMs: DEADLINE_MS })
+const db = await connect({ endpoints, timeout: DEADLINE_MS })
 const app = await open(db, { app: 'cards', deadlineMs: DEADLINE_MS })
 const referee = new Referee()
 const newPeriod = () => ({ startMs: performance.now(), longestMs: 0, moves: 0 })

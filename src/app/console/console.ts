@@ -72,7 +72,7 @@ export interface ConsoleSecurity {
   connect(login: Login): Promise<Holdfast>
 }
 
-/** @throws HoldfastError NOT_PERMITTED, for an address outside loopback without TLS; UNAVAILABLE, if it is in use. */
+/** @throws HoldfastError PERMISSION_DENIED, for an address outside loopback without TLS; UNAVAILABLE, if it is in use. */
 export async function startConsole(
   ports: ConsolePorts,
   listen: string,
@@ -82,7 +82,7 @@ export async function startConsole(
   if (!isLoopback(host) && !security?.tls) {
     const problem = `${listen} is outside loopback, and whoever reaches the console can read all data and change runs`
     throw new HoldfastError(
-      'NOT_PERMITTED',
+      'PERMISSION_DENIED',
       `${problem}; use 127.0.0.1, and an SSH tunnel from elsewhere, or --certs with the certificate of a host`,
     )
   }

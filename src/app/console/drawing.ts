@@ -1,4 +1,4 @@
-import { wrongArgument } from '../../common/base/arguments.js'
+import { invalidArgument } from '../../common/base/arguments.js'
 import type { GraphNode, RunGraph } from '../workflow/types.js'
 import { html } from './html.js'
 
@@ -114,7 +114,7 @@ function curveThrough(points: readonly Point[]): string {
 
 function nodesOf(graph: RunGraph): readonly GraphNode[] {
   if (Array.isArray(graph?.nodes)) return graph.nodes
-  throw wrongArgument('the graph', graph, 'what run.graph() resolves to')
+  throw invalidArgument('the graph', graph, 'what run.graph() resolves to')
 }
 
 function edgesOf({ nodes }: RunGraph) {

@@ -40,8 +40,8 @@ button, summary { cursor: pointer } button.bad { border-color: #cf222e }
 
 const TONES = {
   good: ['up', 'completed', 'triggered'],
-  busy: ['running', 'young'],
-  warn: ['retrying', 'failed', 'discarded', 'rejected', 'reassigned', 'quiet', 'draining', 'leaving'],
+  busy: ['running', 'joining'],
+  warn: ['retrying', 'failed', 'discarded', 'rejected', 'reassigned', 'suspect', 'draining', 'decommissioning'],
   bad: ['stuck', 'sidelined', 'noWorker', 'gone', 'no answer', 'no leader', 'dead'],
 }
 

@@ -1,4 +1,4 @@
-import { wrongArgument } from '../../common/base/arguments.js'
+import { invalidArgument } from '../../common/base/arguments.js'
 import { parseJson } from '../../client/data/json-text.js'
 import { valueFromJson } from '../../client/data/value-json.js'
 import type { Holdfast } from '../../client/types.js'
@@ -89,7 +89,7 @@ export class Visit {
   }
 
   #refuse(name: string, expected: string): never {
-    throw wrongArgument(name, this.optional(name), expected)
+    throw invalidArgument(name, this.optional(name), expected)
   }
 }
 

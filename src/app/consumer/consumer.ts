@@ -1,5 +1,5 @@
 import { durationMs, timeoutMs } from '../../common/base/duration.js'
-import { expectArgument, expectOptions, wrongArgument } from '../../common/base/arguments.js'
+import { expectArgument, expectOptions, invalidArgument } from '../../common/base/arguments.js'
 import { type Definition, definitionOf, type Handler } from '../entity/definition.js'
 import { partDefinition } from './part.js'
 import type { ConsumedCommit, Consumer, ConsumerOptions, ConsumerContext } from './types.js'
@@ -49,11 +49,11 @@ export function consumer<E>(
   const partsMax = Math.min(PARTS_MAX, source.groups)
   const partsMin = Math.ceil(source.groups / PART_GROUPS_MAX)
   const { partitions = Math.max(partsMin, Math.min(PARTS_DEFAULT, partsMax)) } = options
-  if (source.type !== 'entity') throw wrongArgument('source', source.kind, `a kind of entity, not a ${source.type}`)
-  if (from !== 'earliest' && from !== 'now') throw wrongArgument('from', from, "'earliest' or 'now'")
+  if (source.type !== 'entity') throw invalidArgument('source', source.kind, `a kind of entity, not a ${source.type}`)
+  if (from !== 'earliest' && from !== 'now') throw invalidArgument('from', from, "'earliest' or 'now'")
   if (partitions < partsMin || partitions > partsMax)
-    throw wrongArgument('partitions', partitions, `${partsMin} to ${partsMax}, for the groups of ${source.kind}`)
-  if (maxBytes > 4 * MiB) throw wrongArgument('batch.maxBytes', maxBytes, `at most ${4 * MiB}`)
+    throw invalidArgument('partitions', partitions, `${partsMin} to ${partsMax}, for the groups of ${source.kind}`)
+  if (maxBytes > 4 * MiB) throw invalidArgument('batch.maxBytes', maxBytes, `at most ${4 * MiB}`)
   const definition: ConsumerDefinition = {
     ...partDefinition(name, partitions),
     type: 'consumer',

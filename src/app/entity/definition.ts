@@ -1,4 +1,4 @@
-import { expectArgument, expectOptions, shown, wrongArgument } from '../../common/base/arguments.js'
+import { expectArgument, expectOptions, formatArgument, invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { Refused } from './outcome.js'
 import type { Commands, Entity, EntityBehavior, EntityModel, Reducers, Turn, Views } from './types.js'
@@ -89,13 +89,13 @@ export function entity<S, E extends Reducers<S>, C extends Commands<S, E>, V ext
     refused: 'a function or nothing',
   })
   const { shape = 1, groups = GROUPS_DEFAULT, history = '1h', from = {} } = model
-  if (groups > GROUPS_MAX) throw wrongArgument('groups', groups, `at most ${GROUPS_MAX}`)
+  if (groups > GROUPS_MAX) throw invalidArgument('groups', groups, `at most ${GROUPS_MAX}`)
   const reserved = RESERVED_NAMES.find((name) => Object.hasOwn(behavior.commands, name))
   if (reserved !== undefined) {
-    throw wrongArgument(`a command of ${kind}`, reserved, `a name other than ${RESERVED_NAMES.join(', ')}`)
+    throw invalidArgument(`a command of ${kind}`, reserved, `a name other than ${RESERVED_NAMES.join(', ')}`)
   }
   const unused = Object.keys(from).find((old) => !/^[1-9]\d*$/.test(old) || Number(old) >= shape)
-  if (unused !== undefined) throw wrongArgument('a key of from', unused, `a shape below ${shape}`)
+  if (unused !== undefined) throw invalidArgument('a key of from', unused, `a shape below ${shape}`)
   const definition: Definition = {
     type: 'entity',
     kind,
@@ -134,7 +134,7 @@ export function builtIn<S, E extends Reducers<S>>(
 /** @throws HoldfastError INVALID_ARGUMENT, if `entity` did not make the value. */
 export function definitionOf(value: unknown, name = 'the entity'): Definition {
   if (isDefinition(value)) return value
-  throw wrongArgument(name, value, 'what entity() returns')
+  throw invalidArgument(name, value, 'what entity() returns')
 }
 
 /** The definitions in a list of definitions and of modules that export some, by kind. */
@@ -153,7 +153,7 @@ export function exportedBy<T>(
   for (const [at, item] of runs.entries()) {
     const all: unknown[] = isRunnable(item) ? [item] : Object.values(item ?? {}).filter(isRunnable)
     if (all.length === 0) {
-      throw wrongArgument(`runs[${at}]`, item, 'an entity, workflow, task or consumer, or a module that exports one')
+      throw invalidArgument(`runs[${at}]`, item, 'an entity, workflow, task or consumer, or a module that exports one')
     }
     for (const chosen of all.filter(isChosen)) {
       if ((found.get(nameOf(chosen)) ?? chosen) !== chosen) {
@@ -170,13 +170,13 @@ export function handlerOf(of: Definition, part: 'events' | 'commands' | 'timers'
   const handler = of[part].get(name)
   if (handler !== undefined) return handler
   const known = of[part].size === 0 ? `it has no ${part}` : `expected ${[...of[part].keys()].join(', ')}`
-  throw new HoldfastError('INVALID_ARGUMENT', `${of.kind} has no ${part.slice(0, -1)} ${shown(name)}; ${known}`)
+  throw new HoldfastError('INVALID_ARGUMENT', `${of.kind} has no ${part.slice(0, -1)} ${formatArgument(name)}; ${known}`)
 }
 
 /** Names of apps and kinds stand in URLs and on command lines. */
 export function expectName(what: string, name: unknown): void {
   if (typeof name === 'string' && /^\w[\w.-]{0,63}$/.test(name)) return
-  throw wrongArgument(what, name, '1 to 64 letters, digits, "_", "." or "-"')
+  throw invalidArgument(what, name, '1 to 64 letters, digits, "_", "." or "-"')
 }
 
 export function isId(id: unknown): boolean {
@@ -185,13 +185,13 @@ export function isId(id: unknown): boolean {
 
 export function expectId(what: string, id: unknown): void {
   if (isId(id)) return
-  throw wrongArgument(what, id, `a string of 1 to ${ID_LENGTH_MAX} characters`)
+  throw invalidArgument(what, id, `a string of 1 to ${ID_LENGTH_MAX} characters`)
 }
 
 /** Names with a slash are left to entities, so that a command can trust `turn.caller` of a message. */
 export function expectCaller(caller: string): void {
   expectId('the caller', caller)
-  if (caller.includes('/')) throw wrongArgument('the caller', caller, 'a name without "/", which only entities have')
+  if (caller.includes('/')) throw invalidArgument('the caller', caller, 'a name without "/", which only entities have')
 }
 
 function isDefinition(value: unknown): value is Definition {
@@ -208,20 +208,20 @@ function handlers(part: string, given: object = {}): ReadonlyMap<string, Handler
 export function durationMs(what: string, text: string): number {
   const ms = parseDuration(text)
   if (ms <= DURATION_MS_MAX) return ms
-  throw wrongArgument(what, text, "a duration of up to a hundred years, as in '500ms', '90s', '10m', '1h', '30d'")
+  throw invalidArgument(what, text, "a duration of up to a hundred years, as in '500ms', '90s', '10m', '1h', '30d'")
 }
 
 /** The option `within`, for a timer of a process: those end at 2^31 ms. */
 export function timeoutMs(within: string): number {
   const ms = durationMs('within', within)
   if (ms >= 1 && ms <= 24 * 86_400_000) return ms
-  throw wrongArgument('within', within, "'1ms' to '24d'")
+  throw invalidArgument('within', within, "'1ms' to '24d'")
 }
 
 export function retentionMs(what: string, text: string): number {
   const ms = text === 'forever' ? Number.POSITIVE_INFINITY : parseDuration(text)
   if (ms >= 1_000) return ms
-  throw wrongArgument(what, text, "'forever', or at least a second, as in '90s', '10m', '1h', '30d'")
+  throw invalidArgument(what, text, "'forever', or at least a second, as in '90s', '10m', '1h', '30d'")
 }
 
 function parseDuration(text: string): number {

@@ -1,4 +1,4 @@
-import { shown, wrongArgument } from '../../common/base/arguments.js'
+import { formatArgument, invalidArgument } from '../../common/base/arguments.js'
 import { assert } from '../../common/base/assert.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { type Definition, handlerOf, type Listing } from './definition.js'
@@ -87,7 +87,7 @@ export class Machine {
 
   /**
    * Folds the tail, which it takes over; null: a new entity.
-   * @throws HoldfastError PARKED, if this definition can't.
+   * @throws HoldfastError SUSPENDED, if this definition can't.
    */
   constructor(definition: Definition, key: EntityKey, tail: Tail | null, limits: AppLimits) {
     this.definition = definition
@@ -99,7 +99,7 @@ export class Machine {
       else this.#fold(tail)
     } catch (error) {
       const advice = 'Its rows are unchanged: run a version that can load them'
-      throw new HoldfastError('PARKED', `${nameOf(key)} can't be loaded: ${messageOf(error)}. ${advice}`, {
+      throw new HoldfastError('SUSPENDED', `${nameOf(key)} can't be loaded: ${messageOf(error)}. ${advice}`, {
         cause: error,
       })
     }
@@ -238,12 +238,12 @@ export class Machine {
 
   #copyOfState(source: string, state: unknown): unknown {
     if (typeof synchronous(source, state) === 'object' && state !== null) return decode(encodeStrictly(state))
-    throw wrongArgument(`the state from ${source}`, state, 'an object or an array, which reducers can change')
+    throw invalidArgument(`the state from ${source}`, state, 'an object or an array, which reducers can change')
   }
 
   #fold({ snapshot, commits, n, at, snapshotBytes, commitBytes }: Tail): void {
     const { definition } = this
-    if (snapshot.shape > definition.shape) throw wrongArgument('its shape', snapshot.shape, `${definition.shape}`)
+    if (snapshot.shape > definition.shape) throw invalidArgument('its shape', snapshot.shape, `${definition.shape}`)
     this.#state = snapshot.state
     for (let shape = snapshot.shape; shape < definition.shape; shape++) {
       const convert = definition.from.get(String(shape))
@@ -298,7 +298,7 @@ export class Machine {
       }
     }
     const isKnown = this.definition[part].has(name)
-    const failure = isKnown ? this.#failure(`the ${part.slice(0, -1)} ${shown(name)}`, error) : (error as HoldfastError)
+    const failure = isKnown ? this.#failure(`the ${part.slice(0, -1)} ${formatArgument(name)}`, error) : (error as HoldfastError)
     return { outcome: { failed: failure.code, message: failure.message.toWellFormed() }, failure }
   }
 

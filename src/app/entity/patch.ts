@@ -1,4 +1,4 @@
-import { isSameBytes } from '../../common/base/bytes.js'
+import { bytesEqual } from '../../common/base/bytes.js'
 /** The part of JSON Patch (RFC 6902) that watchers get. Values may also be bytes, dates and bigints. */
 export type Patch = PatchOperation[]
 
@@ -62,6 +62,6 @@ function isContainer(value: unknown): value is Container {
 
 function isSameLeaf(a: unknown, b: unknown): boolean {
   if (a instanceof Date && b instanceof Date) return Object.is(a.getTime(), b.getTime())
-  if (a instanceof Uint8Array && b instanceof Uint8Array) return isSameBytes(a, b)
+  if (a instanceof Uint8Array && b instanceof Uint8Array) return bytesEqual(a, b)
   return Object.is(a, b)
 }

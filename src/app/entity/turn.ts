@@ -1,4 +1,4 @@
-import { wrongArgument } from '../../common/base/arguments.js'
+import { invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { type Definition, definitionOf, expectId, handlerOf } from './definition.js'
 import type { AppLimits } from './limits.js'
@@ -76,7 +76,7 @@ export class OpenTurn {
     const commit = this.#open()
     if (inMs !== null) handlerOf(this.#subject.definition, 'timers', name)
     if (inMs !== null && !(Number.isFinite(inMs) && inMs <= TIMER_MS_MAX)) {
-      throw wrongArgument(`the delay of the timer ${name}`, inMs, 'milliseconds, or null to cancel it')
+      throw invalidArgument(`the delay of the timer ${name}`, inMs, 'milliseconds, or null to cancel it')
     }
     commit.timers ??= []
     commit.timers.push([name, inMs === null ? null : commit.at + Math.max(0, Math.ceil(inMs))])

@@ -35,7 +35,7 @@ export async function* rowsNewestFirst(db: Holdfast, entity: EntityKey, upTo?: n
   let start = upTo === undefined ? keys.entity(entity) : keys.commit(entity, upTo)
   for (let limit = FIRST_PAGE_ROWS; ; limit = Math.min(PAGE_ROWS_MAX, limit * 2)) {
     let count = 0
-    for await (const { key, value, version } of db.scan<Uint8Array>({ start, end, limit, asStored: true })) {
+    for await (const { key, value, version } of db.scan<Uint8Array>({ start, end, limit, raw: true })) {
       yield rowOf(key as RowKey, value, version)
       if (++count === limit) start = [...(key as RowKey), null]
     }
@@ -50,7 +50,7 @@ export async function* rowsOldestFirst(
   { after = 0, upTo = Number.MAX_SAFE_INTEGER } = {},
 ): AsyncGenerator<LogRow> {
   const span = { start: keys.commit(entity, upTo), end: keys.commit(entity, after) }
-  for await (const { key, value, version } of db.scan<Uint8Array>({ ...span, reverse: true, asStored: true })) {
+  for await (const { key, value, version } of db.scan<Uint8Array>({ ...span, reverse: true, raw: true })) {
     yield rowOf(key as RowKey, value, version)
   }
 }
@@ -65,7 +65,7 @@ export interface Stored {
 
 /**
  * What is needed to fold the entity up to commit `upTo`, by default the last.
- * @throws HoldfastError BELOW_FLOOR, if the snapshot before it was trimmed; DATA_LOST, if a commit is missing.
+ * @throws HoldfastError COMPACTED, if the snapshot before it was trimmed; DATA_LOSS, if a commit is missing.
  */
 export async function readTail(db: Holdfast, entity: EntityKey, upTo?: number): Promise<Stored> {
   const commits: Commit[] = []
@@ -81,7 +81,7 @@ export async function readTail(db: Holdfast, entity: EntityKey, upTo?: number): 
     if (row.kind === 'commit') commits.push(decode(row.bytes))
     n ||= row.n
     if (row.n !== n - commits.length + 1) {
-      throw new HoldfastError('DATA_LOST', `the log of ${nameOf(entity)} has a gap at commit ${row.n}`)
+      throw new HoldfastError('DATA_LOSS', `the log of ${nameOf(entity)} has a gap at commit ${row.n}`)
     }
     if (row.kind === 'snapshot') {
       const { at } = commits[0]!
@@ -107,18 +107,18 @@ async function hasCommit(db: Holdfast, entity: EntityKey, { above }: { above: nu
   return false
 }
 
-/** Unlike the store's BELOW_FLOOR, it does not go away if the read is repeated. */
+/** Unlike the store's COMPACTED, it does not go away if the read is repeated. */
 class Trimmed extends HoldfastError {}
 
 /** Makes the error transient if a scan has outlasted the store's history, as across an outage: a new one reads the present. */
 export function rethrowOutdated(error: unknown): never {
-  const isOutdated = error instanceof HoldfastError && error.code === 'BELOW_FLOOR' && !(error instanceof Trimmed)
+  const isOutdated = error instanceof HoldfastError && error.code === 'COMPACTED' && !(error instanceof Trimmed)
   throw isOutdated ? new HoldfastError('UNAVAILABLE', error.message, { cause: error }) : error
 }
 
 export function trimmed(entity: EntityKey, n: number): HoldfastError {
   const advice = 'start from a later one, or give the entity a longer history'
-  return new Trimmed('BELOW_FLOOR', `commit ${n} of ${nameOf(entity)} is no longer kept; ${advice}`)
+  return new Trimmed('COMPACTED', `commit ${n} of ${nameOf(entity)} is no longer kept; ${advice}`)
 }
 
 /** Deletes all rows below the last snapshot from before `beforeMs`. The oldest go first, so a log never has a gap. */

@@ -42,13 +42,13 @@ export async function registerKind(ports: AppPorts, app: string, definition: Def
   }
 }
 
-/** @throws HoldfastError NOT_PERMITTED, if the app comes from a backup and nobody has said that it may go on here. */
+/** @throws HoldfastError PERMISSION_DENIED, if the app comes from a backup and nobody has said that it may go on here. */
 export async function refuseRestored({ db }: AppPorts, app: string): Promise<void> {
   const restored = await db.get<RestoredRow>(keys.restored(app))
   if (restored === undefined) return
   const what = `the app ${app} was restored from cluster ${restored.cluster} as of ${new Date(restored.atMs).toISOString()}`
   const why = 'a host would run its timers, messages, tasks and consumers, which that cluster may run too'
-  throw new HoldfastError('NOT_PERMITTED', `${what}, and ${why}. If that is meant: \`holdfast resume ${app}\``)
+  throw new HoldfastError('PERMISSION_DENIED', `${what}, and ${why}. If that is meant: \`holdfast resume ${app}\``)
 }
 
 function partsOf({ initial, events, timers }: Definition): string[] {

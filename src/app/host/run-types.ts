@@ -19,7 +19,7 @@ export interface Run<Result = unknown> {
    * Waits until the run is completed. Can be asked from any process, as long as the run is kept. `deadlineMs`: up to
    * 600,000, or Infinity; default: that of the app.
    * @throws Refused STUCK: a task is sidelined; ask again after the repair. CANCELLED. SKIPPED: the run is
-   * completed, but what it returns was cancelled. HoldfastError DEADLINE: the run goes on.
+   * completed, but what it returns was cancelled. HoldfastError DEADLINE_EXCEEDED: the run goes on.
    */
   result(options?: { readonly timeout?: Duration | undefined }): Promise<Result>
   /**

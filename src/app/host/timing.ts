@@ -22,8 +22,8 @@ export async function persist<T>(
 }
 
 /** Each try gets longer: a fixed deadline below the latency of the store would never be met. */
-export function growingDeadline(tries: number): { deadlineMs: number } {
-  return { deadlineMs: Math.min(60_000, 3_000 * 2 ** tries) }
+export function growingDeadline(tries: number): { timeout: number } {
+  return { timeout: Math.min(60_000, 3_000 * 2 ** tries) }
 }
 
 /** Exponential backoff, of which the second half is random. */
@@ -33,7 +33,7 @@ export function backoffMs(random: Random, tries: number, { firstMs, lastMs }: { 
 
 function isTransient(error: unknown): error is HoldfastError {
   if (!(error instanceof HoldfastError) || error.code === 'CANCELLED') return false
-  return errorCatalogue[error.code].retry !== 'never' || error.code === 'VERSION_TOO_FAR'
+  return errorCatalogue[error.code].retry !== 'never' || error.code === 'CLOCK_SKEW'
 }
 
 /** Runs a job on request, one run at a time. Requests that come during a run share the next one. */

@@ -45,7 +45,7 @@ export interface HandleMethods<S, E, C, V> {
   look<Name extends keyof V & string>(view: Name, ...args: Arguments<V[Name]>): Promise<Result<V[Name]>>
   /**
    * The state after commit `n` (default: the last), folded from the log.
-   * @throws HoldfastError BELOW_FLOOR, if `history` no longer reaches back to it.
+   * @throws HoldfastError COMPACTED, if `history` no longer reaches back to it.
    */
   at(n?: number): Promise<{ n: number; state: S }>
   /**
@@ -61,7 +61,7 @@ export interface HandleMethods<S, E, C, V> {
   ): AsyncIterable<{ n: number; patch: Patch }>
   /**
    * The events of every commit that has some, in order, none left out.
-   * @throws HoldfastError BELOW_FLOOR, if `history` no longer has the next commit.
+   * @throws HoldfastError COMPACTED, if `history` no longer has the next commit.
    */
   watch(options: WatchOptions & { readonly as: 'events' }): AsyncIterable<{ n: number; events: EventOf<E>[] }>
 }

@@ -3,7 +3,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net'
 import { ANONYMOUS } from '../../common/access/policy.js'
 import { ANYBODY, type Principal } from '../../common/access/principal.js'
-import { shown, wrongArgument } from '../../common/base/arguments.js'
+import { formatArgument, invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Clock, Logger } from '../../common/base/ports.js'
 import { valueToJson } from '../../client/data/value-json.js'
@@ -49,12 +49,12 @@ export interface FrontPorts {
 export function frontAddress({ http, authenticate, fallback }: HttpOptions, hasTls = false): HostPort | null {
   if (http === undefined) {
     if (authenticate === undefined && fallback === undefined) return null
-    throw wrongArgument('http', http, 'host:port, without which caller and fallback have no effect')
+    throw invalidArgument('http', http, 'host:port, without which caller and fallback have no effect')
   }
   const address = parseAddress('http', http)
   if (hasTls || isLoopback(address.host)) return address
   const problem = `http ${http} is outside loopback, and connections are neither encrypted nor authenticated`
-  throw new HoldfastError('NOT_PERMITTED', `${problem}; use 127.0.0.1, or connect with certs`)
+  throw new HoldfastError('PERMISSION_DENIED', `${problem}; use 127.0.0.1, or connect with certs`)
 }
 
 /** The commands and views of an app over HTTP. */
@@ -140,7 +140,7 @@ export class Front {
     const { guard } = this.#ports
     // These are methods of the handle: `at` would give away the whole state.
     if (RESERVED_NAMES.includes(name)) {
-      throw new HoldfastError('INVALID_ARGUMENT', `no entity has a command ${shown(name)}`)
+      throw new HoldfastError('INVALID_ARGUMENT', `no entity has a command ${formatArgument(name)}`)
     }
     // Before the body, which costs memory, and after it, as it may be held back.
     if (guard) await guard.admit(exchange.request, kind)
@@ -159,7 +159,7 @@ export class Front {
     const { guard } = this.#ports
     const principal = await guard?.admit(request, kind)
     const as = query.get('as') ?? 'absolutes'
-    if (as !== 'absolutes' && as !== 'deltas') throw wrongArgument('as', as, 'absolutes or deltas')
+    if (as !== 'absolutes' && as !== 'deltas') throw invalidArgument('as', as, 'absolutes or deltas')
     const view = [
       name,
       await this.#callerOf(exchange, principal),
@@ -183,7 +183,7 @@ export class Front {
     try {
       caller = (await this.#options.authenticate(request)) ?? null
     } catch (error) {
-      if (error instanceof Refused) throw new HoldfastError('NOT_PERMITTED', error.code)
+      if (error instanceof Refused) throw new HoldfastError('PERMISSION_DENIED', error.code)
       this.#log(error)
       throw new HoldfastError('UNAVAILABLE', "the caller could not be identified; see the server's log")
     }
@@ -194,7 +194,7 @@ export class Front {
   #fail(exchange: Exchange, error: unknown): Promise<void> {
     const isKnown = error instanceof Refused || error instanceof HoldfastError
     // Why an entity was parked is logged once, by its host.
-    if (!isKnown || (isPrivate(error) && error.code !== 'PARKED')) this.#log(error)
+    if (!isKnown || (isPrivate(error) && error.code !== 'SUSPENDED')) this.#log(error)
     const problem = problemOf(isKnown ? error : new HoldfastError('INTERNAL', messageOf(error)))
     // An EventSource gives up for good on any status but 200, which is right only if the request is to blame.
     const isStream = exchange.response.headersSent || (wantsStream(exchange.request) && problem.status >= 500)

@@ -35,7 +35,7 @@ export class FrontGuard {
     this.#hasOwnLogins = options.authenticate !== undefined
   }
 
-  /** @throws HoldfastError UNAUTHENTICATED, NOT_PERMITTED, UNAVAILABLE */
+  /** @throws HoldfastError UNAUTHENTICATED, PERMISSION_DENIED, UNAVAILABLE */
   async admit(request: IncomingMessage, kind: string): Promise<Principal> {
     const principal = await this.#identify(request)
     principal.demandKind(FRONT_RIGHTS[request.method as keyof typeof FRONT_RIGHTS], this.#app, kind)

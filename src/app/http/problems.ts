@@ -20,14 +20,14 @@ export interface Problem {
 const statuses: Partial<Record<ErrorCode, number>> = {
   INVALID_ARGUMENT: 400,
   UNAUTHENTICATED: 401,
-  NOT_PERMITTED: 403,
+  PERMISSION_DENIED: 403,
   TOO_LARGE: 413,
   OUTCOME_UNKNOWN: 504,
 }
 
 /** Whether its message may quote an exception, and so hidden state, or the arguments of another caller. */
 export function isPrivate(error: Refused | HoldfastError): boolean {
-  return error instanceof HoldfastError && ['COMMAND_FAILED', 'PARKED', 'INTERNAL'].includes(error.code)
+  return error instanceof HoldfastError && ['COMMAND_FAILED', 'SUSPENDED', 'INTERNAL'].includes(error.code)
 }
 
 export function problemOf(error: Refused | HoldfastError): Problem {

@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer'
 import type { IncomingMessage } from 'node:http'
-import { shown, wrongArgument } from '../../common/base/arguments.js'
+import { formatArgument, invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { parseJson } from '../../client/data/json-text.js'
 import { valueFromJson } from '../../client/data/value-json.js'
@@ -26,10 +26,10 @@ export function refuseForeign({ headers: { host = '', origin }, socket }: Incomi
   const scheme = 'encrypted' in socket ? 'https' : 'http'
   const name = host.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1')
   if (scheme === 'http' && !isLoopback(name.toLowerCase())) {
-    throw new HoldfastError('NOT_PERMITTED', `the Host ${shown(host)} is foreign; use 127.0.0.1 or localhost`)
+    throw new HoldfastError('PERMISSION_DENIED', `the Host ${formatArgument(host)} is foreign; use 127.0.0.1 or localhost`)
   }
   if (origin !== undefined && origin !== `${scheme}://${host}`) {
-    throw new HoldfastError('NOT_PERMITTED', `the Origin ${shown(origin)} is foreign; serve the page from ${host}`)
+    throw new HoldfastError('PERMISSION_DENIED', `the Origin ${formatArgument(origin)} is foreign; serve the page from ${host}`)
   }
 }
 
@@ -42,7 +42,7 @@ export function routeOf({ url = '' }: IncomingMessage): Route | null {
     const [kind, id, name] = match.slice(1).map((part = '') => decodeURIComponent(part)) as [string, string, string]
     return { kind, id, name, query: new URLSearchParams(match[4]) }
   } catch {
-    throw wrongArgument('the URL', url, 'parts as encodeURIComponent makes them')
+    throw invalidArgument('the URL', url, 'parts as encodeURIComponent makes them')
   }
 }
 
@@ -57,7 +57,7 @@ export function argumentsIn(what: string, text: string | Buffer): unknown[] {
     throw new HoldfastError('INVALID_ARGUMENT', `${what} can't be read as JSON: ${messageOf(error)}`)
   }
   if (Array.isArray(args) && args.length <= ARGUMENTS_MAX) return args
-  throw wrongArgument(what, args, `a JSON array of up to ${ARGUMENTS_MAX} arguments, such as [50]`)
+  throw invalidArgument(what, args, `a JSON array of up to ${ARGUMENTS_MAX} arguments, such as [50]`)
 }
 
 export function wantsStream({ method, headers }: IncomingMessage): boolean {
@@ -66,6 +66,6 @@ export function wantsStream({ method, headers }: IncomingMessage): boolean {
 
 export function lastEventId({ headers }: IncomingMessage): number | undefined {
   const text = String(headers['last-event-id'] ?? '')
-  if (!/^\d{0,15}$/.test(text)) throw wrongArgument('Last-Event-ID', text, 'the id of an event of this stream')
+  if (!/^\d{0,15}$/.test(text)) throw invalidArgument('Last-Event-ID', text, 'the id of an event of this stream')
   return text === '' ? undefined : Number(text)
 }

@@ -2,7 +2,7 @@
  * What people and programs can do to a run. The details of each refusal are a sentence. It quotes no stored value, which
  * the caller may have no right to see.
  */
-import { expectArgument, shown } from '../../common/base/arguments.js'
+import { expectArgument, formatArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { expectId } from '../entity/definition.js'
 import { appLimits } from '../entity/limits.js'
@@ -34,7 +34,7 @@ const TIME_MS_MAX = 32e12
 export function start(t: RunTurn, input: unknown, fairnessKey: string, build: () => Graph): void {
   if (t.state.run !== undefined) {
     if (isEqual(t.state.run.input, input)) return
-    const problem = `${t.id} was started with another input than ${shown(input)}`
+    const problem = `${t.id} was started with another input than ${formatArgument(input)}`
     throw refusal('ALREADY_STARTED', `${problem}; use another id`)
   }
   if (fairnessKey !== '') expectId('fairnessKey', fairnessKey)
@@ -49,11 +49,11 @@ export const commands = {
     expectArgument('at', atMs, 'a whole number or nothing')
     const { run, node, about } = find(t, name, ['signal'])
     if (node.bytes > 0 && node.status !== 'skipped' && isEqual(node.value, value)) return
-    expectOpen(t, run, `${name} = ${shown(value)} comes too late`)
+    expectOpen(t, run, `${name} = ${formatArgument(value)} comes too late`)
     if (node.bytes > 0) throw refusal('ALREADY_SIGNALED', `${name} has another value; to change it, use amend`)
     const dueAt = atMs !== undefined && atMs > t.nowMs ? atMs : null
     if (node.status === 'skipped' || (dueAt !== null && dueAt > (node.dueAt ?? TIME_MS_MAX))) {
-      throw refusal('EXPIRED', `${name} = ${shown(value)} comes after the time for it is over`)
+      throw refusal('EXPIRED', `${name} = ${formatArgument(value)} comes after the time for it is over`)
     }
     t.emit('signaled', { ...about, ...fitted(run, node, value), ...(dueAt !== null && { dueAt }) })
   },
@@ -193,7 +193,7 @@ function find(t: RunTurn, name: string, types: readonly Node['spec']['type'][]) 
   if (node !== undefined) return { run, node, about: { at: t.nowMs, node: run.nodes.indexOf(node) } }
   const names = candidates.slice(0, NAMES_SHOWN).map((each) => each.name)
   const what = types.join(' or ').replace('replay', 'replay event')
-  throw refusal('UNKNOWN_NAME', `${t.id} has no ${what} ${shown(name)}; it has ${names.join(', ') || 'none'}`)
+  throw refusal('UNKNOWN_NAME', `${t.id} has no ${what} ${formatArgument(name)}; it has ${names.join(', ') || 'none'}`)
 }
 
 function expectOpen(t: RunTurn, { status }: Run, consequence: string): void {

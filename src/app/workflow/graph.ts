@@ -1,6 +1,6 @@
 /** The graph of a run as it is stored, how the function of a workflow leaves one, and which ones are refused. */
 import { type Duration, durationMs } from '../../common/base/duration.js'
-import { expectOptions, wrongArgument } from '../../common/base/arguments.js'
+import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { expectName, type Handler } from '../entity/definition.js'
 import { isTask } from './task.js'
@@ -65,14 +65,14 @@ export function buildGraph(build: Handler, version: number, input: unknown): Gra
     return new Ref(nodes, { node: nodes.push(node) - 1 })
   }
   const edgeOf = (ref: unknown): Edge => {
-    if (!(ref instanceof Ref)) throw wrongArgument('the argument', ref, 'a Ref, as w.run and w.event return it')
+    if (!(ref instanceof Ref)) throw invalidArgument('the argument', ref, 'a Ref, as w.run and w.event return it')
     if (ref.nodes === nodes) return ref.edge
     throw invalid(`nothing in this run makes the input ${ref.nodes[ref.edge.node]!.of}: it is a Ref of another run`)
   }
   const inputOf = (value: unknown): Input => (value instanceof Ref ? edgeOf(value) : { value: withoutRefs(value) })
   const steps = (after: readonly Edge[]) => ({
     run(task: unknown, ...inputs: unknown[]) {
-      if (!isTask(task)) throw wrongArgument('the first argument of w.run', task, 'what task() returns')
+      if (!isTask(task)) throw invalidArgument('the first argument of w.run', task, 'what task() returns')
       return add({ type: 'task', of: task.id, inputs: [...inputs.map(inputOf), ...after] })
     },
     sleep: (time: Duration) => add({ type: 'timer', of: 'sleep', inputs: after, ms: durationMs('the sleep', time) }),

@@ -1,4 +1,4 @@
-import { expectArgument, expectOptions, wrongArgument } from '../../common/base/arguments.js'
+import { expectArgument, expectOptions, invalidArgument } from '../../common/base/arguments.js'
 import { builtIn, type Definition, definitionOf, retentionMs } from '../entity/definition.js'
 import { appLimits } from '../entity/limits.js'
 import { decode, encodeChecked } from '../entity/values.js'
@@ -77,5 +77,5 @@ export function anyWorkflow(name: string): Definition {
 
 export function workflowOf(value: unknown): WorkflowDefinition {
   if ((value as Definition | null)?.type === 'workflow') return value as WorkflowDefinition
-  throw wrongArgument('the workflow', value, 'what workflow() returns, or its name')
+  throw invalidArgument('the workflow', value, 'what workflow() returns, or its name')
 }

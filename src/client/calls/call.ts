@@ -1,3 +1,4 @@
+import type { Duration } from '../../common/base/duration.js'
 import type { HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import { NO_VERSION } from '../../common/base/ids.js'
@@ -8,12 +9,12 @@ import type { WeakRead } from '../../common/protocol/weak-read.js'
 import type { NodeLink } from '../routing/link.js'
 import type { CachedRoute } from '../routing/route-cache.js'
 import type { Place } from './call-order.js'
-import { Timed } from '../../common/base/wheel.js'
+import { WheelTimer } from '../../common/base/timer-wheel.js'
 
 /** Options of a call of ClientCore. */
-export interface CallOptions {
-  /** Milliseconds; default: the core's defaultDeadlineMs. */
-  readonly deadlineMs?: number | undefined
+export interface CoreCallOptions {
+  /** Milliseconds; default: the core's defaultTimeoutMs. */
+  readonly timeout?: Duration | undefined
   /** Cancels the call. A write that was already sent ends with OUTCOME_UNKNOWN. */
   readonly signal?: AbortSignal | undefined
   /** For reads. Undefined: linearizable. */
@@ -98,7 +99,7 @@ export type CallState = 'waiting' | 'held' | 'unrouted' | 'queued' | 'sent' | 'p
 const NO_PLACES: readonly Place[] = []
 
 /** A call from start to end, over all attempts. */
-export class Call extends Timed {
+export class Call extends WheelTimer {
   readonly #owner: CallOwner
   /** Replaced only when a get is divided, or continues with the rest of its keys. */
   body: Body

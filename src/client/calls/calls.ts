@@ -1,3 +1,4 @@
+import { parseDuration } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { SessionId, Version } from '../../common/base/ids.js'
 import { NO_VERSION } from '../../common/base/ids.js'
@@ -7,19 +8,19 @@ import { requestBytes } from '../../common/protocol/operations.js'
 import type { Reply } from '../../common/protocol/requests.js'
 import { cancelled, finalError, isDefinite } from '../errors.js'
 import { Admission } from './admission.js'
-import { type Answer, type Body, Call, type CallOptions, type CallOwner, type Ending } from './call.js'
+import { type Answer, type Body, Call, type CoreCallOptions, type CallOwner, type Ending } from './call.js'
 import { CallOrder } from './call-order.js'
 import { afterPendingInput } from '../../common/base/pending-input.js'
 import type { Stamp } from './requests.js'
 import { Sequences } from './sequences.js'
-import type { TimerWheel } from '../../common/base/wheel.js'
+import type { TimerWheel } from '../../common/base/timer-wheel.js'
 
 export interface CallsPorts extends CallOwner {
   readonly limits: Limits
   readonly clock: Clock
   readonly wheel: TimerWheel
   readonly session: SessionId
-  readonly defaultDeadlineMs: number
+  readonly defaultTimeoutMs: number
   readonly isShared: boolean
   /** The call was admitted: route it. */
   go(call: Call): void
@@ -51,8 +52,8 @@ export class Calls {
     if (version > this.#seen) this.#seen = version
   }
 
-  start(body: Body, options: CallOptions, ending: Ending): void {
-    const deadlineMs = options.deadlineMs ?? this.#ports.defaultDeadlineMs
+  start(body: Body, options: CoreCallOptions, ending: Ending): void {
+    const deadlineMs = parseDuration(options.timeout ?? this.#ports.defaultTimeoutMs)
     const refusal = this.#refusalOf(deadlineMs, options.signal)
     if (refusal !== null) {
       ending.reject(refusal)
@@ -148,10 +149,10 @@ export class Calls {
   #refusalOf(deadlineMs: number, signal: AbortSignal | undefined): HoldfastError | null {
     if (this.#isClosed) return new HoldfastError('CANCELLED', 'the client is closed')
     if (signal?.aborted) return cancelled(signal)
-    const { deadlineMsMax } = this.#ports.limits
-    if (deadlineMs > 0 && deadlineMs <= deadlineMsMax) return null
-    const expected = `expected above 0 and at most ${deadlineMsMax}`
-    return new HoldfastError('INVALID_ARGUMENT', `deadlineMs is ${deadlineMs}; ${expected}`)
+    const { timeoutMsMax } = this.#ports.limits
+    if (deadlineMs > 0 && deadlineMs <= timeoutMsMax) return null
+    const expected = `expected above 0 and at most ${timeoutMsMax}`
+    return new HoldfastError('INVALID_ARGUMENT', `timeout is ${deadlineMs}; ${expected}`)
   }
 
   #overload(body: Body): HoldfastError | null {

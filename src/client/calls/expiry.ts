@@ -21,15 +21,15 @@ export function deadlineError(call: Call, nodes: string): HoldfastError {
   if (state === 'sent') {
     const { address } = call.current!.link
     const before = lastError === null ? '' : `; before that: ${lastError.message}`
-    return new HoldfastError('DEADLINE', `${address} did not answer before the deadline${before}`, causeOf(lastError))
+    return new HoldfastError('DEADLINE_EXCEEDED', `${address} did not answer before the deadline${before}`, causeOf(lastError))
   }
   if (state === 'held') {
     const before = lastError === null ? '' : `; before that: ${lastError.message}`
     const message = `the deadline passed while the call waited for an earlier write of the same key${before}`
-    return new HoldfastError('DEADLINE', message, causeOf(lastError))
+    return new HoldfastError('DEADLINE_EXCEEDED', message, causeOf(lastError))
   }
   if (state === 'queued' && call.current!.link.state === 'open') {
-    return new HoldfastError('DEADLINE', 'the deadline passed before the call left this process', causeOf(lastError))
+    return new HoldfastError('DEADLINE_EXCEEDED', 'the deadline passed before the call left this process', causeOf(lastError))
   }
   // `nodes` already includes the errors of connections, but not those that nodes returned.
   const isForOperator = call.body.kind === 'placement' || call.body.kind === 'configure'

@@ -1,5 +1,6 @@
+import { durationMs } from '../../common/base/duration.js'
 import { contains } from '../../common/base/span.js'
-import { expectArgument, expectOptions, wrongArgument } from '../../common/base/arguments.js'
+import { expectArgument, expectOptions, invalidArgument } from '../../common/base/arguments.js'
 import { limits } from '../../common/base/limits.js'
 import type { StoredChange } from '../../common/protocol/changes.js'
 import type { ClientCore } from '../core.js'
@@ -7,7 +8,7 @@ import { entryOf } from '../data/entries.js'
 import { decodeKey } from '../data/keys.js'
 import { checkOptions } from '../options.js'
 import { storedSpan, hiddenSpan } from '../scans/spans.js'
-import type { Change, ChangeBatch, ChangesOptions } from '../types.js'
+import type { Change, ChangeBatch, WatchOptions } from '../types.js'
 import type { FeedAsked } from './ports.js'
 
 const CHANGES_MAX_DEFAULT = 1_000
@@ -17,35 +18,34 @@ const LINGER_MS_MAX = 60_000
 /** Implements `Holdfast.changes`. Sends no request before the first batch is requested. */
 export async function* changeBatches<T>(
   core: ClientCore,
-  options: ChangesOptions,
+  options: WatchOptions,
 ): AsyncGenerator<ChangeBatch<T>, void, undefined> {
   checkOptions('watch', options)
-  const { deadlineMs, signal, keysOnly = false, latest = false } = options
+  const { timeout, signal, keysOnly = false, coalesce = false } = options
   expectArgument('keysOnly', keysOnly, 'true or false')
-  expectArgument('latest', latest, 'true or false')
+  expectArgument('coalesce', coalesce, 'true or false')
   const asked = { ...storedSpan(options), ...sizeOf(options), from: fromOf(options), keysOnly }
   const hidden = hiddenSpan(storedSpan(options), options)
-  for await (const batch of core.changes(asked, { deadlineMs, signal })) {
+  for await (const batch of core.changes(asked, { timeout, signal })) {
     // A batch of hidden rows is still delivered, empty, so that the caller's cursor does not expire.
     const visible = hidden ? batch.changes.filter(({ key }) => !contains(hidden, key)) : batch.changes
-    const changes = latest ? lastOfEachKey(visible) : visible
-    yield { ...batch, changes: changes.map((change) => changeOf<T>(change, options)) }
+    const changes = coalesce ? lastOfEachKey(visible) : visible
+    yield { cursor: batch.token, snapshot: batch.snapshot, changes: changes.map((change) => changeOf<T>(change, options)) }
   }
 }
 
-function fromOf({ from = 'now' }: ChangesOptions): FeedAsked['from'] {
+function fromOf({ from = 'now' }: WatchOptions): FeedAsked['from'] {
   if (typeof from === 'string') return from === 'now' ? from : { token: from }
   if (from?.snapshot === true && Object.keys(from).length === 1) return 'snapshot'
-  throw wrongArgument('from', from, "'now', a token, or { snapshot: true }")
+  throw invalidArgument('from', from, "'now', a token, or { snapshot: true }")
 }
 
-function sizeOf({ batch = {} }: ChangesOptions): Pick<FeedAsked, 'changesMax' | 'bytesMax' | 'lingerMs'> {
+function sizeOf({ batch = {} }: WatchOptions): Pick<FeedAsked, 'changesMax' | 'bytesMax' | 'lingerMs'> {
   expectArgument('batch', batch, 'an object')
   const count = 'a whole number from 1 or nothing'
-  expectOptions(batch, { most: count, bytes: count, lingerMs: 'a number or nothing' })
-  const { most = CHANGES_MAX_DEFAULT, bytes = limits.changesBytesMax, lingerMs = 0 } = batch
-  if (lingerMs < 0 || lingerMs > LINGER_MS_MAX) throw wrongArgument('lingerMs', lingerMs, `0 to ${LINGER_MS_MAX}`)
-  return { changesMax: most, bytesMax: bytes, lingerMs }
+  expectOptions(batch, { maxSize: count, maxBytes: count, linger: 'a duration or nothing' })
+  const { maxSize = CHANGES_MAX_DEFAULT, maxBytes = limits.changesBytesMax, linger = 0 } = batch
+  return { changesMax: maxSize, bytesMax: maxBytes, lingerMs: durationMs('linger', linger, { maxMs: LINGER_MS_MAX }) }
 }
 
 function lastOfEachKey(changes: readonly StoredChange[]): readonly StoredChange[] {
@@ -53,7 +53,7 @@ function lastOfEachKey(changes: readonly StoredChange[]): readonly StoredChange[
   return changes.filter((change) => last.get(change.key) === change)
 }
 
-function changeOf<T>({ key, version, codec, value }: StoredChange, options: ChangesOptions): Change<T> {
+function changeOf<T>({ key, version, codec, value }: StoredChange, options: WatchOptions): Change<T> {
   if (value === null) return { key: decodeKey(key), version, deleted: true }
   if (options.keysOnly) return { key: decodeKey(key), value: undefined as T, version, codec, deleted: false }
   return { ...entryOf<T>({ key, version, codec, value }, options), deleted: false }

@@ -1,7 +1,7 @@
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Key, Version } from '../../common/base/ids.js'
 import { maxVersion } from '../../common/base/version.js'
-import type { CallOptions } from '../calls/call.js'
+import type { CoreCallOptions } from '../calls/call.js'
 import { TOUCHES } from '../scans/walk.js'
 import type { FeedAsked, FeedPorts, StoredBatch } from './ports.js'
 import { Tail } from './tail.js'
@@ -11,12 +11,12 @@ import { type Mark, type Position, positionOf, tokenOf } from './token.js'
 export class Feed {
   readonly #ports: FeedPorts
   readonly #asked: FeedAsked
-  readonly #call: CallOptions
+  readonly #call: CoreCallOptions
 
-  constructor(ports: FeedPorts, asked: FeedAsked, { deadlineMs = ports.limits.deadlineMsMax, signal }: CallOptions) {
+  constructor(ports: FeedPorts, asked: FeedAsked, { timeout = ports.limits.timeoutMsMax, signal }: CoreCallOptions) {
     this.#ports = ports
     this.#asked = asked
-    this.#call = { deadlineMs, signal }
+    this.#call = { timeout, signal }
   }
 
   async *batches(): AsyncGenerator<StoredBatch, void, undefined> {
@@ -61,7 +61,7 @@ export class Feed {
   }
 
   /** Reads one key from each range of the span, at a version or (null) at the present. Returns the versions read. */
-  async #touchRanges(at: Version | null, call: CallOptions): Promise<readonly Mark[]> {
+  async #touchRanges(at: Version | null, call: CoreCallOptions): Promise<readonly Mark[]> {
     const { end } = this.#asked
     const marks: Mark[] = []
     let start: Key = this.#asked.start
@@ -82,7 +82,7 @@ export class Feed {
     let start = position.snapshotFrom
     while (start !== null) {
       // Ranges that were read already must keep their history, too: their changes follow.
-      if (clock.monotonicMs() - touchedMs >= limits.readHeldMs / TOUCHES) {
+      if (clock.monotonicMs() - touchedMs >= limits.readPinMs / TOUCHES) {
         await this.#touchRanges(at, this.#call).catch(advise)
         touchedMs = clock.monotonicMs()
       }
@@ -95,6 +95,6 @@ export class Feed {
 }
 
 function advise(error: unknown): never {
-  if (!(error instanceof HoldfastError) || error.code !== 'BELOW_FLOOR') throw error
+  if (!(error instanceof HoldfastError) || error.code !== 'COMPACTED') throw error
   throw new HoldfastError(error.code, `${error.message}; start again with a snapshot`, { cause: error })
 }

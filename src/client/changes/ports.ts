@@ -3,7 +3,7 @@ import type { Limits } from '../../common/base/limits.js'
 import type { Clock } from '../../common/base/ports.js'
 import type { StoredChange } from '../../common/protocol/changes.js'
 import type { ServerHello } from '../../common/protocol/requests.js'
-import type { CallOptions, ChangesBody } from '../calls/call.js'
+import type { CoreCallOptions, ChangesBody } from '../calls/call.js'
 import type { WalkParts } from '../scans/walk.js'
 import type { BatchSize, PiecePage } from './pieces.js'
 
@@ -11,9 +11,9 @@ import type { BatchSize, PiecePage } from './pieces.js'
 export interface FeedPorts extends Pick<WalkParts, 'scanPage'> {
   readonly limits: Limits
   readonly clock: Clock
-  ready(call: CallOptions): Promise<ServerHello>
+  ready(call: CoreCallOptions): Promise<ServerHello>
   /** Reads from the first range of the span. With the returned `turn` the next request goes to the same replica. */
-  changesPage(body: ChangesBody, call: CallOptions): Promise<PiecePage & { readonly turn: number }>
+  changesPage(body: ChangesBody, call: CoreCallOptions): Promise<PiecePage & { readonly turn: number }>
 }
 
 export interface FeedAsked extends BatchSize {

@@ -1,5 +1,5 @@
 import type { StoredChange } from '../../common/protocol/changes.js'
-import type { CallOptions } from '../calls/call.js'
+import type { CoreCallOptions } from '../calls/call.js'
 import { cancelled } from '../errors.js'
 import { type Piece, Pieces } from './pieces.js'
 import type { FeedAsked, FeedPorts } from './ports.js'
@@ -24,14 +24,14 @@ interface Source {
 export class Tail {
   readonly #ports: FeedPorts
   readonly #asked: FeedAsked
-  readonly #call: CallOptions
+  readonly #call: CoreCallOptions
   readonly #pieces: Pieces
   readonly #sources = new Map<Piece, Source>()
   #failure: Error | null = null
   #wake: () => void = () => {}
   readonly #onAbort = (): void => this.#wake()
 
-  constructor(ports: FeedPorts, asked: FeedAsked, { from, call }: { from: Position; call: CallOptions }) {
+  constructor(ports: FeedPorts, asked: FeedAsked, { from, call }: { from: Position; call: CoreCallOptions }) {
     this.#ports = ports
     this.#asked = asked
     this.#call = call
@@ -47,7 +47,7 @@ export class Tail {
   /** Waits for the next batch. It is empty if replicas have answered for a while that nothing has changed. */
   async next(): Promise<readonly StoredChange[]> {
     const { clock, limits } = this.#ports
-    const idleAtMs = clock.monotonicMs() + limits.historyKeptMs / TOKENS_PER_HISTORY
+    const idleAtMs = clock.monotonicMs() + limits.historyRetentionMs / TOKENS_PER_HISTORY
     let dueMs: number | null = null
     for (;;) {
       if (this.#call.signal?.aborted) throw cancelled(this.#call.signal)

@@ -1,4 +1,4 @@
-import { wrongArgument } from '../../common/base/arguments.js'
+import { invalidArgument } from '../../common/base/arguments.js'
 import type { Key, Version } from '../../common/base/ids.js'
 import { encode } from '../../common/protocol/wire/frames.js'
 import { Reader, WireError } from '../../common/protocol/wire/reader.js'
@@ -46,7 +46,7 @@ export function positionOf(token: string): Position {
   } catch (error) {
     if (!(error instanceof WireError)) throw error
   }
-  throw wrongArgument('the token', token, 'that of a batch of changes, unchanged')
+  throw invalidArgument('the token', token, 'that of a batch of changes, unchanged')
 }
 
 function read(reader: Reader): Position {

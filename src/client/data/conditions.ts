@@ -1,10 +1,10 @@
-import { expectArgument, wrongArgument } from '../../common/base/arguments.js'
+import { expectArgument, invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Key, Version } from '../../common/base/ids.js'
 import type { Codec } from '../../common/protocol/codecs.js'
 import type { Condition } from '../../common/protocol/conditions.js'
-import type { ConditionRefusal } from '../errors.js'
-import type { StoredOptions } from '../types.js'
+import type { RawConditionError } from '../errors.js'
+import type { RawOptions } from '../types.js'
 import { readable } from './entries.js'
 import { type DecodedKey, decodeKey } from './keys.js'
 import { encodeValue } from './values.js'
@@ -30,19 +30,19 @@ export interface FailedCheck {
   readonly key: DecodedKey
   /** 0: the key does not exist. */
   readonly version: number
-  /** Set only with `wantCurrent`, and not always: see there. */
+  /** Set only with `returnCurrent`, and not always: see there. */
   readonly value?: unknown
 }
 
 /** A condition did not hold, so nothing was written. */
-export class ConditionFailed extends HoldfastError {
-  override readonly name = 'ConditionFailed'
+export class ConditionFailedError extends HoldfastError {
+  override readonly name = 'ConditionFailedError'
   /** The present state of the first key whose condition failed. */
   readonly current: { readonly version: number; readonly value?: unknown }
   /** Every condition that failed. */
   readonly failed: readonly FailedCheck[]
 
-  constructor(refusal: ConditionRefusal) {
+  constructor(refusal: RawConditionError) {
     super('CONDITION_FAILED', refusal.message)
     this.failed = refusal.failed.map(({ codec, key, value, version }) => ({
       key: decodeKey(key),
@@ -54,19 +54,19 @@ export class ConditionFailed extends HoldfastError {
   }
 }
 
-export function conditionsOf(key: Key, options: ConditionOptions & StoredOptions, codec: Codec): readonly Condition[] {
-  const { asStored = false, ifAbsent, ifValue, ifVersion } = options
+export function conditionsOf(key: Key, options: ConditionOptions & RawOptions, codec: Codec): readonly Condition[] {
+  const { raw = false, ifAbsent, ifValue, ifVersion } = options
   const conditions: Condition[] = []
   if (ifVersion !== undefined) conditions.push(versionCondition(key, ifVersion))
   expectArgument('ifAbsent', ifAbsent, 'true or false or nothing')
   if (ifAbsent === true) conditions.push({ kind: 'absent', key })
   if (ifValue !== undefined)
-    conditions.push({ kind: 'value', key, codec, value: encodeValue(ifValue, asStored ? 'bytes' : codec) })
+    conditions.push({ kind: 'value', key, codec, value: encodeValue(ifValue, raw ? 'bytes' : codec) })
   return conditions
 }
 
 function versionCondition(key: Key, version: number | null): Condition {
   if (version === 0 || version === null) return { kind: 'absent', key }
   if (Number.isSafeInteger(version) && version > 0) return { kind: 'version', key, version: version as Version }
-  throw wrongArgument('ifVersion', version, 'a version, or 0 for a key that must not exist')
+  throw invalidArgument('ifVersion', version, 'a version, or 0 for a key that must not exist')
 }

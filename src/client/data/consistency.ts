@@ -1,4 +1,5 @@
-import { wrongArgument } from '../../common/base/arguments.js'
+import { type Duration, durationMs } from '../../common/base/duration.js'
+import { invalidArgument } from '../../common/base/arguments.js'
 import type { WeakRead } from '../../common/protocol/weak-read.js'
 
 const names = ['linearizable', 'leaderLease', 'follower', 'stale'] as const
@@ -22,25 +23,20 @@ export interface ConsistencyOptions {
    * Required for 'stale', not allowed otherwise: maximum age of the data in milliseconds of the cluster's clock, from
    * 0.
    */
-  readonly maxStaleMs?: number
+  readonly maxStaleness?: Duration
 }
 
 /**
  * Returns undefined for linearizable reads.
  * @throws HoldfastError INVALID_ARGUMENT, for an unknown level, or `maxStaleMs` missing or not allowed.
  */
-export function weakReadOf({ consistency = 'linearizable', maxStaleMs }: ConsistencyOptions): WeakRead | undefined {
+export function weakReadOf({ consistency = 'linearizable', maxStaleness }: ConsistencyOptions): WeakRead | undefined {
   if (!names.includes(consistency)) {
-    throw wrongArgument('consistency', consistency, `one of ${names.join(', ')}`)
+    throw invalidArgument('consistency', consistency, `one of ${names.join(', ')}`)
   }
-  if (consistency === 'stale') {
-    if (maxStaleMs !== undefined && Number.isSafeInteger(maxStaleMs) && maxStaleMs >= 0) {
-      return { kind: 'stale', maxStaleMs }
-    }
-    throw wrongArgument('maxStaleMs', maxStaleMs, 'whole milliseconds, 0 or more, for a stale read')
-  }
-  if (maxStaleMs !== undefined) {
-    throw wrongArgument('maxStaleMs', maxStaleMs, `undefined, as consistency is '${consistency}', not 'stale'`)
+  if (consistency === 'stale') return { kind: 'stale', maxStaleMs: durationMs('maxStaleness', maxStaleness) }
+  if (maxStaleness !== undefined) {
+    throw invalidArgument('maxStaleness', maxStaleness, `undefined, as consistency is '${consistency}', not 'stale'`)
   }
   return consistency === 'linearizable' ? undefined : { kind: consistency }
 }

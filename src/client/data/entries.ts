@@ -1,7 +1,7 @@
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Codec } from '../../common/protocol/codecs.js'
 import type { Row } from '../../common/protocol/rows.js'
-import type { Entry, StoredOptions } from '../types.js'
+import type { Entry, RawOptions } from '../types.js'
 import { storedKeyToJson } from './key-json.js'
 import { decodeKey } from './keys.js'
 import { decodeValue } from './values.js'
@@ -10,8 +10,8 @@ import { decodeValue } from './values.js'
  * Decodes a row. If another language stored bytes that do not match their codec, the value is these bytes, with codec
  * `bytes`: one such row must not make a scan fail.
  */
-export function entryOf<T>(row: Row, { asStored = false }: StoredOptions): Entry<T> {
-  const { codec, value } = asStored ? { codec: row.codec, value: decodeValue(row.value, 'bytes') } : readable(row)
+export function entryOf<T>(row: Row, { raw = false }: RawOptions): Entry<T> {
+  const { codec, value } = raw ? { codec: row.codec, value: decodeValue(row.value, 'bytes') } : readable(row)
   return { key: decodeKey(row.key), value: value as T, version: row.version, codec }
 }
 
@@ -19,9 +19,9 @@ export function entryOf<T>(row: Row, { asStored = false }: StoredOptions): Entry
  * Decodes the value only. Bytes that do not match their codec are an error here, since the caller could not tell them
  * from a value.
  */
-export function valueOfRow(row: Row | null, { asStored = false }: StoredOptions): unknown {
+export function valueOfRow(row: Row | null, { raw = false }: RawOptions): unknown {
   if (row === null) return undefined
-  if (asStored) return decodeValue(row.value, 'bytes')
+  if (raw) return decodeValue(row.value, 'bytes')
   try {
     return decodeValue(row.value, row.codec)
   } catch (error) {

@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer'
-import { expectArgument, shown } from '../../common/base/arguments.js'
+import { expectArgument, formatArgument } from '../../common/base/arguments.js'
 import { isBytes } from '../../common/base/bytes.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Key } from '../../common/base/ids.js'
@@ -122,5 +122,5 @@ function elementFromJson(json: unknown): TupleElement {
 
 function notAKey(json: unknown): HoldfastError {
   const expected = 'expected a string, {"$bytes": base64} or an array'
-  return new HoldfastError('INVALID_ARGUMENT', `${shown(json)} is not a key: ${expected}`)
+  return new HoldfastError('INVALID_ARGUMENT', `${formatArgument(json)} is not a key: ${expected}`)
 }

@@ -1,5 +1,5 @@
 import { Buffer } from 'node:buffer'
-import { shown } from '../../common/base/arguments.js'
+import { formatArgument } from '../../common/base/arguments.js'
 import { isBytes } from '../../common/base/bytes.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Key } from '../../common/base/ids.js'
@@ -27,7 +27,7 @@ export type KeyInput = string | Uint8Array | readonly TupleElement[] | StoredKey
 export type DecodedKey = KeyInput
 
 /** Strings and bytes are in the namespace `raw`, tuples in `tuple`. */
-export type Namespace = 'raw' | 'tuple'
+export type KeyType = 'raw' | 'tuple'
 
 /**
  * Encodes a key as it is stored.
@@ -54,7 +54,7 @@ export function decodeKey(key: Key): DecodedKey {
   return textFromUtf8(bytes) ?? new Uint8Array(Buffer.from(bytes, 'latin1'))
 }
 
-export function namespaceOf(key: KeyInput): Namespace {
+export function keyTypeOf(key: KeyInput): KeyType {
   return typeof key === 'string' || isBytes(key) ? 'raw' : 'tuple'
 }
 
@@ -82,7 +82,7 @@ function storeKey(key: KeyInput): Key {
   if (Array.isArray(key)) return storedKey(KEYSPACES.tuple, encodeTuple(key))
   if (isStoredKey(key)) return storedTuple(key)
   const expected = 'expected a string, a Uint8Array or an array'
-  throw new HoldfastError('INVALID_ARGUMENT', `a key cannot be ${shown(key)}; ${expected}`)
+  throw new HoldfastError('INVALID_ARGUMENT', `a key cannot be ${formatArgument(key)}; ${expected}`)
 }
 
 export function isStoredKey(key: unknown): key is StoredKey {

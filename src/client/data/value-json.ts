@@ -1,4 +1,4 @@
-import { shown } from '../../common/base/arguments.js'
+import { formatArgument } from '../../common/base/arguments.js'
 import { isBytes } from '../../common/base/bytes.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { bytesFromBase64, bytesToJson, exactNumber, numberFromText, numberToJson } from './key-json.js'
@@ -90,6 +90,6 @@ function mapObject(object: object, map: (value: unknown) => unknown): Record<str
 function notAForm(name: string, content: unknown): HoldfastError {
   return new HoldfastError(
     'INVALID_ARGUMENT',
-    `${name} with ${shown(content)} does not represent a value; an object with a key that begins with $ is written as {"$object": {…}}`,
+    `${name} with ${formatArgument(content)} does not represent a value; an object with a key that begins with $ is written as {"$object": {…}}`,
   )
 }

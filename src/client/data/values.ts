@@ -1,6 +1,6 @@
 import { Buffer, isUtf8 } from 'node:buffer'
 import { addExtension, Packr } from 'msgpackr'
-import { wrongArgument } from '../../common/base/arguments.js'
+import { invalidArgument } from '../../common/base/arguments.js'
 import { isBytes } from '../../common/base/bytes.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Codec } from '../../common/protocol/codecs.js'
@@ -73,7 +73,7 @@ export function encodeAgain(value: unknown): Uint8Array {
  * type.
  */
 export function decodeValue(bytes: Uint8Array, codec: Codec): unknown {
-  if (!isBytes(bytes)) throw wrongArgument('the encoded value', bytes, 'a Uint8Array')
+  if (!isBytes(bytes)) throw invalidArgument('the encoded value', bytes, 'a Uint8Array')
   if (!isCodec(codec)) throw unknownCodec(codec)
   try {
     switch (codec) {
@@ -99,7 +99,7 @@ export function isCodec(codec: unknown): codec is Codec {
 }
 
 export function unknownCodec(codec: unknown): HoldfastError {
-  return wrongArgument('codec', codec, 'msgpack, json, utf8 or bytes')
+  return invalidArgument('codec', codec, 'msgpack, json, utf8 or bytes')
 }
 
 function encodeJson(value: unknown): Uint8Array {

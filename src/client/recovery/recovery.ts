@@ -1,8 +1,8 @@
 import { HoldfastError } from '../../common/base/errors.js'
 import type { NodeId } from '../../common/base/ids.js'
 import type { Clock } from '../../common/base/ports.js'
-import type { Loss, NodeSurvey, RecoveryOrder, RecoveryRecord } from '../../common/base/recovery.js'
-import { knownOf, SURVEY_PAGE_CHARACTERS } from '../../common/base/recovery.js'
+import type { PossibleLoss, NodeInventory, RecoveryCommand, RecoveryRecord } from '../../common/base/recovery.js'
+import { knownLostNodes, INVENTORY_PAGE_CHARACTERS } from '../../common/base/recovery.js'
 import { covers, worstOf } from '../../common/range/recovery/losses.js'
 import { type Plan, planRecovery } from '../../common/range/recovery/plan.js'
 import { recordOf, recordsIn } from '../../common/range/recovery/record.js'
@@ -20,11 +20,11 @@ const STEPS_PER_ORDER = 64
 export interface RecoveryPorts {
   readonly clock: Clock
   status(): Promise<ClusterStatus>
-  order(node: NodeId, order: RecoveryOrder): Promise<string>
+  order(node: NodeId, order: RecoveryCommand): Promise<string>
 }
 
 interface Picture {
-  readonly surveys: readonly NodeSurvey[]
+  readonly surveys: readonly NodeInventory[]
   /** The nodes that do not answer. */
   readonly silent: readonly NodeId[]
   /** Those of them that an earlier recovery has not given up. */
@@ -43,7 +43,7 @@ export class Recovery {
   async history(): Promise<RecoveryReport[]> {
     const { surveys } = await this.#survey()
     return recordsIn(surveys).map(({ atMs, lost, losses }) => {
-      return { atMs, lost: knownOf(lost), missing: losses.map(missingOf) }
+      return { timestamp: atMs, lost: knownLostNodes(lost), missing: losses.map(missingOf) }
     })
   }
 
@@ -60,7 +60,7 @@ export class Recovery {
     const first = await this.#settled(lost)
     if (first.plan.losses.length === 0) {
       throw new HoldfastError(
-        'NOT_PERMITTED',
+        'PERMISSION_DENIED',
         'there is nothing to recover: every range has a majority of its replicas',
       )
     }
@@ -123,19 +123,19 @@ export class Recovery {
     return { surveys: await Promise.all(idsOf(true).map((node) => this.#surveyOf(node))), silent: idsOf(false) }
   }
 
-  async #surveyOf(node: NodeId): Promise<NodeSurvey> {
+  async #surveyOf(node: NodeId): Promise<NodeInventory> {
     const reader = Math.floor(this.#ports.clock.monotonicMs() * 1_000)
     for (let text = ''; ; ) {
       const page = await this.#ports.order(node, { kind: 'survey', reader, offset: text.length })
       text += page
-      if (page.length < SURVEY_PAGE_CHARACTERS) return JSON.parse(text) as NodeSurvey
+      if (page.length < INVENTORY_PAGE_CHARACTERS) return JSON.parse(text) as NodeInventory
     }
   }
 }
 
 function refusalOf({ surveys, silent, unnamed }: Picture, lost: readonly NodeId[]): HoldfastError | null {
   const answers = (node: NodeId) => surveys.some((survey) => survey.node === node)
-  const refusal = (why: string) => new HoldfastError('NOT_PERMITTED', why)
+  const refusal = (why: string) => new HoldfastError('PERMISSION_DENIED', why)
   for (const node of lost.filter((each) => !silent.includes(each))) {
     if (answers(node)) return refusal(`node ${node} is not lost: it answers`)
     const expected = `expected nodes that do not answer: ${silent.join(', ') || 'there are none'}`
@@ -167,17 +167,17 @@ function stalled({ awaited, steps }: Plan): HoldfastError {
     awaited.length > 0
       ? `range ${awaited[0]} has a majority, but no leader or a replica that lags: check that the nodes reach each other`
       : `check the log and the disk of node ${steps[0]?.node}`
-  return new HoldfastError('DEADLINE', `the recovery has made no progress for ${STALLED_MS} ms; ${why}, then repeat it`)
+  return new HoldfastError('DEADLINE_EXCEEDED', `the recovery has made no progress for ${STALLED_MS} ms; ${why}, then repeat it`)
 }
 
 function publicPlan({ silent, plan }: Picture): RecoveryPlan {
   const spans = plan.losses.map(({ source, ...loss }) => ({
     ...missingOf(loss),
-    source: source && { range: source.descriptor.range, node: source.node, isDamaged: source.state !== 'intact' },
+    source: source && { range: source.descriptor.range, node: source.node, isCorrupt: source.state !== 'intact' },
   }))
   return { lost: silent, spans }
 }
 
-function missingOf({ span, after }: Loss): MissingWrites {
+function missingOf({ span, after }: PossibleLoss): MissingWrites {
   return { start: boundToJson(span.start), end: boundToJson(span.end), after }
 }

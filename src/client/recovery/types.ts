@@ -12,7 +12,7 @@ export interface MissingWrites {
 /** Keys whose range has lost its majority. */
 export interface RecoverySpan extends MissingWrites {
   /** The replica from which they continue. Null: no copy is left, and they begin empty. */
-  readonly source: { readonly range: number; readonly node: number; readonly isDamaged: boolean } | null
+  readonly source: { readonly range: number; readonly node: number; readonly isCorrupt: boolean } | null
 }
 
 /** What a recovery would do, or has done. */
@@ -26,7 +26,7 @@ export interface RecoveryPlan {
 /** The lasting record of a recovery. One that was interrupted and repeated has several. */
 export interface RecoveryReport {
   /** Milliseconds since the epoch, by the clock of the client that ran it. */
-  readonly atMs: number
+  readonly timestamp: number
   readonly lost: readonly number[]
   /** In key order. If there were thousands, neighbours are joined, with the lower version. */
   readonly missing: readonly MissingWrites[]

@@ -5,12 +5,12 @@ import type { Limits } from '../../common/base/limits.js'
 import type { Clock, Random } from '../../common/base/ports.js'
 import type { Reply, ReplyError, Request, ServerHello } from '../../common/protocol/requests.js'
 import type { Route } from '../../common/protocol/routes.js'
-import type { Answer, Body, Call, CallOptions, CallOwner, Ending, GetBody, Send } from '../calls/call.js'
+import type { Answer, Body, Call, CoreCallOptions, CallOwner, Ending, GetBody, Send } from '../calls/call.js'
 import { Calls } from '../calls/calls.js'
 import { deadlineError } from '../calls/expiry.js'
 import { blames, react } from '../calls/reactions.js'
 import { requestOf } from '../calls/requests.js'
-import { TimerWheel } from '../../common/base/wheel.js'
+import { TimerWheel } from '../../common/base/timer-wheel.js'
 import type { ClientCoreOptions } from '../core-options.js'
 import { errorOf } from '../errors.js'
 import type { LinkOwner, NodeLink } from './link.js'
@@ -56,7 +56,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
   #leaderlessLookupAtMs = 0
 
   constructor(options: ClientCoreOptions) {
-    const { clock, connector, defaultDeadlineMs, endpoints, limits, random } = options
+    const { clock, connector, defaultTimeoutMs, endpoints, limits, random } = options
     assert(endpoints.length > 0, 'a client has an endpoint')
     this.#limits = limits
     this.#patienceMs = 2 * limits.electionTicksMax * limits.tickMs
@@ -68,13 +68,13 @@ export class Dispatcher implements CallOwner, LinkOwner {
       clock,
       wheel: this.wheel,
       session: options.newSessionId(),
-      defaultDeadlineMs,
+      defaultTimeoutMs,
       isShared: options.isShared === true,
       go: (call) => this.#dispatch(call),
       wake: (calls) => this.#wake(calls),
       onCallDue: (call, nowMs) => this.onCallDue(call, nowMs),
     })
-    const ask: RouteFinderPorts['ask'] = (body, ending) => this.start(body, { deadlineMs: this.#patienceMs }, ending)
+    const ask: RouteFinderPorts['ask'] = (body, ending) => this.start(body, { timeout: this.#patienceMs }, ending)
     this.#nodeFinder = new NodeFinder(clock, ask)
     this.#finder = new RouteFinder({
       cache: this.#routes,
@@ -99,7 +99,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
     this.#calls.see(version)
   }
 
-  start(body: Body, options: CallOptions, ending: Ending): void {
+  start(body: Body, options: CoreCallOptions, ending: Ending): void {
     this.#calls.start(body, options, ending)
   }
 

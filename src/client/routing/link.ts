@@ -4,7 +4,7 @@ import type { Limits } from '../../common/base/limits.js'
 import type { Clock, Random } from '../../common/base/ports.js'
 import type { Reply, Request, ServerHello } from '../../common/protocol/requests.js'
 import type { Call, Send } from '../calls/call.js'
-import { Timed, type TimerWheel } from '../../common/base/wheel.js'
+import { WheelTimer, type TimerWheel } from '../../common/base/timer-wheel.js'
 import type { ClientConnection, Connector } from '../../common/grpc/connector-port.js'
 
 /**
@@ -42,7 +42,7 @@ export interface LinkOwner {
 }
 
 /** The connection to one address: its queue, its unanswered requests, and whether the node is responsive. */
-export class NodeLink extends Timed {
+export class NodeLink extends WheelTimer {
   readonly address: string
   /** The node at this address; null until it has accepted a connection. */
   node: NodeId | null = null

@@ -30,7 +30,7 @@ export function partsByRange(
   const parts: GetPart[] = []
   const { batchOperationsMax } = limits
   for (const [route, indexes] of indexesByRoute) {
-    if (indexes.length > batchOperationsMax) limits.met('batchOperationsMax')
+    if (indexes.length > batchOperationsMax) limits.hit('batchOperationsMax')
     for (let from = 0; from < indexes.length; from += batchOperationsMax) {
       parts.push({ body: pick(body, indexes.slice(from, from + batchOperationsMax)), route })
     }

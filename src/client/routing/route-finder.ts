@@ -1,7 +1,7 @@
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Key } from '../../common/base/ids.js'
 import type { Call, Ending, RoutesBody } from '../calls/call.js'
-import { Timed, type TimerWheel } from '../../common/base/wheel.js'
+import { WheelTimer, type TimerWheel } from '../../common/base/timer-wheel.js'
 import type { RouteCache } from './route-cache.js'
 
 const ROUTES_PER_REQUEST = 256
@@ -18,7 +18,7 @@ export interface RouteFinderPorts {
 }
 
 /** Looks up the ranges of calls whose range is unknown, with one request at a time. */
-export class RouteFinder extends Timed implements Ending {
+export class RouteFinder extends WheelTimer implements Ending {
   readonly #ports: RouteFinderPorts
   #waiting: { readonly call: Call; readonly key: Key }[] = []
   #state: 'idle' | 'asking' | 'pausing' = 'idle'

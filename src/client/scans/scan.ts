@@ -1,4 +1,4 @@
-import { wrongArgument } from '../../common/base/arguments.js'
+import { invalidArgument } from '../../common/base/arguments.js'
 import type { Row } from '../../common/protocol/rows.js'
 import type { ClientCore } from '../core.js'
 import { weakReadOf } from '../data/consistency.js'
@@ -14,13 +14,13 @@ export async function* scanEntries<T>(
   options: ScanOptions,
 ): AsyncGenerator<Entry<T>, void, undefined> {
   checkOptions('scan', options)
-  const { deadlineMs, signal, keysOnly = false, limit = Number.POSITIVE_INFINITY, reverse = false } = options
+  const { timeout, signal, keysOnly = false, limit = Number.POSITIVE_INFINITY, reverse = false } = options
   if (!(limit === Number.POSITIVE_INFINITY || Number.isSafeInteger(limit)) || limit < 1) {
-    throw wrongArgument('limit', limit, 'a whole number from 1')
+    throw invalidArgument('limit', limit, 'a whole number from 1')
   }
   const weak = weakReadOf(options)
   const span = storedSpan(options)
-  const walk = core.walk({ ...span, hidden: hiddenSpan(span, options), reverse, keysOnly }, { deadlineMs, signal, weak })
+  const walk = core.walk({ ...span, hidden: hiddenSpan(span, options), reverse, keysOnly }, { timeout, signal, weak })
   try {
     for (let left = limit; left > 0; ) {
       const page = await walk.next(Math.min(left, core.pageRowsMax))

@@ -1,17 +1,17 @@
 import { APP_ROWS_SPAN } from '../../common/base/app-keys.js'
-import { shown, wrongArgument, expectArgument } from '../../common/base/arguments.js'
+import { formatArgument, invalidArgument, expectArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Key } from '../../common/base/ids.js'
 import { KEYSPACES, keyspaceSpan, storedKey } from '../../common/base/keyspace.js'
-import { behindAll } from '../../common/base/span.js'
+import { prefixEnd } from '../../common/base/span.js'
 import { tuplePrefixSpan } from '../../common/base/tuple.js'
-import { encodeBound, type KeyInput, type Namespace, namespaceOf } from '../data/keys.js'
+import { encodeBound, type KeyInput, type KeyType, keyTypeOf } from '../data/keys.js'
 
 /** Selects the keys of a scan. */
 export interface SpanOptions {
-  /** Lower bound, included. Default: the start of the namespace. */
+  /** Lower bound, included. Default: the start of the keyType. */
   readonly start?: KeyInput
-  /** Upper bound, excluded. Default: the end of the namespace. */
+  /** Upper bound, excluded. Default: the end of the keyType. */
   readonly end?: KeyInput
   /** Selects all keys with this prefix, instead of `start` and `end`. The prefix of a tuple is a tuple. */
   readonly prefix?: KeyInput
@@ -19,7 +19,7 @@ export interface SpanOptions {
    * Follows from `start`, `end` or `prefix`; needed only to scan all tuples, or `all` keys: strings and bytes, then
    * tuples. Default: raw.
    */
-  readonly namespace?: Namespace | 'all'
+  readonly keyType?: KeyType | 'all'
   /**
    * Also returns the internal rows of apps (entities, workflow runs and consumers), whose keys begin with the reserved
    * key group `['$app', …]`. Bounds that select only such rows imply this option.
@@ -44,11 +44,11 @@ export function hiddenSpan(span: { start: Key; end: Key }, { includeInternal = f
  * reversed span.
  */
 export function storedSpan(options: SpanOptions): { start: Key; end: Key } {
-  const namespace = oneNamespace(options)
-  if (namespace === 'all') {
+  const keyType = oneNamespace(options)
+  if (keyType === 'all') {
     return { start: keyspaceSpan(KEYSPACES.raw).start, end: keyspaceSpan(KEYSPACES.tuple).end! }
   }
-  const whole = keyspaceSpan(KEYSPACES[namespace])
+  const whole = keyspaceSpan(KEYSPACES[keyType])
   const wholeEnd = whole.end!
   if (options.prefix !== undefined) {
     if (options.start === undefined && options.end === undefined) return prefixSpan(options.prefix, wholeEnd)
@@ -60,16 +60,16 @@ export function storedSpan(options: SpanOptions): { start: Key; end: Key } {
   const start = options.start === undefined ? whole.start : encodeBound(options.start)
   const end = options.end === undefined ? wholeEnd : encodeBound(options.end)
   if (start <= end) return { start, end }
-  const ends = `start ${shown(options.start)}, end ${shown(options.end)}`
+  const ends = `start ${formatArgument(options.start)}, end ${formatArgument(options.end)}`
   throw new HoldfastError('INVALID_ARGUMENT', `the span is reversed: ${ends}; for descending order use reverse`)
 }
 
-function oneNamespace({ end, namespace, prefix, start }: SpanOptions): Namespace | 'all' {
-  const given = [start, end, prefix].filter((key) => key !== undefined).map(namespaceOf)
-  const named = namespace === undefined ? given : [namespace, ...given]
+function oneNamespace({ end, keyType, prefix, start }: SpanOptions): KeyType | 'all' {
+  const given = [start, end, prefix].filter((key) => key !== undefined).map(keyTypeOf)
+  const named = keyType === undefined ? given : [keyType, ...given]
   const first = named[0] ?? 'raw'
   if (first !== 'raw' && first !== 'tuple' && first !== 'all') {
-    throw wrongArgument('namespace', first, 'raw, tuple or all')
+    throw invalidArgument('keyType', first, 'raw, tuple or all')
   }
   if (named.every((other) => other === first)) return first
   throw new HoldfastError(
@@ -81,5 +81,5 @@ function oneNamespace({ end, namespace, prefix, start }: SpanOptions): Namespace
 function prefixSpan(prefix: KeyInput, wholeEnd: Key): { start: Key; end: Key } {
   const start = encodeBound(prefix)
   if (Array.isArray(prefix)) return { start, end: storedKey(KEYSPACES.tuple, tuplePrefixSpan(prefix).end) }
-  return { start, end: behindAll(start) ?? wholeEnd }
+  return { start, end: prefixEnd(start) ?? wholeEnd }
 }

@@ -5,19 +5,19 @@ import type { Limits } from '../../common/base/limits.js'
 import type { Clock } from '../../common/base/ports.js'
 import type { Row } from '../../common/protocol/rows.js'
 import { compareEnds, isValid } from '../../common/range/span.js'
-import type { CallOptions } from '../calls/call.js'
-import { Timed, type TimerWheel } from '../../common/base/wheel.js'
+import type { CoreCallOptions } from '../calls/call.js'
+import { WheelTimer, type TimerWheel } from '../../common/base/timer-wheel.js'
 import type { PageRequest } from '../core.js'
 import type { Page } from './pages.js'
 
-/** How many times per `readHeldMs` a scan renews its hold on a version by reading at it. */
+/** How many times per `readPinMs` a scan renews its hold on a version by reading at it. */
 export const TOUCHES = 3
 
 export interface WalkParts {
   readonly limits: Limits
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly wheel: TimerWheel
-  scanPage(page: PageRequest, call: CallOptions): Promise<Page>
+  scanPage(page: PageRequest, call: CoreCallOptions): Promise<Page>
 }
 
 export interface WalkAsked extends Span {
@@ -41,10 +41,10 @@ export interface Shown {
  * keep the history from a version on as long as somebody reads at it. So between pages, however long the caller takes,
  * the scan reads one row at its version from each range that it has still to read at that version.
  */
-export class SpanWalk extends Timed {
+export class SpanWalk extends WheelTimer {
   readonly #parts: WalkParts
   readonly #asked: WalkAsked
-  readonly #call: CallOptions
+  readonly #call: CoreCallOptions
   /** The part of the span that has not been read; null: nothing is left. */
   #rest: Span | null
   /**
@@ -54,7 +54,7 @@ export class SpanWalk extends Timed {
   #part: { readonly span: Span; readonly at: Version } | null = null
   #askedMs: number
 
-  constructor(parts: WalkParts, asked: WalkAsked, call: CallOptions) {
+  constructor(parts: WalkParts, asked: WalkAsked, call: CoreCallOptions) {
     super()
     this.#parts = parts
     this.#asked = asked
@@ -105,7 +105,7 @@ export class SpanWalk extends Timed {
 
   #touchLater(): void {
     const { clock, limits, wheel } = this.#parts
-    wheel.arm(this, clock.monotonicMs() + limits.readHeldMs / TOUCHES)
+    wheel.arm(this, clock.monotonicMs() + limits.readPinMs / TOUCHES)
   }
 
   override onDue(nowMs: number): void {
@@ -117,7 +117,7 @@ export class SpanWalk extends Timed {
   /** Errors are ignored: the next page will report them. */
   async #touch(): Promise<void> {
     const { limits, scanPage } = this.#parts
-    const call = { ...this.#call, deadlineMs: limits.readHeldMs }
+    const call = { ...this.#call, timeout: limits.readPinMs }
     let from = this.#part?.span.start ?? null
     while (this.#part !== null && from !== null) {
       const { span, at } = this.#part

@@ -1,4 +1,4 @@
-import { expectOptions, wrongArgument } from '../base/arguments.js'
+import { expectOptions, invalidArgument } from '../base/arguments.js'
 import { HoldfastError } from '../base/errors.js'
 import { Rights } from './rights.js'
 
@@ -30,7 +30,7 @@ export interface Policy {
 
 export function expectAccessName(what: string, name: unknown): void {
   if (typeof name === 'string' && /^\w[\w.@-]{0,63}$/.test(name)) return
-  throw wrongArgument(what, name, '1 to 64 letters, digits, "_", ".", "@" or "-"')
+  throw invalidArgument(what, name, '1 to 64 letters, digits, "_", ".", "@" or "-"')
 }
 
 /** @throws HoldfastError INVALID_ARGUMENT, with the first thing that is wrong. */
@@ -50,7 +50,7 @@ export function checkPolicy({ users, roles }: Policy): void {
       throw invalid('root is built in, and known by certificate only; give another user a role with admin')
     const missing = user.roles.find((role) => !known.has(role))
     if (missing !== undefined) {
-      throw wrongArgument(`a role of ${user.name}`, missing, [...known].join(', ') || 'one made by `holdfast role put`')
+      throw invalidArgument(`a role of ${user.name}`, missing, [...known].join(', ') || 'one made by `holdfast role put`')
     }
   }
   if (known.size + new Set(users.map(({ name }) => name)).size < roles.length + users.length) {

@@ -27,7 +27,7 @@ export function unlimited(kind: Identity['kind'], user: string): Identity {
 
 export const ANYBODY = unlimited('anybody', '-')
 
-/** Who makes a call. Each `demand` throws like `Identity.rights`, or logs and throws NOT_PERMITTED. */
+/** Who makes a call. Each `demand` throws like `Identity.rights`, or logs and throws PERMISSION_DENIED. */
 export class Principal implements Actor {
   readonly identity: Identity
   readonly user: string
@@ -100,6 +100,6 @@ export class Principal implements Actor {
   #refuse(right: string): never {
     const why = `the user ${this.user} lacks the right ${right}`
     this.refused(why)
-    throw new HoldfastError('NOT_PERMITTED', why)
+    throw new HoldfastError('PERMISSION_DENIED', why)
   }
 }

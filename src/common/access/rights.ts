@@ -1,9 +1,9 @@
 import { APP_KEY_TAG } from '../base/app-keys.js'
-import { shown, wrongArgument } from '../base/arguments.js'
+import { formatArgument, invalidArgument } from '../base/arguments.js'
 import type { Span } from '../base/descriptor.js'
 import type { Key } from '../base/ids.js'
 import { DATA_SPAN, KEYSPACES, storedKey } from '../base/keyspace.js'
-import { behindAll, compareEnds, contains, merged } from '../base/span.js'
+import { prefixEnd, compareEnds, contains, mergeSpans } from '../base/span.js'
 import { utf8FromText } from '../base/text.js'
 import { encodeTuple, type TupleElement } from '../base/tuple.js'
 
@@ -33,11 +33,11 @@ export class Rights {
   /** @throws HoldfastError INVALID_ARGUMENT, naming the text that is not a right. */
   constructor(texts: readonly string[], allKeys = DATA_SPAN) {
     this.texts = texts
-    for (const text of texts) if (!this.#add(text)) throw wrongArgument('a right', text, EXPECTED)
+    for (const text of texts) if (!this.#add(text)) throw invalidArgument('a right', text, EXPECTED)
     if (this.has('operate') || this.has('backup')) this.#verbs.add('monitor')
     if (this.has('backup')) this.#addKeys('read', allKeys)
     if (this.has('admin')) this.#addKeys('write', allKeys)
-    for (const verb of KEY_VERBS) this.#spans[verb] = [...merged(this.#spans[verb])]
+    for (const verb of KEY_VERBS) this.#spans[verb] = [...mergeSpans(this.#spans[verb])]
   }
 
   /** Over anything at all. */
@@ -105,7 +105,7 @@ export function isOneOf<Name extends string>(names: readonly Name[], text: strin
 
 /** As it is written in a role; `kind` may come from anybody. */
 export function rightOver(verb: AppVerb, app: string, kind: string): string {
-  return shown(verb === 'host' ? `host:${app}` : `${verb}:${app}/${kind}`)
+  return formatArgument(verb === 'host' ? `host:${app}` : `${verb}:${app}/${kind}`)
 }
 
 function spanOf(keys: string): Span | null {
@@ -115,7 +115,7 @@ function spanOf(keys: string): Span | null {
   // Whoever writes a*b expects a pattern.
   if (bytes === null || bytes.includes('*')) return null
   const start = storedKey(KEYSPACES.raw, bytes)
-  return keys.endsWith('*') ? { start, end: behindAll(start) } : only(start)
+  return keys.endsWith('*') ? { start, end: prefixEnd(start) } : only(start)
 }
 
 function tupleSpanOf(keys: string): Span | null {

@@ -2,7 +2,7 @@ import type { Descriptor, NodeInfo } from './descriptor.js'
 import type { ClusterId, NodeId } from './ids.js'
 
 /** What a cluster begins with. A node without a cluster becomes a founding member by accepting one that names it. */
-export interface BirthDocument {
+export interface BootstrapConfig {
   readonly cluster: ClusterId
   readonly nodes: readonly NodeInfo[]
   readonly ranges: readonly Descriptor[]
@@ -20,10 +20,10 @@ export interface Ballot {
 export interface AcceptorState {
   /** The node ignores attempts with a lower ballot. */
   readonly promised: Ballot
-  readonly accepted: { readonly ballot: Ballot; readonly document: BirthDocument } | null
+  readonly accepted: { readonly ballot: Ballot; readonly document: BootstrapConfig } | null
 }
 
-export const NEW_ACCEPTOR: AcceptorState = { promised: { round: 0, token: '' }, accepted: null }
+export const INITIAL_ACCEPTOR_STATE: AcceptorState = { promised: { round: 0, token: '' }, accepted: null }
 
 export function isSameBallot(a: Ballot, b: Ballot): boolean {
   return a.round === b.round && a.token === b.token
@@ -34,16 +34,16 @@ export function isOlderBallot(a: Ballot, b: Ballot): boolean {
 }
 
 /** Handles a Prepare request: returns the state unchanged if a newer ballot was promised before. */
-export function promise(acceptor: AcceptorState, ballot: Ballot): AcceptorState {
+export function handlePrepare(acceptor: AcceptorState, ballot: Ballot): AcceptorState {
   return isOlderBallot(acceptor.promised, ballot) ? { ...acceptor, promised: ballot } : acceptor
 }
 
 /** Handles an Accept request: returns the state unchanged if a newer ballot was promised before. */
-export function accept(acceptor: AcceptorState, ballot: Ballot, document: BirthDocument): AcceptorState {
+export function handleAccept(acceptor: AcceptorState, ballot: Ballot, document: BootstrapConfig): AcceptorState {
   return isOlderBallot(ballot, acceptor.promised) ? acceptor : { promised: ballot, accepted: { ballot, document } }
 }
 
 /** How many of the members named in a document make a majority. */
-export function majorityOf({ tokens }: BirthDocument): number {
+export function bootstrapQuorum({ tokens }: BootstrapConfig): number {
   return Math.floor(tokens.length / 2) + 1
 }

@@ -15,6 +15,8 @@ const kinds = {
   'true or false': (value: unknown) => typeof value === 'boolean',
   'a string or an object': (value: unknown) => isString(value) || isObject(value),
   'a string or a number': (value: unknown) => isString(value) || Number.isFinite(value),
+  // Checks only the type. `durationMs` parses the value and checks its bounds.
+  'a duration': (value: unknown) => isString(value) || typeof value === 'number',
   'a number or a Date': (value: unknown) => Number.isFinite(value?.valueOf()),
   'an array': (value: unknown) => Array.isArray(value),
   'an array of strings': isStrings,
@@ -28,21 +30,21 @@ const kinds = {
 
 type Kind = keyof typeof kinds
 /** 'or nothing': the argument may be undefined. */
-export type Expected = Kind | `${Kind} or nothing`
+export type ExpectedType = Kind | `${Kind} or nothing`
 
 /** Longest part of a wrong value that a message shows, in characters. */
 const SHOWN_MAX = 100
 
 /** @throws HoldfastError INVALID_ARGUMENT, which names the argument, its value and what was expected. */
-export function expectArgument(name: string, value: unknown, expected: Expected): void {
+export function expectArgument(name: string, value: unknown, expected: ExpectedType): void {
   const isOptional = expected.endsWith(' or nothing')
   if (isOptional && value === undefined) return
   const kind = (isOptional ? expected.slice(0, -' or nothing'.length) : expected) as Kind
-  if (!kinds[kind](value)) throw wrongArgument(name, value, expected)
+  if (!kinds[kind](value)) throw invalidArgument(name, value, expected)
 }
 
 /** Checks each option, and refuses unknown names, which would be typos. */
-export function expectOptions(options: unknown, expected: Readonly<Record<string, Expected>>): void {
+export function expectOptions(options: unknown, expected: Readonly<Record<string, ExpectedType>>): void {
   expectArgument('the options', options, 'an object')
   const given = options as Readonly<Record<string, unknown>>
   const unknown = Object.keys(given).find((name) => !Object.hasOwn(expected, name))
@@ -53,12 +55,12 @@ export function expectOptions(options: unknown, expected: Readonly<Record<string
   for (const [name, each] of Object.entries(expected)) expectArgument(name, given[name], each)
 }
 
-export function wrongArgument(name: string, value: unknown, expected: string): HoldfastError {
-  return new HoldfastError('INVALID_ARGUMENT', `${name} is ${shown(value)}; expected ${expected}`)
+export function invalidArgument(name: string, value: unknown, expected: string): HoldfastError {
+  return new HoldfastError('INVALID_ARGUMENT', `${name} is ${formatArgument(value)}; expected ${expected}`)
 }
 
 /** The value as error messages show it, truncated. */
-export function shown(value: unknown): string {
+export function formatArgument(value: unknown): string {
   if (typeof value === 'function') return 'a function'
   if (typeof value === 'bigint') return `${value}n`
   const text = typeof value === 'object' || typeof value === 'string' ? jsonOf(value) : String(value)

@@ -1,4 +1,4 @@
-import { wrongArgument } from './arguments.js'
+import { invalidArgument } from './arguments.js'
 
 /** A length of time: a number of milliseconds, or a string such as `'500ms'`, `'5s'`, `'10m'`, `'1h'` or `'30d'`. */
 export type Duration = number | `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`
@@ -32,7 +32,7 @@ export function durationMs(name: string, value: unknown, { minMs = 0, maxMs = DU
   const ms = parseDuration(value)
   if (ms >= minMs && ms <= maxMs) return Math.ceil(ms)
   const bounds = `from ${formatDuration(minMs)} to ${maxMs === DURATION_MS_MAX ? '100 years' : formatDuration(maxMs)}`
-  throw wrongArgument(name, value, `a duration ${bounds}, in milliseconds or as a string such as '5s', '10m' or '1h'`)
+  throw invalidArgument(name, value, `a duration ${bounds}, in milliseconds or as a string such as '5s', '10m' or '1h'`)
 }
 
 /** Like {@link durationMs}, for a duration that an in-process timer will wait for. */

@@ -63,7 +63,7 @@ export const errorCatalogue = {
     exit: 3,
     text: 'no space is left for writes',
   },
-  DATA_LOST: {
+  DATA_LOSS: {
     grpc: 'DATA_LOSS',
     mayHaveBeenApplied: 'no',
     retry: 'never',
@@ -77,7 +77,7 @@ export const errorCatalogue = {
     exit: 3,
     text: 'no node could serve the request',
   },
-  DEADLINE: {
+  DEADLINE_EXCEEDED: {
     grpc: 'DEADLINE_EXCEEDED',
     mayHaveBeenApplied: 'no',
     retry: 'caller',
@@ -98,7 +98,7 @@ export const errorCatalogue = {
     exit: 3,
     text: "the range no longer remembers this session's requests",
   },
-  BELOW_FLOOR: {
+  COMPACTED: {
     grpc: 'OUT_OF_RANGE',
     mayHaveBeenApplied: 'no',
     retry: 'never',
@@ -112,14 +112,14 @@ export const errorCatalogue = {
     exit: 5,
     text: 'the other node or client belongs to another cluster',
   },
-  VERSION_TOO_FAR: {
+  CLOCK_SKEW: {
     grpc: 'FAILED_PRECONDITION',
     mayHaveBeenApplied: 'no',
     retry: 'never',
     exit: 5,
     text: 'a version lies too far in the future',
   },
-  NOT_PERMITTED: {
+  PERMISSION_DENIED: {
     grpc: 'PERMISSION_DENIED',
     mayHaveBeenApplied: 'no',
     retry: 'never',
@@ -147,7 +147,7 @@ export const errorCatalogue = {
     exit: 5,
     text: 'the code of an entity threw an error',
   },
-  PARKED: {
+  SUSPENDED: {
     grpc: 'FAILED_PRECONDITION',
     mayHaveBeenApplied: 'no',
     retry: 'caller',

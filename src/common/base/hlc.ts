@@ -80,7 +80,7 @@ export class LogClock {
   }
 
   /** Log time is known only once the clocks of a majority of `nodes` are. */
-  needMajorityOf(nodes: number): void {
+  requireMajorityOf(nodes: number): void {
     this.#nodes = nodes
     if (nodes > 1) for (const [node, { isDoubtful }] of this.#heard) if (isDoubtful) this.#heard.delete(node)
     this.#forgetMedians()
@@ -91,7 +91,7 @@ export class LogClock {
   }
 
   /** Records another node's wall clock, as its frame carried it, and our monotonic clock when the frame arrived. */
-  heard(reading: { node: NodeId; wallMs: number; monotonicMs: number }): void {
+  observe(reading: { node: NodeId; wallMs: number; monotonicMs: number }): void {
     const { node, wallMs, monotonicMs } = reading
     const offsetMs = wallMs - monotonicMs
     const before = this.#heard.get(node)
@@ -111,9 +111,9 @@ export class LogClock {
    * may have been queued since before. Log time counts as just started again. A node that is a majority by itself waits
    * for no new ones, so it keeps them: its own clock alone must not set log time forward.
    */
-  distrustAll(): void {
+  invalidateReadings(): void {
     if (this.#nodes > 1) this.#heard.clear()
-    for (const heard of this.#heard.values()) heard.isDoubtful = true
+    for (const observe of this.#heard.values()) observe.isDoubtful = true
     this.#begunMs = null
     this.#behindSinceMs = null
     this.#forgetMedians()
@@ -131,13 +131,13 @@ export class LogClock {
   }
 
   /** Whether log time started so recently that it may rest on clocks that are wrong. */
-  isYoung({ monotonicMs }: ClockReading): boolean {
+  isWarmingUp({ monotonicMs }: ClockReading): boolean {
     return this.#begunMs === null || monotonicMs - this.#begunMs < BELIEVED_AFTER_MS
   }
 
   /** Whether `versionMax` may be too low. After a pause of this node, frames that have waited tell the time of before it. */
-  isInDoubt(own: ClockReading): boolean {
-    return this.isYoung(own) || own.monotonicMs - this.#setBackMs < BELIEVED_AFTER_MS
+  isUncertain(own: ClockReading): boolean {
+    return this.isWarmingUp(own) || own.monotonicMs - this.#setBackMs < BELIEVED_AFTER_MS
   }
 
   #isLeftBehind(own: ClockReading, behindMs: number): boolean {
@@ -146,7 +146,7 @@ export class LogClock {
       return false
     }
     this.#behindSinceMs ??= own.monotonicMs
-    return this.isYoung(own) || own.monotonicMs - this.#behindSinceMs >= BELIEVED_AFTER_MS
+    return this.isWarmingUp(own) || own.monotonicMs - this.#behindSinceMs >= BELIEVED_AFTER_MS
   }
 
   /** Versions from outside above this one are refused. Never below log time, so never refuses our own. */
@@ -210,7 +210,7 @@ export class LogClock {
    */
   #present({ monotonicMs }: ClockReading): Others {
     const newestFirst = [...this.#heard.values()].sort((a, b) => b.atMs - a.atMs)
-    const present = newestFirst.filter((heard, at) => isPresent(heard, monotonicMs) || at + 1 < this.#nodes)
+    const present = newestFirst.filter((observe, at) => isPresent(observe, monotonicMs) || at + 1 < this.#nodes)
     const gone = newestFirst.map(({ atMs }) => atMs + GONE_AFTER_MS).filter((atMs) => atMs > monotonicMs)
     return {
       offsetsMs: present.map(({ offsetMs }) => offsetMs).sort((a, b) => a - b),

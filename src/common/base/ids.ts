@@ -12,7 +12,7 @@ export type RangeId = Brand<number, 'RangeId'>
 /** One replica of a range; unique within its range, never reused. */
 export type ReplicaId = Brand<number, 'ReplicaId'>
 /** One start of a node: a random safe integer, new at every process start. */
-export type BootId = Brand<number, 'BootId'>
+export type IncarnationId = Brand<number, 'IncarnationId'>
 /** 32 hex digits, drawn once when a cluster is initialised. */
 export type ClusterId = Brand<string, 'ClusterId'>
 /** A client session: 22 characters of base64url (128 random bits). */

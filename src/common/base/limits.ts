@@ -15,7 +15,7 @@ const defaults = {
   /** Entries of one append message (one larger entry still travels alone). */
   appendBytesMax: 1 * MiB,
   /** Entries of one range applied in one turn. */
-  applyBytesPerTurn: 1 * MiB,
+  applyBytesPerIteration: 1 * MiB,
   /** Payload of one Raft entry. */
   entryBytesMax: 4 * MiB + 64 * KiB,
   /** Commands of one range are gathered into one entry up to this size (a larger single command travels alone). */
@@ -36,7 +36,7 @@ const defaults = {
   /** Reads of one range that wait for confirmation or apply: their keys, plus 64 bytes each. */
   rangeReadBytesMax: 16 * MiB,
   /** Keys and pages being read from the state database at once: each may return a value of the largest size. */
-  coldReadsOpenMax: 64,
+  coldReadsInFlightMax: 64,
   /** Reads that wait for the state database: their keys, plus 256 bytes each. */
   coldReadKeyBytesMax: 32 * MiB,
   /** A leader splits its range above this size on disk: compressed, with the versions that are kept. Met by splits by load too. */
@@ -57,9 +57,9 @@ const defaults = {
   /** A page of changes: their keys and values, plus 128 bytes each (one larger command still travels alone). */
   changesBytesMax: 1 * MiB,
   /** How much of the journal is read for one page of changes. */
-  changesJournalBytes: 128 * KiB,
+  changesLogReadBytes: 128 * KiB,
   /** Pages of changes that a node reads from the state database at once. */
-  changesReadsOpenMax: 4,
+  changesReadsInFlightMax: 4,
   /** Requests that wait at a node for a change or for the disk; a watcher has one for each range. */
   changesWaitingMax: 16_384,
   /** The latest changes that a node keeps in memory, in equal shares for the ranges that are watched there. */
@@ -71,19 +71,19 @@ const defaults = {
   /** A watched replica that has applied nothing for this long requests an empty entry. */
   changesIdleMs: 2_000,
   /** Written but not yet in LevelDB; above it proposals are refused with OVERLOADED. */
-  overlayBytesMax: 64 * MiB,
+  writeBufferBytesMax: 64 * MiB,
   /** Batches queued for LevelDB are combined up to about this size. */
   stateBatchBytesTarget: 1 * MiB,
   /** Size of the pages in which the journal is read when sessions are rebuilt from it. */
-  journalPageBytes: 1 * MiB,
+  changeLogPageBytes: 1 * MiB,
   /** Records that collection or a snapshot reads from LevelDB at once. Collection deletes them in one batch. */
   stateReadRowsMax: 512,
   /** The same in bytes (one larger record still travels alone). */
   stateReadBytesMax: 1 * MiB,
   /** After reading this many records, a pass of collection ends with the current key. */
-  collectPassRowsMax: 2_048,
+  gcPassRowsMax: 2_048,
   /** A pass over changed keys only, with a seek for each, costs as much at this many. */
-  collectPassKeysMax: 128,
+  gcPassKeysMax: 128,
   /** Cache of the newest records of recently used keys, index included. */
   latestCacheBytes: 64 * MiB,
   /**
@@ -95,15 +95,15 @@ const defaults = {
   unsyncedSpansMax: 64,
   /** Larger values are not cached. */
   latestCacheValueBytesMax: 2 * KiB,
-  logSegmentBytes: 32 * MiB,
+  walSegmentBytes: 32 * MiB,
   /** A larger log batch is announced in the batch before it, because recovery reads this far past the last batch. */
-  logReachBytes: 1 * MiB,
+  walLookaheadBytes: 1 * MiB,
   /**
    * Commit indexes that wait to be written along with the next synced batch; above it they get a batch of their own.
    */
-  logItemsLazyMax: 4_096,
+  walLazyItemsMax: 4_096,
   /** Neighbouring entries are read from the log with one call up to this size (one larger entry still is). */
-  logReadBytesMax: 256 * KiB,
+  walReadBytesMax: 256 * KiB,
   /** A state sync starts once this much was logged since the last one. */
   stateSyncEveryBytes: 32 * MiB,
   /**
@@ -127,9 +127,9 @@ const defaults = {
    * Log kept on a node for slow or dead replicas, over all ranges; a replica that lags further gets a snapshot. A start
    * reads all of it.
    */
-  logKeptForSlowBytes: 64 * MiB,
+  logRetainedForFollowersBytes: 64 * MiB,
   /** The same, including the log kept for replicas that are receiving a snapshot. */
-  logKeptForSnapshotsBytes: 256 * MiB,
+  logRetainedForSnapshotsBytes: 256 * MiB,
   /** Records in one chunk of a snapshot (one larger record still travels alone). */
   snapshotChunkBytes: 512 * KiB,
   /** Snapshots that a node receives, and sends, at once. Up to two more if they are more urgent than all others. */
@@ -141,12 +141,12 @@ const defaults = {
    * For all that it sends, and for all that it receives, while clients use the node at either end. Each record counts 512 bytes more than
    * its size; a repair counts a quarter.
    */
-  snapshotPacedBytesPerSecond: 1 * MiB,
+  snapshotThrottledBytesPerSecond: 1 * MiB,
   /** Both ends abort a snapshot that has made no progress for this long. */
   snapshotIdleMs: 10_000,
   /**
    * A snapshot that takes longer than this continues at a newer version: until then the log behind it is kept, and
-   * history is collected only below its version. Must be well below `historyKeptMs`, since a partial snapshot can be
+   * history is collected only below its version. Must be well below `historyRetentionMs`, since a partial snapshot can be
    * continued only while its history is kept.
    */
   snapshotMsMax: 240_000,
@@ -169,7 +169,7 @@ const defaults = {
   routesMax: 500,
 
   /** Replicas that look for a leader at the same time; four times as many of those whose leader was lost at rest. */
-  wakingMax: 500,
+  unquiescingMax: 500,
 
   /** While the ticks of a node are later than this on average, its background work gives way. */
   overloadLagMs: 25,
@@ -179,23 +179,23 @@ const defaults = {
   electionTicksMin: 25,
   electionTicksMax: 50,
 
-  defaultDeadlineMs: 5_000,
-  deadlineMsMax: 600_000,
-  sessionKeptMs: 600_000,
+  defaultTimeoutMs: 5_000,
+  timeoutMsMax: 600_000,
+  sessionRetentionMs: 600_000,
   /**
    * Outcomes that one range remembers; above it a command discards the oldest early. Each session keeps at least one.
    */
   sessionOutcomesMax: 250_000,
   /** Versions replaced longer ago than this may be deleted, unless a read holds them. */
-  historyKeptMs: 600_000,
+  historyRetentionMs: 600_000,
   /** How long a version stays readable after a page was read at it. */
-  readHeldMs: 30_000,
+  readPinMs: 30_000,
   /** How long a scan holds its version while its caller requests no page. */
   scanPauseMsMax: 3_600_000,
-  /** Reads hold history for at most this long beyond `historyKeptMs`. */
-  historyHeldMsMax: 86_400_000,
+  /** Reads hold history for at most this long beyond `historyRetentionMs`. */
+  historyPinMsMax: 86_400_000,
   /** How often the replicas of a range that was written to compare digests. */
-  digestEveryMs: 600_000,
+  digestIntervalMs: 600_000,
   versionAheadMsMax: 2_000,
 } as const
 
@@ -214,7 +214,7 @@ export interface Limits extends LimitValues {
   /**
    * Called when a limit is reached: something is refused, cut, discarded or delayed because of it. For statistics only.
    */
-  met(limit: LimitName): void
+  hit(limit: LimitName): void
   /** Whether `amount` is above the limit; calls `met` if so. */
   exceeds(limit: LimitName, amount: number): boolean
 }
@@ -222,10 +222,10 @@ export interface Limits extends LimitValues {
 /** The limits of production. */
 export const limits: Limits = {
   ...defaults,
-  met() {},
+  hit() {},
   exceeds(limit, amount) {
     if (amount <= this[limit]) return false
-    this.met(limit)
+    this.hit(limit)
     return true
   },
 }

@@ -23,7 +23,7 @@ export const noBackoff: Backoff = { pauseMs: 0 }
  * Makes background work give way to callers while the event loop lags, as CockroachDB does by the latency of its
  * scheduler. That work must get done under any load, so there is a budget (decision 0044).
  */
-export class Overload implements Backoff {
+export class OverloadDetector implements Backoff {
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #limits: Limits
   readonly #metrics: Pick<Metrics, 'count'>

@@ -30,13 +30,13 @@ export interface Logger {
 export const silentLogger: Logger = { log() {} }
 
 /** Histograms of a node. Seconds or bytes, as the name says; src/server/metrics.ts defines the buckets. */
-export type Observed = 'turn_seconds' | 'event_loop_delay_seconds' | 'log_sync_seconds' | 'log_batch_bytes'
+export type HistogramName = 'turn_seconds' | 'event_loop_delay_seconds' | 'log_sync_seconds' | 'log_batch_bytes'
 
 /**
  * Counters of a node. Labels: `requests_total` kind and code; `snapshots_total` direction (in, out) and outcome (done,
  * refused, failed); `snapshot_bytes_total` direction.
  */
-export type Counted =
+export type CounterName =
   | 'requests_total'
   | 'refusals_total'
   | 'snapshots_total'
@@ -45,9 +45,9 @@ export type Counted =
 
 /** Receives a node's metrics. The node's behaviour never depends on them. */
 export interface Metrics {
-  observe(name: Observed, value: number): void
+  observe(name: HistogramName, value: number): void
   /** `label`: the values of the counter's labels, separated by spaces. */
-  count(name: Counted, by: number, label?: string): void
+  count(name: CounterName, by: number, label?: string): void
 }
 
 export const silentMetrics: Metrics = { observe() {}, count() {} }

@@ -21,10 +21,10 @@ export const POLICY_VERSION = 3
  * Throws if a range's version is newer than the program supports: it would apply entries differently from the other
  * replicas.
  *
- * @throws HoldfastError NOT_PERMITTED
+ * @throws HoldfastError PERMISSION_DENIED
  */
-export function mustKnow(rangeVersion: number, { known, range }: { known: number; range: number }): void {
+export function checkRangeVersion(rangeVersion: number, { known, range }: { known: number; range: number }): void {
   if (rangeVersion <= known) return
   const what = `range ${range} is at range version ${rangeVersion}, and this program supports up to ${known}`
-  throw new HoldfastError('NOT_PERMITTED', `${what}: start a newer version on this node. No data is lost`)
+  throw new HoldfastError('PERMISSION_DENIED', `${what}: start a newer version on this node. No data is lost`)
 }

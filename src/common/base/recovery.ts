@@ -1,14 +1,14 @@
 import type { Descriptor, Span } from './descriptor.js'
-import type { BootId, Generation, LogIndex, NodeId, RangeId, ReplicaId, Term, Version } from './ids.js'
+import type { IncarnationId, Generation, LogIndex, NodeId, RangeId, ReplicaId, Term, Version } from './ids.js'
 
 /** What is exchanged to recover ranges that have lost their majority for good (decision 0038). */
 
-export interface LogPlace {
+export interface RaftLogPosition {
   readonly index: LogIndex
   readonly term: Term
 }
 
-export interface ReplicaSurvey {
+export interface ReplicaInventory {
   readonly replica: ReplicaId
   /** As applied. */
   readonly descriptor: Descriptor
@@ -22,48 +22,48 @@ export interface ReplicaSurvey {
   readonly truncated: LogIndex
   readonly applied: LogIndex
   /** How far it could apply its log: up to the end, or a damaged entry. */
-  readonly reach: LogPlace
-  readonly last: LogPlace
+  readonly reach: RaftLogPosition
+  readonly last: RaftLogPosition
   readonly isLogDamaged: boolean
 }
 
 /** A node with the marks of its rejoins so far. Only a later rejoin lets a lost node in again. */
-export interface MarkedNode {
+export interface NodeRejoins {
   readonly node: NodeId
-  readonly rejoins: readonly BootId[]
+  readonly rejoins: readonly IncarnationId[]
 }
 
 /** The only mark of an id that is given up in case a node has it. Not a field, as 0.1.0 refuses records with new ones. */
-export const UNSEEN = 0 as BootId
+export const RESERVED_ID_MARKER = 0 as IncarnationId
 
 /** Those that are known to exist. */
-export function knownOf(lost: readonly MarkedNode[]): NodeId[] {
-  return lost.filter(({ rejoins }) => !rejoins.includes(UNSEEN)).map(({ node }) => node)
+export function knownLostNodes(lost: readonly NodeRejoins[]): NodeId[] {
+  return lost.filter(({ rejoins }) => !rejoins.includes(RESERVED_ID_MARKER)).map(({ node }) => node)
 }
 
-export interface PeerSurvey extends MarkedNode {
+export interface PeerInventory extends NodeRejoins {
   /** Within the last seconds. */
   readonly isHeard: boolean
   readonly isKeptOut: boolean
 }
 
-export interface Ids {
+export interface IdCounters {
   readonly node: NodeId
   readonly range: RangeId
   readonly generation: Generation
   readonly metaReplica: ReplicaId
 }
 
-export interface NodeSurvey {
+export interface NodeInventory {
   readonly node: NodeId
-  readonly replicas: readonly ReplicaSurvey[]
-  readonly peers: readonly PeerSurvey[]
-  readonly highest: Ids
+  readonly replicas: readonly ReplicaInventory[]
+  readonly peers: readonly PeerInventory[]
+  readonly highest: IdCounters
   readonly records: readonly RecoveryRecord[]
 }
 
 /** Acknowledged writes to `span` with a version above `after` may be missing. */
-export interface Loss {
+export interface PossibleLoss {
   readonly span: Span
   readonly after: Version
 }
@@ -72,31 +72,31 @@ export interface Loss {
 export interface RecoveryRecord {
   /** Milliseconds since the epoch. Identifies the record. */
   readonly atMs: number
-  readonly lost: readonly MarkedNode[]
-  readonly losses: readonly Loss[]
+  readonly lost: readonly NodeRejoins[]
+  readonly losses: readonly PossibleLoss[]
 }
 
 /** A replica as it was surveyed. If it has changed since, the step that names it is skipped. */
-export interface Surveyed {
+export interface ReplicaRef {
   readonly range: RangeId
   readonly replica: ReplicaId
-  readonly reach: LogPlace
+  readonly reach: RaftLogPosition
 }
 
 export type RecoveryStep =
   /** Applies the log, committed or not. */
-  | { readonly kind: 'replay'; readonly source: Surveyed }
+  | { readonly kind: 'replay'; readonly source: ReplicaRef }
   /** Removes a replica that has nothing which another one does not have newer. */
-  | { readonly kind: 'discard'; readonly source: Surveyed }
+  | { readonly kind: 'discard'; readonly source: ReplicaRef }
   /** Replaces the source by one new range for each span. Without a source these are empty. */
-  | { readonly kind: 'refound'; readonly source: Surveyed | null; readonly spans: readonly Span[] }
+  | { readonly kind: 'refound'; readonly source: ReplicaRef | null; readonly spans: readonly Span[] }
 
-export type RecoveryOrder =
+export type RecoveryCommand =
   /** Asks for a page of the node's survey, as JSON. Offset 0 takes a new one; `reader` names it for the other pages. */
   | { readonly kind: 'survey'; readonly reader: number; readonly offset: number }
   | { readonly kind: 'record'; readonly record: RecoveryRecord }
   /** `next`: ids above all that were in use. */
-  | { readonly kind: 'steps'; readonly steps: readonly RecoveryStep[]; readonly next: Ids }
+  | { readonly kind: 'steps'; readonly steps: readonly RecoveryStep[]; readonly next: IdCounters }
 
 /** A shorter page is the last one. */
-export const SURVEY_PAGE_CHARACTERS = 256 * 1024
+export const INVENTORY_PAGE_CHARACTERS = 256 * 1024

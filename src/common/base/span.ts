@@ -32,7 +32,7 @@ export function intersection(a: Span, b: Span): Span | null {
 }
 
 /** The keys of all these spans, as few spans as possible, in order. All must be valid. */
-export function merged(spans: readonly Span[]): readonly Span[] {
+export function mergeSpans(spans: readonly Span[]): readonly Span[] {
   const result: Span[] = []
   for (const span of spans.toSorted((a, b) => compareEnds(a.start, b.start))) {
     const last = result.at(-1)
@@ -60,7 +60,7 @@ export function isBefore(key: Key, end: Key | null): boolean {
 }
 
 /** The lowest key after all keys with `prefix`. It always exists, because the keyspace bytes in front are not 0xff. */
-export function behindAll(prefix: Key): Key | null {
+export function prefixEnd(prefix: Key): Key | null {
   for (let length = prefix.length; length > 0; length--) {
     const last = prefix.charCodeAt(length - 1)
     if (last < 0xff) return (prefix.slice(0, length - 1) + String.fromCharCode(last + 1)) as Key

@@ -61,7 +61,7 @@ export function whoFailed({ cause }: HoldfastError): 'node' | 'connection' | 'ca
 
 /** The error code for calls that failed in gRPC, without an answer from Holdfast. */
 function codeOf(status: grpc.status): ErrorCode {
-  if (status === grpc.status.DEADLINE_EXCEEDED) return 'DEADLINE'
+  if (status === grpc.status.DEADLINE_EXCEEDED) return 'DEADLINE_EXCEEDED'
   if (status === grpc.status.RESOURCE_EXHAUSTED) return 'TOO_LARGE'
   if (status === grpc.status.CANCELLED) return 'CANCELLED'
   return 'UNAVAILABLE'

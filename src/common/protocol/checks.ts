@@ -49,7 +49,7 @@ export function checkWritable(key: Key): void {
   const keyspace = key.charCodeAt(3)
   if (keyspace >= FIRST_CLIENT_KEYSPACE) return
   const message = `keyspace ${keyspace} is reserved for internal use, expected ${FIRST_CLIENT_KEYSPACE} or above`
-  throw new HoldfastError('NOT_PERMITTED', message)
+  throw new HoldfastError('PERMISSION_DENIED', message)
 }
 
 export function checkValue(what: string, key: Key, value: Uint8Array, { limits: own, show }: CheckContext): void {

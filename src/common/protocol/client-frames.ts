@@ -141,8 +141,8 @@ function readBody(reader: Reader, head: Filled<RangeRequestHeader>): RequestBody
  */
 export function validateRequest(request: Request): HoldfastError | null {
   try {
-    if (request.deadlineMs > limits.deadlineMsMax) {
-      invalid(`deadline is ${request.deadlineMs} ms, expected at most ${limits.deadlineMsMax}`)
+    if (request.deadlineMs > limits.timeoutMsMax) {
+      invalid(`deadline is ${request.deadlineMs} ms, expected at most ${limits.timeoutMsMax}`)
     }
     if ('range' in request && request.range < 1) invalid(`range is ${request.range}, expected 1 or more`)
     operationOf(request).check(request, { limits, show: inHex })

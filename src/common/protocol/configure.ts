@@ -1,4 +1,4 @@
-import { DEAD_AFTER_MS, type NodeIntent, REPLICAS_MAX } from '../base/placement.js'
+import { DEAD_AFTER_MS, type NodeMembership, REPLICAS_MAX } from '../base/placement.js'
 import { checkCount, invalid } from './checks.js'
 import type { Operation } from './operation.js'
 import { INTENT } from './placement.js'
@@ -7,7 +7,7 @@ import { bytes } from './wire/writer.js'
 
 interface MembershipChange {
   readonly id: number
-  readonly intent: NodeIntent
+  readonly intent: NodeMembership
 }
 
 /** Asks the leader of the meta range to change settings of the cluster. Null: this one stays. */
@@ -17,8 +17,8 @@ export interface ConfigureBody {
   readonly deadAfterMs: number | null
   readonly paused: boolean | null
   readonly node: MembershipChange | null
-  /** See `AccessCalls.closeWayBack`. Only by itself. */
-  readonly noWayBack: boolean | null
+  /** See `AuthApi.finalizeUpgrade`. Only by itself. */
+  readonly finalizeUpgrade: boolean | null
 }
 
 export interface ConfigureReplyBody {
@@ -30,7 +30,7 @@ const REQUEST = shape<Omit<ConfigureBody, 'kind'>>({
   deadAfterMs: [2, optional(uint)],
   paused: [3, optional(flag)],
   node: [4, optional(shape<MembershipChange>({ id: [1, uint], intent: [2, INTENT] }))],
-  noWayBack: [5, optional(flag)],
+  finalizeUpgrade: [5, optional(flag)],
 })
 
 export const configure: Operation<ConfigureBody, ConfigureReplyBody> = {
@@ -39,14 +39,14 @@ export const configure: Operation<ConfigureBody, ConfigureReplyBody> = {
   replyKind: 'configured',
   keysOf: () => [],
   bytesOf: () => 0,
-  check({ replicas, deadAfterMs, paused, node, noWayBack }) {
-    if (noWayBack && (replicas ?? deadAfterMs ?? paused ?? node) !== null)
-      invalid('noWayBack comes with settings, expected it alone')
+  check({ replicas, deadAfterMs, paused, node, finalizeUpgrade }) {
+    if (finalizeUpgrade && (replicas ?? deadAfterMs ?? paused ?? node) !== null)
+      invalid('finalizeUpgrade comes with settings, expected it alone')
     if (replicas !== null) checkCount('replicas', replicas, REPLICAS_MAX)
-    if (deadAfterMs !== null && deadAfterMs < DEAD_AFTER_MS.least) {
-      invalid(`a node would count as dead after ${deadAfterMs} ms, expected ${DEAD_AFTER_MS.least} or more`)
+    if (deadAfterMs !== null && deadAfterMs < DEAD_AFTER_MS.min) {
+      invalid(`a node would count as dead after ${deadAfterMs} ms, expected ${DEAD_AFTER_MS.min} or more`)
     }
-    if (node?.intent === 'left') invalid(`the intent for node ${node.id} is left, expected active, draining or leaving`)
+    if (node?.intent === 'decommissioned') invalid(`the intent for node ${node.id} is left, expected active, draining or leaving`)
   },
   writeRequest: REQUEST.writeFields,
   readRequest: (reader) => ({ kind: 'configure', ...REQUEST.readFields(reader) }),

@@ -33,7 +33,7 @@ export interface Operation<Req, Res> {
   /** Size of its keys and values. */
   bytesOf(asked: Req): number
   /**
-   * Throws a HoldfastError that names the value and what was expected: INVALID_ARGUMENT, TOO_LARGE or NOT_PERMITTED.
+   * Throws a HoldfastError that names the value and what was expected: INVALID_ARGUMENT, TOO_LARGE or PERMISSION_DENIED.
    */
   check(asked: Req, how: CheckContext): void
   /** These four encode and decode the fields of the operation's own protobuf messages. */

@@ -1,4 +1,4 @@
-import type { NodeHealth, NodeIntent, OrderKind, PlacementRule, PlacementSettings } from '../base/placement.js'
+import type { NodeHealth, NodeMembership, PlacementOperationKind, PlacementRule, PlacementSettings } from '../base/placement.js'
 import { checkCount } from './checks.js'
 import type { Operation } from './operation.js'
 import { flag, oneOf, optional, repeated, shape, text, uint } from './wire/shape.js'
@@ -8,9 +8,9 @@ import { bytes } from './wire/writer.js'
 export interface NodePlacement {
   readonly id: number
   readonly health: NodeHealth
-  readonly intent: NodeIntent
+  readonly membership: NodeMembership
   /** Its failure domains, the widest first; none if no arranger has heard it. */
-  readonly domains: readonly string[]
+  readonly locality: readonly string[]
   /** Number of ranges with a voter on it. */
   readonly replicas: number
   /** Their size on their leaders' disks. */
@@ -26,7 +26,7 @@ export interface NodePlacement {
 /** Something that the leader of a range is told to do. */
 export interface PlacementOperation {
   readonly range: number
-  readonly kind: OrderKind
+  readonly kind: PlacementOperationKind
   /** The node that gives up a replica or the lead; null: none does. */
   readonly from: number | null
   /** The node that gets it; null: none does. */
@@ -35,24 +35,24 @@ export interface PlacementOperation {
   readonly bytes: number
   readonly rule: PlacementRule
   /** For people: the numbers by which the rule applies. */
-  readonly why: string
+  readonly reason: string
 }
 
 /** Where replicas and leads are, and where they go. Sizes and loads are some seconds old. */
 export interface PlacementReport {
   /** The node that decides: the leader of the meta range. */
-  readonly arranger: number
+  readonly allocator: number
   readonly settings: PlacementSettings
   /** All ranges are measured, no order is open, and none is due. There may still be `problems`. */
-  readonly settled: boolean
+  readonly balanced: boolean
   readonly nodes: readonly NodePlacement[]
-  readonly open: readonly PlacementOperation[]
+  readonly running: readonly PlacementOperation[]
   /** The last 50 that this arranger saw done, the latest first. */
-  readonly done: readonly PlacementOperation[]
+  readonly completed: readonly PlacementOperation[]
   /** Only in a dry run: the first 1,000 orders that would follow if nothing else changed. */
   readonly planned: readonly PlacementOperation[]
   /** The first 1,000 ranges that lack live voters, or can't leave a node that they should. */
-  readonly problems: readonly { readonly range: number; readonly why: string }[]
+  readonly problems: readonly { readonly range: number; readonly reason: string }[]
 }
 
 /** Asks the leader of the meta range what it knows and plans. */
@@ -69,15 +69,15 @@ export interface PlacementReplyBody {
   readonly explanation: readonly string[]
 }
 
-export const INTENT = oneOf<NodeIntent>('active', 'draining', 'leaving', 'left')
-export const ORDER_KIND = oneOf<OrderKind>('move', 'lead', 'split')
+export const INTENT = oneOf<NodeMembership>('active', 'draining', 'decommissioning', 'decommissioned')
+export const ORDER_KIND = oneOf<PlacementOperationKind>('move', 'transfer', 'split')
 export const RULE = oneOf<PlacementRule>(
   'dead',
-  'leaving',
-  'copies',
+  'decommissioning',
+  'replication',
   'spread',
   'unfinished',
-  'room',
+  'capacity',
   'drain',
   'load',
   'count',
@@ -86,9 +86,9 @@ export const RULE = oneOf<PlacementRule>(
 
 const NODE = shape<NodePlacement>({
   id: [1, uint],
-  health: [2, oneOf<NodeHealth>('up', 'young', 'quiet', 'dead')],
-  intent: [3, INTENT],
-  domains: [4, repeated(text)],
+  health: [2, oneOf<NodeHealth>('up', 'joining', 'suspect', 'dead')],
+  membership: [3, INTENT],
+  locality: [4, repeated(text)],
   replicas: [5, uint],
   bytes: [6, uint],
   leaders: [7, uint],
@@ -102,17 +102,17 @@ const ORDER = shape<PlacementOperation>({
   to: [4, optional(uint)],
   bytes: [5, uint],
   rule: [6, RULE],
-  why: [7, text],
+  reason: [7, text],
 })
 const REPORT = shape<PlacementReport>({
-  arranger: [1, uint],
+  allocator: [1, uint],
   settings: [2, shape<PlacementSettings>({ replicas: [1, uint], deadAfterMs: [2, uint], paused: [3, flag] })],
-  settled: [3, flag],
+  balanced: [3, flag],
   nodes: [4, repeated(NODE)],
-  open: [5, repeated(ORDER)],
-  done: [6, repeated(ORDER)],
+  running: [5, repeated(ORDER)],
+  completed: [6, repeated(ORDER)],
   planned: [7, repeated(ORDER)],
-  problems: [8, repeated(shape<PlacementReport['problems'][number]>({ range: [1, uint], why: [2, text] }))],
+  problems: [8, repeated(shape<PlacementReport['problems'][number]>({ range: [1, uint], reason: [2, text] }))],
 })
 const REQUEST = shape<Omit<PlacementBody, 'kind'>>({ dryRun: [1, flag], explain: [2, optional(uint)] })
 const REPLY = shape<Omit<PlacementReplyBody, 'kind'>>({ report: [1, REPORT], explanation: [2, repeated(text)] })
@@ -129,7 +129,7 @@ export const placement: Operation<PlacementBody, PlacementReplyBody> = {
   },
   writeRequest: REQUEST.writeFields,
   readRequest: (reader) => ({ kind: 'placement', ...REQUEST.readFields(reader) }),
-  bytesOfReply: ({ report }) => ROW_BYTES * (report.done.length + report.planned.length + report.problems.length),
+  bytesOfReply: ({ report }) => ROW_BYTES * (report.completed.length + report.planned.length + report.problems.length),
   writeReply: REPLY.writeFields,
   readReply: (reader) => ({ kind: 'placement', ...REPLY.readFields(reader) }),
 }

@@ -1,7 +1,7 @@
 import { anyOf, type Check, exactly, isCount, listOf, objectOf } from '../base/checks.js'
 import type { Span } from '../base/descriptor.js'
 import { limits } from '../base/limits.js'
-import type { RecoveryOrder, RecoveryRecord } from '../base/recovery.js'
+import type { RecoveryCommand, RecoveryRecord } from '../base/recovery.js'
 import { isValid } from '../base/span.js'
 import type { Operation } from './operation.js'
 import { show } from './wire/descriptors.js'
@@ -14,7 +14,7 @@ import { bytes } from './wire/writer.js'
  */
 export interface RecoverBody {
   readonly kind: 'recover'
-  readonly order: RecoveryOrder
+  readonly order: RecoveryCommand
 }
 
 export interface RecoverReplyBody {
@@ -33,7 +33,7 @@ export const recover: Operation<RecoverBody, RecoverReplyBody> = {
   bytesOf: ({ order }) => JSON.stringify(order).length,
   check() {},
   writeRequest: (writer, { order }) => writer.utf8(JSON_TEXT, JSON.stringify(order)),
-  readRequest: (reader) => ({ kind: 'recover', order: parse(readText(reader), isOrder, 'order') as RecoveryOrder }),
+  readRequest: (reader) => ({ kind: 'recover', order: parse(readText(reader), isOrder, 'order') as RecoveryCommand }),
   bytesOfReply: ({ page }) => page.length,
   writeReply: (writer, { page }) => writer.utf8(JSON_TEXT, page),
   readReply: (reader) => ({ kind: 'recovering', page: readText(reader) }),

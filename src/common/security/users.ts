@@ -5,7 +5,7 @@ import { HoldfastError } from '../base/errors.js'
 import { type Key, NO_VERSION, type Version } from '../base/ids.js'
 import { POLICY_KEY } from '../base/keyspace.js'
 import type { Clock } from '../base/ports.js'
-import type { CallOptions, ClientCore } from '../../client/core.js'
+import type { CoreCallOptions, ClientCore } from '../../client/core.js'
 import type { Condition } from '../protocol/conditions.js'
 import { type Claim, loginOf, unauthenticated } from './credentials.js'
 import { LEASE_MS, Leased } from './leased.js'
@@ -39,7 +39,7 @@ export class Users {
     this.#core = core
     this.#clock = clock
     this.#leased = new Leased(clock, async () => ({
-      value: await this.#read({ deadlineMs: LEASE_MS }),
+      value: await this.#read({ timeout: LEASE_MS }),
       validMs: LEASE_MS,
     }))
   }
@@ -85,14 +85,14 @@ export class Users {
     return { token: signToken({ user, stamp, untilMs, app }, key!), validMs: untilMs - nowMs }
   }
 
-  async policy(call: CallOptions): Promise<Policy> {
+  async policy(call: CoreCallOptions): Promise<Policy> {
     return (await this.#read(call)).policy
   }
 
   /** Resolves once the change is in force everywhere, with whether there was anything to change. */
-  async change(edit: (policy: Policy) => Policy, call: CallOptions & { deadlineMs: number }): Promise<boolean> {
-    const untilMs = this.#clock.monotonicMs() + call.deadlineMs
-    const left = () => ({ ...call, deadlineMs: Math.max(1, untilMs - this.#clock.monotonicMs()) })
+  async change(edit: (policy: Policy) => Policy, call: CoreCallOptions & { timeout: number }): Promise<boolean> {
+    const untilMs = this.#clock.monotonicMs() + call.timeout
+    const left = () => ({ ...call, timeout: Math.max(1, untilMs - this.#clock.monotonicMs()) })
     for (;;) {
       const stored = await this.#read(left())
       const { users, roles } = edit(stored.policy)
@@ -110,7 +110,7 @@ export class Users {
   async #replace(
     { version, key: tokenKey }: Pick<Stored, 'version' | 'key'>,
     policy: Policy,
-    call: CallOptions,
+    call: CoreCallOptions,
   ): Promise<boolean> {
     const key = POLICY_KEY
     const same: Condition = version === NO_VERSION ? { kind: 'absent', key } : { kind: 'version', key, version }
@@ -127,7 +127,7 @@ export class Users {
     }
   }
 
-  async #read(call: CallOptions): Promise<Stored> {
+  async #read(call: CoreCallOptions): Promise<Stored> {
     const { rows } = await this.#core().scanPage(VERSION_ONLY, call)
     const { last } = this.#leased
     if (last !== null && last.version === rows[0]?.version) return last

@@ -121,7 +121,7 @@ export class ClientSession implements ReplySink {
   watch(ticksMax: number): void {
     this.#silentTicks++
     if (this.#silentTicks <= ticksMax) return
-    this.#fail('DEADLINE', 'nothing was heard from this client for a minute, expected pings')
+    this.#fail('DEADLINE_EXCEEDED', 'nothing was heard from this client for a minute, expected pings')
     this.#cut(this.peer)
   }
 

@@ -60,7 +60,7 @@ export class StreamGuard {
       case 'write':
         return principal.demandBatch(request)
       case 'configure':
-        return principal.demand(request.noWayBack ? ['admin'] : [])
+        return principal.demand(request.finalizeUpgrade ? ['admin'] : [])
       case 'split':
       case 'transfer':
       case 'placement':
@@ -108,8 +108,8 @@ function auditFieldsOf(request: Request): Record<string, unknown> | null {
   if (request.kind === 'transfer') return { range: request.range, to: request.to }
   if (request.kind === 'recover') return request.order.kind === 'survey' ? null : { order: request.order.kind }
   if (request.kind !== 'configure') return null
-  const { replicas, deadAfterMs, paused, noWayBack, node } = request
-  const all = { replicas, deadAfterMs, paused, noWayBack, target: node?.id, intent: node?.intent }
+  const { replicas, deadAfterMs, paused, finalizeUpgrade, node } = request
+  const all = { replicas, deadAfterMs, paused, finalizeUpgrade, target: node?.id, intent: node?.intent }
   return Object.fromEntries(Object.entries(all).filter(([, value]) => value != null))
 }
 

@@ -154,7 +154,7 @@ export class Backup {
       const policy = await source.policy()
       const ranges = await fill(writer)
       if (source.clock.wallMs() <= untilMs) return { parts: writer.parts, ranges, policy }
-      throw new HoldfastError('DEADLINE', 'the backup has taken more than a day, so its parts may have been pruned')
+      throw new HoldfastError('DEADLINE_EXCEEDED', 'the backup has taken more than a day, so its parts may have been pruned')
     }
     const manifest = await filled().catch(async (error: unknown) => {
       // If this fails too, they are pruned some day.
@@ -182,5 +182,5 @@ export class Backup {
 /** Whether the next attempt may succeed. */
 export function isPassing(error: unknown): error is HoldfastError {
   if (!(error instanceof HoldfastError)) return false
-  return errorCatalogue[error.code].retry !== 'never' || ['VERSION_TOO_FAR', 'BELOW_FLOOR'].includes(error.code)
+  return errorCatalogue[error.code].retry !== 'never' || ['CLOCK_SKEW', 'COMPACTED'].includes(error.code)
 }

@@ -45,7 +45,7 @@ export class BackupDamaged extends HoldfastError {
   override readonly name = 'BackupDamaged'
 
   constructor(layer: Layer, what: string) {
-    super('DATA_LOST', `the ${layer.kind} backup of ${timeOf(layer.to)} is damaged: ${what}`)
+    super('DATA_LOSS', `the ${layer.kind} backup of ${timeOf(layer.to)} is damaged: ${what}`)
   }
 }
 
@@ -94,7 +94,7 @@ export class Repository {
       throw new BackupDamaged(layer, `layers/${name} ${bytes ? 'does not match its checksum' : 'is missing'}`)
     if (json.format === FORMAT) return json as unknown as Manifest
     const problem = `layers/${name} is of format ${String(json.format)}, and this program supports ${FORMAT}`
-    throw new HoldfastError('NOT_PERMITTED', `${problem}: use a newer version`)
+    throw new HoldfastError('PERMISSION_DENIED', `${problem}: use a newer version`)
   }
 
   async heads(layer: Layer, part: Part): Promise<Head[]> {
@@ -160,7 +160,7 @@ export class Repository {
   /**
    * Deletes what is not needed for the last `keepMs` before the newest backup, and what interrupted ones have left.
    * Manifests go first, and the newest of them first: wherever this stops, each layer that is left is whole.
-   * @throws HoldfastError DATA_LOST, if the picture that is to take their place is damaged.
+   * @throws HoldfastError DATA_LOSS, if the picture that is to take their place is damaged.
    */
   async prune(keepMs: number): Promise<readonly Layer[]> {
     const catalog = await this.filledCatalog()
@@ -168,7 +168,7 @@ export class Repository {
     const from = versionAt(Math.max(0, newestMs - keepMs))
     const obsolete = catalog.obsoleteAt(from)
     const [problem] = (await this.#check(obsolete.length === 0 ? [] : catalog.chainAt(from))).problems
-    if (problem !== undefined) throw new HoldfastError('DATA_LOST', `nothing was deleted, as ${problem}`)
+    if (problem !== undefined) throw new HoldfastError('DATA_LOSS', `nothing was deleted, as ${problem}`)
     for (const layer of obsolete.toReversed()) await this.#store.remove('layers', [manifestName(layer)])
     const [known, removed] = [new Set(catalog.layers.map(idOf)), new Set(obsolete.map(idOf))]
     const isLeft = (name: string): boolean => {

@@ -45,7 +45,7 @@ export async function planRestore(repository: Repository, point: RestorePoint): 
 }
 
 function versionFor({ covered, newest }: Catalog, point: RestorePoint): Version {
-  if (newest === null) throw new HoldfastError('DATA_LOST', 'no moment is covered: the full backup is missing')
+  if (newest === null) throw new HoldfastError('DATA_LOSS', 'no moment is covered: the full backup is missing')
   if (point === null) return newest
   const lowest = 'ms' in point ? point.ms * VERSION_TICKS_PER_MS : point.version
   const highest = 'ms' in point ? lowest + VERSION_TICKS_PER_MS - 1 : lowest
@@ -83,7 +83,7 @@ interface Own {
  * versions, by which consumers know how far they are. Those that the plan's version does not show are left to collection,
  * as the floors begin above them. Returns what the replicas hold at that version.
  *
- * @throws HoldfastError DATA_LOST: a file is damaged, or what was stored is not what the cluster held.
+ * @throws HoldfastError DATA_LOSS: a file is damaged, or what was stored is not what the cluster held.
  */
 export async function restoreReplicas(
   repository: Repository,
@@ -179,7 +179,7 @@ async function verify({ descriptor, storage, changes }: Own, plan: RestorePlan, 
 
 function expectSame(found: Tally, expected: Tally, what: string): void {
   const [is, should] = [found, expected].map(({ rows, digest }) => `${rows} records with digest ${digest}`)
-  if (is !== should) throw new HoldfastError('DATA_LOST', `${what} with ${is}; expected ${should}`)
+  if (is !== should) throw new HoldfastError('DATA_LOSS', `${what} with ${is}; expected ${should}`)
 }
 
 function hasUsers(policy: string): boolean {

@@ -4,13 +4,13 @@ import type { Key, Version } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
 import type { Clock } from '../../common/base/ports.js'
 import { maxVersion, nextVersion, versionMs } from '../../common/base/version.js'
-import type { CallOptions, ClientCore } from '../../client/core.js'
+import type { CoreCallOptions, ClientCore } from '../../client/core.js'
 import { storedSpan } from '../../client/scans/spans.js'
 import { TOUCHES } from '../../client/scans/walk.js'
 import { inParallel } from './parallel.js'
 
 const RANGES_AT_ONCE = 32
-const ALL_KEYS = storedSpan({ namespace: 'all' })
+const ALL_KEYS = storedSpan({ keyType: 'all' })
 
 export interface KeySpan {
   readonly start: Key
@@ -21,9 +21,9 @@ export interface KeySpan {
 export interface Source {
   readonly core: Pick<ClientCore, 'ready' | 'routes' | 'scanPage' | 'changesPage'>
   /** For each request. */
-  readonly call: CallOptions
+  readonly call: CoreCallOptions
   readonly clock: Clock
-  readonly limits: Pick<Limits, 'historyKeptMs' | 'readHeldMs' | 'changesBytesMax' | 'changesWaitMs' | 'scanRowsMax'>
+  readonly limits: Pick<Limits, 'historyRetentionMs' | 'readPinMs' | 'changesBytesMax' | 'changesWaitMs' | 'scanRowsMax'>
   policy(): Promise<string>
 }
 
@@ -55,15 +55,15 @@ export async function holding<T>(source: Source, moment: Moment, from: Version, 
   const { clock, limits } = source
   const ended = new AbortController()
   setMaxListeners(0, ended.signal)
-  const call = { signal: ended.signal, deadlineMs: limits.readHeldMs / TOUCHES }
+  const call = { signal: ended.signal, timeout: limits.readPinMs / TOUCHES }
   // One range that does not answer must not cost the others their history.
   const holdOne = (span: KeySpan) => touchAll(source, [span], from, call).then(ignore, ignore)
   const hold = async () => {
     await inParallel(moment.ranges, RANGES_AT_ONCE, holdOne)
-    if (!ended.signal.aborted) cancel = clock.setTimer(limits.readHeldMs / TOUCHES, () => void hold())
+    if (!ended.signal.aborted) cancel = clock.setTimer(limits.readPinMs / TOUCHES, () => void hold())
   }
   const ageMs = versionMs(moment.version) - versionMs(from)
-  let cancel = clock.setTimer(Math.max(0, limits.historyKeptMs / 2 - ageMs), () => void hold())
+  let cancel = clock.setTimer(Math.max(0, limits.historyRetentionMs / 2 - ageMs), () => void hold())
   try {
     return await action()
   } finally {
@@ -74,11 +74,11 @@ export async function holding<T>(source: Source, moment: Moment, from: Version, 
 
 /** It was deleted, or its only copy is damaged. */
 export function isHistoryGone(error: unknown): boolean {
-  return error instanceof HoldfastError && ['BELOW_FLOOR', 'DATA_LOST'].includes(error.code)
+  return error instanceof HoldfastError && ['COMPACTED', 'DATA_LOSS'].includes(error.code)
 }
 
 /** Reads one key of each range. The spans may have been split since. */
-async function touchAll(source: Source, spans: readonly KeySpan[], at: Version | null, how: CallOptions) {
+async function touchAll(source: Source, spans: readonly KeySpan[], at: Version | null, how: CoreCallOptions) {
   const pages: Awaited<ReturnType<typeof touch>>[] = []
   await inParallel(spans, RANGES_AT_ONCE, async ({ start, end }) => {
     for (let from = start; from < end; ) {
@@ -90,7 +90,7 @@ async function touchAll(source: Source, spans: readonly KeySpan[], at: Version |
   return pages
 }
 
-function touch({ core, call }: Source, span: KeySpan, at: Version | null, how: CallOptions) {
+function touch({ core, call }: Source, span: KeySpan, at: Version | null, how: CoreCallOptions) {
   return core.scanPage({ ...span, at, reverse: false, keysOnly: true, limit: 1 }, { ...call, ...how })
 }
 

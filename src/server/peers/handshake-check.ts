@@ -1,5 +1,5 @@
 import { HoldfastError } from '../../common/base/errors.js'
-import type { BootId, NodeId } from '../../common/base/ids.js'
+import type { IncarnationId, NodeId } from '../../common/base/ids.js'
 import type { BootHistory, PeerIdentity } from './peer-types.js'
 import type { PeerChannelKind, PeerHello } from './wire/handshake.js'
 
@@ -15,7 +15,7 @@ interface HelloParts {
   /** Only the node that opens the session sends its boot history. */
   readonly isDialled: boolean
   /** The other node's last known boot. Default: none. */
-  readonly known?: BootId | null
+  readonly known?: IncarnationId | null
 }
 
 export function helloOf(identity: PeerIdentity, to: HelloParts): PeerHello {
@@ -35,12 +35,12 @@ export function helloOf(identity: PeerIdentity, to: HelloParts): PeerHello {
 }
 
 /**
- * The error sent to a node that is refused because its history is older than what is known of it here. NOT_PERMITTED
+ * The error sent to a node that is refused because its history is older than what is known of it here. PERMISSION_DENIED
  * makes that node give up, so it is used only if that node's last known boot of this one is in this node's own history.
  * If not, the two nodes come from different copies of a cluster, and neither can know which copy is the right one.
  */
 export function wordOf(refusal: HoldfastError, { known }: PeerHello, { node, history }: PeerIdentity): HoldfastError {
-  if (refusal.code !== 'NOT_PERMITTED' || known === null || history.boots.includes(known)) return refusal
+  if (refusal.code !== 'PERMISSION_DENIED' || known === null || history.boots.includes(known)) return refusal
   const both = `${refusal.message}. Nor does this node know of its own start that was seen there`
   return new HoldfastError('UNAVAILABLE', `${both}: of node ${node}, or of that one, a copy runs`)
 }

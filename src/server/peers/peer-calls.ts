@@ -1,4 +1,4 @@
-import type { AcceptorState, BirthDocument } from '../../common/base/acceptor.js'
+import type { AcceptorState, BootstrapConfig } from '../../common/base/acceptor.js'
 import { callOnce } from '../../common/grpc/calls.js'
 import type { Dialer } from '../../common/grpc/dialer.js'
 import { peerMethods } from '../../common/grpc/methods.js'
@@ -51,7 +51,7 @@ export function callAccept(address: string, request: AcceptRequest, options: Cal
   })
 }
 
-export function callBirth(address: string, document: BirthDocument, options: CallOptions = {}): Promise<void> {
+export function callBirth(address: string, document: BootstrapConfig, options: CallOptions = {}): Promise<void> {
   return callOnce(address, {
     method: peerMethods.birth,
     request: encodeBirth(document),

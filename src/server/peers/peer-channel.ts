@@ -1,7 +1,7 @@
 import type grpc from '@grpc/grpc-js'
 import type { NodeInfo } from '../../common/base/descriptor.js'
 import type { HoldfastError } from '../../common/base/errors.js'
-import type { BootId } from '../../common/base/ids.js'
+import type { IncarnationId } from '../../common/base/ids.js'
 import { type Clock, type Random, randomBelow } from '../../common/base/ports.js'
 import { WireError } from '../../common/protocol/wire/reader.js'
 import type { Dialer } from '../../common/grpc/dialer.js'
@@ -36,7 +36,7 @@ export interface ChannelEvents {
   /** Why there is no session; called at every failed attempt. */
   onProblem(problem: string): void
   /**
-   * The peer knows of a newer state of this node than its own data directory has (NOT_PERMITTED): this node must not
+   * The peer knows of a newer state of this node than its own data directory has (PERMISSION_DENIED): this node must not
    * continue.
    */
   onRejected(error: HoldfastError): void
@@ -57,7 +57,7 @@ export class PeerChannel {
   readonly #kind: PeerChannelKind
   readonly #identity: PeerIdentity
   readonly #peer: NodeInfo
-  readonly #known: () => BootId | null
+  readonly #known: () => IncarnationId | null
   readonly #header: () => FrameHeader
   readonly #dialer: Dialer
   readonly #clock: Clock
@@ -82,7 +82,7 @@ export class PeerChannel {
     identity: PeerIdentity
     peer: NodeInfo
     /** The peer's last known boot. */
-    known: () => BootId | null
+    known: () => IncarnationId | null
     header: () => FrameHeader
     dialer: Dialer
     clock: Clock
@@ -197,7 +197,7 @@ export class PeerChannel {
     if (this.#line !== line) return
     const error = errorFromStatus(this.#peer.peerAddress, status)
     this.#fail(line, error.message)
-    if (error.code === 'NOT_PERMITTED') this.#events.onRejected(error)
+    if (error.code === 'PERMISSION_DENIED') this.#events.onRejected(error)
   }
 
   #refusal(bytes: Buffer): string | null {

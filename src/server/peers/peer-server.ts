@@ -1,5 +1,5 @@
 import type grpc from '@grpc/grpc-js'
-import type { BootId } from '../../common/base/ids.js'
+import type { IncarnationId } from '../../common/base/ids.js'
 import type { Logger } from '../../common/base/ports.js'
 import type { ListenerTls } from '../../common/security/acceptor.js'
 import { listen } from '../../common/grpc/listener.js'
@@ -40,7 +40,7 @@ export async function startPeerServer(options: {
     const report = (from: string, problem: string | null): void => {
       problems.maybeLog(`session from ${from}`, problem)
     }
-    const rivalOf = (who: PeerBoot): BootId | null => {
+    const rivalOf = (who: PeerBoot): IncarnationId | null => {
       for (const open of sessions) {
         const rival = open.rivalOf(who)
         if (rival !== null) return rival

@@ -1,6 +1,6 @@
 import type grpc from '@grpc/grpc-js'
 import { HoldfastError } from '../../common/base/errors.js'
-import type { BootId, NodeId } from '../../common/base/ids.js'
+import type { IncarnationId, NodeId } from '../../common/base/ids.js'
 import { WireError } from '../../common/protocol/wire/reader.js'
 import { helloOf, refusalOf, wordOf } from './handshake-check.js'
 import type { PeerHandler, PeerIdentity } from './peer-types.js'
@@ -17,7 +17,7 @@ const RECEIVE_WINDOW_BYTES = 4 * 1024 * 1024
 /** The node and boot that opened a session. */
 export interface PeerBoot {
   readonly node: NodeId
-  readonly boot: BootId
+  readonly boot: IncarnationId
 }
 
 /** The accepting side of a session: receives what one node sends on one channel. */
@@ -25,7 +25,7 @@ export class PeerSession {
   readonly #call: grpc.ServerDuplexStream<Buffer, Buffer>
   readonly #handler: PeerHandler
   readonly #report: (from: string, problem: string | null) => void
-  readonly #rivalOf: (who: PeerBoot) => BootId | null
+  readonly #rivalOf: (who: PeerBoot) => IncarnationId | null
   readonly #onBegun: (who: PeerBoot) => void
   readonly #onClosed: (session: PeerSession) => void
   /** Set once the hello was accepted; from then on frames are. */
@@ -43,7 +43,7 @@ export class PeerSession {
     /** Called with each refusal, and with null when a session begins. */
     report: (from: string, problem: string | null) => void
     /** Another boot of the same node with an open session; null if there is none. */
-    rivalOf: (who: PeerBoot) => BootId | null
+    rivalOf: (who: PeerBoot) => IncarnationId | null
     /** The hello was accepted. */
     onBegun: (who: PeerBoot) => void
     onClosed: (session: PeerSession) => void
@@ -62,11 +62,11 @@ export class PeerSession {
 
   watch(ticksMax: number): void {
     this.#silentTicks++
-    if (this.#silentTicks > ticksMax) this.#refuse(new HoldfastError('DEADLINE', 'no heartbeat came for long'))
+    if (this.#silentTicks > ticksMax) this.#refuse(new HoldfastError('DEADLINE_EXCEEDED', 'no heartbeat came for long'))
   }
 
   /** The boot of this session, if it is another boot of that node. */
-  rivalOf({ node, boot }: PeerBoot): BootId | null {
+  rivalOf({ node, boot }: PeerBoot): IncarnationId | null {
     return this.#caller === null || this.#caller.node !== node || this.#caller.boot === boot ? null : this.#caller.boot
   }
 
@@ -88,7 +88,7 @@ export class PeerSession {
       if (this.#from === null) this.#greet(bytes)
       else this.#frame(bytes, this.#from)
     } catch (error) {
-      if (error instanceof HoldfastError && error.code === 'NOT_PERMITTED') return this.#refuse(error)
+      if (error instanceof HoldfastError && error.code === 'PERMISSION_DENIED') return this.#refuse(error)
       if (!(error instanceof WireError)) throw error
       this.#refuse(new HoldfastError('INVALID_ARGUMENT', `a frame is malformed: ${error.message}`))
     }

@@ -1,7 +1,7 @@
 import { assert } from '../../common/base/assert.js'
 import type { NodeInfo } from '../../common/base/descriptor.js'
 import type { HoldfastError } from '../../common/base/errors.js'
-import type { BootId } from '../../common/base/ids.js'
+import type { IncarnationId } from '../../common/base/ids.js'
 import type { Clock, Random } from '../../common/base/ports.js'
 import type { PeerMessage, SnapshotMessage } from '../../store/replicas/ports.js'
 import type { Dialer } from '../../common/grpc/dialer.js'
@@ -39,7 +39,7 @@ export class Peer {
     info: NodeInfo
     identity: PeerIdentity
     /** The node's last known boot. */
-    known: () => BootId | null
+    known: () => IncarnationId | null
     lastBatch: () => number
     dialer: Dialer
     clock: Clock

@@ -1,6 +1,6 @@
 import type { NodeInfo } from '../../common/base/descriptor.js'
 import type { HoldfastError } from '../../common/base/errors.js'
-import type { BootId, NodeId } from '../../common/base/ids.js'
+import type { IncarnationId, NodeId } from '../../common/base/ids.js'
 import type { Clock, Logger, Random } from '../../common/base/ports.js'
 import type { PeerMessage, PeerTransport } from '../../store/replicas/ports.js'
 import { type Dialer, plainDialer } from '../../common/grpc/dialer.js'
@@ -26,7 +26,7 @@ export class GrpcPeers implements PeerTransport {
   /** The last synced batch of our log. */
   readonly #lastBatch: () => number
   /** A node's last known boot. */
-  readonly #bootOf: (node: NodeId) => BootId | null
+  readonly #bootOf: (node: NodeId) => IncarnationId | null
   readonly #dialer: Dialer
   readonly #clock: Clock
   readonly #random: Random
@@ -37,7 +37,7 @@ export class GrpcPeers implements PeerTransport {
   constructor(options: {
     identity: PeerIdentity
     lastBatch: () => number
-    bootOf?: (node: NodeId) => BootId | null
+    bootOf?: (node: NodeId) => IncarnationId | null
     dialer?: Dialer
     clock: Clock
     logger: Logger

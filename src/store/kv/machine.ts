@@ -2,7 +2,7 @@ import { assert, assertNever } from '../../common/base/assert.js'
 import type { Descriptor } from '../../common/base/descriptor.js'
 import type { Key, LogIndex, RangeId, Term, Version } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
-import { mustKnow } from '../../common/base/range-version.js'
+import { checkRangeVersion } from '../../common/base/range-version.js'
 import { maxVersion } from '../../common/base/version.js'
 import type { Origin } from '../../common/protocol/origin.js'
 import type { WriteOrder } from '../../common/protocol/write.js'
@@ -68,7 +68,7 @@ export class RangeMachine {
    */
   constructor(range: RangeId, bookkeeping: Bookkeeping, ports: MachinePorts, sessions?: SessionTable) {
     assert(bookkeeping.descriptor.range === range, 'bookkeeping of another range', bookkeeping.descriptor.range, range)
-    mustKnow(bookkeeping.rangeVersion, { known: ports.rangeVersion, range })
+    checkRangeVersion(bookkeeping.rangeVersion, { known: ports.rangeVersion, range })
     this.#bookkeeping = bookkeeping
     this.#ports = ports
     this.#sessions = sessions ?? new SessionTable(bookkeeping.sessionFloor)
@@ -243,7 +243,7 @@ export class RangeMachine {
   }
 
   #raiseRangeVersion({ to, version }: RangeVersionCommand): Outcome {
-    mustKnow(to, { known: this.#ports.rangeVersion, range: this.#bookkeeping.descriptor.range })
+    checkRangeVersion(to, { known: this.#ports.rangeVersion, range: this.#bookkeeping.descriptor.range })
     const rangeVersion = Math.max(to, this.#bookkeeping.rangeVersion)
     this.#bookkeeping = { ...this.#bookkeeping, rangeVersion }
     return { kind: 'done', version }

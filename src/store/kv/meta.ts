@@ -1,7 +1,7 @@
 import type { Descriptor, NodeInfo, Span } from '../../common/base/descriptor.js'
 import type { Key, NodeId } from '../../common/base/ids.js'
 import { KEYSPACES, storedKey } from '../../common/base/keyspace.js'
-import type { NodeIntent, PlacementSettings } from '../../common/base/placement.js'
+import type { NodeMembership, PlacementSettings } from '../../common/base/placement.js'
 
 /**
  * The contents of the meta range: descriptors by end key (so the range of a key is the first one that ends after it),
@@ -15,7 +15,7 @@ export const SETTINGS_SPAN: Span = { start: SETTINGS_KEY, end: metaKey('t') }
 
 export interface Settings extends PlacementSettings {
   /** By node id. Default 'active'. */
-  readonly intents: Readonly<Record<number, NodeIntent>>
+  readonly intents: Readonly<Record<number, NodeMembership>>
   /** By node id, as each has last told an arranger. Release 0.1.0 stores none. */
   readonly domains?: Readonly<Record<number, readonly string[]>>
 }

@@ -1,6 +1,6 @@
 import type { Descriptor, ReplicaDescriptor } from '../../common/base/descriptor.js'
 import { isJoint } from '../../common/base/descriptor.js'
-import { dividesGroup } from '../../common/base/group.js'
+import { splitsKeyGroup } from '../../common/base/key-group.js'
 import type { Generation, NodeId, ReplicaId } from '../../common/base/ids.js'
 import { META_RANGE } from '../../common/base/ids.js'
 import { contains } from '../../common/base/span.js'
@@ -26,7 +26,7 @@ export function splitRefusal(command: SplitCommand, descriptor: Descriptor, ends
   }
   if (!contains(descriptor.span, command.at))
     return { kind: 'invalid', reason: 'the split key must lie inside the range' }
-  if (dividesGroup(command.at)) return { kind: 'invalid', reason: 'keys of one group are never separated' }
+  if (splitsKeyGroup(command.at)) return { kind: 'invalid', reason: 'keys of one group are never separated' }
   // Checked last: 'notNow' makes the client retry, which is pointless if the split is invalid anyway.
   if (isJoint(descriptor)) return { kind: 'notNow', reason: 'a range is not split while its voters change' }
   return null

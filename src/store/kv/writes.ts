@@ -1,9 +1,9 @@
 import { assertNever } from '../../common/base/assert.js'
-import { isSameBytes } from '../../common/base/bytes.js'
+import { bytesEqual } from '../../common/base/bytes.js'
 import type { Descriptor } from '../../common/base/descriptor.js'
 import type { Key } from '../../common/base/ids.js'
 import { META_RANGE, NO_VERSION } from '../../common/base/ids.js'
-import { nameOfKey } from '../../common/base/key-name.js'
+import { formatKey } from '../../common/base/format-key.js'
 import { POLICY_KEY } from '../../common/base/keyspace.js'
 import { contains } from '../../common/base/span.js'
 import type { Codec } from '../../common/protocol/codecs.js'
@@ -86,7 +86,7 @@ function holds(condition: Condition, present: Present | null): boolean {
     case 'absent':
       return present === null
     case 'value':
-      return present !== null && present.codec === condition.codec && isSameBytes(present.value, condition.value)
+      return present !== null && present.codec === condition.codec && bytesEqual(present.value, condition.value)
     default:
       return assertNever(condition)
   }
@@ -126,9 +126,9 @@ interface Sum {
 function sumOf({ key, by, codec }: Increment, present: Present | null): Sum | string {
   const before = present === null ? 0 : decodeInteger(present)
   const expected = 'expected an integer from -(2^53 - 1) to 2^53 - 1'
-  if (before === null) return `can't add to the value of ${nameOfKey(key)}: ${expected}`
+  if (before === null) return `can't add to the value of ${formatKey(key)}: ${expected}`
   const sum = before + by
-  if (!Number.isSafeInteger(sum)) return `${by} can't be added to the ${before} of ${nameOfKey(key)}: ${expected}`
+  if (!Number.isSafeInteger(sum)) return `${by} can't be added to the ${before} of ${formatKey(key)}: ${expected}`
   const kept = present?.codec ?? codec
   if (kept === 'bytes') return "codec bytes can't represent an integer"
   return { sum, codec: kept, isBigint: kept === 'msgpack' && BIGINTS.includes(present?.value[0] ?? 0) }

@@ -1,5 +1,5 @@
 import { META_RANGE, type NodeId, type RangeId } from '../../common/base/ids.js'
-import { describeOrder, mebibytes } from '../../common/base/placement.js'
+import { describeOperation, formatMebibytes } from '../../common/base/placement.js'
 import { BOUNDS, plan, settle } from './arrange.js'
 import { Layout, type NodeLayout } from './layout.js'
 import { drain, successors } from './lead-rules.js'
@@ -26,7 +26,7 @@ function problemOf(range: RangePicture, layout: Layout): string | null {
   const nowhere = ', and no other node can take one'
   if (live < layout.replicas) {
     if (live < voters.length) return `${live} of ${voters.length} voters answer${hasPlace ? '' : nowhere}`
-    const hasLeft = layout.nodes.some(({ intent }) => intent === 'left')
+    const hasLeft = layout.nodes.some(({ intent }) => intent === 'decommissioned')
     const hint = hasLeft ? '; one that has left can after `holdfast decommission N --cancel`' : ''
     return `${miscount(range, layout)}${hasPlace ? '' : nowhere + hint}`
   }
@@ -37,11 +37,11 @@ function problemOf(range: RangePicture, layout: Layout): string | null {
 }
 
 /** Why the node can't give up all its replicas, or all its leads; null if it can. */
-export function refusalOf(picture: Picture, node: NodeId, intent: 'draining' | 'leaving'): string | null {
+export function refusalOf(picture: Picture, node: NodeId, intent: 'draining' | 'decommissioning'): string | null {
   const nodes = picture.nodes.map((each) => (each.node === node ? { ...each, intent } : each))
   const { end } = settle(
     { ...picture, nodes, ranges: picture.ranges.map((range) => ({ ...range, shunned: [] })) },
-    { rules: [intent === 'leaving' ? repair : drain] },
+    { rules: [intent === 'decommissioning' ? repair : drain] },
   )
   const layout = new Layout(end, BOUNDS)
   const stuck = end.ranges.filter(({ voters, leader }, at) => {
@@ -56,7 +56,7 @@ export function refusalOf(picture: Picture, node: NodeId, intent: 'draining' | '
   const named = `${stuck.length === 1 ? 'range' : 'ranges'} ${ids.join(', ')}${more}`
   if (intent === 'draining') return `no other voter could lead ${named}`
   if (!layout.isFree(first)) return `${named} could not move. Range ${first.range}: ${problemOf(first, layout)}`
-  const others = layout.nodes.filter((each) => each.node !== node && each.intent !== 'left')
+  const others = layout.nodes.filter((each) => each.node !== node && each.intent !== 'decommissioned')
   const obstacles = others.map((each) => `node ${each.node} ${layout.obstacle(first, each)}`).join(', ')
   const why = `Range ${first.range} is to have ${end.replicas}, and ${obstacles || 'there is no other node'}`
   return `there is no other place for the replicas of ${named}. ${why}. Add a node first`
@@ -66,28 +66,28 @@ export function refusalOf(picture: Picture, node: NodeId, intent: 'draining' | '
 export function explain(picture: Picture, range: RangePicture): string[] {
   const layout = new Layout({ ...picture, open: [] }, BOUNDS)
   const [open, planned] = [picture.open, plan(picture)].map((all) => all.filter((each) => each.range === range.range))
-  const size = range.bytes === null ? 'size not measured' : mebibytes(range.bytes)
+  const size = range.bytes === null ? 'size not measured' : formatMebibytes(range.bytes)
   const problem = problemOf(range, layout)
   const orders = [
-    ...open!.map((order) => `under way: ${describeOrder(order)}: ${order.why} (rule: ${order.rule})`),
-    ...planned!.map((order) => `planned: ${describeOrder(order)}: ${order.why} (rule: ${order.rule})`),
+    ...open!.map((order) => `under way: ${describeOperation(order)}: ${order.why} (rule: ${order.rule})`),
+    ...planned!.map((order) => `planned: ${describeOperation(order)}: ${order.why} (rule: ${order.rule})`),
   ]
   const targets = [...open!, ...planned!].map(({ to }) => to)
-  const nodes = layout.nodes.filter(({ intent }) => intent !== 'left')
+  const nodes = layout.nodes.filter(({ intent }) => intent !== 'decommissioned')
   return [
     `range ${range.range}: ${size}, a load of ${range.load} a second, ${range.voters.length} of ${picture.replicas} voters`,
     ...(problem === null ? [] : [problem]),
     ...nodes.map((node) => {
       const other = () => (targets.includes(node.node) ? 'is to get a voter' : whyNot(range, node, layout))
       const part = range.voters.includes(node.node) ? roleOf(range, node) : other()
-      return `node ${node.node} (${[...node.domains, `weighs ${mebibytes(node.weight)}`].join(', ')}) ${part}`
+      return `node ${node.node} (${[...node.domains, `weighs ${formatMebibytes(node.weight)}`].join(', ')}) ${part}`
     }),
     ...(orders.length > 0 ? orders : ['no move is planned for it']),
   ]
 }
 
 function roleOf({ leader, isLeadHeld, held }: RangePicture, { node, health }: NodeLayout): string {
-  if (health === 'quiet') return 'has a voter, and is quiet: that stays until the node counts as dead (--dead-after)'
+  if (health === 'suspect') return 'has a voter, and is quiet: that stays until the node counts as dead (--dead-after)'
   if (health === 'dead') return 'has a voter, and is dead'
   if (node === leader) return isLeadHeld ? 'leads, and keeps the lead: it was placed by hand, or lately' : 'leads'
   return held.includes(node) ? 'has a voter, which has just arrived and stays' : 'has a voter'
@@ -100,6 +100,6 @@ function whyNot(range: RangePicture, node: NodeLayout, layout: Layout): string {
   const isWorse = (from: NodeId) => layout.worsening(voters, layout.node(from), node) > 0
   if (voters.every(isWorse)) return 'would share more failure domains with the other voters'
   if (range.range === META_RANGE) return 'could take a voter'
-  const least = mebibytes(node.weight + node.doubt + worthMoving(range, layout))
+  const least = formatMebibytes(node.weight + node.doubt + worthMoving(range, layout))
   return `has no voter; for balance it would take one from a node that weighs over ${least}`
 }

@@ -1,5 +1,5 @@
 import { META_RANGE, type NodeId, type RangeId } from '../../common/base/ids.js'
-import { lacksCopy } from '../../common/base/placement.js'
+import { isUnderReplicated } from '../../common/base/placement.js'
 import { after, isLive, type NodePicture, type Order, type Picture, type RangePicture, unfitness } from './picture.js'
 
 /** What a range weighs besides its bytes, so that empty ranges are spread by their number. */
@@ -193,11 +193,11 @@ export class Layout {
     const { leads, movesIn, movesOut } = this.#bounds
     if (kind !== 'move') return this.#leadOrders < leads
     if (from !== null && this.node(from).movesOut >= movesOut) return false
-    return to === null || this.node(to).movesIn < movesIn || (this.#lacksCopy(range) && !this.node(to).isRestoring)
+    return to === null || this.node(to).movesIn < movesIn || (this.#isUnderReplicated(range) && !this.node(to).isRestoring)
   }
 
-  #lacksCopy({ voters }: RangePicture): boolean {
-    return lacksCopy({ live: this.liveAmong(voters), voters: voters.length })
+  #isUnderReplicated({ voters }: RangePicture): boolean {
+    return isUnderReplicated({ live: this.liveAmong(voters), voters: voters.length })
   }
 
   #take(range: RangePicture, order: Order): void {
@@ -209,7 +209,7 @@ export class Layout {
     if (kind !== 'move') this.#leadOrders++
     if (kind === 'move' && from !== null) this.node(from).movesOut++
     if (kind === 'move' && to !== null) this.node(to).movesIn++
-    if (kind === 'move' && to !== null && this.#lacksCopy(range)) this.node(to).isRestoring = true
+    if (kind === 'move' && to !== null && this.#isUnderReplicated(range)) this.node(to).isRestoring = true
   }
 
   #count(range: RangePicture, sign: 1 | -1): void {

@@ -20,7 +20,7 @@ export function drain(range: RangePicture, layout: Layout): Wish | null {
   if (from.intent === 'active' || !isLive(from)) return null
   // Within a host the leads stay together.
   const to = least(successors(range, layout), ({ health, host, leads }) => [
-    Number(health === 'young'),
+    Number(health === 'joining'),
     range.load > 0 ? host.load : host.leads,
     -leads,
   ])
@@ -81,5 +81,5 @@ function loadsOf({ from, to }: Pair): string {
 }
 
 function lead({ from, to }: Pair, reason: Pick<Wish, 'rule' | 'why'>): Wish {
-  return { kind: 'lead', from: from.node, to: to.node, ...reason }
+  return { kind: 'transfer', from: from.node, to: to.node, ...reason }
 }

@@ -1,12 +1,12 @@
 import type { NodeId, RangeId } from '../../common/base/ids.js'
-import type { NodeHealth, NodeIntent, OrderKind, PlacementRule } from '../../common/base/placement.js'
+import type { NodeHealth, NodeMembership, PlacementOperationKind, PlacementRule } from '../../common/base/placement.js'
 
 export interface NodePicture {
   readonly node: NodeId
   /** Failure domains, the widest first and the host last. Empty: unknown. */
   readonly domains: readonly string[]
   readonly health: NodeHealth
-  readonly intent: NodeIntent
+  readonly intent: NodeMembership
   /** Size of its disk; null: unknown. */
   readonly capacityBytes: number | null
   /** Its disk refuses writes. */
@@ -36,7 +36,7 @@ export interface RangePicture {
 
 export interface Order {
   readonly range: RangeId
-  readonly kind: OrderKind
+  readonly kind: PlacementOperationKind
   /** A move without `from` adds a voter, one without `to` removes one, and one without both only drops learners. */
   readonly from: NodeId | null
   readonly to: NodeId | null
@@ -60,16 +60,16 @@ export interface Picture {
 }
 
 export function isLive({ health }: NodePicture): boolean {
-  return health === 'up' || health === 'young'
+  return health === 'up' || health === 'joining'
 }
 
 export function isLeaving({ intent }: NodePicture): boolean {
-  return intent === 'leaving' || intent === 'left'
+  return intent === 'decommissioning' || intent === 'decommissioned'
 }
 
 /** Why the node gets neither replicas nor leads; null if it does. */
 export function unfitness(node: NodePicture): string | null {
-  if (node.intent !== 'active') return node.intent === 'left' ? 'has left' : `is ${node.intent}`
+  if (node.intent !== 'active') return node.intent === 'decommissioned' ? 'has left' : `is ${node.intent}`
   if (!isLive(node)) return `is ${node.health}`
   return node.isFull ? 'has a full disk' : null
 }
@@ -77,7 +77,7 @@ export function unfitness(node: NodePicture): string | null {
 /** The range once the order is done. Where a split cuts can't be foreseen, nor who follows a leader that is removed. */
 export function after(range: RangePicture, { kind, to, voters }: Order): RangePicture {
   if (kind === 'split') return { ...range, isLeadHeld: true }
-  if (kind === 'lead') return { ...range, leader: to }
+  if (kind === 'transfer') return { ...range, leader: to }
   const leader = range.leader !== null && voters.includes(range.leader) ? range.leader : null
   return { ...range, voters, learners: [], isJoint: false, leader }
 }

@@ -1,4 +1,4 @@
-import { counted, mebibytes } from '../../common/base/placement.js'
+import { pluralize, formatMebibytes } from '../../common/base/placement.js'
 import { type Layout, least, type NodeLayout, type Pair, type Wish, weightOf } from './layout.js'
 import { isLeaving, isLive, type RangePicture } from './picture.js'
 
@@ -6,7 +6,7 @@ import { isLeaving, isLive, type RangePicture } from './picture.js'
 const GIVES_ABOVE = 0.85
 
 export function miscount({ voters }: RangePicture, { replicas }: Layout): string {
-  return `it has ${counted(voters.length, 'voter')}, and is to have ${replicas}`
+  return `it has ${pluralize(voters.length, 'voter')}, and is to have ${replicas}`
 }
 
 /** Replaces voters on dead and leaving nodes, and makes their number right. */
@@ -20,7 +20,7 @@ export function repair(range: RangePicture, layout: Layout): Wish | null {
       -layout.crowding(node, range.voters),
       -node.weight,
     ])!
-    return { kind: 'move', from: from.node, to: null, rule: 'copies', why: count }
+    return { kind: 'move', from: from.node, to: null, rule: 'replication', why: count }
   }
   const lost = voters.find(({ health }) => health === 'dead') ?? voters.find(isLeaving)
   if (lost === undefined && voters.length === layout.replicas) return null
@@ -31,8 +31,8 @@ export function repair(range: RangePicture, layout: Layout): Wish | null {
     target.weight,
   ])?.node
   if (to === undefined) return null
-  if (lost === undefined) return { kind: 'move', from, to, rule: 'copies', why: count }
-  const rule = isLeaving(lost) ? 'leaving' : 'dead'
+  if (lost === undefined) return { kind: 'move', from, to, rule: 'replication', why: count }
+  const rule = isLeaving(lost) ? 'decommissioning' : 'dead'
   return { kind: 'move', from, to, rule, why: () => `node ${from} is ${rule}` }
 }
 
@@ -42,7 +42,7 @@ export function repair(range: RangePicture, layout: Layout): Wish | null {
  */
 export function finish(range: RangePicture, layout: Layout): Wish | null {
   if (range.learners.length === 0) return null
-  const isAnyQuiet = range.voters.some((node) => layout.node(node).health === 'quiet')
+  const isAnyQuiet = range.voters.some((node) => layout.node(node).health === 'suspect')
   if (isAnyQuiet && !range.learners.some((node) => isLeaving(layout.node(node)))) return null
   const isGain = (from: NodeLayout, to: NodeLayout) => from.weight - to.weight >= weightOf(range)
   const swap = bestSwap(range, layout, (from, to) => range.learners.includes(to.node) && isGain(from, to))
@@ -61,7 +61,7 @@ export function spread(range: RangePicture, layout: Layout): Wish | null {
 export function makeRoom(range: RangePicture, layout: Layout): Wish | null {
   if (weightOf(range) === 0 || !layout.nodes.some(isTight)) return null
   const swap = bestSwap(range, layout, isTight)
-  return swap && move(swap, 'room', () => `${weighs(swap.from)} on a disk of ${mebibytes(swap.from.capacityBytes!)}`)
+  return swap && move(swap, 'capacity', () => `${weighs(swap.from)} on a disk of ${formatMebibytes(swap.from.capacityBytes!)}`)
 }
 
 function isTight({ weight, capacityBytes }: NodeLayout): boolean {
@@ -69,7 +69,7 @@ function isTight({ weight, capacityBytes }: NodeLayout): boolean {
 }
 
 function weighs({ node, weight }: NodeLayout): string {
-  return `node ${node} weighs ${mebibytes(weight)}`
+  return `node ${node} weighs ${formatMebibytes(weight)}`
 }
 
 /** By how much two nodes must differ for the range to move: it must win more than it weighs. */

@@ -1,6 +1,6 @@
 import { assert } from '../../common/base/assert.js'
 import {
-  type BootId,
+  type IncarnationId,
   type LogIndex,
   NO_INDEX,
   type RangeId,
@@ -52,7 +52,7 @@ export class Core {
   /** Nothing is due, and ticks only advance the clock (see rest.ts). */
   isResting = false
   /** The boot of its present leader, if it has rested under it. */
-  restedUnder: BootId | null = null
+  restedUnder: IncarnationId | null = null
   #patience: number
   /**
    * Until this tick a leader may hold a lease that this replica confirmed, so it grants only votes that are exempt (see
@@ -360,7 +360,7 @@ export class Core {
   }
 
   /** The fields common to all messages. */
-  envelope(to: ReplicaId): { range: RangeId; from: ReplicaId; to: ReplicaId; boot: BootId; term: Term } {
+  envelope(to: ReplicaId): { range: RangeId; from: ReplicaId; to: ReplicaId; boot: IncarnationId; term: Term } {
     return { range: this.config.range, from: this.self, to, boot: this.config.boot, term: this.#term }
   }
 

@@ -1,5 +1,5 @@
 import { assert } from '../../common/base/assert.js'
-import { type BootId, type LogIndex, NO_INDEX, type ReplicaId } from '../../common/base/ids.js'
+import { type IncarnationId, type LogIndex, NO_INDEX, type ReplicaId } from '../../common/base/ids.js'
 import type { RaftConfig } from './types.js'
 
 /** An append that is not answered within this many heartbeat intervals counts as lost. */
@@ -18,7 +18,7 @@ const INSTALL_TIMEOUTS = 8
 export class Progress {
   readonly replica: ReplicaId
   readonly #config: RaftConfig
-  #boot: BootId | null = null
+  #boot: IncarnationId | null = null
   #state: 'probe' | 'replicate' | 'snapshot' = 'probe'
   #match: LogIndex = NO_INDEX
   #next: LogIndex
@@ -52,7 +52,7 @@ export class Progress {
     this.heardTick = tick
   }
 
-  get boot(): BootId | null {
+  get boot(): IncarnationId | null {
     return this.#boot
   }
 
@@ -78,7 +78,7 @@ export class Progress {
   }
 
   /** State learned from one boot of the node says nothing about the next. Returns whether the match index must be found again. */
-  sawBoot(boot: BootId): boolean {
+  sawBoot(boot: IncarnationId): boolean {
     if (this.#boot === boot) return false
     const isRestart = this.#boot !== null
     this.#boot = boot

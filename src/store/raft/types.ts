@@ -1,4 +1,4 @@
-import type { BootId, LogIndex, RangeId, ReplicaId, Term, Version } from '../../common/base/ids.js'
+import type { IncarnationId, LogIndex, RangeId, ReplicaId, Term, Version } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
 import type { Random } from '../../common/base/ports.js'
 import type { Tails } from './tails.js'
@@ -35,7 +35,7 @@ interface Envelope {
   readonly from: ReplicaId
   readonly to: ReplicaId
   /** Boot of the sending node. State learned from one boot says nothing about the next. */
-  readonly boot: BootId
+  readonly boot: IncarnationId
   readonly term: Term
 }
 
@@ -160,7 +160,7 @@ export interface LogReader {
 export interface RaftConfig {
   readonly range: RangeId
   readonly replica: ReplicaId
-  readonly boot: BootId
+  readonly boot: IncarnationId
   readonly heartbeatTicks: number
   /** Every election timeout is drawn uniformly from [min, max). */
   readonly electionTicksMin: number
@@ -176,7 +176,7 @@ export interface RaftConfig {
    * accepted may exceed it.
    */
   readonly uncommittedBytesMax: number
-  readonly met: Limits['met']
+  readonly met: Limits['hit']
 }
 
 /** What a replica starts with: read from disk, or given by the split or the bootstrap that created it. */
@@ -314,7 +314,7 @@ export interface RaftStatus extends Leadership {
 /** What a node knows about the nodes of a range's other replicas. Two nodes are in contact while each hears the other. */
 export interface Liveness {
   /** The boot of the replica's node; null: it is not in contact. */
-  bootOf(replica: ReplicaId): BootId | null
+  bootOf(replica: ReplicaId): IncarnationId | null
   /** Ticks since the last beat that showed it in contact. */
   quietTicks(replica: ReplicaId): number
   /** Its node is lost, and no message has come from there for the shortest election timeout in real time. */

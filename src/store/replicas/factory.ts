@@ -1,6 +1,6 @@
 import { assert } from '../../common/base/assert.js'
 import type { Descriptor, NodeInfo, ReplicaDescriptor, Span } from '../../common/base/descriptor.js'
-import type { BootId, Generation, Key, LogIndex, RangeId, ReplicaId, Term, Version } from '../../common/base/ids.js'
+import type { IncarnationId, Generation, Key, LogIndex, RangeId, ReplicaId, Term, Version } from '../../common/base/ids.js'
 import { NO_INDEX, NO_TERM, NO_VERSION } from '../../common/base/ids.js'
 import type { Random } from '../../common/base/ports.js'
 import { maxVersion, nextVersion } from '../../common/base/version.js'
@@ -38,7 +38,7 @@ const BYTES_PER_ENTRY = 512
 
 interface ReplicaFactoryDeps {
   readonly host: ReplicaHost
-  readonly incarnation: BootId
+  readonly incarnation: IncarnationId
   readonly random: Random
   readonly wal: Wal
   readonly reachability: Reachability
@@ -172,7 +172,7 @@ export class ReplicaFactory {
         appendBytesMax: limits.appendBytesMax,
         deferredBytesMax: limits.deferredBytesMax,
         uncommittedBytesMax: limits.rangeProposalBytesMax,
-        met: (limit) => limits.met(limit),
+        met: (limit) => limits.hit(limit),
       },
       {
         hardState,

@@ -1,7 +1,7 @@
 import type { Descriptor, NodeInfo } from '../../common/base/descriptor.js'
-import type { BootId, Generation, Key, LogIndex, NodeId, RangeId, ReplicaId, Term, Version } from '../../common/base/ids.js'
-import type { OrderKind, PlacementRule } from '../../common/base/placement.js'
-import type { PeerSurvey, RecoveryRecord } from '../../common/base/recovery.js'
+import type { IncarnationId, Generation, Key, LogIndex, NodeId, RangeId, ReplicaId, Term, Version } from '../../common/base/ids.js'
+import type { PlacementOperationKind, PlacementRule } from '../../common/base/placement.js'
+import type { PeerInventory, RecoveryRecord } from '../../common/base/recovery.js'
 import type { Bookkeeping } from '../kv/types.js'
 import type { Entry, Message } from '../raft/types.js'
 import type { SnapshotPosition } from '../storage/types.js'
@@ -267,7 +267,7 @@ export interface PlacementOperationMessage {
   readonly range: RangeId
   readonly generation: Generation
   readonly epoch: number
-  readonly kind: OrderKind
+  readonly kind: PlacementOperationKind
   readonly to: NodeId | null
   readonly voters: readonly NodeId[]
   readonly rule: PlacementRule
@@ -312,7 +312,7 @@ export type PeerMessage =
 /** A frame from another node. All its messages come from one boot of that node. */
 export interface PeerFrame {
   readonly from: NodeId
-  readonly incarnation: BootId
+  readonly incarnation: IncarnationId
   /** The sender's wall clock at the time of sending. */
   readonly wallMs: number
   readonly messages: readonly PeerMessage[]
@@ -320,7 +320,7 @@ export interface PeerFrame {
 
 /** Which other nodes this one lets in, and the recoveries that have given some up. */
 export interface Roster {
-  readonly peers: readonly PeerSurvey[]
+  readonly peers: readonly PeerInventory[]
   /** Whether any other node has ever connected. */
   readonly hasKnownPeers: boolean
   readonly records: readonly RecoveryRecord[]

@@ -28,7 +28,7 @@ export function queueUsages(deps: {
   const {
     rangeProposalBytesMax,
     rangeReadBytesMax,
-    overlayBytesMax,
+    writeBufferBytesMax,
     entryBytesMax,
     snapshotsInMax,
     snapshotsOutMax,
@@ -57,7 +57,7 @@ export function queueUsages(deps: {
       name: 'overlay bytes',
       length: deps.state.writeBufferBytes,
       // Each range may start applying one more entry when the limit is almost reached.
-      bound: overlayBytesMax + 2 * entryBytesMax * Math.max(1, all.length),
+      bound: writeBufferBytesMax + 2 * entryBytesMax * Math.max(1, all.length),
     },
     { name: 'snapshots in', length: deps.snapshotsIn, bound: snapshotsInMax + EXTRA_SLOTS },
     { name: 'snapshots out', length: deps.snapshotsOut, bound: snapshotsOutMax + EXTRA_SLOTS },

@@ -275,7 +275,7 @@ export class Replica implements WalClient, Schedulable {
 
   /** Committed entries must wait until LevelDB has taken over earlier ones. Check again at the next tick. */
   get isApplyBlocked(): boolean {
-    return this.hasUnapplied && this.#host.limits.exceeds('overlayBytesMax', this.#host.state.writeBufferBytes)
+    return this.hasUnapplied && this.#host.limits.exceeds('writeBufferBytesMax', this.#host.state.writeBufferBytes)
   }
 
   /**
@@ -286,11 +286,11 @@ export class Replica implements WalClient, Schedulable {
     if (this.#state.isFetching || !this.hasUnapplied || !this.hasState || this.isApplyBlocked) return
     const from = (this.applied + 1) as LogIndex
     if (from === this.#firstCorruptIndex) return
-    for (const entry of this.raft.committedEntries({ from, bytesMax: this.#host.limits.applyBytesPerTurn })) {
+    for (const entry of this.raft.committedEntries({ from, bytesMax: this.#host.limits.applyBytesPerIteration })) {
       if (!this.#applyEntry(entry) || this.isApplyBlocked) return
     }
     if (!this.hasUnapplied) return
-    this.#host.limits.met('applyBytesPerTurn')
+    this.#host.limits.hit('applyBytesPerIteration')
     this.#host.markActive(this)
   }
 

@@ -2,7 +2,7 @@ import { assertNever } from '../../common/base/assert.js'
 import type { ErrorCode } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import { NO_VERSION } from '../../common/base/ids.js'
-import { nameOfKey } from '../../common/base/key-name.js'
+import { formatKey } from '../../common/base/format-key.js'
 import type { Outcome } from '../kv/types.js'
 import type { FailedCondition } from '../../common/protocol/conditions.js'
 import type { Reply, ReplyError } from '../../common/protocol/requests.js'
@@ -36,7 +36,7 @@ export function errorReply(id: number, error: ReplyError, version: Version = NO_
 
 /** The CLI and clients in other languages get this only as part of the message. */
 function describeCurrentVersion({ key, version }: FailedCondition): string {
-  return version === NO_VERSION ? `${nameOfKey(key)} is absent` : `${nameOfKey(key)} has version ${version}`
+  return version === NO_VERSION ? `${formatKey(key)} is absent` : `${formatKey(key)} has version ${version}`
 }
 
 /** `movedRoutes` is called only if the range has moved. */
@@ -74,7 +74,7 @@ export function outcomeReply(id: number, result: ProposalResult, movedRoutes: ()
     case 'notNow':
       return errorReply(id, failure('UNAVAILABLE', result.reason))
     case 'lost':
-      return errorReply(id, failure('DATA_LOST', 'what the write depends on is damaged, and there is no other copy'))
+      return errorReply(id, failure('DATA_LOSS', 'what the write depends on is damaged, and there is no other copy'))
     case 'invalid':
       return errorReply(id, failure('INVALID_ARGUMENT', result.reason))
     case 'failed':

@@ -1,6 +1,6 @@
 import { assertNever } from '../../common/base/assert.js'
 import { isJoint } from '../../common/base/descriptor.js'
-import { splitPoint } from '../../common/base/group.js'
+import { splitPoint } from '../../common/base/key-group.js'
 import type { RangeId, Version } from '../../common/base/ids.js'
 import { META_RANGE, NO_VERSION } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
@@ -190,9 +190,9 @@ export class RequestHandler {
       )
       return true
     }
-    this.#deps.limits.met('versionAheadMsMax')
+    this.#deps.limits.hit('versionAheadMsMax')
     const message = `version ${version} lies more than ${this.#deps.limits.versionAheadMsMax} ms ahead of this cluster's clocks`
-    this.reject(request, sink, failure('VERSION_TOO_FAR', message))
+    this.reject(request, sink, failure('CLOCK_SKEW', message))
     return true
   }
 
@@ -347,7 +347,7 @@ export class RequestHandler {
       )
       return
     }
-    const isWriteBufferFull = this.#deps.limits.exceeds('overlayBytesMax', this.#deps.state.writeBufferBytes)
+    const isWriteBufferFull = this.#deps.limits.exceeds('writeBufferBytesMax', this.#deps.state.writeBufferBytes)
     const accepted =
       !isWriteBufferFull &&
       !this.#deps.buggify('proposals full') &&

@@ -33,7 +33,7 @@ export interface StoreStats {
   readonly unapplied: Lag
   /** How far this node's wall clock is ahead of the cluster's time, which is taken from all nodes' clocks. Negative: behind. */
   readonly clockAheadMs: number
-  /** Among the ranges led here, the longest time by which reads extend the history kept, beyond `historyKeptMs`. */
+  /** Among the ranges led here, the longest time by which reads extend the history kept, beyond `historyRetentionMs`. */
   readonly historyHeldMs: number
 }
 

@@ -237,7 +237,7 @@ export class StoreComponents {
       busyShare: () => this.busy.share,
       isFull: () => this.diskSpace.isLocalDiskFull,
       splitByLoad: (replica) => splitter.splitByLoad(replica),
-      closeWayBack: (meta, done) => this.maintenance.versions.closeWayBack(meta, done),
+      finalizeUpgrade: (meta, done) => this.maintenance.versions.finalizeUpgrade(meta, done),
       handLead: (replica, to) => {
         this.transfers.tryTransfer(replica, to)
         markActive(replica)

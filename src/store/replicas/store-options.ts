@@ -1,7 +1,7 @@
 import type { NodeInfo } from '../../common/base/descriptor.js'
-import type { BootId, ClusterId, NodeId } from '../../common/base/ids.js'
+import type { IncarnationId, ClusterId, NodeId } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
-import type { Overload } from '../../common/base/overload.js'
+import type { OverloadDetector } from '../../common/base/overload.js'
 import type { Buggify, Clock, Fatal, Logger, Metrics, Random } from '../../common/base/ports.js'
 import type { AppliedEntry } from '../kv/types.js'
 import type { NodeSecurity } from '../../common/protocol/status.js'
@@ -26,7 +26,7 @@ export interface StoreOptions {
   readonly site: Site
   /** Only for the status. */
   readonly security?: NodeSecurity
-  readonly incarnation: BootId
+  readonly incarnation: IncarnationId
   /** The nodes and ranges that the cluster started with. Ranges without a replica on this node are ignored. */
   readonly bootstrap: BootstrapConfig
   readonly wal: Wal
@@ -38,7 +38,7 @@ export interface StoreOptions {
   /** For how long the event loop has been at work so far, in turns and between them. */
   busyMs(): number
   /** Shared with the state store. It is told how late the ticks are. */
-  readonly overload: Overload
+  readonly overload: OverloadDetector
   readonly random: Random
   readonly logger: Logger
   readonly fatal: Fatal

@@ -1,5 +1,5 @@
 import type { Limits } from '../../common/base/limits.js'
-import type { Overload } from '../../common/base/overload.js'
+import type { OverloadDetector } from '../../common/base/overload.js'
 import type { Clock } from '../../common/base/ports.js'
 
 interface TickerHost {
@@ -7,7 +7,7 @@ interface TickerHost {
   isIdle(tick: number): boolean
   /** Schedules the turn that will call `take`. */
   wake(): void
-  readonly overload?: Pick<Overload, 'timerFired'>
+  readonly overload?: Pick<OverloadDetector, 'timerFired'>
 }
 
 /**

@@ -42,7 +42,7 @@ export interface DataDirectory {
  *
  * `repairFormat`: rewrites a damaged or missing FORMAT file. Default false.
  *
- * Throws INVALID_ARGUMENT if `path` is not a directory, contains something else, or has a newer format; NOT_PERMITTED
+ * Throws INVALID_ARGUMENT if `path` is not a directory, contains something else, or has a newer format; PERMISSION_DENIED
  * if a running process holds the lock or the system refuses access.
  */
 export async function openDataDirectory(path: string, options: OpenOptions = {}): Promise<DataDirectory> {
@@ -141,7 +141,7 @@ async function openUnlocked(directory: string, mend: boolean, metrics?: Metrics)
     if (error instanceof HoldfastError) throw error
     if (code === 'EEXIST' || code === 'ENOTDIR') throw notADirectory(directory)
     const what = `the data directory ${directory} cannot be made or used: ${message}`
-    throw new HoldfastError('NOT_PERMITTED', `${what}. Give a directory that belongs to this user`, { cause: error })
+    throw new HoldfastError('PERMISSION_DENIED', `${what}. Give a directory that belongs to this user`, { cause: error })
   }
 }
 

@@ -1,8 +1,8 @@
-import { type AcceptorState, NEW_ACCEPTOR } from '../../common/base/acceptor.js'
+import { type AcceptorState, INITIAL_ACCEPTOR_STATE } from '../../common/base/acceptor.js'
 import { assert } from '../../common/base/assert.js'
 import type { Descriptor, NodeInfo } from '../../common/base/descriptor.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import type { BootId, ClusterId, Key, NodeId } from '../../common/base/ids.js'
+import type { IncarnationId, ClusterId, Key, NodeId } from '../../common/base/ids.js'
 import { decodeChecksummedJson, parseObject, encodeChecksummedJson } from './checksummed-json.js'
 import type { Files } from './files.js'
 import { WAL_DIRECTORY } from './wal/segments.js'
@@ -10,7 +10,7 @@ import { WAL_DIRECTORY } from './wal/segments.js'
 /** One start of the node. `counter` is 1 for the first; `batch` is the log batch that recorded it. */
 export interface IncarnationRecord {
   readonly counter: number
-  readonly id: BootId
+  readonly id: IncarnationId
   readonly batch: number
 }
 
@@ -35,7 +35,7 @@ export interface NodeIdentity {
    * A unique mark for each time the node came back without its former replicas, oldest first. Never shortened. It tells
    * other nodes that the former replica ids will not be used again.
    */
-  readonly rejoins: readonly BootId[]
+  readonly rejoins: readonly IncarnationId[]
   /** A log was created under this identity, so an empty one means that the log was lost. */
   readonly hasWal: boolean
   readonly bootstrap: StoredBootstrapConfig | null
@@ -97,7 +97,7 @@ export function newIdentity(token: string): NodeIdentity {
     bootstrap: null,
     address: null,
     fork: null,
-    acceptor: NEW_ACCEPTOR,
+    acceptor: INITIAL_ACCEPTOR_STATE,
   }
   return { format: FORMAT, cluster: null, node: null, ...nothing, token }
 }
@@ -111,7 +111,7 @@ export function nextIncarnationCounter({ incarnations }: NodeIdentity): number {
  * Adds this start to the history. It must be durable, first in our log (own-log.ts) and then here, before the node
  * sends anything (decision 0009).
  */
-export function withIncarnation(identity: NodeIdentity, boot: { readonly id: BootId; readonly batch: number }): NodeIdentity {
+export function withIncarnation(identity: NodeIdentity, boot: { readonly id: IncarnationId; readonly batch: number }): NodeIdentity {
   const counter = nextIncarnationCounter(identity)
   return { ...identity, incarnations: [...identity.incarnations, { counter, ...boot }], hasWal: true }
 }
@@ -121,7 +121,7 @@ export function withIncarnation(identity: NodeIdentity, boot: { readonly id: Boo
  * the ranges replace them by new ones. The new token identifies an old log, if somebody restores one. Because of the
  * new mark the other nodes accept this one again, whatever boot and log they have seen of it.
  */
-export function withRejoin(identity: NodeIdentity, { token, mark }: { token: string; mark: BootId }): NodeIdentity {
+export function withRejoin(identity: NodeIdentity, { token, mark }: { token: string; mark: IncarnationId }): NodeIdentity {
   const bootstrap = identity.bootstrap === null ? null : { ...identity.bootstrap, ranges: [] }
   return { ...identity, bootstrap, hasWal: false, token, rejoins: [...identity.rejoins, mark] }
 }
@@ -139,9 +139,9 @@ export function holdsOnlyCopy({ identity, hasPeers }: { identity: NodeIdentity; 
 
 /** The history that is sent to other nodes. `batches`: for each boot, the log batch that recorded it. */
 export function incarnationHistoryOf({ incarnations, rejoins }: NodeIdentity): {
-  boots: readonly BootId[]
+  boots: readonly IncarnationId[]
   batches: readonly number[]
-  rejoins: readonly BootId[]
+  rejoins: readonly IncarnationId[]
 } {
   return { boots: incarnations.map(({ id }) => id), batches: incarnations.map(({ batch }) => batch), rejoins }
 }

@@ -16,7 +16,7 @@ const OPEN_FILES = '/dev/fd'
  * opens an empty database in `lock.db/`. The file `LOCK` only shows who holds the lock, by process id and start time.
  * Returns the function that releases the lock.
  *
- * Throws NOT_PERMITTED, with the process, if a running process holds the lock, and if the system refuses access.
+ * Throws PERMISSION_DENIED, with the process, if a running process holds the lock, and if the system refuses access.
  */
 export async function takeLock(directory: string): Promise<() => Promise<void>> {
   const name = join(directory, NAME)
@@ -146,11 +146,11 @@ async function readOrNull(path: string): Promise<string | null> {
 
 function inUse(directory: string, holder: string): HoldfastError {
   const what = `the data directory ${directory} is in use by ${holder}`
-  return new HoldfastError('NOT_PERMITTED', `${what}: stop that process, or use another directory`)
+  return new HoldfastError('PERMISSION_DENIED', `${what}: stop that process, or use another directory`)
 }
 
 function refused(directory: string, cause: Error): HoldfastError {
   const what = `the data directory ${directory} cannot be written or locked: ${cause.message}`
   const advice = 'Use a directory that belongs to this user, on a file system that supports locks'
-  return new HoldfastError('NOT_PERMITTED', `${what}. ${advice}`, { cause })
+  return new HoldfastError('PERMISSION_DENIED', `${what}. ${advice}`, { cause })
 }

@@ -1,5 +1,5 @@
 import { HoldfastError } from '../../common/base/errors.js'
-import type { BootId } from '../../common/base/ids.js'
+import type { IncarnationId } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
 import type { Buggify, Clock, Fatal, Logger } from '../../common/base/ports.js'
 import type { DataDirectory } from './data-directory.js'
@@ -17,7 +17,7 @@ export interface MemberWalDeps {
   readonly identity: NodeIdentity
   /** Whether any other node has ever connected. */
   readonly hasPeers: boolean
-  readonly incarnation: BootId
+  readonly incarnation: IncarnationId
   readonly limits: Limits
   readonly clock: Clock
   readonly logger: Logger
@@ -35,9 +35,9 @@ export interface MemberWalDeps {
  * or has lost data, votes and acknowledgements may be forgotten, and this node must not use its former replica ids.
  * Then the old data is moved aside, the node starts with an empty log, and the ranges give it new ids.
  *
- * @throws HoldfastError NOT_PERMITTED if the log belongs to another directory or is newer than node.json: somebody has
+ * @throws HoldfastError PERMISSION_DENIED if the log belongs to another directory or is newer than node.json: somebody has
  * misplaced files, and the right ones may still exist. The message contains the command for the case that they don't.
- * Also NOT_PERMITTED if there is no other copy of the lost data; then nothing is moved.
+ * Also PERMISSION_DENIED if there is no other copy of the lost data; then nothing is moved.
  */
 export async function openMemberWal(parts: MemberWalDeps): Promise<{ log: Wal; identity: NodeIdentity }> {
   const found = await openWhole(parts)
@@ -107,7 +107,7 @@ function misplaced(parts: MemberWalDeps, what: string): HoldfastError {
     `, or run \`holdfast node rejoin --data ${dataDirectory}\`: its data is moved aside, and it gets new ` +
     'replicas from the other nodes'
   return new HoldfastError(
-    'NOT_PERMITTED',
+    'PERMISSION_DENIED',
     `the data directory ${dataDirectory} has inconsistent contents: ${what}. Restore the original files` +
       (holdsOnlyCopy(parts) ? '. No other node has a copy of its data' : command),
   )
@@ -115,7 +115,7 @@ function misplaced(parts: MemberWalDeps, what: string): HoldfastError {
 
 function nowhereElse({ dataDirectory, identity }: MemberWalDeps, why: string): HoldfastError {
   return new HoldfastError(
-    'NOT_PERMITTED',
+    'PERMISSION_DENIED',
     `node ${identity.node} holds the only replicas of its cluster, and its log has lost acknowledged writes: ${why}. ` +
       'No other node could restore them, so this one does not start. Nothing was moved or deleted: all remaining data is ' +
       `in ${dataDirectory}. Restore the whole directory from a backup`,

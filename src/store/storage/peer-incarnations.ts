@@ -1,7 +1,7 @@
 import { HoldfastError } from '../../common/base/errors.js'
-import type { BootId, NodeId } from '../../common/base/ids.js'
+import type { IncarnationId, NodeId } from '../../common/base/ids.js'
 import type { Clock, Logger } from '../../common/base/ports.js'
-import type { MarkedNode, PeerSurvey, RecoveryRecord } from '../../common/base/recovery.js'
+import type { NodeRejoins, PeerInventory, RecoveryRecord } from '../../common/base/recovery.js'
 import { decodeChecksummedJson, encodeChecksummedJson } from './checksummed-json.js'
 import type { Files } from './files.js'
 import { isMadeBefore } from './rejoin-mark.js'
@@ -21,20 +21,20 @@ const LATE_MS_MAX = 10_000
 /** What a node reports of itself. Its current boot is the last one in its history. */
 export interface PeerClaim {
   readonly node: NodeId
-  readonly boot: BootId
+  readonly boot: IncarnationId
   readonly history: {
-    readonly boots: readonly BootId[]
+    readonly boots: readonly IncarnationId[]
     /** For each boot, the number of the log batch that recorded it. */
     readonly batches: readonly number[]
-    readonly rejoins: readonly BootId[]
+    readonly rejoins: readonly IncarnationId[]
   }
   /** Another boot of that node with an open session here. Default: none. */
-  readonly rival?: BootId | null
+  readonly rival?: IncarnationId | null
 }
 
 interface Seen {
-  readonly boot: BootId
-  readonly rejoins: readonly BootId[]
+  readonly boot: IncarnationId
+  readonly rejoins: readonly IncarnationId[]
   /** The last batch of its log that it reported. Everything that it sent until then is in this batch or in earlier ones. */
   batch: number
 }
@@ -74,9 +74,9 @@ export class PeerIncarnations {
   #cancelWrite: (() => void) | null = null
   #isClosed = false
   /** For each node, the time and boot of its last frame. */
-  readonly #heard = new Map<NodeId, { readonly boot: BootId; readonly atMs: number }>()
+  readonly #heard = new Map<NodeId, { readonly boot: IncarnationId; readonly atMs: number }>()
   /** For each node, another boot that tried to connect while one was connected, and since when. */
-  readonly #claims = new Map<NodeId, { readonly boot: BootId; readonly sinceMs: number }>()
+  readonly #claims = new Map<NodeId, { readonly boot: IncarnationId; readonly sinceMs: number }>()
 
   private constructor(
     files: Files,
@@ -131,7 +131,7 @@ export class PeerIncarnations {
   }
 
   /** The nodes that have ever connected, or were given up. */
-  get peers(): readonly PeerSurvey[] {
+  get peers(): readonly PeerInventory[] {
     const lost = this.#records.flatMap((record) => record.lost.map(({ node }) => node))
     const sinceMs = this.#clock.monotonicMs() - SILENT_MS_MAX
     return [...new Set([...this.#seen.keys(), ...lost])].map((node) => {
@@ -159,7 +159,7 @@ export class PeerIncarnations {
    * A mark that the record lacks may be from while the survivors were down, and the node has had replicas of the old
    * groups since. So its time counts, too. That needs only the mark and the record, so all nodes decide alike.
    */
-  #isLost({ node, rejoins }: MarkedNode): boolean {
+  #isLost({ node, rejoins }: NodeRejoins): boolean {
     return this.#records.some(({ atMs, lost }) => {
       const known = lost.find((each) => each.node === node)?.rejoins
       return known !== undefined && rejoins.every((mark) => known.includes(mark) || isMadeBefore(mark, atMs))
@@ -167,12 +167,12 @@ export class PeerIncarnations {
   }
 
   /** The last known boot of that node. */
-  bootOf(node: NodeId): BootId | null {
+  bootOf(node: NodeId): IncarnationId | null {
     return this.#seen.get(node)?.boot ?? null
   }
 
   /**
-   * Resolves once the boot is durably recorded. Rejects with NOT_PERMITTED if the node must be kept out, and with
+   * Resolves once the boot is durably recorded. Rejects with PERMISSION_DENIED if the node must be kept out, and with
    * UNAVAILABLE as long as another boot of it may still be running.
    */
   async admit({ node, boot, history, rival = null }: PeerClaim): Promise<void> {
@@ -192,7 +192,7 @@ export class PeerIncarnations {
   }
 
   /** Throws if the other boot is still running, or may be. */
-  #refuseSecond({ node, boot, rival }: { node: NodeId; boot: BootId; rival: BootId }): void {
+  #refuseSecond({ node, boot, rival }: { node: NodeId; boot: IncarnationId; rival: IncarnationId }): void {
     const onFrame = this.#heard.get(node)
     const nowMs = this.#clock.monotonicMs()
     if (onFrame === undefined || onFrame.boot !== rival || nowMs - onFrame.atMs >= SILENT_MS_MAX) return
@@ -206,7 +206,7 @@ export class PeerIncarnations {
       )
     }
     throw new HoldfastError(
-      'NOT_PERMITTED',
+      'PERMISSION_DENIED',
       `node ${node} already runs in another process, which is connected here: of two processes on copies of a data directory the first one stays`,
     )
   }
@@ -215,7 +215,7 @@ export class PeerIncarnations {
    * Each frame of an accepted boot says up to which batch its log is synced. That is kept in memory at once and written
    * with the next scheduled write.
    */
-  onFrame({ node, boot, batch }: { node: NodeId; boot: BootId; batch: number }): void {
+  onFrame({ node, boot, batch }: { node: NodeId; boot: IncarnationId; batch: number }): void {
     this.#heard.set(node, { boot, atMs: this.#clock.monotonicMs() })
     const seen = this.#seen.get(node)
     if (seen === undefined || seen.boot !== boot || batch <= seen.batch) return
@@ -259,7 +259,7 @@ export class PeerIncarnations {
   }
 }
 
-/** Throws NOT_PERMITTED. */
+/** Throws PERMISSION_DENIED. */
 function refuseOlder(known: Seen, { node, history: { boots, batches, rejoins } }: PeerClaim): void {
   const latest = rejoins.at(-1)
   if (latest !== undefined && !known.rejoins.includes(latest)) return
@@ -274,7 +274,7 @@ function refuseOlder(known: Seen, { node, history: { boots, batches, rejoins } }
 
 export function givenUp(node: NodeId): HoldfastError {
   return new HoldfastError(
-    'NOT_PERMITTED',
+    'PERMISSION_DENIED',
     `node ${node} was given up as lost by \`holdfast recover\`, and its ranges have continued without it. Its data ` +
       'may have the only copy of writes that they lack. It is refused until it rejoins',
   )
@@ -282,7 +282,7 @@ export function givenUp(node: NodeId): HoldfastError {
 
 function rejected(node: NodeId, how: string): HoldfastError {
   return new HoldfastError(
-    'NOT_PERMITTED',
+    'PERMISSION_DENIED',
     `node ${node} was seen here ${how}: its data directory was rolled back to ` +
       'an older copy, or replaced. It may have forgotten votes and acknowledged writes, so it is refused until it rejoins',
   )

@@ -68,15 +68,15 @@ export class SimCluster {
     this.trace = new Trace({ keep: options.keepEvents ?? 0 })
     this.network = new SimNetwork({ scheduler: this.scheduler, random: this.random.fork('network'), trace: this.trace })
     this.network.quality = options.quality ?? calmLink
-    const met = (limit: LimitName): void => {
+    const hit = (limit: LimitName): void => {
       this.#limitsMet[limit] = (this.#limitsMet[limit] ?? 0) + 1
     }
-    this.#limits = { ...limits, ...simulatedLimits, ...options.limits, met }
+    this.#limits = { ...limits, ...simulatedLimits, ...options.limits, hit }
     checkLimits(this.#limits)
-    const { entryBytesMax, historyKeptMs, sessionKeptMs, sessionOutcomesMax } = this.#limits
+    const { entryBytesMax, historyRetentionMs, sessionRetentionMs, sessionOutcomesMax } = this.#limits
     const mayBeTooMany = sessionOutcomesMax < limits.sessionOutcomesMax
     this.#checkers = new ClusterCheckers({
-      kept: { historyMs: historyKeptMs, sessionsMs: mayBeTooMany ? null : sessionKeptMs },
+      kept: { historyMs: historyRetentionMs, sessionsMs: mayBeTooMany ? null : sessionRetentionMs },
       entryBytesMax,
       nowMs: () => this.scheduler.nowMs,
       onFirst: () => this.scheduler.stop(),

@@ -1,7 +1,7 @@
 import { assert } from '../../common/base/assert.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import type { BootId } from '../../common/base/ids.js'
-import { Overload } from '../../common/base/overload.js'
+import type { IncarnationId } from '../../common/base/ids.js'
+import { OverloadDetector } from '../../common/base/overload.js'
 import { type Buggify, silentLogger, silentMetrics } from '../../common/base/ports.js'
 import type { RecoveryRecord } from '../../common/base/recovery.js'
 import type { BootstrapConfig } from '../../store/replicas/factory.js'
@@ -38,7 +38,7 @@ export class NodeLife {
   readonly #node: SimNode
   readonly #options: SimNodeOptions
   readonly #random: SeededRandom
-  readonly #boot: BootId
+  readonly #boot: IncarnationId
   /** The disk, as this process sees it. */
   readonly #files: Files
   #log: Wal | null = null
@@ -54,7 +54,7 @@ export class NodeLife {
   constructor(node: SimNode, options: SimNodeOptions, random: SeededRandom) {
     this.#node = node
     this.#options = options
-    this.#boot = random.id() as BootId
+    this.#boot = random.id() as IncarnationId
     this.#random = random.fork(`life ${this.#boot}`)
     this.process = new SimProcess({
       scheduler: options.scheduler,
@@ -114,7 +114,7 @@ export class NodeLife {
     try {
       await this.#open()
     } catch (error) {
-      if (error instanceof HoldfastError && error.code === 'NOT_PERMITTED') this.#rejected(error)
+      if (error instanceof HoldfastError && error.code === 'PERMISSION_DENIED') this.#rejected(error)
       else this.#failed(error instanceof ProcessEnded ? error.message : describeBug(error))
     }
   }
@@ -179,7 +179,7 @@ export class NodeLife {
     db.onRemove = (keys) => observer.deletes(this.#node, keys)
     const known = knownState(log)
     const stateVerdict = db.open({ disk: directoryToken, marker, written: known })
-    const overload = new Overload(clock, limits, silentMetrics)
+    const overload = new OverloadDetector(clock, limits, silentMetrics)
     const state = openStateStore({
       db,
       limits,

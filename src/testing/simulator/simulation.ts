@@ -1,4 +1,4 @@
-import { type Expected, expectArgument, expectOptions } from '../../common/base/arguments.js'
+import { type ExpectedType, expectArgument, expectOptions } from '../../common/base/arguments.js'
 import { type LimitName, limits } from '../../common/base/limits.js'
 import type { CallChecker } from './checkers/calls.js'
 import { checkOneFault } from './checkers/one-fault.js'
@@ -51,7 +51,7 @@ const expected = {
   freeze: 'true or false or nothing',
   keepEvents: 'a number or nothing',
   prepare: 'a function or nothing',
-} satisfies Readonly<Record<keyof SimulationOptions, Expected>>
+} satisfies Readonly<Record<keyof SimulationOptions, ExpectedType>>
 
 /** The results of a run. */
 export interface SimulationResult {
@@ -320,8 +320,8 @@ class Simulation {
   /** Old data must be deleted even while one client writes without a pause. */
   async #writeWithoutPause(client: WorkloadClient): Promise<void> {
     const cluster = this.#cluster
-    const { historyKeptMs, sessionKeptMs } = cluster.limits
-    const keptMs = Math.max(historyKeptMs, sessionKeptMs)
+    const { historyRetentionMs, sessionRetentionMs } = cluster.limits
+    const keptMs = Math.max(historyRetentionMs, sessionRetentionMs)
     const recoveryMs = this.#recoveryMs()
     if (keptMs > RESTLESS_KEPT_MS_MAX || recoveryMs > RECOVERY_MS) return
     const oldMs = 1.2 * keptMs + COLLECTED_MS
@@ -408,8 +408,8 @@ class Simulation {
   /** After the last write, waits until everything kept for a limited time has expired, and checks that nothing else remains. */
   async #checkRemains(): Promise<void> {
     const cluster = this.#cluster
-    const { historyKeptMs, sessionKeptMs, readHeldMs, tickMs } = cluster.limits
-    const restMs = 1.2 * Math.max(historyKeptMs, sessionKeptMs) + 2 * readHeldMs + REST_TICKS * tickMs
+    const { historyRetentionMs, sessionRetentionMs, readPinMs, tickMs } = cluster.limits
+    const restMs = 1.2 * Math.max(historyRetentionMs, sessionRetentionMs) + 2 * readPinMs + REST_TICKS * tickMs
     if (restMs > Math.max(REST_MS_MAX, this.#plan.healedMs)) return
     let untilMs = cluster.nowMs + restMs
     while (cluster.nowMs < untilMs && cluster.violations.length === 0) {

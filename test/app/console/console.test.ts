@@ -80,7 +80,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
 
   it('follows placement by itself, and explains a range', async () => {
     await follow('placement')
-    await cluster.db.cluster.configure({ deadAfterMs: 777_000 }, { deadlineMs: PATIENT.timeout })
+    await cluster.db.cluster.configure({ deadAfter: 777_000 }, { timeout: PATIENT.timeout })
     await page.getByText('dead after 777 s').waitFor()
     // A click could meet a reload.
     await expect
@@ -167,7 +167,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
 it('the console keeps to loopback and its own origin, and says what is wrong with a request', async () => {
   const status = async (path: string, init = {}) => (await fetch(running.url + path, init)).status
   const run = '/run?app=shop&kind=verify-seller&id=nobody'
-  expect(await errorOf(startConsole(ports(), '0.0.0.0:0'))).toMatch(/^NOT_PERMITTED/)
+  expect(await errorOf(startConsole(ports(), '0.0.0.0:0'))).toMatch(/^PERMISSION_DENIED/)
   expect(await status(`${run}&do=cancel`, { method: 'POST', headers: { origin: 'http://example.com' } })).toBe(403)
   const paths = [run, '/nowhere', '/run?app=shop', '/data?prefix=[', '/data?prefix=[]']
   expect(await Promise.all(paths.map((path) => status(path)))).toEqual([404, 404, 400, 400, 200])

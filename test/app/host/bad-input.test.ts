@@ -29,7 +29,7 @@ describe('an entity is parked', () => {
       for (const _ of upTo(5)) expect(await errorOf(list.misbehave('throws'))).toMatch(/^COMMAND_FAILED/)
       await hosts[0]!.restart()
       expect(await app.entity(List, 'b').add(1)).toBe(1)
-      expect(await errorOf(list.add(2))).toMatch(/^PARKED: .*a bug.*holdfast entity list\/a --app test --unpark/)
+      expect(await errorOf(list.add(2))).toMatch(/^SUSPENDED: .*a bug.*holdfast entity list\/a --app test --unpark/)
       await app.unpark(List, 'a')
       expect(await list.add(2)).toBe(2)
     }))
@@ -43,7 +43,7 @@ describe('an entity is parked', () => {
         forMs: 5_000,
       })
       await errorOf(list.misbehave('throws'))
-      expect(await errorOf(list.add(2))).toMatch(/^PARKED/)
+      expect(await errorOf(list.add(2))).toMatch(/^SUSPENDED/)
       await cluster.clock.sleep(7_500)
       expect(await list.add(2)).toBe(2)
     }))
@@ -65,7 +65,7 @@ describe('an entity is parked', () => {
       await hosts[0]!.restart({
         runs: [entity('list', { groups: 4, initial: () => ({}), events: {} }, { commands: {} })],
       })
-      expect(await errorOf(list.look('items'))).toMatch(/^PARKED: .*has no event "added".*run a version that can/)
+      expect(await errorOf(list.look('items'))).toMatch(/^SUSPENDED: .*has no event "added".*run a version that can/)
       await hosts[0]!.restart({ runs: [List] })
       expect(await list.add(3)).toBe(3)
     }))

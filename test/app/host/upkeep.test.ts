@@ -7,7 +7,7 @@ import { List, listKind, scenario, upTo } from './fixtures.js'
 /** The commits that deleted a wake row without writing another. */
 async function wakeDeletions(db: Holdfast): Promise<Commit[]> {
   const commits: Commit[] = []
-  for await (const { value } of db.scan<Commit | null>({ namespace: 'tuple', includeInternal: true })) {
+  for await (const { value } of db.scan<Commit | null>({ keyType: 'tuple', includeInternal: true })) {
     if (value?.wake === null && 'at' in value) commits.push(value)
   }
   return commits

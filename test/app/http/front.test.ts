@@ -182,12 +182,12 @@ describe('commands and views over HTTP', () => {
     const { url } = await frontOf({ fail: (code: ErrorCode) => Promise.reject(new HoldfastError(code, '')) })
     const fail = (code: ErrorCode) => ask('POST /a/b/fail', { url, body: `["${code}"]` })
     expect(await fail('OUTCOME_UNKNOWN')).toMatchObject({ status: 504, json: { mayHaveBeenApplied: true } })
-    expect(await fail('DEADLINE')).toMatchObject({ status: 503, json: { mayHaveBeenApplied: false } })
+    expect(await fail('DEADLINE_EXCEEDED')).toMatchObject({ status: 503, json: { mayHaveBeenApplied: false } })
   })
 
   it('listens only on a free address of loopback, until the app is closed', async () => {
     const at = (http: string) => open(cluster.db, { app: 'front', http })
-    await expect(at('0.0.0.0:0')).rejects.toMatchObject({ code: 'NOT_PERMITTED' })
+    await expect(at('0.0.0.0:0')).rejects.toMatchObject({ code: 'PERMISSION_DENIED' })
     await expect(at(new URL(app.url!).host)).rejects.toThrow('EADDRINUSE')
     const gateway = await at('127.0.0.1:0')
     const stream = await send('GET /box/a/value', { url: gateway.url, headers: STREAM })

@@ -106,7 +106,7 @@ describe('a run', () => {
       await hosts[0]!.restart()
       expect([await now.result(), await later.result()]).toEqual([1, 3])
       expect((await later.graph()).updatedAt).toBeGreaterThanOrEqual(at)
-      expect(await errorOf(never.result({ timeout: 100 }))).toMatch(/^DEADLINE.*holdfast run waits\//)
+      expect(await errorOf(never.result({ timeout: 100 }))).toMatch(/^DEADLINE_EXCEEDED.*holdfast run waits\//)
       expect(await errorOf(never.result({ timeout: Number.POSITIVE_INFINITY }))).toMatch(/^SKIPPED/)
       expect(await errorOf(never.signal('n', 4))).toMatch(/^FINISHED.*n = 4 comes too late/)
     }))
@@ -201,7 +201,7 @@ describe('many runs', () => {
   it('that are short write one row per step, and one for the index', () =>
     scenario({ runs }, async ({ app, cluster }) => {
       const changes = cluster.db
-        .changes({ start: [['$app', 'test', 'chain', 0]], end: [['$app', 'test', 'chain', 2]] })
+        .watch({ start: [['$app', 'test', 'chain', 0]], end: [['$app', 'test', 'chain', 2]] })
         [Symbol.asyncIterator]()
       await changes.next()
       await (await app.start(chain, 1)).result()

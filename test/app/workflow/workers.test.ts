@@ -79,7 +79,7 @@ describe('a task', () => {
       const run = await app.start(naps, { ms: 1_500 })
       await cluster.clock.sleep(2_000)
       expect(await errorOf(run.result())).toMatch(/^STUCK.*did not end within 1000 ms/)
-      expect(calls[0]!.context.signal.reason.code).toBe('DEADLINE')
+      expect(calls[0]!.context.signal.reason.code).toBe('DEADLINE_EXCEEDED')
       const late = (await run.history()).at(-1)!
       expect(late).toMatchObject({ type: 'discarded', error: 'the result came after the time-out' })
       await run.complete('nap', late.value)

@@ -73,7 +73,7 @@ class Hears implements Command {
   run(world: World, clock: LogClock): void {
     const wallMs = EPOCH_MS + world.monotonicMs + this.#offMs
     world.others.set(this.#node, wallMs - world.monotonicMs)
-    clock.heard({ node: this.#node as NodeId, wallMs, monotonicMs: world.monotonicMs })
+    clock.observe({ node: this.#node as NodeId, wallMs, monotonicMs: world.monotonicMs })
   }
   toString = () => `node ${this.#node} is heard, off by ${this.#offMs}`
 }
@@ -82,8 +82,8 @@ class Forgets implements Command {
   check = () => true
   run(world: World, clock: LogClock): void {
     world.others.clear()
-    clock.needMajorityOf(2)
-    clock.distrustAll()
+    clock.requireMajorityOf(2)
+    clock.invalidateReadings()
   }
   toString = () => 'everybody is forgotten'
 }

@@ -15,8 +15,8 @@ const at = (monotonicMs: number, offMs = 0) => ({ monotonicMs, wallMs: START + m
 
 function clockThatHeard(offsetsMs: { b?: number; c?: number }): LogClock {
   const clock = new LogClock(limits)
-  if (offsetsMs.b !== undefined) clock.heard({ node: b, ...at(0, offsetsMs.b) })
-  if (offsetsMs.c !== undefined) clock.heard({ node: c, ...at(0, offsetsMs.c) })
+  if (offsetsMs.b !== undefined) clock.observe({ node: b, ...at(0, offsetsMs.b) })
+  if (offsetsMs.c !== undefined) clock.observe({ node: c, ...at(0, offsetsMs.c) })
   return clock
 }
 
@@ -53,7 +53,7 @@ describe('log time', () => {
   test('is corrected forward when a third clock shows that it started a day behind', () => {
     const clock = clockThatHeard({ b: -DAY })
     expect(clock.logTimeMs(at(0))).toBe(START - DAY)
-    clock.heard({ node: c, ...at(50) })
+    clock.observe({ node: c, ...at(50) })
     expect(clock.logTimeMs(at(50))).toBe(START + 50)
   })
 
@@ -76,18 +76,18 @@ describe('log time', () => {
 
   test('ignores the clocks of nodes that are gone, unless too few are left', () => {
     const clock = new LogClock(limits)
-    clock.needMajorityOf(3)
-    for (const node of [11, 12, 13]) clock.heard({ node: node as NodeId, ...at(0, -DAY) })
+    clock.requireMajorityOf(3)
+    for (const node of [11, 12, 13]) clock.observe({ node: node as NodeId, ...at(0, -DAY) })
     const later = 2 * HOUR
-    for (const node of [b, c]) clock.heard({ node, ...at(later) })
+    for (const node of [b, c]) clock.observe({ node, ...at(later) })
     expect(clock.differenceMs(at(later))).toBe(0)
     // A node that can't be reached for a while, for instance because of a broken link, still counts.
-    for (const node of [11, 12, 13]) clock.heard({ node: node as NodeId, ...at(later, -DAY) })
+    for (const node of [11, 12, 13]) clock.observe({ node: node as NodeId, ...at(later, -DAY) })
     expect(clock.differenceMs(at(later + 60_000))).toBe(DAY)
 
     const two = new LogClock(limits)
-    two.needMajorityOf(3)
-    for (const node of [b, c]) two.heard({ node, ...at(0, HOUR) })
+    two.requireMajorityOf(3)
+    for (const node of [b, c]) two.observe({ node, ...at(0, HOUR) })
     expect(two.differenceMs(at(later))).toBe(-HOUR)
   })
 
@@ -96,7 +96,7 @@ describe('log time', () => {
     let before = 0
     for (let step = 0; step < 500; step += 1) {
       const off = ((step * 7_919) % 2_001) - 1_000
-      clock.heard({ node: step % 2 === 0 ? b : c, ...at(step, off * HOUR) })
+      clock.observe({ node: step % 2 === 0 ? b : c, ...at(step, off * HOUR) })
       const now = clock.logTimeMs(at(step, -off * HOUR))
       expect(now).toBeGreaterThanOrEqual(before)
       before = now
@@ -111,11 +111,11 @@ describe('log time', () => {
 
   test('is known with the clocks of a majority, until they are outdated', () => {
     const clock = clockThatHeard({ b: HOUR })
-    clock.needMajorityOf(5)
+    clock.requireMajorityOf(5)
     expect(clock.isKnown).toBe(false)
-    clock.heard({ node: c, ...at(0, HOUR) })
+    clock.observe({ node: c, ...at(0, HOUR) })
     expect(clock.isKnown).toBe(true)
-    clock.distrustAll()
+    clock.invalidateReadings()
     expect(clock.isKnown).toBe(false)
     expect(clock.logTimeMs(at(0))).toBe(START)
   })
@@ -137,15 +137,15 @@ describe('the highest version accepted from clients', () => {
   test("includes all versions of this node's log time, even after all clocks went back", () => {
     const clock = clockThatHeard({ b: 0, c: 0 })
     clock.logTimeMs(at(0))
-    clock.heard({ node: b, ...at(0, -HOUR) })
-    clock.heard({ node: c, ...at(0, -HOUR) })
+    clock.observe({ node: b, ...at(0, -HOUR) })
+    clock.observe({ node: c, ...at(0, -HOUR) })
     expect(doorMs(clock, at(1_000))).toBe(START + 900 + limits.versionAheadMsMax)
   })
 
   test('can be read without starting log time', () => {
     const clock = new LogClock(limits)
     clock.versionMax(at(0, HOUR))
-    clock.heard({ node: b, ...at(0) })
+    clock.observe({ node: b, ...at(0) })
     expect(clock.logTimeMs(at(0, HOUR))).toBe(START)
   })
 })

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest'
 import { limits } from '../../../src/common/base/limits.js'
-import { Overload } from '../../../src/common/base/overload.js'
+import { OverloadDetector } from '../../../src/common/base/overload.js'
 
 function ticking() {
   let nowMs = 0
   const counted = { seconds: 0 }
-  const overload = new Overload({ monotonicMs: () => nowMs }, limits, { count: (_, by) => (counted.seconds += by) })
+  const overload = new OverloadDetector({ monotonicMs: () => nowMs }, limits, { count: (_, by) => (counted.seconds += by) })
   /** Returns for how many of these seconds background work gave way. */
   const pass = (seconds: number, lateMs: number): number => {
     const stepMs = limits.tickMs + lateMs

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest'
 import type { Span } from '../../../src/common/base/descriptor.js'
 import type { Generation, Key, RangeId } from '../../../src/common/base/ids.js'
 import { isNewer, type Placed, RangeMap } from '../../../src/common/range/range-map.js'
-import { compareEnds, contains, intersection, isValid, merged, overlaps } from '../../../src/common/range/span.js'
+import { compareEnds, contains, intersection, isValid, mergeSpans, overlaps } from '../../../src/common/range/span.js'
 
 const key = (n: number) => String.fromCharCode(n) as Key
 const KEYS = 12
@@ -116,7 +116,7 @@ describe('range map', () => {
 test('merged spans have the same keys, in order, and do not touch each other', () => {
   fc.assert(
     fc.property(fc.array(spans, { maxLength: 5 }), (all) => {
-      const result = merged(all)
+      const result = mergeSpans(all)
       expect(result.flatMap(keysOf)).toEqual([...new Set(all.flatMap(keysOf))].sort((a, b) => a - b))
       for (const [at, { start }] of result.slice(1).entries()) expect(compareEnds(result[at]!.end, start)).toBe(-1)
     }),

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
-import type { Loss } from '../../../src/common/base/recovery.js'
+import type { PossibleLoss } from '../../../src/common/base/recovery.js'
 import { covers, worstOf } from '../../../src/common/range/recovery/losses.js'
 
-const loss = (start: string, end: string | null, after: number) => ({ span: { start, end }, after }) as Loss
+const loss = (start: string, end: string | null, after: number) => ({ span: { start, end }, after }) as PossibleLoss
 
 it('the worst of two lists of losses has the lower version for each key', () => {
   const known = [loss('a', 'e', 5), loss('g', null, 5)]

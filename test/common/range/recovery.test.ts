@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import type { Span } from '../../../src/common/base/descriptor.js'
 import type { Key, Version } from '../../../src/common/base/ids.js'
 import { DATA_SPAN, META_SPAN } from '../../../src/common/base/keyspace.js'
-import { knownOf, type NodeSurvey, type RecoveryRecord, type ReplicaSurvey } from '../../../src/common/base/recovery.js'
+import { knownLostNodes, type NodeInventory, type RecoveryRecord, type ReplicaInventory } from '../../../src/common/base/recovery.js'
 import { contains } from '../../../src/common/base/span.js'
 import { parseRecord } from '../../../src/common/protocol/recover.js'
 import { planRecovery } from '../../../src/common/range/recovery/plan.js'
@@ -26,7 +26,7 @@ const usual = {
 }
 
 /** Its id is that of its node. */
-function on(node: number, changes: Partial<typeof usual> = {}): ReplicaSurvey {
+function on(node: number, changes: Partial<typeof usual> = {}): ReplicaInventory {
   const { range, span, generation, voters, term, index, unapplied, state, serves } = { ...usual, ...changes }
   const replicas = voters[0]!.map((id) => ({ replica: id, node: id, role: 'voter' }))
   const descriptor = { range, span, generation, epoch: 0, replicas, nextReplica: 9 }
@@ -37,11 +37,11 @@ function on(node: number, changes: Partial<typeof usual> = {}): ReplicaSurvey {
     last: { index, term },
     isLogDamaged: false,
   }
-  return { replica: node, descriptor, voters, state, serves, clock: 7, ...log } as unknown as ReplicaSurvey
+  return { replica: node, descriptor, voters, state, serves, clock: 7, ...log } as unknown as ReplicaInventory
 }
 
 /** The meta range is healthy. */
-function planOf(...replicas: readonly ReplicaSurvey[]) {
+function planOf(...replicas: readonly ReplicaInventory[]) {
   const all = [on(1, { range: 1, span: META_SPAN, voters: [[1]], serves: true }), ...replicas]
   const highest = { node: 5, range: 9, generation: 9, metaReplica: 1 }
   const surveys = [1, 2, 3].map((node) => ({
@@ -50,12 +50,12 @@ function planOf(...replicas: readonly ReplicaSurvey[]) {
     highest,
     peers: [],
   }))
-  const plan = planRecovery(surveys as unknown as NodeSurvey[])
+  const plan = planRecovery(surveys as unknown as NodeInventory[])
   return { ...plan, brief: plan.steps.map(({ node, step }) => `${step.kind} ${step.source?.range} on ${node}`) }
 }
 
 it('unknown node ids are given up only with the meta range, in a record of the usual form', () => {
-  const surveys = [{ node: 1, highest: { node: 1 }, peers: [], records: [] }] as unknown as NodeSurvey[]
+  const surveys = [{ node: 1, highest: { node: 1 }, peers: [], records: [] }] as unknown as NodeInventory[]
   const recordFor = (lost: Span) =>
     recordOf(surveys, { nowMs: 1, lost: [], losses: [{ span: lost, after: 0 as Version }] })
   expect(recordFor(DATA_SPAN).lost).toEqual([])
@@ -66,13 +66,13 @@ it('each recovery gives up further node ids, reports none of them, and counts on
   const records: RecoveryRecord[] = []
   const surveys = () => {
     const peers = (records.at(-1)?.lost ?? [{ node: 2 }, { node: 3 }]).map(({ node }) => ({ node, rejoins: [] }))
-    return [{ node: 1, replicas: [], highest: { node: 3 }, peers, records }] as unknown as NodeSurvey[]
+    return [{ node: 1, replicas: [], highest: { node: 3 }, peers, records }] as unknown as NodeInventory[]
   }
   for (const next of [13, 22]) {
     const record = recordOf(surveys(), { nowMs: 1, lost: [], losses: planRecovery(surveys()).losses })
     records.push(record)
     expect(record.lost).toHaveLength(next - 2)
-    expect(knownOf(record.lost)).toEqual([2, 3])
+    expect(knownLostNodes(record.lost)).toEqual([2, 3])
     expect(planRecovery(surveys()).next.node).toBe(next)
   }
 })

@@ -66,7 +66,7 @@ export class Stage extends Bench {
     await serving(this.root, { nodes: this.nodes.length, ranges: 2 })
     const roles = Object.entries({ ...users, app: ['host:app'] }).map(([name, rights]) => ({ name, rights }))
     const all = roles.map(({ name }) => ({ name, roles: [name], hash: null, stamp: name }))
-    await this.root.access.load(Buffer.from(JSON.stringify({ users: all, roles })))
+    await this.root.auth.load(Buffer.from(JSON.stringify({ users: all, roles })))
   }
 
   get endpoints(): string[] {
@@ -81,7 +81,7 @@ export class Stage extends Bench {
     const db = await connect({
       endpoints: this.endpoints,
       certs: this.certs(holder),
-      deadlineMs: DEADLINE_MS,
+      timeout: DEADLINE_MS,
       ...options,
     })
     this.atEnd(() => db.close())

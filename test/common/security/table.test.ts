@@ -163,7 +163,7 @@ function hostRows(): Row[] {
 function codeOfHttp({ status, body }: { status: number | undefined; body: string }): string {
   if (status === 401) return 'UNAUTHENTICATED'
   // The console tells the outcome of a form on the next page.
-  return status === 403 ? 'NOT_PERMITTED' : (/(NOT_PERMITTED|UNAVAILABLE): /.exec(body)?.[1] ?? 'OK')
+  return status === 403 ? 'PERMISSION_DENIED' : (/(PERMISSION_DENIED|UNAVAILABLE): /.exec(body)?.[1] ?? 'OK')
 }
 
 function httpRows(): Row[] {
@@ -196,7 +196,7 @@ function consoleRows(): Row[] {
   const tokens = new Map<string, string>()
   const visit = async (holder: string, method: string, path: string): Promise<string> => {
     if (holder !== 'client' && !tokens.has(holder))
-      tokens.set(holder, (await (await stage.as(holder)).access.login()).token)
+      tokens.set(holder, (await (await stage.as(holder)).auth.login()).token)
     const headers = holder === 'client' ? {} : { authorization: `Bearer ${tokens.get(holder)}` }
     const answer = await stage.https('client', consoleUrl + path, { method, headers })
     return answer.location === undefined ? codeOfHttp(answer) : visit(holder, 'GET', answer.location)
@@ -214,7 +214,7 @@ function consoleRows(): Row[] {
 
 const WORDS: Readonly<Record<string, string>> = {
   UNAUTHENTICATED: 'unknown',
-  NOT_PERMITTED: 'denied',
+  PERMISSION_DENIED: 'denied',
   [HUNG_UP]: 'hung up',
 }
 

@@ -109,8 +109,8 @@ describe('random bytes, half handshakes, expired and foreign certificates', () =
   })
 
   it('and replayed tokens get nothing on any port, and leave no memory behind', async () => {
-    const { token } = await (await stage.as('user-gone')).access.login()
-    await stage.root.access.deleteUser('gone')
+    const { token } = await (await stage.as('user-gone')).auth.login()
+    await stage.root.auth.deleteUser('gone')
     const [all, dialer] = [await intruders(), await stage.dialer('client', { token })]
     const round = async () => {
       await Promise.all(Object.values(ports).flatMap((address) => all.map((intrude) => intrude(address))))
@@ -152,7 +152,7 @@ it('certificates, and then the authority, are replaced without a restart or a fa
   const ann = await stage.as('user-ann')
   let [added, isOver] = [0, false]
   const load = (async () => {
-    while (!isOver) expect(await ann.add('n')).toBe(++added)
+    while (!isOver) expect(await ann.increment('n')).toBe(++added)
   })()
   const shows = async (folder: string) => {
     const { fingerprint } = new X509Certificate(await readFile(join(folder, 'node-all/tls.crt')))

@@ -29,7 +29,7 @@ it(
     const load = (async () => {
       while (!isOver) {
         const boxes = BOXES.map(async (id) => (await caller.app.entity(Box, id).add())[0])
-        const counts = await Promise.all([caller.db.add('n', 1, { deadlineMs: DEADLINE_MS }), ...boxes])
+        const counts = await Promise.all([caller.db.increment('n', 1, { timeout: DEADLINE_MS }), ...boxes])
         expect(new Set(counts)).toEqual(new Set([++rounds]))
       }
     })()

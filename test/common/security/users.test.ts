@@ -22,11 +22,11 @@ it.concurrent('a secret and its tokens hold at nodes, hosts and fronts, until it
     exit: 0,
   })
   const login = { user: 'eve', secret: SECRET }
-  await expect(stage.as('client', { ...login, secret: `${SECRET}!` })).rejects.toMatchObject(UNKNOWN)
+  await expect(stage.as('client', { ...login, password: `${SECRET}!` })).rejects.toMatchObject(UNKNOWN)
   const eve = await stage.as('client', login)
   expect(await (await stage.open(eve)).entity(Box, 'eve').add()).toEqual([1, null])
-  const { token } = await eve.access.login()
-  const forHosts = { token: (await eve.access.login({ app: 'app' })).token }
+  const { token } = await eve.auth.login()
+  const forHosts = { token: (await eve.auth.login({ app: 'app' })).token }
   await expect(stage.as('client', forHosts)).rejects.toThrow('valid only at the hosts of app')
   const byToken = await stage.as('client', { token })
   const post = (as: Parameters<typeof authorizationOf>[0]) =>
@@ -38,9 +38,9 @@ it.concurrent('a secret and its tokens hold at nodes, hosts and fronts, until it
     [2, 'eve'],
     [3, 'eve'],
   ])
-  expect(Buffer.from(await stage.root.access.dump()).toString()).toMatch(/"hash":"scrypt-15-8-1\$/)
+  expect(Buffer.from(await stage.root.auth.dump()).toString()).toMatch(/"hash":"scrypt-15-8-1\$/)
 
-  await stage.root.access.putUser('eve', { secret: `another ${SECRET}` })
+  await stage.root.auth.putUser('eve', { password: `another ${SECRET}` })
   for (const db of [eve, byToken]) await expect(db.get('a')).rejects.toMatchObject(UNKNOWN)
   for (const as of [login, { token }, forHosts]) expect((await post(as)).status).toBe(401)
 })
@@ -52,11 +52,11 @@ it.concurrent('watchers that are open get nothing that is written after their ri
     for await (const each of all) seen.push(each)
   }
   const box = (await stage.open(cay)).entity(Box, 'cay')
-  const watchers = Promise.allSettled([collect(cay.changes({ prefix: 'cay' })), collect(box.watch({ view: ['n'] }))])
+  const watchers = Promise.allSettled([collect(cay.watch({ prefix: 'cay' })), collect(box.watch({ view: ['n'] }))])
   await eventually(() => seen.length >= 2)
-  await stage.root.access.putRole('cay', ['call:app/box'])
+  await stage.root.auth.putRole('cay', ['call:app/box'])
   await Promise.all([stage.root.put('cay', 1), host.entity(Box, 'cay').add()])
-  const denied = { reason: { code: 'NOT_PERMITTED' } }
+  const denied = { reason: { code: 'PERMISSION_DENIED' } }
   expect(await watchers).toMatchObject([denied, denied])
   expect(JSON.stringify(seen)).not.toContain('"value":1')
 })

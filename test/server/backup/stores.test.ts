@@ -53,13 +53,13 @@ it('a wrong location is named, and is not taken for an empty one', async () => {
     await expect(openStore(location)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
   const store = await opened('s3://no-such-bucket')
   await expect(store.list('layers', '')).rejects.toThrow("s3://no-such-bucket can't be used: NoSuchBucket")
-  await expect(store.read('layers', 'a')).rejects.toMatchObject({ code: 'NOT_PERMITTED' })
+  await expect(store.read('layers', 'a')).rejects.toMatchObject({ code: 'PERMISSION_DENIED' })
 })
 
 if (real === undefined) {
   it('a refusal by S3 is final at first, and an outage once a write has worked', async () => {
     const store = await opened('s3://backups/refusals')
-    await expect(store.read('parts', 'denied')).rejects.toMatchObject({ code: 'NOT_PERMITTED' })
+    await expect(store.read('parts', 'denied')).rejects.toMatchObject({ code: 'PERMISSION_DENIED' })
     await store.write('parts', 'a', new Uint8Array(1))
     await expect(store.read('parts', 'denied')).rejects.toMatchObject({ code: 'UNAVAILABLE' })
   })

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import type { Descriptor, NodeInfo } from '../../../src/common/base/descriptor.js'
 import { errorCodes } from '../../../src/common/base/errors.js'
-import type { BootId, ClusterId, Key, SessionId, Version } from '../../../src/common/base/ids.js'
+import type { IncarnationId, ClusterId, Key, SessionId, Version } from '../../../src/common/base/ids.js'
 import type { Bookkeeping, Lineage } from '../../../src/store/kv/types.js'
 import { codecs } from '../../../src/common/protocol/codecs.js'
 import type { Condition, FailedCondition } from '../../../src/common/protocol/conditions.js'
@@ -74,25 +74,25 @@ const write: fc.Arbitrary<Write> = fc.oneof(
   record({ kind: fc.constant('delete' as const), key: binary }),
   record({ kind: fc.constant('add' as const), key: binary, by: fc.maxSafeInteger(), codec }),
 )
-const intent = fc.constantFrom('active', 'draining', 'leaving', 'left')
+const intent = fc.constantFrom('active', 'draining', 'decommissioning', 'decommissioned')
 const ordered = {
   range: branded<never>(id),
-  kind: fc.constantFrom('move', 'lead', 'split'),
+  kind: fc.constantFrom('move', 'transfer', 'split'),
   to: sometimes(branded<never>(id)),
   rule: fc.constantFrom('dead', 'spread', 'bytes'),
 }
 const few = <T>(item: fc.Arbitrary<T>) => fc.array(item, { maxLength: 2 })
-const orders = few(record({ ...ordered, from: sometimes(id), bytes: count, why: fc.string() }))
+const orders = few(record({ ...ordered, from: sometimes(id), bytes: count, reason: fc.string() }))
 const placementReport = record({
-  arranger: id,
+  allocator: id,
   settings: record({ replicas: id, deadAfterMs: count, paused: fc.boolean() }),
-  settled: fc.boolean(),
+  balanced: fc.boolean(),
   nodes: few(
     record({
       id,
       health: fc.constantFrom('up', 'dead'),
-      intent,
-      domains: few(fc.string()),
+      membership: intent,
+      locality: few(fc.string()),
       replicas: count,
       bytes: count,
       leaders: count,
@@ -100,10 +100,10 @@ const placementReport = record({
       busyPercent: count,
     }),
   ),
-  open: orders,
-  done: orders,
+  running: orders,
+  completed: orders,
   planned: orders,
-  problems: few(record({ range: id, why: fc.string() })),
+  problems: few(record({ range: id, reason: fc.string() })),
 })
 
 const common = {
@@ -162,7 +162,7 @@ export const request: fc.Arbitrary<Request> = fc.oneof(
     replicas: sometimes(count),
     deadAfterMs: sometimes(count),
     paused: sometimes(fc.boolean()),
-    noWayBack: sometimes(fc.boolean()),
+    finalizeUpgrade: sometimes(fc.boolean()),
     node: sometimes(record({ id, intent })),
   }),
   record({ kind: fc.constant('transfer' as const), ...common, to: branded<never>(count) }),
@@ -236,7 +236,7 @@ export const reply: fc.Arbitrary<Reply> = fc.oneof(
   record({ ...head, kind: fc.constant('error' as const), error }),
 )
 
-export const BOOT = 77 as BootId
+export const BOOT = 77 as IncarnationId
 const envelope = {
   range: branded<never>(id),
   from: branded<never>(id),

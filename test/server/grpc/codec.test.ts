@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { NEW_ACCEPTOR } from '../../../src/common/base/acceptor.js'
+import { INITIAL_ACCEPTOR_STATE } from '../../../src/common/base/acceptor.js'
 import type { Generation, RangeId, Version } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import { decodeClientFrame, encodeCancelled, encodePing, encodeRequests } from '../../../src/common/protocol/client-frames.js'
@@ -170,7 +170,7 @@ describe('the hand-written encoder agrees with the .proto', () => {
         expect(decodePromise(through(service, 'Promise', 'request', encodePromise(asked)))).toEqual(asked)
         const given = { ballot, document: birth }
         expect(decodeAccept(through(service, 'Accept', 'request', encodeAccept(given)))).toEqual(given)
-        for (const acceptor of [NEW_ACCEPTOR, { promised: ballot, accepted: isBorn ? given : null }]) {
+        for (const acceptor of [INITIAL_ACCEPTOR_STATE, { promised: ballot, accepted: isBorn ? given : null }]) {
           expect(decodeAcceptorState(through(service, 'Promise', 'response', encodeAcceptorState(acceptor)))).toEqual(
             acceptor,
           )

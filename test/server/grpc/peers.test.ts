@@ -1,8 +1,8 @@
 import net from 'node:net'
 import { afterEach, describe, expect, test, vi } from 'vitest'
-import type { BirthDocument } from '../../../src/common/base/acceptor.js'
+import type { BootstrapConfig } from '../../../src/common/base/acceptor.js'
 import { HoldfastError } from '../../../src/common/base/errors.js'
-import type { BootId, ClusterId, NodeId } from '../../../src/common/base/ids.js'
+import type { IncarnationId, ClusterId, NodeId } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import type { Clock } from '../../../src/common/base/ports.js'
 import type { PeerFrame, PeerMessage } from '../../../src/store/replicas/ports.js'
@@ -32,9 +32,9 @@ function identity(node: number, port: number, over: Partial<PeerIdentity> = {}):
   return {
     cluster: CLUSTER,
     node: node as NodeId,
-    boot: (node * 1_000) as BootId,
+    boot: (node * 1_000) as IncarnationId,
     info,
-    history: { boots: [(node * 1_000) as BootId], batches: [1], rejoins: [] },
+    history: { boots: [(node * 1_000) as IncarnationId], batches: [1], rejoins: [] },
     rangeVersion: 1,
     ...over,
   }
@@ -104,10 +104,10 @@ function dialler(own: PeerIdentity, over: DiallerOptions = {}) {
 
 const TWO = 2 as NodeId
 const later = {
-  boot: 1_001 as BootId,
-  history: { boots: [1_000 as BootId, 1_001 as BootId], batches: [1, 2], rejoins: [] },
+  boot: 1_001 as IncarnationId,
+  history: { boots: [1_000 as IncarnationId, 1_001 as IncarnationId], batches: [1, 2], rejoins: [] },
 }
-const envelope = { range: 1 as never, from: 1 as never, to: 2 as never, boot: 1_000 as BootId, term: 3 as never }
+const envelope = { range: 1 as never, from: 1 as never, to: 2 as never, boot: 1_000 as IncarnationId, term: 3 as never }
 
 function heartbeat(round: number): PeerMessage {
   return { type: 'heartbeat', ...envelope, commit: 1 as never, allPersisted: 0 as never, round, rests: false }
@@ -465,10 +465,10 @@ describe('calls between nodes without a session', () => {
       nodes: [info],
       others: [],
       founders: [],
-      boot: 1 as BootId,
+      boot: 1 as IncarnationId,
     }
     const joins: unknown[] = []
-    const births: BirthDocument[] = []
+    const births: BootstrapConfig[] = []
     const answers: JoinAnswer[] = [{ kind: 'notInitialised' }, { kind: 'redirect', peerAddress: 'b:1' }]
     const node = await listen(2, 0, {
       identify: () => found,
@@ -506,7 +506,7 @@ describe('calls between nodes without a session', () => {
     const node = await listen(2, 0, { join: () => new Promise(() => {}) })
     const request = { token: 't', clientAddress: 'a:1', peerAddress: 'a:2', pid: 7 }
     const call = callJoin(`127.0.0.1:${node.port}`, request, { deadlineMs: 50 })
-    await expect(call).rejects.toMatchObject({ code: 'DEADLINE' })
+    await expect(call).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED' })
   })
 })
 
@@ -523,7 +523,7 @@ describe('the boot ids of a node', () => {
         return admitted
       },
     })
-    const history = { boots: [3 as BootId, 1_000 as BootId], batches: [1, 40], rejoins: [8 as BootId] }
+    const history = { boots: [3 as IncarnationId, 1_000 as IncarnationId], batches: [1, 40], rejoins: [8 as IncarnationId] }
     const { peers } = dialler(identity(1, 9, { history }))
     peers.setPeer(identity(2, node.port).info)
     while (claims.length === 0) await new Promise((resolve) => setImmediate(resolve))
@@ -559,14 +559,14 @@ describe('the boot ids of a node', () => {
   })
 
   test('a node that is shut out is informed, and both sides log the reason', async () => {
-    const why = new HoldfastError('NOT_PERMITTED', 'node 1 was seen here before')
+    const why = new HoldfastError('PERMISSION_DENIED', 'node 1 was seen here before')
     const node = await listen(2, 0, { admit: () => Promise.reject(why) })
     const told = new Mailbox<HoldfastError>()
     const { peers, lines } = dialler(identity(1, 9), { onRejected: (error) => told.put(error) })
     peers.setPeer(identity(2, node.port).info)
     const [error] = await told.count(1)
     expect(error).toMatchObject({
-      code: 'NOT_PERMITTED',
+      code: 'PERMISSION_DENIED',
       message: `127.0.0.1:${node.port}: node 1 was seen here before`,
     })
     await lines.find((line) => line.includes('node 1 was seen here before'))
@@ -586,7 +586,7 @@ describe('the boot ids of a node', () => {
 
   test('a history that does not end with the current boot id is malformed', async () => {
     const node = await listen(2)
-    const { peers, lines } = dialler(identity(1, 9, { history: { boots: [5 as BootId], batches: [1], rejoins: [] } }))
+    const { peers, lines } = dialler(identity(1, 9, { history: { boots: [5 as IncarnationId], batches: [1], rejoins: [] } }))
     peers.setPeer(identity(2, node.port).info)
     await lines.find((line) => line.includes("a node's history does not end with its boot"))
   })

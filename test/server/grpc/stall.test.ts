@@ -18,7 +18,7 @@ test('a process that was blocked past the deadlines of its calls gets the answer
   const [address] = (await once(node, 'message')) as [string]
   const clock = new HandClock()
   const parts = { limits, connector: new GrpcConnector(), random: realRandom, newSessionId }
-  const core = new ClientCore({ ...parts, endpoints: [address], clock, defaultDeadlineMs: DEADLINE_MS })
+  const core = new ClientCore({ ...parts, endpoints: [address], clock, defaultTimeoutMs: DEADLINE_MS })
   const put = (name: Key) => ({ kind: 'put', key: name, codec: 'bytes', value: new Uint8Array(0) }) as const
   const calls = Array.from({ length: CALLS }, (_, at) =>
     core.write({ conditions: [], writes: [put(key(`${at}`))], returnCurrent: false }),

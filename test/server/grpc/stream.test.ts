@@ -195,7 +195,7 @@ describe('a bad request is refused with the field and the value, and the stream 
     [
       'system key',
       put(1, Buffer.from('v'), '\x00\x00\x00\x01k' as never),
-      'NOT_PERMITTED',
+      'PERMISSION_DENIED',
       'keyspace 1 is reserved for internal use, expected 16 or above',
     ],
     ['too many operations', batch(1_001, 1), 'TOO_LARGE', 'a batch has 1001 operations, expected at most 1000'],

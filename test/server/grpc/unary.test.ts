@@ -156,7 +156,7 @@ describe('a client generated from the .proto', () => {
     const deadlines: number[] = []
     const { address } = await start({
       get: async (_, call) => {
-        deadlines.push(call.deadlineMs)
+        deadlines.push(call.timeout)
         return null
       },
     })
@@ -165,8 +165,8 @@ describe('a client generated from the .proto', () => {
     expect(
       (await call('Get', { key: Buffer.from('k') }, { deadline: Date.now() + 60_000 })).reply.entry ?? null,
     ).toBeNull()
-    expect(deadlines[0]).toBe(limits.defaultDeadlineMs)
-    expect(deadlines[1]).toBeGreaterThan(limits.defaultDeadlineMs)
+    expect(deadlines[0]).toBe(limits.defaultTimeoutMs)
+    expect(deadlines[1]).toBeGreaterThan(limits.defaultTimeoutMs)
     expect(deadlines[1]).toBeLessThanOrEqual(60_000)
   })
 

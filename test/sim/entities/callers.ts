@@ -31,7 +31,7 @@ interface Asked {
 }
 
 const DEADLINES_MS = [300, 2_000, 8_000, 8_000]
-const ILL = ['UNAVAILABLE', 'DEADLINE', 'OVERLOADED', 'OUTCOME_UNKNOWN', 'TOO_LARGE']
+const ILL = ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'OVERLOADED', 'OUTCOME_UNKNOWN', 'TOO_LARGE']
 
 /** Whether the faults and limits of a run explain an error. */
 export function isExpected(error: unknown): error is HoldfastError {
@@ -158,7 +158,7 @@ export class Callers {
     const answer = this.#handle(app, call).with({ idempotencyKey })[name]!(token, ...args)
     this.#calls.push({ call, asked: this.#ask(app, answer) })
     answer.catch(({ code }) => {
-      if (code === 'PARKED' && isRunning(app)) this.#ask(app, app.unpark(call.kind, call.id))
+      if (code === 'SUSPENDED' && isRunning(app)) this.#ask(app, app.unpark(call.kind, call.id))
     })
   }
 

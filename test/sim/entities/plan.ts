@@ -64,9 +64,9 @@ const ACTIONS = 90
 /** The store has seeds of its own; with room in its caches a run is faster. */
 const ROOMY = {
   latestCacheBytes: 256 * 1024,
-  overlayBytesMax: 256 * 1024,
+  writeBufferBytesMax: 256 * 1024,
   tailBytesMax: 256 * 1024,
-  coldReadsOpenMax: 64,
+  coldReadsInFlightMax: 64,
 }
 
 export function drawEntityPlan(seed: number): EntityPlan {
@@ -105,6 +105,6 @@ function drawStore(random: SeededRandom, untilMs: number): FaultPlan {
   const faults = plan.faults.filter(({ kind }) => kind !== 'split' && (nodes > 1 || kind !== 'clock'))
   const quality = random.chance(0.3) ? plan.quality : { ...calmLink, jitterMs: random.pick([0.2, 5, 15]) }
   // The checks at the end scan all rows, for longer than a second.
-  const { historyHeldMsMax: _, ...limits } = plan.limits ?? {}
+  const { historyPinMsMax: _, ...limits } = plan.limits ?? {}
   return { ...plan, faults, quality, limits, ...(random.chance(0.8) ? { limits: ROOMY, rare: {} } : {}) }
 }

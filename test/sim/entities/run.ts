@@ -12,6 +12,6 @@ await runSuite({
     'replicas on nodes that joined',
     ...['faults of nodes', 'splits', 'joins', 'leaves', 'deploys', 'takeovers', 'checks for leaks'],
     ...['replies', 'refusals', 'timers', 'messages', 'updates', 'patches', 'commits trimmed'],
-    ...['COMMAND_FAILED', 'OUTCOME_UNKNOWN', 'OVERLOADED', 'PARKED', 'TOO_LARGE', 'BELOW_FLOOR'],
+    ...['COMMAND_FAILED', 'OUTCOME_UNKNOWN', 'OVERLOADED', 'SUSPENDED', 'TOO_LARGE', 'COMPACTED'],
   ],
 })

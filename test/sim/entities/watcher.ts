@@ -49,7 +49,7 @@ export class Watcher {
         await this.#read(handle.watch({ ...what, as: this.#as, from: this.#from, signal } as never))
       } catch (error) {
         if (!isExpected(error)) throw error
-        if (error.code === 'BELOW_FLOOR') this.#floors.push(this.#from!)
+        if (error.code === 'COMPACTED') this.#floors.push(this.#from!)
         this.#world.count(error.code)
       }
       await this.#world.sleep(this.#random.between(50, 500))

@@ -71,7 +71,7 @@ export class Disaster {
     const kept = await this.#check(db, held)
 
     for (const id of this.#survivors) this.#reboot(id)
-    await cluster.run(() => db.cluster.split('5 afterwards', { deadlineMs: 30_000 }))
+    await cluster.run(() => db.cluster.split('5 afterwards', { timeout: 30_000 }))
     assert.deepEqual(await this.#read(db), kept, 'a power cut after the recovery changes nothing')
     await this.#bringBack(lost)
     const isGrown = () =>
@@ -89,7 +89,7 @@ export class Disaster {
       const key = `${this.#random.below(1_000)}/${this.#versions.size}`
       this.#versions.set(key, null)
       const added = await db
-        .batch([{ add: key, by: 1 }], { deadlineMs: this.#random.pick([500, 20_000]) })
+        .batch([{ increment: key, by: 1 }], { timeout: this.#random.pick([500, 20_000]) })
         .catch(() => null)
       this.#versions.set(key, added?.version ?? null)
       await this.#sleep(this.#pauseMs ?? 0)
@@ -109,10 +109,10 @@ export class Disaster {
     const replicas = () => cluster.nodes.flatMap(({ store }) => [...(store?.replicas ?? [])])
     await cluster.runFor(random.below(1_500))
     const { id, place } = random.pick(cluster.nodes)
-    const trouble = random.pick(['down', 'cut off', 'wiped', 'catching up', 'splitting', 'leaving'])
+    const trouble = random.pick(['down', 'cut off', 'wiped', 'catching up', 'splitting', 'decommissioning'])
     if (trouble === 'wiped') cluster.wipe(id)
     else if (trouble === 'cut off') for (const other of cluster.nodes) cluster.network.block(place, other.place)
-    else if (trouble === 'leaving')
+    else if (trouble === 'decommissioning')
       await cluster.run(() =>
         cluster
           .client()
@@ -120,11 +120,11 @@ export class Disaster {
           .catch(() => null),
       )
     else if (trouble !== 'splitting') cluster.crash(id)
-    if (trouble !== 'leaving') await cluster.runFor(random.below(2_500))
+    if (trouble !== 'decommissioning') await cluster.runFor(random.below(2_500))
     if (trouble === 'wiped' || trouble === 'catching up') cluster.restart(id)
     const isJoint = () => replicas().some(({ raft }) => raft.configuration.outgoing.length > 0)
     const count = replicas().length
-    if (trouble === 'wiped' || trouble === 'leaving') await cluster.runWhile(() => !isJoint(), 5_000)
+    if (trouble === 'wiped' || trouble === 'decommissioning') await cluster.runWhile(() => !isJoint(), 5_000)
     if (trouble === 'splitting') await cluster.runWhile(() => replicas().length === count, 1_500)
     await cluster.runFor(trouble === 'catching up' ? random.below(500) : random.pick([0, 0, 3, 30]))
     if (isJoint()) this.met.add('a joint change')
@@ -226,7 +226,7 @@ export class Disaster {
   #read(db: Holdfast): Promise<readonly unknown[]> {
     return this.#cluster.run(async () => {
       const found = new Map<unknown, unknown>()
-      for await (const { key, value } of db.scan({ deadlineMs: 30_000 })) found.set(key, value)
+      for await (const { key, value } of db.scan({ timeout: 30_000 })) found.set(key, value)
       return [...this.#versions.keys()].map((key) => found.get(key))
     })
   }

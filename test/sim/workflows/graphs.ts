@@ -180,6 +180,6 @@ export class Graphs {
 
 /** Throws unless the error is one that faults or bad timing explain. */
 export function expectPassing(error: unknown): void {
-  const codes = 'OUTCOME_UNKNOWN UNAVAILABLE DEADLINE OVERLOADED INVALID_STATE FINISHED EXPIRED ALREADY_SIGNALED TOO_MANY_REPLAYS'
+  const codes = 'OUTCOME_UNKNOWN UNAVAILABLE DEADLINE_EXCEEDED OVERLOADED INVALID_STATE FINISHED EXPIRED ALREADY_SIGNALED TOO_MANY_REPLAYS'
   if (!codes.split(' ').includes((error as Refused).code)) throw error
 }

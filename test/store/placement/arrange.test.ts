@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { Generation, NodeId, RangeId } from '../../../src/common/base/ids.js'
-import { describeOrder, isRepair } from '../../../src/common/base/placement.js'
+import { describeOperation, isRepair } from '../../../src/common/base/placement.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
 import { arrange, BOUNDS, carriedOut, settle } from '../../../src/store/placement/arrange.js'
 import { problemsOf, refusalOf } from '../../../src/store/placement/explain.js'
@@ -52,8 +52,8 @@ function pictureOf(
 const mostly = <const T>(usual: T, ...others: T[]) => fc.constantFrom(...many(4 * others.length, usual), ...others)
 const anyNode = fc.record({
   domains: fc.tuple(fc.constantFrom('zone=a', 'zone=b', 'zone=c'), fc.constantFrom('host=1', 'host=2')),
-  health: mostly('up', 'young', 'quiet', 'dead'),
-  intent: mostly('active', 'draining', 'leaving'),
+  health: mostly('up', 'joining', 'suspect', 'dead'),
+  intent: mostly('active', 'draining', 'decommissioning'),
   capacityBytes: mostly<number | null>(null, 300 * MiB, 900 * MiB),
   isFull: mostly(false, false, true),
   busyPercent: fc.constantFrom(10, 90),
@@ -138,7 +138,7 @@ describe('arrange', () => {
     fc.assert(property, times(100, 17))
   })
 
-  const planned = (picture: Picture) => settle(picture).orders.map((order) => `${order.rule}: ${describeOrder(order)}`)
+  const planned = (picture: Picture) => settle(picture).orders.map((order) => `${order.rule}: ${describeOperation(order)}`)
 
   it('fills two new nodes, moves no replica twice, and ignores sizes that differ a little', () => {
     const { orders, end } = settle(pictureOf(many(5, {}), many(64, { isLeadHeld: true })))
@@ -159,21 +159,21 @@ describe('arrange', () => {
   it('keeps a learner while a voter is quiet, and lets it replace that one once it is dead', () => {
     const withThird = (health: NodePicture['health']) =>
       arrange(pictureOf([{}, {}, { health }, {}, {}], [{ learners: ids(5) }])).map(({ from, to }) => [from, to])
-    expect([withThird('quiet'), withThird('dead')]).toEqual([[], [[3, 5]]])
-    const onLeaving = pictureOf([{}, {}, { health: 'quiet' }, { intent: 'leaving' }], [{ learners: ids(4) }])
+    expect([withThird('suspect'), withThird('dead')]).toEqual([[], [[3, 5]]])
+    const onLeaving = pictureOf([{}, {}, { health: 'suspect' }, { intent: 'decommissioning' }], [{ learners: ids(4) }])
     expect(planned(onLeaving)).toEqual(['unfinished: drop a learner'])
   })
 
-  it.each(['active', 'leaving'] as const)('replaces one copy of a dead, %s node beside other moves', (intent) => {
+  it.each(['active', 'decommissioning'] as const)('replaces one copy of a dead, %s node beside other moves', (intent) => {
     const ranges = many(10, { voters: ids(1, 2, 4) })
-    const open = arrange(pictureOf([{}, {}, { health: 'quiet' }, {}, {}], ranges)).filter(({ kind }) => kind === 'move')
+    const open = arrange(pictureOf([{}, {}, { health: 'suspect' }, {}, {}], ranges)).filter(({ kind }) => kind === 'move')
     expect(open.map(({ to }) => to)).toEqual([5, 5])
     const later = pictureOf([{}, {}, { health: 'dead', intent }, {}, {}], [...ranges, {}, {}])
     expect(arrange({ ...later, open }).filter(({ kind }) => kind === 'move')).toMatchObject([{ from: 3, to: 5 }])
   })
 
   it('lets no node leave that a range needs for the copies it has yet to get', () => {
-    expect(refusalOf(pictureOf(many(3, {}), [{ voters: ids(1, 2) }]), 1 as NodeId, 'leaving')).toMatch('is to have 3')
+    expect(refusalOf(pictureOf(many(3, {}), [{ voters: ids(1, 2) }]), 1 as NodeId, 'decommissioning')).toMatch('is to have 3')
   })
 
   it('spreads over zones before hosts', () => {
@@ -189,7 +189,7 @@ describe('arrange', () => {
       )
     expect(planned(disks(99, 74, 99, 86))).toEqual(['room: move the replica from node 2 to node 4'])
     expect([...planned(disks(99, 76, 99, 86)), ...planned(disks(99, 74, 99, 85))]).toEqual([])
-    expect(refusalOf(disks(99, 99, 99, 85), 1 as NodeId, 'leaving')).toContain('node 4 has no room')
+    expect(refusalOf(disks(99, 99, 99, 85), 1 as NodeId, 'decommissioning')).toContain('node 4 has no room')
   })
 
   it('moves leads by load only from a busy node to another host, and splits what is too heavy', () => {
@@ -202,7 +202,7 @@ describe('arrange', () => {
 })
 
 it('a problem tells voters that are missing from those that do not answer', () => {
-  const whyOf = (voters: NodeId[]) => problemsOf(pictureOf([{}, {}, { health: 'quiet' }], [{ voters }]))[0]!.why
+  const whyOf = (voters: NodeId[]) => problemsOf(pictureOf([{}, {}, { health: 'suspect' }], [{ voters }]))[0]!.why
   expect(whyOf(ids(1))).toBe('it has 1 voter, and is to have 3')
   expect(whyOf(ids(1, 2, 3))).toMatch(/^2 of 3 voters answer/)
 })
@@ -212,7 +212,7 @@ it.each([
   { bytes: 0, ageMs: 601_000, open: 0 },
   { bytes: 63 * MiB, ageMs: 601_000, open: 1 },
 ])('a move that began before its range was measured has the time that its size needs: %j', ({ bytes, ageMs, open }) => {
-  const picture = pictureOf([{}, {}, { intent: 'leaving' }, {}], [{ bytes: null }])
+  const picture = pictureOf([{}, {}, { intent: 'decommissioning' }, {}], [{ bytes: null }])
   const before = {
     range: picture.ranges[0]!,
     generation: 1 as Generation,

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import type { BootId } from '../../../src/common/base/ids.js'
+import type { IncarnationId } from '../../../src/common/base/ids.js'
 import type { Role } from '../../../src/store/raft/types.js'
 import { times } from '../../support/property.js'
 import { Cluster } from './cluster.js'
@@ -408,7 +408,7 @@ function whatHelps(role: Role, inTerm: number, from: number): Said {
 
 function preCandidateInContact(): Replica {
   const raft = new Replica({ configuration: three, term: 4 })
-  raft.liveness.bootOf = (id) => (id === 2 ? (2 as BootId) : null)
+  raft.liveness.bootOf = (id) => (id === 2 ? (2 as IncarnationId) : null)
   raft.loseLeader()
   raft.said()
   return raft

@@ -1,4 +1,4 @@
-import type { BootId, LogIndex, RangeId, ReplicaId, Version } from '../../../src/common/base/ids.js'
+import type { IncarnationId, LogIndex, RangeId, ReplicaId, Version } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import type { Random } from '../../../src/common/base/ports.js'
 import { Raft } from '../../../src/store/raft/raft.js'
@@ -103,7 +103,7 @@ export class Node {
   start(start: InitialState['start'] = { kind: 'follow' }, grown = false): Raft {
     this.boot += 1
     let isGrowing = grown
-    const identity = { range: RANGE, replica: this.id, boot: (this.id * 1000 + this.boot) as BootId }
+    const identity = { range: RANGE, replica: this.id, boot: (this.id * 1000 + this.boot) as IncarnationId }
     const initial = { ...this.disk.initial(), start, votesKnown: this.votesKnown }
     this.raft = new Raft({ ...testConfig, ...this.#config, ...identity }, initial, this.disk, {
       random: { next: () => (isGrowing ? 0.999 : this.#random.next()) },

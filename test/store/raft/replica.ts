@@ -1,4 +1,4 @@
-import type { BootId, LogIndex, Term, Version } from '../../../src/common/base/ids.js'
+import type { IncarnationId, LogIndex, Term, Version } from '../../../src/common/base/ids.js'
 import type { Configuration, Entry, InitialState, Message } from '../../../src/store/raft/types.js'
 import { replica } from './configuration.js'
 import { Node, type NodeConfig, RANGE, seededRandom } from './node.js'
@@ -107,7 +107,7 @@ export class Replica extends Node {
 
   #envelope(said: Omit<Said, 'boot'>, boot: number | undefined): Message {
     const answers = said.type === 'appendRejected' || said.type === 'heartbeatReply' ? { needsSnapshot: false } : {}
-    return { range: RANGE, to: this.id, boot: (boot ?? said.from) as BootId, ...answers, ...said } as Message
+    return { range: RANGE, to: this.id, boot: (boot ?? said.from) as IncarnationId, ...answers, ...said } as Message
   }
 }
 

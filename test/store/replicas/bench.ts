@@ -1,9 +1,9 @@
 import type { Descriptor, NodeInfo, Span } from '../../../src/common/base/descriptor.js'
-import type { BootId, ClusterId, Generation, NodeId, RangeId, ReplicaId } from '../../../src/common/base/ids.js'
+import type { IncarnationId, ClusterId, Generation, NodeId, RangeId, ReplicaId } from '../../../src/common/base/ids.js'
 import { META_RANGE } from '../../../src/common/base/ids.js'
 import { DATA_SPAN, META_SPAN } from '../../../src/common/base/keyspace.js'
 import { type Limits, type LimitValues, limits } from '../../../src/common/base/limits.js'
-import { Overload } from '../../../src/common/base/overload.js'
+import { OverloadDetector } from '../../../src/common/base/overload.js'
 import { type Clock, silentLogger, silentMetrics } from '../../../src/common/base/ports.js'
 import type { AppliedEntry } from '../../../src/store/kv/types.js'
 import type { Request } from '../../../src/common/protocol/requests.js'
@@ -73,7 +73,7 @@ class Gate {
   }
 }
 
-export const BOOT = 77 as BootId
+export const BOOT = 77 as IncarnationId
 
 /**
  * One store with simulated clock and disk. Both the log and the state database can be made to hang, and everything that
@@ -179,7 +179,7 @@ export class Bench {
     const { clock, fatal } = process
     const opened = await openWal({
       files: this.#files,
-      limits: { ...limits, logSegmentBytes: 512 * 1024 },
+      limits: { ...limits, walSegmentBytes: 512 * 1024 },
       clock,
       fatal,
       logger: silentLogger,
@@ -212,7 +212,7 @@ export class Bench {
       limits: own,
       cluster: '0'.repeat(32) as ClusterId,
       self: this.#options.router ? infoOf(this.#birth.nodes.length + 1) : this.#birth.nodes[0]!,
-      incarnation: this.#random.id() as BootId,
+      incarnation: this.#random.id() as IncarnationId,
       bootstrap: this.#birth,
       roster: {
         ...{ peers: [], hasKnownPeers: false, records: [], durableRecords: [] },
@@ -225,7 +225,7 @@ export class Bench {
       transport: { send: (to, messages) => this.#send(to, messages) },
       clock: { ...process.clock, defer: (action) => process.clock.defer(() => this.#runTurn(action)) },
       busyMs: () => 0,
-      overload: new Overload(process.clock, own, silentMetrics),
+      overload: new OverloadDetector(process.clock, own, silentMetrics),
       random: this.#random.fork('store'),
       logger: silentLogger,
       fatal: (reason, cause) => {

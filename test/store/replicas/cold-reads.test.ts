@@ -74,9 +74,9 @@ describe('reads that need the disk', () => {
       if (i % 3 === 0) cold.scan(PAGE, () => answered.push(i))
       else fetch(cold, lookups(1), () => answered.push(i))
     }
-    expect(disk.open).toBe(limits.coldReadsOpenMax)
+    expect(disk.open).toBe(limits.coldReadsInFlightMax)
     disk.run()
-    expect(disk.most).toBe(limits.coldReadsOpenMax)
+    expect(disk.most).toBe(limits.coldReadsInFlightMax)
     expect(answered).toEqual(Array.from({ length: 500 }, (_, i) => i))
     expect(disk.open).toBe(0)
   })
@@ -94,7 +94,7 @@ describe('reads that need the disk', () => {
     disk.run()
     expect(ended).toEqual(['one', 'many'])
     expect(found.map((each) => each?.version)).toEqual(Array.from({ length: 1_000 }, (_, i) => i + 1))
-    expect(disk.most).toBeLessThanOrEqual(limits.coldReadsOpenMax)
+    expect(disk.most).toBeLessThanOrEqual(limits.coldReadsInFlightMax)
   })
 
   it('end when the reply is full or nobody waits for it, without reading the rest', () => {

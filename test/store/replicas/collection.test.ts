@@ -9,7 +9,7 @@ import { k, v } from './requests.js'
 
 const range = 2 as RangeId
 /** Every sweep reads all keys. */
-const limits = { ...usual, collectPassKeysMax: 0 }
+const limits = { ...usual, gcPassKeysMax: 0 }
 
 describe('collection', () => {
   type State = ConstructorParameters<typeof GarbageCollector>[0]['state']

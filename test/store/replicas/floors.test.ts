@@ -106,7 +106,7 @@ describe('the collection floor', () => {
   })
 
   it('waits for a reader for at most a day, and not at all if the disk is full', () => {
-    const day = limits.historyHeldMsMax / MINUTE_MS
+    const day = limits.historyPinMsMax / MINUTE_MS
     const scene = new Scene()
     scene.minute = 100
     for (let minute = 100; minute < 100 + 1.2 * day; minute += 10) {
@@ -151,7 +151,7 @@ describe('the collection floor', () => {
 })
 
 describe('the session floor', () => {
-  const small: Partial<LimitValues> = { sessionKeptMs: 10_000, historyKeptMs: 10_000, readHeldMs: 1_000 }
+  const small: Partial<LimitValues> = { sessionRetentionMs: 10_000, historyRetentionMs: 10_000, readPinMs: 1_000 }
 
   async function journalOf(bench: Bench): Promise<readonly JournalRecord[]> {
     let found: readonly JournalRecord[] | null = null

@@ -15,7 +15,7 @@ it('a range whose entry waits for LevelDB continues, although other ranges fill 
   const conditional = write([], { conditions: [{ kind: 'absent', key: k('a') }] })
   bench.submit(client, conditional)
   await bench.runFor(5)
-  const overlay = vi.spyOn(bench.state, 'writeBufferBytes', 'get').mockReturnValue(limits.overlayBytesMax + 1)
+  const overlay = vi.spyOn(bench.state, 'writeBufferBytes', 'get').mockReturnValue(limits.writeBufferBytesMax + 1)
   await bench.runFor(3_000)
   expect(client.said(conditional)).toBe('nothing')
   expect(bench.failures).toEqual([])
@@ -30,7 +30,7 @@ it('a range whose entry waits for LevelDB continues, although other ranges fill 
 
 it('a range applies no further entry, not even in the same turn, once one has filled the overlay', async () => {
   const bench = await Bench.open({ nodes: 3 })
-  const bytes = () => (bench.replica(DATA).applied > 0 ? limits.overlayBytesMax + 1 : 0)
+  const bytes = () => (bench.replica(DATA).applied > 0 ? limits.writeBufferBytesMax + 1 : 0)
   const overlay = vi.spyOn(bench.state, 'writeBufferBytes', 'get').mockImplementation(bytes)
   bench.receive(2, append(2, 1, [entry(1), entry(2), entry(3)], { commit: 3 }))
   await bench.runFor(100)

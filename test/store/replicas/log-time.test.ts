@@ -10,7 +10,7 @@ const DAY_MS = 86_400_000
 describe('log time where two clocks are known, and one is a day ahead', () => {
   it('follows the other one, and so does the limit for advancing a log for readers', () => {
     const time = new LogTime({ wallMs: () => NOW_MS, monotonicMs: () => 5_000 }, limits)
-    time.needMajorityOf(3)
+    time.requireMajorityOf(3)
     time.observePeerClock(2 as NodeId, { wallMs: NOW_MS + DAY_MS, monotonicMs: 5_000 })
     time.read()
     expect(versionMs(time.now)).toBe(NOW_MS)
@@ -23,7 +23,7 @@ it('log time is uncertain after a suspension until other clocks are heard again'
   let wallMs = NOW_MS
   let monotonicMs = 5_000
   const time = new LogTime({ wallMs: () => wallMs, monotonicMs: () => monotonicMs }, limits)
-  time.needMajorityOf(3)
+  time.requireMajorityOf(3)
   time.observePeerClock(2 as NodeId, { wallMs, monotonicMs: 5_000 })
   time.read()
   wallMs += 60_000

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import type { BootId, RangeId } from '../../../src/common/base/ids.js'
+import type { IncarnationId, RangeId } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
 import type { Lineage } from '../../../src/store/kv/types.js'
@@ -43,7 +43,7 @@ it('replicas that wait for their repair are not compared with all others again a
   let compared = 0
   const mending = { requiresSnapshot: () => ++compared < 0 }
   const parts = { limits, mending, replicas: new Map(replicas.map((each) => [each.range, each])) }
-  const rest = { boot: 1 as BootId, monotonicMs: () => 0, logger: silentLogger }
+  const rest = { boot: 1 as IncarnationId, monotonicMs: () => 0, logger: silentLogger }
   const repair = new StateRepair({ ...parts, ...rest } as unknown as StateRepairDeps)
   for (const replica of replicas) repair.watch(replica)
   repair.poll()

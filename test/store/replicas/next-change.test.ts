@@ -155,11 +155,11 @@ describe('the next step of a move', () => {
     ['bytes', [1, 2, 4], [1, 2, 3, 4], true],
     ['bytes', [1, 2, 4], [1, 2, 3], false],
     ['bytes', [1, 2, 4], [1, 3, 4], false],
-    ['leaving', [1, 2, 4], [1, 3, 4], true],
+    ['decommissioning', [1, 2, 4], [1, 3, 4], true],
     ['dead', [1, 2, 4], [1, 2, 4], true],
     ['dead', [1, 2, 4], [1, 2, 3, 4], false],
     ['dead', [1, 2, 4], [1, 4], false],
-    ['copies', [1, 2], [1, 3], false],
+    ['replication', [1, 2], [1, 3], false],
   ] as const)('for %s to %j, while %j answer, changes the voters: %s', (rule, voters, live, isJoined) => {
     const isResponsive = (id: number) => live.some((each) => each === id)
     const view = {

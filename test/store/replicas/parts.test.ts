@@ -190,7 +190,7 @@ describe('the pool of range ids', () => {
     for (let i = 0; i < 999; i++) expect(take(1_000)).toBe(true)
     expect(take()).toBe(false)
     ids.tick(50)
-    expect(got).toEqual(['DEADLINE'])
+    expect(got).toEqual(['DEADLINE_EXCEEDED'])
     expect(take()).toBe(true)
     ids.rejectAll(failure('UNAVAILABLE', ''))
     expect(got).toHaveLength(1_001)

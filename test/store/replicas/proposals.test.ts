@@ -82,10 +82,10 @@ describe('an entry', () => {
     expect(asked.versions.at(-1)).toBe(9_000)
   })
 
-  it('omits expired commands, which are refused as DEADLINE and free their room', () => {
+  it('omits expired commands, which are refused as DEADLINE_EXCEEDED and free their room', () => {
     const { proposals, asked } = offered(1, { expiresAt: 1_000, bytes: limits.rangeProposalBytesMax })
     expect(proposals.takeEntry(NOW)).toBeNull()
-    expect(asked.codes).toEqual(['DEADLINE'])
+    expect(asked.codes).toEqual(['DEADLINE_EXCEEDED'])
     expect(asked.versions).toEqual([])
     expect(proposals.offer(asked.proposal({ bytes: limits.rangeProposalBytesMax }))).toBe(true)
   })

@@ -77,7 +77,7 @@ describe('a read that waits for the disk', () => {
     const { ask, answered, raiseFloor } = reading()
     ask(page(v(20)))
     raiseFloor(v(21))
-    expect(answered()).toEqual(['BELOW_FLOOR'])
+    expect(answered()).toEqual(['COMPACTED'])
     // The client did not choose the version for these, so it may repeat them at a newer one.
     for (const request of [page(null), key]) ask(request)
     raiseFloor(v(51))
@@ -107,7 +107,7 @@ describe('a read that waits for the disk', () => {
   it('is refused immediately below the floor', () => {
     const { ask, answered } = reading()
     ask(page(v(9)))
-    expect(answered()).toEqual(['BELOW_FLOOR'])
+    expect(answered()).toEqual(['COMPACTED'])
   })
 })
 

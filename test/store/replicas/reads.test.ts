@@ -149,7 +149,7 @@ describe('a read', () => {
     expect(client.said(read)).toBe('NOT_LEADER')
   })
 
-  it('whose deadline passed is refused as DEADLINE', async () => {
+  it('whose deadline passed is refused as DEADLINE_EXCEEDED', async () => {
     const { bench, followers, client } = await leading()
     followers.deafTo.add('heartbeat')
     const read = get(['a'], { deadlineMs: 50 })
@@ -157,7 +157,7 @@ describe('a read', () => {
     await bench.runFor(60)
     followers.deafTo.delete('heartbeat')
     await bench.runWhile(() => client.said(read) === 'nothing')
-    expect(client.said(read)).toBe('DEADLINE')
+    expect(client.said(read)).toBe('DEADLINE_EXCEEDED')
   })
 
   it('at a version that the range has not reached is refused', async () => {

@@ -198,14 +198,14 @@ describe('forgotten requests', () => {
     const first = put('a', '1', { origin: origin('writer', 1) })
     await bench.ask(client, first)
     const firstSent = client.version(first)
-    const slackMs = limits.sessionKeptMs / 10
-    await bench.runFor(limits.sessionKeptMs)
+    const slackMs = limits.sessionRetentionMs / 10
+    await bench.runFor(limits.sessionRetentionMs)
     expect(replica.machine.sessions.floor).toBe(0)
     await bench.runFor(slackMs + 15_000)
     const { floor, size } = replica.machine.sessions
     expect(size).toBe(0)
     expect(floor).toBeGreaterThan(client.version(first))
-    expect(floor).toBeLessThanOrEqual(bench.store.now - limits.sessionKeptMs * VERSION_TICKS_PER_MS)
+    expect(floor).toBeLessThanOrEqual(bench.store.now - limits.sessionRetentionMs * VERSION_TICKS_PER_MS)
 
     const stale = put('a', 'stale', { origin: origin('writer', 2, { firstSent }) })
     await bench.ask(client, stale)

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { Span } from '../../../src/common/base/descriptor.js'
-import type { BootId, LogIndex, NodeId, RangeId, ReplicaId, StorageId, Term } from '../../../src/common/base/ids.js'
+import type { IncarnationId, LogIndex, NodeId, RangeId, ReplicaId, StorageId, Term } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import { noBackoff } from '../../../src/common/base/overload.js'
 import { neverBuggify, silentLogger } from '../../../src/common/base/ports.js'
@@ -114,7 +114,7 @@ function sending({ bytesPerSecond = 1e9, boot = 0, progress = [] as object[], vo
   } as unknown as Replica
   const sender = new SnapshotSender({
     throttle: new SnapshotThrottle(limits, () => 0, noBackoff),
-    incarnation: boot as BootId,
+    incarnation: boot as IncarnationId,
     state: state as unknown as StateStore,
     encodeChunk: (chunk) => Uint8Array.from(Buffer.from(JSON.stringify(chunk.records.map(({ key }) => key)))),
     send: (_, message) => sent.push(message),
@@ -543,7 +543,7 @@ describe('a snapshot being received', () => {
     const { offer, allocated, chunk, written, pulls, pass, next, pace } = receiving()
     offer()
     allocated()
-    next.cost = 60 * limits.snapshotPacedBytesPerSecond
+    next.cost = 60 * limits.snapshotThrottledBytesPerSecond
     chunk(1)
     written()
     pass(999)
@@ -648,7 +648,7 @@ describe('a snapshot being received', () => {
     collected.allocated()
     expect([collected.dropped, collected.pulledWith()]).toEqual([[storage], NO_PROGRESS])
     const late = interrupted()
-    late.pass(limits.historyKeptMs)
+    late.pass(limits.historyRetentionMs)
     expect([late.dropped, late.receiver.isWaiting]).toEqual([[storage], false])
     const caughtUp = interrupted()
     Object.assign(caughtUp.replica, { hasState: true, clock: v(10) })

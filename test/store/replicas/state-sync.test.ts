@@ -41,7 +41,7 @@ function parts() {
     replicas: replicas as unknown as ReadonlyMap<RangeId, Replica>,
     wake: () => {},
     buggify: neverBuggify,
-    limits: { ...limits, logKeptForSlowBytes: 1_000, stateSyncEveryBytes: 1_000 },
+    limits: { ...limits, logRetainedForFollowersBytes: 1_000, stateSyncEveryBytes: 1_000 },
     pinned: () => null,
   })
   return { stateSync, replicas, written, synced: () => synced(), durable: () => durable() }

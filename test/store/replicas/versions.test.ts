@@ -17,7 +17,7 @@ async function versionsOf(cluster: SimCluster, rounds: number): Promise<number[]
     const leader = cluster.leaderOf(DATA)!
     for (let at = 0; at < 3; at++) versions.push((await cluster.run(() => db.put('a', `${round}/${at}`))).version)
     cluster.crash(leader)
-    versions.push((await cluster.run(() => db.put('a', `${round}/after`, { deadlineMs: 20_000 }))).version)
+    versions.push((await cluster.run(() => db.put('a', `${round}/after`, { timeout: 20_000 }))).version)
     cluster.restart(leader)
     await cluster.runFor(1_500)
   }
@@ -138,7 +138,7 @@ describe('versions', () => {
 })
 
 describe('the limit for versions from clients', () => {
-  it('refuses versions more than two seconds ahead as VERSION_TOO_FAR, in reads, writes and origins', async () => {
+  it('refuses versions more than two seconds ahead as CLOCK_SKEW, in reads, writes and origins', async () => {
     const bench = await Bench.open()
     const client = new Client()
     await bench.leads(DATA)
@@ -157,7 +157,7 @@ describe('the limit for versions from clients', () => {
     ]
     const taken = [get(['a'], { seen: inMs(-1_000) }), put('a', '1', { seen: inMs(-1_000) })]
     await bench.ask(client, ...refused, ...taken)
-    expect(refused.map((request) => client.said(request))).toEqual(refused.map(() => 'VERSION_TOO_FAR'))
+    expect(refused.map((request) => client.said(request))).toEqual(refused.map(() => 'CLOCK_SKEW'))
     expect(taken.map((request) => client.said(request))).toEqual(['rows', 'written'])
   })
 

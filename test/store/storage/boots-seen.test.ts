@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { BootId, NodeId } from '../../../src/common/base/ids.js'
+import type { IncarnationId, NodeId } from '../../../src/common/base/ids.js'
 import { type Logger, silentLogger } from '../../../src/common/base/ports.js'
 import { PeerIncarnations, type PeerClaim } from '../../../src/store/storage/peer-incarnations.js'
 import type { Files } from '../../../src/store/storage/files.js'
@@ -18,17 +18,17 @@ function claim(
   node = 2,
   batches = boots.map((boot) => boot * 10),
 ): PeerClaim {
-  const history = { boots: boots as BootId[], batches, rejoins: rejoins as BootId[] }
+  const history = { boots: boots as IncarnationId[], batches, rejoins: rejoins as IncarnationId[] }
   return { node: node as NodeId, boot: history.boots.at(-1)!, history }
 }
 
 const opened = (files: Files, logger: Logger = silentLogger, clock = new FakeClock()) =>
   PeerIncarnations.open(files, { clock, logger, writeEveryMs: 1_000 })
 const NODE = 2 as NodeId
-const BOOT = 8 as BootId
+const BOOT = 8 as IncarnationId
 /** The log of an old copy of the directory ends before what the node has reported. */
-const rolledBack = { code: 'NOT_PERMITTED', message: expect.stringContaining('with a log that reached batch') }
-const rejected = { code: 'NOT_PERMITTED', message: expect.stringContaining('node 2 was seen here in a start that') }
+const rolledBack = { code: 'PERMISSION_DENIED', message: expect.stringContaining('with a log that reached batch') }
+const rejected = { code: 'PERMISSION_DENIED', message: expect.stringContaining('node 2 was seen here in a start that') }
 
 describe('the known boots of other nodes', () => {
   it('a node whose history continues from its last known boot is accepted, even after starts unknown here', async () => {
@@ -99,7 +99,7 @@ describe('the known boots of other nodes', () => {
     const seen = await opened(memoryFiles())
     seen.onFrame({ node: NODE, boot: BOOT, batch: 70 })
     await seen.admit(claim([7, 8], [], 2, [1, 50]))
-    seen.onFrame({ node: NODE, boot: 7 as BootId, batch: 70 })
+    seen.onFrame({ node: NODE, boot: 7 as IncarnationId, batch: 70 })
     await seen.admit(claim([7, 8, 9], [], 2, [1, 50, 51]))
   })
 
@@ -184,9 +184,9 @@ describe('the known boots of other nodes', () => {
   describe('of two processes on copies of one directory', () => {
     const second = (rival: number | null, rejoins: readonly number[] = []): PeerClaim => ({
       ...claim([1, 2, 9], rejoins),
-      rival: rival as BootId | null,
+      rival: rival as IncarnationId | null,
     })
-    const speaks = (seen: PeerIncarnations) => seen.onFrame({ node: NODE, boot: 2 as BootId, batch: 20 })
+    const speaks = (seen: PeerIncarnations) => seen.onFrame({ node: NODE, boot: 2 as IncarnationId, batch: 20 })
 
     it.each([
       ['has its start in its history', [2], []],
@@ -196,14 +196,14 @@ describe('the known boots of other nodes', () => {
       const seen = await opened(memoryFiles(), silentLogger, clock)
       await seen.admit(claim([1, 2]))
       speaks(seen)
-      const other = { ...claim([1, ...boots, 9], rejoins), rival: 2 as BootId }
+      const other = { ...claim([1, ...boots, 9], rejoins), rival: 2 as IncarnationId }
       await expect(seen.admit(other)).rejects.toMatchObject({ code: 'UNAVAILABLE' })
       for (let ms = 0; ms < 10_500; ms += 250) {
         clock.advance(250)
         speaks(seen)
       }
       await expect(seen.admit(other)).rejects.toMatchObject({
-        code: 'NOT_PERMITTED',
+        code: 'PERMISSION_DENIED',
         message: expect.stringContaining('node 2 already runs in another process'),
       })
       // The first process was not replaced.

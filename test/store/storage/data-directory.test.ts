@@ -72,7 +72,7 @@ describe('a data directory', () => {
   it('is refused while a running process has the lock, even this one, with its id and what to do', async () => {
     const directory = await openDataDirectory(path)
     await expect(openDataDirectory(path)).rejects.toEqual(
-      refusal('NOT_PERMITTED', path, `in use by process ${process.pid}:`, 'stop that process'),
+      refusal('PERMISSION_DENIED', path, `in use by process ${process.pid}:`, 'stop that process'),
     )
     await directory.release()
     await (await openDataDirectory(path)).release()
@@ -82,7 +82,7 @@ describe('a data directory', () => {
     const directory = await openDataDirectory(path)
     await symlink(path, join(parent, 'link'))
     await expect(openDataDirectory(join(parent, 'link'))).rejects.toEqual(
-      refusal('NOT_PERMITTED', 'link', `in use by process ${process.pid}:`),
+      refusal('PERMISSION_DENIED', 'link', `in use by process ${process.pid}:`),
     )
     expect((await opener(path)).said).toMatch(new RegExp(`in use by process ${process.pid}:`))
     await directory.release()
@@ -115,7 +115,7 @@ describe('a data directory', () => {
     const holder = await opener(path)
     const own = await readFile(join(path, 'LOCK'), 'utf8')
     await expect(openDataDirectory(path)).rejects.toEqual(
-      refusal('NOT_PERMITTED', path, `in use by process ${own.split(' ')[0]}:`),
+      refusal('PERMISSION_DENIED', path, `in use by process ${own.split(' ')[0]}:`),
     )
     const stranger = own.replace(/\d+\n$/, '7\n')
     const here = own.replace(/^\d+/, `${process.pid}`)
@@ -123,7 +123,7 @@ describe('a data directory', () => {
       await writeFile(join(path, 'LOCK'), text)
       await expect(openDataDirectory(path)).rejects.toEqual(
         refusal(
-          'NOT_PERMITTED',
+          'PERMISSION_DENIED',
           'in use by a process in another container or on another machine',
           `process ${text.split(' ')[0]} there`,
         ),
@@ -131,10 +131,10 @@ describe('a data directory', () => {
     }
     for (const text of ['', 'x']) {
       await writeFile(join(path, 'LOCK'), text)
-      await expect(openDataDirectory(path)).rejects.toEqual(refusal('NOT_PERMITTED', 'in use by another process:'))
+      await expect(openDataDirectory(path)).rejects.toEqual(refusal('PERMISSION_DENIED', 'in use by another process:'))
     }
     await rm(join(path, 'LOCK'))
-    await expect(openDataDirectory(path)).rejects.toEqual(refusal('NOT_PERMITTED', 'in use by another process:'))
+    await expect(openDataDirectory(path)).rejects.toEqual(refusal('PERMISSION_DENIED', 'in use by another process:'))
     await writeFile(join(path, 'LOCK'), own)
     await holder.kill()
     const directory = await openDataDirectory(path)
@@ -169,9 +169,9 @@ describe('a data directory', () => {
     const holder = await opener(path)
     expect(holder.said).toBe('held')
     await damage()
-    await expect(openDataDirectory(path)).rejects.toEqual(refusal('NOT_PERMITTED', 'in use by process'))
+    await expect(openDataDirectory(path)).rejects.toEqual(refusal('PERMISSION_DENIED', 'in use by process'))
     for (const name of await readdir(lock)) if (name !== 'LOCK') await rm(join(lock, name))
-    await expect(openDataDirectory(path)).rejects.toEqual(refusal('NOT_PERMITTED', 'in use by process'))
+    await expect(openDataDirectory(path)).rejects.toEqual(refusal('PERMISSION_DENIED', 'in use by process'))
     await holder.kill()
     await damage()
     await (await openDataDirectory(path)).release()
@@ -182,7 +182,7 @@ describe('a data directory', () => {
   it("is refused if its lock can't be created, and can be locked when that is possible", async () => {
     await mkdir(path, { recursive: true })
     await writeFile(join(path, 'lock.db'), '')
-    await expect(openDataDirectory(path)).rejects.toEqual(refusal('NOT_PERMITTED', path, 'written or locked: EEXIST'))
+    await expect(openDataDirectory(path)).rejects.toEqual(refusal('PERMISSION_DENIED', path, 'written or locked: EEXIST'))
     await rm(join(path, 'lock.db'))
     await (await openDataDirectory(path)).release()
   })

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { BootId, ClusterId, Generation, Key, NodeId, RangeId, ReplicaId } from '../../../src/common/base/ids.js'
+import type { IncarnationId, ClusterId, Generation, Key, NodeId, RangeId, ReplicaId } from '../../../src/common/base/ids.js'
 import {
   incarnationHistoryOf,
   type NodeIdentity,
@@ -26,8 +26,8 @@ const somebody: NodeIdentity = {
   ...nobody,
   cluster: '0123456789abcdef0123456789abcdef' as ClusterId,
   node: 1 as NodeId,
-  incarnations: [{ counter: 1, id: 99 as BootId, batch: 1 }],
-  rejoins: [5 as BootId],
+  incarnations: [{ counter: 1, id: 99 as IncarnationId, batch: 1 }],
+  rejoins: [5 as IncarnationId],
   hasWal: true,
   bootstrap: {
     nodes,
@@ -56,7 +56,7 @@ describe('the identity of a node', () => {
     const files = memoryFiles()
     let identity: NodeIdentity = nobody
     for (const boot of [7, 3, Number.MAX_SAFE_INTEGER]) {
-      identity = withIncarnation(identity, { id: boot as BootId, batch: identity.incarnations.length * 10 + 1 })
+      identity = withIncarnation(identity, { id: boot as IncarnationId, batch: identity.incarnations.length * 10 + 1 })
       await writeIdentity(files, identity)
     }
     files.crash()
@@ -68,8 +68,8 @@ describe('the identity of a node', () => {
 
   it('after a rejoin does not recreate the initial replicas, and stays the same', () => {
     const left = { ...somebody, token: 'new', hasWal: false, bootstrap: { ...somebody.bootstrap, ranges: [] } }
-    expect(withRejoin(nobody, { token: 'new', mark: 6 as BootId })).toEqual({ ...nobody, token: 'new', rejoins: [6] })
-    expect(withRejoin(somebody, { token: 'new', mark: 6 as BootId })).toEqual({ ...left, rejoins: [5, 6] })
+    expect(withRejoin(nobody, { token: 'new', mark: 6 as IncarnationId })).toEqual({ ...nobody, token: 'new', rejoins: [6] })
+    expect(withRejoin(somebody, { token: 'new', mark: 6 as IncarnationId })).toEqual({ ...left, rejoins: [5, 6] })
   })
 
   it('is refused with any changed or missing byte, and the file is not changed', async () => {

@@ -5,7 +5,7 @@ import { FIRST, SECTOR_BYTES } from './log-images.js'
 import { append, contentsOf, entriesItem, entry, memoryFiles, nodeItem, openLog, withSegments } from './log-support.js'
 
 const SEGMENT_BYTES = 1024 * 1024
-const REACH_BYTES = withSegments(SEGMENT_BYTES).logReachBytes
+const REACH_BYTES = withSegments(SEGMENT_BYTES).walLookaheadBytes
 
 /** Counts the bytes read and written. */
 function counted(files: MemoryFiles) {

@@ -31,8 +31,8 @@ export const throwing: Fatal = (reason) => {
   throw new Error(`fatal: ${reason}`)
 }
 
-export function withSegments(logSegmentBytes: number, logReachBytes = 32 * 1024): Limits {
-  return { ...limits, logSegmentBytes, logReachBytes }
+export function withSegments(walSegmentBytes: number, walLookaheadBytes = 32 * 1024): Limits {
+  return { ...limits, walSegmentBytes, walLookaheadBytes }
 }
 
 export function openLog(

@@ -177,7 +177,7 @@ describe('collection', () => {
       // Small enough for the versions of one key to be read, and deleted, in several pieces.
       const small = fc.record({
         stateReadRowsMax: fc.constantFrom(1, 2, 3, 512),
-        collectPassRowsMax: fc.constantFrom(1, 4, 2_048),
+        gcPassRowsMax: fc.constantFrom(1, 4, 2_048),
       })
       fc.assert(
         fc.property(fc.nat(), small, fc.array(anyStep, { minLength: 10, maxLength: 60 }), (seed, own, steps) => {

@@ -1,4 +1,4 @@
-import { ConditionFailed, type Holdfast } from 'holdfast'
+import { ConditionFailedError, type Holdfast } from 'holdfast'
 
 export interface Cart {
   readonly items: Readonly<Record<string, number>>
@@ -19,15 +19,15 @@ export class Carts {
       const cart: Cart = { items: { ...items, [item]: (items[item] ?? 0) + count } }
       const condition = entry === undefined ? { ifAbsent: true as const } : { ifVersion: entry.version }
       try {
-        await this.#db.put(['cart', user], cart, { ...condition, deadlineMs: 60_000 })
+        await this.#db.put(['cart', user], cart, { ...condition, timeout: 60_000 })
         return
       } catch (error) {
-        if (!(error instanceof ConditionFailed)) throw error
+        if (!(error instanceof ConditionFailedError)) throw error
       }
     }
   }
 
   async items(user: string): Promise<Cart['items']> {
-    return (await this.#db.get<Cart>(['cart', user], { deadlineMs: 60_000 }))?.items ?? {}
+    return (await this.#db.get<Cart>(['cart', user], { timeout: 60_000 }))?.items ?? {}
   }
 }

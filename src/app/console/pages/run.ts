@@ -1,4 +1,4 @@
-import { wrongArgument } from '../../../common/base/arguments.js'
+import { invalidArgument } from '../../../common/base/arguments.js'
 import { valueToJson } from '../../../client/data/value-json.js'
 import { nameOf } from '../../entity/rows.js'
 import { isFinished } from '../../workflow/run.js'
@@ -91,13 +91,13 @@ export async function graphFile(visit: Visit): Promise<{ type: string; text: str
   if (as === 'SVG') return { type: 'image/svg+xml', text: await toSvg(graph) }
   if (as === 'Mermaid') return { type: 'text/plain', text: toMermaid(graph) }
   if (as === 'JSON') return { type: 'application/json', text: JSON.stringify(valueToJson(graph), null, 2) }
-  throw wrongArgument('as', as, 'JSON, Mermaid or SVG')
+  throw invalidArgument('as', as, 'JSON, Mermaid or SVG')
 }
 
 export async function repairRun(visit: Visit): Promise<string> {
   const { group, id } = await visit.entity('workflow')
   const what = visit.text('do')
-  if (!Object.hasOwn(repairs, what)) throw wrongArgument('do', what, Object.keys(repairs).join(', '))
+  if (!Object.hasOwn(repairs, what)) throw invalidArgument('do', what, Object.keys(repairs).join(', '))
   const data = visit.json('data')
   return visit.withApp((app) => repairs[what]!(app.getRun(group[1], id), visit.optional('name') ?? '', data))
 }

@@ -1,4 +1,4 @@
-import { wrongArgument } from '../../../common/base/arguments.js'
+import { invalidArgument } from '../../../common/base/arguments.js'
 import type { RunStatus } from '../../workflow/types.js'
 import { readHosts } from '../../host/inspect/lists.js'
 import { countRuns, RUN_STATUSES, readProblem, searchRuns } from '../../host/inspect/runs.js'
@@ -11,7 +11,7 @@ export async function runsPage(visit: Visit): Promise<Page> {
   const stored = await visit.kind('workflow')
   const { app, kind } = stored
   const is = visit.optional('is') as RunStatus | undefined
-  if (is !== undefined && !RUN_STATUSES.includes(is)) throw wrongArgument('is', is, RUN_STATUSES.join(', '))
+  if (is !== undefined && !RUN_STATUSES.includes(is)) throw invalidArgument('is', is, RUN_STATUSES.join(', '))
   const own = { app, kind, is, since: visit.optional('since'), until: visit.optional('until') }
   const afterMs = visit.number('afterMs')
   const after = afterMs === undefined ? undefined : { updatedAt: afterMs, id: visit.text('after') }

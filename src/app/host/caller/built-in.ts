@@ -1,5 +1,5 @@
 /** What the handles of runs and of consumers share. */
-import { wrongArgument } from '../../../common/base/arguments.js'
+import { invalidArgument } from '../../../common/base/arguments.js'
 import type { Holdfast } from '../../../client/types.js'
 import { type Definition, expectName, type KindType, OWN_CALLER } from '../../entity/definition.js'
 import type { KindRow } from '../../entity/rows.js'
@@ -18,7 +18,7 @@ export interface AppContext extends HandleContext {
 /** `of`: a definition, or its name. */
 export function kindOf(type: KindType, of: unknown): string {
   if ((of as Definition | null)?.type === type) return (of as Definition).kind
-  if (typeof of !== 'string') throw wrongArgument(`the ${type}`, of, `what ${type}() returns, or its name`)
+  if (typeof of !== 'string') throw invalidArgument(`the ${type}`, of, `what ${type}() returns, or its name`)
   expectName(`the name of the ${type}`, of)
   return of
 }
@@ -34,7 +34,7 @@ export async function storedKind(
   if (stored?.type === type) return { app: directory.app, kind, ...stored }
   const known = [...directory.kinds].filter(([, row]) => row.type === type).map(([name]) => name)
   const expected = `one that a host has had in open(db, { app: '${directory.app}', runs })`
-  throw wrongArgument(`the ${type}`, kind, `${expected}: ${known.join(', ') || 'there is none yet'}`)
+  throw invalidArgument(`the ${type}`, kind, `${expected}: ${known.join(', ') || 'there is none yet'}`)
 }
 
 export async function callBuiltIn(

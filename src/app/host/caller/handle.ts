@@ -1,4 +1,4 @@
-import { expectArgument, expectOptions, wrongArgument } from '../../../common/base/arguments.js'
+import { expectArgument, expectOptions, invalidArgument } from '../../../common/base/arguments.js'
 import { limits as storeLimits } from '../../../common/base/limits.js'
 import { expectCaller, expectId, RESERVED_NAMES } from '../../entity/definition.js'
 import { encode, encodeChecked } from '../../entity/values.js'
@@ -61,7 +61,7 @@ export class EntityHandle {
     const { deadlineMs = before.deadlineMs, consistency, idempotencyKey } = options
     expectDeadline(deadlineMs)
     if (consistency !== undefined && consistency !== 'stale' && consistency !== 'linearizable') {
-      throw wrongArgument('consistency', consistency, 'linearizable or stale')
+      throw invalidArgument('consistency', consistency, 'linearizable or stale')
     }
     const isStale = consistency === undefined ? before.isStale : consistency === 'stale'
     const key = idempotencyKey === undefined ? before.key : parseKey(idempotencyKey)
@@ -98,7 +98,7 @@ export class EntityHandle {
       const nowMs = context.nowMs()
       // Its host would put off the call, and with it all that this app makes to the entity.
       if (key !== null && key.since > nowMs + context.limits.sinceAheadMsMax) {
-        throw wrongArgument('the time of the idempotency key', key.since, `at most the cluster's, ${nowMs}`)
+        throw invalidArgument('the time of the idempotency key', key.since, `at most the cluster's, ${nowMs}`)
       }
       // No caller gets at the outcomes of another one.
       const id = key === null ? context.newCallId() : `${KEYED}${caller ?? ''}/${name}/${key.text}`
@@ -115,13 +115,13 @@ export class EntityHandle {
 }
 
 export function expectDeadline(deadlineMs: number): void {
-  if (deadlineMs > 0 && deadlineMs <= storeLimits.deadlineMsMax) return
-  throw wrongArgument('deadlineMs', deadlineMs, `above 0 and at most ${storeLimits.deadlineMsMax}`)
+  if (deadlineMs > 0 && deadlineMs <= storeLimits.timeoutMsMax) return
+  throw invalidArgument('deadlineMs', deadlineMs, `above 0 and at most ${storeLimits.timeoutMsMax}`)
 }
 
 function parseKey(text: string): HandleSettings['key'] {
   const since = /^[!-~]{1,128}@(\d{1,15})$/.exec(text)?.[1]
   if (since !== undefined) return { text, since: Number(since) }
   const expected = "up to 128 unique ASCII characters, @, and the cluster's time before the first try in milliseconds"
-  throw wrongArgument('the idempotency key', text, expected)
+  throw invalidArgument('the idempotency key', text, expected)
 }

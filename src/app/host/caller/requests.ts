@@ -1,5 +1,5 @@
 import { errorCatalogue, HoldfastError } from '../../../common/base/errors.js'
-import { Timed, TimerWheel } from '../../../common/base/wheel.js'
+import { WheelTimer, TimerWheel } from '../../../common/base/timer-wheel.js'
 import type { Call } from '../../entity/machine.js'
 import { type Outcome, replyOf } from '../../entity/outcome.js'
 import { decode } from '../../entity/values.js'
@@ -11,7 +11,7 @@ import { backoffMs } from '../timing.js'
 const BACKOFF = { firstMs: 4, lastMs: 250 }
 
 /** A call or query from its start to its end, over all attempts. */
-export class Pending extends Timed {
+export class Pending extends WheelTimer {
   isDone = false
   /** A call whose attempt is open, and one with an earlier attempt that ended without an answer. */
   isSent = false
@@ -35,7 +35,7 @@ export class Pending extends Timed {
   }
 
   override onDue(): void {
-    this.fail(this.problem ?? { code: 'DEADLINE', message: 'no answer came before the deadline' })
+    this.fail(this.problem ?? { code: 'DEADLINE_EXCEEDED', message: 'no answer came before the deadline' })
   }
 
   resolve(value: unknown): void {

@@ -49,10 +49,10 @@ export class RunHandle implements Run {
     try {
       return await pending.promise
     } catch (error) {
-      if (!(error instanceof HoldfastError) || (error.code !== 'DEADLINE' && error.code !== 'UNAVAILABLE')) throw error
+      if (!(error instanceof HoldfastError) || (error.code !== 'DEADLINE_EXCEEDED' && error.code !== 'UNAVAILABLE')) throw error
       const name = `${this.workflow}/${this.id}`
       const advice = `it goes on: ask again, or see what it waits for with holdfast run ${name}`
-      throw new HoldfastError('DEADLINE', `${name} has no result after ${waitMs} ms; ${advice}`, { cause: error })
+      throw new HoldfastError('DEADLINE_EXCEEDED', `${name} has no result after ${waitMs} ms; ${advice}`, { cause: error })
     } finally {
       polls.delete(end)
     }

@@ -1,4 +1,4 @@
-import { expectArgument, expectOptions, wrongArgument } from '../../../common/base/arguments.js'
+import { expectArgument, expectOptions, invalidArgument } from '../../../common/base/arguments.js'
 import { expectId } from '../../entity/definition.js'
 import { Refused } from '../../entity/outcome.js'
 import { isFinished } from '../../workflow/run.js'
@@ -26,7 +26,7 @@ export class RunSet implements RunList {
       limit: 'a whole number or nothing',
     })
     const { status, after } = filter
-    if (status !== undefined && !RUN_STATUSES.includes(status)) throw wrongArgument('status', status, RUN_STATUSES.join(', '))
+    if (status !== undefined && !RUN_STATUSES.includes(status)) throw invalidArgument('status', status, RUN_STATUSES.join(', '))
     if (after !== undefined) {
       expectId('after.id', after.id)
       expectArgument('after.updatedAt', after.updatedAt, 'a whole number')

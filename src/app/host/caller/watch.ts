@@ -1,4 +1,4 @@
-import { expectOptions, wrongArgument } from '../../../common/base/arguments.js'
+import { expectOptions, invalidArgument } from '../../../common/base/arguments.js'
 import { expectId } from '../../entity/definition.js'
 import type { AppLimits } from '../../entity/limits.js'
 import { type Outcome, replyOf } from '../../entity/outcome.js'
@@ -70,9 +70,9 @@ function expectWatchOptions(options: AnyWatchOptions): void {
     signal: 'an AbortSignal or nothing',
   })
   const { as = 'absolutes', view } = options
-  if (!['absolutes', 'deltas', 'events'].includes(as)) throw wrongArgument('as', as, 'absolutes, deltas or events')
+  if (!['absolutes', 'deltas', 'events'].includes(as)) throw invalidArgument('as', as, 'absolutes, deltas or events')
   if ((as === 'events') !== (view === undefined)) {
-    throw wrongArgument('view', view, "[name, ...arguments], or as: 'events' without a view")
+    throw invalidArgument('view', view, "[name, ...arguments], or as: 'events' without a view")
   }
   if (view !== undefined) expectId('the name of the view', view[0])
 }

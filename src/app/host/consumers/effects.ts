@@ -1,4 +1,4 @@
-import { expectArgument, wrongArgument } from '../../../common/base/arguments.js'
+import { expectArgument, invalidArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { decodeTuple, encodeTuple } from '../../../common/base/tuple.js'
 import type { ConsumerDefinition } from '../../consumer/consumer.js'
@@ -23,7 +23,7 @@ export class Effects {
   messageBytes = 0
 }
 
-/** @throws what the handler does; HoldfastError DEADLINE, CANCELLED. */
+/** @throws what the handler does; HoldfastError DEADLINE_EXCEEDED, CANCELLED. */
 export async function runHandler(group: Group, commits: readonly StoredCommit[], stop: AbortSignal): Promise<Effects> {
   const { handler, timeoutMs } = group.definition as ConsumerDefinition
   const effects = new Effects()
@@ -36,7 +36,7 @@ export async function runHandler(group: Group, commits: readonly StoredCommit[],
   const { signal } = controller
   const onStop = () => controller.abort(stop.reason)
   const cancel = group.host.ports.clock.setTimer(timeoutMs, () => {
-    controller.abort(new HoldfastError('DEADLINE', `it did not end within ${timeoutMs} ms`))
+    controller.abort(new HoldfastError('DEADLINE_EXCEEDED', `it did not end within ${timeoutMs} ms`))
   })
   let isOver = false
   const open = () => {
@@ -62,7 +62,7 @@ function outputOf(group: Group, open: () => Effects, signal: AbortSignal): Consu
   const locate = (given: RowKey) => {
     expectArgument('the key', given, 'an array')
     const slot = encodeTuple(given)
-    if (slot.length === 0 || slot.length > KEY_BYTES_MAX) throw wrongArgument('the key', given, '1 byte to 1 KiB')
+    if (slot.length === 0 || slot.length > KEY_BYTES_MAX) throw invalidArgument('the key', given, '1 byte to 1 KiB')
     return { slot, key: keys.index(group.key, 'rows', ...decodeTuple(slot)) }
   }
   const write = (given: RowKey, value: Uint8Array | null) => {

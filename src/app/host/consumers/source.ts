@@ -10,7 +10,7 @@ import type { AppPorts } from '../ports.js'
 const NOTHING: Cursor = { after: 0, changes: 0 }
 const PAGE_ROWS = 1_000
 /** After these a token is of no use. */
-const EXPIRED: readonly string[] = ['BELOW_FLOOR', 'WRONG_CLUSTER', 'DATA_LOST']
+const EXPIRED: readonly string[] = ['COMPACTED', 'WRONG_CLUSTER', 'DATA_LOSS']
 
 export interface StoredCommit extends CommitName {
   readonly bytes: Uint8Array
@@ -55,13 +55,13 @@ export class Source {
         yield [{ token: from }]
       }
       try {
-        for await (const { changes, token } of db.changes<Uint8Array>({
+        for await (const { changes, cursor } of db.watch<Uint8Array>({
           ...spanOf(this.#groups),
           from,
           signal,
-          asStored: true,
+          raw: true,
         })) {
-          yield [...this.#itemsOf(changes), { token }]
+          yield [...this.#itemsOf(changes), { token: cursor }]
         }
       } catch (error) {
         if (!(error instanceof HoldfastError && EXPIRED.includes(error.code))) throw error
@@ -103,7 +103,7 @@ export class Source {
       const items: Item[] = []
       let [rows, bytes] = [0, 0]
       hasMore = false
-      const page = { start: keys.entity({ group, id: '' }), end, limit: PAGE_ROWS, reverse: true, asStored: true }
+      const page = { start: keys.entity({ group, id: '' }), end, limit: PAGE_ROWS, reverse: true, raw: true }
       for await (const { key, value, version } of db.scan<Uint8Array>(page)) {
         const name = commitAt(key as RowKey)
         if (name !== null && version > after) {
@@ -167,7 +167,7 @@ async function presentCursor(db: Holdfast, group: GroupKey): Promise<Cursor> {
 }
 
 async function newToken(db: Holdfast, groups: readonly GroupKey[]): Promise<string> {
-  for await (const { token } of db.changes({ ...spanOf(groups), deadlineMs: 10_000 })) return token
+  for await (const { cursor } of db.watch({ ...spanOf(groups), timeout: 10_000 })) return cursor
   throw new HoldfastError('INTERNAL', 'the changes have ended')
 }
 

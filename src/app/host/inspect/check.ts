@@ -1,5 +1,5 @@
 import { APP_KEY_TAG } from '../../../common/base/app-keys.js'
-import { expectOptions, wrongArgument } from '../../../common/base/arguments.js'
+import { expectOptions, invalidArgument } from '../../../common/base/arguments.js'
 import type { Entry, Holdfast } from '../../../client/types.js'
 import { type Definition, definitionsIn, expectName } from '../../entity/definition.js'
 import { messageOf } from '../../entity/outcome.js'
@@ -55,7 +55,7 @@ export async function check(db: Holdfast, app: string, options: CheckOptions = {
   const definitions = definitionsIn(options.runs ?? [])
   const { kinds, hosts } = await readRoster(db, app)
   const nowMs = Math.max(0, ...[...hosts.values()].map(({ writtenMs }) => writtenMs))
-  if (kinds.size === 0) throw wrongArgument('app', app, 'the name of an app that a host has opened')
+  if (kinds.size === 0) throw invalidArgument('app', app, 'the name of an app that a host has opened')
   const result: CheckResult = { entities: 0, commits: 0, problems: [], warnings: [] }
   let group = null as GroupCheck | null
   // A group lies in one range, so a scan sees it at one moment. Numbers sort after all names of kinds.

@@ -5,7 +5,7 @@ import { Fenced } from './fence.js'
 import type { Group } from './group.js'
 
 /** A read for many groups waits for its slowest range; after this time each head is read alone. */
-const TOGETHER = { deadlineMs: 500 }
+const TOGETHER = { timeout: 500 }
 
 /**
  * Shows that no other host has taken a step in a group, with one read for all queries of a tick, like ReadIndex in Raft.

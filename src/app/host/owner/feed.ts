@@ -1,4 +1,4 @@
-import { isSameBytes } from '../../../common/base/bytes.js'
+import { bytesEqual } from '../../../common/base/bytes.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { AppLimits } from '../../entity/limits.js'
 import type { Outcome } from '../../entity/outcome.js'
@@ -55,7 +55,7 @@ export class Feed {
   /** Commit `n` has these events, or leaves the view with this outcome. */
   record(n: number, bytes: Uint8Array): void {
     if (this.view !== null) {
-      if (isSameBytes(this.#last.bytes, bytes)) return
+      if (bytesEqual(this.#last.bytes, bytes)) return
       if (this.#pending.length > 1 && this.#excess(this.#pending) > 0) this.#pending.pop()
     }
     this.#pending.push(itemOf(n, bytes))

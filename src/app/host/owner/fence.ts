@@ -104,5 +104,5 @@ export class Fence {
 }
 
 export function operationOf({ key, value }: RowWrite): BatchOperation {
-  return value === null ? { delete: key } : { put: key, value, codec: 'msgpack', asStored: true }
+  return value === null ? { delete: key } : { put: key, value, codec: 'msgpack', raw: true }
 }

@@ -14,7 +14,7 @@ const MS_PER_ENTITY = 20
 const TOTAL_MS = { staying: 12_000, leaving: 5_000 }
 const PAUSE_MS_MAX = 1_500
 const LAST_BATCH_MS = 300
-const READ_HEAD = { deadlineMs: 500 }
+const READ_HEAD = { timeout: 500 }
 
 /** The groups that this host is going to release. It serves each until its turn. */
 export class Departures {

@@ -1,4 +1,4 @@
-import { wrongArgument } from '../../../common/base/arguments.js'
+import { invalidArgument } from '../../../common/base/arguments.js'
 import { assertNever } from '../../../common/base/assert.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { type Call, Machine, type Step, type Tail } from '../../entity/machine.js'
@@ -116,7 +116,7 @@ export class Resident {
       case 'result':
         if (machine === null) return this.#refuse(respond)
         if (this.group.driver?.serve) return this.group.driver.serve(this, request, respond)
-        return respond(failure(wrongArgument('the kind', request.kind, 'a workflow')))
+        return respond(failure(invalidArgument('the kind', request.kind, 'a workflow')))
       case 'unpark':
         this.#setParked(null)
         return this.group.commits.afterAll(() => respond({ is: 'outcomes', outcomes: [encode({})] }))
@@ -252,7 +252,7 @@ export class Resident {
       this.#isSuspect = Number.isFinite(parked.untilMs)
       const name = nameOf(this.key)
       const advice = `After mending it: holdfast entity ${name} --app ${this.key.group[0]} --unpark`
-      return failure({ code: 'PARKED', message: `${name} is parked: ${parked.reason}. ${advice}` })
+      return failure({ code: 'SUSPENDED', message: `${name} is parked: ${parked.reason}. ${advice}` })
     }
     try {
       this.#machine = this.#fold(tail)
@@ -371,7 +371,7 @@ export class Resident {
     const { db, limits } = this.group.host.ports
     let { tail } = await readTail(db, this.key)
     const last = tail?.n ?? 0
-    if (n !== null && n > last) throw wrongArgument('n', n, `at most ${last}, the last commit of ${nameOf(this.key)}`)
+    if (n !== null && n > last) throw invalidArgument('n', n, `at most ${last}, the last commit of ${nameOf(this.key)}`)
     if (n !== null && n < last) tail = (await readTail(db, this.key, n)).tail
     if (tail === null && n !== null && n > 0) throw trimmed(this.key, n)
     const reply = { n: n ?? last, state: this.#fold(tail).state }

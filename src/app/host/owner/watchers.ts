@@ -1,4 +1,4 @@
-import { wrongArgument } from '../../../common/base/arguments.js'
+import { invalidArgument } from '../../../common/base/arguments.js'
 import type { Machine, Step } from '../../entity/machine.js'
 import { type Commit, nameOf } from '../../entity/rows.js'
 import { decode, encode } from '../../entity/values.js'
@@ -24,7 +24,7 @@ export class Watchers {
     if (after !== null && after > machine.n) {
       // Unless another host has gone on without this one knowing.
       const expected = `at most ${machine.n}, the last commit of ${nameOf(key)}`
-      return group.confirm(() => respond(failure(wrongArgument('from', after, expected))))
+      return group.confirm(() => respond(failure(invalidArgument('from', after, expected))))
     }
     const feed = this.#feedOf(machine, request)
     if (feed === null) {

@@ -42,7 +42,7 @@ export class CallerGuard {
 
   hungUp(error: unknown): void {
     // A missing right was logged where it was demanded.
-    if ((error as HoldfastError).code !== 'NOT_PERMITTED') this.#principal.refused(messageOf(error))
+    if ((error as HoldfastError).code !== 'PERMISSION_DENIED') this.#principal.refused(messageOf(error))
   }
 
   pass(given: Request, needs: number | 'owned', respond: Respond, serve: Serve): void {

@@ -93,14 +93,14 @@ export class Directory {
    * Deletes the row of this host. Others may never have read it, and must still look for the timers in its groups: so a
    * trace stays (test: 'timers fire in time that a host has set which came and went between two looks of the others').
    */
-  async withdraw(name: string, deadlineMs: number): Promise<void> {
+  async withdraw(name: string, timeout: number): Promise<void> {
     const trace = { put: keys.hostsLeft(this.app), value: null, codec: 'msgpack' } as const
     const { db } = this.#ports
     const key = keys.hosts(this.app, name)
-    await db.batch([{ delete: key }, trace], { deadlineMs }).catch((error: HoldfastError) => {
+    await db.batch([{ delete: key }, trace], { timeout }).catch((error: HoldfastError) => {
       // A full store takes only deletes. Nor would the row grow old, as nobody can write a newer one.
       if (error.code !== 'DISK_FULL') throw error
-      return db.delete(key, { deadlineMs })
+      return db.delete(key, { timeout })
     })
   }
 

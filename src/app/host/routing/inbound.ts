@@ -1,5 +1,5 @@
 import type { Principal } from '../../../common/access/principal.js'
-import { shown } from '../../../common/base/arguments.js'
+import { formatArgument } from '../../../common/base/arguments.js'
 import { DONE, type Envelope, PROTOCOL, type Respond, replyBytes } from '../messages.js'
 import type { AppPorts, HostConnection, HostConnectionEvents } from '../ports.js'
 import { CallerGuard, type Serve } from './caller-guard.js'
@@ -60,7 +60,7 @@ export class Inbound {
     guard?.check(envelope)
     if (envelope[0] === 'hello') {
       const [, protocol, to, from] = envelope
-      if (protocol !== PROTOCOL) throw new Error(`its protocol is ${shown(protocol)}; expected ${PROTOCOL}`)
+      if (protocol !== PROTOCOL) throw new Error(`its protocol is ${formatArgument(protocol)}; expected ${PROTOCOL}`)
       if (to !== this.#host.name || this.#isLeaving) return channel.close('the host is gone')
       this.#channels.set(channel, true)
       if (from !== null) this.#router.heardOf(from)

@@ -1,4 +1,4 @@
-import { shown } from '../../../common/base/arguments.js'
+import { formatArgument } from '../../../common/base/arguments.js'
 import type { Definition } from '../../entity/definition.js'
 import { messageOf } from '../../entity/outcome.js'
 import { groupNumber, hash } from '../../entity/rows.js'
@@ -172,7 +172,7 @@ export class Router {
     const advice = `start a process that has it in open(db, { app: '${app}', runs })`
     if (!kinds.has(kind)) {
       const known = kinds.size === 0 ? 'nor any other kind' : `only ${[...kinds.keys()].join(', ')}`
-      const message = `no host of the app ${app} has ever run ${shown(kind)}, ${known}; ${advice}`
+      const message = `no host of the app ${app} has ever run ${formatArgument(kind)}, ${known}; ${advice}`
       return failure({ code: 'INVALID_ARGUMENT', message })
     }
     const shape = this.#shapeOf(kind, group)

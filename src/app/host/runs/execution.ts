@@ -91,7 +91,7 @@ export class Execution {
   }
 
   #timeOut(): void {
-    const error = new HoldfastError('DEADLINE', `it did not end within ${this.#task.timeoutMs} ms`)
+    const error = new HoldfastError('DEADLINE_EXCEEDED', `it did not end within ${this.#task.timeoutMs} ms`)
     this.#host.report(this, this.#endingOf(error), this.#tookMs())
     this.#signal('timed out', error)
   }

@@ -12,8 +12,8 @@ export type Namespace = 'raw' | 'tuple'
 
 export interface CallContext {
   readonly principal: Principal
-  /** Remaining time in milliseconds; limits.defaultDeadlineMs if the caller has set no deadline. */
-  readonly deadlineMs: number
+  /** Remaining time in milliseconds; limits.defaultTimeoutMs if the caller has set no deadline. */
+  readonly timeout: number
   /** Aborted when the caller has disconnected. */
   readonly signal: AbortSignal
   /**

@@ -1,21 +1,21 @@
-import type { Loss } from '../../base/recovery.js'
+import type { PossibleLoss } from '../../base/recovery.js'
 import { compareEnds, difference, isBefore } from '../../base/span.js'
 
 /** All lists here are in key order and without overlaps, so one pass compares two of them. */
 
 /** Whether `known` names every write that `losses` names. */
-export function covers(known: readonly Loss[], losses: readonly Loss[]): boolean {
+export function covers(known: readonly PossibleLoss[], losses: readonly PossibleLoss[]): boolean {
   return without(losses, known).length === 0
 }
 
 /** For each key the loss that reaches further back; of equal ones the known one. */
-export function worstOf<T extends Loss>(known: readonly T[], losses: readonly T[]): readonly T[] {
+export function worstOf<T extends PossibleLoss>(known: readonly T[], losses: readonly T[]): readonly T[] {
   const worse = without(losses, known)
   return [...without(known, worse), ...worse].sort((a, b) => compareEnds(a.span.start, b.span.start))
 }
 
 /** The parts of `losses` for which none of `others` reaches as far back. */
-function without<T extends Loss>(losses: readonly T[], others: readonly Loss[]): readonly T[] {
+function without<T extends PossibleLoss>(losses: readonly T[], others: readonly PossibleLoss[]): readonly T[] {
   let first = 0
   return losses.flatMap((loss) => {
     while (first < others.length && !isBefore(loss.span.start, others[first]!.span.end)) first++

@@ -2,7 +2,7 @@ import type { Span } from '../../base/descriptor.js'
 import type { Generation, NodeId, RangeId, ReplicaId } from '../../base/ids.js'
 import { NO_VERSION } from '../../base/ids.js'
 import { DATA_SPAN, META_SPAN } from '../../base/keyspace.js'
-import type { Ids, Loss, NodeSurvey, RecoveryStep, ReplicaSurvey, Surveyed } from '../../base/recovery.js'
+import type { IdCounters, PossibleLoss, NodeInventory, RecoveryStep, ReplicaInventory, ReplicaRef } from '../../base/recovery.js'
 import { compareEnds, overlaps } from '../../base/span.js'
 import { type Placed, RangeMap } from '../range-map.js'
 import { canElect, comparePlaces } from './quorum.js'
@@ -11,11 +11,11 @@ import { highestNode } from './record.js'
 /** Lost nodes may have used ids that no survivor has heard of, but clients have. */
 const ID_MARGIN = 1_000
 
-interface Survivor extends ReplicaSurvey {
+interface Survivor extends ReplicaInventory {
   readonly node: NodeId
 }
 
-export interface PlannedLoss extends Loss {
+export interface PlannedLoss extends PossibleLoss {
   /** The replica from which these keys continue; null: no copy is left. */
   readonly source: Survivor | null
 }
@@ -32,7 +32,7 @@ export interface Plan {
   readonly steps: readonly NodeStep[]
   /** Ranges with a majority that have yet to elect a leader, or to pass a split on to all their replicas. */
   readonly awaited: readonly RangeId[]
-  readonly next: Ids
+  readonly next: IdCounters
 }
 
 /** The keys for which a replica of a range without a majority has the newest state. */
@@ -49,7 +49,7 @@ interface Claim {
  * then to the one with the longest log. So a replica that lags behind a split supplies only keys of which nothing newer
  * is left.
  */
-export function planRecovery(surveys: readonly NodeSurvey[]): Plan {
+export function planRecovery(surveys: readonly NodeInventory[]): Plan {
   const ranges = byRange(surveys)
   const viable = new Set(ranges.filter(canElect))
   const taken = new RangeMap<Placed>((placed) => placed)
@@ -119,7 +119,7 @@ function nextSteps(claims: readonly Claim[], empty: readonly NodeStep[]): readon
 }
 
 /** The surviving replicas of each range, newest first. */
-function byRange(surveys: readonly NodeSurvey[]): readonly (readonly Survivor[])[] {
+function byRange(surveys: readonly NodeInventory[]): readonly (readonly Survivor[])[] {
   const ranges = new Map<RangeId, Survivor[]>()
   const all = surveys.flatMap(({ node, replicas }) => replicas.map((replica) => ({ ...replica, node })))
   for (const each of all.sort(newestFirst)) ranges.set(rangeOf(each), [...(ranges.get(rangeOf(each)) ?? []), each])
@@ -160,8 +160,8 @@ function firstOfEachRange(claims: readonly Claim[]): readonly Claim[] {
   return [...new Map(claims.toReversed().map((claim) => [rangeOf(claim.source), claim])).values()]
 }
 
-function nextIds(surveys: readonly NodeSurvey[]): Ids {
-  const highest = (name: keyof Ids) => Math.max(...surveys.map((survey) => survey.highest[name]))
+function nextIds(surveys: readonly NodeInventory[]): IdCounters {
+  const highest = (name: keyof IdCounters) => Math.max(...surveys.map((survey) => survey.highest[name]))
   return {
     // The margin is in the record, which every survey has before a step is ordered.
     node: (highestNode(surveys) + 1) as NodeId,
@@ -171,7 +171,7 @@ function nextIds(surveys: readonly NodeSurvey[]): Ids {
   }
 }
 
-function surveyed(source: Survivor): Surveyed {
+function surveyed(source: Survivor): ReplicaRef {
   return { range: rangeOf(source), replica: source.replica, reach: source.reach }
 }
 

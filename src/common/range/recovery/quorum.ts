@@ -1,8 +1,8 @@
 import type { ReplicaId } from '../../base/ids.js'
-import type { LogPlace, ReplicaSurvey } from '../../base/recovery.js'
+import type { RaftLogPosition, ReplicaInventory } from '../../base/recovery.js'
 
 /** Thesis 3.6.1. */
-export function comparePlaces(a: LogPlace, b: LogPlace): number {
+export function comparePlaces(a: RaftLogPosition, b: RaftLogPosition): number {
   return a.term - b.term || a.index - b.index
 }
 
@@ -11,7 +11,7 @@ export function comparePlaces(a: LogPlace, b: LogPlace): number {
  * configurations in the logs, as Raft does: a node that came back with an empty disk counts for nothing, and a replica
  * that has missed a change of voters gets no vote from one that has not.
  */
-export function canElect(survivors: readonly ReplicaSurvey[]): boolean {
+export function canElect(survivors: readonly ReplicaInventory[]): boolean {
   return survivors.some((candidate) => {
     const grants = (id: ReplicaId) =>
       survivors.some(({ replica, last }) => replica === id && comparePlaces(last, candidate.last) <= 0)
@@ -20,13 +20,13 @@ export function canElect(survivors: readonly ReplicaSurvey[]): boolean {
   })
 }
 
-function mayCampaign({ replica, descriptor, voters, isLogDamaged }: ReplicaSurvey): boolean {
+function mayCampaign({ replica, descriptor, voters, isLogDamaged }: ReplicaInventory): boolean {
   const wasVoter = descriptor.replicas.some((each) => each.replica === replica && each.role !== 'learner')
   return !isLogDamaged && (wasVoter || voters.flat().includes(replica))
 }
 
 /** A candidate without a state must get one by repair, or pass its log on to a replica that has one. */
-function leadsToState(candidate: ReplicaSurvey, survivors: readonly ReplicaSurvey[]): boolean {
+function leadsToState(candidate: ReplicaInventory, survivors: readonly ReplicaInventory[]): boolean {
   if (survivors.some(({ state, last }) => state === 'intact' && last.index >= candidate.truncated)) return true
   return survivors.filter(({ state }) => state === 'repairing').length > 1
 }

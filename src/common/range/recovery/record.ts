@@ -1,6 +1,6 @@
 import type { NodeId, Version } from '../../base/ids.js'
 import { META_SPAN } from '../../base/keyspace.js'
-import { knownOf, type Loss, type NodeSurvey, type RecoveryRecord, UNSEEN } from '../../base/recovery.js'
+import { knownLostNodes, type PossibleLoss, type NodeInventory, type RecoveryRecord, RESERVED_ID_MARKER } from '../../base/recovery.js'
 import { overlaps } from '../../base/span.js'
 
 /** A record travels between nodes as one message. */
@@ -10,8 +10,8 @@ const UNSEEN_NODES_MAX = 9
 
 /** `losses`: in key order. */
 export function recordOf(
-  surveys: readonly NodeSurvey[],
-  { nowMs, lost, losses }: { nowMs: number; lost: readonly NodeId[]; losses: readonly Loss[] },
+  surveys: readonly NodeInventory[],
+  { nowMs, lost, losses }: { nowMs: number; lost: readonly NodeId[]; losses: readonly PossibleLoss[] },
 ): RecoveryRecord {
   const peers = surveys.flatMap((survey) => survey.peers)
   const rejoinsOf = (node: NodeId) => new Set(peers.flatMap((peer) => (peer.node === node ? peer.rejoins : [])))
@@ -23,12 +23,12 @@ export function recordOf(
   // The peers include all ids of earlier records, which does not show that such nodes exist.
   const earlier = recordsIn(surveys).flatMap((record) => record.lost)
   const seen = peers.filter(({ node, rejoins }) => rejoins.length > 0 || !earlier.some((each) => each.node === node))
-  const known = new Set([...lost, ...knownOf([...earlier, ...seen])])
+  const known = new Set([...lost, ...knownLostNodes([...earlier, ...seen])])
   return {
     atMs: Math.max(Math.floor(nowMs), ...recordsIn(surveys).map(({ atMs }) => atMs + 1)),
     lost: [...new Set([...lost, ...absent])].map((node) => ({
       node,
-      rejoins: known.has(node) ? [...rejoinsOf(node)] : [UNSEEN],
+      rejoins: known.has(node) ? [...rejoinsOf(node)] : [RESERVED_ID_MARKER],
     })),
     losses: shortened(losses.map(({ span, after }) => ({ span, after }))),
   }
@@ -39,29 +39,29 @@ export function recordOf(
  * Their ids can be given up because the new meta range counts on from above the record. One that survives knows its
  * nodes, and is yet to hand out the next ids.
  */
-function possibleNodes(surveys: readonly NodeSurvey[], losses: readonly Loss[]): readonly NodeId[] {
+function possibleNodes(surveys: readonly NodeInventory[], losses: readonly PossibleLoss[]): readonly NodeId[] {
   if (!losses.some(({ span }) => overlaps(span, META_SPAN))) return []
   return Array.from({ length: highestNode(surveys) + UNSEEN_NODES_MAX }, (_, at) => (at + 1) as NodeId)
 }
 
 /** The highest id that is in use or was given up. */
-export function highestNode(surveys: readonly NodeSurvey[]): number {
+export function highestNode(surveys: readonly NodeInventory[]): number {
   return surveys
     .flatMap(({ highest, peers }) => [highest, ...peers])
     .reduce((most, { node }) => Math.max(most, node), 0)
 }
 
 /** Each once, oldest first. */
-export function recordsIn(surveys: readonly NodeSurvey[]): readonly RecoveryRecord[] {
+export function recordsIn(surveys: readonly NodeInventory[]): readonly RecoveryRecord[] {
   const all = new Map(surveys.flatMap(({ records }) => records).map((record) => [record.atMs, record]))
   return [...all.values()].sort((a, b) => a.atMs - b.atMs)
 }
 
 /** Joins neighbours until they fit. That may name more writes, but never fewer. */
-function shortened(losses: readonly Loss[]): readonly Loss[] {
+function shortened(losses: readonly PossibleLoss[]): readonly PossibleLoss[] {
   if (JSON.stringify(losses).length <= LOSSES_CHARACTERS_MAX) return losses
   const pairs = Array.from({ length: Math.ceil(losses.length / 2) }, (_, at) => {
-    const [left, right = left] = losses.slice(2 * at, 2 * at + 2) as [Loss, Loss?]
+    const [left, right = left] = losses.slice(2 * at, 2 * at + 2) as [PossibleLoss, PossibleLoss?]
     return {
       span: { start: left.span.start, end: right.span.end },
       after: Math.min(left.after, right.after) as Version,

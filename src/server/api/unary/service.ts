@@ -100,8 +100,8 @@ function contextOf(call: grpc.ServerUnaryCall<Buffer, Buffer>, hold: CallContext
   else call.on('cancelled', () => abort.abort())
   const deadline = call.getDeadline()
   const left = Number(deadline) - Date.now()
-  const deadlineMs = Number.isFinite(left)
-    ? Math.min(Math.max(left, 0), limits.deadlineMsMax)
-    : limits.defaultDeadlineMs
-  return { deadlineMs, signal: abort.signal, hold, principal: principalOf(call) }
+  const timeout = Number.isFinite(left)
+    ? Math.min(Math.max(left, 0), limits.timeoutMsMax)
+    : limits.defaultTimeoutMs
+  return { timeout, signal: abort.signal, hold, principal: principalOf(call) }
 }

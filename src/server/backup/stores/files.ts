@@ -13,7 +13,7 @@ export function filesStore(files: Files, { root, location }: { root: string; loc
     made = null
     const { code = '' } = error as NodeJS.ErrnoException
     const isWrongPath = ['EACCES', 'EPERM', 'EROFS', 'ENOTDIR', 'EEXIST'].includes(code)
-    const kind = isDiskFull(error) ? 'DISK_FULL' : isWrongPath ? 'NOT_PERMITTED' : 'UNAVAILABLE'
+    const kind = isDiskFull(error) ? 'DISK_FULL' : isWrongPath ? 'PERMISSION_DENIED' : 'UNAVAILABLE'
     throw new HoldfastError(kind, `${location} can't be used: ${error.message}`, { cause: error })
   }
   return {

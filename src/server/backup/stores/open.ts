@@ -1,6 +1,6 @@
 import { stat } from 'node:fs/promises'
 import { basename, dirname, resolve } from 'node:path'
-import { wrongArgument } from '../../../common/base/arguments.js'
+import { invalidArgument } from '../../../common/base/arguments.js'
 import { openNodeFiles } from '../../../store/storage/files-node.js'
 import { Repository } from '../repository.js'
 import type { BackupStore } from '../store.js'
@@ -18,11 +18,11 @@ export async function withRepository<T>(location: string, action: (repository: R
 
 export async function openStore(location: string): Promise<BackupStore> {
   if (location.startsWith('s3://')) return (await import('./s3.js')).s3Store(location)
-  if (/^$|^\w+:\//.test(location)) throw wrongArgument('the location', location, 'a folder, or s3://BUCKET/PREFIX')
+  if (/^$|^\w+:\//.test(location)) throw invalidArgument('the location', location, 'a folder, or s3://BUCKET/PREFIX')
   const path = resolve(location)
   // It may be a volume that is not mounted.
   const parent = await stat(dirname(path)).catch(() => null)
-  if (!parent?.isDirectory()) throw wrongArgument('the location', location, `a folder in one that exists`)
+  if (!parent?.isDirectory()) throw invalidArgument('the location', location, `a folder in one that exists`)
   const files = await openNodeFiles(dirname(path))
   return { ...filesStore(files, { root: basename(path), location }), close: () => files.close() }
 }

@@ -6,7 +6,7 @@ import {
   paginateListObjectsV2,
   S3Client,
 } from '@aws-sdk/client-s3'
-import { wrongArgument } from '../../../common/base/arguments.js'
+import { invalidArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { inParallel } from '../parallel.js'
 import type { BackupStore } from '../store.js'
@@ -19,7 +19,7 @@ const WRONG_SETUP = [301, 400, 401, 403, 404]
 /** Backups under `s3://bucket/prefix`. Credentials, region and endpoint are found as by all tools of AWS. */
 export function s3Store(location: string): BackupStore {
   const [, Bucket, path = ''] = /^s3:\/\/([\w.-]+)(?:\/(.*?)\/*)?$/.exec(location) ?? []
-  if (Bucket === undefined) throw wrongArgument('the location', location, 's3://BUCKET or s3://BUCKET/PREFIX')
+  if (Bucket === undefined) throw invalidArgument('the location', location, 's3://BUCKET or s3://BUCKET/PREFIX')
   const { AWS_ENDPOINT_URL, AWS_ENDPOINT_URL_S3, AWS_REGION } = process.env
   const isOfAws = !AWS_ENDPOINT_URL && !AWS_ENDPOINT_URL_S3
   const client = new S3Client({
@@ -37,7 +37,7 @@ export function s3Store(location: string): BackupStore {
     const status = error.$metadata?.httpStatusCode ?? 0
     const isSetup = error.name !== 'RequestTimeout' && WRONG_SETUP.includes(status)
     // Credentials that have worked expire and are renewed: a follower must outlast that.
-    const code = !hasWritten && (isSetup || error.name === 'CredentialsProviderError') ? 'NOT_PERMITTED' : 'UNAVAILABLE'
+    const code = !hasWritten && (isSetup || error.name === 'CredentialsProviderError') ? 'PERMISSION_DENIED' : 'UNAVAILABLE'
     throw new HoldfastError(code, `${location} can't be used: ${error.name}: ${error.message}`, { cause: error })
   }
   const list = async (folder: string, prefix: string) => {

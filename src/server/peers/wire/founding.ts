@@ -1,5 +1,5 @@
-import type { AcceptorState, Ballot, BirthDocument } from '../../../common/base/acceptor.js'
-import { NEW_ACCEPTOR } from '../../../common/base/acceptor.js'
+import type { AcceptorState, Ballot, BootstrapConfig } from '../../../common/base/acceptor.js'
+import { INITIAL_ACCEPTOR_STATE } from '../../../common/base/acceptor.js'
 import { addressOf } from '../../../common/protocol/wire/descriptors.js'
 import { encode } from '../../../common/protocol/wire/frames.js'
 import { Reader, WireError } from '../../../common/protocol/wire/reader.js'
@@ -53,7 +53,7 @@ export function encodeAcceptorState({ promised, accepted }: AcceptorState): Buff
 
 export function decodeAcceptorState(frame: Uint8Array): AcceptorState {
   const reader = new Reader(frame)
-  let { promised, accepted } = NEW_ACCEPTOR
+  let { promised, accepted } = INITIAL_ACCEPTOR_STATE
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
     if (tag === VOWS.promised) promised = readBallot(reader)
     else if (tag === VOWS.accepted) {
@@ -74,7 +74,7 @@ function writeAccept(writer: Writer, { ballot, document }: AcceptRequest): void 
 
 function readAccept(reader: Reader): AcceptRequest {
   let ballot: Ballot | null = null
-  let document: BirthDocument | null = null
+  let document: BootstrapConfig | null = null
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
     if (tag === ACCEPT.ballot) ballot = readBallot(reader)
     else if (tag === ACCEPT.document) {

@@ -1,5 +1,5 @@
 import type { NodeInfo } from '../../../common/base/descriptor.js'
-import type { BootId, ClusterId, NodeId } from '../../../common/base/ids.js'
+import type { IncarnationId, ClusterId, NodeId } from '../../../common/base/ids.js'
 import { clusterOf, idOf, readNode, writeNode } from '../../../common/protocol/wire/descriptors.js'
 import { encode } from '../../../common/protocol/wire/frames.js'
 import { Reader, WireError } from '../../../common/protocol/wire/reader.js'
@@ -17,7 +17,7 @@ const channels: readonly PeerChannelKind[] = ['control', 'appends', 'snapshots']
 export interface PeerHello {
   readonly cluster: ClusterId
   readonly info: NodeInfo
-  readonly boot: BootId
+  readonly boot: IncarnationId
   /** The node that the sender wants to reach. */
   readonly to: NodeId
   readonly protocolLowest: number
@@ -29,7 +29,7 @@ export interface PeerHello {
   /** Only from the node that opens the session; empty in the answer. */
   readonly history: BootHistory
   /** Only from the node that opens the session: the last boot that it has seen of the other node. */
-  readonly known: BootId | null
+  readonly known: IncarnationId | null
 }
 
 /** The first frame of the node that opens the session. */
@@ -110,18 +110,18 @@ function readHello(reader: Reader): PeerHello {
   return {
     cluster: clusterOf(cluster),
     info,
-    boot: idOf<BootId>(numbers.boot, 'boot'),
+    boot: idOf<IncarnationId>(numbers.boot, 'boot'),
     to: idOf<NodeId>(numbers.to, 'node id'),
     protocolLowest: numbers.protocolLowest,
     protocolHighest: numbers.protocolHighest,
     rangeVersion: numbers.rangeVersion,
     wallMs: numbers.wallMs,
     channel,
-    known: numbers.known === 0 ? null : (numbers.known as BootId),
+    known: numbers.known === 0 ? null : (numbers.known as IncarnationId),
     history: {
-      boots: boots.map((boot) => idOf<BootId>(boot, 'a boot of the history')),
+      boots: boots.map((boot) => idOf<IncarnationId>(boot, 'a boot of the history')),
       batches: batches.map((batch) => idOf(batch, 'a batch of the history')),
-      rejoins: rejoins.map((mark) => idOf<BootId>(mark, 'a mark of the history')),
+      rejoins: rejoins.map((mark) => idOf<IncarnationId>(mark, 'a mark of the history')),
     },
   }
 }

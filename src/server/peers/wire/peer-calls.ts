@@ -1,6 +1,6 @@
-import type { BirthDocument } from '../../../common/base/acceptor.js'
+import type { BootstrapConfig } from '../../../common/base/acceptor.js'
 import type { Descriptor, NodeInfo } from '../../../common/base/descriptor.js'
-import type { BootId, NodeId } from '../../../common/base/ids.js'
+import type { IncarnationId, NodeId } from '../../../common/base/ids.js'
 import {
   addressOf,
   clusterOf,
@@ -114,11 +114,11 @@ function readJoined(reader: Reader): JoinAnswer {
   return { kind: 'joined', cluster: clusterOf(cluster), node: idOf<NodeId>(node, 'node id'), nodes }
 }
 
-export function encodeBirth(document: BirthDocument): Buffer {
+export function encodeBirth(document: BootstrapConfig): Buffer {
   return encode((writer) => writeBirth(writer, document))
 }
 
-export function writeBirth(writer: Writer, { cluster, nodes, ranges, tokens }: BirthDocument): void {
+export function writeBirth(writer: Writer, { cluster, nodes, ranges, tokens }: BootstrapConfig): void {
   writer.utf8(BIRTH.cluster, cluster)
   for (const node of nodes) writeNode(writer, BIRTH.nodes, node)
   for (const range of ranges) writeDescriptor(writer, BIRTH.ranges, range)
@@ -130,12 +130,12 @@ export function writeBirth(writer: Writer, { cluster, nodes, ranges, tokens }: B
   }
 }
 
-export function decodeBirth(frame: Uint8Array): BirthDocument {
+export function decodeBirth(frame: Uint8Array): BootstrapConfig {
   return readBirth(new Reader(frame))
 }
 
 /** Reads up to the end of the enclosing field. */
-export function readBirth(reader: Reader): BirthDocument {
+export function readBirth(reader: Reader): BootstrapConfig {
   let cluster = ''
   const nodes: NodeInfo[] = []
   const ranges: Descriptor[] = []
@@ -215,6 +215,6 @@ export function decodeIdentification(frame: Uint8Array): NodeIdentification {
     nodes,
     others,
     founders,
-    boot: idOf<BootId>(boot, 'boot'),
+    boot: idOf<IncarnationId>(boot, 'boot'),
   }
 }

@@ -1,5 +1,5 @@
 import type { Descriptor, NodeInfo } from '../../../common/base/descriptor.js'
-import type { BootId, LogIndex, NodeId, RangeId, ReplicaId, Term } from '../../../common/base/ids.js'
+import type { IncarnationId, LogIndex, NodeId, RangeId, ReplicaId, Term } from '../../../common/base/ids.js'
 import { parseRecord } from '../../../common/protocol/recover.js'
 import { idOf, readDescriptor, readNode, readNumbers } from '../../../common/protocol/wire/descriptors.js'
 import { Reader, WireError } from '../../../common/protocol/wire/reader.js'
@@ -36,7 +36,7 @@ import {
 import { type PlacementBody, type ReplicaBody, readReplicaBody } from './replica-decoder.js'
 
 /** Decodes a frame after the handshake. `boot` is the one that the sender named there. Throws WireError. */
-export function decodePeerFrame(frame: Uint8Array, boot: BootId): FrameHeader & { messages: PeerMessage[] } {
+export function decodePeerFrame(frame: Uint8Array, boot: IncarnationId): FrameHeader & { messages: PeerMessage[] } {
   const reader = new Reader(frame)
   let wallMs = 0
   let batch = 0
@@ -56,7 +56,7 @@ export function decodePeerFrame(frame: Uint8Array, boot: BootId): FrameHeader & 
  * Null: a later version of the program has sent a kind of message that this one does not know. Such messages may be lost
  * like any other; refusing the frame would end the connection, and with it the heartbeats.
  */
-function readMessage(reader: Reader, boot: BootId): PeerMessage | null {
+function readMessage(reader: Reader, boot: IncarnationId): PeerMessage | null {
   const outer = reader.enter()
   let range = 0
   let from = 0

@@ -24,30 +24,30 @@ export function placementReply(arranger: Arranger, self: NodeId, request: Placem
     picture.open.length === 0 &&
     picture.ranges.every(({ bytes, isJoint, leader }) => bytes !== null && leader !== null && !isJoint)
   const report = {
-    arranger: self,
+    allocator: self,
     settings,
-    settled: isSteady && arrange(picture).length === 0,
+    balanced: isSteady && arrange(picture).length === 0,
     nodes: picture.nodes.map((node) => nodeRow(node, picture)),
-    open: picture.open.map(orderRow),
-    done: arranger.orders.done.map(orderRow),
+    running: picture.open.map(orderRow),
+    completed: arranger.orders.done.map(orderRow),
     planned: dryRun ? plan(picture).map(orderRow) : [],
-    problems: problemsOf(picture).slice(0, PROBLEMS_MAX),
+    problems: problemsOf(picture).slice(0, PROBLEMS_MAX).map(({ range, why }) => ({ range, reason: why })),
   }
   const paused = settings.paused ? ['placement is paused: no order is given'] : []
   const explanation = asked === undefined ? [] : [...explain(picture, asked), ...paused]
   return { kind: 'placement', id, version: NO_VERSION, report, explanation }
 }
 
-function orderRow({ range, kind, from, to, bytes, rule, why }: Order): PlacementOperation {
-  return { range, kind, from, to, bytes, rule, why }
+function orderRow({ range, kind, from, to, bytes, rule, why: reason }: Order): PlacementOperation {
+  return { range, kind, from, to, bytes, rule, reason }
 }
 
-function nodeRow({ node: id, health, intent, domains, busyPercent }: NodePicture, { ranges }: Picture): NodePlacement {
+function nodeRow({ node: id, health, intent: membership, domains: locality, busyPercent }: NodePicture, { ranges }: Picture): NodePlacement {
   const held = ranges.filter(({ voters }) => voters.includes(id))
   const led = held.filter(({ leader }) => leader === id)
   const bytes = held.reduce((sum, each) => sum + (each.bytes ?? 0), 0)
   const load = led.reduce((sum, each) => sum + each.load, 0)
-  return { id, health, intent, domains, replicas: held.length, bytes, leaders: led.length, load, busyPercent }
+  return { id, health, membership, locality, replicas: held.length, bytes, leaders: led.length, load, busyPercent }
 }
 
 export function configure(arranger: Arranger, request: ConfigureRequest, reply: (reply: Reply) => void): void {
@@ -65,7 +65,7 @@ export function configuredReply(id: number, settled: ProposalResult): Reply {
 
 function changed(settings: Settings, { replicas, deadAfterMs, paused, node }: ConfigureRequest): Settings {
   const { intents } = settings
-  const stays = node === null || (node.intent === 'leaving' && intents[node.id] === 'left')
+  const stays = node === null || (node.intent === 'decommissioning' && intents[node.id] === 'decommissioned')
   return {
     ...settings,
     replicas: replicas ?? settings.replicas,
@@ -78,19 +78,19 @@ function changed(settings: Settings, { replicas, deadAfterMs, paused, node }: Co
 function refusalOfChange(picture: Picture, { replicas, node: asked }: ConfigureRequest): ReplyError | null {
   const members = picture.nodes.filter((each) => !isLeaving(each)).map(({ node }) => node)
   if (replicas !== null && replicas > members.length) {
-    return failure('NOT_PERMITTED', `${replicas} replicas need as many nodes, and the cluster has ${members.length}`)
+    return failure('PERMISSION_DENIED', `${replicas} replicas need as many nodes, and the cluster has ${members.length}`)
   }
   if (asked === null) return null
   const { id, intent } = asked
   const node = picture.nodes.find((each) => each.node === id)
   if (node === undefined)
     return failure('INVALID_ARGUMENT', `there is no node ${id}; expected one of ${members.join(', ')}`)
-  if (intent === 'active' || intent === 'left' || intent === node.intent) return null
+  if (intent === 'active' || intent === 'decommissioned' || intent === node.intent) return null
   if (isLeaving(node)) {
-    return intent === 'leaving' ? null : failure('NOT_PERMITTED', `node ${id} is decommissioned: cancel that first`)
+    return intent === 'decommissioning' ? null : failure('PERMISSION_DENIED', `node ${id} is decommissioned: cancel that first`)
   }
   const why = refusalOf(picture, node.node, intent)
   return why === null
     ? null
-    : failure('NOT_PERMITTED', `node ${id} can't ${intent === 'leaving' ? 'leave' : 'be drained'}: ${why}`)
+    : failure('PERMISSION_DENIED', `node ${id} can't ${intent === 'decommissioning' ? 'leave' : 'be drained'}: ${why}`)
 }

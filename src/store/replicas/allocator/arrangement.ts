@@ -15,7 +15,7 @@ export interface ArrangementParts extends FiguresParts, Omit<ArrangerParts, 'sta
   send(to: NodeId, message: PeerMessage): void
   handLead(replica: Replica, to: NodeId): void
   splitByLoad(replica: Replica): void
-  closeWayBack(meta: Replica, done: (settled: ProposalResult) => void): void
+  finalizeUpgrade(meta: Replica, done: (settled: ProposalResult) => void): void
 }
 
 /** A node's part in placement: it tells its figures, carries out orders, and is the arranger while it leads the meta range. */
@@ -65,8 +65,8 @@ export class Arrangement {
       )
     }
     if (request.kind === 'placement') return reply(placementReply(arranger, this.#parts.node, request))
-    if (!request.noWayBack) return configure(arranger, request, reply)
-    this.#parts.closeWayBack(this.#parts.replicas.get(META_RANGE)!, (settled) =>
+    if (!request.finalizeUpgrade) return configure(arranger, request, reply)
+    this.#parts.finalizeUpgrade(this.#parts.replicas.get(META_RANGE)!, (settled) =>
       reply(configuredReply(request.id, settled)),
     )
   }

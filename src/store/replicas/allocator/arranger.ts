@@ -69,7 +69,7 @@ export class Arranger {
 
   /** Whether its picture is good for a decision, and no change of settings is under way. */
   get isReady(): boolean {
-    const isKnown = ({ node, intent }: NodePicture) => intent === 'left' || this.census.knows(node)
+    const isKnown = ({ node, intent }: NodePicture) => intent === 'decommissioned' || this.census.knows(node)
     return !this.#isStoring && this.#nodes.every(isKnown)
   }
 
@@ -80,7 +80,7 @@ export class Arranger {
     // Only a recovery raises the meta range's generation. The settings that it has lost may have asked for more copies.
     const least = descriptor.generation > 1 && others().length > 0 ? REPLICAS_RECOVERED : 1
     const replicas = Math.max(least, voterNodes(bootstrap.ranges[0] ?? descriptor).length)
-    return { replicas, deadAfterMs: DEAD_AFTER_MS.usual, paused: false, intents: {} }
+    return { replicas, deadAfterMs: DEAD_AFTER_MS.default, paused: false, intents: {} }
   }
 
   /** Only while `isReady`: with one writer and one write at a time, no change is lost. */
@@ -147,7 +147,7 @@ export class Arranger {
   }
 
   #survey(): void {
-    const members = this.#nodes.filter(({ intent }) => intent !== 'left')
+    const members = this.#nodes.filter(({ intent }) => intent !== 'decommissioned')
     this.census.survey(
       members.map(({ node }) => node),
       this.#parts.send,
@@ -171,26 +171,26 @@ export class Arranger {
    */
   #settingsDue({ nodes, ranges, open }: Picture): Settings | null {
     const { settings } = this
-    const members = nodes.filter(({ intent }) => intent !== 'left')
+    const members = nodes.filter(({ intent }) => intent !== 'decommissioned')
     const isNews = ({ node, domains }: NodePicture) => domains.join() !== (settings.domains?.[node] ?? []).join()
     if (this.#parts.index.settings === null || members.some(isNews))
       return { ...settings, domains: Object.fromEntries(members.map(({ node, domains }) => [node, domains])) }
     const changed = nodes.find((each) => {
       const { node, intent } = each
       // By a recovery, or by an order that came very late.
-      if (intent === 'left') return ranges.some(({ voters }) => voters.includes(node))
+      if (intent === 'decommissioned') return ranges.some(({ voters }) => voters.includes(node))
       if (!this.#isEmptied(each) || open.some(({ from, to }) => from === node || to === node)) return false
       return isUnneeded(node, this.#descriptors)
     })
     if (changed === undefined) return null
-    const intent = changed.intent === 'left' ? 'leaving' : 'left'
+    const intent = changed.intent === 'decommissioned' ? 'decommissioning' : 'decommissioned'
     return { ...settings, intents: { ...settings.intents, [changed.node]: intent } }
   }
 
   /** Whether the node is leaving, tells of no data, and can't get any by an earlier order, even of another arranger. */
   #isEmptied(picture: NodePicture): boolean {
     const { node, intent } = picture
-    if (intent !== 'leaving' || this.#looks < (this.#activeAt.get(node) ?? 0) + LEAVING_LOOKS_MIN) return false
+    if (intent !== 'decommissioning' || this.#looks < (this.#activeAt.get(node) ?? 0) + LEAVING_LOOKS_MIN) return false
     return !(isLive(picture) && this.census.hasData(node))
   }
 
@@ -219,7 +219,7 @@ export class Arranger {
     const intent = intents[node] ?? 'active'
     const told = this.census.node(node, deadAfterMs)
     const domains = told.domains.length > 0 ? told.domains : (stored?.[node] ?? [])
-    return { ...told, domains, intent, ...(intent === 'left' ? { health: 'dead' } : {}) }
+    return { ...told, domains, intent, ...(intent === 'decommissioned' ? { health: 'dead' } : {}) }
   }
 
   #present(range: RangeId): Present {

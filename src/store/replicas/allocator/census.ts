@@ -85,14 +85,14 @@ export class Census {
   node(node: NodeId, deadAfterMs: number): Omit<NodePicture, 'intent'> {
     const asked = this.#nodes.get(node)
     const { domains = [], capacityBytes = null, isFull = false, busyPercent = 0 } = asked?.figures ?? {}
-    const health = asked === undefined ? 'quiet' : this.#healthOf(asked, deadAfterMs)
+    const health = asked === undefined ? 'suspect' : this.#healthOf(asked, deadAfterMs)
     return { node, domains, capacityBytes, isFull, busyPercent, health }
   }
 
   #healthOf({ figures, missed, silentBeforeMs, youngUntil }: Asked, deadAfterMs: number): NodeHealth {
     const silentMs = silentBeforeMs + (missed - 1) * this.#surveyMs
-    if (missed > QUIET_AFTER_SURVEYS) return silentMs >= deadAfterMs ? 'dead' : 'quiet'
-    if (figures === null) return 'quiet'
-    return this.#surveys < youngUntil ? 'young' : 'up'
+    if (missed > QUIET_AFTER_SURVEYS) return silentMs >= deadAfterMs ? 'dead' : 'suspect'
+    if (figures === null) return 'suspect'
+    return this.#surveys < youngUntil ? 'joining' : 'up'
   }
 }

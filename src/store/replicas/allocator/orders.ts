@@ -1,5 +1,5 @@
 import type { Generation, NodeId, RangeId } from '../../../common/base/ids.js'
-import { describeOrder, isRepair } from '../../../common/base/placement.js'
+import { describeOperation, isRepair } from '../../../common/base/placement.js'
 import type { Logger } from '../../../common/base/ports.js'
 import {
   isLeaving,
@@ -11,7 +11,7 @@ import {
 } from '../../placement/picture.js'
 
 /** How long an order may show no effect. */
-const PATIENCE_MS = { move: 30_000, lead: 10_000, split: 60_000 }
+const PATIENCE_MS = { move: 30_000, transfer: 10_000, split: 60_000 }
 /** A move whose learner is there is late after as much more as a slow snapshot takes, and given up after so many times that. */
 const BEGUN = { bytesPerMs: 83, times: 20 }
 const HELD_MS = 600_000
@@ -130,13 +130,13 @@ export class Orders {
   }
 
   #wal(message: string, order: Order): void {
-    this.#logger.log('info', message, { range: order.range, order: describeOrder(order), why: order.why })
+    this.#logger.log('info', message, { range: order.range, order: describeOperation(order), why: order.why })
   }
 }
 
 function isDone({ order, before }: Open, { range, generation }: Present): boolean {
   if (order.kind === 'split') return generation > before.generation
-  if (order.kind === 'lead') return range.leader === order.to
+  if (order.kind === 'transfer') return range.leader === order.to
   return !range.isJoint && range.learners.length === 0 && areSame(range.voters, order.voters)
 }
 
@@ -149,10 +149,10 @@ function isStillWanted({ order, before }: Open, { range, node }: Present): boole
   if (!areSame(range.voters, before.range.voters) || (to !== null && unfitness(node(to)) !== null)) return false
   if (kind !== 'move' && range.leader !== from) return false
   if (rule === 'dead') return !isLive(node(from!))
-  if (rule === 'leaving') return isLeaving(node(from!))
+  if (rule === 'decommissioning') return isLeaving(node(from!))
   if (rule === 'drain') return node(from!).intent !== 'active'
   if (kind !== 'move' && (range.isLeadHeld || node(from!).intent !== 'active')) return false
-  return rule === 'copies' || live === range.voters.length
+  return rule === 'replication' || live === range.voters.length
 }
 
 function areSame(a: readonly NodeId[], b: readonly NodeId[]): boolean {

@@ -61,10 +61,10 @@ export function readChangeLogPage(
     })
 
   const piece = changeLogAbove(machine.bookkeeping, after)[0]!
-  state.readChangeLog({ ...piece, bytesMax: limits.changesJournalBytes }, (changeLog, more) => {
+  state.readChangeLog({ ...piece, bytesMax: limits.changesLogReadBytes }, (changeLog, more) => {
     if (!isKept()) return done('outdated')
     if (changeLog === null) return done('damaged')
-    if (more) limits.met('changesJournalBytes')
+    if (more) limits.hit('changesLogReadBytes')
     const upTo = more ? changeLog.at(-1)!.timestamp : piece.to
     const names = changeLog
       .flatMap(({ changes }) => changes)

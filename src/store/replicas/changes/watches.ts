@@ -79,11 +79,11 @@ export class Watches {
   }
 
   get queues(): readonly QueueUsage[] {
-    const { changesWaitingMax, changesReadsOpenMax, recentChangesBytesMax } = this.#deps.limits
+    const { changesWaitingMax, changesReadsInFlightMax, recentChangesBytesMax } = this.#deps.limits
     const bytes = [...this.#watched.values()].reduce((sum, { recent }) => sum + recent.bytes, 0)
     return [
       { name: 'requests for changes', length: this.#waiting + this.#queued.length, bound: changesWaitingMax },
-      { name: 'reads of changes open', length: this.#reading, bound: changesReadsOpenMax },
+      { name: 'reads of changes open', length: this.#reading, bound: changesReadsInFlightMax },
       { name: 'bytes of recent changes', length: bytes, bound: recentChangesBytesMax },
     ]
   }
@@ -179,7 +179,7 @@ export class Watches {
     const { limits } = this.#deps
     const upTo = recent.versionAfter({ after, count: limits.recentChangesSearchedMax }) ?? replica.clock
     const page = pageOf(recent.between({ after, upTo }, request), { upTo, bytesMax: request.bytesMax })
-    if (page.upTo < replica.clock) limits.met(page.upTo < upTo ? 'changesBytesMax' : 'recentChangesSearchedMax')
+    if (page.upTo < replica.clock) limits.hit(page.upTo < upTo ? 'changesBytesMax' : 'recentChangesSearchedMax')
     return page
   }
 
@@ -219,7 +219,7 @@ export class Watches {
 
   #trim({ recent }: WatchedRange): void {
     const { limits } = this.#deps
-    if (recent.maybeTrim(limits.recentChangesBytesMax / this.#watched.size)) limits.met('recentChangesBytesMax')
+    if (recent.maybeTrim(limits.recentChangesBytesMax / this.#watched.size)) limits.hit('recentChangesBytesMax')
   }
 
   #wait(watched: WatchedRange, poll: Poll): void {
@@ -265,7 +265,7 @@ export class Watches {
     // A read of a known gap ends at once, and there may be thousands: no recursion.
     if (this.#isStartingReads) return
     this.#isStartingReads = true
-    while (this.#queued.length > 0 && !this.#deps.limits.exceeds('changesReadsOpenMax', this.#reading + 1)) {
+    while (this.#queued.length > 0 && !this.#deps.limits.exceeds('changesReadsInFlightMax', this.#reading + 1)) {
       const poll = this.#queued.shift()!
       if (this.#mayServe(poll)) this.#read(poll)
     }
@@ -291,7 +291,7 @@ export class Watches {
     if (page !== 'damaged') return this.#reply(poll, page)
     if (!isSoleVoter(poll.replica)) return this.#unavailable(poll, 'has found its state damaged')
     const message = `changes of range ${poll.replica.range} are damaged, and no other node has them: ${START_AGAIN}`
-    this.#reject(poll, failure('DATA_LOST', message))
+    this.#reject(poll, failure('DATA_LOSS', message))
   }
 
   // ---- replies ----
@@ -306,7 +306,7 @@ export class Watches {
   #rejectCompacted(poll: Poll): void {
     const { replica, after } = poll
     const kept = `range ${replica.range} keeps only those after ${replica.machine.bookkeeping.collectionFloor}`
-    this.#reject(poll, failure('BELOW_FLOOR', `changes after version ${after} are needed, but ${kept}: ${START_AGAIN}`))
+    this.#reject(poll, failure('COMPACTED', `changes after version ${after} are needed, but ${kept}: ${START_AGAIN}`))
   }
 
   #unavailable(poll: Poll, reason: string): void {

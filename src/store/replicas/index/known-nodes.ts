@@ -49,7 +49,7 @@ export class KnownNodes {
 
   /** Takes over the nodes of the index, and forgets those that have left and are not connected. Returns these. */
   syncFromIndex({ nodes, settings }: Pick<MetaIndex, 'nodes' | 'settings'>): NodeId[] {
-    const isDecommissioned = (node: NodeId) => settings?.intents[node] === 'left'
+    const isDecommissioned = (node: NodeId) => settings?.intents[node] === 'decommissioned'
     for (const info of nodes) if (!isDecommissioned(info.node)) this.onIndexed(info)
     const gone = this.others.filter((node) => isDecommissioned(node) && !this.#connected.has(node))
     for (const node of gone) this.#nodes.delete(node)

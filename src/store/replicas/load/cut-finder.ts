@@ -1,4 +1,4 @@
-import { groupOf } from '../../../common/base/group.js'
+import { keyGroupOf } from '../../../common/base/key-group.js'
 import type { Key } from '../../../common/base/ids.js'
 import { type RequestBody, requestKeys } from '../../../common/protocol/operations.js'
 
@@ -45,7 +45,7 @@ export class CutFinder {
     const keys = requestKeys(request)
     if (keys.length === 0) return
     const lowest = keys.reduce((a, b) => (a < b ? a : b))
-    const first = groupOf(lowest) ?? lowest
+    const first = keyGroupOf(lowest) ?? lowest
     if (this.#candidates.length < CANDIDATES) return this.#draw(first, nowMs)
     const last = keys.reduce((a, b) => (a > b ? a : b))
     this.#requests++

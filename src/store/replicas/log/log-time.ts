@@ -33,12 +33,12 @@ export class LogTime {
   }
 
   /** How many clocks, this node's included, must be known: a majority of `nodes`. */
-  needMajorityOf(nodes: number): void {
-    this.#logClock.needMajorityOf(nodes)
+  requireMajorityOf(nodes: number): void {
+    this.#logClock.requireMajorityOf(nodes)
   }
 
   observePeerClock(node: NodeId, reading: ClockReading): void {
-    this.#logClock.heard({ node, ...reading })
+    this.#logClock.observe({ node, ...reading })
   }
 
   /** Reads both clocks. Call this once at the start of each turn. */
@@ -51,7 +51,7 @@ export class LogTime {
     this.#clusterMs = this.#logClock.upperMedianMs(own)
     this.#now = versionAt(this.#logClock.logTimeMs(own))
     this.#versionMax = this.#logClock.versionMax(own)
-    this.#isReliable = !this.#logClock.isInDoubt(own)
+    this.#isReliable = !this.#logClock.isUncertain(own)
   }
 
   /** The lowest version for a command proposed now. */
@@ -101,6 +101,6 @@ export class LogTime {
     this.#last = own
     if (last === null) return
     const gapMs = own.wallMs - last.wallMs - (own.monotonicMs - last.monotonicMs)
-    if (Math.abs(gapMs) > CLOCK_GAP_MS) this.#logClock.distrustAll()
+    if (Math.abs(gapMs) > CLOCK_GAP_MS) this.#logClock.invalidateReadings()
   }
 }

@@ -132,7 +132,7 @@ export class WalWriter {
   flush(): void {
     const batch = this.#collecting
     if (this.#inFlight !== null) return
-    if (!batch.mustSync && !this.#limits.exceeds('logItemsLazyMax', batch.items.length)) return
+    if (!batch.mustSync && !this.#limits.exceeds('walLazyItemsMax', batch.items.length)) return
     this.#inFlight = batch
     this.#collecting = newBatch(batch.number + 1)
     const items = batch.items.filter((item) => item.kind !== 'repair' || this.#isCorrupt(item))

@@ -49,10 +49,10 @@ export class ConsistencyChecker {
       this.#compared.set(replica.range, { digest: -1, at: now })
       return
     }
-    const every = this.#deps.limits.digestEveryMs * VERSION_TICKS_PER_MS
+    const every = this.#deps.limits.digestIntervalMs * VERSION_TICKS_PER_MS
     if (compared.digest === digest || now - compared.at < every) return
     this.#compared.set(replica.range, { digest, at: now })
-    this.#deps.limits.met('digestEveryMs')
+    this.#deps.limits.hit('digestIntervalMs')
     this.startCheck(replica)
   }
 

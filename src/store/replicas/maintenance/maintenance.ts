@@ -1,4 +1,4 @@
-import type { BootId, NodeId, RangeId, Version } from '../../../common/base/ids.js'
+import type { IncarnationId, NodeId, RangeId, Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Buggify, Clock, Logger, Metrics, Random } from '../../../common/base/ports.js'
 import { neverBuggify, silentMetrics } from '../../../common/base/ports.js'
@@ -45,7 +45,7 @@ export interface MaintenanceDeps {
   readonly index: MetaIndex
   readonly ids: RangeIdPool
   readonly codec: EntryCodec
-  readonly incarnation: BootId
+  readonly incarnation: IncarnationId
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger

@@ -48,13 +48,13 @@ export class RangeVersions {
   }
 
   /** Raises the meta range to the version at which it stores users. */
-  closeWayBack(meta: Replica, done: (settled: ProposalResult) => void): void {
+  finalizeUpgrade(meta: Replica, done: (settled: ProposalResult) => void): void {
     if (meta.machine.bookkeeping.rangeVersion >= POLICY_VERSION) return done({ kind: 'done', version: meta.clock })
     const old = meta.descriptor.replicas.find(({ node }) => (this.#deps.supportedBy(node) ?? 0) < POLICY_VERSION)
     if (old === undefined) this.#raise(meta, POLICY_VERSION, done)
     else
       done(
-        failed(failure('NOT_PERMITTED', `node ${old.node} runs an older release, or is down: upgrade all nodes first`)),
+        failed(failure('PERMISSION_DENIED', `node ${old.node} runs an older release, or is down: upgrade all nodes first`)),
       )
   }
 
@@ -100,7 +100,7 @@ export function refusalOfPolicy({ machine }: Replica): ReplyError | null {
     return failure('UNAVAILABLE', 'the meta range has not heard from all its nodes yet')
   const what = "once it stores users, this cluster can't go back to release 0.1.0"
   return failure(
-    'NOT_PERMITTED',
-    `${what}. Nothing was changed: to go on, add --no-way-back, or call db.access.closeWayBack()`,
+    'PERMISSION_DENIED',
+    `${what}. Nothing was changed: to go on, add --no-way-back, or call db.access.finalizeUpgrade()`,
   )
 }

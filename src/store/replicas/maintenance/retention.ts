@@ -30,10 +30,10 @@ export class Retention {
     this.#limits = limits
     this.#monotonicMs = monotonicMs
     this.#written = clock
-    this.readers = new OldestReadTracker(limits.readHeldMs, monotonicMs)
-    this.#sessions = new WriteTimeline(limits.sessionKeptMs)
-    this.#history = new WriteTimeline(limits.historyKeptMs)
-    this.#pinnedHistory = new WriteTimeline(limits.historyKeptMs + limits.historyHeldMsMax)
+    this.readers = new OldestReadTracker(limits.readPinMs, monotonicMs)
+    this.#sessions = new WriteTimeline(limits.sessionRetentionMs)
+    this.#history = new WriteTimeline(limits.historyRetentionMs)
+    this.#pinnedHistory = new WriteTimeline(limits.historyRetentionMs + limits.historyPinMsMax)
   }
 
   /**
@@ -78,7 +78,7 @@ export class Retention {
     if (lowest === null || lowest >= gcTarget) return gcTarget
     const least = thresholdAbove(this.#pinnedHistory.versionBefore(this.#monotonicMs()))
     if (lowest >= least) return lowest
-    if (lowest > NO_VERSION) this.#limits.met('historyHeldMsMax')
+    if (lowest > NO_VERSION) this.#limits.hit('historyPinMsMax')
     return least
   }
 
@@ -89,7 +89,7 @@ export class Retention {
   get oldRead(): Version | null {
     const { lowest } = this.readers
     if (lowest === null) return null
-    const old = this.#history.versionBefore(this.#monotonicMs(), this.#limits.historyKeptMs / 2)
+    const old = this.#history.versionBefore(this.#monotonicMs(), this.#limits.historyRetentionMs / 2)
     return old === null || lowest <= old ? lowest : null
   }
 

@@ -132,7 +132,7 @@ export class Splitter {
     const expiresAt = clock.monotonicMs() + SPLIT_TIMEOUT_MS
     const use = (child: RangeId) => {
       if (!maySplit(replica)) return
-      limits.met('splitBytes')
+      limits.hit('splitBytes')
       replica.proposals.offer({
         make: (version) => ({ kind: 'split', version, origin: null, generation, at, child }),
         settle() {},

@@ -1,4 +1,4 @@
-import type { BootId, Key, NodeId, RangeId, Version } from '../../../common/base/ids.js'
+import type { IncarnationId, Key, NodeId, RangeId, Version } from '../../../common/base/ids.js'
 import { NO_VERSION } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Logger } from '../../../common/base/ports.js'
@@ -17,7 +17,7 @@ import { repairSources } from './entry-repair.js'
 const FETCH_TIMEOUT_MS = 500
 
 export interface StateRepairDeps {
-  readonly incarnation: BootId
+  readonly incarnation: IncarnationId
   readonly limits: Limits
   readonly replicas: ReadonlyMap<RangeId, Replica>
   readonly state: Pick<StateStore, 'gaps' | 'ingest' | 'readSnapshot' | 'readChangeLog'>

@@ -70,7 +70,7 @@ function changedKeys(
       }
       if (more) pieces.unshift({ ...piece, from: records.at(-1)!.timestamp })
       if (keys.size <= last.keysMax) return next()
-      limits.met('collectPassKeysMax')
+      limits.hit('gcPassKeysMax')
       done(null)
     })
   }
@@ -101,7 +101,7 @@ function visit(
     passes++
     state.gc({ ...pass, gcThreshold, checkpointVersion: durable.clock }, (collected) => {
       rows += collected.read
-      tracksAllDeferred &&= deferred.length <= passes * limits.collectPassKeysMax
+      tracksAllDeferred &&= deferred.length <= passes * limits.gcPassKeysMax
       if (tracksAllDeferred) deferred.push(...collected.deferredKeys)
       const remaining = collected.next === null ? null : { start: collected.next, end: pass.span.end }
       if (remaining !== null && isValid(remaining)) toVisit.unshift({ storage: pass.storage, span: remaining })
@@ -112,11 +112,11 @@ function visit(
 }
 
 /** How many seeks cost as much as reading these rows in order. */
-function equivalentSeeks(rows: number, { collectPassKeysMax, collectPassRowsMax }: Limits): number {
-  return Math.floor((rows * collectPassKeysMax) / collectPassRowsMax)
+function equivalentSeeks(rows: number, { gcPassKeysMax, gcPassRowsMax }: Limits): number {
+  return Math.floor((rows * gcPassKeysMax) / gcPassRowsMax)
 }
 
-function passesOver(keys: readonly Key[], storages: Checkpoint['storages'], { collectPassKeysMax: keysPerPass }: Limits) {
+function passesOver(keys: readonly Key[], storages: Checkpoint['storages'], { gcPassKeysMax: keysPerPass }: Limits) {
   return storages.flatMap(({ storage, span }): (Checkpoint['storages'][number] & { keys?: readonly Key[] })[] => {
     const own = keys.filter((key) => contains(span, key))
     const length = Math.ceil(own.length / keysPerPass)

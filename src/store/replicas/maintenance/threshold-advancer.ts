@@ -22,7 +22,7 @@ export interface ThresholdAdvancerDeps {
 
 /**
  * Raises the floors of the ranges that this node leads, below which old data is dropped: outcomes of requests after
- * `sessionKeptMs`, or the oldest ones if there are too many; replaced versions after `historyKeptMs`, but not while
+ * `sessionRetentionMs`, or the oldest ones if there are too many; replaced versions after `historyRetentionMs`, but not while
  * somebody reads at them. A floor is raised by a command, so that all replicas drop the same data. A request that may
  * depend on dropped data is refused.
  *
@@ -68,14 +68,14 @@ export class ThresholdAdvancer {
       if (threshold !== null) return this.#propose(replica, { kind: 'sessionFloor', threshold, trigger: 'sessionOutcomesMax' })
     }
     const threshold = replica.retention.sessionExpiryTarget
-    if (threshold > sessions.floor) this.#propose(replica, { kind: 'sessionFloor', threshold, trigger: 'sessionKeptMs' })
+    if (threshold > sessions.floor) this.#propose(replica, { kind: 'sessionFloor', threshold, trigger: 'sessionRetentionMs' })
   }
 
   #advanceGcThreshold(replica: Replica): void {
     const { retention, machine } = replica
     const threshold = this.#deps.diskSpace.isLocalDiskFull ? retention.gcTarget : retention.gcTargetWithReaders
     if (threshold <= machine.bookkeeping.collectionFloor) return
-    this.#propose(replica, { kind: 'collectionFloor', threshold, trigger: 'historyKeptMs' })
+    this.#propose(replica, { kind: 'collectionFloor', threshold, trigger: 'historyRetentionMs' })
   }
 
   #propose(replica: Replica, { kind, threshold, trigger }: { kind: Kind; threshold: Version; trigger: LimitName }): void {
@@ -91,7 +91,7 @@ export class ThresholdAdvancer {
       endsEntry: false,
     })
     if (!accepted) return void inFlight.delete(replica)
-    this.#deps.limits.met(trigger)
+    this.#deps.limits.hit(trigger)
     this.#deps.markActive(replica)
   }
 }

@@ -204,7 +204,7 @@ export class MembershipChanger {
     if (standbys === null) return null
     const goal = this.#goals.get(replica)
     if (goal !== undefined && this.#polls <= goal.untilPoll) return { ...goal, standbys }
-    return replica.range === META_RANGE ? { voters: voterNodes(replica.descriptor), rule: 'copies', standbys } : null
+    return replica.range === META_RANGE ? { voters: voterNodes(replica.descriptor), rule: 'replication', standbys } : null
   }
 
   /**

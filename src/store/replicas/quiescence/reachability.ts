@@ -1,4 +1,4 @@
-import type { BootId, NodeId, ReplicaId } from '../../../common/base/ids.js'
+import type { IncarnationId, NodeId, ReplicaId } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Liveness } from '../../raft/types.js'
 import type { NodeHeartbeatMessage } from '../ports.js'
@@ -9,7 +9,7 @@ const PARTITION_TIMEOUTS = 10
 const SLOWDOWN = 2
 
 interface Heartbeat {
-  readonly incarnation: BootId
+  readonly incarnation: IncarnationId
   readonly hears: readonly NodeId[]
   readonly tick: number
 }
@@ -57,7 +57,7 @@ export class Reachability {
     this.#lastFrameMs.set(node, this.#nowMs())
   }
 
-  onHeartbeat(node: NodeId, incarnation: BootId, { hears }: NodeHeartbeatMessage): boolean {
+  onHeartbeat(node: NodeId, incarnation: IncarnationId, { hears }: NodeHeartbeatMessage): boolean {
     if (this.#disconnected.has(node)) return false
     const last = this.#heartbeats.get(node)
     const tick = this.#tick()
@@ -137,7 +137,7 @@ export class RangeLiveness implements Liveness {
     this.#addressBook = addressBook
   }
 
-  bootOf(replica: ReplicaId): BootId | null {
+  bootOf(replica: ReplicaId): IncarnationId | null {
     return this.#reachability.mutualHeartbeat(this.#addressBook.nodeOf(replica))?.incarnation ?? null
   }
 

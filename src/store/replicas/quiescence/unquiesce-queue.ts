@@ -29,7 +29,7 @@ export interface UnquiesceQueueDeps {
 }
 
 /**
- * Wakes the replicas that may rest no longer, at most `wakingMax` at a time. Ten thousand elections at once would never
+ * Wakes the replicas that may rest no longer, at most `unquiescingMax` at a time. Ten thousand elections at once would never
  * end: their messages take longer than their timeouts. All nodes go by the ids of the ranges, so they hold the same
  * elections at the same time.
  *
@@ -58,7 +58,7 @@ export class UnquiesceQueue {
   /** The node has started: no replica knows a leader. */
   onStartup(): void {
     const { limits, replicas } = this.#deps
-    if (replicas.size <= limits.wakingMax) return
+    if (replicas.size <= limits.unquiescingMax) return
     for (const { raft } of replicas.values()) raft.maybePark()
     this.startScan()
   }
@@ -90,9 +90,9 @@ export class UnquiesceQueue {
 
   #hasCapacity(tick: number): boolean {
     const { limits } = this.#deps
-    if (this.#electionWeight + 1 <= limits.wakingMax) return true
+    if (this.#electionWeight + 1 <= limits.unquiescingMax) return true
     this.#release((election) => this.#isDone(election) || this.#maybeTimeOut(election.replica, tick - election.tick))
-    return !limits.exceeds('wakingMax', this.#electionWeight + 1)
+    return !limits.exceeds('unquiescingMax', this.#electionWeight + 1)
   }
 
   /** Call this regularly: a range that loses its next leader too must not be taken for one that never got any. */

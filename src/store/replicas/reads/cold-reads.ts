@@ -58,7 +58,7 @@ export class ColdReads {
   constructor(state: Pick<StateStore, 'prepareFetch' | 'scan'>, limits: Limits) {
     this.#state = state
     this.#limits = limits
-    this.#batchKeysMax = Math.ceil(limits.coldReadsOpenMax / 2)
+    this.#batchKeysMax = Math.ceil(limits.coldReadsInFlightMax / 2)
   }
 
   get waiting(): number {
@@ -66,10 +66,10 @@ export class ColdReads {
   }
 
   get queues(): readonly QueueUsage[] {
-    const { coldReadKeyBytesMax, coldReadsOpenMax } = this.#limits
+    const { coldReadKeyBytesMax, coldReadsInFlightMax } = this.#limits
     return [
       { name: 'cold read key bytes', length: this.#keyBytes, bound: coldReadKeyBytesMax },
-      { name: 'cold reads open', length: this.#inFlight, bound: coldReadsOpenMax },
+      { name: 'cold reads open', length: this.#inFlight, bound: coldReadsInFlightMax },
     ]
   }
 
@@ -152,7 +152,7 @@ export class ColdReads {
 
   #maybeStart(): void {
     for (let read = this.#waiting[0]; read !== undefined; read = this.#waiting[0]) {
-      if (this.#limits.exceeds('coldReadsOpenMax', this.#inFlight + read.weight)) return
+      if (this.#limits.exceeds('coldReadsInFlightMax', this.#inFlight + read.weight)) return
       this.#waiting.shift()
       this.#inFlight += read.weight
       read.start()

@@ -78,7 +78,7 @@ export class FollowerReads {
   tick(): void {
     const nowMs = this.#deps.monotonicMs()
     for (const [replica, reads] of this.#ranges) {
-      // `serve` refuses these with DEADLINE: the leader could not be reached, or this replica lags.
+      // `serve` refuses these with DEADLINE_EXCEEDED: the leader could not be reached, or this replica lags.
       for (const read of take(reads, (waiting) => waiting.read.expiresAt <= nowMs)) this.#deps.serve(replica, read)
       reads.ticksSinceRequest += 1
       // If nothing has happened after this time, the `advance` message or its answer was lost.

@@ -1,5 +1,5 @@
 import type { Key, Version } from '../../../common/base/ids.js'
-import { nameOfKey } from '../../../common/base/key-name.js'
+import { formatKey } from '../../../common/base/format-key.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Buggify } from '../../../common/base/ports.js'
 import type { Stored } from '../../kv/types.js'
@@ -76,7 +76,7 @@ export class ReadExecutor {
     const { request, sink, expiresAt } = read
     if (!sink.isAwaited(request.id)) return
     if (expiresAt <= this.#deps.monotonicMs()) {
-      return this.#reject(request, sink, failure('DEADLINE', 'the deadline passed while the read waited'))
+      return this.#reject(request, sink, failure('DEADLINE_EXCEEDED', 'the deadline passed while the read waited'))
     }
     if (!replica.hasState) return this.#reject(request, sink, noStateError(replica, this.#deps.routes))
     if (!matchesDescriptor(replica, request)) {
@@ -151,7 +151,7 @@ export class ReadExecutor {
 
   #rejectDataLoss(replica: Replica, request: RangeRequest, { sink, what }: { sink: ReplySink; what: string }): void {
     const message = `of range ${replica.range} a part is damaged that no other node has: it may have held ${what}`
-    this.#reject(request, sink, failure('DATA_LOST', message))
+    this.#reject(request, sink, failure('DATA_LOSS', message))
     this.#deps.markActive(replica)
   }
 
@@ -181,12 +181,12 @@ export class ReadExecutor {
     const accepted = this.#cold.scan(page, (rows, next) => {
       if (!validateOrRetry()) return
       if (rows === null && next !== null && isSoleVoter(replica)) {
-        const place = `keys up to ${nameOfKey(next)}, from where a scan can go on`
+        const place = `keys up to ${formatKey(next)}, from where a scan can go on`
         return this.#rejectDataLoss(replica, request, { sink, what: place })
       }
       if (rows === null) return this.#rejectCorrupt(replica, request, sink)
       if (this.#rejectIfCompacted(replica, { request, at, sink })) return
-      if (next !== null && rows.length === limits.scanRowsMax) limits.met('scanRowsMax')
+      if (next !== null && rows.length === limits.scanRowsMax) limits.hit('scanRowsMax')
       this.#deps.outbox.reply(sink, { kind: 'page', id: request.id, version: at, rows, next })
       this.#deps.markActive(replica)
     })
@@ -214,7 +214,7 @@ export class ReadExecutor {
   #rejectCompacted(replica: Replica, { request, at, sink }: VersionedRead): void {
     const { collectionFloor } = replica.machine.bookkeeping
     const message = `version ${at} lies below ${collectionFloor}: what it would show may have been deleted`
-    this.#reject(request, sink, failure('BELOW_FLOOR', message))
+    this.#reject(request, sink, failure('COMPACTED', message))
   }
 
   #reject(request: { readonly id: number }, sink: ReplySink, error: ReplyError): void {

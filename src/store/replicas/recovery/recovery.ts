@@ -2,11 +2,11 @@ import { voterNodes } from '../../../common/base/descriptor.js'
 import type { NodeId } from '../../../common/base/ids.js'
 import { NO_VERSION } from '../../../common/base/ids.js'
 import {
-  knownOf,
-  type NodeSurvey,
-  type RecoveryOrder,
+  knownLostNodes,
+  type NodeInventory,
+  type RecoveryCommand,
   type RecoveryRecord,
-  SURVEY_PAGE_CHARACTERS,
+  INVENTORY_PAGE_CHARACTERS,
 } from '../../../common/base/recovery.js'
 import type { RecoverRequest, Reply, ReplyError } from '../../../common/protocol/requests.js'
 import { errorReply, failure } from '../replies.js'
@@ -44,7 +44,7 @@ export class Recovery {
     const isKnown = roster.records.some(({ atMs }) => atMs === record.atMs)
     roster.keep(record, done)
     if (isKnown) return
-    const lost = knownOf(record.lost)
+    const lost = knownLostNodes(record.lost)
     logger.log('warn', 'a lost majority is recovered: acknowledged writes may be missing', { atMs: record.atMs, lost })
     for (const node of nodes.others) send(node, { type: 'recovered', record })
     this.countClocks()
@@ -66,18 +66,18 @@ export class Recovery {
     const counts = own.map(({ descriptor }) => count(voterNodes(descriptor)))
     // A node without voters assigns no versions, but clients learn the time from its hello.
     if (!own.some(({ id, raft }) => raft.configuration.voters.includes(id))) counts.push(count([...nodes.byId.keys()]))
-    time.needMajorityOf(counts.reduce((most, each) => Math.max(most, each), 1))
+    time.requireMajorityOf(counts.reduce((most, each) => Math.max(most, each), 1))
   }
 
-  #take(order: RecoveryOrder): string | ReplyError {
+  #take(order: RecoveryCommand): string | ReplyError {
     if (order.kind === 'survey') return this.#page(order)
     const { roster, self, wake } = this.#parts
     const heard = [self, ...roster.peers.filter(({ isHeard }) => isHeard)].map(({ node }) => node)
     const alive = order.kind === 'record' ? order.record.lost.find(({ node }) => heard.includes(node)) : undefined
     if (alive !== undefined)
-      return failure('NOT_PERMITTED', `node ${alive.node} is not lost: node ${self.node} hears it`)
+      return failure('PERMISSION_DENIED', `node ${alive.node} is not lost: node ${self.node} hears it`)
     if (order.kind === 'steps' && roster.records.length === 0) {
-      return failure('NOT_PERMITTED', 'got the steps of a recovery, expected its record first')
+      return failure('PERMISSION_DENIED', 'got the steps of a recovery, expected its record first')
     }
     this.#isBusy = true
     const done = (): void => {
@@ -89,16 +89,16 @@ export class Recovery {
     return ''
   }
 
-  #page({ reader, offset }: RecoveryOrder & { kind: 'survey' }): string | ReplyError {
+  #page({ reader, offset }: RecoveryCommand & { kind: 'survey' }): string | ReplyError {
     if (offset === 0) this.#open = { reader, text: JSON.stringify(this.#survey()) }
     if (this.#open?.reader !== reader)
-      return failure('NOT_PERMITTED', 'another recovery surveys this node: run only one')
-    const page = this.#open.text.slice(offset, offset + SURVEY_PAGE_CHARACTERS)
-    if (page.length < SURVEY_PAGE_CHARACTERS) this.#open = null
+      return failure('PERMISSION_DENIED', 'another recovery surveys this node: run only one')
+    const page = this.#open.text.slice(offset, offset + INVENTORY_PAGE_CHARACTERS)
+    if (page.length < INVENTORY_PAGE_CHARACTERS) this.#open = null
     return page
   }
 
-  #survey(): NodeSurvey {
+  #survey(): NodeInventory {
     const { self, replicas, roster } = this.#parts
     return {
       node: self.node,

@@ -2,7 +2,7 @@ import { assert } from '../../../common/base/assert.js'
 import type { Descriptor, Span } from '../../../common/base/descriptor.js'
 import type { LogIndex, RangeId, ReplicaId, Term } from '../../../common/base/ids.js'
 import { META_RANGE, NO_VERSION } from '../../../common/base/ids.js'
-import type { Ids } from '../../../common/base/recovery.js'
+import type { IdCounters } from '../../../common/base/recovery.js'
 import { maxVersion, nextVersion, versionAt } from '../../../common/base/version.js'
 import { counterKey, encodeMeta } from '../../kv/meta.js'
 import type { Bookkeeping } from '../../kv/types.js'
@@ -24,7 +24,7 @@ export interface Heir {
  */
 export function refound(
   parts: RecoveryParts,
-  { source, heirs, next }: { source: Replica | null; heirs: readonly Heir[]; next: Ids },
+  { source, heirs, next }: { source: Replica | null; heirs: readonly Heir[]; next: IdCounters },
   done: () => void,
 ): void {
   const { writer, state, factory, logger } = parts
@@ -61,7 +61,7 @@ export function refound(
  */
 function bookkeepingOf(
   { self, time, clock }: RecoveryParts,
-  { source, heir, next }: { source: Replica | null; heir: Heir; next: Ids },
+  { source, heir, next }: { source: Replica | null; heir: Heir; next: IdCounters },
 ): Bookkeeping {
   const replica = heir.range === META_RANGE ? next.metaReplica : (1 as ReplicaId)
   const descriptor: Descriptor = {
@@ -79,7 +79,7 @@ function bookkeepingOf(
 }
 
 /** The meta range may have missed allocations. As its first entry, this precedes every new one. */
-function countersEntry({ codec }: RecoveryParts, { clock, descriptor }: Bookkeeping, next: Ids): Entry {
+function countersEntry({ codec }: RecoveryParts, { clock, descriptor }: Bookkeeping, next: IdCounters): Entry {
   const version = nextVersion(clock)
   const writes = (['range', 'node'] as const).map(
     (counter) => ({ kind: 'put', key: counterKey(counter), codec: 'json', value: encodeMeta(next[counter]) }) as const,

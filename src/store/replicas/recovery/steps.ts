@@ -1,7 +1,7 @@
 import type { Span } from '../../../common/base/descriptor.js'
 import { META_RANGE } from '../../../common/base/ids.js'
 import { META_SPAN } from '../../../common/base/keyspace.js'
-import type { Ids, RecoveryStep, Surveyed } from '../../../common/base/recovery.js'
+import type { IdCounters, RecoveryStep, ReplicaRef } from '../../../common/base/recovery.js'
 import { difference, overlaps } from '../../../common/base/span.js'
 import { comparePlaces } from '../../../common/range/recovery/quorum.js'
 import type { Replica } from '../replica.js'
@@ -14,7 +14,7 @@ const IDS_WAIT_MS = 3_000
 /** Skips the steps that are outdated or get no range ids: the next survey shows what is left to do. */
 export function runSteps(
   parts: RecoveryParts,
-  { steps, next }: { steps: readonly RecoveryStep[]; next: Ids },
+  { steps, next }: { steps: readonly RecoveryStep[]; next: IdCounters },
   done: () => void,
 ): void {
   let open = steps.length + 1
@@ -42,12 +42,12 @@ export function runSteps(
   })
 }
 
-function unchanged(parts: RecoveryParts, { range, replica: id, reach }: Surveyed): Replica | undefined {
+function unchanged(parts: RecoveryParts, { range, replica: id, reach }: ReplicaRef): Replica | undefined {
   const replica = parts.replicas.get(range)
   return replica?.id === id && comparePlaces(reachOf(replica, parts), reach) === 0 ? replica : undefined
 }
 
-function replay(parts: RecoveryParts, replica: Replica, { reach }: Surveyed): void {
+function replay(parts: RecoveryParts, replica: Replica, { reach }: ReplicaRef): void {
   replica.syncTicks()
   replica.raft.stepDown()
   replica.raft.learnCommitted([reach])
@@ -57,7 +57,7 @@ function replay(parts: RecoveryParts, replica: Replica, { reach }: Surveyed): vo
 /** Whether the source has all keys of the new range, with its whole log applied, and no other replica here has any. */
 function fits(
   parts: RecoveryParts,
-  { source, heir, next }: { source: Replica | null; heir: Heir; next: Ids },
+  { source, heir, next }: { source: Replica | null; heir: Heir; next: IdCounters },
 ): boolean {
   const others = parts.lifecycle.all.filter((each) => each !== source)
   if (others.some((each) => each.range === heir.range || (each.hasState && each.overlaps(heir.span)))) return false

@@ -1,10 +1,10 @@
 import type { Generation, LogIndex, NodeId, RangeId, ReplicaId } from '../../../common/base/ids.js'
 import { META_RANGE } from '../../../common/base/ids.js'
-import type { Ids, LogPlace, ReplicaSurvey } from '../../../common/base/recovery.js'
+import type { IdCounters, RaftLogPosition, ReplicaInventory } from '../../../common/base/recovery.js'
 import type { Replica } from '../replica.js'
 import type { RecoveryParts } from './parts.js'
 
-export function surveyOf(replica: Replica, parts: RecoveryParts): ReplicaSurvey {
+export function surveyOf(replica: Replica, parts: RecoveryParts): ReplicaInventory {
   const { id, range, descriptor, raft, clock, truncated, applied } = replica
   return {
     replica: id,
@@ -21,13 +21,13 @@ export function surveyOf(replica: Replica, parts: RecoveryParts): ReplicaSurvey 
   }
 }
 
-function stateOf(replica: Replica): ReplicaSurvey['state'] {
+function stateOf(replica: Replica): ReplicaInventory['state'] {
   if (replica.hasState) return 'intact'
   if (replica.checkpoint().storages.length === 0) return 'none'
   return replica.isBeingRepaired ? 'repairing' : 'damaged'
 }
 
-export function reachOf(replica: Replica, { wal }: RecoveryParts): LogPlace {
+export function reachOf(replica: Replica, { wal }: RecoveryParts): RaftLogPosition {
   const { range, raft, applied } = replica
   const damaged = wal.corruptIndexes(range).find((index) => index > applied) ?? Number.POSITIVE_INFINITY
   const end = replica.hasState ? Math.min(damaged, raft.status().persisted + 1) : applied
@@ -36,7 +36,7 @@ export function reachOf(replica: Replica, { wal }: RecoveryParts): LogPlace {
 }
 
 /** The highest ids that this node has come across. */
-export function highestIds({ replicas, index, wal, ids, nodes }: RecoveryParts): Ids {
+export function highestIds({ replicas, index, wal, ids, nodes }: RecoveryParts): IdCounters {
   const own = [...replicas.values()].map(({ descriptor }) => descriptor)
   const descriptors = [...own, ...index.all]
   const ranges = [...descriptors.map(({ range }) => range), ...wal.recovered.keys(), ...wal.tombstones.keys()]

@@ -87,7 +87,7 @@ export class PartialSnapshots {
 
   keep(partial: PartialSnapshot, nowMs: number): void {
     if (!isAhead(partial)) return this.drop(partial)
-    this.#retained.set(partial.replica.range, { partial, untilMs: nowMs + this.#limits.historyKeptMs })
+    this.#retained.set(partial.replica.range, { partial, untilMs: nowMs + this.#limits.historyRetentionMs })
   }
 
   of(range: RangeId): PartialSnapshot | null {

@@ -121,7 +121,7 @@ export class SnapshotReceiver {
     const { throttle, limits, monotonicMs } = this.#deps
     if (isMove && monotonicMs() - pulledMs < throttle.backoff.pauseMs) return false
     if (throttle.in.hasTokens(monotonicMs())) return true
-    limits.met('snapshotPacedBytesPerSecond')
+    limits.hit('snapshotThrottledBytesPerSecond')
     return false
   }
 

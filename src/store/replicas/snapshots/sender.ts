@@ -1,4 +1,4 @@
-import type { BootId, LogIndex, NodeId, RangeId, ReplicaId } from '../../../common/base/ids.js'
+import type { IncarnationId, LogIndex, NodeId, RangeId, ReplicaId } from '../../../common/base/ids.js'
 import { NO_INDEX } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Logger, Metrics } from '../../../common/base/ports.js'
@@ -37,7 +37,7 @@ const STALLED_MS = 1_000
 
 export interface SnapshotSenderDeps {
   /** Identifies this start of the node. */
-  readonly incarnation: BootId
+  readonly incarnation: IncarnationId
   readonly state: Pick<StateStore, 'readSnapshot' | 'readChangeLog' | 'readRecordsById'>
   encodeChunk(chunk: StateChunk): Uint8Array
   send(to: NodeId, message: PeerMessage): void
@@ -297,9 +297,9 @@ export class SnapshotSender {
     const { pendingPull, chunk, reader } = outgoing
     if (pendingPull === null || reader === null || this.#reading.has(outgoing)) return
     const { throttle, limits, monotonicMs } = this.#deps
-    if (!this.#bucket.hasTokens(monotonicMs())) return limits.met('snapshotBytesPerSecond')
+    if (!this.#bucket.hasTokens(monotonicMs())) return limits.hit('snapshotBytesPerSecond')
     const shouldThrottle = this.#shouldThrottle(outgoing)
-    if (shouldThrottle && !throttle.out.hasTokens(monotonicMs())) return limits.met('snapshotPacedBytesPerSecond')
+    if (shouldThrottle && !throttle.out.hasTokens(monotonicMs())) return limits.hit('snapshotThrottledBytesPerSecond')
     if (shouldThrottle && monotonicMs() - outgoing.servedMs < throttle.backoff.pauseMs && !this.#isRepair(outgoing)) return
     outgoing.servedMs = monotonicMs()
     outgoing.pendingPull = null
@@ -328,7 +328,7 @@ export class SnapshotSender {
       const cost = shouldThrottle ? chunkCost(read.chunk, bytes.length, this.#isRepair(outgoing)) : 0
       throttle.out.take(cost)
       outgoing.next = read.next
-      if (!read.last) this.#deps.limits.met('snapshotChunkBytes')
+      if (!read.last) this.#deps.limits.hit('snapshotChunkBytes')
       const positions = { since: reader.since, held: reader.progressAt(read.next) }
       outgoing.chunk = {
         type: 'snapshotChunk',

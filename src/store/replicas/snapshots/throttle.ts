@@ -30,7 +30,7 @@ export class SnapshotThrottle {
     this.backoff = backoff
     this.#limits = limits
     this.#tick = tick
-    const perSecond = limits.snapshotPacedBytesPerSecond
+    const perSecond = limits.snapshotThrottledBytesPerSecond
     const rate = { perSecond, burstMs: limits.tickMs, nowMs: 0 }
     this.out = new TokenBucket(rate)
     this.in = new TokenBucket(rate)
@@ -53,8 +53,8 @@ export class SnapshotThrottle {
 
   /** Small, as a call may have to wait for a whole chunk at either end. */
   chunkBytes(isRepair: boolean): number {
-    const { snapshotChunkBytes, snapshotPacedBytesPerSecond } = this.#limits
-    const perSecond = snapshotPacedBytesPerSecond * speedOf(isRepair)
+    const { snapshotChunkBytes, snapshotThrottledBytesPerSecond } = this.#limits
+    const perSecond = snapshotThrottledBytesPerSecond * speedOf(isRepair)
     return Math.min(snapshotChunkBytes, Math.ceil(perSecond / CHUNKS_PER_SECOND))
   }
 }

@@ -1,6 +1,6 @@
 import type { ReplicaId } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
-import { lacksCopy } from '../../../common/base/placement.js'
+import { isUnderReplicated } from '../../../common/base/placement.js'
 import type { SnapshotOfferMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
 
@@ -21,7 +21,7 @@ export function urgencyOf({ id, raft }: Replica, to: ReplicaId, { electionTicksM
   const copies = live.filter(
     (each) => voters.includes(each.replica) && each.state === 'replicate' && !each.needsSnapshot,
   )
-  return lacksCopy({ live: 1 + copies.length, voters: voters.length }) ? URGENCY.repair : URGENCY.move
+  return isUnderReplicated({ live: 1 + copies.length, voters: voters.length }) ? URGENCY.repair : URGENCY.move
 }
 
 /** Paced snapshots keep their slots for minutes. So one that is more urgent than all open ones gets an extra slot. */

@@ -20,7 +20,7 @@ export function isSoleVoterIn({ replica, bookkeeping }: Checkpoint): boolean {
 /** Logs for the operator that part of the state is damaged and has no other copy, and what to do. */
 export function logUnrepairableState(logger: Logger, { range, id }: Replica, what: string): void {
   const message =
-    'part of a range is damaged, and no other node has a copy: requests for the damaged part fail with DATA_LOST, all others are served. ' +
+    'part of a range is damaged, and no other node has a copy: requests for the damaged part fail with DATA_LOSS, all others are served. ' +
     'Restore the data directory from a copy, or write the values again'
   logger.log('error', message, { range, replica: id, what })
 }

@@ -3,7 +3,7 @@ import type { RangeId, StorageId } from '../../../common/base/ids.js'
 import { META_RANGE } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Logger } from '../../../common/base/ports.js'
-import { mustKnow } from '../../../common/base/range-version.js'
+import { checkRangeVersion } from '../../../common/base/range-version.js'
 import { journalsOf } from '../../kv/lineage.js'
 import type { Checkpoint, Wal, RecoveredRange, StateStore, StateDbHealth } from '../../storage/types.js'
 import { type BootstrapConfig, EMPTY_RAFT_STATE, LOG_START, type ReplicaFactory, initialBookkeeping } from '../factory.js'
@@ -47,7 +47,7 @@ interface RecoveredReplica {
  * sends anything. Such a replica keeps its term, vote and log, and waits for the missing records or a snapshot, also
  * after further restarts.
  *
- * @throws HoldfastError NOT_PERMITTED, before anything is written, if a range has a newer range version than this
+ * @throws HoldfastError PERMISSION_DENIED, before anything is written, if a range has a newer range version than this
  * program supports.
  */
 export function openReplicas(
@@ -55,7 +55,7 @@ export function openReplicas(
   done: (opened: { replicas: readonly Replica[]; broken: readonly Replica[] }) => void,
 ): void {
   for (const [range, { checkpoint }] of deps.wal.recovered) {
-    if (checkpoint !== null) mustKnow(checkpoint.bookkeeping.rangeVersion, { known: deps.codec.rangeVersion, range })
+    if (checkpoint !== null) checkRangeVersion(checkpoint.bookkeeping.rangeVersion, { known: deps.codec.rangeVersion, range })
   }
   const found = new Map<RangeId, RecoveredReplica>()
   const toWrite: { range: RangeId; checkpoint: Checkpoint }[] = []

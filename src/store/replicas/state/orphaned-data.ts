@@ -1,6 +1,6 @@
 import type { Span } from '../../../common/base/descriptor.js'
 import type { Key, StorageId } from '../../../common/base/ids.js'
-import { difference, merged } from '../../../common/range/span.js'
+import { difference, mergeSpans } from '../../../common/range/span.js'
 import type { StateStore } from '../../storage/types.js'
 import type { Replica } from '../replica.js'
 
@@ -55,7 +55,7 @@ function groupByStorage(listed: Replica['referencedStorages']): SpansByStorage {
     if (spans === undefined) pieces.set(storage, [span])
     else spans.push(span)
   }
-  return new Map([...pieces].map(([storage, spans]) => [storage, merged(spans)]))
+  return new Map([...pieces].map(([storage, spans]) => [storage, mergeSpans(spans)]))
 }
 
 /** Ranges that move away can leave thousands of spans under one storage id, of which few change at a time. */

@@ -144,12 +144,12 @@ export class StateSync {
     const replicas = [...this.#replicas.values()].filter((each) => !isFullyCheckpointed(each) && each.isCheckpointable)
     const ranges = replicas.map((replica) => ({ ...replica.truncatable, pinned: this.#pinned(replica) }))
     const truncateEarly = this.#buggify('log cut early')
-    const { logKeptForSlowBytes, logKeptForSnapshotsBytes: forSnapshots } = this.#limits
-    const points = truncationPoints(ranges, { forSlow: truncateEarly ? 0 : logKeptForSlowBytes, forSnapshots })
+    const { logRetainedForFollowersBytes, logRetainedForSnapshotsBytes: forSnapshots } = this.#limits
+    const points = truncationPoints(ranges, { forSlow: truncateEarly ? 0 : logRetainedForFollowersBytes, forSnapshots })
     const truncatesPastSlowReplica = ranges.some(({ allPersisted }, at) => points[at]! > allPersisted)
-    if (truncatesPastSlowReplica && !truncateEarly) this.#limits.met('logKeptForSlowBytes')
+    if (truncatesPastSlowReplica && !truncateEarly) this.#limits.hit('logRetainedForFollowersBytes')
     if (ranges.some(({ pinned }, at) => pinned !== null && points[at]! > pinned))
-      this.#limits.met('logKeptForSnapshotsBytes')
+      this.#limits.hit('logRetainedForSnapshotsBytes')
     return replicas.flatMap((replica, at) => {
       if (!replica.needsCheckpoint(points[at]!)) return []
       const { range, stateEpoch } = replica

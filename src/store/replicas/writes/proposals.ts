@@ -89,13 +89,13 @@ export class Proposals {
     for (const proposal of this.#waiting) {
       if (proposals.length > 0 && this.#limits.exceeds('entryBytesTarget', bytes + proposal.bytes)) break
       if (proposals.length >= commandsMax) {
-        this.#limits.met('entryCommandsMax')
+        this.#limits.hit('entryCommandsMax')
         break
       }
       taken++
       if (proposal.expiresAt <= bounds.monotonicMs) {
         this.#bytes -= proposal.bytes
-        proposal.settle(failed(failure('DEADLINE', 'the deadline passed while the write waited to be proposed')))
+        proposal.settle(failed(failure('DEADLINE_EXCEEDED', 'the deadline passed while the write waited to be proposed')))
         continue
       }
       last = maxVersion(maxVersion(nextVersion(last), bounds.now), nextVersion(proposal.seen))

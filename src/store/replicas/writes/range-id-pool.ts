@@ -84,7 +84,7 @@ export class RangeIdPool {
     const expired = this.#waiting.filter(({ expiresAt }) => expiresAt <= monotonicMs)
     if (expired.length > 0) {
       this.#waiting = this.#waiting.filter(({ expiresAt }) => expiresAt > monotonicMs)
-      const error = failure('DEADLINE', 'the deadline passed while the split waited for a range id')
+      const error = failure('DEADLINE_EXCEEDED', 'the deadline passed while the split waited for a range id')
       for (const waiter of expired) waiter.reject(error)
     }
     if (this.#waiting.length > 0 && --this.#ticksUntilRepeat <= 0) this.#send()

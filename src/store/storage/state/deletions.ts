@@ -39,13 +39,13 @@ export class Deletions {
     queue: WriteQueue
     writer: DbWriter
     clock: Pick<Clock, 'setTimer' | 'monotonicMs'>
-    limits: Pick<Limits, 'overlayBytesMax'>
+    limits: Pick<Limits, 'writeBufferBytesMax'>
   }) {
     this.#db = parts.db
     this.#queue = parts.queue
     this.#writer = parts.writer
     this.#clock = parts.clock
-    this.#heldBytesMax = parts.limits.overlayBytesMax / 2
+    this.#heldBytesMax = parts.limits.writeBufferBytesMax / 2
   }
 
   /** `may` is called directly before the delete; if it returns false, nothing is deleted and the result is `done(false)`. */

@@ -119,7 +119,7 @@ export class CollectPass {
     if (ofKey > 0) this.#isCut = true
     const { storage } = this.#work
     const { limits } = this.#parts
-    if (limits.exceeds('collectPassRowsMax', this.#rows + 1)) this.#last = this.#key
+    if (limits.exceeds('gcPassRowsMax', this.#rows + 1)) this.#last = this.#key
     const lt = this.#last === null ? this.bounds.lt : endOfKey(storage, this.#last)
     const version = this.#found ? last - 1 : this.#limit
     this.bounds = version < 0 ? { gte: lt, lt } : { gte: recordKey(storage, this.#key, version as Version), lt }

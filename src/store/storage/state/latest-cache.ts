@@ -25,7 +25,7 @@ const ABSENT = 0x100
 const TOMBSTONE = 0x200
 const DEAD = 0x400
 
-type CacheLimits = Pick<Limits, 'latestCacheBytes' | 'latestCacheValueBytesMax' | 'met' | 'exceeds'>
+type CacheLimits = Pick<Limits, 'latestCacheBytes' | 'latestCacheValueBytesMax' | 'hit' | 'exceeds'>
 
 /** At most three quarters of the index are used, which keeps searches short. */
 const LOAD = 0.75
@@ -192,7 +192,7 @@ export class LatestCache {
 
   #evictOldest(): void {
     assert(this.#used > 0, 'nothing to evict')
-    this.#limits.met('latestCacheBytes')
+    this.#limits.hit('latestCacheBytes')
     const at = this.#tail
     const length = this.#words[at + LENGTH]!
     if (length > 0 && (this.#words[at + MARKS]! & DEAD) === 0) {

@@ -36,7 +36,7 @@ export type PageDone = (error: Error | null, rows: readonly Row[], next: Key | n
 
 export interface PageWork {
   readonly page: Page
-  readonly limits: Pick<Limits, 'scanReadBytesMax' | 'met'>
+  readonly limits: Pick<Limits, 'scanReadBytesMax' | 'hit'>
   /** The part of a span that must be read, from the side where the scan begins; the rest is known to be empty. Null: nothing. */
   rest(span: Span): Span | null
 }
@@ -191,7 +191,7 @@ export class PageScan {
     const bytes = key.length + value.length
     if (this.#isFull()) return false
     if (this.#rows.length > 0 && this.#bytes + bytes > bytesMax) {
-      this.#work.limits.met('scanBytesMax')
+      this.#work.limits.hit('scanBytesMax')
       return false
     }
     this.#rows.push({ key, version, codec, value })
@@ -206,7 +206,7 @@ export class PageScan {
   #isOver(): boolean {
     const { limits } = this.#work
     if (this.#readBytes < limits.scanReadBytesMax) return this.#isFull()
-    limits.met('scanReadBytesMax')
+    limits.hit('scanReadBytesMax')
     return true
   }
 

@@ -1,5 +1,5 @@
 import type { Span } from '../../../common/base/descriptor.js'
-import { groupOf, nextGroup } from '../../../common/base/group.js'
+import { keyGroupOf, nextKeyGroup } from '../../../common/base/key-group.js'
 import type { Key, StorageId } from '../../../common/base/ids.js'
 import type { DbRow, SplitEstimate, StateDb } from '../types.js'
 import { recordBounds } from './bounds.js'
@@ -55,11 +55,11 @@ function* findCut({ start, end }: Span, aboveBytes: number): Search<SplitEstimat
   const bytes = yield* sizeOf({ start, end })
   const middle = bytes > aboveBytes ? yield* findMiddle({ start, end }, bytes) : undefined
   if (middle === undefined) return { bytes, split: null }
-  const group = groupOf(middle)
-  const behind = group === null ? (`${middle}\0` as Key) : nextGroup(group)
+  const group = keyGroupOf(middle)
+  const behind = group === null ? (`${middle}\0` as Key) : nextKeyGroup(group)
   const next = end === null || behind < end ? yield* keyOf('first', { start: behind, end }) : undefined
   let split = { key: group ?? middle, smallerBytes: 0 }
-  for (const at of [split.key, next && (groupOf(next) ?? next)]) {
+  for (const at of [split.key, next && (keyGroupOf(next) ?? next)]) {
     if (at === undefined || at <= start) continue
     const before = yield* sizeOf({ start, end: at })
     const smallerBytes = Math.min(before, bytes - before)

@@ -284,11 +284,11 @@ class LevelStateStore implements StateStore {
     done: (whole: boolean) => void,
   ): void {
     const next = (behind: Version): void =>
-      this.#readJournal({ range, from: behind, to, bytesMax: this.#limits.journalPageBytes }, (records, more) => {
+      this.#readJournal({ range, from: behind, to, bytesMax: this.#limits.changeLogPageBytes }, (records, more) => {
         for (const record of records ?? []) each(record)
         const last = records?.at(-1)
         if (!more || last === undefined) return done(records !== null)
-        this.#limits.met('journalPageBytes')
+        this.#limits.hit('changeLogPageBytes')
         next(last.timestamp)
       })
     next(from)

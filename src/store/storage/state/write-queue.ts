@@ -123,8 +123,8 @@ export class WriteQueue {
   /** Whether the waiting batches may wait longer: nobody needs them in LevelDB, and they are small. */
   get #mayWait(): boolean {
     if (!this.#isGathering || this.#barriers.length > 0 || this.#between.length > 0) return false
-    const { stateBatchBytesTarget, overlayBytesMax } = this.#limits
-    return this.#bytes < Math.min(stateBatchBytesTarget, overlayBytesMax / 2)
+    const { stateBatchBytesTarget, writeBufferBytesMax } = this.#limits
+    return this.#bytes < Math.min(stateBatchBytesTarget, writeBufferBytesMax / 2)
   }
 
   #gather(): void {

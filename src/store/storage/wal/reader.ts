@@ -76,7 +76,7 @@ export class RangeReader implements LogReader {
       const { place } = placed[end]!
       const gap = place.offset - endOf(last)
       if (place.segment !== first.segment || gap < 0 || gap > GAP_BYTES_MAX) break
-      if (this.#limits.exceeds('logReadBytesMax', endOf(place) - first.offset)) break
+      if (this.#limits.exceeds('walReadBytesMax', endOf(place) - first.offset)) break
       last = place
     }
     return end

@@ -44,7 +44,7 @@ export interface Recovery {
  */
 export async function recover(options: WalOptions): Promise<Recovery> {
   const { files, limits } = options
-  const { logSegmentBytes: segmentBytes } = limits
+  const { walSegmentBytes: segmentBytes } = limits
   assert(segmentBytes % BLOCK_BYTES === 0 && segmentBytes >= BATCH_BYTES_MIN, 'a segment is whole blocks', segmentBytes)
   await files.makeDirectory(WAL_DIRECTORY)
   const names = await files.list(WAL_DIRECTORY)
@@ -52,7 +52,7 @@ export async function recover(options: WalOptions): Promise<Recovery> {
   for (const name of names) if (name.endsWith('.tmp')) await files.remove(`${WAL_DIRECTORY}/${name}`)
   const sequences = names.map(segmentSequence).filter((sequence) => sequence !== null)
   sequences.sort((a, b) => a - b)
-  const scan = new LogScan(options.logger, limits.logReachBytes)
+  const scan = new LogScan(options.logger, limits.walLookaheadBytes)
   const opened: WalFile[] = []
   try {
     for (const sequence of sequences) {
@@ -100,7 +100,7 @@ async function removeUnused(options: WalOptions, scan: LogScan, unused: readonly
   const { files } = options
   const first = unused[0]
   const isSpare = first?.sequence === (scan.last?.segment.sequence ?? 0) + 1 && scan.isEmpty(first)
-  const spare = scan.last !== null && isSpare && first.bytes >= options.limits.logSegmentBytes ? first : null
+  const spare = scan.last !== null && isSpare && first.bytes >= options.limits.walSegmentBytes ? first : null
   // The first one is removed last, as a later one alone would count as damage.
   for (const segment of unused.filter((each) => each !== spare).reverse()) {
     await segment.file.close()
@@ -112,7 +112,7 @@ async function removeUnused(options: WalOptions, scan: LogScan, unused: readonly
 
 async function begin(options: WalOptions): Promise<Recovery> {
   const path = segmentPath(1)
-  const bytes = options.limits.logSegmentBytes
+  const bytes = options.limits.walSegmentBytes
   const file = await options.files.createWalFile(path, bytes)
   const segments = new Segments(options, [{ sequence: 1, path, bytes, file }], null)
   return { contents: new LogContents(), segments, nextNumber: 1, nextAt: 0, reach: ANY_REACH }

@@ -15,7 +15,7 @@ export interface Segment {
 export interface WalOptions {
   readonly files: Files
   /** A batch that is larger than a segment gets a segment of its own size. */
-  readonly limits: Pick<Limits, 'logSegmentBytes' | 'logReachBytes' | 'logReadBytesMax' | 'met' | 'exceeds'>
+  readonly limits: Pick<Limits, 'walSegmentBytes' | 'walLookaheadBytes' | 'walReadBytesMax' | 'hit' | 'exceeds'>
   readonly clock: Pick<Clock, 'monotonicMs' | 'setTimer'>
   readonly fatal: Fatal
   readonly logger: Logger
@@ -111,7 +111,7 @@ export class Segments {
 
   /** Switches to the next segment, with room for `bytes`, as soon as it exists. */
   advance(bytes: number, done: (segment: Segment) => void): void {
-    this.#options.limits.met('logSegmentBytes')
+    this.#options.limits.hit('walSegmentBytes')
     const spare = this.#spare
     if (spare !== null && spare.bytes >= bytes && this.#options.buggify?.('spare lost') !== true) {
       this.#spare = null
@@ -120,7 +120,7 @@ export class Segments {
       return done(spare)
     }
     this.#waiting = { bytes, done }
-    if (spare === null) return this.prepareNext(Math.max(bytes, this.#options.limits.logSegmentBytes))
+    if (spare === null) return this.prepareNext(Math.max(bytes, this.#options.limits.walSegmentBytes))
     this.#spare = null
     this.#making = this.#remove(spare).then(() => this.#make(bytes))
   }

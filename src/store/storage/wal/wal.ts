@@ -59,7 +59,7 @@ class SegmentedLog implements Wal {
     }
     this.#carrier = new Carrier({
       contents,
-      segmentBytes: options.limits.logSegmentBytes,
+      segmentBytes: options.limits.walSegmentBytes,
       read: (range, bounds) => this.reader(range).entries({ ...bounds, bytesMax: Number.MAX_SAFE_INTEGER }),
     })
     this.#free()
@@ -128,7 +128,7 @@ class SegmentedLog implements Wal {
    * room for another one sets no limit.
    */
   #announce(bytes: number, done: () => void): void {
-    this.#options.limits.met('logReachBytes')
+    this.#options.limits.hit('walLookaheadBytes')
     this.#write(this.#segments.current, this.#encoder.encode([]), { next: bytes, done })
   }
 
@@ -188,7 +188,7 @@ class SegmentedLog implements Wal {
   /** Allows the next batch to be twice as large as this one, so that a series of large batches needs no announcements. */
   #reachBehind({ length }: EncodedBatch, segment: Segment, next: number): number {
     if (this.#at + length + BATCH_BYTES_MIN > segment.bytes) return ANY_REACH
-    return Math.ceil(Math.log2(Math.max(this.#options.limits.logReachBytes, 2 * length, next)))
+    return Math.ceil(Math.log2(Math.max(this.#options.limits.walLookaheadBytes, 2 * length, next)))
   }
 
   /** The effects of a batch become visible only now: until it is synced, the log on disk may still be the old one. */
@@ -206,7 +206,7 @@ class SegmentedLog implements Wal {
 
   /** With very many ranges the head is large. This limits its share of what is written. */
   get #nextSegmentBytes(): number {
-    return Math.max(this.#options.limits.logSegmentBytes, roundUp(this.#headBytes * HEAD_SHARE, BLOCK_BYTES))
+    return Math.max(this.#options.limits.walSegmentBytes, roundUp(this.#headBytes * HEAD_SHARE, BLOCK_BYTES))
   }
 
   #free(): void {

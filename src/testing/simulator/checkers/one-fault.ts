@@ -47,7 +47,7 @@ export async function checkOneFault(cluster: SimCluster, random: SeededRandom): 
   const db = cluster.client()
   // Each transfer of a lead is a term, too.
   await cluster.run(
-    () => db.cluster.configure({ paused: true }, { deadlineMs: REST_TICKS * tickMs }),
+    () => db.cluster.configure({ paused: true }, { timeout: REST_TICKS * tickMs }),
     2 * REST_TICKS * tickMs,
   )
   await db.close()

@@ -12,7 +12,7 @@ const RANGE_BYTES = 2 * 1024
  * Data that a node should have deleted, some time after the last write: replaced versions, journals, outcomes of
  * requests, log entries that all replicas have, and anything that still waits. Null: nothing.
  */
-export function remainsOf(nodes: readonly SimNode[], limits: { readonly logSegmentBytes: number }): string | null {
+export function remainsOf(nodes: readonly SimNode[], limits: { readonly walSegmentBytes: number }): string | null {
   for (const node of nodes) {
     const remains = ofState(node) ?? ofLog(node, limits) ?? ofMemory(node)
     if (remains !== null) return `${node.place} still has ${remains}`
@@ -34,9 +34,9 @@ function ofState({ disk }: SimNode): string | null {
   return null
 }
 
-function ofLog({ store }: SimNode, { logSegmentBytes }: { readonly logSegmentBytes: number }): string | null {
+function ofLog({ store }: SimNode, { walSegmentBytes }: { readonly walSegmentBytes: number }): string | null {
   const { walBytes } = store!.stats()
-  const segmentBytes = Math.max(logSegmentBytes, RANGE_BYTES * [...store!.replicas].length)
+  const segmentBytes = Math.max(walSegmentBytes, RANGE_BYTES * [...store!.replicas].length)
   return walBytes > SEGMENTS_MAX * segmentBytes ? `${walBytes} bytes of log` : null
 }
 

@@ -1,4 +1,4 @@
-import { describeOrder } from '../../../common/base/placement.js'
+import { describeOperation } from '../../../common/base/placement.js'
 import type { PlacementReport } from '../../../common/protocol/placement.js'
 import type { SimCluster } from '../cluster.js'
 import { descriptorsOf } from '../wholeness.js'
@@ -32,14 +32,14 @@ export async function checkSettles(cluster: SimCluster, withinMs: number): Promi
   await db.close()
 }
 
-function workOf({ settled, open, nodes, problems }: PlacementReport): string | null {
-  if (!settled) return `placement goes on: ${open.map((order) => `range ${order.range}: ${describeOrder(order)}`)}`
-  const silent = nodes.find(({ health, intent }) => intent !== 'left' && (health === 'quiet' || health === 'dead'))
+function workOf({ balanced, running, nodes, problems }: PlacementReport): string | null {
+  if (!balanced) return `placement goes on: ${running.map((order) => `range ${order.range}: ${describeOperation(order)}`)}`
+  const silent = nodes.find(({ health, membership }) => membership !== 'decommissioned' && (health === 'suspect' || health === 'dead'))
   if (silent !== undefined) return `node ${silent.id} is ${silent.health}`
   // A drain that could not be cancelled may take away the place that was counted on.
-  if (nodes.some(({ intent }) => intent === 'draining') && problems.length > 0) return null
-  const leaving = nodes.find(({ intent }) => intent === 'leaving')
-  return problems[0]?.why ?? (leaving === undefined ? null : `node ${leaving.id} is still leaving`)
+  if (nodes.some(({ membership }) => membership === 'draining') && problems.length > 0) return null
+  const leaving = nodes.find(({ membership }) => membership === 'decommissioning')
+  return problems[0]?.reason ?? (leaving === undefined ? null : `node ${leaving.id} is still leaving`)
 }
 
 function bytesOf(report: PlacementReport | string): number {

@@ -24,7 +24,7 @@ import { WaitingFaults } from './waiting-faults.js'
 
 const WAIT_MS = 3_000
 const ADMIN_DEADLINE_MS = 5_000
-const ILL: ReadonlySet<ErrorCode> = new Set(['UNAVAILABLE', 'DEADLINE', 'OVERLOADED', 'OUTCOME_UNKNOWN'])
+const ILL: ReadonlySet<ErrorCode> = new Set(['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'OVERLOADED', 'OUTCOME_UNKNOWN'])
 
 /**
  * Carries out a plan on a cluster and counts which faults took effect. A fault on a node that is already down does not
@@ -203,14 +203,14 @@ export class FaultInjector {
     const to = this.#random.pick(nodes).id as NodeId
     const transfer = (range: RangeId): void => {
       done()
-      this.#client.transfer({ range, to }, { deadlineMs: ADMIN_DEADLINE_MS }).catch((error) => {
+      this.#client.transfer({ range, to }, { timeout: ADMIN_DEADLINE_MS }).catch((error) => {
         // The voters may be changing.
         this.#judge(error, error.message.includes('holds no voter'))
       })
     }
     const ask = (): void => {
       this.#client
-        .split(at, { deadlineMs: ADMIN_DEADLINE_MS })
+        .split(at, { timeout: ADMIN_DEADLINE_MS })
         .then(transfer, (error) => this.#judge(error, mayBeCut()))
     }
     scheduler.schedule(0, ask, true)

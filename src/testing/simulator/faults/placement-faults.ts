@@ -8,7 +8,7 @@ import { descriptorsOf } from '../wholeness.js'
 import type { FaultTools, Undo } from './tools.js'
 
 const AGAIN_MS = 500
-const EXPECTED: readonly string[] = ['NOT_PERMITTED', 'UNAVAILABLE', 'DEADLINE', 'OVERLOADED', 'OUTCOME_UNKNOWN']
+const EXPECTED: readonly string[] = ['PERMISSION_DENIED', 'UNAVAILABLE', 'DEADLINE_EXCEEDED', 'OVERLOADED', 'OUTCOME_UNKNOWN']
 
 /** Does what operators do to a cluster's nodes, and gives orders as an arranger with a wrong picture would. */
 export class PlacementFaults {
@@ -35,13 +35,13 @@ export class PlacementFaults {
       case 'drain':
         return this.#configure({ node: { id, intent: 'draining' } }, active)
       case 'decommission':
-        return this.#configure({ node: { id, intent: 'leaving' } })
+        return this.#configure({ node: { id, intent: 'decommissioning' } })
       case 'decommission cancelled':
-        return this.#configure({ node: { id, intent: 'leaving' } }, active)
+        return this.#configure({ node: { id, intent: 'decommissioning' } }, active)
       case 'more copies':
         return this.#configure({ replicas: replicas + 1 }, { replicas })
       case 'early death':
-        return this.#configure({ deadAfterMs: DEAD_AFTER_MS.least })
+        return this.#configure({ deadAfterMs: DEAD_AFTER_MS.min })
       default:
         return assertNever(act)
     }
@@ -81,8 +81,8 @@ export class PlacementFaults {
       const now = voterNodes(descriptor)
       const to = random.pick(cluster.nodes).id
       const voters = now.includes(to) ? now : swapped(now, { from: random.pick(now), to })
-      const kind = now.includes(to) && random.chance(0.3) ? 'lead' : 'move'
-      const rule = random.pick(['leaving', 'leaving', 'bytes', 'dead'] as const)
+      const kind = now.includes(to) && random.chance(0.3) ? 'transfer' : 'move'
+      const rule = random.pick(['decommissioning', 'decommissioning', 'bytes', 'dead'] as const)
       const sender = random.pick(cluster.nodes)
       for (const node of now) sender.send(node, { type: 'order', range, epoch, generation, kind, to, voters, rule })
     }

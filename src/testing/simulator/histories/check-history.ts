@@ -1,4 +1,4 @@
-import { type Expected, expectOptions } from '../../../common/base/arguments.js'
+import { type ExpectedType, expectOptions } from '../../../common/base/arguments.js'
 import {
   type CheckOptions,
   checkLinearizability,
@@ -28,7 +28,7 @@ const expected = {
   foundShareMin: 'a number or nothing',
   unknownShareMin: 'a number or nothing',
   stepsMax: 'a number or nothing',
-} satisfies Readonly<Record<keyof HistoryDemands, Expected>>
+} satisfies Readonly<Record<keyof HistoryDemands, ExpectedType>>
 
 /** Why a history proves too little, or nothing. */
 export type HistoryLack =

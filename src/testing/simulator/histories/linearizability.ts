@@ -1,4 +1,4 @@
-import { expectArgument, wrongArgument } from '../../../common/base/arguments.js'
+import { expectArgument, invalidArgument } from '../../../common/base/arguments.js'
 import { checkKey } from './linearizability-search.js'
 import { smallestIllegalPiece } from './linearizability-shrink.js'
 
@@ -83,7 +83,7 @@ export function expectOperations(operations: unknown): void {
   const odd = (operations as unknown[]).findIndex((operation) => !isOperation(operation))
   if (odd < 0) return
   const expected = `an operation: client, key, op (${OPS.join(', ')}), status (${STATUSES.join(', ')}), invoke, and complete not before that`
-  throw wrongArgument(`operations[${odd}]`, (operations as unknown[])[odd], expected)
+  throw invalidArgument(`operations[${odd}]`, (operations as unknown[])[odd], expected)
 }
 
 const OPS: readonly Operation['op'][] = ['put', 'get', 'delete', 'cas']

@@ -1,4 +1,4 @@
-import { wrongArgument } from '../../../common/base/arguments.js'
+import { invalidArgument } from '../../../common/base/arguments.js'
 import type { Holdfast } from '../../../client/types.js'
 import { type Definition, definitionsIn } from '../../../app/entity/definition.js'
 import { check } from '../../../app/host/inspect/check.js'
@@ -56,7 +56,7 @@ export class SimHosts {
   }
 
   partition({ place }: SimHost, from: PartitionedFrom): () => void {
-    if (!Object.hasOwn(ROLES, from)) throw wrongArgument('from', from, Object.keys(ROLES).join(', '))
+    if (!Object.hasOwn(ROLES, from)) throw invalidArgument('from', from, Object.keys(ROLES).join(', '))
     const partition = { place, roles: ROLES[from], blocked: [] }
     this.cluster.trace.event(this.cluster.nowMs, place, 'partitioned from', from)
     this.#partitions.add(partition)

@@ -100,7 +100,7 @@ export function scenarioOf(cell: Cell, seed: number): FaultPlan {
     clockOffsetsMs: [0, 0, 0],
     syncMsMax: 2,
     quality: calmLink,
-    limits: { logKeptForSlowBytes: 0, stateSyncEveryBytes: 16 * 1024 },
+    limits: { logRetainedForFollowersBytes: 0, stateSyncEveryBytes: 16 * 1024 },
   }
 }
 

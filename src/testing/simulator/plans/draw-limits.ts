@@ -8,19 +8,19 @@ const KiB = 1024
  * minute reaches them.
  */
 export const simulatedLimits: Partial<LimitValues> = {
-  logSegmentBytes: 256 * KiB,
-  logReachBytes: 16 * KiB,
+  walSegmentBytes: 256 * KiB,
+  walLookaheadBytes: 16 * KiB,
   snapshotChunkBytes: 4 * KiB,
   latestCacheBytes: 1 * KiB,
   latestCacheValueBytesMax: 256,
-  overlayBytesMax: 4 * KiB,
+  writeBufferBytesMax: 4 * KiB,
   tailBytesMax: 1 * KiB,
-  logKeptForSlowBytes: 512 * KiB,
-  logKeptForSnapshotsBytes: 1024 * KiB,
+  logRetainedForFollowersBytes: 512 * KiB,
+  logRetainedForSnapshotsBytes: 1024 * KiB,
   stateSyncEveryBytes: 256 * KiB,
   scanReadBytesMax: 8 * KiB,
-  coldReadsOpenMax: 2,
-  readHeldMs: 2_000,
+  coldReadsInFlightMax: 2,
+  readPinMs: 2_000,
 }
 
 /** Limits that are independent of the others, with the values that a run may use. */
@@ -29,26 +29,26 @@ const small: { readonly [Name in LimitName]?: readonly number[] } = {
   appendMessagesInFlightMax: [1, 4],
   appendBytesInFlightMax: [1 * KiB, 64 * KiB],
   deferredBytesMax: [0, 64, 1 * KiB],
-  applyBytesPerTurn: [1, 1 * KiB],
+  applyBytesPerIteration: [1, 1 * KiB],
   entryBytesTarget: [1, 1 * KiB],
   entryCommandsMax: [1, 3],
   tailBytesMax: [0, 64 * KiB],
-  overlayBytesMax: [1 * KiB, 64 * KiB],
+  writeBufferBytesMax: [1 * KiB, 64 * KiB],
   stateBatchBytesTarget: [1, 4 * KiB],
-  journalPageBytes: [1, 4 * KiB],
+  changeLogPageBytes: [1, 4 * KiB],
   latestCacheBytes: [0, 64 * KiB],
   latestCacheValueBytesMax: [0, 8, 64 * KiB],
-  logSegmentBytes: [64 * KiB, 1024 * KiB],
-  logReachBytes: [1 * KiB, 64 * KiB],
-  logItemsLazyMax: [0, 16],
+  walSegmentBytes: [64 * KiB, 1024 * KiB],
+  walLookaheadBytes: [1 * KiB, 64 * KiB],
+  walLazyItemsMax: [0, 16],
   snapshotChunkBytes: [1 * KiB, 32 * KiB],
   snapshotBytesPerSecond: [64 * KiB],
   snapshotIdleMs: [1_500],
   snapshotMsMax: [1_000],
-  logKeptForSnapshotsBytes: [0, 64 * KiB],
+  logRetainedForSnapshotsBytes: [0, 64 * KiB],
   snapshotsInMax: [1],
   snapshotsOutMax: [1],
-  coldReadsOpenMax: [1, 4],
+  coldReadsInFlightMax: [1, 4],
   getBytesMax: [1, 200],
   scanRowsMax: [2, 5],
   scanBytesMax: [1, 200],
@@ -56,7 +56,7 @@ const small: { readonly [Name in LimitName]?: readonly number[] } = {
   reportBytesMax: [1, 1 * KiB],
   routesMax: [2, 5],
   sessionOutcomesMax: [2, 4],
-  digestEveryMs: [1_000, 10_000],
+  digestIntervalMs: [1_000, 10_000],
 }
 
 /** Apart from the others, whose values do not change with these. */
@@ -64,8 +64,8 @@ const smallReads: { readonly [Name in LimitName]?: readonly number[] } = {
   stateReadRowsMax: [8, 64],
   // With less, a busy database would delete one large record at a time, for longer than a run rests at its end.
   stateReadBytesMax: [16 * KiB, 64 * KiB],
-  collectPassRowsMax: [8, 64],
-  collectPassKeysMax: [1, 4],
+  gcPassRowsMax: [8, 64],
+  gcPassKeysMax: [1, 4],
 }
 
 /** Likewise. */
@@ -76,7 +76,7 @@ const smallRepairs: { readonly [Name in LimitName]?: readonly number[] } = {
 
 /** Likewise. */
 const smallMemories: { readonly [Name in LimitName]?: readonly number[] } = {
-  logReadBytesMax: [1, 256],
+  walReadBytesMax: [1, 256],
   emptySpansMax: [1, 2],
   unsyncedSpansMax: [1, 2],
   splitsRememberedMax: [1, 2],
@@ -85,8 +85,8 @@ const smallMemories: { readonly [Name in LimitName]?: readonly number[] } = {
 /** For runs with watchers. */
 const smallWatches: { readonly [Name in LimitName]?: readonly number[] } = {
   changesBytesMax: [1, 400],
-  changesJournalBytes: [1, 1 * KiB],
-  changesReadsOpenMax: [1],
+  changesLogReadBytes: [1, 1 * KiB],
+  changesReadsInFlightMax: [1],
   changesWaitingMax: [4],
   recentChangesBytesMax: [0, 4 * KiB],
   changesWaitMs: [300],
@@ -107,10 +107,10 @@ export function drawLimits(random: SeededRandom): Partial<LimitValues> {
     ...drawElections(random),
     ...drawFrom(smallReads, random.fork('reads')),
     ...repairs,
-    ...drawFrom({ snapshotPacedBytesPerSecond: [512 * KiB] }, random.fork('pace')),
+    ...drawFrom({ snapshotThrottledBytesPerSecond: [512 * KiB] }, random.fork('pace')),
     ...drawFrom(smallMemories, random.fork('memories')),
     ...drawFrom({ promptDeferralsMax: [0, 1] }, random.fork('deferrals')),
-    ...drawFrom({ wakingMax: [4] }, random.fork('rest')),
+    ...drawFrom({ unquiescingMax: [4] }, random.fork('rest')),
     // A single pause of the process is enough then.
     ...drawFrom({ overloadLagMs: [5] }, random.fork('overload')),
   }

@@ -1,4 +1,4 @@
-import { type Expected, expectOptions, wrongArgument } from '../../../common/base/arguments.js'
+import { type ExpectedType, expectOptions, invalidArgument } from '../../../common/base/arguments.js'
 import type { LimitValues } from '../../../common/base/limits.js'
 import { SeededRandom } from '../world/random.js'
 import { drawDirected } from './directed.js'
@@ -46,7 +46,7 @@ const expected = {
   turn: 'a number or nothing',
   tempo: 'a number or nothing',
   hasSmallItems: 'true or false or nothing',
-} satisfies Readonly<Record<keyof PlanBounds, Expected>>
+} satisfies Readonly<Record<keyof PlanBounds, ExpectedType>>
 
 interface Stretch {
   readonly nodes: number
@@ -61,7 +61,7 @@ interface Stretch {
  * every fault occurs in every phase.
  */
 export function drawFaultPlan(random: SeededRandom, bounds: PlanBounds): FaultPlan {
-  if (!(random instanceof SeededRandom)) throw wrongArgument('random', random, 'a SeededRandom')
+  if (!(random instanceof SeededRandom)) throw invalidArgument('random', random, 'a SeededRandom')
   expectOptions(bounds, expected)
   const { ranges = 3, fromMs, untilMs, turn, tempo = 1 } = bounds
   const nodes = bounds.nodes ?? (random.fork('nodes').chance(FIVE) ? 5 : 3)
@@ -130,11 +130,11 @@ function drawOddities(
 
 function drawKept(random: SeededRandom): Partial<LimitValues> {
   return {
-    logKeptForSlowBytes: random.pick([0, 16, 64, 512]) * KiB,
+    logRetainedForFollowersBytes: random.pick([0, 16, 64, 512]) * KiB,
     stateSyncEveryBytes: random.pick([64, 256, 1024]) * KiB,
-    historyKeptMs: random.pick([2_000, 10_000, 600_000]),
-    sessionKeptMs: random.pick([3_000, 8_000, 20_000, 600_000]),
-    historyHeldMsMax: random.pick([1_000, 60_000]),
+    historyRetentionMs: random.pick([2_000, 10_000, 600_000]),
+    sessionRetentionMs: random.pick([3_000, 8_000, 20_000, 600_000]),
+    historyPinMsMax: random.pick([1_000, 60_000]),
     scanPauseMsMax: random.pick([500, 60_000]),
     replayCommandsTarget: random.pick([20, 200, 1_000]),
   }

@@ -100,7 +100,7 @@ function drawUnwatched(kind: Kind, seed: number, bounds: Partial<PlanBounds>): F
 
 /** Ticks are longer, which saves processor time. Data is kept as long as in production. */
 function anHour(plan: FaultPlan): FaultPlan {
-  const { historyKeptMs: _, sessionKeptMs: __, digestEveryMs: ___, ...limits } = plan.limits ?? {}
+  const { historyRetentionMs: _, sessionRetentionMs: __, digestIntervalMs: ___, ...limits } = plan.limits ?? {}
   return { ...plan, limits: { ...limits, tickMs: 100 } }
 }
 
@@ -117,10 +117,10 @@ function aLargeState(plan: FaultPlan, random: SeededRandom): FaultPlan {
   const limits = {
     ...plan.limits,
     snapshotBytesPerSecond: random.pick([32, 64]) * 1024,
-    logKeptForSlowBytes: random.pick([0, 16, 64]) * 1024,
+    logRetainedForFollowersBytes: random.pick([0, 16, 64]) * 1024,
     snapshotChunkBytes: random.pick([4, 16]) * 1024,
     snapshotMsMax: random.fork('long').pick([500, 1_000]),
-    historyKeptMs: 10_000,
+    historyRetentionMs: 10_000,
   }
   // The whole state has to be sent once.
   const target = random.fork('lost').pick([1, 2, 3])

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { expectArgument, shown } from '../../../common/base/arguments.js'
+import { expectArgument, formatArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { checkLimits, LIMIT_NAMES, limits } from '../../../common/base/limits.js'
 import { RARE_PATHS } from '../../../common/base/ports.js'
@@ -210,5 +210,5 @@ function placeOf(path: readonly PropertyKey[]): string {
 
 function found(json: unknown, path: readonly PropertyKey[]): string {
   const value = path.reduce<unknown>((from, step) => (from as Record<PropertyKey, unknown> | undefined)?.[step], json)
-  return value === undefined ? 'nothing' : shown(value)
+  return value === undefined ? 'nothing' : formatArgument(value)
 }

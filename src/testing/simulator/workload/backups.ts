@@ -41,7 +41,7 @@ export class Backups {
   /** `signal` ends it. */
   backup(signal?: AbortSignal): Backup {
     const { limits, tally } = this.#cluster
-    const call = { deadlineMs: DEADLINE_MS, signal }
+    const call = { timeout: DEADLINE_MS, signal }
     return new Backup({
       source: { core: this.core, clock: this.#clock, call, limits, policy: async () => NO_USERS },
       repository: this.repository,

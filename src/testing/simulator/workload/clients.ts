@@ -65,7 +65,7 @@ export class SimClients {
       endpoints: this.#parts.nodes().map(addressOf),
       clock: process.clock,
       random,
-      defaultDeadlineMs: 5_000,
+      defaultTimeoutMs: 5_000,
       newSessionId: () => sessionId(random),
     }
     return {

@@ -3,8 +3,8 @@ import { HoldfastError } from '../../../common/base/errors.js'
 import type { Version } from '../../../common/base/ids.js'
 import { splitStoredKey } from '../../../common/base/keyspace.js'
 import { contains } from '../../../common/base/span.js'
-import type { CallOptions, ClientCore } from '../../../client/core.js'
-import { ConditionRefusal } from '../../../client/errors.js'
+import type { CoreCallOptions, ClientCore } from '../../../client/core.js'
+import { RawConditionError } from '../../../client/errors.js'
 import type { Condition } from '../../../common/protocol/conditions.js'
 import type { Row } from '../../../common/protocol/rows.js'
 import type { WeakRead } from '../../../common/protocol/weak-read.js'
@@ -66,7 +66,7 @@ export class NotedCalls {
   /** `isOneView`: all keys are in one range. Returns the error; null: the call succeeded. */
   async get(
     names: readonly string[],
-    call: CallOptions,
+    call: CoreCallOptions,
     { isOneView = false, weak }: { isOneView?: boolean; weak?: WeakRead } = {},
   ): Promise<unknown> {
     const { core, history, client, saw } = this.#options
@@ -89,7 +89,7 @@ export class NotedCalls {
   }
 
   /** Reads from any replica: at least what this client has seen, or ('stale') any state that is not too old. */
-  async getAnywhere(names: readonly string[], call: CallOptions, weak: AnyReplica): Promise<void> {
+  async getAnywhere(names: readonly string[], call: CoreCallOptions, weak: AnyReplica): Promise<void> {
     const { core, history, client } = this.#options
     const seen = weak.kind === 'follower' ? core.seen : null
     try {
@@ -104,7 +104,7 @@ export class NotedCalls {
     }
   }
 
-  async scan({ reverse, keysOnly, weak, limit, pause, ...span }: ScanAsked, call: CallOptions): Promise<void> {
+  async scan({ reverse, keysOnly, weak, limit, pause, ...span }: ScanAsked, call: CoreCallOptions): Promise<void> {
     const { core, history, client } = this.#options
     const seen = weak?.kind === 'follower' ? core.seen : null
     const [start, end] = [rawKey(span.start), rawKey(span.end)]
@@ -156,7 +156,7 @@ export class NotedCalls {
   async write(
     writes: readonly Write[],
     conditions: readonly Condition[],
-    call: CallOptions,
+    call: CoreCallOptions,
     calls: (written: Written | null, found: Found | null) => readonly Call[],
   ): Promise<Written | null> {
     const { core, history, client, tally } = this.#options
@@ -182,7 +182,7 @@ export class NotedCalls {
    * version.
    */
   #foundBy(error: unknown): Found | null {
-    const failed = error instanceof ConditionRefusal ? error.failed[0] : undefined
+    const failed = error instanceof RawConditionError ? error.failed[0] : undefined
     if (failed === undefined) return null
     const { bytes: key } = splitStoredKey(failed.key)
     if (failed.version === 0) return { key, value: null }
@@ -200,8 +200,8 @@ export class NotedCalls {
     if (!(error instanceof HoldfastError)) throw error
     const { client, tally, report } = this.#options
     tally.count(`ended ${error.code}`)
-    // The client only sends versions that it got from nodes, so VERSION_TOO_FAR would be a bug.
-    const isNever = error.code === 'INTERNAL' || error.code === 'VERSION_TOO_FAR'
+    // The client only sends versions that it got from nodes, so CLOCK_SKEW would be a bug.
+    const isNever = error.code === 'INTERNAL' || error.code === 'CLOCK_SKEW'
     if (isNever) report(`a call of client ${client} ended as ${error}`)
     return error
   }

@@ -16,7 +16,7 @@ const SLEEP_MS_MAX = [100, 1_000, 6_000]
 const BEGINS_ANEW = 0.1
 const AGAIN_MS = 100
 /** Errors after which it continues from its token. The last one occurs while clocks are wrong. */
-const TRANSIENT: readonly ErrorCode[] = ['UNAVAILABLE', 'DEADLINE', 'OVERLOADED', 'CANCELLED', 'VERSION_TOO_FAR']
+const TRANSIENT: readonly ErrorCode[] = ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'OVERLOADED', 'CANCELLED', 'CLOCK_SKEW']
 
 interface WatcherOptions {
   readonly core: ClientCore
@@ -66,7 +66,7 @@ export class Watcher {
         if (this.#happens(BEGINS_ANEW)) this.#watch = this.#draw()
       } catch (error) {
         if (!(error instanceof HoldfastError)) throw error
-        if (error.code === 'BELOW_FLOOR') this.#watch = this.#draw()
+        if (error.code === 'COMPACTED') this.#watch = this.#draw()
         else if (!TRANSIENT.includes(error.code)) throw error
         this.#options.tally.count(`watch ended ${error.code}`)
         await this.#pause(AGAIN_MS)
@@ -89,7 +89,7 @@ export class Watcher {
     const { start, end, from } = watch
     const size = { changesMax: random.pick([1, 3, 1_000]), bytesMax: random.pick([300, 100_000]) }
     const asked = { start, end, from, ...size, keysOnly: false, lingerMs: random.pick([0, 0, 200]) }
-    for await (const batch of core.changes(asked, { deadlineMs: 8_000, signal: this.#stop.signal })) {
+    for await (const batch of core.changes(asked, { timeout: 8_000, signal: this.#stop.signal })) {
       watch.checker.got(batch)
       watch.from = { token: batch.token }
       if (batch.changes.length > 0) tally.count(batch.snapshot ? 'watched a snapshot' : 'watched changes')

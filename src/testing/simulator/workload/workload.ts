@@ -1,6 +1,6 @@
 import type { HoldfastError } from '../../../common/base/errors.js'
 import type { Key, Version } from '../../../common/base/ids.js'
-import type { CallOptions, ClientCore } from '../../../client/core.js'
+import type { CoreCallOptions, ClientCore } from '../../../client/core.js'
 import { encodeKey } from '../../../client/data/keys.js'
 import type { Condition } from '../../../common/protocol/conditions.js'
 import type { Row } from '../../../common/protocol/rows.js'
@@ -120,22 +120,22 @@ export class WorkloadClient {
   /** Only reads everything repeatedly, from any replica. Resolves after `stop`, when the last read has ended. */
   async watch(): Promise<void> {
     while (!this.#stopping) {
-      const call = { deadlineMs: WATCHED_MS_MAX }
+      const call = { timeout: WATCHED_MS_MAX }
       await this.#calls.getAnywhere(this.#options.keys.registers, call, { kind: 'stale', maxStaleMs: WATCHED_MS_MAX })
       await this.#rest(this.#random.between(0, WATCH_PAUSE_MS_MAX))
     }
   }
 
   /** Reads every key once. Throws if that takes longer than `deadlineMs` in total. */
-  async readAll(deadlineMs: number): Promise<void> {
+  async readAll(timeout: number): Promise<void> {
     const { clock } = this.#options.process
-    const untilMs = clock.monotonicMs() + deadlineMs
+    const untilMs = clock.monotonicMs() + timeout
     for (const name of namesOf(this.#options.keys)) {
-      const ended = await this.#calls.get([name], { deadlineMs: Math.max(1, untilMs - clock.monotonicMs()) })
+      const ended = await this.#calls.get([name], { timeout: Math.max(1, untilMs - clock.monotonicMs()) })
       if (ended !== null)
-        throw new Error(`${name} could not be read within ${deadlineMs} ms of all being healed`, { cause: ended })
+        throw new Error(`${name} could not be read within ${timeout} ms of all being healed`, { cause: ended })
     }
-    const [sum] = await this.#options.core.get([this.#counter], { deadlineMs })
+    const [sum] = await this.#options.core.get([this.#counter], { timeout })
     this.#checkSum(Number(textIn(sum ?? null)))
   }
 
@@ -147,7 +147,7 @@ export class WorkloadClient {
     const { clock } = this.#options.process
     for (const name of this.#options.keys.registers) {
       const untilMs = clock.monotonicMs() + deadlineMs
-      while (!(await this.#putOnce(name, { deadlineMs: TRY_MS }))) {
+      while (!(await this.#putOnce(name, { timeout: TRY_MS }))) {
         if (clock.monotonicMs() > untilMs) throw new Error(`${name} could not be written within ${deadlineMs} ms`)
         await this.#pause(AGAIN_MS)
       }
@@ -164,7 +164,7 @@ export class WorkloadClient {
     this.#options.tally.count('asked at once')
   }
 
-  async #callInBurst(name: string, call: CallOptions): Promise<void> {
+  async #callInBurst(name: string, call: CoreCallOptions): Promise<void> {
     const dice = this.#random.below(10)
     if (dice < 5) return this.#put(name, call)
     if (dice < 6) return this.#delete([name], call)
@@ -174,14 +174,14 @@ export class WorkloadClient {
   }
 
   /** Some callers abandon a call before its deadline. */
-  async #withPatience(act: (call: CallOptions) => Promise<void>): Promise<void> {
+  async #withPatience(act: (call: CoreCallOptions) => Promise<void>): Promise<void> {
     const { process, tally } = this.#options
-    const deadlineMs = this.#random.between(500, 6_000)
-    if (!this.#random.chance(GIVEN_UP)) return act({ deadlineMs })
+    const timeout = this.#random.between(500, 6_000)
+    if (!this.#random.chance(GIVEN_UP)) return act({ timeout })
     const patience = new AbortController()
     const patienceMs = this.#random.between(0, this.#random.pick(PATIENCE_MS_MAX))
     const cancel = process.clock.setTimer(patienceMs, () => patience.abort())
-    await act({ deadlineMs, signal: patience.signal })
+    await act({ timeout, signal: patience.signal })
     cancel()
     if (patience.signal.aborted) tally.count('given up')
   }
@@ -202,7 +202,7 @@ export class WorkloadClient {
     return this.#random.chance(0.4) ? registers[5]! : this.#random.pick(registers)
   }
 
-  async #callOnce(name: string, call: CallOptions): Promise<void> {
+  async #callOnce(name: string, call: CoreCallOptions): Promise<void> {
     const pair = this.#random.pick(this.#options.keys.pairs)
     const dice = this.#random.below(100)
     if (dice < 24) return this.#put(name, call)
@@ -242,12 +242,12 @@ export class WorkloadClient {
     return `${this.#options.id}.${++this.#written}`
   }
 
-  async #put(name: string, call: CallOptions): Promise<void> {
+  async #put(name: string, call: CoreCallOptions): Promise<void> {
     await this.#putOnce(name, call)
   }
 
   /** Returns whether the write was acknowledged. */
-  async #putOnce(name: string, call: CallOptions): Promise<boolean> {
+  async #putOnce(name: string, call: CoreCallOptions): Promise<boolean> {
     const value = this.#newValue()
     const written = await this.#calls.write([this.#putOf(name, value)], [], call, () => [
       { op: 'put', key: name, value },
@@ -260,7 +260,7 @@ export class WorkloadClient {
     return encodeKey(['counter', Math.floor(this.#options.id / ADDERS)])
   }
 
-  async #add(call: CallOptions): Promise<void> {
+  async #add(call: CoreCallOptions): Promise<void> {
     const added = this.#added
     if (added.done + added.unknown >= ADDITIONS_MAX) return this.#put(this.#someName(), call)
     const by = DIGITS ** (this.#options.id % ADDERS)
@@ -285,7 +285,7 @@ export class WorkloadClient {
     report(`client ${id} has added ${done} times, perhaps ${unknown} more: the sum ${sum} says ${counted}`)
   }
 
-  async #delete(names: readonly string[], call: CallOptions): Promise<void> {
+  async #delete(names: readonly string[], call: CoreCallOptions): Promise<void> {
     const writes = names.map((name): Write => ({ kind: 'delete', key: rawKey(name) }))
     const written = await this.#calls.write(writes, [], call, (result) =>
       names.map((key, at) => ({
@@ -297,7 +297,7 @@ export class WorkloadClient {
     for (const name of names) this.#knows(name, written === null ? undefined : { value: null, version: 0 as Version })
   }
 
-  async #conditionalPut(name: string, call: CallOptions): Promise<void> {
+  async #conditionalPut(name: string, call: CoreCallOptions): Promise<void> {
     const known = this.#known.get(name) ?? { value: null, version: 0 as Version }
     const value = this.#newValue()
     const cas = { op: 'cas', key: name, expect: known.value, value } as const
@@ -316,7 +316,7 @@ export class WorkloadClient {
   }
 
   /** One batch, sometimes with conditions on the expected current values. */
-  #putBoth(names: readonly string[], call: CallOptions): Promise<void> {
+  #putBoth(names: readonly string[], call: CoreCallOptions): Promise<void> {
     return this.#batch(
       names.map((name) => this.#part(name, 'put', 0.5)),
       call,
@@ -324,7 +324,7 @@ export class WorkloadClient {
   }
 
   /** Puts, deletes, and keys with only a condition. If the two registers are in different ranges, the batch is refused. */
-  #mixedBatch(names: readonly [string, string], call: CallOptions): Promise<void> {
+  #mixedBatch(names: readonly [string, string], call: CoreCallOptions): Promise<void> {
     const parts = names.map((name) => this.#part(name, this.#random.pick(['put', 'put', 'delete', 'guard']), 0.7))
     return this.#batch(
       parts.every(({ kind }) => kind === 'guard') ? parts.map((part) => ({ ...part, kind: 'put' })) : parts,
@@ -337,7 +337,7 @@ export class WorkloadClient {
     return { name, expected, kind: kind === 'guard' && expected === null ? 'put' : kind }
   }
 
-  async #batch(parts: readonly BatchPart[], call: CallOptions): Promise<void> {
+  async #batch(parts: readonly BatchPart[], call: CoreCallOptions): Promise<void> {
     const value = this.#newValue()
     const conditions = parts.flatMap(({ name, expected }) =>
       expected === null ? [] : [this.#conditionOn(name, expected)],
@@ -356,7 +356,7 @@ export class WorkloadClient {
     }
   }
 
-  async #scan(call: CallOptions): Promise<void> {
+  async #scan(call: CoreCallOptions): Promise<void> {
     const { registers } = this.#options.keys
     const [first, last] = [this.#random.pick(registers), this.#random.pick(registers)].sort() as [string, string]
     const pauseMsMax = this.#random.chance(0.1) ? LONG_PAUSE_MS_MAX : 0

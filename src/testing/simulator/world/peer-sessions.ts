@@ -1,6 +1,6 @@
 import type { NodeInfo } from '../../../common/base/descriptor.js'
 import { HoldfastError } from '../../../common/base/errors.js'
-import type { BootId, NodeId } from '../../../common/base/ids.js'
+import type { IncarnationId, NodeId } from '../../../common/base/ids.js'
 import type { Random } from '../../../common/base/ports.js'
 import type { PeerFrame, PeerMessage } from '../../../store/replicas/ports.js'
 import type { PeerIncarnations } from '../../../store/storage/peer-incarnations.js'
@@ -69,8 +69,8 @@ export class PeerSessions {
   readonly #parts: PeerSessionsParts
   readonly #lines = new Map<NodeId, Line>()
   /** The sessions opened by other nodes and accepted here. */
-  readonly #accepted = new Map<number, { readonly node: NodeId; readonly boot: BootId }>()
-  readonly #greeting = new Map<number, { readonly node: NodeId; readonly boot: BootId }>()
+  readonly #accepted = new Map<number, { readonly node: NodeId; readonly boot: IncarnationId }>()
+  readonly #greeting = new Map<number, { readonly node: NodeId; readonly boot: IncarnationId }>()
 
   constructor(parts: PeerSessionsParts) {
     this.#parts = parts
@@ -169,7 +169,7 @@ export class PeerSessions {
   #refused(from: NodeId, { session, error }: Packet & { kind: 'refused' }): void {
     if (this.#lines.get(from)?.session !== session) return
     this.#fail(from)
-    if (error.code === 'NOT_PERMITTED') this.#parts.rejected(error)
+    if (error.code === 'PERMISSION_DENIED') this.#parts.rejected(error)
   }
 
   /** Stands for a heartbeat: whether it would be answered is determined from outside. */

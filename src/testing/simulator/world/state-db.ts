@@ -1,5 +1,5 @@
 import { assert } from '../../../common/base/assert.js'
-import { isSameBytes } from '../../../common/base/bytes.js'
+import { bytesEqual } from '../../../common/base/bytes.js'
 import type { Random } from '../../../common/base/ports.js'
 import type { StateExtent } from '../../../store/storage/corruption.js'
 import type { DbRow, StateGap, CorruptionRepair, ScrubStatus, StateCorruption, StateDb, StateDbHealth } from '../../../store/storage/types.js'
@@ -415,7 +415,7 @@ export class MemoryStateDb implements StateDb {
       const wasRotten = this.#rot.keys.delete(key)
       batch.undo.push({ key, before, wasRotten })
       if (before !== null && !isDamaged(before) && !this.isAltered) {
-        assert(isSameBytes(before.value, put.value), 'a record was written twice with two contents', key)
+        assert(bytesEqual(before.value, put.value), 'a record was written twice with two contents', key)
       }
     }
     for (const key of batch.removed) {

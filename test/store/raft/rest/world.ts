@@ -1,5 +1,5 @@
 import { assert } from '../../../../src/common/base/assert.js'
-import type { BootId, NodeId, Version } from '../../../../src/common/base/ids.js'
+import type { IncarnationId, NodeId, Version } from '../../../../src/common/base/ids.js'
 import type { Message } from '../../../../src/store/raft/types.js'
 import { Reachability, RangeLiveness } from '../../../../src/store/replicas/quiescence/reachability.js'
 import { voters } from '../configuration.js'
@@ -142,7 +142,7 @@ export class World {
         if (from === to || from.process !== 'running' || !this.isOpen(from, to)) continue
         to.contacts.connected(from.node)
         to.contacts.onFrame(from.node)
-        if (to.contacts.onHeartbeat(from.node, (from.id * 1000 + from.boot) as BootId, from.contacts.heartbeat)) this.turn(to)
+        if (to.contacts.onHeartbeat(from.node, (from.id * 1000 + from.boot) as IncarnationId, from.contacts.heartbeat)) this.turn(to)
       }
     }
   }

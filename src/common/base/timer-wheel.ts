@@ -6,13 +6,13 @@ const SLOT_MS = 4
 const SLOTS = 1_024
 
 /** An object with one timer. It is a list node itself, so that starting and stopping the timer allocate nothing. */
-export abstract class Timed {
+export abstract class WheelTimer {
   /**
    * Used by the wheel: neighbours in the list of a slot (`before` of the first one is the list's head), and the
    * absolute slot; 0: not armed, -1: due in the present walk.
    */
-  declare before: Timed | null
-  declare after: Timed | null
+  declare before: WheelTimer | null
+  declare after: WheelTimer | null
   declare slot: number
 
   /** Assigned, as V8 defines the fields of a class with many subclasses on a slow path. */
@@ -25,7 +25,7 @@ export abstract class Timed {
   abstract onDue(nowMs: number): void
 }
 
-class Head extends Timed {
+class Head extends WheelTimer {
   override onDue(): void {
     assert(false, 'the head of a slot is never due')
   }
@@ -54,7 +54,7 @@ export class TimerWheel {
   }
 
   /** Starts the timer, or moves it to `dueMs` (monotonic time). */
-  arm(timed: Timed, dueMs: number): void {
+  arm(timed: WheelTimer, dueMs: number): void {
     this.disarm(timed)
     if (this.#closed) return
     if (this.#armedCount === 0) this.#walked = Math.floor(this.#clock.monotonicMs() / SLOT_MS)
@@ -69,7 +69,7 @@ export class TimerWheel {
     if (this.#cancelTimer === null || slot < this.#timerSlot) this.#startTimer(slot)
   }
 
-  disarm(timed: Timed): void {
+  disarm(timed: WheelTimer): void {
     if (timed.slot <= 0) {
       timed.slot = 0
       return
@@ -124,13 +124,13 @@ export class TimerWheel {
   }
 
   /** Unlinks the due timers and marks them with slot -1, so that the callback of one can still disarm another. */
-  #takeDue(nowSlot: number): Timed[] {
-    const due: Timed[] = []
+  #takeDue(nowSlot: number): WheelTimer[] {
+    const due: WheelTimer[] = []
     const from = Math.max(this.#walked + 1, nowSlot - SLOTS + 1)
     for (let slot = from; slot <= nowSlot; slot++) {
       let timed = this.#head(slot).after
       while (timed !== null) {
-        const after: Timed | null = timed.after
+        const after: WheelTimer | null = timed.after
         if (timed.slot <= nowSlot) {
           this.disarm(timed)
           timed.slot = -1

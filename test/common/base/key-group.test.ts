@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { dividesGroup, groupOf, splitPoint } from '../../../src/common/base/group.js'
+import { splitsKeyGroup, keyGroupOf, splitPoint } from '../../../src/common/base/key-group.js'
 import type { ClusterId, Key } from '../../../src/common/base/ids.js'
 import { DATA_SPAN, KEYSPACES, storedKey } from '../../../src/common/base/keyspace.js'
 import { encodeTuple, type TupleElement } from '../../../src/common/base/tuple.js'
@@ -20,24 +20,24 @@ const keys = fc.oneof(
 
 test('tuple keys with the same nested tuple in front are a group, other keys have none', () => {
   const group = tupleKey(['game', 'table', 17])
-  expect(groupOf(tupleKey(['game', 'table', 17], 'seat', 3))).toBe(group)
-  expect(groupOf(group)).toBe(group)
-  expect(groupOf(tupleKey(['a\0b'], 1))).toBe(tupleKey(['a\0b']))
-  expect(groupOf(tupleKey('game', ['table', 17]))).toBe(null)
-  expect(groupOf(storedKey(KEYSPACES.raw, encodeTuple([['game'], 1])))).toBe(null)
-  expect(groupOf(storedKey(KEYSPACES.tuple, '\xa0\x05cut off'))).toBe(null)
+  expect(keyGroupOf(tupleKey(['game', 'table', 17], 'seat', 3))).toBe(group)
+  expect(keyGroupOf(group)).toBe(group)
+  expect(keyGroupOf(tupleKey(['a\0b'], 1))).toBe(tupleKey(['a\0b']))
+  expect(keyGroupOf(tupleKey('game', ['table', 17]))).toBe(null)
+  expect(keyGroupOf(storedKey(KEYSPACES.raw, encodeTuple([['game'], 1])))).toBe(null)
+  expect(keyGroupOf(storedKey(KEYSPACES.tuple, '\xa0\x05cut off'))).toBe(null)
 })
 
 test('a split point never separates a group, and is the requested key unless that lies inside of one', () => {
   fc.assert(
     fc.property(fc.array(keys, { minLength: 1, maxLength: 30 }), keys, (present, at) => {
       const point = splitPoint(at, DATA_SPAN)!
-      expect(dividesGroup(point)).toBe(false)
+      expect(splitsKeyGroup(point)).toBe(false)
       for (const key of present) {
-        const group = groupOf(key)
+        const group = keyGroupOf(key)
         if (group !== null) expect(key < point).toBe(group < point)
       }
-      if (groupOf(at) === null || groupOf(at) === at) expect(point).toBe(at)
+      if (keyGroupOf(at) === null || keyGroupOf(at) === at) expect(point).toBe(at)
     }),
     times(500, 15),
   )
@@ -48,7 +48,7 @@ test('the group of a key is its whole first element, and the first ranges of a c
   fc.assert(
     fc.property(tuples, tuples, (group, rest) => {
       const key = tupleKey(group, ...rest)
-      expect(groupOf(key)).toBe(tupleKey(group))
+      expect(keyGroupOf(key)).toBe(tupleKey(group))
       const { ranges } = drawBirth('c' as ClusterId, [node], { replicas: null, splitAt: [key] })
       expect(ranges.at(-1)!.span.start).toBe(tupleKey(group))
     }),
@@ -64,7 +64,7 @@ test('a range that begins with the group is split behind it, and not at all if t
   expect(splitPoint(inside, { start: group, end: next })).toBe(null)
   fc.assert(
     fc.property(keys, (key) => {
-      const other = groupOf(key)
+      const other = keyGroupOf(key)
       if (other === group) expect(key < next).toBe(true)
       else if (key > group) expect(key >= next).toBe(true)
     }),

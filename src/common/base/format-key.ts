@@ -4,7 +4,7 @@ import { textFromUtf8 } from './text.js'
 import { decodeTuple } from './tuple.js'
 
 /** A stored key for messages: as the user gave it to the SDK, else its bytes as text. */
-export function nameOfKey(key: Key): string {
+export function formatKey(key: Key): string {
   if (key.length < 4) return JSON.stringify(key)
   const { keyspace, bytes } = splitStoredKey(key)
   try {

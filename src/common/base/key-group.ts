@@ -12,15 +12,15 @@ const TUPLES = storedKey(KEYSPACES.tuple, '')
  *
  * Returns the first key of the group, which has only that element, or null.
  */
-export function groupOf(key: Key): Key | null {
+export function keyGroupOf(key: Key): Key | null {
   if (!key.startsWith(TUPLES)) return null
   const end = nestedEnd(key, TUPLES.length)
   return end === null ? null : (key.slice(0, end) as Key)
 }
 
 /** Whether a split at this key would separate keys of one group. */
-export function dividesGroup(at: Key): boolean {
-  const group = groupOf(at)
+export function splitsKeyGroup(at: Key): boolean {
+  const group = keyGroupOf(at)
   return group !== null && at.length > group.length
 }
 
@@ -29,14 +29,14 @@ export function dividesGroup(at: Key): boolean {
  * the range begins with it. null: the range has room for this group only.
  */
 export function splitPoint(at: Key, span: Span): Key | null {
-  const group = groupOf(at)
+  const group = keyGroupOf(at)
   if (group === null || at === group) return at
   if (group > span.start) return group
-  const next = nextGroup(group)
+  const next = nextKeyGroup(group)
   return isBefore(next, span.end) ? next : null
 }
 
 /** The first key of the lowest possible group behind this one: the same tuple with one more element, null. */
-export function nextGroup(group: Key): Key {
+export function nextKeyGroup(group: Key): Key {
   return `${group.slice(0, -1)}\x01\0` as Key
 }
