@@ -3,9 +3,9 @@
 import Printed from 'cli-table3'
 import { runCommand, type Scope } from '../../jepsen-like-tests/runner/command.js'
 import { eventually, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
-import { type App, open } from '../../src/app/index.js'
+import { type App, createApp } from '../../src/app/index.js'
 import type { Holdfast } from '../../src/client/index.js'
-import { readRoster } from '../../src/app/host/routing/directory.js'
+import { readAppRegistry } from '../../src/app/host/routing/directory.js'
 import { lookStatelessly, Table, tryBetStatelessly } from '../lib/betting.js'
 import { startHost } from '../lib/host-process.js'
 import { forEachNumber, keyAt, type Load, type Measured, measureLoad, VALUE } from '../lib/load.js'
@@ -57,10 +57,10 @@ function loadsOf(db: Holdfast, local: App, remote: App) {
     'entity: bet, one table': many(() => local.entity(Table, 'hot').bet(10)),
     'stateless: bet, one table': many(() => tryBetStatelessly(db, 'hot', 10)),
     'stateless: bet, 10,000 tables': many((id) => tryBetStatelessly(db, id, 10)),
-    'entity: query': many((id) => local.entity(Table, id).look('round')),
+    'entity: query': many((id) => local.entity(Table, id).query('round')),
     'stateless: query': many((id) => lookStatelessly(db, id)),
     'entity in another process: bet, 10,000 tables': many((id) => remote.entity(Table, id).bet(10)),
-    'entity in another process: query': many((id) => remote.entity(Table, id).look('round')),
+    'entity in another process: query': many((id) => remote.entity(Table, id).query('round')),
     'entity in another process: bet, alone': alone(() => remote.entity(Table, ids[0]!).bet(10)),
     'stateless: bet, alone': alone(() => tryBetStatelessly(db, ids[0]!, 10)),
     'entity: bet, alone': alone(() => local.entity(Table, ids[0]!).bet(10)),
@@ -69,7 +69,7 @@ function loadsOf(db: Holdfast, local: App, remote: App) {
 }
 
 async function measureRounds(db: Holdfast, scope: Scope, { rounds, seconds }: { rounds: number; seconds: number }) {
-  const local = await open(db, { app: 'local', runs: [Table] })
+  const local = await createApp(db, { name: 'local', modules: [Table] })
   scope.defer('the host', () => local.close())
   const loads = loadsOf(db, local, (await startHost(db, scope, { name: 'remote', runs: 'betting' })).app)
   const measured: Round[] = []
@@ -119,9 +119,9 @@ async function measureMemory(
   scope.defer('the watch of memory', () => memory.stop())
   await forEachNumber(count, (n) => app.entity(Table, `t-${n}`).bet(10))
   await eventually(`the host has ${count} entities in memory`, 300_000, async () => {
-    await forEachNumber(count, (n) => app.entity(Table, `t-${n}`).look('round'))
-    const [host] = (await readRoster(db, 'memory')).hosts.values()
-    if (host?.residents !== count) throw new Error(`it has ${host?.residents}`)
+    await forEachNumber(count, (n) => app.entity(Table, `t-${n}`).query('round'))
+    const [host] = (await readAppRegistry(db, 'memory')).hosts.values()
+    if (host?.activations !== count) throw new Error(`it has ${host?.activations}`)
     return true
   })
   const megabytes = Math.round(memory.take() / 1e6)

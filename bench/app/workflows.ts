@@ -2,7 +2,7 @@
 import Printed from 'cli-table3'
 import { runCommand, type Scope } from '../../jepsen-like-tests/runner/command.js'
 import { ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
-import { type App, open, type Run } from '../../src/app/index.js'
+import { type App, createApp, type Run } from '../../src/app/index.js'
 import type { Holdfast } from '../../src/client/index.js'
 import * as flows from '../lib/flows.js'
 import { startHost } from '../lib/host-process.js'
@@ -60,7 +60,7 @@ async function measureRates(
   scope: Scope,
   { rounds, seconds }: { rounds: number; seconds: number },
 ) {
-  const local = await open(db, { app: 'local', runs: [flows] })
+  const local = await createApp(db, { name: 'local', modules: [flows] })
   scope.defer('the host', () => local.close())
   const chains = (app: App, steps: number) => () => expectResult(app.start(flows.chain, steps), steps)
   let ids = 0

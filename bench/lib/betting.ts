@@ -1,5 +1,5 @@
 // One piece of game logic, as an entity and written statelessly. A table takes 1 KiB when stored.
-import { entity, type Immutable, Refused } from '../../src/app/index.js'
+import { entity, type Immutable, RejectedError } from '../../src/app/index.js'
 import { ConditionFailedError, type Holdfast } from '../../src/client/index.js'
 
 interface State {
@@ -18,7 +18,7 @@ export function newTable(id: string): State {
 }
 
 function checkBet({ seats, turn }: Immutable<State>, amount: number): void {
-  if (!(amount > 0 && amount <= seats[turn]!.chips)) throw new Refused('BAD_AMOUNT')
+  if (!(amount > 0 && amount <= seats[turn]!.chips)) throw new RejectedError('BAD_AMOUNT')
 }
 
 function applyBet(state: State, { amount }: { amount: number }): void {
@@ -29,7 +29,7 @@ function applyBet(state: State, { amount }: { amount: number }): void {
 
 export const Table = entity(
   'table',
-  { initial: newTable, events: { bet: applyBet } },
+  { initialState: newTable, events: { bet: applyBet } },
   {
     commands: {
       bet(t, amount: number) {

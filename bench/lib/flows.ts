@@ -25,7 +25,7 @@ export const waiting = workflow('waiting', (w, input: number) => w.run(counted, 
 /** Tells how often `counted` was called in the host's process. */
 export const Calls = entity(
   'calls',
-  { groups: 1, initial: () => ({}), events: {} },
+  { shards: 1, initialState: () => ({}), events: {} },
   { commands: { count: () => calls } },
 )
 

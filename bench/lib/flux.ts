@@ -59,7 +59,7 @@ export const benchmarks = Object.keys(graphs) as Benchmark[]
 export type Work = (context: TaskContext, ms: number) => Promise<void> | undefined
 
 /** The workflow and its tasks. In the latent one, the first try of one task in `slowOneIn` overruns its time. */
-export function defineBenchmark(name: Benchmark, work: Work, { slowOneIn = 1_667, groups = 16 } = {}): object[] {
+export function defineBenchmark(name: Benchmark, work: Work, { slowOneIn = 1_667, groups: shards = 16 } = {}): object[] {
   const { shape, operations } = graphs[name]
   const isLatent = name === 'WorkflowLatentSimulation'
   const define = (of: string) =>
@@ -69,7 +69,7 @@ export function defineBenchmark(name: Benchmark, work: Work, { slowOneIn = 1_667
       return operations[of]!(...values)
     })
   const tasks = new Map(Object.keys(operations).map((of) => [of, define(of)]))
-  const flow = workflow(name, { groups }, (w, input: number) => {
+  const flow = workflow(name, { shards }, (w, input: number) => {
     shape<Ref<number>>((of, ...inputs) => w.run(tasks.get(of)!, ...inputs), input)
   })
   return [flow, ...tasks.values()]

@@ -1,7 +1,7 @@
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import type { Scope } from '../../jepsen-like-tests/runner/command.js'
-import { type App, open } from '../../src/app/index.js'
+import { type App, createApp } from '../../src/app/index.js'
 import type { Holdfast } from '../../src/client/index.js'
 
 /** Starts a host in a process of its own, and opens its app here as a caller. */
@@ -14,7 +14,7 @@ export async function startHost(
   const child = fork(new URL('./host-program.js', import.meta.url), [endpoints, name, runs], { execArgv })
   scope.defer('a host', () => child.kill('SIGKILL'))
   await once(child, 'message')
-  const app = await open(db, { app: name, deadlineMs: 60_000 })
+  const app = await createApp(db, { name, timeout: 60_000 })
   scope.defer('a caller', () => app.close())
   return { app, pid: child.pid! }
 }

@@ -1,12 +1,12 @@
 import { Argument, type Command, InvalidArgumentError, Option } from 'commander'
-import { type App, open } from '../../src/app/index.js'
+import { type App, createApp } from '../../src/app/index.js'
 import { invalidArgument } from '../../src/common/base/arguments.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import type { Holdfast } from '../../src/client/index.js'
 import type { ConsoleSecurity } from '../../src/app/console/console.js'
-import type { KindType } from '../../src/app/entity/definition.js'
+import type { EntityCategory } from '../../src/app/entity/definition.js'
 import { decode } from '../../src/app/entity/values.js'
-import { readApps, readKinds } from '../../src/app/host/inspect/lists.js'
+import { readApps, readEntityTypes } from '../../src/app/host/inspect/lists.js'
 import { type ClusterOptions, deadlineOption, endpointOption, jsonOption } from '../input/arguments.js'
 import { bytesOfArgument } from '../input/values.js'
 
@@ -43,20 +43,20 @@ export async function chosenApps(db: Holdfast, app: string | undefined): Promise
 }
 
 /** By default of any type. */
-export async function storedKinds(db: Holdfast, options: AppCommandOptions, type?: KindType) {
-  return (await readKinds(db, await chosenApps(db, options.app))).filter((kind) => kind.type === (type ?? kind.type))
+export async function storedKinds(db: Holdfast, options: AppCommandOptions, type?: EntityCategory) {
+  return (await readEntityTypes(db, await chosenApps(db, options.app))).filter((kind) => kind.category === (type ?? kind.category))
 }
 
 /** @throws HoldfastError INVALID_ARGUMENT, unless exactly one of the chosen apps has the kind. */
-export async function storedKind(db: Holdfast, options: AppCommandOptions, kind: string, type?: KindType) {
+export async function storedKind(db: Holdfast, options: AppCommandOptions, kind: string, type?: EntityCategory) {
   const all = await storedKinds(db, options, type)
-  const found = all.filter((each) => each.kind === kind)
+  const found = all.filter((each) => each.type === kind)
   if (found.length === 1) return found[0]!
   if (found.length > 1) {
     const apps = found.map(({ app }) => app).join(', ')
     throw new HoldfastError('INVALID_ARGUMENT', `the apps ${apps} all have a kind ${kind}; choose one with --app`)
   }
-  const kinds = [...new Set(all.map((each) => each.kind))].join(', ')
+  const kinds = [...new Set(all.map((each) => each.type))].join(', ')
   throw invalidArgument(
     `the ${type === undefined || type === 'entity' ? 'kind' : type}`,
     kind,
@@ -70,7 +70,7 @@ export async function withApp<T>(
   options: { readonly app: string; readonly deadlineMs: number },
   action: (app: App) => Promise<T>,
 ): Promise<T> {
-  const app = await open(db, options)
+  const app = await createApp(db, { name: options.app, timeout: options.deadlineMs })
   try {
     return await action(app)
   } finally {
@@ -80,7 +80,7 @@ export async function withApp<T>(
 
 export async function serveConsole(db: Holdfast, listen: string, security?: ConsoleSecurity) {
   const { startConsole } = await import('../../src/app/console/console.js')
-  return startConsole({ db, open: (app, as) => open(as, { app }) }, listen, security)
+  return startConsole({ db, open: (name, as) => createApp(as, { name }) }, listen, security)
 }
 
 export function parseValue(what: string, text: string): unknown {

@@ -49,7 +49,7 @@ Examples:
         return withApp(db, { app, deadlineMs: options.deadline }, (opened) => {
           const anybody = opened.entity(kind, id)
           const handle = options.as === undefined ? anybody : anybody.as(options.as)
-          return options.view ? handle.look(name, ...args) : handle[name]!(...args)
+          return options.view ? handle.query(name, ...args) : handle[name]!(...args)
         })
       })
       if (reply !== undefined || options.json) await writeJson(context.terminal, valueToJson(reply ?? null))

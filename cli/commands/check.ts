@@ -33,10 +33,10 @@ Examples:
   NODE_OPTIONS='--import tsx' holdfast check game --runs table.ts`,
     )
     .action(async (app: string, options: ClusterOptions & { runs?: string[] }) => {
-      const runs = await Promise.all((options.runs ?? []).map(load))
+      const modules = await Promise.all((options.runs ?? []).map(load))
       const result = await withCluster(context, options, async (db) => {
         await chosenApps(db, app)
-        return check(db, app, { runs })
+        return check(db, app, { modules })
       })
       const { entities, commits, problems, warnings } = result
       if (problems.length > 0) context.exitCode = EXIT_PROBLEMS

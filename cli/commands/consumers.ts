@@ -46,7 +46,7 @@ Examples:
           return json ? writeJson(terminal, {}) : writeLine(terminal, skip ? 'skipped' : 'it is trying again')
         }
         const all = await Promise.all(
-          kinds.map(async (each) => ({ app: each.app, name: each.kind, ...(await readConsumer(db, each)) })),
+          kinds.map(async (each) => ({ app: each.app, name: each.type, ...(await readConsumer(db, each)) })),
         )
         if (json) return writeJson(terminal, all)
         const rows = all.map(({ deadLetters, ...each }) => {

@@ -42,10 +42,10 @@ Examples:
         for (const stored of only === undefined
           ? await storedKinds(db, options, type)
           : [await storedKind(db, options, only, type)]) {
-          const { app, kind } = stored
-          for await (const id of entityIds(db, stored, options.parked ? 'parked' : 'all')) {
+          const { app, type } = stored
+          for await (const id of entityIds(db, stored, options.parked ? 'suspended' : 'all')) {
             if (left-- === 0) return terminal.note(`there are more than ${options.limit}; --limit 0 prints all\n`)
-            await writeLine(terminal, options.json ? JSON.stringify({ app, kind, id }) : printable(`${kind}/${id}`))
+            await writeLine(terminal, options.json ? JSON.stringify({ app, kind: type, id }) : printable(`${type}/${id}`))
           }
         }
       }),

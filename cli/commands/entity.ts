@@ -2,7 +2,7 @@ import { Command, Option } from 'commander'
 import { valueToJson } from '../../src/client/data/value-json.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { causeOf, effectsOf, jsonOf, timeOf } from '../../src/app/console/commit-text.js'
-import { type Commit, type EntityKey, groupNumber, nameOf } from '../../src/app/entity/rows.js'
+import { type Commit, type EntityKey, shardNumber, entityName } from '../../src/app/entity/rows.js'
 import { decode } from '../../src/app/entity/values.js'
 import { readTail, rowsOldestFirst } from '../../src/app/host/log.js'
 import { type AppCommandOptions, appOption, type EntityName, entityArgument, storedKind, withApp } from '../admin/apps.js'
@@ -46,32 +46,32 @@ Examples:
     .action(({ kind, id }: EntityName, options: EntityOptions) =>
       withCluster(context, options, async (db) => {
         const { terminal } = context
-        const { app, groups } = await storedKind(db, options, kind)
-        const entity: EntityKey = { group: [app, kind, groupNumber(id, groups)], id }
-        const { tail, parked } = await readTail(db, entity)
-        if (tail === null && parked === null) {
+        const { app, shards } = await storedKind(db, options, kind)
+        const entity: EntityKey = { shard: [app, kind, shardNumber(id, shards)], id }
+        const { tail, suspension } = await readTail(db, entity)
+        if (tail === null && suspension === null) {
           context.exitCode = EXIT_NOT_FOUND
-          return terminal.note(`${nameOf(entity)} was never called\n`)
+          return terminal.note(`${entityName(entity)} was never called\n`)
         }
-        if (parked !== null && !options.unpark) terminal.note(`it is parked: ${printable(parked.reason)}\n`)
+        if (suspension !== null && !options.unpark) terminal.note(`it is parked: ${printable(suspension.reason)}\n`)
         if (options.log) return writeLog(terminal, db, entity, options)
         await withApp(db, { app, deadlineMs: options.deadline }, async (opened) => {
-          if (!options.unpark) return writeJson(terminal, valueToJson(await opened.entity(kind, id).at(options.at)))
-          await opened.unpark(kind, id)
-          if (options.json) await writeJson(terminal, { wasParked: parked !== null })
-          else await writeLine(terminal, parked === null ? 'it was not parked' : 'unparked')
+          if (!options.unpark) return writeJson(terminal, valueToJson(await opened.entity(kind, id).stateAt(options.at)))
+          await opened.resumeEntity(kind, id)
+          if (options.json) await writeJson(terminal, { wasParked: suspension !== null })
+          else await writeLine(terminal, suspension === null ? 'it was not parked' : 'unparked')
         })
       }),
     )
 }
 
 async function writeLog(terminal: Terminal, db: Holdfast, entity: EntityKey, { at, json }: EntityOptions) {
-  for await (const { kind, n, bytes } of rowsOldestFirst(db, entity, at === undefined ? {} : { upTo: at })) {
-    if (kind !== 'commit') continue
+  for await (const { rowType, revision, bytes } of rowsOldestFirst(db, entity, at === undefined ? {} : { upTo: at })) {
+    if (rowType !== 'commit') continue
     const commit = decode<Commit>(bytes)
     const lines = json
-      ? [jsonOf({ n, ...commit })]
-      : [`${n} ${timeOf(commit.at)} ${causeOf(commit)}`, ...effectsOf(commit)]
+      ? [jsonOf({ n: revision, ...commit })]
+      : [`${revision} ${timeOf(commit.timeMs)} ${causeOf(commit)}`, ...effectsOf(commit)]
     await writeLine(terminal, lines.map(printable).join('\n    '))
   }
 }

@@ -28,12 +28,12 @@ Examples:
         return readHosts(db, await chosenApps(db, options.app), Date.now())
       })
       if (options.json) return writeJson(context.terminal, hosts)
-      const rows = hosts.map(({ app, host, address, up, seenMs, groups, entities, runs, tasks }) => {
-        const kinds = runs
-          .map(({ kind, shape }) => (shape === 1 ? kind : `${kind}@${shape}`))
+      const rows = hosts.map(({ app, host, address, up, seenMs, shards, entities, entityTypes, tasks }) => {
+        const kinds = entityTypes
+          .map(({ type, schemaVersion }) => (schemaVersion === 1 ? type : `${type}@${schemaVersion}`))
           .concat(Object.keys(tasks))
           .join(',')
-        return [app, host, address, up ? 'up' : 'gone', `${Math.round(seenMs / 1_000)}s`, groups, entities, kinds]
+        return [app, host, address, up ? 'up' : 'gone', `${Math.round(seenMs / 1_000)}s`, shards, entities, kinds]
       })
       await context.terminal.write(
         table(['APP', 'HOST', 'ADDRESS', 'STATE', 'SEEN', 'GROUPS', 'ENTITIES', 'RUNS'], rows),

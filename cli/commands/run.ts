@@ -1,5 +1,5 @@
 import { Argument, Command, Option } from 'commander'
-import { type App, type HistoryEvent, Refused, type Run, type RunGraph, toMermaid, toSvg } from '../../src/app/index.js'
+import { type App, type HistoryEvent, RejectedError, type Run, type RunGraph, toMermaid, toSvg } from '../../src/app/index.js'
 import { invalidArgument } from '../../src/common/base/arguments.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
@@ -47,7 +47,7 @@ const actions: Readonly<Record<string, Action>> = {
     takes: ['[TASK]'],
     about: 'try a failed task again, by default all',
     perform: async (run, name) => {
-      if ((await run.retry(name)) === 0) throw new Refused('INVALID_STATE', `no task of ${run.id} has failed`)
+      if ((await run.retry(name)) === 0) throw new RejectedError('INVALID_STATE', `no task of ${run.id} has failed`)
     },
   },
   amend: {

@@ -2,8 +2,8 @@ import { Command, InvalidArgumentError, Option } from 'commander'
 import type { RunStatus } from '../../src/app/index.js'
 import { invalidArgument } from '../../src/common/base/arguments.js'
 import type { Holdfast } from '../../src/client/index.js'
-import { durationMs } from '../../src/app/entity/definition.js'
-import { readHosts, type StoredKind } from '../../src/app/host/inspect/lists.js'
+import { durationMs } from '../../src/common/base/duration.js'
+import { readHosts, type StoredEntityType } from '../../src/app/host/inspect/lists.js'
 import { countRuns, RUN_STATUSES, readProblem, searchRuns } from '../../src/app/host/inspect/runs.js'
 import { type AppCommandOptions, storedKind, storedKinds, withApp, withAppOptions } from '../admin/apps.js'
 import { integer } from '../input/arguments.js'
@@ -85,23 +85,23 @@ export function timeParser(direction: 1 | -1): (text: string) => number {
   }
 }
 
-async function writeCounts(terminal: Terminal, db: Holdfast, kinds: readonly StoredKind[], { json }: RunsOptions) {
+async function writeCounts(terminal: Terminal, db: Holdfast, kinds: readonly StoredEntityType[], { json }: RunsOptions) {
   const all = await Promise.all(
-    kinds.map(async (each) => ({ app: each.app, workflow: each.kind, ...(await countRuns(db, each)) })),
+    kinds.map(async (each) => ({ app: each.app, workflow: each.type, ...(await countRuns(db, each)) })),
   )
   if (json) return writeJson(terminal, all)
   const rows = all.map((each) => [each.app, each.workflow, ...RUN_STATUSES.map((is) => each[is])])
   await terminal.write(table(['APP', 'WORKFLOW', ...RUN_STATUSES.map((is) => is.toUpperCase())], rows))
 }
 
-async function writeNeeds(terminal: Terminal, db: Holdfast, kinds: readonly StoredKind[], { json }: RunsOptions) {
+async function writeNeeds(terminal: Terminal, db: Holdfast, kinds: readonly StoredEntityType[], { json }: RunsOptions) {
   const needs = []
   for (const each of kinds) {
     const up = (await readHosts(db, [each.app], Date.now())).filter((host) => host.up)
     for (const [task, runs] of Object.entries((await countRuns(db, each)).requiredTasks)) {
       needs.push({
         app: each.app,
-        workflow: each.kind,
+        workflow: each.type,
         task,
         runs,
         hosts: up.filter(({ tasks }) => task in tasks).length,
@@ -112,26 +112,26 @@ async function writeNeeds(terminal: Terminal, db: Holdfast, kinds: readonly Stor
   await terminal.write(table(['APP', 'WORKFLOW', 'TASK', 'OPEN RUNS', 'HOSTS'], needs.map(Object.values)))
 }
 
-async function writeRuns(terminal: Terminal, db: Holdfast, kind: StoredKind, options: RunsOptions) {
+async function writeRuns(terminal: Terminal, db: Holdfast, kind: StoredEntityType, options: RunsOptions) {
   const { is, since, until, limit = LIMIT_DEFAULT } = options
   let left = limit || Number.POSITIVE_INFINITY
   for await (const run of searchRuns(db, kind, is === undefined ? RUN_STATUSES : [is], { since, until })) {
     if (left-- === 0) return terminal.note(`there are more than ${limit}; --limit 0 prints all\n`)
-    const line = `${new Date(run.updatedAt).toISOString()}  ${run.status.padEnd(9)}  ${kind.kind}/${printable(run.id)}`
+    const line = `${new Date(run.updatedAt).toISOString()}  ${run.status.padEnd(9)}  ${kind.type}/${printable(run.id)}`
     await writeLine(
       terminal,
       options.json
-        ? JSON.stringify({ workflow: kind.kind, ...run })
+        ? JSON.stringify({ workflow: kind.type, ...run })
         : `${line}  ${oneLine(await readProblem(db, kind, run))}`.trimEnd(),
     )
   }
 }
 
-async function changeRuns(terminal: Terminal, db: Holdfast, { app, kind }: StoredKind, options: RunsOptions) {
+async function changeRuns(terminal: Terminal, db: Holdfast, { app, type }: StoredEntityType, options: RunsOptions) {
   const { is: status, since, until, limit, cancel } = options
   if (cancel && status === undefined) throw invalidArgument('--is', status, "running or stuck, as --cancel can't be undone")
   const count = await withApp(db, { app, deadlineMs: options.deadline }, (opened) => {
-    const runs = opened.listRuns({ workflow: kind, status, since, until, limit: limit || undefined })
+    const runs = opened.listRuns({ workflow: type, status, since, until, limit: limit || undefined })
     return cancel ? runs.terminate() : runs.retry()
   })
   const what = cancel ? 'cancelled' : 'retried'

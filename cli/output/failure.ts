@@ -1,7 +1,7 @@
 import { CommanderError } from 'commander'
 import { errorCatalogue, HoldfastError } from '../../src/common/base/errors.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
-import { Refused } from '../../src/app/entity/outcome.js'
+import { RejectedError } from '../../src/app/entity/outcome.js'
 import type { Terminal } from './terminal.js'
 
 export const EXIT_DONE = 0
@@ -13,7 +13,7 @@ export const EXIT_UNAVAILABLE = 3
 export function reportFailure(terminal: Terminal, error: unknown, json: boolean): number {
   // Commander has already printed its message.
   if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT_DONE : EXIT_USAGE
-  if (error instanceof Refused) return reportRefusal(terminal, error, json)
+  if (error instanceof RejectedError) return reportRefusal(terminal, error, json)
   if (error instanceof HoldfastError) {
     terminal.note(
       json ? `${JSON.stringify({ error: errorToJson(error) })}\n` : `error: ${error.message} (${error.code})\n`,
@@ -31,7 +31,7 @@ export function reportFailure(terminal: Terminal, error: unknown, json: boolean)
   return errorCatalogue.INTERNAL.exit
 }
 
-function reportRefusal(terminal: Terminal, refusal: Refused, json: boolean): number {
+function reportRefusal(terminal: Terminal, refusal: RejectedError, json: boolean): number {
   const { code } = refusal
   const details = refusal.details === undefined ? undefined : valueToJson(refusal.details)
   const isSentence = typeof details === 'string' && !/\p{Cc}/u.test(details)

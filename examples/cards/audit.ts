@@ -12,17 +12,17 @@ export async function audit(db: Holdfast) {
   const sent = new Map<string, number>()
   const accepted = new Set<string>()
   const { problems, warnings, commits } = await check(db, 'cards', {
-    runs: [Table, Wallet],
-    each({ kind, state, messages, calls, refused }) {
-      if (kind === 'wallet') {
+    entities: [Table, Wallet],
+    onEntity({ type, state, messages, calls, rejected }) {
+      if (type === 'wallet') {
         chips.issued += FIRST_CHIPS
         chips.wallets += (state as { chips: number }).chips
-      } else if (kind === 'table') {
+      } else if (type === 'table') {
         const { seats, pot } = state as TableState
         chips.tables += seats.reduce((sum, seat) => sum + seat.chips, pot)
       }
       for (const { id, name, args } of messages) if (name !== 'report') sent.set(id, args.at(-1) as number)
-      for (const id of calls.keys()) if (!refused.has(id)) accepted.add(id)
+      for (const id of calls.keys()) if (!rejected.has(id)) accepted.add(id)
     },
   })
   // A sender keeps a message until it has the answer, so for a moment the receiver has the same chips.

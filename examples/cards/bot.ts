@@ -1,5 +1,5 @@
 import { HoldfastError } from 'holdfast'
-import { type App, type Immutable, Refused } from 'holdfast/app'
+import { type App, type Immutable, RejectedError } from 'holdfast/app'
 import { strengthOf } from './cards.js'
 import { SEATS, Table, type TableState } from './table.js'
 import { Wallet } from './wallet.js'
@@ -65,16 +65,16 @@ function choose({ seats, pot, stake }: Immutable<TableState>, { chips, hand }: (
 /** Repeats a call beyond its deadline, until its outcome is known. With one key for all tries it runs once. */
 async function isAccepted<H>(
   app: App,
-  handle: { with(options: { idempotencyKey: string }): H },
+  handle: { withOptions(options: { idempotencyKey: string }): H },
   call: (once: H) => Promise<unknown>,
 ): Promise<boolean> {
-  const once = handle.with({ idempotencyKey: app.idempotencyKey() })
+  const once = handle.withOptions({ idempotencyKey: app.idempotencyKey() })
   for (;;) {
     try {
       await call(once)
       return true
     } catch (error) {
-      if (error instanceof Refused) return false
+      if (error instanceof RejectedError) return false
       const mayPass =
         error instanceof HoldfastError && ['OUTCOME_UNKNOWN', 'UNAVAILABLE', 'DEADLINE_EXCEEDED'].includes(error.code)
       if (!mayPass) throw error

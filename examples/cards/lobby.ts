@@ -1,4 +1,4 @@
-import { entity, Refused } from 'holdfast/app'
+import { entity, RejectedError } from 'holdfast/app'
 
 interface Listing {
   table: string
@@ -9,21 +9,21 @@ interface Listing {
 export const Lobby = entity(
   'lobby',
   {
-    initial: () => ({ tables: [] as Listing[] }),
+    initialState: () => ({ tables: [] as Listing[] }),
     events: {
       reported(s, e: Listing) {
         s.tables = s.tables.filter(({ table }) => table !== e.table)
         if (e.players > 0) s.tables.push(e)
       },
     },
-    groups: 1,
+    shards: 1,
   },
   {
     commands: {
       // The messages of one table arrive in order, so its last report is the one that stays.
-      report(t, table: string, players: number) {
-        if (t.caller !== `table/${table}`) throw new Refused('TABLES_ONLY')
-        t.emit('reported', { table, players })
+      report(ctx, table: string, players: number) {
+        if (ctx.caller !== `table/${table}`) throw new RejectedError('TABLES_ONLY')
+        ctx.emit('reported', { table, players })
       },
     },
     views: { tables: (s) => s.tables },

@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from 'holdfast'
-import { open } from 'holdfast/app'
+import { createApp } from 'holdfast/app'
 import { startLocalCluster } from 'holdfast/testing'
 import { audit } from './audit.js'
 import { play } from './bot.js'
@@ -53,9 +53,9 @@ process.exit()
 
 async function serveAndPlay(): Promise<void> {
   const db = await connect({ endpoints: cluster.endpoints, timeout: 60_000 })
-  const app = await open(db, {
-    app: 'cards',
-    deadlineMs: 60_000,
+  const app = await createApp(db, {
+    name: 'cards',
+    timeout: 60_000,
     http: `127.0.0.1:${process.env.PORT ?? 7800}`,
     // Everybody is who they claim to be. A real game looks up a session cookie here.
     authenticate: (request) => urlOf(request).searchParams.get('player') || null,

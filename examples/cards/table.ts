@@ -1,4 +1,4 @@
-import { entity, Refused, type Turn } from 'holdfast/app'
+import { entity, RejectedError, type Context } from 'holdfast/app'
 import { kindOf, shuffled, strengthOf } from './cards.js'
 import { Lobby } from './lobby.js'
 import { Wallet } from './wallet.js'
@@ -55,61 +55,61 @@ const events = {
 export const Table = entity(
   'table',
   {
-    initial: (): TableState => ({ seats: [], round: 0, pot: 0, stake: 0, turn: null, result: null }),
+    initialState: (): TableState => ({ seats: [], round: 0, pot: 0, stake: 0, turn: null, result: null }),
     events,
     // Enough for a few hosts. The fewer groups, the more moves share a commit, and the sooner a host is replaced.
-    groups: 32,
+    shards: 32,
   },
   {
     commands: {
-      sit(t, player: string, chips: number) {
-        const { seats } = t.state
-        if (t.caller !== `wallet/${player}`) throw new Refused('WALLETS_ONLY')
-        if (seats.length === SEATS || seats.some((seat) => seat.player === player)) throw new Refused('NO_SEAT')
-        t.emit('sat', { player, chips })
-        t.send(Lobby, 'main').report(t.id, t.state.seats.length)
-        if (t.state.seats.length === 2) t.timer('deal', BREAK_MS)
+      sit(ctx, player: string, chips: number) {
+        const { seats } = ctx.state
+        if (ctx.caller !== `wallet/${player}`) throw new RejectedError('WALLETS_ONLY')
+        if (seats.length === SEATS || seats.some((seat) => seat.player === player)) throw new RejectedError('NO_SEAT')
+        ctx.emit('sat', { player, chips })
+        ctx.send(Lobby, 'main').report(ctx.id, ctx.state.seats.length)
+        if (ctx.state.seats.length === 2) ctx.setTimer('deal', BREAK_MS)
       },
-      bet(t, amount: number) {
-        pay(t, amount)
-        passOn(t)
+      bet(ctx, amount: number) {
+        pay(ctx, amount)
+        passOn(ctx)
         // The reply leaves once the bet is on the disks of a majority.
-        return { round: t.state.round, pot: t.state.pot }
+        return { round: ctx.state.round, pot: ctx.state.pot }
       },
-      fold(t) {
-        t.emit('folded', { player: seatInTurn(t).player })
-        passOn(t)
+      fold(ctx) {
+        ctx.emit('folded', { player: seatInTurn(ctx).player })
+        passOn(ctx)
       },
-      show(t) {
-        const own = seatInTurn(t)
-        const [other, third] = rivals(t)
-        if (third !== undefined) throw new Refused('MORE_THAN_TWO')
-        pay(t, t.state.stake)
+      show(ctx) {
+        const own = seatInTurn(ctx)
+        const [other, third] = rivals(ctx)
+        if (third !== undefined) throw new RejectedError('MORE_THAN_TWO')
+        pay(ctx, ctx.state.stake)
         const winner = strengthOf(own.hand!) > strengthOf(other!.hand!) ? own : other!
-        endRound(t, winner.player, kindOf(winner.hand!))
+        endRound(ctx, winner.player, kindOf(winner.hand!))
       },
-      leave(t) {
-        const seat = t.state.seats.find(({ player }) => player === t.caller)
-        if (seat === undefined) throw new Refused('NOT_SEATED')
-        if (seat.hand !== null && t.state.turn !== null) throw new Refused('FOLD_FIRST')
-        cashOut(t, seat)
+      leave(ctx) {
+        const seat = ctx.state.seats.find(({ player }) => player === ctx.caller)
+        if (seat === undefined) throw new RejectedError('NOT_SEATED')
+        if (seat.hand !== null && ctx.state.turn !== null) throw new RejectedError('FOLD_FIRST')
+        cashOut(ctx, seat)
       },
     },
     timers: {
-      deal(t) {
-        for (const seat of t.state.seats.filter(({ chips }) => chips < ANTE)) cashOut(t, seat)
-        const { seats, round } = t.state
+      deal(ctx) {
+        for (const seat of ctx.state.seats.filter(({ chips }) => chips < ANTE)) cashOut(ctx, seat)
+        const { seats, round } = ctx.state
         if (seats.length < 2) return
         // Randomness is fine here: this runs once, and only its events are replayed.
         const deck = shuffled()
-        t.emit('dealt', { hands: seats.map(() => deck.splice(0, 3)), ante: ANTE })
-        ask(t, seats[round % seats.length]!.player)
+        ctx.emit('dealt', { hands: seats.map(() => deck.splice(0, 3)), ante: ANTE })
+        ask(ctx, seats[round % seats.length]!.player)
       },
-      turn(t) {
-        const seat = t.state.seats.find(({ player }) => player === t.state.turn?.player)!
-        t.emit('folded', { player: seat.player })
-        passOn(t)
-        cashOut(t, seat)
+      turn(ctx) {
+        const seat = ctx.state.seats.find(({ player }) => player === ctx.state.turn?.player)!
+        ctx.emit('folded', { player: seat.player })
+        passOn(ctx)
+        cashOut(ctx, seat)
       },
     },
     views: {
@@ -123,46 +123,46 @@ export const Table = entity(
   },
 )
 
-type TableTurn = Turn<TableState, typeof events>
+type TableContext = Context<TableState, typeof events>
 
-function seatInTurn({ state, caller }: TableTurn) {
-  if (state.turn?.player !== caller) throw new Refused('NOT_YOUR_TURN')
+function seatInTurn({ state, caller }: TableContext) {
+  if (state.turn?.player !== caller) throw new RejectedError('NOT_YOUR_TURN')
   return state.seats.find(({ player }) => player === caller)!
 }
 
 /** The others who still have cards, in the order of play. */
-function rivals({ state: { seats, turn } }: TableTurn) {
+function rivals({ state: { seats, turn } }: TableContext) {
   const at = seats.findIndex(({ player }) => player === turn?.player)
   return [...seats.slice(at + 1), ...seats.slice(0, at)].filter(({ hand }) => hand !== null)
 }
 
-function pay(t: TableTurn, amount: number): void {
-  const { player, chips } = seatInTurn(t)
-  const [min, max] = [t.state.stake, Math.min(chips, 2 * t.state.stake)]
+function pay(ctx: TableContext, amount: number): void {
+  const { player, chips } = seatInTurn(ctx)
+  const [min, max] = [ctx.state.stake, Math.min(chips, 2 * ctx.state.stake)]
   // Types don't bind a browser.
-  if (!Number.isInteger(amount) || amount < min || amount > max) throw new Refused('BAD_AMOUNT', { min, max })
-  t.emit('bet', { player, amount })
+  if (!Number.isInteger(amount) || amount < min || amount > max) throw new RejectedError('BAD_AMOUNT', { min, max })
+  ctx.emit('bet', { player, amount })
 }
 
-function passOn(t: TableTurn): void {
-  const { player } = rivals(t)[0]!
-  if (t.state.seats.filter(({ hand }) => hand !== null).length > 1) ask(t, player)
-  else endRound(t, player, null)
+function passOn(ctx: TableContext): void {
+  const { player } = rivals(ctx)[0]!
+  if (ctx.state.seats.filter(({ hand }) => hand !== null).length > 1) ask(ctx, player)
+  else endRound(ctx, player, null)
 }
 
-function ask(t: TableTurn, player: string): void {
-  t.emit('asked', { player, untilMs: t.nowMs + TURN_MS })
-  t.timer('turn', TURN_MS)
+function ask(ctx: TableContext, player: string): void {
+  ctx.emit('asked', { player, untilMs: ctx.nowMs + TURN_MS })
+  ctx.setTimer('turn', TURN_MS)
 }
 
-function endRound(t: TableTurn, player: string, shown: string | null): void {
-  t.emit('won', { player, shown })
-  t.timer('turn', null)
-  t.timer('deal', BREAK_MS)
+function endRound(ctx: TableContext, player: string, shown: string | null): void {
+  ctx.emit('won', { player, shown })
+  ctx.cancelTimer('turn')
+  ctx.setTimer('deal', BREAK_MS)
 }
 
-function cashOut(t: TableTurn, { player, chips }: { player: string; chips: number }): void {
-  t.emit('left', { player })
-  t.send(Wallet, player).credit(chips)
-  t.send(Lobby, 'main').report(t.id, t.state.seats.length)
+function cashOut(ctx: TableContext, { player, chips }: { player: string; chips: number }): void {
+  ctx.emit('left', { player })
+  ctx.send(Wallet, player).credit(chips)
+  ctx.send(Lobby, 'main').report(ctx.id, ctx.state.seats.length)
 }

@@ -1,4 +1,4 @@
-import { entity, Refused } from 'holdfast/app'
+import { entity, RejectedError } from 'holdfast/app'
 import { Table } from './table.js'
 
 export const FIRST_CHIPS = 1_000
@@ -7,7 +7,7 @@ export const FIRST_CHIPS = 1_000
 export const Wallet = entity(
   'wallet',
   {
-    initial: (owner) => ({ owner, chips: FIRST_CHIPS }),
+    initialState: (owner) => ({ owner, chips: FIRST_CHIPS }),
     events: {
       paid(s, chips: number) {
         s.chips -= chips
@@ -16,30 +16,30 @@ export const Wallet = entity(
         s.chips += chips
       },
     },
-    groups: 32,
+    shards: 32,
   },
   {
     commands: {
-      buyIn(t, table: string, chips: number) {
-        if (t.caller !== t.id) throw new Refused('NOT_YOUR_WALLET')
-        if (!Number.isInteger(chips) || chips < 1 || chips > t.state.chips) throw new Refused('BAD_AMOUNT')
+      buyIn(ctx, table: string, chips: number) {
+        if (ctx.caller !== ctx.id) throw new RejectedError('NOT_YOUR_WALLET')
+        if (!Number.isInteger(chips) || chips < 1 || chips > ctx.state.chips) throw new RejectedError('BAD_AMOUNT')
         // Message and event are stored together, and the message arrives once, whichever process dies.
-        t.send(Table, table).sit(t.id, chips)
-        t.emit('paid', chips)
+        ctx.send(Table, table).sit(ctx.id, chips)
+        ctx.emit('paid', chips)
       },
-      credit(t, chips: number) {
+      credit(ctx, chips: number) {
         // Only entities have a slash in their names.
-        if (!t.caller?.startsWith('table/')) throw new Refused('TABLES_ONLY')
-        t.emit('received', chips)
+        if (!ctx.caller?.startsWith('table/')) throw new RejectedError('TABLES_ONLY')
+        ctx.emit('received', chips)
       },
     },
     // The table had no seat.
-    refused(t, { args: [, chips] }) {
-      t.emit('received', chips as number)
+    onRejected(ctx, { args: [, chips] }) {
+      ctx.emit('received', chips as number)
     },
     views: {
       chips(s, viewer: string | null) {
-        if (viewer !== s.owner) throw new Refused('NOT_YOUR_WALLET')
+        if (viewer !== s.owner) throw new RejectedError('NOT_YOUR_WALLET')
         return s.chips
       },
     },

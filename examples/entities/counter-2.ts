@@ -3,9 +3,9 @@ import { entity } from 'holdfast/app'
 export const Counter = entity(
   'counter',
   {
-    shape: 2,
-    from: { 1: (old: { count: number }) => ({ count: old.count, record: old.count }) },
-    initial: () => ({ count: 0, record: 0 }),
+    version: 2,
+    migrations: { 1: (old: { count: number }) => ({ count: old.count, record: old.count }) },
+    initialState: () => ({ count: 0, record: 0 }),
     events: {
       added(state, by: number) {
         state.count += by
@@ -18,13 +18,13 @@ export const Counter = entity(
   },
   {
     commands: {
-      add(t, by: number) {
-        t.emit('added', by)
-        t.timer('idle', 60_000) // Each call pushes it back.
-        return t.state.count
+      add(ctx, by: number) {
+        ctx.emit('added', by)
+        ctx.setTimer('idle', 60_000) // Each call pushes it back.
+        return ctx.state.count
       },
     },
-    timers: { idle: (t) => t.emit('expired') },
+    timers: { idle: (ctx) => ctx.emit('expired') },
     views: { count: (state) => state.count },
   },
 )

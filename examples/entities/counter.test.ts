@@ -13,11 +13,11 @@ it('expires after a minute', () => {
 it('survives a deploy while a node is down', async () => {
   const cluster = simulate({ seed: 1, nodes: 3 })
   await cluster.run(async () => {
-    const host = await cluster.host({ app: 'site', runs: [OldCounter] })
-    const visits = (await cluster.app({ app: 'site' })).entity(Counter, 'visits')
+    const host = await cluster.host({ name: 'site', entities: [OldCounter] })
+    const visits = (await cluster.app({ name: 'site' })).entity(Counter, 'visits')
     await visits.add(1)
     cluster.crash('leader')
-    await host.restart({ runs: [Counter] })
+    await host.restart({ entities: [Counter] })
     expect(await visits.add(1)).toBe(2)
   })
   await cluster.verify()

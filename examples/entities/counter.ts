@@ -1,9 +1,9 @@
-import { entity, Refused } from 'holdfast/app'
+import { entity, RejectedError } from 'holdfast/app'
 
 export const Counter = entity(
   'counter',
   {
-    initial: () => ({ count: 0 }),
+    initialState: () => ({ count: 0 }),
     events: {
       added(state, by: number) {
         state.count += by
@@ -12,10 +12,10 @@ export const Counter = entity(
   },
   {
     commands: {
-      add(t, by: number) {
-        if (!Number.isInteger(by) || by < 1) throw new Refused('NOT_POSITIVE')
-        t.emit('added', by)
-        return t.state.count
+      add(ctx, by: number) {
+        if (!Number.isInteger(by) || by < 1) throw new RejectedError('NOT_POSITIVE')
+        ctx.emit('added', by)
+        return ctx.state.count
       },
     },
     views: { count: (state) => state.count },

@@ -1,6 +1,6 @@
 // A host with some runs to look at and repair. Start the cluster first, by npm start, and open its console.
 import { connect } from 'holdfast'
-import { open } from 'holdfast/app'
+import { createApp } from 'holdfast/app'
 import { Counter } from '../entities/counter.js'
 import * as sellers from './sellers.js'
 import { totals } from './totals.js'
@@ -11,7 +11,7 @@ else {
     console.error(`${message}\nThis needs a cluster: run npm start in another terminal.`)
     process.exit(1)
   })
-  const shop = await open(db, { app: 'shop', runs: [sellers, Counter, totals] })
+  const shop = await createApp(db, { name: 'shop', modules: [sellers, Counter, totals] })
   const { running, stuck, completed, terminated } = await shop.listRuns({ workflow: sellers.verifySeller }).counts()
   const first = running + stuck + completed + terminated + 1
   const verdicts = { ann: true, bob: false, 'van dam': true, eve: null }

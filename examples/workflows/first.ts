@@ -1,5 +1,5 @@
 import { connect } from 'holdfast'
-import { open, task, workflow } from 'holdfast/app'
+import { createApp, task, workflow } from 'holdfast/app'
 
 const price = task('price', async (_, item: string) => item.length) // any code: it may wait, and call anything
 const total = task('total', (_, ...prices: number[]) => prices.reduce((a, b) => a + b, 0))
@@ -10,7 +10,7 @@ const quote = workflow('quote', (w, items: string[]) => {
 })
 
 const db = await connect()
-const app = await open(db, { app: 'quotes', runs: [quote, price, total] })
+const app = await createApp(db, { name: 'quotes', workflows: [quote], tasks: [price, total] })
 
 const run = await app.start(quote, ['pen', 'paper'], { id: 'q-1' })
 console.log(await run.result()) // 8; the second time without running anything

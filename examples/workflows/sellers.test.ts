@@ -5,8 +5,8 @@ import * as sellers from './sellers.js'
 it('is repaired and replayed, whatever crashes', async () => {
   const cluster = simulate({ seed: 1, nodes: 3 })
   await cluster.run(async () => {
-    const host = await cluster.host({ app: 'shop', runs: [sellers] })
-    const shop = await cluster.app({ app: 'shop' })
+    const host = await cluster.host({ name: 'shop', modules: [sellers] })
+    const shop = await cluster.app({ name: 'shop' })
     const run = await shop.start(sellers.verifySeller, 'van dam')
     cluster.crash('leader')
     await host.restart()

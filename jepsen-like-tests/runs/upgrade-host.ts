@@ -4,12 +4,12 @@ import { Build } from '../cluster/builds.js'
 const [name, root, endpoints, app] = process.argv.slice(2) as [string, string, string, string]
 process.on('disconnect', () => process.exit())
 const build = new Build(name, root)
-const [{ connect }, { entity, open }] = [await build.sdk(), await build.app()]
+const [{ connect }, { entity, createApp }] = [await build.sdk(), await build.app()]
 
 const Counter = entity(
   'counter',
   {
-    initial: () => ({ count: 0 }),
+    initialState: () => ({ count: 0 }),
     events: {
       added(state) {
         state.count++
@@ -27,5 +27,5 @@ const Counter = entity(
 )
 
 // A slow machine must not look like an endless command.
-await open(await connect({ endpoints, timeout: 60_000 }), { app, runs: [Counter], watchdogMs: 0 })
+await createApp(await connect({ endpoints, timeout: 60_000 }), { name: app, modules: [Counter], watchdogTimeout: 0 })
 process.send!('ready')

@@ -60,7 +60,7 @@ export class MixedLoad {
       await this.#startHost(build)
       const db = await (await build.sdk()).connect({ endpoints, timeout })
       this.#clients.push(db)
-      this.#apps.push(await (await build.app()).open(db, { app: APP, deadlineMs: timeout }))
+      this.#apps.push(await (await build.app()).createApp(db, { name: APP, timeout }))
     }
     const connection = (caller: number) => this.#clients[caller % builds.length]!
     const context = { history: this.#history, random: seeded(1), connection, hangUps: 0, deadlineMs: timeout }

@@ -65,13 +65,13 @@ export class GrpcHostNetwork implements HostNetwork {
 
 class FrameStream implements HostConnection {
   readonly #call: Writable
-  readonly #cut: () => void
+  readonly #abort: () => void
   #unsentBytes = 0
   #isClosed = false
 
-  constructor(call: Writable, cut: () => void) {
+  constructor(call: Writable, abort: () => void) {
     this.#call = call
-    this.#cut = cut
+    this.#abort = abort
   }
 
   start(events: HostConnectionEvents): void {
@@ -91,7 +91,7 @@ class FrameStream implements HostConnection {
 
   send(envelopes: Uint8Array): void {
     if (this.#isClosed) return
-    if (this.#unsentBytes > UNSENT_BYTES_MAX) return this.#cut()
+    if (this.#unsentBytes > UNSENT_BYTES_MAX) return this.#abort()
     writer.bytes(ENVELOPES, envelopes)
     const frame = writer.take()
     this.#unsentBytes += frame.length
@@ -104,7 +104,7 @@ class FrameStream implements HostConnection {
     if (this.#isClosed) return
     this.#isClosed = true
     this.#call.end()
-    setTimeout(this.#cut, LINGER_MS).unref()
+    setTimeout(this.#abort, LINGER_MS).unref()
   }
 }
 

@@ -4,18 +4,18 @@ export type { Logger, LogLevel } from '../common/base/ports.js'
 export { toMermaid, toSvg } from './console/drawing.js'
 export { consumer } from './consumer/consumer.js'
 export type { ConsumedCommit, Consumer, ConsumerOptions, ConsumerStatus, ConsumerHandle, ConsumerContext } from './consumer/types.js'
+export type { Duration } from '../common/base/duration.js'
 export { entity } from './entity/definition.js'
-export { Refused } from './entity/outcome.js'
+export { RejectedError } from './entity/outcome.js'
 export { applyPatch, type Patch, type PatchOperation } from './entity/patch.js'
 export type {
-  Duration,
   Entity,
   EntityBehavior,
   EntityModel,
   EventOf,
   Immutable,
   Message,
-  Turn,
+  Context,
 } from './entity/types.js'
 export { SkipBranch, NonRetryableError, task } from './workflow/task.js'
 export type {
@@ -39,5 +39,5 @@ export { workflow } from './workflow/workflow.js'
 export type { HttpOptions } from './http/front.js'
 export { type CheckedEntity, type CheckOptions, type CheckResult, check } from './host/inspect/check.js'
 export type { RunSummary, Run, RunCounts, RunFilter, RunList, StartOptions, WorkflowClient } from './host/run-types.js'
-export type { App, AppOptions, Handle, HandleMethods, HandleOptions, WatchOptions } from './host/types.js'
-export { type OpenedApp, type OpenOptions, open } from './open.js'
+export type { App, AppDefinitions, AppOptions, Handle, HandleMethods, HandleOptions, WatchOptions } from './host/types.js'
+export { type RunningApp, type CreateAppOptions, createApp } from './create-app.js'

@@ -13,7 +13,7 @@ import { Dialer } from '../common/grpc/dialer.js'
 
 const SERVERS = ['host', 'node'] as const
 
-interface Parts {
+interface AppSecurityOptions {
   readonly app: string
   /** The names or addresses under which others dial this process; null: it listens nowhere. */
   readonly hosts: readonly string[] | null
@@ -25,12 +25,12 @@ interface Parts {
  * An app has TLS and rights if its client of the store has.
  * @throws HoldfastError INVALID_ARGUMENT or PERMISSION_DENIED, if it is to listen without the certificate or right of a host.
  */
-export async function openSecurity(db: Holdfast, { app, hosts, insecure, logger }: Parts) {
+export async function openSecurity(db: Holdfast, { app, hosts, insecure, logger }: AppSecurityOptions) {
   const { credentials, dialing, access } = connectionOf(db)
   const { certs } = credentials
   const certificates =
     certs === undefined || hosts === null ? null : await Certificates.open(certs, { kinds: SERVERS, hosts }, logger)
-  const user = certs === undefined ? undefined : await demandRight(db, app, hosts !== null)
+  const user = certs === undefined ? undefined : await requireAppPermission(db, app, hosts !== null)
   const audit = new Audit(logger, realClock)
   const callers = new Callers(realClock, (claim) => access.call('identify', { app, ...claim }, LEASE_MS))
   // A host never sees a secret of its callers, only a token that is worthless elsewhere.
@@ -48,11 +48,11 @@ export async function openSecurity(db: Holdfast, { app, hosts, insecure, logger 
 }
 
 /** The store would refuse it too, but name a key instead of the right. Returns the user, unless it may host the app. */
-async function demandRight(db: Holdfast, app: string, isHost: boolean): Promise<string | undefined> {
+async function requireAppPermission(db: Holdfast, app: string, isHost: boolean): Promise<string | undefined> {
   const { user, rights } = await db.auth.whoAmI()
-  const own = new Rights(rights)
-  if (own.overKind('host', app, '*')) return undefined
-  if (!isHost && own.overApp(app).length > 0) return user
-  const lacked = isHost ? `the right host:${app}, which runs and http need` : `a right such as call:${app}/*`
-  throw new HoldfastError('PERMISSION_DENIED', `the user ${user} lacks ${lacked}`)
+  const granted = new Rights(rights)
+  if (granted.overKind('host', app, '*')) return undefined
+  if (!isHost && granted.overApp(app).length > 0) return user
+  const missing = isHost ? `the right host:${app}, which runs and http need` : `a right such as call:${app}/*`
+  throw new HoldfastError('PERMISSION_DENIED', `the user ${user} lacks ${missing}`)
 }

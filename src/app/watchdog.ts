@@ -8,7 +8,7 @@ import type { Watchdog } from './host/ports.js'
 
 export interface WatchdogData {
   readonly app: string
-  readonly kinds: readonly string[]
+  readonly entityTypes: readonly string[]
   readonly cluster: ConnectOptions
   /** After this time in one handler the process is ended. */
   readonly limitMs: number
@@ -31,16 +31,16 @@ export class WatchdogThread implements Watchdog {
     // By the name of the package, as this module may have been bundled.
     const root = dirname(createRequire(import.meta.url).resolve('holdfast/package.json'))
     const workerData: WatchdogData = { ...data, running: this.#running }
-    this.#kinds = data.kinds
+    this.#kinds = data.entityTypes
     this.#worker = new Worker(join(root, 'dist/src/app/watchdog-worker.js'), { workerData, execArgv: [] })
     this.#worker.on('error', (error) => logger.log('error', `the watchdog has failed: ${error.message}`, { error }))
     this.#worker.unref()
   }
 
-  enter({ group, id }: EntityKey): void {
+  enter({ shard, id }: EntityKey): void {
     const running = this.#running
-    running[1] = this.#kinds.indexOf(group[1])
-    running[2] = group[2]
+    running[1] = this.#kinds.indexOf(shard[1])
+    running[2] = shard[2]
     running[3] = id.length
     for (let at = 0; at < id.length; at++) running[4 + at] = id.charCodeAt(at)
     Atomics.add(running, 0, 1)

@@ -49,7 +49,7 @@ export interface SimulatedCluster {
    * Inside `run`: starts a process that hosts the entities in `runs`. Waits while the store can't be reached.
    * @throws HoldfastError INVALID_ARGUMENT, as `open` does.
    */
-  host(options: SimulatedAppOptions & { readonly runs: readonly object[] }): Promise<SimulatedHost>
+  host(options: SimulatedAppOptions): Promise<SimulatedHost>
   /** Inside `run`: opens an app in a process that only calls, and that is never crashed or paused. */
   app(options: Omit<SimulatedAppOptions, 'runs'>): Promise<App>
   /**

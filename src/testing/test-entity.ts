@@ -1,8 +1,8 @@
 import { expectArgument } from '../common/base/arguments.js'
-import { type Definition, definitionOf, expectId } from '../app/entity/definition.js'
+import { type EntityDefinition, definitionOf, expectId } from '../app/entity/definition.js'
 import { appLimits } from '../app/entity/limits.js'
-import { Machine, type Step } from '../app/entity/machine.js'
-import { type Outcome, Refused, refusalOf, replyOf } from '../app/entity/outcome.js'
+import { EntityMachine, type Step } from '../app/entity/machine.js'
+import { type Outcome, RejectedError, rejectionOutcome, unwrapOutcome } from '../app/entity/outcome.js'
 import { diff } from '../app/entity/patch.js'
 import type { Commit, EntityKey, Snapshot, StoredEvent } from '../app/entity/rows.js'
 import type { Arguments, Entity, EventOf, Message, Result } from '../app/entity/types.js'
@@ -17,7 +17,7 @@ export interface TestEntity<S, E, C, V> {
   readonly call: TestCalls<C>
   /** Calls of this caller; `kind/id` stands for a message of that entity. */
   as(caller: string): TestCalls<C>
-  look<Name extends keyof V & string>(view: Name, ...args: Arguments<V[Name]>): Result<V[Name]>
+  query<Name extends keyof V & string>(view: Name, ...args: Arguments<V[Name]>): Result<V[Name]>
   readonly state: S
   /** All events so far. */
   readonly events: readonly EventOf<E>[]
@@ -42,17 +42,17 @@ export function testEntity<S, E, C, V>(of: Entity<S, E, C, V>, id = 'test'): Tes
 
 class LoneEntity {
   readonly events: StoredEvent[] = []
-  readonly #definition: Definition
+  readonly #definition: EntityDefinition
   readonly #key: EntityKey
-  #machine: Machine
+  #machine: EntityMachine
   /** The snapshot after the last step. */
   #stored: Uint8Array
   #nowMs = EPOCH_MS
 
-  constructor(definition: Definition, id: string) {
+  constructor(definition: EntityDefinition, id: string) {
     this.#definition = definition
-    this.#key = { group: ['test', definition.kind, 0], id }
-    this.#machine = new Machine(definition, this.#key, null, appLimits)
+    this.#key = { shard: ['test', definition.type, 0], id }
+    this.#machine = new EntityMachine(definition, this.#key, null, appLimits)
     this.#stored = encode(this.#machine.snapshot())
   }
 
@@ -61,7 +61,7 @@ class LoneEntity {
   }
 
   get messages(): Message[] {
-    return decode<Snapshot>(this.#stored).messages.map(({ kind, to, name, args }) => ({ kind, to, name, args }))
+    return decode<Snapshot>(this.#stored).messages.map(({ type, to, name, args }) => ({ type, to, name, args }))
   }
 
   get call(): object {
@@ -71,37 +71,37 @@ class LoneEntity {
   as(caller: string | null): object {
     const call = (name: string, ...given: unknown[]) => {
       const args = encodeChecked('the arguments', given, appLimits)
-      const { step, outcome, failure } = this.#machine.call({ id: '', since: 0, name, caller, args }, this.#nowMs)
+      const { step, outcome, failure } = this.#machine.call({ id: '', issuedAt: 0, name, caller, args }, this.#nowMs)
       this.#take(() => step)
       if (failure !== null) throw failure
-      return replyOf(decode<Outcome>(outcome))
+      return unwrapOutcome(decode<Outcome>(outcome))
     }
     return Object.fromEntries([...this.#definition.commands.keys()].map((name) => [name, call.bind(null, name)]))
   }
 
-  look(view: string, ...args: unknown[]): unknown {
+  query(view: string, ...args: unknown[]): unknown {
     const outcome = this.#machine.view(view, encodeChecked('the arguments', args, appLimits))
     this.#take(() => null)
-    return replyOf(decode<Outcome>(outcome))
+    return unwrapOutcome(decode<Outcome>(outcome))
   }
 
   advance(ms: number): void {
     expectArgument('ms', ms, 'a whole number')
     const endMs = this.#nowMs + ms
-    for (let atOnce = 0; this.#machine.owed.firstTimerMs <= endMs; atOnce++) {
-      const [name, dueMs] = [...this.#machine.owed.timers].sort(([, a], [, b]) => a - b)[0]!
+    for (let atOnce = 0; this.#machine.pending.firstTimerMs <= endMs; atOnce++) {
+      const [name, dueMs] = [...this.#machine.pending.timers].sort(([, a], [, b]) => a - b)[0]!
       if (dueMs > this.#nowMs) atOnce = 0
       if (atOnce > TIMERS_AT_ONCE_MAX) throw new Error(`the timer ${name} is set again and again without a delay`)
       this.#nowMs = dueMs
-      this.#take(() => this.#machine.fire(name, dueMs))
+      this.#take(() => this.#machine.fireTimer(name, dueMs))
     }
     this.#nowMs = endMs
   }
 
   refuseLast(code: string, details?: unknown): void {
-    const message = [...this.#machine.owed.messages.values()].at(-1)
+    const message = [...this.#machine.pending.messages.values()].at(-1)
     if (message === undefined) throw new Error('the entity owes no message')
-    this.#take(() => this.#machine.settle(message, refusalOf(new Refused(code, details)), this.#nowMs))
+    this.#take(() => this.#machine.settleMessage(message, rejectionOutcome(new RejectedError(code, details)), this.#nowMs))
   }
 
   #take(takeStep: () => Step | null): void {
@@ -122,10 +122,10 @@ class LoneEntity {
     }
   }
 
-  #load(commits: readonly Commit[]): Machine {
-    const { n, at } = this.#machine
-    const tail = { snapshot: decode<Snapshot>(this.#stored), commits, n, at, snapshotBytes: 0, commitBytes: 0 }
-    return new Machine(this.#definition, this.#key, tail, appLimits)
+  #load(commits: readonly Commit[]): EntityMachine {
+    const { revision, timeMs } = this.#machine
+    const tail = { snapshot: decode<Snapshot>(this.#stored), commits, revision, timeMs, snapshotBytes: 0, commitBytes: 0 }
+    return new EntityMachine(this.#definition, this.#key, tail, appLimits)
   }
 }
 

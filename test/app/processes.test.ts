@@ -2,9 +2,9 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { type App, open } from '../../src/app/index.js'
+import { type App, createApp } from '../../src/app/index.js'
 import { connect, HoldfastError } from '../../src/client/index.js'
-import { readRoster } from '../../src/app/host/routing/directory.js'
+import { readAppRegistry } from '../../src/app/host/routing/directory.js'
 import { type LocalCluster, startLocalCluster } from '../../src/testing/index.js'
 import { Harness } from '../cli/harness.js'
 import { errorOf, List, upTo } from './host/fixtures.js'
@@ -15,16 +15,16 @@ beforeAll(async () => {
 })
 afterAll(() => cluster.stop())
 
-async function startHost(app: string, watchdogMs = 0): Promise<ChildProcess> {
-  const args = [cluster.endpoints.join(), app, String(watchdogMs)]
+async function startHost(app: string, watchdogTimeout = 0): Promise<ChildProcess> {
+  const args = [cluster.endpoints.join(), app, String(watchdogTimeout)]
   const child = fork(fileURLToPath(new URL('./host-program.js', import.meta.url)), args, { execArgv: [], silent: true })
   onTestFinished(() => void child.kill('SIGKILL'))
   await once(child, 'message')
   return child
 }
 
-async function openHere(app: string, runs: readonly object[] = []): Promise<App> {
-  const opened = await open(cluster.db, { app, runs, deadlineMs: 120_000, watchdogMs: 0 })
+async function openHere(name: string, modules: readonly object[] = []): Promise<App> {
+  const opened = await createApp(cluster.db, { name, modules, timeout: 120_000, watchdogTimeout: 0 })
   onTestFinished(() => opened.close())
   return opened
 }
@@ -45,7 +45,7 @@ describe('a host process', () => {
     expect(await once(host, 'exit')).toEqual([143, null])
     const next = await openHere('term', [List])
     expect([...(await calls), ...(await addAll(3))]).toEqual([...Array(20).fill(2), ...Array(20).fill(3)])
-    expect([...(await readRoster(cluster.db, 'term')).hosts.keys()]).toEqual([next.host])
+    expect([...(await readAppRegistry(cluster.db, 'term')).hosts.keys()]).toEqual([next.host])
   })
 
   it('is ended by a command that never returns, but the next one is not', async () => {
@@ -62,12 +62,12 @@ describe('a host process', () => {
 
   it('starts although the nodes were silent for a moment', async () => {
     vi.spyOn(cluster.db.cluster, 'status').mockRejectedValueOnce(new HoldfastError('UNAVAILABLE', 'no node answered'))
-    const app = await open(cluster.db, { app: 'patient', runs: [List], deadlineMs: 120_000, watchdogMs: 120_000 })
+    const app = await createApp(cluster.db, { name: 'patient', modules: [List], timeout: 120_000, watchdogTimeout: 120_000 })
     await app.close()
   })
 
   it('listens outside loopback only if told that this is insecure', async () => {
-    const opened = open(cluster.db, { app: 'far', runs: [List], listen: '192.0.2.1:7900' })
+    const opened = createApp(cluster.db, { name: 'far', modules: [List], listen: '192.0.2.1:7900' })
     expect(await errorOf(opened)).toMatch(/^PERMISSION_DENIED: .*say insecure: true/)
   })
 })

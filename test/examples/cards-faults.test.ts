@@ -33,8 +33,8 @@ it('bots lose no chip and no bet while nodes and hosts fail', async () => {
     return { table, name, think, signal: stop.signal, onBet: (bet) => referee.acknowledge(table, bet) }
   }
   const game = async () => {
-    await Promise.all([1, 2].map(() => cluster.host({ app: 'cards', runs })))
-    const app = await cluster.app({ app: 'cards', deadlineMs: 60_000 })
+    await Promise.all([1, 2].map(() => cluster.host({ name: 'cards', modules: runs })))
+    const app = await cluster.app({ name: 'cards', timeout: 60_000 })
     // Seven want the six seats of one table.
     const bots = [...'abcdefghij'].map((name, at) => play(app, botAt(at < 7 ? 'full' : 'small', name)))
     await cluster.clock.sleep(40_000)
@@ -52,8 +52,8 @@ it('bots lose no chip and no bet while nodes and hosts fail', async () => {
 it('the audit counts chips once at every moment of a buy-in, also of one that is refused', async () => {
   const cluster = simulate({ seed: 1 })
   await cluster.run(async () => {
-    await cluster.host({ app: 'cards', runs })
-    const wallet = (await cluster.app({ app: 'cards' })).entity(Wallet, 'ann').as('ann')
+    await cluster.host({ name: 'cards', modules: runs })
+    const wallet = (await cluster.app({ name: 'cards' })).entity(Wallet, 'ann').as('ann')
     for (const amount of [100, 30]) {
       const looks = Array.from({ length: 100 }, (_, ms) => cluster.clock.sleep(ms).then(() => audit(cluster.db)))
       await wallet.buyIn('t', amount)
@@ -70,8 +70,8 @@ it('audit, ledger and referee notice a log that was tampered with', async () => 
   const { db } = cluster
   const referee = new Referee()
   await cluster.run(async () => {
-    await cluster.host({ app: 'cards', runs })
-    const app = await cluster.app({ app: 'cards' })
+    await cluster.host({ name: 'cards', modules: runs })
+    const app = await cluster.app({ name: 'cards' })
     for (const name of ['ann', 'bob']) {
       await app.entity(Wallet, name).as(name).buyIn('t', 100)
       await cluster.clock.sleep(BREAK_MS + 500)

@@ -56,7 +56,7 @@ describe('the examples', () => {
     ['first', ["[ 'user', 42, 'cart' ] { items: [ 'book' ] }", 'hello 1']],
     ['conditions', ['order 1']],
     ['entities/first', ['2', 'NOT_POSITIVE', '2']],
-    ['entities/watching', ["1 [ [ 'added', 5 ] ]", '1 5', '2 6', '{ n: 1, state: { count: 5 } }']],
+    ['entities/watching', ["1 [ [ 'added', 5 ] ]", '1 5', '2 6', '{ revision: 1, state: { count: 5 } }']],
     ['workflows/first', ['8']],
     ['changes', ["Map(1) { 'price/pen' => 3 }", 'price/ink has changed']],
   ])('%s', async (name, expected) => {

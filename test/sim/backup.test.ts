@@ -6,8 +6,8 @@ import { HoldfastError } from '../../src/common/base/errors.js'
 import type { Version } from '../../src/common/base/ids.js'
 import { versionAt, versionMs } from '../../src/common/base/version.js'
 import { encodeKey } from '../../src/client/data/keys.js'
-import { groupNumber, keys } from '../../src/app/entity/rows.js'
-import { readRoster } from '../../src/app/host/routing/directory.js'
+import { shardNumber, keys } from '../../src/app/entity/rows.js'
+import { readAppRegistry } from '../../src/app/host/routing/directory.js'
 import { SimCluster, type SimClusterOptions } from '../../src/testing/simulator/cluster.js'
 import { SimHosts } from '../../src/testing/simulator/hosts/hosts.js'
 import { checkRestores, restoredCluster } from '../../src/testing/simulator/restore.js'
@@ -312,8 +312,8 @@ describe('an app', () => {
     const { cluster, db, backups, picture } = await started()
     const hosts = new SimHosts(cluster)
     await cluster.run(async () => {
-      const app = await hosts.add('host', { app: 'test', runs: [List, flow, slow] })
-      const reader = await hosts.add('host', { app: 'test', runs: [notes] })
+      const app = await hosts.add('host', { name: 'test', modules: [List, flow, slow] })
+      const reader = await hosts.add('host', { name: 'test', modules: [notes] })
       await app.entity(List, 'a').add('consumed')
       await sleep(cluster, 2_000)
       reader.crash()
@@ -326,9 +326,9 @@ describe('an app', () => {
     isRestored = true
     const second = await restoredCluster(cluster, backups, { version: null, seed: 2 })
     const [others, there] = [new SimHosts(second), second.client()]
-    const open = () => others.add('host', { app: 'test', runs: [List, flow, slow, notes] })
+    const open = () => others.add('host', { name: 'test', modules: [List, flow, slow, notes] })
     await second.run(async () => {
-      expect([(await readRoster(there, 'test')).hosts.size, await there.get(keys.hosts('no app', 'mine'))]).toEqual([
+      expect([(await readAppRegistry(there, 'test')).hosts.size, await there.get(keys.hosts('no app', 'mine'))]).toEqual([
         0, 1,
       ])
       expect(await errorOf(open())).toMatch(/^PERMISSION_DENIED: .*holdfast resume test/)
@@ -337,7 +337,7 @@ describe('an app', () => {
       await app.getRun(flow, 'r').result()
       await sleep(second, 15_000)
       expect(done.map(String).sort()).toEqual([
-        ...(await app.entity(List, 'b').look('items')).map(String),
+        ...(await app.entity(List, 'b').query('items')).map(String),
         'owed',
         'task',
       ])
@@ -347,7 +347,7 @@ describe('an app', () => {
   })
 
   it('has a message sent before it is delivered, and that before it is settled, whatever the clocks of the ranges', async () => {
-    const groups = upTo(GROUPS).map((n) => encodeKey(keys.head(['test', 'list', n - 1])))
+    const groups = upTo(GROUPS).map((n) => encodeKey(keys.shardRecord(['test', 'list', n - 1])))
     const { cluster } = await started({ splitAt: groups })
     const hosts = new SimHosts(cluster)
     const { core } = cluster.clientCore()
@@ -355,18 +355,18 @@ describe('an app', () => {
       (_, group) =>
         upTo(99)
           .map(String)
-          .find((id) => groupNumber(id, GROUPS) === group)!,
+          .find((id) => shardNumber(id, GROUPS) === group)!,
     )
     const commitOf = (id: string, back: number) => {
-      const key = encodeKey(keys.entity({ group: ['test', 'list', groupNumber(id, GROUPS)], id }))
+      const key = encodeKey(keys.entity({ shard: ['test', 'list', shardNumber(id, GROUPS)], id }))
       const versions = cluster.records
         .keysWith(key)
         .flatMap((each) => cluster.records.recordsOf(each).map(({ version }) => version))
       return [...new Set(versions)].sort().at(-back)!
     }
     await cluster.run(async () => {
-      for (const _ of upTo(3)) await hosts.add('host', { app: 'test', runs: [List] })
-      const app = await hosts.add('caller', { app: 'test' })
+      for (const _ of upTo(3)) await hosts.add('host', { name: 'test', modules: [List] })
+      const app = await hosts.add('caller', { name: 'test' })
       for (const [from, to] of ids.flatMap((a) => ids.flatMap((b) => (a === b ? [] : [[a, b] as const])))) {
         for (const ahead of [from, to]) {
           await sleep(cluster, 2_000)

@@ -229,7 +229,7 @@ describe('a recovery from a lost majority', () => {
   it('makes a host that is ahead of the store load its entities again before they take a step', async () => {
     const Counter = entity(
       'counter',
-      { groups: 1, initial: () => ({ count: 0 }), events: { added: (state) => void state.count++ } },
+      { shards: 1, initialState: () => ({ count: 0 }), events: { added: (state) => void state.count++ } },
       {
         commands: {
           add(turn) {
@@ -240,7 +240,7 @@ describe('a recovery from a lost majority', () => {
       },
     )
     const { cluster, survivor, lose, recover } = await started('host')
-    const host = await cluster.run(() => new SimHosts(cluster).add('host', { app: 'test', runs: [Counter] }))
+    const host = await cluster.run(() => new SimHosts(cluster).add('host', { name: 'test', modules: [Counter] }))
     const add = () => cluster.run(() => host.entity(Counter, 'a').add())
     await add()
     await cluster.runFor(500)

@@ -4,7 +4,7 @@ import { type SimulatedHost, simulate } from '../../src/testing/index.js'
 
 const Counter = entity(
   'counter',
-  { groups: 4, initial: () => ({ count: 0 }), events: { added: (state) => void state.count++ } },
+  { shards: 4, initialState: () => ({ count: 0 }), events: { added: (state) => void state.count++ } },
   {
     commands: {
       add(turn) {
@@ -17,7 +17,7 @@ const Counter = entity(
     },
   },
 )
-const options = { app: 'test', runs: [Counter] }
+const options = { name: 'test', entities: [Counter] }
 
 /** Each returns what ends it. */
 const faults: Record<string, (host: SimulatedHost) => Promise<() => unknown>> = {
@@ -43,7 +43,7 @@ describe('a simulated host', () => {
     const cluster = simulate({ seed: 1, nodes: 1 })
     await cluster.run(async () => {
       const host = await cluster.host(options)
-      const counter = (await cluster.app({ app: 'test' })).entity(Counter, 'a')
+      const counter = (await cluster.app({ name: 'test' })).entity(Counter, 'a')
       expect(await counter.add()).toBe(1)
       const end = await faults[name]!(host)
       const added = counter.add()
@@ -76,7 +76,7 @@ describe('a simulated host', () => {
       const cluster = simulate({ seed: 2, faults: 'drawn', faultyMs: 10_000, keepEvents: 100_000 })
       await cluster.run(async () => {
         await Promise.all([cluster.host(options), cluster.host(options)])
-        const counter = (await cluster.app({ app: 'test', deadlineMs: 30_000 })).entity(Counter, 'a')
+        const counter = (await cluster.app({ name: 'test', timeout: 30_000 })).entity(Counter, 'a')
         for (let count = 1; count <= 20; count++) {
           expect(await counter.add()).toBe(count)
           await cluster.clock.sleep(400)

@@ -2,7 +2,7 @@ import { Table, type TableState } from '../../../examples/cards/table.js'
 import { FIRST_CHIPS, Wallet } from '../../../examples/cards/wallet.js'
 import type { Change } from '../../../src/client/index.js'
 import { definitionsIn } from '../../../src/app/entity/definition.js'
-import type { Commit, GroupKey } from '../../../src/app/entity/rows.js'
+import type { Commit, ShardKey } from '../../../src/app/entity/rows.js'
 
 type State = TableState | { chips: number }
 
@@ -22,7 +22,7 @@ export class Ledger {
   /** Takes whole writes. */
   take(changes: readonly Change[]): void {
     const commits = changes.flatMap((change) => {
-      const [[, , kind], id, minusN, ...rest] = change.key as [['$app', ...GroupKey], unknown, number?, ...unknown[]]
+      const [[, , kind], id, minusN, ...rest] = change.key as [['$app', ...ShardKey], unknown, number?, ...unknown[]]
       const isCommit = definitions.has(kind) && typeof id === 'string' && minusN !== undefined && rest.length === 0
       return isCommit && !change.deleted ? [{ ...change, kind, id, n: -minusN }] : []
     })
@@ -39,7 +39,7 @@ export class Ledger {
     const known = this.#states.get(`${kind}/${id}`)
     if (known !== undefined) this.chips.held -= chipsIn(known)
     else if (kind === 'wallet') this.chips.issued += FIRST_CHIPS
-    const state = known ?? (definition.initial(id) as State)
+    const state = known ?? (definition.initialState(id) as State)
     for (const [name, data] of events) definition.events.get(name)!(state, data)
     this.#states.set(`${kind}/${id}`, state)
     this.chips.held += chipsIn(state)
@@ -47,11 +47,11 @@ export class Ledger {
 
   /** A message holds its chips until its receiver accepts it, or its sender strikes it out. */
   #carry({ sends = [], call, outcome = {}, settled }: Commit): void {
-    for (const { id, args } of sends.filter(({ kind }) => definitions.has(kind))) {
+    for (const { id, args } of sends.filter(({ type }) => definitions.has(type))) {
       this.#messages.set(id, args.at(-1) as number)
       this.chips.messages += args.at(-1) as number
     }
-    const arrived = 'refused' in outcome || 'failed' in outcome ? undefined : (call?.id ?? settled)
+    const arrived = 'rejected' in outcome || 'failed' in outcome ? undefined : (call?.id ?? settled)
     if (arrived === undefined) return
     this.chips.messages -= this.#messages.get(arrived) ?? 0
     this.#messages.delete(arrived)

@@ -5,7 +5,7 @@ import { parentPort, workerData } from 'node:worker_threads'
 import { play } from '../../../examples/cards/bot.js'
 import { BREAK_MS } from '../../../examples/cards/table.js'
 import { eventually } from '../../../jepsen-like-tests/cluster/processes.js'
-import { open } from '../../../src/app/index.js'
+import { createApp } from '../../../src/app/index.js'
 import { connect } from '../../../src/client/index.js'
 import { Referee } from './referee.js'
 import type { Period, PlayersData, PlayersReport } from './types.js'
@@ -15,7 +15,7 @@ const DEADLINE_MS = 60_000
 
 const { endpoints, tables: count, thinkMs } = workerData as PlayersData
 const db = await connect({ endpoints, timeout: DEADLINE_MS })
-const app = await open(db, { app: 'cards', deadlineMs: DEADLINE_MS })
+const app = await createApp(db, { name: 'cards', timeout: DEADLINE_MS })
 const referee = new Referee()
 const newPeriod = () => ({ startMs: performance.now(), longestMs: 0, moves: 0 })
 let period = newPeriod()

@@ -13,10 +13,10 @@ export function causeOf({ call, fired, settled }: Commit): string {
 export function* effectsOf({ events = [], timers = [], sends = [], outcome = {} }: Commit): Generator<string> {
   for (const [name, ...data] of events) yield ['event', name, ...data.map(jsonOf)].join(' ')
   for (const [name, dueMs] of timers) yield `timer ${name} ${dueMs === null ? 'cancelled' : `at ${timeOf(dueMs)}`}`
-  for (const { kind, to, name, args } of sends) yield `send ${name} ${jsonOf(args)} to ${kind}/${to}`
+  for (const { type, to, name, args } of sends) yield `send ${name} ${jsonOf(args)} to ${type}/${to}`
   if ('reply' in outcome) yield `reply ${jsonOf(outcome.reply)}`
-  if ('refused' in outcome)
-    yield `refused ${outcome.refused}${'details' in outcome ? ` ${jsonOf(outcome.details)}` : ''}`
+  if ('rejected' in outcome)
+    yield `refused ${outcome.rejected}${'details' in outcome ? ` ${jsonOf(outcome.details)}` : ''}`
   if ('failed' in outcome) yield `${outcome.failed}: ${outcome.message}`
 }
 
@@ -48,10 +48,10 @@ export function dueText(node: GraphNode): string {
 /** What an open run needs now and no host runs; null: nothing. The run itself can't know that without an owner. */
 export function absenceOf(
   { workflow, status, nodes }: RunGraph,
-  hosts: readonly (Pick<HostRow, 'runs' | 'tasks'> & { up: boolean })[],
+  hosts: readonly (Pick<HostRow, 'entityTypes' | 'tasks'> & { up: boolean })[],
 ) {
-  const hosted = hosts.flatMap(({ up, runs, tasks }) =>
-    up ? [...runs.map(({ kind }) => kind), ...Object.keys(tasks)] : [],
+  const hosted = hosts.flatMap(({ up, entityTypes, tasks }) =>
+    up ? [...entityTypes.map(({ type }) => type), ...Object.keys(tasks)] : [],
   )
   const needed = new Set([
     workflow,

@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net'
 import { text as readText } from 'node:stream/consumers'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Holdfast } from '../../client/types.js'
-import { messageOf, Refused } from '../entity/outcome.js'
+import { messageOf, RejectedError } from '../entity/outcome.js'
 import { frontLimits } from '../http/limits.js'
 import { HttpError, problemOf } from '../http/problems.js'
 import { refuseForeign } from '../http/request.js'
@@ -145,7 +145,7 @@ class Pages {
       // So that loading the page again does not repeat the action.
       response.writeHead(303, { Location: `${path}?${params}` }).end()
     } catch (error) {
-      const status = error instanceof Refused ? 404 : error instanceof HoldfastError ? problemOf(error).status : 500
+      const status = error instanceof RejectedError ? 404 : error instanceof HoldfastError ? problemOf(error).status : 500
       if (status === 401) response.setHeader(...CHALLENGE)
       send(status, { title: "This can't be shown", body: noteOf(error) })
     } finally {

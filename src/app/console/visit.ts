@@ -2,9 +2,9 @@ import { invalidArgument } from '../../common/base/arguments.js'
 import { parseJson } from '../../client/data/json-text.js'
 import { valueFromJson } from '../../client/data/value-json.js'
 import type { Holdfast } from '../../client/types.js'
-import { expectId, type KindType } from '../entity/definition.js'
-import { type EntityKey, groupNumber, type KindRow } from '../entity/rows.js'
-import { readApps, readKinds, type StoredKind } from '../host/inspect/lists.js'
+import { expectId, type EntityCategory } from '../entity/definition.js'
+import { type EntityKey, shardNumber, type EntityTypeRow } from '../entity/rows.js'
+import { readApps, readEntityTypes, type StoredEntityType } from '../host/inspect/lists.js'
 import type { App } from '../host/types.js'
 
 export const PAGE_ROWS = 50
@@ -55,23 +55,23 @@ export class Visit {
     }
   }
 
-  async kinds(type: KindType): Promise<(StoredKind & KindRow)[]> {
-    return (await readKinds(this.db, await readApps(this.db))).filter((kind) => kind.type === type)
+  async kinds(type: EntityCategory): Promise<(StoredEntityType & EntityTypeRow)[]> {
+    return (await readEntityTypes(this.db, await readApps(this.db))).filter((kind) => kind.category === type)
   }
 
   /** The one that `app` and `kind` name. */
-  async kind(type: KindType): Promise<StoredKind & KindRow> {
-    const all = await readKinds(this.db, [this.text('app')])
-    const found = all.find((each) => each.type === type && each.kind === this.text('kind'))
+  async kind(type: EntityCategory): Promise<StoredEntityType & EntityTypeRow> {
+    const all = await readEntityTypes(this.db, [this.text('app')])
+    const found = all.find((each) => each.category === type && each.type === this.text('kind'))
     return found ?? this.#refuse('kind', `one that a host of ${this.text('app')} has run as ${type}`)
   }
 
   /** The one that `app`, `kind` and `id` name. */
-  async entity(type: KindType): Promise<EntityKey> {
-    const { app, kind, groups } = await this.kind(type)
+  async entity(type: EntityCategory): Promise<EntityKey> {
+    const { app, type: kind, shards } = await this.kind(type)
     const id = this.text('id')
     expectId('id', id)
-    return { group: [app, kind, groupNumber(id, groups)], id }
+    return { shard: [app, kind, shardNumber(id, shards)], id }
   }
 
   async withApp<T>(action: (app: App) => Promise<T>): Promise<T> {

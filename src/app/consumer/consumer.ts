@@ -1,6 +1,6 @@
 import { durationMs, timeoutMs } from '../../common/base/duration.js'
 import { expectArgument, expectOptions, invalidArgument } from '../../common/base/arguments.js'
-import { type Definition, definitionOf, type Handler } from '../entity/definition.js'
+import { type EntityDefinition, definitionOf, type Handler } from '../entity/definition.js'
 import { partDefinition } from './part.js'
 import type { ConsumedCommit, Consumer, ConsumerOptions, ConsumerContext } from './types.js'
 
@@ -11,9 +11,9 @@ const PARTS_MAX = 1_024
 const PART_GROUPS_MAX = 4_096
 
 /** A `Consumer` as hosts see it. */
-export interface ConsumerDefinition extends Definition {
-  readonly type: 'consumer'
-  readonly source: Definition
+export interface ConsumerDefinition extends EntityDefinition {
+  readonly category: 'consumer'
+  readonly source: EntityDefinition
   readonly isFromNow: boolean
   readonly batch: { readonly maxSize: number; readonly maxBytes: number; readonly lingerMs: number }
   readonly maxAttempts: number
@@ -46,17 +46,17 @@ export function consumer<E>(
   const source = definitionOf(options.source, 'source')
   const { from = 'earliest', maxAttempts = 3, timeout = '1m' } = options
   const { maxSize = 500, maxBytes = MiB, linger = 0 } = options.batch ?? {}
-  const partsMax = Math.min(PARTS_MAX, source.groups)
-  const partsMin = Math.ceil(source.groups / PART_GROUPS_MAX)
+  const partsMax = Math.min(PARTS_MAX, source.shards)
+  const partsMin = Math.ceil(source.shards / PART_GROUPS_MAX)
   const { partitions = Math.max(partsMin, Math.min(PARTS_DEFAULT, partsMax)) } = options
-  if (source.type !== 'entity') throw invalidArgument('source', source.kind, `a kind of entity, not a ${source.type}`)
+  if (source.category !== 'entity') throw invalidArgument('source', source.type, `a kind of entity, not a ${source.category}`)
   if (from !== 'earliest' && from !== 'now') throw invalidArgument('from', from, "'earliest' or 'now'")
   if (partitions < partsMin || partitions > partsMax)
-    throw invalidArgument('partitions', partitions, `${partsMin} to ${partsMax}, for the groups of ${source.kind}`)
+    throw invalidArgument('partitions', partitions, `${partsMin} to ${partsMax}, for the groups of ${source.type}`)
   if (maxBytes > 4 * MiB) throw invalidArgument('batch.maxBytes', maxBytes, `at most ${4 * MiB}`)
   const definition: ConsumerDefinition = {
     ...partDefinition(name, partitions),
-    type: 'consumer',
+    category: 'consumer',
     source,
     isFromNow: from === 'now',
     batch: { maxSize, maxBytes, lingerMs: durationMs('batch.linger', linger, { maxMs: 60_000 }) },
@@ -67,6 +67,6 @@ export function consumer<E>(
   return definition
 }
 
-export function isConsumer(definition: Definition): definition is ConsumerDefinition {
-  return definition.type === 'consumer'
+export function isConsumer(definition: EntityDefinition): definition is ConsumerDefinition {
+  return definition.category === 'consumer'
 }

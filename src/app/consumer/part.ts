@@ -3,10 +3,10 @@
  * as its state. So offset, rows and messages are one fenced commit.
  */
 import { expectArgument } from '../../common/base/arguments.js'
-import { builtIn, type Definition } from '../entity/definition.js'
-import { Refused } from '../entity/outcome.js'
-import { compareIds, groupNumber } from '../entity/rows.js'
-import type { Turn } from '../entity/types.js'
+import { builtInEntity, type EntityDefinition } from '../entity/definition.js'
+import { RejectedError } from '../entity/outcome.js'
+import { compareIds, shardNumber } from '../entity/rows.js'
+import type { Context } from '../entity/types.js'
 
 export interface CommitName {
   readonly id: string
@@ -68,25 +68,25 @@ const events = {
   },
 }
 
-export type PartTurn = Turn<PartState, typeof events>
+export type PartTurn = Context<PartState, typeof events>
 
-export function partDefinition(name: string, parts: number): Definition {
-  const initial = (): PartState => ({ offset: null, held: [], gaps: 0 })
+export function partDefinition(name: string, parts: number): EntityDefinition {
+  const initialState = (): PartState => ({ offset: null, held: [], gaps: 0 })
   const commands = {
     /** The driver tries again after any call. */
     retry() {},
     skip(t: PartTurn, id: string, n: number) {
       expectArgument('the number of the commit', n, 'a whole number')
-      if (!t.state.held.some((each) => each.id === id)) throw new Refused('NOT_FOUND', `nothing of ${id} is set aside`)
+      if (!t.state.held.some((each) => each.id === id)) throw new RejectedError('NOT_FOUND', `nothing of ${id} is set aside`)
       t.emit('skipped', { id, n })
     },
   }
-  return builtIn('consumer', name, { groups: parts, history: '10m', initial, events }, { commands })
+  return builtInEntity('consumer', name, { shards: parts, retention: '10m', initialState, events }, { commands })
 }
 
 /** The id of its entity: the first that belongs to its group. */
 export function partId(part: number, parts: number): string {
-  for (let salt = 0; ; salt++) if (groupNumber(`${part}.${salt}`, parts) === part) return `${part}.${salt}`
+  for (let salt = 0; ; salt++) if (shardNumber(`${part}.${salt}`, parts) === part) return `${part}.${salt}`
 }
 
 /** The part that reads a group of the source. Each has neighbouring groups, which are one span of keys. */

@@ -1,6 +1,6 @@
 import type { Duration } from '../../common/base/duration.js'
 import type { TupleElement } from '../../common/base/tuple.js'
-import type { Entity, EventOf, Turn } from '../entity/types.js'
+import type { Entity, EventOf, Context } from '../entity/types.js'
 
 export interface ConsumerOptions<E> {
   /** The kind whose events it gets. Fixed when first run. */
@@ -37,7 +37,7 @@ export interface ConsumedCommit<E> {
 }
 
 /** What a handler does in the cluster. It is stored with the offset, in one commit, if the handler succeeds. */
-export interface ConsumerContext extends Pick<Turn<unknown, unknown>, 'send'> {
+export interface ConsumerContext extends Pick<Context<unknown, unknown>, 'send'> {
   /** From 0. An entity always has the same part, and each part has rows of its own. */
   readonly partition: number
   /** Aborted after the time-out, and when the part moves to another host. */
@@ -50,8 +50,8 @@ export interface ConsumerContext extends Pick<Turn<unknown, unknown>, 'send'> {
 
 /** A consumer, as `consumer` returns it. */
 export interface Consumer {
-  readonly type: 'consumer'
-  readonly kind: string
+  readonly category: 'consumer'
+  readonly type: string
 }
 
 export interface ConsumerStatus {

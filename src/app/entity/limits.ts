@@ -10,7 +10,7 @@ const defaults = {
   commitBytesMax: 1 * MiB,
   commitRowsMax: 990,
   /** Calls and queries that wait in one group; above it new ones are refused with OVERLOADED. */
-  groupCallsMax: 10_000,
+  shardCallsMax: 10_000,
   /** Over all groups of a host, each: waiting arguments and rows; answers to queries; watchers' steps; their arguments. */
   hostBytesMax: 128 * MiB,
   /** Open calls and queries of one caller; above it they fail with OVERLOADED. */
@@ -21,9 +21,9 @@ const defaults = {
   /** Requests, replies and frames are cut near this size (one larger item still travels alone). */
   messageBytesTarget: 1 * MiB,
   /** Entities in the memory of a host; above it the least recently used ones leave. */
-  residentsMax: 100_000,
+  activationsMax: 100_000,
   /** The same for the size of their snapshots. */
-  residentBytesMax: 256 * MiB,
+  activationBytesMax: 256 * MiB,
   /** States kept as objects, by the size of their snapshots. The others, unless busy, are decoded for each use. */
   unpackedBytesMax: 16 * MiB,
   /** An entity that was not used for this long leaves memory. */
@@ -44,19 +44,19 @@ const defaults = {
   /** This many failures in a row park an entity. */
   failuresMax: 5,
   /** How far the time of a call may be ahead of the host's. */
-  sinceAheadMsMax: 2_000,
+  callTimeAheadMsMax: 2_000,
   /** Times in the wake index are rounded down to this, and hosts read the index this often. Equal on all hosts. */
-  wakePeriodMs: 60_000,
+  timerIndexPeriodMs: 60_000,
   /** Index entries of busy runs that wait in the head of a group. */
-  headMarksMax: 128,
+  bufferedIndexEntriesMax: 128,
   /** Tasks that the groups of a host owe. Above it the keys that have most can start no runs; above twice that, none. */
-  owedTasksMax: 500_000,
+  pendingTasksMax: 500_000,
   /** Results that a worker has yet to deliver; above it, or above `hostBytesMax`, it takes no more tasks. */
   reportsMax: 10_000,
   /** If no host has offered a task for this long, the runs that wait for it count as stuck. */
-  unservedMs: 10_000,
+  noWorkerMs: 10_000,
   /** Entities whose commits one part of a consumer has set aside. With more it stops at the commit that fails. */
-  heldEntitiesMax: 256,
+  deadLetterEntitiesMax: 256,
 } as const
 
 export type AppLimitName = keyof typeof defaults
@@ -64,7 +64,7 @@ export type AppLimitName = keyof typeof defaults
 /** The bounds of hosts and callers; sizes in bytes. Simulations draw them small. */
 export interface AppLimits extends Readonly<Record<AppLimitName, number>> {
   /** Called when a limit is reached. For statistics only. */
-  met(limit: AppLimitName): void
+  onHit(limit: AppLimitName): void
   /** Whether `amount` is above the limit; calls `met` if so. */
   exceeds(limit: AppLimitName, amount: number): boolean
 }
@@ -72,10 +72,10 @@ export interface AppLimits extends Readonly<Record<AppLimitName, number>> {
 /** The limits of production. */
 export const appLimits: AppLimits = {
   ...defaults,
-  met() {},
+  onHit() {},
   exceeds(limit, amount) {
     const isAbove = amount > this[limit]
-    if (isAbove) this.met(limit)
+    if (isAbove) this.onHit(limit)
     return isAbove
   },
 }

@@ -1,7 +1,7 @@
 import { type ErrorCode, HoldfastError } from '../../common/base/errors.js'
 
 /** Thrown by a command to say no, and thrown to its caller in turn. Nothing has changed. */
-export class Refused extends Error {
+export class RejectedError extends Error {
   override readonly name = 'Refused'
   /** Chosen by the command, such as 'NOT_YOUR_TURN'. */
   readonly code: string
@@ -18,21 +18,21 @@ export class Refused extends Error {
 /** How a call or a view ended. */
 export type Outcome =
   | { readonly reply?: unknown }
-  | { readonly refused: string; readonly details?: unknown }
+  | { readonly rejected: string; readonly details?: unknown }
   | { readonly failed: ErrorCode; readonly message: string }
 
 const MESSAGE_LENGTH_MAX = 1_000
 const CAUSES_MAX = 3
 
 /** Returns the reply, or throws the refusal or the failure. */
-export function replyOf(outcome: Outcome): unknown {
-  if ('refused' in outcome) throw new Refused(outcome.refused, outcome.details)
+export function unwrapOutcome(outcome: Outcome): unknown {
+  if ('rejected' in outcome) throw new RejectedError(outcome.rejected, outcome.details)
   if ('failed' in outcome) throw new HoldfastError(outcome.failed, outcome.message)
   return outcome.reply
 }
 
-export function refusalOf({ code, details }: Refused): Outcome {
-  return details === undefined ? { refused: code } : { refused: code, details }
+export function rejectionOutcome({ code, details }: RejectedError): Outcome {
+  return details === undefined ? { rejected: code } : { rejected: code, details }
 }
 
 /** The text of anything thrown, in a form that can be stored. */

@@ -1,20 +1,20 @@
 /** A place in the log of an entity: the number of a commit, and a time that is not before that commit's. */
 export interface LogPosition {
-  readonly n: number
-  readonly at: number
+  readonly revision: number
+  readonly timeMs: number
 }
 
 /** The ids of the calls in all commits after `forgotten`, in two generations. */
 export class RecentCalls {
   #forgotten: LogPosition
   /** The end of the old generation. */
-  #border: LogPosition
+  #oldGenerationEnd: LogPosition
   #old: Set<string> | null = null
   #young: Set<string> | null = null
 
   constructor(forgotten: LogPosition) {
     this.#forgotten = forgotten
-    this.#border = forgotten
+    this.#oldGenerationEnd = forgotten
   }
 
   add(id: string): void {
@@ -27,15 +27,15 @@ export class RecentCalls {
   }
 
   /** Whether the call may be in a commit after `searched`. Times never fall along a log, and its is at least `since`. */
-  mayHaveRun({ id, since }: { readonly id: string; readonly since: number }, searched: number): boolean {
-    return (since <= this.#forgotten.at && searched < this.#forgotten.n) || this.has(id)
+  mayHaveRun({ id, issuedAt }: { readonly id: string; readonly issuedAt: number }, searchedUpTo: number): boolean {
+    return (issuedAt <= this.#forgotten.timeMs && searchedUpTo < this.#forgotten.revision) || this.has(id)
   }
 
   /** Forgets the old generation; the young one ends at the given end of the log. Returns whether ids were forgotten. */
-  age({ n, at }: LogPosition): boolean {
+  rotate({ revision, timeMs }: LogPosition): boolean {
     const forgets = this.#old !== null
-    this.#forgotten = this.#border
-    if (this.#young !== null) this.#border = { n, at }
+    this.#forgotten = this.#oldGenerationEnd
+    if (this.#young !== null) this.#oldGenerationEnd = { revision, timeMs }
     this.#old = this.#young
     this.#young = null
     return forgets

@@ -1,4 +1,5 @@
-import type { Refused } from './outcome.js'
+import type { Duration } from '../../common/base/duration.js'
+import type { RejectedError } from './outcome.js'
 
 /** `T`, read-only at every depth. */
 export type Immutable<T> = T extends Date | Uint8Array
@@ -12,17 +13,14 @@ export type Arguments<F> = F extends (first: never, ...rest: infer Rest) => unkn
 export type Result<F> = F extends (...args: never) => infer R ? R : never
 
 export type Reducers<S> = Record<string, (state: S, event: never) => void>
-export type Commands<S, E> = Record<string, (turn: Turn<S, E>, ...args: never[]) => unknown>
+export type Commands<S, E> = Record<string, (ctx: Context<S, E>, ...args: never[]) => unknown>
 export type Views<S> = Record<string, (state: Immutable<S>, ...args: never[]) => unknown>
 
 /** One of the events that the reducers `E` understand: its name and its data. */
 export type EventOf<E> = { [Name in keyof E & string]: [name: Name, ...data: Arguments<E[Name]>] }[keyof E & string]
 
-/** A number with a unit, as in '500ms', '90s', '10m', '1h', '30d'. */
-export type Duration = `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`
-
 /** What a command or timer can do. All of it is stored together with the reply, or none of it. */
-export interface Turn<S, E> {
+export interface Context<S, E> {
   /** The id of this entity. */
   readonly id: string
   /** The present state, with the events emitted so far. Only reducers may change it. */
@@ -34,7 +32,9 @@ export interface Turn<S, E> {
   /** Records an event and applies its reducer at once. The data is copied. */
   emit<Name extends keyof E & string>(name: Name, ...data: Immutable<Arguments<E[Name]>>): void
   /** Sets or moves the timer of this name; null cancels it. It fires once, and never early. */
-  timer(name: string, inMs: number | null): void
+  setTimer(name: string, delay: Duration): void
+  /** Cancels the timer with this name. Does nothing if the timer is not set. */
+  cancelTimer(name: string): void
   /**
    * Calls a command of another entity after this step is stored: once, and in order per receiver. Its reply is
    * dropped; its refusal or failure goes to the handler `refused`.
@@ -47,7 +47,7 @@ export interface Turn<S, E> {
 
 /** A message to the entity `to` of `kind`: a call of its command `name`. */
 export interface Message {
-  readonly kind: string
+  readonly type: string
   readonly to: string
   readonly name: string
   readonly args: readonly unknown[]
@@ -56,23 +56,23 @@ export interface Message {
 /** What an entity is: its state, and the events that change it. */
 export interface EntityModel<S, E> {
   /** The state before the first event: a tree of values that `db.put` accepts, at most 900 KiB when stored. */
-  readonly initial: (id: string) => S
+  readonly initialState: (id: string) => S
   /** A reducer per event, which changes the state in place. It runs again at every load: no clock, no randomness. */
   readonly events: E
   /**
    * Version of state and events; raise it when you add or change one. Hosts with a lower shape no longer take the
    * groups that this one has written. Default 1.
    */
-  readonly shape?: number
+  readonly version?: number
   /** `from[n]` converts a state of shape n to shape n + 1. Without an entry the state stays as it is. */
-  readonly from?: Readonly<Record<number, (old: never) => unknown>>
+  readonly migrations?: Readonly<Record<number, (old: never) => unknown>>
   /** How long commits are kept at least: for `at`, for watchers of events, to recognise retries. Default '1h'. */
-  readonly history?: Duration | 'forever'
+  readonly retention?: Duration | 'forever'
   /**
    * Number of groups, 1 to 65,536; fixed when the kind is first run. A group lives on one host and in one range, and
    * its entities share commits. Default 64.
    */
-  readonly groups?: number
+  readonly shards?: number
 }
 
 /** What an entity does. All functions are synchronous. */
@@ -80,16 +80,16 @@ export interface EntityBehavior<S, E, C, V> {
   /** Each runs once per call, so it may use randomness. It returns the reply, or throws `Refused`. */
   readonly commands: C
   /** A handler for each name given to `turn.timer`. */
-  readonly timers?: Readonly<Record<string, (turn: Turn<S, E>) => void>>
+  readonly timers?: Readonly<Record<string, (ctx: Context<S, E>) => void>>
   /** Functions of the state, for `look` and `watch`. Over HTTP the caller is their first argument. */
   readonly views?: V
   /** Called if the receiver of a message refused it or failed. Without it such a message is set aside. */
-  readonly refused?: (turn: Turn<S, E>, message: Message, why: Refused) => void
+  readonly onRejected?: (ctx: Context<S, E>, message: Message, error: RejectedError) => void
 }
 
 /** A kind of entity, as `entity` returns it. */
 export interface Entity<S = unknown, E = unknown, C = unknown, V = unknown> {
-  readonly kind: string
+  readonly type: string
   /** For the compiler only. */
   readonly types?: { readonly state: S; readonly events: E; readonly commands: C; readonly views: V }
 }

@@ -23,10 +23,10 @@ export function decodeArguments(bytes: Uint8Array): unknown[] {
  * Encodes something that a user's code has made; `what` names it in errors.
  * @throws HoldfastError INVALID_ARGUMENT, TOO_LARGE.
  */
-export function encodeChecked(what: string, value: unknown, limits: AppLimits, how = encodeStrictly): Uint8Array {
+export function encodeChecked(what: string, value: unknown, limits: AppLimits, encoder = encodeStrictly): Uint8Array {
   let bytes: Uint8Array
   try {
-    bytes = how(value)
+    bytes = encoder(value)
   } catch (error) {
     if (!(error instanceof HoldfastError)) throw error
     const advice = 'use plain objects, arrays, strings, numbers, dates and bytes'
@@ -38,7 +38,7 @@ export function encodeChecked(what: string, value: unknown, limits: AppLimits, h
 }
 
 /** Returns what a user's function has returned, unless that is a promise. */
-export function synchronous(what: string, result: unknown): unknown {
+export function expectSynchronous(what: string, result: unknown): unknown {
   if (typeof (result as PromiseLike<unknown> | null)?.then !== 'function') return result
   // Its rejection must not end the process.
   void (result as PromiseLike<unknown>).then(undefined, () => {})

@@ -1,47 +1,54 @@
 import { expectOptions } from '../../common/base/arguments.js'
 import { type Random, randomBelow } from '../../common/base/ports.js'
 import type { ConsumerHandle } from '../consumer/types.js'
-import { type Definition, definitionOf, definitionsIn, expectId, expectName } from '../entity/definition.js'
+import { type EntityDefinition, definitionOf, DEFINITION_OPTION_TYPES, definitionsIn, listedDefinitions, expectId, expectName } from '../entity/definition.js'
 import { messageOf } from '../entity/outcome.js'
 import { keys } from '../entity/rows.js'
 import { type TaskDefinition, tasksIn } from '../workflow/task.js'
 import type { AppContext } from './caller/built-in.js'
 import { ConsumerClient } from './caller/consumer.js'
-import { EntityHandle, expectDeadline, type HandleSettings } from './caller/handle.js'
-import { Requests } from './caller/requests.js'
+import { EntityHandle, callTimeoutMs, type HandleSettings } from './caller/handle.js'
+import { RequestTracker } from './caller/requests.js'
 import { RunHandle, startRun } from './caller/run.js'
 import { RunSet } from './caller/runs.js'
-import type { Target } from './messages.js'
-import { Owner } from './owner/owner.js'
+import type { EntityAddress } from './messages.js'
+import { ShardOwner } from './owner/owner.js'
 import type { AppPorts, HostListener } from './ports.js'
-import { refuseRestored, registerKind } from './register.js'
+import { rejectIfRestored, registerEntityType } from './register.js'
 import { HEARTBEAT_MS } from './routing/directory.js'
-import { Inbound } from './routing/inbound.js'
-import { BEAT_MS } from './routing/link.js'
+import { InboundConnections } from './routing/inbound.js'
+import { TICK_MS } from './routing/link.js'
 import { Router } from './routing/router.js'
 import type { RunFilter, RunList, StartOptions } from './run-types.js'
 import { Worker } from './runs/worker.js'
 import { coalesced, every } from './timing.js'
 import type { App, AppOptions } from './types.js'
 
-export const DEADLINE_MS = 10_000
+export const DEFAULT_TIMEOUT_MS = 10_000
 /** How long a host that stops waits for the store, for its last batches and again to remove its row. */
 const LEAVE_MS = 3_000
 /** And how long for the tasks that it is running. */
 const DRAIN_MS = 3_000
+
+/** The expected types of {@link AppOptions}, for `expectOptions`. */
+export const APP_OPTION_TYPES = {
+  name: 'a string',
+  ...DEFINITION_OPTION_TYPES,
+  timeout: 'a duration or nothing',
+} as const
 
 /**
  * Opens an app over the given ports: a caller, and with `runs` also a host.
  * @throws HoldfastError INVALID_ARGUMENT, or the error of the store if it can't be reached.
  */
 export async function openApp(ports: AppPorts, options: AppOptions): Promise<App> {
-  expectOptions(options, { app: 'a string', runs: 'an array or nothing', deadlineMs: 'a number or nothing' })
-  const { app: name, runs = [], deadlineMs = DEADLINE_MS } = options
-  expectName('app', name)
-  expectDeadline(deadlineMs)
-  const definitions = definitionsIn(runs)
-  const tasks = tasksIn(runs)
-  const app = new OpenApp(ports, name, deadlineMs)
+  expectOptions(options, APP_OPTION_TYPES)
+  const { name, timeout = DEFAULT_TIMEOUT_MS } = options
+  expectName('name', name)
+  const modules = listedDefinitions(options)
+  const definitions = definitionsIn(modules)
+  const tasks = tasksIn(modules)
+  const app = new AppImpl(ports, name, callTimeoutMs(timeout))
   try {
     await app.open(definitions, tasks)
   } catch (error) {
@@ -52,33 +59,33 @@ export async function openApp(ports: AppPorts, options: AppOptions): Promise<App
 }
 
 interface Hosting {
-  readonly owner: Owner
-  readonly inbound: Inbound
+  readonly owner: ShardOwner
+  readonly inbound: InboundConnections
   readonly listener: HostListener
 }
 
-class OpenApp implements App {
+class AppImpl implements App {
   readonly #ports: AppPorts
   readonly #router: Router
   readonly #context: AppContext
   readonly #settings: HandleSettings
-  readonly #stops: (() => void)[] = []
+  readonly #timerCancels: (() => void)[] = []
   #hosting: Hosting | null = null
   #hasLeft = false
-  #isStoreSilent = false
+  #isStoreUnreachable = false
   #closed: Promise<void> | null = null
 
-  constructor(ports: AppPorts, name: string, deadlineMs: number) {
+  constructor(ports: AppPorts, name: string, timeoutMs: number) {
     const prefix = randomName(ports.random, 16)
     let calls = 0
     this.#ports = ports
     this.#router = new Router(ports, name)
-    this.#settings = { caller: null, deadlineMs, isStale: false, key: null }
+    this.#settings = { caller: null, timeoutMs, isStale: false, key: null }
     this.#context = {
-      requests: new Requests(ports, this.#router),
+      requests: new RequestTracker(ports, this.#router),
       db: ports.db,
       directory: this.#router.directory,
-      deadlineMs,
+      timeoutMs,
       limits: ports.limits,
       polls: new Set(),
       isClosed: false,
@@ -91,18 +98,18 @@ class OpenApp implements App {
     return this.#hosting?.owner.name ?? null
   }
 
-  async open(definitions: ReadonlyMap<string, Definition>, tasks: ReadonlyMap<string, TaskDefinition>): Promise<void> {
+  async open(definitions: ReadonlyMap<string, EntityDefinition>, tasks: ReadonlyMap<string, TaskDefinition>): Promise<void> {
     const ports = this.#ports
     const router = this.#router
     if (definitions.size + tasks.size > 0) {
-      await refuseRestored(ports, router.directory.app)
-      await Promise.all([...definitions.values()].map((each) => registerKind(ports, router.directory.app, each)))
+      await rejectIfRestored(ports, router.directory.app)
+      await Promise.all([...definitions.values()].map((each) => registerEntityType(ports, router.directory.app, each)))
       await ports.db.put(keys.apps(router.directory.app), null, { codec: 'msgpack' })
       const name = `h-${randomName(ports.random, 12)}`
       const worker = new Worker(ports, router, name, tasks)
       const onReleased = () => inbound.announce('released')
-      const owner = new Owner(ports, router, { name, definitions, worker, onReleased })
-      const inbound: Inbound = new Inbound(ports, owner, router)
+      const owner = new ShardOwner(ports, router, { name, definitions, worker, onReleased })
+      const inbound: InboundConnections = new InboundConnections(ports, owner, router)
       const listener = await ports.network
         .listen((connection, principal) => inbound.accept(connection, principal))
         .catch(async (error) => {
@@ -114,22 +121,22 @@ class OpenApp implements App {
     await this.#publish()
     await router.directory.refresh()
     // A store that takes no writes may still serve queries.
-    if (this.#hosting === null) await router.directory.askTime().catch(() => {})
+    if (this.#hosting === null) await router.directory.syncTime().catch(() => {})
     router.setLocal(this.#hosting?.owner ?? null)
     const heartbeat = coalesced(() => this.#heartbeat().catch((error) => this.#warnOnce(error)))
-    this.#stops.push(
+    this.#timerCancels.push(
       every(ports.clock, HEARTBEAT_MS, () => void heartbeat()),
-      every(ports.clock, BEAT_MS, () => {
-        router.beat()
-        this.#hosting?.inbound.beat()
+      every(ports.clock, TICK_MS, () => {
+        router.tick()
+        this.#hosting?.inbound.tick()
         this.#hosting?.owner.worker.beat()
         this.#hosting?.owner.dispatcher.beat()
       }),
     )
   }
 
-  entity(of: unknown, id: string): never {
-    return new EntityHandle(this.#context, targetOf(of, id), this.#settings) as never
+  entity(definition: unknown, id: string): never {
+    return new EntityHandle(this.#context, targetOf(definition, id), this.#settings) as never
   }
 
   start(workflow: unknown, input?: unknown, options?: StartOptions): Promise<never> {
@@ -148,8 +155,8 @@ class OpenApp implements App {
     return new ConsumerClient(this.#context, of)
   }
 
-  async unpark(of: unknown, id: string): Promise<void> {
-    await this.#context.requests.query({ op: 'unpark', ...targetOf(of, id) }, this.#settings.deadlineMs).promise
+  async resumeEntity(definition: unknown, id: string): Promise<void> {
+    await this.#context.requests.query({ op: 'resume', ...targetOf(definition, id) }, this.#settings.timeoutMs).promise
   }
 
   nowMs(): number {
@@ -158,6 +165,10 @@ class OpenApp implements App {
 
   idempotencyKey(): string {
     return `${this.#context.newCallId()}@${this.nowMs()}`
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
   }
 
   close(): Promise<void> {
@@ -175,7 +186,7 @@ class OpenApp implements App {
     await context.requests.drain()
     if (this.#hosting !== null) await this.#leave(this.#hosting)
     this.#hasLeft = true
-    for (const stop of this.#stops) stop()
+    for (const stop of this.#timerCancels) stop()
     this.#router.close()
     this.#hosting?.inbound.close()
     await this.#hosting?.listener.close()
@@ -194,10 +205,10 @@ class OpenApp implements App {
   async #publish(): Promise<void> {
     if (this.#hasLeft || this.#hosting === null) return
     const { owner, listener } = this.#hosting
-    const runs = [...owner.definitions.values()].map(({ kind, shape }) => ({ kind, shape }))
-    const sizes = { groups: owner.groups.size, residents: owner.memory.residents }
+    const entityTypes = [...owner.definitions.values()].map(({ type, schemaVersion }) => ({ type, schemaVersion }))
+    const sizes = { shards: owner.shards.size, activations: owner.memory.activations }
     const work = { tasks: owner.worker.offers, queued: owner.dispatcher.queued }
-    await this.#router.directory.publish(owner.name, { address: listener.address, runs, ...sizes, ...work })
+    await this.#router.directory.publish(owner.name, { address: listener.address, entityTypes, ...sizes, ...work })
   }
 
   /** The next one does not wait for the read, which may queue behind loads: a host that takes over would seem gone. */
@@ -206,23 +217,23 @@ class OpenApp implements App {
     if (this.#hasLeft) return
     this.#router.directory.refresh().then(
       () => {
-        this.#isStoreSilent = false
+        this.#isStoreUnreachable = false
       },
       (error) => this.#warnOnce(error),
     )
   }
 
   #warnOnce(error: unknown): void {
-    if (this.#isStoreSilent || this.#hasLeft) return
-    this.#isStoreSilent = true
+    if (this.#isStoreUnreachable || this.#hasLeft) return
+    this.#isStoreUnreachable = true
     this.#ports.logger.log('warn', `the app ${this.#router.directory.app} can't reach the store: ${messageOf(error)}`)
   }
 }
 
-function targetOf(of: unknown, id: string): Target {
-  if (typeof of === 'string') expectName('the kind', of)
+function targetOf(definition: unknown, id: string): EntityAddress {
+  if (typeof definition === 'string') expectName('the kind', definition)
   expectId('the id', id)
-  return { kind: typeof of === 'string' ? of : definitionOf(of).kind, id }
+  return { type: typeof definition === 'string' ? definition : definitionOf(definition).type, id }
 }
 
 /** Five random bits per character. */

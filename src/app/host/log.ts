@@ -3,14 +3,14 @@ import { HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import { versionMs } from '../../common/base/version.js'
 import type { Holdfast } from '../../client/types.js'
-import type { Tail } from '../entity/machine.js'
+import type { LogTail } from '../entity/machine.js'
 import {
   type Commit,
   type EntityKey,
   keys,
-  nameOf,
-  originOf,
-  type Parked,
+  entityName,
+  emptySnapshotBefore,
+  type Suspension,
   type RowKey,
   type Snapshot,
 } from '../entity/rows.js'
@@ -19,8 +19,8 @@ import type { AppPorts } from './ports.js'
 
 /** A commit, or the snapshot after it. */
 export interface LogRow {
-  readonly kind: 'commit' | 'snapshot' | 'parked'
-  readonly n: number
+  readonly rowType: 'commit' | 'snapshot' | 'suspension'
+  readonly revision: number
   readonly bytes: Uint8Array
   readonly version: number
 }
@@ -55,70 +55,70 @@ export async function* rowsOldestFirst(
   }
 }
 
-export interface Stored {
+export interface StoredEntity {
   /** Null: there is no commit. */
-  readonly tail: Tail | null
+  readonly tail: LogTail | null
   /** Time of the commit of the snapshot. */
   readonly snapshotAt: number
-  readonly parked: { readonly reason: string; readonly untilMs: number } | null
+  readonly suspension: { readonly reason: string; readonly untilMs: number } | null
 }
 
 /**
  * What is needed to fold the entity up to commit `upTo`, by default the last.
  * @throws HoldfastError COMPACTED, if the snapshot before it was trimmed; DATA_LOSS, if a commit is missing.
  */
-export async function readTail(db: Holdfast, entity: EntityKey, upTo?: number): Promise<Stored> {
+export async function readTail(db: Holdfast, entity: EntityKey, upTo?: number): Promise<StoredEntity> {
   const commits: Commit[] = []
-  let parked: Stored['parked'] = null
-  let n = 0
+  let suspension: StoredEntity['suspension'] = null
+  let revision = 0
   let commitBytes = 0
   for await (const row of rowsNewestFirst(db, entity, upTo)) {
-    if (row.kind === 'parked') {
-      const { reason, forMs = Number.POSITIVE_INFINITY } = decode<Parked>(row.bytes)
-      parked = { reason, untilMs: versionMs(row.version as Version) + forMs }
+    if (row.rowType === 'suspension') {
+      const { reason, ttlMs = Number.POSITIVE_INFINITY } = decode<Suspension>(row.bytes)
+      suspension = { reason, untilMs: versionMs(row.version as Version) + ttlMs }
       continue
     }
-    if (row.kind === 'commit') commits.push(decode(row.bytes))
-    n ||= row.n
-    if (row.n !== n - commits.length + 1) {
-      throw new HoldfastError('DATA_LOSS', `the log of ${nameOf(entity)} has a gap at commit ${row.n}`)
+    if (row.rowType === 'commit') commits.push(decode(row.bytes))
+    revision ||= row.revision
+    if (row.revision !== revision - commits.length + 1) {
+      throw new HoldfastError('DATA_LOSS', `the log of ${entityName(entity)} has a gap at commit ${row.revision}`)
     }
-    if (row.kind === 'snapshot') {
-      const { at } = commits[0]!
-      const snapshotAt = commits.pop()!.at
+    if (row.rowType === 'snapshot') {
+      const { timeMs } = commits[0]!
+      const snapshotAt = commits.pop()!.timeMs
       const sizes = { snapshotBytes: row.bytes.length, commitBytes }
-      const tail = { snapshot: decode<Snapshot>(row.bytes), commits: commits.reverse(), n, at, ...sizes }
-      return { tail, snapshotAt, parked }
+      const tail = { snapshot: decode<Snapshot>(row.bytes), commits: commits.reverse(), revision, timeMs, ...sizes }
+      return { tail, snapshotAt, suspension }
     }
     commitBytes += row.bytes.length
   }
-  if (n === 0) return { tail: null, snapshotAt: 0, parked }
+  if (revision === 0) return { tail: null, snapshotAt: 0, suspension }
   if (commits.at(-1)!.isOrigin !== true) {
     // Between two pages the log may have got a newer snapshot, and lost what lay before it.
-    if (upTo === undefined && (await hasCommit(db, entity, { above: n }))) return readTail(db, entity)
-    throw trimmed(entity, n)
+    if (upTo === undefined && (await hasCommit(db, entity, { above: revision }))) return readTail(db, entity)
+    throw trimmedError(entity, revision)
   }
-  const tail = { snapshot: originOf(commits.at(-1)!), n, at: commits[0]!.at, snapshotBytes: 0, commitBytes }
-  return { tail: { ...tail, commits: commits.reverse() }, snapshotAt: 0, parked }
+  const tail = { snapshot: emptySnapshotBefore(commits.at(-1)!), revision, timeMs: commits[0]!.timeMs, snapshotBytes: 0, commitBytes }
+  return { tail: { ...tail, commits: commits.reverse() }, snapshotAt: 0, suspension }
 }
 
 async function hasCommit(db: Holdfast, entity: EntityKey, { above }: { above: number }): Promise<boolean> {
-  for await (const row of rowsNewestFirst(db, entity)) if (row.kind === 'commit') return row.n > above
+  for await (const row of rowsNewestFirst(db, entity)) if (row.rowType === 'commit') return row.revision > above
   return false
 }
 
 /** Unlike the store's COMPACTED, it does not go away if the read is repeated. */
-class Trimmed extends HoldfastError {}
+class LogTrimmedError extends HoldfastError {}
 
 /** Makes the error transient if a scan has outlasted the store's history, as across an outage: a new one reads the present. */
-export function rethrowOutdated(error: unknown): never {
-  const isOutdated = error instanceof HoldfastError && error.code === 'COMPACTED' && !(error instanceof Trimmed)
+export function rethrowExpiredScan(error: unknown): never {
+  const isOutdated = error instanceof HoldfastError && error.code === 'COMPACTED' && !(error instanceof LogTrimmedError)
   throw isOutdated ? new HoldfastError('UNAVAILABLE', error.message, { cause: error }) : error
 }
 
-export function trimmed(entity: EntityKey, n: number): HoldfastError {
+export function trimmedError(entity: EntityKey, revision: number): HoldfastError {
   const advice = 'start from a later one, or give the entity a longer history'
-  return new Trimmed('COMPACTED', `commit ${n} of ${nameOf(entity)} is no longer kept; ${advice}`)
+  return new LogTrimmedError('COMPACTED', `commit ${revision} of ${entityName(entity)} is no longer kept; ${advice}`)
 }
 
 /** Deletes all rows below the last snapshot from before `beforeMs`. The oldest go first, so a log never has a gap. */
@@ -126,25 +126,25 @@ export async function trimLog({ db, limits }: AppPorts, entity: EntityKey, befor
   const span = { start: keys.commit(entity, Number.MAX_SAFE_INTEGER), end: keys.commit(entity, 0) }
   const older: RowKey[] = []
   let obsolete = 0
-  const deleteSome = async () => {
-    const some = older.splice(0, Math.min(obsolete, limits.commitRowsMax))
-    obsolete -= some.length
-    await db.batch(some.map((key) => ({ delete: key })))
+  const deleteBatch = async () => {
+    const batch = older.splice(0, Math.min(obsolete, limits.commitRowsMax))
+    obsolete -= batch.length
+    await db.batch(batch.map((key) => ({ delete: key })))
   }
   for await (const { key, version } of db.scan({ ...span, reverse: true, keysOnly: true })) {
     if (versionMs(version as Version) >= beforeMs) break
-    if (kindOf(key as RowKey) === 'snapshot') obsolete = older.length
+    if (rowTypeOf(key as RowKey) === 'snapshot') obsolete = older.length
     older.push(key as RowKey)
-    while (obsolete >= limits.commitRowsMax) await deleteSome()
+    while (obsolete >= limits.commitRowsMax) await deleteBatch()
   }
-  if (obsolete > 0) await deleteSome()
+  if (obsolete > 0) await deleteBatch()
 }
 
 function rowOf(key: RowKey, bytes: Uint8Array, version: number): LogRow {
-  return { kind: kindOf(key), n: -(key[2] as number), bytes, version }
+  return { rowType: rowTypeOf(key), revision: -(key[2] as number), bytes, version }
 }
 
-function kindOf({ length }: RowKey): LogRow['kind'] {
-  if (length === 2) return 'parked'
+function rowTypeOf({ length }: RowKey): LogRow['rowType'] {
+  if (length === 2) return 'suspension'
   return length === 3 ? 'commit' : 'snapshot'
 }

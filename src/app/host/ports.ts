@@ -55,6 +55,4 @@ export interface AppPorts {
   readonly watchdog: Watchdog
   readonly logger: Logger
   readonly limits: AppLimits
-  /** Called now and then while the host has more states than it keeps unpacked. */
-  onCrowded?(): void
 }

@@ -1,7 +1,7 @@
 import { HoldfastError } from '../../common/base/errors.js'
 import { isConsumer } from '../consumer/consumer.js'
-import type { Definition } from '../entity/definition.js'
-import { type KindRow, keys, type RestoredRow } from '../entity/rows.js'
+import type { EntityDefinition } from '../entity/definition.js'
+import { type EntityTypeRow, keys, type RestoredRow } from '../entity/rows.js'
 import { writeOrigins } from './consumers/source.js'
 import type { AppPorts } from './ports.js'
 
@@ -9,41 +9,41 @@ import type { AppPorts } from './ports.js'
  * Compares a definition with what is stored about its kind, and stores it if it is the first of its shape.
  * @throws HoldfastError INVALID_ARGUMENT, if the kind exists as something else, or with another number of groups.
  */
-export async function registerKind(ports: AppPorts, app: string, definition: Definition): Promise<void> {
-  const { type, kind, groups, shape } = definition
-  const source = isConsumer(definition) && { source: definition.source.kind }
-  const key = keys.kinds(app, kind)
-  const own: KindRow = { type, ...source, groups, shape, parts: type === 'entity' ? partsOf(definition) : [] }
-  const entry = await ports.db.getEntry<KindRow>(key)
-  const stored = entry?.value ?? { ...own, shape: 0 }
-  if (stored.type !== type || stored.source !== own.source) {
-    const what = (row: KindRow) => (row.source === undefined ? row.type : `${row.type} of ${row.source}`)
-    const problem = `${kind} of the app ${app} is stored as ${what(stored)}, not as ${what(own)}`
+export async function registerEntityType(ports: AppPorts, app: string, definition: EntityDefinition): Promise<void> {
+  const { category, type, shards, schemaVersion } = definition
+  const source = isConsumer(definition) && { source: definition.source.type }
+  const key = keys.entityTypes(app, type)
+  const current: EntityTypeRow = { category, ...source, shards, schemaVersion, members: category === 'entity' ? membersOf(definition) : [] }
+  const entry = await ports.db.getEntry<EntityTypeRow>(key)
+  const stored = entry?.value ?? { ...current, schemaVersion: 0 }
+  if (stored.category !== category || stored.source !== current.source) {
+    const what = (row: EntityTypeRow) => (row.source === undefined ? row.category : `${row.category} of ${row.source}`)
+    const problem = `${type} of the app ${app} is stored as ${what(stored)}, not as ${what(current)}`
     throw new HoldfastError('INVALID_ARGUMENT', `${problem}; give it another name`)
   }
-  if (stored.groups !== groups) {
-    const advice = `say ${source ? 'partitions' : 'groups'}: ${stored.groups}, or give the app or the kind another name`
-    const problem = `${kind} of the app ${app} is stored in ${stored.groups} groups, not ${groups}`
+  if (stored.shards !== shards) {
+    const advice = `say ${source ? 'partitions' : 'groups'}: ${stored.shards}, or give the app or the kind another name`
+    const problem = `${type} of the app ${app} is stored in ${stored.shards} groups, not ${shards}`
     throw new HoldfastError('INVALID_ARGUMENT', `${problem}; ${advice}`)
   }
-  const added = own.parts.filter((part) => !stored.parts.includes(part))
-  if (stored.shape === shape && added.length > 0) {
-    const advice = `say shape: ${shape + 1}, and give stored states their new fields with from: { ${shape}: (old) => … }`
-    ports.logger.log('warn', `${kind} has a new ${added.join(', ')}, but still shape ${shape}; ${advice}`)
+  const added = current.members.filter((member) => !stored.members.includes(member))
+  if (stored.schemaVersion === schemaVersion && added.length > 0) {
+    const advice = `say shape: ${schemaVersion + 1}, and give stored states their new fields with from: { ${schemaVersion}: (old) => … }`
+    ports.logger.log('warn', `${type} has a new ${added.join(', ')}, but still shape ${schemaVersion}; ${advice}`)
   }
-  if (isConsumer(definition)) await registerKind(ports, app, definition.source)
-  if (stored.shape >= shape) return
+  if (isConsumer(definition)) await registerEntityType(ports, app, definition.source)
+  if (stored.schemaVersion >= schemaVersion) return
   if (isConsumer(definition) && definition.isFromNow) await writeOrigins(ports.db, app, definition)
   try {
-    await ports.db.put(key, own, { ifVersion: entry?.version ?? 0, codec: 'msgpack' })
+    await ports.db.put(key, current, { ifVersion: entry?.version ?? 0, codec: 'msgpack' })
   } catch (error) {
     if (!(error instanceof HoldfastError) || error.code !== 'CONDITION_FAILED') throw error
-    await registerKind(ports, app, definition)
+    await registerEntityType(ports, app, definition)
   }
 }
 
 /** @throws HoldfastError PERMISSION_DENIED, if the app comes from a backup and nobody has said that it may go on here. */
-export async function refuseRestored({ db }: AppPorts, app: string): Promise<void> {
+export async function rejectIfRestored({ db }: AppPorts, app: string): Promise<void> {
   const restored = await db.get<RestoredRow>(keys.restored(app))
   if (restored === undefined) return
   const what = `the app ${app} was restored from cluster ${restored.cluster} as of ${new Date(restored.atMs).toISOString()}`
@@ -51,11 +51,11 @@ export async function refuseRestored({ db }: AppPorts, app: string): Promise<voi
   throw new HoldfastError('PERMISSION_DENIED', `${what}, and ${why}. If that is meant: \`holdfast resume ${app}\``)
 }
 
-function partsOf({ initial, events, timers }: Definition): string[] {
+function membersOf({ initialState, events, timers }: EntityDefinition): string[] {
   const named = (what: string, names: Iterable<string>) => [...names].map((name) => `${what} ${name}`)
   const parts = [...named('event', events.keys()), ...named('timer', timers.keys())]
   try {
-    return [...named('field', Object.keys(initial('0') as object)), ...parts]
+    return [...named('field', Object.keys(initialState('0') as object)), ...parts]
   } catch {
     // It takes only ids of a certain form.
     return parts

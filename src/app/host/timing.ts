@@ -2,33 +2,33 @@ import { errorCatalogue, HoldfastError } from '../../common/base/errors.js'
 import type { Clock, Random } from '../../common/base/ports.js'
 import type { AppPorts } from './ports.js'
 
-const PAUSE_MS = 50
+const RETRY_DELAY_MS = 50
 
 /** Calls the store until it answers, fails for good, or the answer is no longer wanted: then throws the last error. */
-export async function persist<T>(
+export async function retryTransient<T>(
   { clock }: Pick<AppPorts, 'clock'>,
   isWanted: () => boolean,
-  attempt: (tries: number) => Promise<T>,
+  operation: (attempt: number) => Promise<T>,
 ): Promise<T> {
-  for (let tries = 0; ; tries++) {
+  for (let attempt = 0; ; attempt++) {
     try {
-      return await attempt(tries)
+      return await operation(attempt)
     } catch (error) {
       if (!isTransient(error) || !isWanted()) throw error
-      await new Promise<void>((resolve) => clock.setTimer(error.retryAfterMs ?? PAUSE_MS, resolve))
+      await new Promise<void>((resolve) => clock.setTimer(error.retryAfterMs ?? RETRY_DELAY_MS, resolve))
       if (!isWanted()) throw error
     }
   }
 }
 
 /** Each try gets longer: a fixed deadline below the latency of the store would never be met. */
-export function growingDeadline(tries: number): { timeout: number } {
-  return { timeout: Math.min(60_000, 3_000 * 2 ** tries) }
+export function growingTimeout(attempt: number): { timeout: number } {
+  return { timeout: Math.min(60_000, 3_000 * 2 ** attempt) }
 }
 
 /** Exponential backoff, of which the second half is random. */
-export function backoffMs(random: Random, tries: number, { firstMs, lastMs }: { firstMs: number; lastMs: number }) {
-  return (Math.min(lastMs, firstMs * 2 ** tries) * (1 + random.next())) / 2
+export function backoffMs(random: Random, attempt: number, { initialMs, maxMs }: { initialMs: number; maxMs: number }) {
+  return (Math.min(maxMs, initialMs * 2 ** attempt) * (1 + random.next())) / 2
 }
 
 function isTransient(error: unknown): error is HoldfastError {
@@ -52,11 +52,11 @@ export function coalesced(job: () => Promise<void>): () => Promise<void> {
 }
 
 /** Calls `action` again and again, with this pause before each call. Returns a function that ends that. */
-export function every(clock: Clock, pauseMs: number, action: () => void): () => void {
+export function every(clock: Clock, intervalMs: number, action: () => void): () => void {
   const tick = () => {
-    cancel = clock.setTimer(pauseMs, tick)
+    cancel = clock.setTimer(intervalMs, tick)
     action()
   }
-  let cancel = clock.setTimer(pauseMs, tick)
+  let cancel = clock.setTimer(intervalMs, tick)
   return () => cancel()
 }

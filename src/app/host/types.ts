@@ -1,20 +1,37 @@
+import type { Duration } from '../../common/base/duration.js'
 import type { Consumer, ConsumerHandle } from '../consumer/types.js'
 import type { Patch } from '../entity/patch.js'
 import type { Arguments, Entity, EventOf, Result } from '../entity/types.js'
 import type { WorkflowClient } from './run-types.js'
 
-export interface AppOptions {
+/** Lists the code of an app. Every list is empty by default. */
+export interface AppDefinitions {
+  /** Entity types, as returned by `entity()`. */
+  readonly entities?: readonly Entity[] | undefined
+  /** Workflows, as returned by `workflow()`. Their tasks are listed separately, because other hosts may run them. */
+  readonly workflows?: readonly object[] | undefined
+  /** Tasks, as returned by `task()`. */
+  readonly tasks?: readonly object[] | undefined
+  /** Consumers, as returned by `consumer()`. */
+  readonly consumers?: readonly Consumer[] | undefined
+  /**
+   * Imported modules, as in `import * as shop from './shop.js'`. Every entity type, workflow, task and consumer that
+   * they export is included. The list may also contain single definitions.
+   */
+  readonly modules?: readonly object[] | undefined
+}
+
+/** The options of an app. A process that lists any definitions becomes a host, and runs them. */
+export interface AppOptions extends AppDefinitions {
   /** Name of the app. Processes that open the same name in one cluster share its entities. */
-  readonly app: string
-  /** The entities, workflows, tasks and consumers that this process hosts, or modules that export them. Default: none. */
-  readonly runs?: readonly object[] | undefined
+  readonly name: string
   /** Default deadline of calls and queries, in milliseconds. Default 10,000; at most 600,000. */
-  readonly deadlineMs?: number | undefined
+  readonly timeout?: Duration | undefined
 }
 
 export interface HandleOptions {
   /** Milliseconds until a call or query fails at the latest. Default: that of the app. */
-  readonly deadlineMs?: number | undefined
+  readonly timeout?: Duration | undefined
   /** 'stale' lets `look` answer without asking the store whether the host still owns the entity. */
   readonly consistency?: 'linearizable' | 'stale' | undefined
   /**
@@ -40,30 +57,30 @@ export interface HandleMethods<S, E, C, V> {
   /** A handle whose commands see this name as `turn.caller`. It can't contain "/". */
   as(caller: string): Handle<S, E, C, V>
   /** A handle with other options. */
-  with(options: HandleOptions): Handle<S, E, C, V>
+  withOptions(options: HandleOptions): Handle<S, E, C, V>
   /** The value of a view. Linearizable: it reflects every call that was answered before. */
-  look<Name extends keyof V & string>(view: Name, ...args: Arguments<V[Name]>): Promise<Result<V[Name]>>
+  query<Name extends keyof V & string>(view: Name, ...args: Arguments<V[Name]>): Promise<Result<V[Name]>>
   /**
    * The state after commit `n` (default: the last), folded from the log.
    * @throws HoldfastError COMPACTED, if `history` no longer reaches back to it.
    */
-  at(n?: number): Promise<{ n: number; state: S }>
+  stateAt(revision?: number): Promise<{ revision: number; state: S }>
   /**
    * The value of a view, and again whenever it changes. Continues by itself when hosts fail. A watcher that lags, or
    * whose host changed, skips to the present value.
    */
   watch<Name extends keyof V & string>(
-    options: WatchOptions & { readonly view: ViewCall<V, Name>; readonly as?: 'absolutes' },
-  ): AsyncIterable<{ n: number; value: Result<V[Name]> }>
+    options: WatchOptions & { readonly view: ViewCall<V, Name>; readonly mode?: 'values' },
+  ): AsyncIterable<{ revision: number; value: Result<V[Name]> }>
   /** The same as patches (RFC 6902) for `applyPatch`. The first one, and one that skips, replaces the whole value. */
   watch<Name extends keyof V & string>(
-    options: WatchOptions & { readonly view: ViewCall<V, Name>; readonly as: 'deltas' },
-  ): AsyncIterable<{ n: number; patch: Patch }>
+    options: WatchOptions & { readonly view: ViewCall<V, Name>; readonly mode: 'patches' },
+  ): AsyncIterable<{ revision: number; patch: Patch }>
   /**
    * The events of every commit that has some, in order, none left out.
    * @throws HoldfastError COMPACTED, if `history` no longer has the next commit.
    */
-  watch(options: WatchOptions & { readonly as: 'events' }): AsyncIterable<{ n: number; events: EventOf<E>[] }>
+  watch(options: WatchOptions & { readonly mode: 'events' }): AsyncIterable<{ revision: number; events: EventOf<E>[] }>
 }
 
 /**
@@ -83,12 +100,12 @@ export interface App extends WorkflowClient {
   /** This process's name among the hosts; null if it runs nothing. */
   readonly host: string | null
   /** A handle; it costs nothing. An entity exists from its first call on. `id` has 1 to 256 characters. */
-  entity<S, E, C, V>(of: Entity<S, E, C, V>, id: string): Handle<S, E, C, V>
-  entity(kind: string, id: string): Handle<unknown, Untyped, Untyped, Untyped>
+  entity<S, E, C, V>(definition: Entity<S, E, C, V>, id: string): Handle<S, E, C, V>
+  entity(type: string, id: string): Handle<unknown, Untyped, Untyped, Untyped>
   /** A handle; it costs nothing. */
   consumer(of: Consumer | string): ConsumerHandle
   /** Lets a parked entity run again. Does nothing if it is not parked. */
-  unpark(of: Entity | string, id: string): Promise<void>
+  resumeEntity(definition: Entity | string, id: string): Promise<void>
   /** The cluster's time in milliseconds since the Unix epoch, as far as this process knows it. */
   nowMs(): number
   /** A new key for `with({ idempotencyKey })`. */
@@ -98,4 +115,6 @@ export interface App extends WorkflowClient {
    * close `db`.
    */
   close(): Promise<void>
+  /** Calls {@link App.close}, so that `await using app = await createApp(…)` works. */
+  [Symbol.asyncDispose](): Promise<void>
 }

@@ -8,18 +8,18 @@ import type { Problem } from './problems.js'
 const RETRY_MS = 500
 
 export interface Stream {
-  readonly updates: AsyncIterable<{ n: number; value: unknown }>
-  readonly as: 'absolutes' | 'deltas'
+  readonly updates: AsyncIterable<{ revision: number; value: unknown }>
+  readonly as: 'values' | 'patches'
 }
 
 /** Takes an update only once the last one is out, so a slow reader skips values instead of piling them up. */
 export async function sendStream({ clock, limits }: Shared, exchange: Exchange, stream: Stream): Promise<void> {
   const { response } = exchange
-  const dataOf = stream.as === 'deltas' ? patches(exchange) : (json: unknown) => json
+  const dataOf = stream.as === 'patches' ? patches(exchange) : (json: unknown) => json
   await begin(exchange)
   const stop = every(clock, limits.keepAliveMs, () => response.writableLength === 0 && response.write(':\n\n'))
   try {
-    for await (const { n, value } of stream.updates) {
+    for await (const { revision: n, value } of stream.updates) {
       exchange.admit()
       await exchange.send('write', `id: ${n}\ndata: ${JSON.stringify(dataOf(valueToJson(value)))}\n\n`)
     }

@@ -8,7 +8,7 @@ import { HoldfastError } from '../../common/base/errors.js'
 import type { Clock, Logger } from '../../common/base/ports.js'
 import { valueToJson } from '../../client/data/value-json.js'
 import { expectCaller, RESERVED_NAMES } from '../entity/definition.js'
-import { messageOf, Refused } from '../entity/outcome.js'
+import { messageOf, RejectedError } from '../entity/outcome.js'
 import type { App } from '../host/types.js'
 import type { TlsAcceptor } from '../../common/security/acceptor.js'
 import { CHALLENGE, withTls } from '../../common/security/http.js'
@@ -148,7 +148,7 @@ export class Front {
     const principal = await guard?.admit(exchange.request, kind)
     const caller = await this.#callerOf(exchange, principal)
     const idempotencyKey = exchange.request.headers['idempotency-key'] as string | undefined
-    const handle = this.#ports.app.entity(kind, id).with({ idempotencyKey })
+    const handle = this.#ports.app.entity(kind, id).withOptions({ idempotencyKey })
     const call = () => (caller === null ? handle : handle.as(caller))[name]!(...args)
     const reply = await (guard?.audited(principal!, route, call) ?? call())
     await exchange.answer(200, valueToJson(reply ?? null))
@@ -158,8 +158,8 @@ export class Front {
     const { request, signal } = exchange
     const { guard } = this.#ports
     const principal = await guard?.admit(request, kind)
-    const as = query.get('as') ?? 'absolutes'
-    if (as !== 'absolutes' && as !== 'deltas') throw invalidArgument('as', as, 'absolutes or deltas')
+    const as = query.get('mode') ?? 'values'
+    if (as !== 'values' && as !== 'patches') throw invalidArgument('mode', as, 'values or patches')
     const view = [
       name,
       await this.#callerOf(exchange, principal),
@@ -167,12 +167,12 @@ export class Front {
     ] as const
     const handle = this.#ports.app.entity(kind, id)
     if (!wantsStream(request)) {
-      const value = await handle.look(...view)
+      const value = await handle.query(...view)
       exchange.admit()
       return exchange.answer(200, valueToJson(value))
     }
     // For the status: a watcher that resumes hears nothing until the view changes.
-    await handle.look(...view)
+    await handle.query(...view)
     const updates = handle.watch({ view, from: lastEventId(request), signal })
     await sendStream(this.#shared, exchange, { updates: guard?.watch(principal!, kind, updates) ?? updates, as })
   }
@@ -183,7 +183,7 @@ export class Front {
     try {
       caller = (await this.#options.authenticate(request)) ?? null
     } catch (error) {
-      if (error instanceof Refused) throw new HoldfastError('PERMISSION_DENIED', error.code)
+      if (error instanceof RejectedError) throw new HoldfastError('PERMISSION_DENIED', error.code)
       this.#log(error)
       throw new HoldfastError('UNAVAILABLE', "the caller could not be identified; see the server's log")
     }
@@ -192,7 +192,7 @@ export class Front {
   }
 
   #fail(exchange: Exchange, error: unknown): Promise<void> {
-    const isKnown = error instanceof Refused || error instanceof HoldfastError
+    const isKnown = error instanceof RejectedError || error instanceof HoldfastError
     // Why an entity was parked is logged once, by its host.
     if (!isKnown || (isPrivate(error) && error.code !== 'SUSPENDED')) this.#log(error)
     const problem = problemOf(isKnown ? error : new HoldfastError('INTERNAL', messageOf(error)))

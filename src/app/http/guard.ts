@@ -2,7 +2,7 @@ import type { IncomingMessage } from 'node:http'
 import { ANONYMOUS } from '../../common/access/policy.js'
 import type { Principal } from '../../common/access/principal.js'
 import type { HoldfastError } from '../../common/base/errors.js'
-import { Refused } from '../entity/outcome.js'
+import { RejectedError } from '../entity/outcome.js'
 import { hash } from '../entity/rows.js'
 import type { ListenerTls } from '../../common/security/acceptor.js'
 import { type Authenticate, NO_CREDENTIALS, unauthenticated } from '../../common/security/credentials.js'
@@ -24,14 +24,14 @@ export class FrontGuard {
 
   constructor(
     security: { tls: ListenerTls; admit: Authenticate },
-    options: { app: string; authenticate?: unknown },
+    options: { name: string; authenticate?: unknown },
     { host }: HostPort,
   ) {
     // For a proxy on the same machine, whose certificate browsers trust.
     this.tls = { ...security.tls, takesPlain: isLoopback(host) }
     this.#admit = security.admit
     this.#isInsecure = security.tls.takesPlain
-    this.#app = options.app
+    this.#app = options.name
     this.#hasOwnLogins = options.authenticate !== undefined
   }
 
@@ -46,9 +46,9 @@ export class FrontGuard {
   async audited<Reply>(principal: Principal, { kind, id, name }: Route, call: () => Promise<Reply>): Promise<Reply> {
     if (!principal.isWatched) return call()
     const tell = (outcome: string) =>
-      principal.changed('call', outcome, { app: this.#app, kind, idHash: hash(id), command: name })
+      principal.changed('call', outcome, { app: this.#app, type: kind, idHash: hash(id), command: name })
     const reply = await call().catch((error: unknown) => {
-      tell(error instanceof Refused ? 'REFUSED' : (error as HoldfastError).code)
+      tell(error instanceof RejectedError ? 'REFUSED' : (error as HoldfastError).code)
       throw error
     })
     tell('OK')

@@ -1,6 +1,6 @@
 import { type ErrorCode, errorCatalogue, HoldfastError } from '../../common/base/errors.js'
 import { valueToJson } from '../../client/data/value-json.js'
-import { Refused } from '../entity/outcome.js'
+import { RejectedError } from '../entity/outcome.js'
 
 /** An error whose code alone does not tell the status. */
 export class HttpError extends HoldfastError {
@@ -26,14 +26,14 @@ const statuses: Partial<Record<ErrorCode, number>> = {
 }
 
 /** Whether its message may quote an exception, and so hidden state, or the arguments of another caller. */
-export function isPrivate(error: Refused | HoldfastError): boolean {
+export function isPrivate(error: RejectedError | HoldfastError): boolean {
   return error instanceof HoldfastError && ['COMMAND_FAILED', 'SUSPENDED', 'INTERNAL'].includes(error.code)
 }
 
-export function problemOf(error: Refused | HoldfastError): Problem {
+export function problemOf(error: RejectedError | HoldfastError): Problem {
   const { code } = error
   const message = isPrivate(error) ? "see the server's log" : error.message
-  if (error instanceof Refused) {
+  if (error instanceof RejectedError) {
     const details = error.details === undefined ? undefined : valueToJson(error.details)
     return { status: 409, body: { code, message, mayHaveBeenApplied: false, details } }
   }

@@ -6,9 +6,9 @@ import { expectArgument, formatArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { expectId } from '../entity/definition.js'
 import { appLimits } from '../entity/limits.js'
-import { Refused } from '../entity/outcome.js'
+import { RejectedError } from '../entity/outcome.js'
 import { diff } from '../entity/patch.js'
-import type { Turn } from '../entity/types.js'
+import type { Context } from '../entity/types.js'
 import { encode, encodeChecked } from '../entity/values.js'
 import { checkGraph, type Graph } from './graph.js'
 import {
@@ -23,7 +23,7 @@ import {
   type Valued,
 } from './run.js'
 
-export type RunTurn = Turn<State, typeof reducers>
+export type RunTurn = Context<State, typeof reducers>
 
 const REPLAYS_MAX = 5
 const NAMES_SHOWN = 20
@@ -125,7 +125,9 @@ export function onDue(t: RunTurn): void {
 export function timed<T>(t: RunTurn, step: () => T, beforeMs = nextDueMs(t.state as State)): T {
   const result = step()
   const dueMs = nextDueMs(t.state as State)
-  if (dueMs !== beforeMs) t.timer('due', dueMs === null ? null : dueMs - t.nowMs)
+  if (dueMs === beforeMs) return result
+  if (dueMs === null) t.cancelTimer('due')
+  else t.setTimer('due', dueMs - t.nowMs)
   return result
 }
 
@@ -173,11 +175,11 @@ function fitted(run: Run, node: Node, value: unknown): Valued {
   return { value, bytes }
 }
 
-export function refusal(code: string, sentence: string): Refused {
-  return new Refused(code, sentence.toWellFormed())
+export function refusal(code: string, sentence: string): RejectedError {
+  return new RejectedError(code, sentence.toWellFormed())
 }
 
-export function notFound(id: string): Refused {
+export function notFound(id: string): RejectedError {
   return refusal('NOT_FOUND', `the run ${id} was never started, or is no longer kept`)
 }
 

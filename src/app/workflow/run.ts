@@ -234,9 +234,9 @@ export function inputValue({ nodes }: Run, input: Input): unknown {
 export const ABSENT = 'absent'
 
 export function listingOf({ run }: State, createdMs: number): Listing {
-  if (run === undefined) return { is: ABSENT, atMs: createdMs, busy: null, tags: () => [] }
+  if (run === undefined) return { status: ABSENT, updatedAt: createdMs, busyKey: null, tags: () => [] }
   const { status, updatedAt, fairnessKey, nodes } = run
   const needs = () => new Set(nodes.filter(({ spec }) => spec.type === 'task').map(({ spec }) => spec.of))
-  const busy = nodes.some((node) => node.status === 'running') ? fairnessKey : null
-  return { is: status, atMs: updatedAt, busy, tags: isFinished(status) ? () => [] : needs }
+  const busyKey = nodes.some((node) => node.status === 'running') ? fairnessKey : null
+  return { status, updatedAt, busyKey, tags: isFinished(status) ? () => [] : needs }
 }

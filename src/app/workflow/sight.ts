@@ -1,6 +1,6 @@
 /** What a run shows of itself. */
 import type { Handler } from '../entity/definition.js'
-import { type Outcome, refusalOf } from '../entity/outcome.js'
+import { type Outcome, rejectionOutcome } from '../entity/outcome.js'
 import type { Commit } from '../entity/rows.js'
 import { notFound, refusal } from './commands.js'
 import { isEdge } from './graph.js'
@@ -10,8 +10,8 @@ import type { HistoryEvent, GraphNode, RunGraph } from './types.js'
 
 /** What `result` answers; null: it has to wait. */
 export function outcomeOf(id: string, { run }: State): Outcome | null {
-  const no = (code: string, sentence: string) => refusalOf(refusal(code, sentence))
-  if (run === undefined) return refusalOf(notFound(id))
+  const no = (code: string, sentence: string) => rejectionOutcome(refusal(code, sentence))
+  if (run === undefined) return rejectionOutcome(notFound(id))
   if (run.status === 'running') return null
   if (run.status === 'terminated') return no('TERMINATED', `${id} was cancelled`)
   if (run.status === 'stuck') {
@@ -50,8 +50,8 @@ function nodeOf({ nodes }: Run, node: Node): GraphNode {
 
 /** The entries of commit `n`, which is folded into the state on the way. */
 export function* auditOf(state: State, revision: number, commit: Commit): Generator<HistoryEvent> {
-  const { at: timestamp, events = [], call, outcome = {} } = commit
-  if ('refused' in outcome || 'failed' in outcome) {
+  const { timeMs: timestamp, events = [], call, outcome = {} } = commit
+  if ('rejected' in outcome || 'failed' in outcome) {
     yield { revision, timestamp, type: 'rejected', error: [call?.name, ...Object.values(outcome)].join(': '), changes: {} }
   }
   for (const [name, data] of events) {

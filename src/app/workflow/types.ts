@@ -71,7 +71,7 @@ export interface WorkflowOptions {
   /** How long a run is kept once it is completed or cancelled. Applies to all stored runs. Default '30d'. */
   readonly retention?: Duration | 'forever'
   /** As for entities: 1 to 65,536, fixed when first run. Bounds the hosts that own runs, not the workers. Default 16. */
-  readonly groups?: number
+  readonly shards?: number
 }
 
 /** What entities and consumers can `send` to a run. */

@@ -1,5 +1,5 @@
 import { expectArgument, expectOptions, invalidArgument } from '../../common/base/arguments.js'
-import { builtIn, type Definition, definitionOf, retentionMs } from '../entity/definition.js'
+import { builtInEntity, type EntityDefinition, definitionOf, retentionMs } from '../entity/definition.js'
 import { appLimits } from '../entity/limits.js'
 import { decode, encodeChecked } from '../entity/values.js'
 import { commands, onDue, type RunTurn, start, timed } from './commands.js'
@@ -8,10 +8,10 @@ import { listingOf, reducers, type State } from './run.js'
 import { optionsAndFunction } from './task.js'
 import type { WorkflowBuilder, Ref, Workflow, WorkflowOptions } from './types.js'
 
-const GROUPS_DEFAULT = 16
+const SHARDS_DEFAULT = 16
 
 /** A `Workflow` as hosts see it: a kind of entity whose commands and reducers are built in. */
-export interface WorkflowDefinition extends Definition {
+export interface WorkflowDefinition extends EntityDefinition {
   readonly keepMs: number
   /** Calls the user's function. The graph is not checked yet. */
   graphOf(input: unknown): Graph
@@ -38,10 +38,10 @@ export function workflow(name: string, ...rest: unknown[]): Workflow {
   expectOptions(options, {
     version: 'a whole number from 1 or nothing',
     retention: 'a string or a number or nothing',
-    groups: 'a whole number from 1 or nothing',
+    shards: 'a whole number from 1 or nothing',
   })
   expectArgument('the function of the workflow', build, 'a function')
-  const { version = 1, retention = '30d', groups = GROUPS_DEFAULT } = options
+  const { version = 1, retention = '30d', shards = SHARDS_DEFAULT } = options
   const graphOf = (input: unknown) => buildGraph(build, version, copyOf('the input', input))
   const all: Record<string, (t: RunTurn, ...args: never[]) => unknown> = {
     ...commands,
@@ -52,13 +52,13 @@ export function workflow(name: string, ...rest: unknown[]): Workflow {
     return [command, (t: RunTurn, ...args: never[]) => timed(t, () => handler(t, ...args))] as const
   })
   const definition: WorkflowDefinition = {
-    ...builtIn(
+    ...builtInEntity(
       'workflow',
       name,
-      { groups, history: 'forever', initial: (): State => ({}), events: reducers },
+      { shards, retention: 'forever', initialState: (): State => ({}), events: reducers },
       { commands: Object.fromEntries(timedCommands), timers: { due: (t) => timed(t, () => onDue(t), null) } },
     ),
-    listing: listingOf as NonNullable<Definition['listing']>,
+    listing: listingOf as NonNullable<EntityDefinition['listing']>,
     keepMs: retentionMs('retention', typeof retention === 'number' ? `${retention}ms` : retention),
     graphOf,
   }
@@ -71,11 +71,11 @@ function copyOf<T>(what: string, value: T): T {
 }
 
 /** Enough to fold the rows of any workflow. */
-export function anyWorkflow(name: string): Definition {
+export function anyWorkflow(name: string): EntityDefinition {
   return definitionOf(workflow(name, () => {}))
 }
 
 export function workflowOf(value: unknown): WorkflowDefinition {
-  if ((value as Definition | null)?.type === 'workflow') return value as WorkflowDefinition
+  if ((value as EntityDefinition | null)?.category === 'workflow') return value as WorkflowDefinition
   throw invalidArgument('the workflow', value, 'what workflow() returns, or its name')
 }

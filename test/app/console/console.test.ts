@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { Counter } from '../../../examples/entities/counter.js'
 import * as sellers from '../../../examples/workflows/sellers.js'
 import { totals } from '../../../examples/workflows/totals.js'
-import { type App, consumer, open } from '../../../src/app/index.js'
+import { type App, consumer, createApp } from '../../../src/app/index.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
 import { connect } from '../../../src/client/index.js'
 import { type RunningConsole, startConsole } from '../../../src/app/console/console.js'
@@ -24,11 +24,11 @@ const picky = consumer('picky', { source: Counter, partitions: 1, maxAttempts: 1
 let cluster: LocalCluster
 let shop: App
 let running: RunningConsole
-const ports = () => ({ db: cluster.db, open: (app: string) => open(cluster.db, { app, deadlineMs: PATIENT.timeout }) })
+const ports = () => ({ db: cluster.db, open: (name: string) => createApp(cluster.db, { name, timeout: PATIENT.timeout }) })
 beforeAll(async () => {
   cluster = await startLocalCluster()
-  const settings = { deadlineMs: PATIENT.timeout, watchdogMs: 0, logger: silentLogger }
-  shop = await open(cluster.db, { app: 'shop', runs: [sellers, Counter, totals, picky], ...settings })
+  const settings = { deadlineMs: PATIENT.timeout, watchdogTimeout: 0, logger: silentLogger }
+  shop = await createApp(cluster.db, { name: 'shop', modules: [sellers, Counter, totals, picky], ...settings })
   running = await startConsole(ports(), '127.0.0.1:0')
 })
 afterAll(async () => {
@@ -139,7 +139,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     await follow('Before')
     expect(await text('#state')).toBe('{"count":15}')
     await picture('entity')
-    await expect.poll(() => shop.entity(Counter, 'all').look('count'), PATIENT).toBe(35)
+    await expect.poll(() => shop.entity(Counter, 'all').query('count'), PATIENT).toBe(35)
   })
 
   it('lets a consumer go on without a commit', async () => {

@@ -2,36 +2,36 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { applyPatch, entity } from '../../../src/app/index.js'
 import { boundedDiff, diff } from '../../../src/app/entity/patch.js'
-import { groupNumber } from '../../../src/app/entity/rows.js'
+import { shardNumber } from '../../../src/app/entity/rows.js'
 import { testEntity } from '../../../src/testing/index.js'
 import { List } from '../host/fixtures.js'
 
-const model = { initial: () => ({ value: null as unknown }), events: {} }
+const model = { initialState: () => ({ value: null as unknown }), events: {} }
 
 describe('a definition', () => {
   it.each([
     [() => entity('a/b', model, { commands: {} }), /the kind is "a\/b"; expected 1 to 64 letters/],
     [() => entity('a', model, { commands: { watch() {} } }), /a command of a is "watch"; expected a name other/],
-    [() => entity('a', { ...model, groups: 70_000 }, { commands: {} }), /groups is 70000; expected at most 65536/],
-    [() => entity('a', { ...model, history: '1w' as '1h' }, { commands: {} }), /history is "1w"; expected 'forever'/],
-    [() => entity('a', { ...model, from: { 1: () => ({}) } }, { commands: {} }), /expected a shape below 1/],
-    [() => testEntity(entity('a', { initial: () => 0, events: {} }, { commands: {} })), /expected an object/],
+    [() => entity('a', { ...model, shards: 70_000 }, { commands: {} }), /shards is 70000; expected at most 65536/],
+    [() => entity('a', { ...model, retention: '1w' as '1h' }, { commands: {} }), /retention is "1w"; expected 'forever'/],
+    [() => entity('a', { ...model, migrations: { 1: () => ({}) } }, { commands: {} }), /expected a shape below 1/],
+    [() => testEntity(entity('a', { initialState: () => 0, events: {} }, { commands: {} })), /expected an object/],
   ])('is refused with the reason (%#)', (define, expected) => expect(define).toThrow(expected))
 
   it('types commands, events and views', () => {
     const list = testEntity(List)
     expect(list.call.add('x') satisfies number).toBe(1)
     // @ts-expect-error: no such view
-    expect(() => list.look('all')).toThrow(/no view "all"/)
+    expect(() => list.query('all')).toThrow(/no view "all"/)
     // @ts-expect-error: a delay is a number
-    expect(() => list.call.ring('bell', '1s')).toThrow(/the delay of the timer bell is "1s"/)
+    expect(() => list.call.ring('bell', 'soon')).toThrow(/the delay of the timer bell is "soon"/)
     // @ts-expect-error: no such event
-    const Odd = entity('odd', model, { commands: { go: (t) => t.emit('went') } })
+    const Odd = entity('odd', model, { commands: { go: (ctx) => ctx.emit('went') } })
     expect(() => testEntity(Odd).call.go()).toThrow(/no event "went"/)
   })
 
   it('keeps its entities in the groups in which they are stored', () => {
-    expect(['a', 't-17', 'änn'].map((id) => groupNumber(id, 65_536))).toEqual([45491, 18352, 39151])
+    expect(['a', 't-17', 'änn'].map((id) => shardNumber(id, 65_536))).toEqual([45491, 18352, 39151])
   })
 })
 
@@ -44,7 +44,7 @@ describe('an entity alone', () => {
     expect(list.events).toEqual([])
     list.advance(10_000)
     expect(list.events).toEqual([['added', expect.any(Number)]])
-    expect(list.messages).toEqual([{ kind: 'list', to: 'b', name: 'add', args: [1] }])
+    expect(list.messages).toEqual([{ type: 'list', to: 'b', name: 'add', args: [1] }])
     list.refuseLast('NO')
     expect(list.messages).toEqual([])
   })
@@ -67,12 +67,12 @@ describe('an entity alone', () => {
     },
     {
       commands: {
-        assign: (t) => void Object.assign(t.state, { value: 1 }),
-        count: (t) => t.emit('counted'),
-        map: (t) => t.emit('mapped'),
-        share: (t) => t.emit('shared'),
-        copy: (t) => t.emit('copied'),
-        hide: (t) => void expect(() => t.emit('broke')).toThrow(),
+        assign: (ctx) => void Object.assign(ctx.state, { value: 1 }),
+        count: (ctx) => ctx.emit('counted'),
+        map: (ctx) => ctx.emit('mapped'),
+        share: (ctx) => ctx.emit('shared'),
+        copy: (ctx) => ctx.emit('copied'),
+        hide: (ctx) => void expect(() => ctx.emit('broke')).toThrow(),
       },
     },
   )

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { check, entity } from '../../../src/app/index.js'
-import { groupNumber, keys } from '../../../src/app/entity/rows.js'
-import { errorOf, List, listKind, scenario, upTo } from './fixtures.js'
+import { shardNumber, keys } from '../../../src/app/entity/rows.js'
+import { errorOf, List, listEntity, scenario, upTo } from './fixtures.js'
 
 describe('a command that has emitted an event', () => {
   it.each([
@@ -16,21 +16,21 @@ describe('a command that has emitted an event', () => {
       expect(await errorOf(list.misbehave(how))).toMatch(expected)
       const results = await Promise.all([list.add(1), errorOf(list.misbehave(how)), list.add(2)])
       expect(results).toEqual([1, expect.stringMatching(expected), 2])
-      expect(await list.look('items')).toEqual([1, 2])
+      expect(await list.query('items')).toEqual([1, 2])
     }),
   )
 })
 
 describe('an entity is parked', () => {
   it('after five failures in a row, on every host, until it is unparked; its neighbours go on', () =>
-    scenario({ runs: [listKind({ groups: 1 })] }, async ({ app, hosts }) => {
+    scenario({ modules: [listEntity({ shards: 1 })] }, async ({ app, hosts }) => {
       const list = app.entity(List, 'a')
       await list.add(1)
       for (const _ of upTo(5)) expect(await errorOf(list.misbehave('throws'))).toMatch(/^COMMAND_FAILED/)
       await hosts[0]!.restart()
       expect(await app.entity(List, 'b').add(1)).toBe(1)
       expect(await errorOf(list.add(2))).toMatch(/^SUSPENDED: .*a bug.*holdfast entity list\/a --app test --unpark/)
-      await app.unpark(List, 'a')
+      await app.resumeEntity(List, 'a')
       expect(await list.add(2)).toBe(2)
     }))
 
@@ -38,9 +38,9 @@ describe('an entity is parked', () => {
     scenario({}, async ({ app, cluster }) => {
       const list = app.entity(List, 'a')
       await list.add(1)
-      await cluster.db.put(keys.entity({ group: ['test', 'list', groupNumber('a', 4)], id: 'a' }), {
+      await cluster.db.put(keys.entity({ shard: ['test', 'list', shardNumber('a', 4)], id: 'a' }), {
         reason: 'slow',
-        forMs: 5_000,
+        ttlMs: 5_000,
       })
       await errorOf(list.misbehave('throws'))
       expect(await errorOf(list.add(2))).toMatch(/^SUSPENDED/)
@@ -63,10 +63,10 @@ describe('an entity is parked', () => {
       const list = app.entity(List, 'a')
       await Promise.all([list.add(1), list.add(2)])
       await hosts[0]!.restart({
-        runs: [entity('list', { groups: 4, initial: () => ({}), events: {} }, { commands: {} })],
+        modules: [entity('list', { shards: 4, initialState: () => ({}), events: {} }, { commands: {} })],
       })
-      expect(await errorOf(list.look('items'))).toMatch(/^SUSPENDED: .*has no event "added".*run a version that can/)
-      await hosts[0]!.restart({ runs: [List] })
+      expect(await errorOf(list.query('items'))).toMatch(/^SUSPENDED: .*has no event "added".*run a version that can/)
+      await hosts[0]!.restart({ modules: [List] })
       expect(await list.add(3)).toBe(3)
     }))
 })
@@ -77,7 +77,7 @@ describe('an error says what to do', () => {
       const list = app.entity(List, 'a')
       for (const _ of upTo(3)) await list.add('x'.repeat(3_000))
       expect(await errorOf(list.add('x'.repeat(3_000)))).toMatch(/^TOO_LARGE: .*the state.*several entities/)
-      expect(await list.look('items')).toHaveLength(3)
+      expect(await list.query('items')).toHaveLength(3)
       await list.clear()
     }))
 
@@ -87,14 +87,14 @@ describe('an error says what to do', () => {
       expect(await errorOf(app.entity('list', 'a').sub!())).toMatch(
         /^INVALID_ARGUMENT: .*no command "sub"; expected add/,
       )
-      expect(await errorOf(app.entity('list', 'a').look('all'))).toMatch(/^INVALID_ARGUMENT: .*; expected items/)
+      expect(await errorOf(app.entity('list', 'a').query('all'))).toMatch(/^INVALID_ARGUMENT: .*; expected items/)
       await hosts[0]!.close()
       expect(await errorOf(app.entity(List, 'a').add(1))).toMatch(/^UNAVAILABLE: no host .* runs list.*; start a/)
     }))
 
   it('if a kind is stored with another number of groups', () =>
     scenario({}, async ({ cluster }) => {
-      const opened = cluster.host({ app: 'test', runs: [listKind({ groups: 8 })] })
+      const opened = cluster.host({ name: 'test', modules: [listEntity({ shards: 8 })] })
       expect(await errorOf(opened)).toMatch(/^INVALID_ARGUMENT: .*in 4 groups, not 8; say groups: 4/)
     }))
 })
@@ -102,8 +102,8 @@ describe('an error says what to do', () => {
 describe('a host', () => {
   it('warns of a new field under the old shape', () =>
     scenario({}, async ({ cluster }) => {
-      const model = { groups: 4, initial: () => ({ items: [], size: 0 }), events: {} }
-      const { logs } = await cluster.host({ app: 'test', runs: [entity('list', model, { commands: {} })] })
+      const model = { shards: 4, initialState: () => ({ items: [], size: 0 }), events: {} }
+      const { logs } = await cluster.host({ name: 'test', modules: [entity('list', model, { commands: {} })] })
       expect(logs).toEqual([expect.stringMatching(/^warn: list has a new field size, but still shape 1; say shape: 2/)])
     }))
 
@@ -113,9 +113,9 @@ describe('a host', () => {
       await list.ring('bell', 5_000)
       hosts[0]!.skewClock(skewMs)
       await cluster.clock.sleep(4_900)
-      expect(await list.look('items')).toEqual([])
+      expect(await list.query('items')).toEqual([])
       await cluster.clock.sleep(200)
-      expect(await list.look('items')).toEqual([expect.closeTo(cluster.clock.now(), -3)])
+      expect(await list.query('items')).toEqual([expect.closeTo(cluster.clock.now(), -3)])
       expect(hosts[0]!.logs).toEqual([expect.stringMatching(/clock of this machine is 3600 s (ahead of|behind)/)])
     }),
   )
@@ -123,7 +123,7 @@ describe('a host', () => {
   it('that comes back from a pause of a minute shows nothing old, and does nothing twice', () =>
     scenario({ hosts: 2 }, async ({ app, cluster, hosts }) => {
       const ids = upTo(12).map(String)
-      const lookAt = (id: string) => hosts[0]!.entity(List, id).look('items')
+      const lookAt = (id: string) => hosts[0]!.entity(List, id).query('items')
       await Promise.all(ids.map((id) => app.entity(List, id).ring('bell', 20_000)))
       await Promise.all(ids.map(lookAt))
       hosts[0]!.pause()

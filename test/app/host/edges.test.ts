@@ -1,39 +1,39 @@
 import { describe, expect, it, vi } from 'vitest'
-import { entity, Refused } from '../../../src/app/index.js'
+import { entity, RejectedError } from '../../../src/app/index.js'
 import { appLimits } from '../../../src/app/entity/limits.js'
 import { encode } from '../../../src/app/entity/values.js'
 import { readTail } from '../../../src/app/host/log.js'
 import type { PollRequest } from '../../../src/app/host/messages.js'
-import { Feed } from '../../../src/app/host/owner/feed.js'
+import { WatchFeed } from '../../../src/app/host/owner/feed.js'
 import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'
-import { errorOf, List, listKind, scenario, take, upTo } from './fixtures.js'
+import { errorOf, List, listEntity, scenario, take, upTo } from './fixtures.js'
 
 /** One value; `onRun` is called by its command `set`, its timer and its view. */
 function cellKind(onRun = () => {}) {
   const Cell = entity(
     'cell',
     {
-      groups: 1,
-      initial: () => ({ value: null as unknown }),
+      shards: 1,
+      initialState: () => ({ value: null as unknown }),
       events: { set: (s, value: unknown) => void Object.assign(s, { value }) },
     },
     {
       commands: {
-        set(t, value: unknown) {
+        set(ctx, value: unknown) {
           onRun()
-          t.emit('set', value)
+          ctx.emit('set', value)
         },
-        tick: (t, inMs: number | null) => t.timer('tick', inMs),
+        tick: (ctx, inMs: number | null) => (inMs === null ? ctx.cancelTimer('tick') : ctx.setTimer('tick', inMs)),
         refuse(_, code: string): void {
-          throw new Refused(code)
+          throw new RejectedError(code)
         },
-        provoke: (t, code: string): void => t.send(Cell, 'other').refuse(code),
-        tellList: (t) => t.send(List, 'a').add(1),
+        provoke: (ctx, code: string): void => ctx.send(Cell, 'other').refuse(code),
+        tellList: (ctx) => ctx.send(List, 'a').add(1),
       },
       timers: {
-        tick(t) {
+        tick(ctx) {
           onRun()
-          t.timer('tick', 10)
+          ctx.setTimer('tick', 10)
         },
       },
       views: {
@@ -57,7 +57,7 @@ describe('a refusal does not stop its group', () => {
     }))
 
   it('if its code and the refused message do not fit into one row', () =>
-    scenario({ runs: [Cell] }, async ({ app, cluster, hosts }) => {
+    scenario({ modules: [Cell] }, async ({ app, cluster, hosts }) => {
       await app.entity(Cell, 'a').provoke('x'.repeat(600_000))
       await cluster.clock.sleep(500)
       expect(hosts[0]!.logs).toEqual([])
@@ -67,7 +67,7 @@ describe('a refusal does not stop its group', () => {
 describe('while the store is away', () => {
   it('a timer that sets itself again does not pile up steps', () => {
     const onRun = vi.fn()
-    return scenario({ runs: [cellKind(onRun)] }, async ({ app, cluster, hosts }) => {
+    return scenario({ modules: [cellKind(onRun)] }, async ({ app, cluster, hosts }) => {
       await app.entity(Cell, 'a').tick(10)
       const heal = hosts[0]!.partition('nodes')
       await cluster.clock.sleep(1_000)
@@ -82,10 +82,10 @@ describe('while the store is away', () => {
 
   it('the answers to queries do not pile up', () => {
     const onRun = vi.fn()
-    return scenario({ runs: [cellKind(onRun)], limits: { hostBytesMax: 50_000 } }, async ({ app, cluster, hosts }) => {
+    return scenario({ modules: [cellKind(onRun)], limits: { hostBytesMax: 50_000 } }, async ({ app, cluster, hosts }) => {
       await app.entity(Cell, 'a').set('x'.repeat(10_000))
       const heal = hosts[0]!.partition('nodes')
-      const looks = Promise.all(upTo(20).map(() => app.entity(Cell, 'a').look('value')))
+      const looks = Promise.all(upTo(20).map(() => app.entity(Cell, 'a').query('value')))
       await cluster.clock.sleep(300)
       expect(onRun).toHaveBeenCalledTimes(1 + 5)
       heal()
@@ -97,7 +97,7 @@ describe('while the store is away', () => {
 describe('slow commands leave their host time for pings', () => {
   it.each([1, 30])('in calls to %i entities', (count) => {
     const onRun = vi.fn()
-    return scenario({ runs: [cellKind(onRun)] }, async ({ app, hosts }) => {
+    return scenario({ modules: [cellKind(onRun)] }, async ({ app, hosts }) => {
       const setAll = () => Promise.all(upTo(30).map((n) => app.entity(Cell, `${n % count}`).set(n)))
       await setAll()
       const { clock } = (hosts[0] as SimHost).process
@@ -113,14 +113,14 @@ describe('slow commands leave their host time for pings', () => {
 
 describe('a log', () => {
   it('gets snapshots even if every step is undone', () =>
-    scenario({ runs: [listKind({ groups: 1 })], limits: { snapshotAfterBytes: 500 } }, async ({ app, cluster }) => {
+    scenario({ modules: [listEntity({ shards: 1 })], limits: { snapshotAfterBytes: 500 } }, async ({ app, cluster }) => {
       for (const _ of upTo(30)) await errorOf(app.entity(List, 'a').misbehave('refuses'))
-      const { tail } = await readTail(cluster.db, { group: ['test', 'list', 0], id: 'a' })
+      const { tail } = await readTail(cluster.db, { shard: ['test', 'list', 0], id: 'a' })
       expect(tail!.commits.length).toBeLessThan(10)
     }))
 
   it('is read anew if it is trimmed between two pages', () =>
-    scenario({ runs: [listKind({ groups: 1, history: '1s' })] }, async ({ app, cluster }) => {
+    scenario({ modules: [listEntity({ shards: 1, retention: '1s' })] }, async ({ app, cluster }) => {
       const list = app.entity(List, 'a')
       for (const _ of upTo(40)) await list.add('x')
       const scan = cluster.db.scan.bind(cluster.db)
@@ -132,12 +132,12 @@ describe('a log', () => {
         }
         yield* scan(options)
       }
-      const { tail } = await readTail({ scan: slowScan } as never, { group: ['test', 'list', 0], id: 'a' })
-      expect(tail!.n).toBeGreaterThan(40)
+      const { tail } = await readTail({ scan: slowScan } as never, { shard: ['test', 'list', 0], id: 'a' })
+      expect(tail!.revision).toBeGreaterThan(40)
     }))
 
   it('is trimmed in batches as large as those that wrote it', () =>
-    scenario({ runs: [listKind({ history: '1s' })] }, async ({ app, cluster, hosts }) => {
+    scenario({ modules: [listEntity({ retention: '1s' })] }, async ({ app, cluster, hosts }) => {
       await Promise.all(upTo(400).map(() => app.entity(List, 'a').clear()))
       await cluster.clock.sleep(2_000)
       const batch = vi.spyOn((hosts[0] as SimHost).db, 'batch')
@@ -149,11 +149,11 @@ describe('a log', () => {
 
 describe("a caller keeps the cluster's time", () => {
   it('if it starts before the hosts', () =>
-    scenario({ runs: [listKind({ history: '1s' })], limits: { snapshotAfterBytes: 1 } }, async (scene) => {
+    scenario({ modules: [listEntity({ retention: '1s' })], limits: { snapshotAfterBytes: 1 } }, async (scene) => {
       const { app, cluster, hosts } = scene
       for (const n of upTo(6)) await Promise.all([app.entity(List, 'a').add(n), cluster.clock.sleep(1_000)])
       await hosts[0]!.close()
-      const early = await cluster.app({ app: 'test' })
+      const early = await cluster.app({ name: 'test' })
       const [length] = await Promise.all([early.entity(List, 'a').add(7), hosts[0]!.restart()])
       expect(length).toBe(7)
     }))
@@ -161,43 +161,43 @@ describe("a caller keeps the cluster's time", () => {
 
 describe('a message to a kind that nobody runs', () => {
   it('is reported once, and arrives when somebody does', () =>
-    scenario({ runs: [Cell] }, async ({ app, cluster, hosts }) => {
+    scenario({ modules: [Cell] }, async ({ app, cluster, hosts }) => {
       await app.entity(Cell, 'a').tellList()
       await cluster.clock.sleep(15_000)
       expect(hosts[0]!.logs).toEqual([expect.stringMatching(/^warn: .*cell\/a to list\/a.*start a process/)])
-      await cluster.host({ app: 'test', runs: [List] })
+      await cluster.host({ name: 'test', modules: [List] })
       await cluster.clock.sleep(3_000)
-      expect(await app.entity(List, 'a').look('items')).toEqual([1])
+      expect(await app.entity(List, 'a').query('items')).toEqual([1])
     }))
 })
 
 describe('a watcher', () => {
-  const poll = { view: null, args: encode([]), after: null, patchesOf: null, isFirst: true } as PollRequest
+  const poll = { view: null, args: encode([]), after: null, baseFeed: null, isFirst: true } as PollRequest
 
   it('of events gets the next one, also if that shares its batch with an earlier one', () => {
-    const feed = new Feed('a', poll, { n: 1, bytes: encode([]) }, appLimits)
+    const feed = new WatchFeed('a', poll, { revision: 1, bytes: encode([]) }, appLimits)
     const respond = vi.fn()
     feed.publish(0)
     feed.poll(poll, respond, 0)
     feed.record(2, encode([['cleared']]))
     feed.publish(2)
-    expect(respond.mock.lastCall).toMatchObject([{ updates: [{ n: 2 }] }])
+    expect(respond.mock.lastCall).toMatchObject([{ updates: [{ revision: 2 }] }])
   })
 
   it('that lags skips to the present if the feeds of its host hold too much', () =>
-    scenario({ runs: [Cell], limits: { hostBytesMax: 50_000 } }, async ({ app, cluster }) => {
+    scenario({ modules: [Cell], limits: { hostBytesMax: 50_000 } }, async ({ app, cluster }) => {
       const cell = app.entity(Cell, 'a')
       await take(1, cell.watch({ view: ['value'] }))
       for (const n of upTo(8)) await cell.set(`${n}`.repeat(10_000))
       await cluster.clock.sleep(2_500)
-      expect((await take(1, cell.watch({ view: ['value'], from: 1 })))[0]!.n).toBe(8)
+      expect((await take(1, cell.watch({ view: ['value'], from: 1 })))[0]!.revision).toBe(8)
     }))
 
   it('does not keep the buffers of the encoder in memory', () => {
     const request = { ...poll, view: 'value' }
-    const feed = new Feed('a', request, { n: 1, bytes: encode({ reply: 1 }) }, appLimits)
+    const feed = new WatchFeed('a', request, { revision: 1, bytes: encode({ reply: 1 }) }, appLimits)
     const respond = vi.fn()
-    for (const [n, more] of [{}, { after: 1 }, { after: 2, patchesOf: 'a' }].entries()) {
+    for (const [n, more] of [{}, { after: 1 }, { after: 2, baseFeed: 'a' }].entries()) {
       feed.publish(n + 1)
       feed.poll({ ...request, ...more }, respond, 0)
       feed.record(n + 2, encode({ reply: n + 2 }))

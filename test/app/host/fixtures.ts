@@ -1,4 +1,4 @@
-import { type App, type EntityModel, entity, Refused } from '../../../src/app/index.js'
+import { type App, type EntityModel, entity, RejectedError } from '../../../src/app/index.js'
 import type { HoldfastError } from '../../../src/client/index.js'
 import {
   type SimulatedAppOptions,
@@ -7,16 +7,16 @@ import {
   simulate,
 } from '../../../src/testing/index.js'
 
-type Settings = Pick<EntityModel<unknown, unknown>, 'groups' | 'history' | 'shape'>
+type Settings = Pick<EntityModel<unknown, unknown>, 'shards' | 'retention' | 'version'>
 
 /** A list, with a command for everything that can go wrong. */
-export function listKind(settings: Settings = {}) {
+export function listEntity(settings: Settings = {}) {
   const List = entity(
     'list',
     {
-      groups: 4,
+      shards: 4,
       ...settings,
-      initial: () => ({ items: [] as unknown[] }),
+      initialState: () => ({ items: [] as unknown[] }),
       events: {
         added(s, item: unknown) {
           s.items.push(item)
@@ -28,28 +28,28 @@ export function listKind(settings: Settings = {}) {
     },
     {
       commands: {
-        add(t, item: unknown) {
-          t.emit('added', item)
-          return t.state.items.length
+        add(ctx, item: unknown) {
+          ctx.emit('added', item)
+          return ctx.state.items.length
         },
-        clear: (t) => t.emit('cleared'),
-        ring: (t, name: string, inMs: number | null) => t.timer(name, inMs),
-        tell(t, to: string, command: 'add' | 'refuse', items: unknown[]): void {
-          for (const item of items) t.send(List, to)[command](item)
+        clear: (ctx) => ctx.emit('cleared'),
+        ring: (ctx, name: string, inMs: number | null) => (inMs === null ? ctx.cancelTimer(name) : ctx.setTimer(name, inMs)),
+        tell(ctx, to: string, command: 'add' | 'refuse', items: unknown[]): void {
+          for (const item of items) ctx.send(List, to)[command](item)
         },
         refuse(_, details: unknown): void {
-          throw new Refused('NO', details)
+          throw new RejectedError('NO', details)
         },
-        misbehave(t, how: 'throws' | 'refuses' | 'waits' | 'replies with a Map' | 'replies too much'): unknown {
-          t.emit('added', 'half')
+        misbehave(ctx, how: 'throws' | 'refuses' | 'waits' | 'replies with a Map' | 'replies too much'): unknown {
+          ctx.emit('added', 'half')
           if (how === 'throws') throw new TypeError('a bug')
-          if (how === 'refuses') throw new Refused('LATE')
+          if (how === 'refuses') throw new RejectedError('LATE')
           if (how === 'waits') return Promise.reject(new Error('later'))
           return how === 'replies with a Map' ? new Map() : 'x'.repeat(1_000_000)
         },
       },
       timers: {
-        bell: (t) => t.emit('added', t.nowMs),
+        bell: (ctx) => ctx.emit('added', ctx.nowMs),
         bomb() {
           throw new Error('bang')
         },
@@ -60,7 +60,7 @@ export function listKind(settings: Settings = {}) {
   return List
 }
 
-export const List = listKind()
+export const List = listEntity()
 
 interface Scene {
   readonly cluster: SimulatedCluster
@@ -70,15 +70,15 @@ interface Scene {
 
 /** Runs a test on virtual time, with hosts of the app 'test' and a caller, and checks all rows afterwards. */
 export async function scenario(
-  options: Pick<SimulatedAppOptions, 'runs' | 'limits'> & { readonly hosts?: number },
+  options: Pick<SimulatedAppOptions, 'modules' | 'limits'> & { readonly hosts?: number },
   body: (scene: Scene) => Promise<void>,
 ): Promise<void> {
-  const { hosts: count = 1, runs = [List], limits = {} } = options
+  const { hosts: count = 1, modules = [List], limits = {} } = options
   const cluster = simulate({ seed: 1, nodes: 1 })
   const run = async () => {
     const hosts: SimulatedHost[] = []
-    while (hosts.length < count) hosts.push(await cluster.host({ app: 'test', runs, limits }))
-    await body({ cluster, hosts, app: await cluster.app({ app: 'test', limits }) })
+    while (hosts.length < count) hosts.push(await cluster.host({ name: 'test', modules, limits }))
+    await body({ cluster, hosts, app: await cluster.app({ name: 'test', limits }) })
   }
   await cluster.run(run, { limitMs: 600_000 })
   await cluster.verify()

@@ -3,14 +3,14 @@ import { applyPatch, check, entity } from '../../../src/app/index.js'
 import { HoldfastError } from '../../../src/common/base/errors.js'
 import type { Version } from '../../../src/common/base/ids.js'
 import { versionMs } from '../../../src/common/base/version.js'
-import { type Commit, type EntityKey, groupNumber, keys } from '../../../src/app/entity/rows.js'
+import { type Commit, type EntityKey, shardNumber, keys } from '../../../src/app/entity/rows.js'
 import type { AppPorts } from '../../../src/app/host/ports.js'
-import { Directory, readRoster } from '../../../src/app/host/routing/directory.js'
+import { Directory, readAppRegistry } from '../../../src/app/host/routing/directory.js'
 import type { SimulatedHost } from '../../../src/testing/index.js'
-import { errorOf, List, listKind, scenario, take, upTo } from './fixtures.js'
+import { errorOf, List, listEntity, scenario, take, upTo } from './fixtures.js'
 
 const ids = upTo(24).map(String)
-const runs = [listKind({ groups: 16 })]
+const runs = [listEntity({ shards: 16 })]
 
 describe('calls run once and in order, and wait', () => {
   it.each([
@@ -20,7 +20,7 @@ describe('calls run once and in order, and wait', () => {
     ['is cut off', 1_500, (host: SimulatedHost) => void host.partition()],
     ['is cut off from the nodes only', 4_500, (host: SimulatedHost) => void host.partition('nodes')],
   ])('if their host %s, less than %i ms', (_, limitMs, fault) =>
-    scenario({ hosts: 3, runs }, async ({ app, cluster, hosts }) => {
+    scenario({ hosts: 3, modules: runs }, async ({ app, cluster, hosts }) => {
       await Promise.all(ids.map((id) => app.entity(List, id).clear()))
       const calls = ids.map((id) => Promise.all(upTo(5).map((n) => app.entity(List, id).add(n))))
       await cluster.clock.sleep(1)
@@ -35,14 +35,14 @@ describe('calls run once and in order, and wait', () => {
 
 describe('groups move one after the other, and are served meanwhile', () => {
   it.each(['joins', 'leaves'])('if a host %s', (change) =>
-    scenario({ hosts: change === 'joins' ? 1 : 2, runs }, async ({ app, cluster, hosts }) => {
+    scenario({ hosts: change === 'joins' ? 1 : 2, modules: runs }, async ({ app, cluster, hosts }) => {
       const many = upTo(320).map(String)
-      const lookAll = () => Promise.all(many.map((id) => app.entity(List, id).look('items')))
-      const heads = () => Promise.all(upTo(16).map((n) => cluster.db.getEntry(keys.head(['test', 'list', n - 1]))))
+      const lookAll = () => Promise.all(many.map((id) => app.entity(List, id).query('items')))
+      const heads = () => Promise.all(upTo(16).map((n) => cluster.db.getEntry(keys.shardRecord(['test', 'list', n - 1]))))
       await cluster.clock.sleep(100)
       await lookAll()
       const beganMs = cluster.clock.now()
-      const changed = change === 'joins' ? cluster.host({ app: 'test', runs }) : hosts[0]!.close()
+      const changed = change === 'joins' ? cluster.host({ name: 'test', modules: runs }) : hosts[0]!.close()
       for (const _ of upTo(20)) {
         await cluster.clock.sleep(100)
         const askedMs = cluster.clock.now()
@@ -58,19 +58,19 @@ describe('groups move one after the other, and are served meanwhile', () => {
 
 describe('without any call', () => {
   it('a host that joins gets groups, and another one fires their timers when it dies', () =>
-    scenario({ runs }, async ({ app, cluster }) => {
+    scenario({ modules: runs }, async ({ app, cluster }) => {
       await Promise.all(ids.map((id) => app.entity(List, id).ring('bell', 5_000)))
-      const joined = await cluster.host({ app: 'test', runs })
+      const joined = await cluster.host({ name: 'test', modules: runs })
       await cluster.clock.sleep(2_500)
-      expect((await readRoster(cluster.db, 'test')).hosts.get(joined.host!)!.groups).toBeGreaterThan(0)
+      expect((await readAppRegistry(cluster.db, 'test')).hosts.get(joined.host!)!.shards).toBeGreaterThan(0)
       joined.crash()
       await cluster.clock.sleep(2_600)
       expect((await check(cluster.db, 'test')).commits).toBe(2 * ids.length)
     }))
 
   it('timers fire in time that a host has set which came and went between two looks of the others', () =>
-    scenario({ runs }, async ({ cluster }) => {
-      const guest = await cluster.host({ app: 'test', runs })
+    scenario({ modules: runs }, async ({ cluster }) => {
+      const guest = await cluster.host({ name: 'test', modules: runs })
       guest.partition('hosts')
       guest.pause()
       await cluster.clock.sleep(6_100)
@@ -82,13 +82,13 @@ describe('without any call', () => {
     }))
 
   it('an idle entity leaves memory, and comes back for a far timer', () =>
-    scenario({ limits: { wakePeriodMs: 2_000, idleMs: 1_000 } }, async ({ app, cluster, hosts }) => {
+    scenario({ limits: { timerIndexPeriodMs: 2_000, idleMs: 1_000 } }, async ({ app, cluster, hosts }) => {
       await app.entity(List, 'a').ring('bell', 15_000)
       await cluster.clock.sleep(8_000)
-      expect((await readRoster(cluster.db, 'test')).hosts.get(hosts[0]!.host!)!.residents).toBe(0)
+      expect((await readAppRegistry(cluster.db, 'test')).hosts.get(hosts[0]!.host!)!.activations).toBe(0)
       await cluster.clock.sleep(7_100)
       const states: unknown[] = []
-      await check(cluster.db, 'test', { runs: [List], each: ({ state }) => states.push(state) })
+      await check(cluster.db, 'test', { modules: [List], onEntity: ({ state }) => states.push(state) })
       expect(states).toEqual([{ items: [expect.any(Number)] }])
     }))
 
@@ -100,14 +100,14 @@ describe('without any call', () => {
       await cluster.clock.sleep(2_000)
       const { warnings } = await check(cluster.db, 'test')
       expect(warnings).toEqual(['list/a: the message refuse to list/b of commit 2 was set aside: NO'])
-      expect(await app.entity(List, 'b').look('items')).toEqual(upTo(20))
+      expect(await app.entity(List, 'b').query('items')).toEqual(upTo(20))
     }))
 })
 
 describe('a query', () => {
   it('is not answered from the memory of a host that does not know that it lost the group', () =>
-    scenario({ hosts: 2, runs }, async ({ cluster, hosts }) => {
-      const lookAll = () => Promise.all(ids.map((id) => hosts[0]!.entity(List, id).look('items')))
+    scenario({ hosts: 2, modules: runs }, async ({ cluster, hosts }) => {
+      const lookAll = () => Promise.all(ids.map((id) => hosts[0]!.entity(List, id).query('items')))
       hosts[0]!.partition('hosts')
       await cluster.clock.sleep(1_500)
       for (const n of upTo(3)) {
@@ -119,11 +119,11 @@ describe('a query', () => {
 
   it('that may be stale needs no store', () =>
     scenario({}, async ({ app, cluster }) => {
-      const list = app.entity(List, 'a').with({ deadlineMs: 1_000 })
+      const list = app.entity(List, 'a').withOptions({ timeout: 1_000 })
       await list.add(1)
       cluster.crash(1)
-      expect(await list.with({ consistency: 'stale' }).look('items')).toEqual([1])
-      expect(await errorOf(list.look('items'))).toMatch(/^DEADLINE_EXCEEDED/)
+      expect(await list.withOptions({ consistency: 'stale' }).query('items')).toEqual([1])
+      expect(await errorOf(list.query('items'))).toMatch(/^DEADLINE_EXCEEDED/)
     }))
 })
 
@@ -131,10 +131,10 @@ describe('history', () => {
   it('recognises an idempotency key from another process, but not from another caller', () =>
     scenario({}, async ({ app, hosts }) => {
       const once = { idempotencyKey: app.idempotencyKey() }
-      const list = app.entity(List, 'a').with(once)
+      const list = app.entity(List, 'a').withOptions(once)
       expect(await Promise.all([list.add(1), list.add(1)])).toEqual([1, 1])
       await hosts[0]!.restart()
-      expect(await hosts[0]!.entity(List, 'a').with(once).add(1)).toBe(1)
+      expect(await hosts[0]!.entity(List, 'a').withOptions(once).add(1)).toBe(1)
       expect(await list.as('bob').add(2)).toBe(2)
     }))
 
@@ -143,22 +143,22 @@ describe('history', () => {
       const list = app.entity(List, 'a')
       await Promise.all(upTo(10).map((n) => list.add(n)))
       await cluster.clock.sleep(5_000)
-      expect(await list.with({ idempotencyKey: 'x@0' }).add(11)).toBe(11)
-      expect(await errorOf(list.with({ idempotencyKey: 'y@0' }).add(12))).toMatch(/^OUTCOME_UNKNOWN/)
+      expect(await list.withOptions({ idempotencyKey: 'x@0' }).add(11)).toBe(11)
+      expect(await errorOf(list.withOptions({ idempotencyKey: 'y@0' }).add(12))).toMatch(/^OUTCOME_UNKNOWN/)
     }))
 
   it('has every state until it is trimmed; then nothing is skipped or repeated in silence', () =>
-    scenario({ runs: [listKind({ history: '5s' })], limits: { snapshotAfterBytes: 300 } }, async ({ app, cluster }) => {
+    scenario({ modules: [listEntity({ retention: '5s' })], limits: { snapshotAfterBytes: 300 } }, async ({ app, cluster }) => {
       const list = app.entity(List, 'a')
-      const first = list.with({ idempotencyKey: app.idempotencyKey() })
+      const first = list.withOptions({ idempotencyKey: app.idempotencyKey() })
       await Promise.all(upTo(40).map((n) => (n === 1 ? first : list).add(n)))
-      for (const n of [0, ...upTo(40)]) expect(await list.at(n)).toEqual({ n, state: { items: upTo(n) } })
+      for (const revision of [0, ...upTo(40)]) expect(await list.stateAt(revision)).toEqual({ revision, state: { items: upTo(revision) } })
       await cluster.clock.sleep(8_000)
       for (const n of upTo(10)) await list.add(40 + n)
       await cluster.clock.sleep(100)
-      expect(await list.at(40)).toEqual({ n: 40, state: { items: upTo(40) } })
-      expect(await errorOf(list.at(3))).toMatch(/^COMPACTED: commit 3 of list\/a/)
-      expect(await errorOf(take(1, list.watch({ as: 'events', from: 0 })))).toMatch(/^COMPACTED: commit 1 /)
+      expect(await list.stateAt(40)).toEqual({ revision: 40, state: { items: upTo(40) } })
+      expect(await errorOf(list.stateAt(3))).toMatch(/^COMPACTED: commit 3 of list\/a/)
+      expect(await errorOf(take(1, list.watch({ mode: 'events', from: 0 })))).toMatch(/^COMPACTED: commit 1 /)
       expect(await errorOf(first.add(1))).toMatch(/^OUTCOME_UNKNOWN: the call is older than the history/)
     }))
 })
@@ -168,8 +168,8 @@ describe('watchers', () => {
     scenario({}, async ({ app, cluster, hosts }) => {
       const list = app.entity(List, 'a')
       const absolutes = take(5, list.watch({ view: ['items'] }))
-      const deltas = take(5, list.watch({ view: ['items'], as: 'deltas' }))
-      const events = take(4, list.watch({ as: 'events' }))
+      const deltas = take(5, list.watch({ view: ['items'], mode: 'patches' }))
+      const events = take(4, list.watch({ mode: 'events' }))
       for (const n of upTo(4)) {
         if (n === 3) await hosts[0]!.restart()
         await cluster.clock.sleep(1_500)
@@ -183,7 +183,7 @@ describe('watchers', () => {
 
   it('of one entity have a bounded number of different views', () =>
     scenario({ limits: { entityFeedsMax: 2 } }, async ({ app }) => {
-      const list = app.entity('list', 'a').with({ deadlineMs: 500 })
+      const list = app.entity('list', 'a').withOptions({ timeout: 500 })
       const first = (viewer: string) => take(1, list.watch({ view: ['items', viewer] }))
       await Promise.all(['ann', 'bob', 'ann'].map(first))
       expect(await errorOf(first('eve'))).toMatch(/^OVERLOADED: list\/a is watched with too many/)
@@ -208,30 +208,30 @@ describe('in a rolling deploy', () => {
   const Counted = entity(
     'list',
     {
-      groups: 16,
-      shape: 2,
-      from: { 1: (old: { items: unknown[] }) => ({ count: old.items.length }) },
-      initial: () => ({ count: 0 }),
+      shards: 16,
+      version: 2,
+      migrations: { 1: (old: { items: unknown[] }) => ({ count: old.items.length }) },
+      initialState: () => ({ count: 0 }),
       events: { added: (s) => void s.count++ },
     },
     {
       commands: {
-        add(t) {
-          t.emit('added')
-          return t.state.count
+        add(ctx) {
+          ctx.emit('added')
+          return ctx.state.count
         },
       },
     },
   )
 
   it('states are converted, and an older host leaves their groups alone', () =>
-    scenario({ runs }, async ({ app, cluster, hosts }) => {
+    scenario({ modules: runs }, async ({ app, cluster, hosts }) => {
       const addAll = async (n: number) => {
         expect(await Promise.all(ids.map((id) => app.entity(List, id).add(n)))).toEqual(ids.map(() => n))
       }
       await addAll(1)
       await addAll(2)
-      const newer = await cluster.host({ app: 'test', runs: [Counted] })
+      const newer = await cluster.host({ name: 'test', modules: [Counted] })
       await addAll(3)
       await hosts[0]!.close()
       await addAll(4)
@@ -239,19 +239,19 @@ describe('in a rolling deploy', () => {
       await cluster.clock.sleep(2_000)
       await addAll(5)
       await newer.close()
-      expect(await errorOf(app.entity(List, '1').look('items'))).toMatch(/runs list with shape 2 or higher/)
-      await hosts[0]!.restart({ runs: [Counted] })
+      expect(await errorOf(app.entity(List, '1').query('items'))).toMatch(/runs list with shape 2 or higher/)
+      await hosts[0]!.restart({ modules: [Counted] })
       await addAll(6)
     }))
 })
 
 describe('check', () => {
-  const key: EntityKey = { group: ['test', 'list', groupNumber('a', 4)], id: 'a' }
+  const key: EntityKey = { shard: ['test', 'list', shardNumber('a', 4)], id: 'a' }
 
   it.each<[string, (commit: Commit, before: Commit) => Commit | null]>([
     ['commit 4 follows commit 2', () => null],
     ['repeats the call of commit 2', (commit, { call }) => ({ ...commit, call: call! })],
-    ['has an earlier time', (commit) => ({ ...commit, at: 1 })],
+    ['has an earlier time', (commit) => ({ ...commit, timeMs: 1 })],
     ['fires the timer bell, which was not due', (commit) => ({ ...commit, fired: 'bell' })],
     ['does not owe what the commits before it do', (commit) => ({ ...commit, timers: [['bell', 1]] })],
     ['differs from the fold of the log at /items/2', (commit) => ({ ...commit, events: [['added', 0]] })],
@@ -262,7 +262,7 @@ describe('check', () => {
       const [before, commit] = await db.getMany<Commit>([keys.commit(key, 2), keys.commit(key, 3)])
       const changed = change(commit!, before!)
       await (changed === null ? db.delete(keys.commit(key, 3)) : db.put(keys.commit(key, 3), changed))
-      expect((await check(db, 'test', { runs: [List] })).problems).toContainEqual(expect.stringContaining(problem))
+      expect((await check(db, 'test', { modules: [List] })).problems).toContainEqual(expect.stringContaining(problem))
       await db.put(keys.commit(key, 3), commit)
       await app.entity(List, 'a').add(11)
     }),
@@ -270,7 +270,7 @@ describe('check', () => {
 })
 
 it('a host that leaves a full store deletes its row all the same', () =>
-  scenario({ runs }, async ({ cluster: { db }, hosts }) => {
+  scenario({ modules: runs }, async ({ cluster: { db }, hosts }) => {
     const name = hosts[0]!.host!
     hosts[0]!.pause()
     const full = { batch: () => Promise.reject(new HoldfastError('DISK_FULL', 'no room')), delete: db.delete.bind(db) }

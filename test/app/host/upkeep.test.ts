@@ -1,24 +1,24 @@
 import { describe, expect, it, vi } from 'vitest'
 import type { Holdfast } from '../../../src/client/index.js'
 import type { Commit } from '../../../src/app/entity/rows.js'
-import { readRoster } from '../../../src/app/host/routing/directory.js'
-import { List, listKind, scenario, upTo } from './fixtures.js'
+import { readAppRegistry } from '../../../src/app/host/routing/directory.js'
+import { List, listEntity, scenario, upTo } from './fixtures.js'
 
 /** The commits that deleted a wake row without writing another. */
 async function wakeDeletions(db: Holdfast): Promise<Commit[]> {
   const commits: Commit[] = []
   for await (const { value } of db.scan<Commit | null>({ keyType: 'tuple', includeInternal: true })) {
-    if (value?.wake === null && 'at' in value) commits.push(value)
+    if (value?.wakeAt === null && 'timeMs' in value) commits.push(value)
   }
   return commits
 }
 
 describe('wake rows', () => {
   it('are not all moved at the end of their period', () =>
-    scenario({ runs: [listKind({ groups: 16 })], limits: { wakePeriodMs: 4_000 } }, async ({ app, cluster }) => {
+    scenario({ modules: [listEntity({ shards: 16 })], limits: { timerIndexPeriodMs: 4_000 } }, async ({ app, cluster }) => {
       await Promise.all(upTo(24).map((id) => app.entity(List, `${id}`).ring('bell', 0)))
       await cluster.clock.sleep(8_500)
-      const times = (await wakeDeletions(cluster.db)).map(({ at }) => at)
+      const times = (await wakeDeletions(cluster.db)).map(({ timeMs }) => timeMs)
       expect(times).toHaveLength(24)
       expect(Math.max(...times) - Math.min(...times)).toBeGreaterThan(2_000)
     }))
@@ -42,6 +42,6 @@ it('a host whose scans are slow still reports every second', () =>
       yield* scan(options)
     })
     await cluster.clock.sleep(4_500)
-    const { writtenMs } = (await readRoster(cluster.db, 'test')).hosts.get(host!)!
+    const { writtenMs } = (await readAppRegistry(cluster.db, 'test')).hosts.get(host!)!
     expect(app.nowMs() - writtenMs).toBeLessThan(1_100)
   }))

@@ -32,7 +32,7 @@ it.each<[string, unknown, object]>([
 it('the arguments of watchers are bounded, also once they have left', () =>
   scenario({ limits: { hostBytesMax: 10_000 } }, async ({ app, cluster }) => {
     const watch = (id: number) => {
-      const list = app.entity('list', String(id)).with({ deadlineMs: 500 })
+      const list = app.entity('list', String(id)).withOptions({ timeout: 500 })
       return take(1, list.watch({ view: ['items', 'x'.repeat(2_000)] }))
     }
     for (const id of upTo(2)) await watch(id)

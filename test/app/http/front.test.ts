@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { type App, applyPatch, entity, type OpenedApp, open, Refused } from '../../../src/app/index.js'
+import { type App, applyPatch, entity, type RunningApp, createApp, RejectedError } from '../../../src/app/index.js'
 import { type ErrorCode, HoldfastError } from '../../../src/common/base/errors.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
 import { realClock } from '../../../src/client/real-ports.js'
@@ -14,9 +14,9 @@ import { type LocalCluster, startLocalCluster } from '../../../src/testing/index
 const Box = entity(
   'box',
   {
-    initial: () => ({ value: null as unknown, count: 0 }),
+    initialState: () => ({ value: null as unknown, count: 0 }),
     events: { set: (s, value: unknown) => void Object.assign(s, { value, count: s.count + 1 }) },
-    groups: 1,
+    shards: 1,
   },
   {
     commands: {
@@ -25,7 +25,7 @@ const Box = entity(
         return [t.caller, t.state.count]
       },
       refuse() {
-        throw new Refused('NO', { max: 1n })
+        throw new RejectedError('NO', { max: 1n })
       },
       crash() {
         throw new Error('a bug')
@@ -33,7 +33,7 @@ const Box = entity(
     },
     views: {
       value(s) {
-        if (s.value === 'secret') throw new Refused('HIDDEN')
+        if (s.value === 'secret') throw new RejectedError('HIDDEN')
         return s.value
       },
       echo: (_, ...args: unknown[]) => args,
@@ -44,19 +44,19 @@ const Box = entity(
 const LONG = { timeout: 60_000, interval: 5 }
 const STREAM = { accept: 'text/event-stream' }
 let cluster: LocalCluster
-let app: OpenedApp
+let app: RunningApp
 
 beforeAll(async () => {
   cluster = await startLocalCluster({ nodes: 1 })
-  app = await open(cluster.db, {
-    app: 'front',
-    runs: [Box],
+  app = await createApp(cluster.db, {
+    name: 'front',
+    modules: [Box],
     http: '127.0.0.1:0',
-    deadlineMs: LONG.timeout,
-    watchdogMs: 0,
+    timeout: LONG.timeout,
+    watchdogTimeout: 0,
     logger: silentLogger,
     async authenticate({ headers: { from = null } }) {
-      if (from === 'banned') throw new Refused('BANNED')
+      if (from === 'banned') throw new RejectedError('BANNED')
       if (from === 'bug') throw new Error('a bug')
       return from
     },
@@ -121,7 +121,7 @@ describe('commands and views over HTTP', () => {
       return (await ask('POST /box/a%2Fb/set', { body: '[7]', headers: { from, 'idempotency-key': key } })).json.join()
     }
     expect([await set('ann'), await set('ann'), await set('bob')]).toEqual(['ann,1', 'ann,1', 'bob,2'])
-    expect(await app.entity(Box, 'a/b').look('value')).toBe(7)
+    expect(await app.entity(Box, 'a/b').query('value')).toBe(7)
   })
 
   it('puts the caller before the arguments of a view', async () => {
@@ -160,7 +160,7 @@ describe('commands and views over HTTP', () => {
     [400, 'GET /box/%zz/value'],
     [400, 'GET /box/bad/echo?args=["%ff"]'],
     [400, 'GET /nothing/bad/value', { headers: STREAM }],
-    [400, 'GET /box/bad/value?as=events', { headers: STREAM }],
+    [400, 'GET /box/bad/value?mode=events', { headers: STREAM }],
     [400, 'GET /box/bad/value', { headers: { ...STREAM, 'last-event-id': 'x' } }],
     [400, 'GET /box/bad/value', { headers: { from: 'box/other' } }],
     [400, SET, { headers: { 'idempotency-key': 'without-time' } }],
@@ -175,7 +175,7 @@ describe('commands and views over HTTP', () => {
     [503, SET, { headers: { from: 'bug' } }],
   ])('answers %i to %s (%#)', async (...[status, line, given]) => {
     expect(await ask(line, given)).toMatchObject({ status, json: { mayHaveBeenApplied: false } })
-    expect((await app.entity(Box, 'bad').at()).state.count).toBe(0)
+    expect((await app.entity(Box, 'bad').stateAt()).state.count).toBe(0)
   })
 
   it('tells an unknown outcome from a definite failure', async () => {
@@ -186,7 +186,7 @@ describe('commands and views over HTTP', () => {
   })
 
   it('listens only on a free address of loopback, until the app is closed', async () => {
-    const at = (http: string) => open(cluster.db, { app: 'front', http })
+    const at = (http: string) => createApp(cluster.db, { name: 'front', http })
     await expect(at('0.0.0.0:0')).rejects.toMatchObject({ code: 'PERMISSION_DENIED' })
     await expect(at(new URL(app.url!).host)).rejects.toThrow('EADDRINUSE')
     const gateway = await at('127.0.0.1:0')
@@ -206,12 +206,12 @@ describe('server-sent events', () => {
   })
 
   it('have deltas that apply to the JSON form', async () => {
-    const events = await listen('/box/deltas/value?as=deltas')
+    const events = await listen('/box/patches/value?mode=patches')
     await events(1)
-    for (const value of [{ a: 1 }, { a: 1, $b: 1n }, { a: 2, $b: 1n }]) await app.entity(Box, 'deltas').set(value)
+    for (const value of [{ a: 1 }, { a: 1, $b: 1n }, { a: 2, $b: 1n }]) await app.entity(Box, 'patches').set(value)
     const patches = (await events(4)).map(([, patch]) => patch)
     expect(patches[3]).toEqual([{ op: 'replace', path: '/$object/a', value: 2 }])
-    expect(applyPatch(undefined, patches.flat())).toEqual((await ask('GET /box/deltas/value')).json)
+    expect(applyPatch(undefined, patches.flat())).toEqual((await ask('GET /box/patches/value')).json)
   })
 
   it('end with a failure that clears the id, and the next try has its status', async () => {

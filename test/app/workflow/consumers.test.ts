@@ -3,7 +3,7 @@ import { type ConsumerOptions, consumer, type ConsumerContext } from '../../../s
 import type { ConsumerDefinition } from '../../../src/app/consumer/consumer.js'
 import { writeOrigins } from '../../../src/app/host/consumers/source.js'
 import { simulate } from '../../../src/testing/index.js'
-import { errorOf, List, listKind, scenario, take, upTo } from '../host/fixtures.js'
+import { errorOf, List, listEntity, scenario, take, upTo } from '../host/fixtures.js'
 
 /** A consumer of lists that notes the items of each batch that it has handled. */
 function noting(
@@ -32,7 +32,7 @@ describe('a consumer', () => {
       const { notes, batches } = noting({ from, partitions: 3 })
       const list = app.entity(List, 'a')
       await list.add(1)
-      const host = await cluster.host({ app: 'test', runs: [notes] })
+      const host = await cluster.host({ name: 'test', modules: [notes] })
       await list.add(2)
       await cluster.clock.sleep(1_000)
       host.crash()
@@ -46,7 +46,7 @@ describe('a consumer', () => {
 
   it('gets batches by size, bytes and time', () => {
     const { notes, batches } = noting({ batch: { maxSize: 4, maxBytes: 2_500, linger: 2_000 } })
-    return scenario({ runs: [List, notes] }, async ({ app, cluster }) => {
+    return scenario({ modules: [List, notes] }, async ({ app, cluster }) => {
       const sizesAfter = async (ms: number, items: unknown[]) => {
         await Promise.all([cluster.clock.sleep(ms), ...items.map((item) => app.entity(List, 'a').add(item))])
         return batches.splice(0).map(({ length }) => length)
@@ -65,7 +65,7 @@ describe('a consumer', () => {
       if (bad.has(item)) return item === 'a2' ? Promise.reject(new Error('no')) : new Promise(() => {})
       return undefined
     })
-    return scenario({ runs: [List, notes] }, async ({ app, cluster }) => {
+    return scenario({ modules: [List, notes] }, async ({ app, cluster }) => {
       const handle = app.consumer(notes)
       const setAside = () => cluster.clock.sleep(800).then(async () => (await handle.status()).deadLetters)
       await Promise.all(['a1', 'a2', 'a3', 'a4', 'b1'].map((item) => app.entity(List, item[0]!).add(item)))
@@ -84,7 +84,7 @@ describe('a consumer', () => {
 
   it('halves a batch that makes more rows than one commit takes', () => {
     const { notes } = noting({}, (count, out) => upTo(count as number).map((n) => out.put([count as number, n], n)))
-    return scenario({ runs: [List, notes] }, async ({ app, cluster }) => {
+    return scenario({ modules: [List, notes] }, async ({ app, cluster }) => {
       await Promise.all([500, 501, 901].map((count) => app.entity(List, 'a').add(count)))
       await cluster.clock.sleep(2_000)
       expect(await take(9_999, app.consumer(notes).rows())).toHaveLength(1_001)
@@ -95,11 +95,11 @@ describe('a consumer', () => {
   })
 
   it('is told where history has cut commits', () => {
-    const Short = listKind({ history: '1s' })
+    const Short = listEntity({ retention: '1s' })
     const { notes, batches } = noting({ source: Short })
-    return scenario({ runs: [Short], limits: { snapshotAfterBytes: 1 } }, async ({ app, cluster }) => {
+    return scenario({ modules: [Short], limits: { snapshotAfterBytes: 1 } }, async ({ app, cluster }) => {
       for (const n of upTo(12)) await Promise.all([app.entity(Short, 'a').add(n), cluster.clock.sleep(400)])
-      const host = await cluster.host({ app: 'test', runs: [notes] })
+      const host = await cluster.host({ name: 'test', modules: [notes] })
       await cluster.clock.sleep(1_000)
       expect(await app.consumer(notes).status()).toMatchObject({ lag: 0, gaps: 1 })
       expect(host.logs.join()).toContain(`commit ${batches[0]![0]} of list/a is the next that is kept`)
@@ -111,7 +111,7 @@ describe('a consumer', () => {
     const { notes, batches } = noting({ maxAttempts: 1, timeout: '2s' }, (item) => {
       return item === 'bad' && (mustHang ? new Promise(() => {}) : Promise.reject(new Error('no')))
     })
-    return scenario({ runs: [List, notes] }, async ({ app, cluster }) => {
+    return scenario({ modules: [List, notes] }, async ({ app, cluster }) => {
       await Promise.all(upTo(5).map((n) => app.entity(List, `${n}`).add('bad')))
       await cluster.clock.sleep(800)
       const { id } = (await app.consumer(notes).status()).deadLetters[4]!
@@ -127,9 +127,9 @@ describe('a consumer', () => {
     const { notes, batches } = noting({ batch: { maxSize: 1 } }, (item) => isStuck && item === 3 && new Promise(() => {}))
     const cluster = simulate({ seed: 1, nodes: 1 })
     const run = async () => {
-      const host = await cluster.host({ app: 'test', runs: [List, notes] })
+      const host = await cluster.host({ name: 'test', modules: [List, notes] })
       const add = (...items: number[]) => Promise.all(items.map((item) => app.entity(List, 'a').add(item)))
-      let app = await cluster.app({ app: 'test' })
+      let app = await cluster.app({ name: 'test' })
       await cluster.clock.sleep(1_000)
       await add(1, 2, 3, 4)
       await Promise.all([add(5), cluster.clock.sleep(1_000)])
@@ -138,7 +138,7 @@ describe('a consumer', () => {
       await cluster.clock.sleep(900_000)
       isStuck = false
       await host.restart()
-      app = await cluster.app({ app: 'test' })
+      app = await cluster.app({ name: 'test' })
       await Promise.all([add(6), cluster.clock.sleep(3_000)])
       expect(batches.flat()).toEqual(upTo(6))
       expect(await app.consumer(notes).status()).toMatchObject({ lag: 0, gaps: 0 })
@@ -147,9 +147,9 @@ describe('a consumer', () => {
   })
 
   it('has enough parts for the offset of each to fit into a row', () => {
-    const source = listKind({ groups: 65_536 })
+    const source = listEntity({ shards: 65_536 })
     expect(() => noting({ source })).toThrow(/partitions is 1; expected 16 to 1024/)
-    expect(consumer('notes', { source }, () => {})).toMatchObject({ groups: 16 })
+    expect(consumer('notes', { source }, () => {})).toMatchObject({ shards: 16 })
   })
 
   it('does not begin where a first start with other parts, which has failed, would have', () =>
@@ -158,7 +158,7 @@ describe('a consumer', () => {
       const { notes, batches } = noting({ from: 'now' })
       await addToAll('old')
       await writeOrigins(cluster.db, 'test', noting({ from: 'now', partitions: 4 }).notes as ConsumerDefinition)
-      await cluster.host({ app: 'test', runs: [notes] })
+      await cluster.host({ name: 'test', modules: [notes] })
       await Promise.all([addToAll('new'), cluster.clock.sleep(1_000)])
       expect(batches.flat()).toEqual(Array(8).fill('new'))
     }))
@@ -167,7 +167,7 @@ describe('a consumer', () => {
     let onCall = (): unknown => Promise.reject(new Error('no'))
     const { notes } = noting({ maxAttempts: 1 }, () => onCall())
     return scenario({}, async ({ app, cluster }) => {
-      const first = await cluster.host({ app: 'test', runs: [notes], limits: { idleMs: 1, recentCallsMs: 100 } })
+      const first = await cluster.host({ name: 'test', modules: [notes], limits: { idleMs: 1, recentCallsMs: 100 } })
       await app.entity(List, 'a').add(1)
       await cluster.clock.sleep(500)
       const finish = await new Promise<() => void>((called) => {
@@ -176,7 +176,7 @@ describe('a consumer', () => {
       onCall = () => {}
       await cluster.clock.sleep(500)
       first.pause()
-      await cluster.host({ app: 'test', runs: [notes] })
+      await cluster.host({ name: 'test', modules: [notes] })
       await cluster.clock.sleep(2_000)
       finish()
       first.resume()
@@ -187,8 +187,8 @@ describe('a consumer', () => {
   })
 
   it('keeps its number of parts', () =>
-    scenario({ runs: [noting().notes] }, async ({ cluster }) => {
-      expect(await errorOf(cluster.host({ app: 'test', runs: [noting({ partitions: 2 }).notes] }))).toMatch(
+    scenario({ modules: [noting().notes] }, async ({ cluster }) => {
+      expect(await errorOf(cluster.host({ name: 'test', modules: [noting({ partitions: 2 }).notes] }))).toMatch(
         /say partitions: 1/,
       )
     }))

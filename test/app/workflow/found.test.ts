@@ -5,12 +5,12 @@ import { errorOf, scenario, upTo } from '../host/fixtures.js'
 
 const text = task('text', (_, length: number) => 'x'.repeat(length))
 const count = task('count', (_, ...texts: string[]) => texts.length)
-const one = workflow('one', { groups: 1 }, (w, length: number) => w.run(text, length))
+const one = workflow('one', { shards: 1 }, (w, length: number) => w.run(text, length))
 
 describe('a start', () => {
   it('keeps its input, whatever the function of the workflow does to it', () => {
-    const drains = workflow('drains', { groups: 1 }, (w, texts: string[]) => w.run(count, ...texts.splice(0)))
-    return scenario({ runs: [drains, count] }, async ({ app }) => {
+    const drains = workflow('drains', { shards: 1 }, (w, texts: string[]) => w.run(count, ...texts.splice(0)))
+    return scenario({ modules: [drains, count] }, async ({ app }) => {
       const run = await app.start(drains, ['x'], { id: 'a' })
       expect(await errorOf(app.start(drains, ['y', 'z'], { id: 'a' }))).toMatch(/^ALREADY_STARTED/)
       expect((await run.graph()).input).toEqual(['x'])
@@ -20,10 +20,10 @@ describe('a start', () => {
   it('by message, with a fairness key that no index can hold, does not stop the group', () => {
     const Sender = entity(
       'sender',
-      { groups: 1, initial: () => ({}), events: {} },
+      { shards: 1, initialState: () => ({}), events: {} },
       { commands: { send: (t): void => Reflect.apply(t.send(one, 'a').start, null, [1, { fairnessKey: 'x' }]) } },
     )
-    return scenario({ runs: [one, Sender], limits: { headMarksMax: 1 } }, async ({ app, cluster }) => {
+    return scenario({ modules: [one, Sender], limits: { bufferedIndexEntriesMax: 1 } }, async ({ app, cluster }) => {
       await app.entity(Sender, 's').send()
       await cluster.clock.sleep(500)
       await app.start(one, 1)
@@ -32,11 +32,11 @@ describe('a start', () => {
   })
 
   it('is refused if one result would be multiplied beyond what a connection carries', () => {
-    const repeats = workflow('repeats', { groups: 1 }, (w, times: number) =>
+    const repeats = workflow('repeats', { shards: 1 }, (w, times: number) =>
       w.run(count, ...Array(times).fill(w.run(text, 500_000))),
     )
-    return scenario({ runs: [repeats, text] }, async ({ app, cluster }) => {
-      await cluster.host({ app: 'test', runs: [count] })
+    return scenario({ modules: [repeats, text] }, async ({ app, cluster }) => {
+      await cluster.host({ name: 'test', modules: [count] })
       const result = async (times: number) => (await app.start(repeats, times)).result()
       expect(await result(8)).toBe(8)
       expect(await errorOf(result(9))).toMatch(/^INVALID_ARGUMENT: count takes text more than/)
@@ -46,10 +46,10 @@ describe('a start', () => {
 
 describe('a queue', () => {
   it('is still fair after the store was away', () =>
-    scenario({ runs: [one] }, async ({ app, cluster }) => {
+    scenario({ modules: [one] }, async ({ app, cluster }) => {
       let calls = 0
       const slow = task('text', { concurrency: 4 }, () => cluster.clock.sleep(1_000).then(() => `${++calls}`))
-      await cluster.host({ app: 'test', runs: [slow] })
+      await cluster.host({ name: 'test', modules: [slow] })
       await Promise.all(upTo(80).map(() => app.start(one, 1, { fairnessKey: 'large' })))
       const node = cluster.crash('leader')
       await cluster.clock.sleep(4_000)
@@ -61,14 +61,14 @@ describe('a queue', () => {
     }))
 
   it('does not encode a large value for all its takers in one tick', () => {
-    const fans = workflow('fans', { groups: 1 }, (w) => {
+    const fans = workflow('fans', { shards: 1 }, (w) => {
       const large = w.run(text, 400_000)
       for (const _ of upTo(12)) w.run(count, large)
     })
     return scenario({ hosts: 0 }, async ({ app, cluster }) => {
       const times = new Set<number>()
       const timed = task('count', () => void times.add(cluster.clock.now()))
-      await cluster.host({ app: 'test', runs: [fans, text, timed] })
+      await cluster.host({ name: 'test', modules: [fans, text, timed] })
       await (await app.start(fans)).result()
       expect(times.size).toBeGreaterThanOrEqual(4)
     })

@@ -21,9 +21,9 @@ const positive = task('positive', (_, n: number) => {
   if (n < 0) throw new NonRetryableError(`${n} is negative`)
   return n
 })
-const chain = workflow('chain', { groups: 2 }, (w, n: number) => w.run(double, w.run(positive, w.run(double, n))))
-const waits = workflow('waits', { groups: 2 }, (w) => w.run(positive, w.waitForSignal<number>('n', { timeout: '20s' })))
-const texts = workflow('texts', { groups: 1 }, (w, lengths: number[]) => void lengths.map((n) => w.run(text, n)))
+const chain = workflow('chain', { shards: 2 }, (w, n: number) => w.run(double, w.run(positive, w.run(double, n))))
+const waits = workflow('waits', { shards: 2 }, (w) => w.run(positive, w.waitForSignal<number>('n', { timeout: '20s' })))
+const texts = workflow('texts', { shards: 1 }, (w, lengths: number[]) => void lengths.map((n) => w.run(text, n)))
 const runs = [double, text, positive, chain, waits, texts]
 
 const all = <T>(items: AsyncIterable<T>) => take(Number.POSITIVE_INFINITY, items)
@@ -35,7 +35,7 @@ describe('a run', () => {
     const flow = workflow('flow', { retention: 60_000 }, (w, input: { id: string }) =>
       w.after(w.sleep(500), w.optional(w.waitForSignal('never', { timeout: 200 }))).run(echo, input),
     )
-    return scenario({ runs: [flow, echo] }, async ({ app }) => {
+    return scenario({ modules: [flow, echo] }, async ({ app }) => {
       const run = await app.start(flow, { id: 'input' })
       expect(run.id).not.toBe('input')
       expect(await errorOf(run.result({ timeout: 300 }))).toMatch(/^DEADLINE/)
@@ -44,7 +44,7 @@ describe('a run', () => {
   })
 
   it('is started once by its id, and keeps its result, graph and log', () =>
-    scenario({ runs }, async ({ app, hosts }) => {
+    scenario({ modules: runs }, async ({ app, hosts }) => {
       const [run] = await Promise.all([app.start(chain, 3, { id: 'a' }), app.start('chain', 3, { id: 'a' })])
       expectTypeOf(run).toEqualTypeOf<Run<number>>()
       expect(await run.result()).toBe(12)
@@ -74,7 +74,7 @@ describe('a run', () => {
       w.run(double)
       expectTypeOf(w.run(text, w.waitForSignal<number>('n'))).toEqualTypeOf<Ref<string>>()
     })
-    expect(typed.kind).toBe('typed')
+    expect(typed.type).toBe('typed')
   })
 
   it('tries again after 1, 2 and 4 s under one key, is sidelined, and goes on after retry', () => {
@@ -83,7 +83,7 @@ describe('a run', () => {
       if (keys.push(idempotencyKey) < 5) throw new Error(`down at try ${tried}`, { cause: { status: 503 } })
     })
     const flow = workflow('flow', (w) => w.run(flaky))
-    return scenario({ runs: [flaky, flow] }, async ({ app }) => {
+    return scenario({ modules: [flaky, flow] }, async ({ app }) => {
       const run = await app.start(flow)
       expect(await errorOf(run.result())).toMatch(/^STUCK.*flaky .* down at try 4 \({"status":503}\)/)
       const times = (await run.history()).filter(({ type }) => type === 'failed').map(({ timestamp }) => timestamp)
@@ -95,7 +95,7 @@ describe('a run', () => {
   })
 
   it('takes an event once, now or at a time, until it expires', () =>
-    scenario({ runs }, async ({ app, hosts }) => {
+    scenario({ modules: runs }, async ({ app, hosts }) => {
       const [now, later, never] = (await Promise.all(upTo(3).map(() => app.start(waits)))) as [Run, Run, Run]
       const at = app.nowMs() + 5_000
       await Promise.all([now.signal('n', 1), now.signal('n', 1), later.signal('n', 2, { at: new Date(at) })])
@@ -113,7 +113,7 @@ describe('a run', () => {
 
   it('sleeps from the moment at which what it follows is done', () => {
     const flow = workflow('flow', (w) => w.after(w.after(w.waitForSignal('go')).sleep('3s')).run(double, 1))
-    return scenario({ runs: [flow, double] }, async ({ app, cluster }) => {
+    return scenario({ modules: [flow, double] }, async ({ app, cluster }) => {
       const run = await app.start(flow)
       await cluster.clock.sleep(4_000)
       await run.signal('go')
@@ -126,10 +126,10 @@ describe('a run', () => {
   it('is started by a message of an entity, and is no entity for callers', () => {
     const Starter = entity(
       'starter',
-      { initial: () => ({}), events: {} },
+      { initialState: () => ({}), events: {} },
       { commands: { go: (t) => t.send(chain, 'sent').start(1) } },
     )
-    return scenario({ runs: [...runs, Starter] }, async ({ app, cluster }) => {
+    return scenario({ modules: [...runs, Starter] }, async ({ app, cluster }) => {
       expect(await errorOf(app.getRun(chain, 'sent').result())).toMatch(/^NOT_FOUND/)
       expect(await errorOf(app.entity('chain', 'sent').as('ann').start!(2))).toMatch(/^NOT_AN_ENTITY/)
       expect(await errorOf(app.getRun('starter', 'a').terminate())).toMatch(/^INVALID_ARGUMENT.*chain, texts, waits/)
@@ -140,9 +140,9 @@ describe('a run', () => {
   })
 
   it('is erased also if memory keeps nothing', () => {
-    const flow = workflow('flow', { retention: '1s', groups: 1 }, (w) => w.run(text, 5_000))
+    const flow = workflow('flow', { retention: '1s', shards: 1 }, (w) => w.run(text, 5_000))
     return scenario(
-      { runs: [flow, text], limits: { wakePeriodMs: 1_000, recentCallsMs: 0.2 } },
+      { modules: [flow, text], limits: { timerIndexPeriodMs: 1_000, recentCallsMs: 0.2 } },
       async ({ app, cluster }) => {
         await app.start(flow)
         await cluster.clock.sleep(2_500)
@@ -152,8 +152,8 @@ describe('a run', () => {
   })
 
   it('is erased when its time is over, however long its log, and its id is free again', () => {
-    const flow = workflow('flow', { retention: '5s', groups: 1 }, (w, n: number) => w.run(double, n))
-    return scenario({ runs: [flow, double], limits: { wakePeriodMs: 1_000 } }, async ({ app, cluster }) => {
+    const flow = workflow('flow', { retention: '5s', shards: 1 }, (w, n: number) => w.run(double, n))
+    return scenario({ modules: [flow, double], limits: { timerIndexPeriodMs: 1_000 } }, async ({ app, cluster }) => {
       const [short, long] = [await app.start(flow, 1, { id: 'short' }), await app.start(flow, 1, { id: 'long' })]
       await Promise.all([...upTo(1_000).map(() => long.retry()), errorOf(app.getRun(flow, 'absent').terminate())])
       await cluster.clock.sleep(3_000)
@@ -167,7 +167,7 @@ describe('a run', () => {
 
 describe('many runs', () => {
   it('are counted, searched newest first, retried and cancelled together', () =>
-    scenario({ runs }, async ({ app }) => {
+    scenario({ modules: runs }, async ({ app }) => {
       const start = (n: number) => app.start(chain, n, { id: `${n}` }).then((run) => errorOf(run.result()))
       await Promise.all(upTo(40).map(start))
       const since = (await take(1, app.listRuns({ workflow: chain })))[0]!.updatedAt + 1
@@ -199,7 +199,7 @@ describe('many runs', () => {
     }))
 
   it('that are short write one row per step, and one for the index', () =>
-    scenario({ runs }, async ({ app, cluster }) => {
+    scenario({ modules: runs }, async ({ app, cluster }) => {
       const changes = cluster.db
         .watch({ start: [['$app', 'test', 'chain', 0]], end: [['$app', 'test', 'chain', 2]] })
         [Symbol.asyncIterator]()
@@ -218,7 +218,7 @@ describe('bad input', () => {
   })
 
   it('a graph that cannot run is refused by name, and nothing is stored', () =>
-    scenario({ runs }, async ({ app }) => {
+    scenario({ modules: runs }, async ({ app }) => {
       const any = task('any', (_, ..._args: unknown[]) => {})
       let foreign: unknown
       const cases: [(w: WorkflowBuilder) => unknown, RegExp][] = [
@@ -253,7 +253,7 @@ describe('bad input', () => {
   })
 
   it('a result over the bound, alone or with the others, sidelines its task, which can be completed by hand', () =>
-    scenario({ runs }, async ({ app, cluster }) => {
+    scenario({ modules: runs }, async ({ app, cluster }) => {
       const run = await app.start(texts, [2_000_000, 300_000, 300_000])
       await cluster.clock.sleep(2_000)
       expect(await errorOf(run.result())).toMatch(/^STUCK.*TOO_LARGE: the result takes 20000\d\d bytes/)

@@ -4,7 +4,7 @@ import type { SimulatedAppOptions, SimulatedCluster, SimulatedHost } from '../..
 import { errorOf, scenario, upTo } from '../host/fixtures.js'
 
 const declared = (version: number) => task('nap', { version }, (_, _ms: number) => '')
-const naps = workflow('naps', { groups: 4 }, (w, { ms, version = 1 }: { ms: number; version?: number }) =>
+const naps = workflow('naps', { shards: 4 }, (w, { ms, version = 1 }: { ms: number; version?: number }) =>
   w.run(declared(version), ms),
 )
 
@@ -21,7 +21,7 @@ function withWorkers(
   options: { hosts?: number } & Pick<SimulatedAppOptions, 'limits'>,
   body: (scene: Scene) => Promise<void>,
 ) {
-  return scenario({ runs: [naps], ...options }, (scene) => {
+  return scenario({ modules: [naps], ...options }, (scene) => {
     const { cluster } = scene
     const calls: Scene['calls'] = []
     const worker: Scene['worker'] = async (name, settings = {}) => {
@@ -30,7 +30,7 @@ function withWorkers(
         await cluster.clock.sleep(ms)
         return name
       })
-      const host = await cluster.host({ app: 'test', runs: [nap] })
+      const host = await cluster.host({ name: 'test', modules: [nap] })
       await cluster.clock.sleep(500)
       return host
     }
@@ -101,7 +101,7 @@ describe('a task', () => {
   it('that kills every host is sidelined in the end', () => {
     let kill = () => {}
     const poison = task('nap', () => kill())
-    return scenario({ runs: [naps, poison] }, async ({ app, cluster, hosts }) => {
+    return scenario({ modules: [naps, poison] }, async ({ app, cluster, hosts }) => {
       kill = () => {
         hosts[0]!.crash()
         cluster.clock.setTimer(10, () => void hosts[0]!.restart())
@@ -115,7 +115,7 @@ describe('a task', () => {
     withWorkers({}, async ({ app, calls, cluster, hosts, worker }) => {
       const run = await app.start(naps, { ms: 1 })
       hosts[0]!.pause()
-      await cluster.host({ app: 'test', runs: [naps] })
+      await cluster.host({ name: 'test', modules: [naps] })
       await run.terminate()
       await worker('late')
       hosts[0]!.resume()
@@ -142,7 +142,7 @@ describe('a worker', () => {
     }))
 
   it('that lags makes owners refuse new runs of the key that has most', () =>
-    withWorkers({ limits: { owedTasksMax: 3 } }, async ({ app }) => {
+    withWorkers({ limits: { pendingTasksMax: 3 } }, async ({ app }) => {
       const start = (fairnessKey: string) => errorOf(app.start(naps, { ms: 1 }, { fairnessKey }))
       for (const _ of upTo(4)) await start('large')
       expect([await start('large'), await start('small')]).toEqual([expect.stringMatching(/^OVERLOADED/), 'no error'])

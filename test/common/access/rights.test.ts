@@ -50,9 +50,9 @@ describe('a right over keys', () => {
 it('a right over an app reaches the rows that it needs, and no others', () => {
   const rows = [
     keys.hosts('a', 'h'),
-    keys.head(['a', 'k', 0]),
-    keys.head(['a', 'kk', 0]),
-    keys.head(['ab', 'k', 0]),
+    keys.shardRecord(['a', 'k', 0]),
+    keys.shardRecord(['a', 'kk', 0]),
+    keys.shardRecord(['ab', 'k', 0]),
     keys.apps('b'),
   ]
   const reach = (right: string, verb: 'read' | 'write') =>

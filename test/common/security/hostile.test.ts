@@ -25,8 +25,8 @@ let eve: Dialer
 beforeAll(async () => {
   await stage.start(1, { eve: ['call:app/*', 'view:app/box'], ops: ['admin'] })
   address = await freeAddress()
-  const runs = [Box, waiting, greeting, greet, payOut]
-  host = await stage.open(await stage.as('host-app'), { runs, listen: address, http: '127.0.0.1:0' })
+  const modules = [Box, waiting, greeting, greet, payOut]
+  host = await stage.open(await stage.as('host-app'), { modules, listen: address, http: '127.0.0.1:0' })
   eve = await stage.dialer('user-eve')
 })
 afterAll(() => stage.clear())
@@ -44,14 +44,14 @@ const cycle: unknown[] = []
 cycle.push(cycle)
 const tree = Array.from({ length: 12 }).reduce((part) => [part, part], 0)
 
-const LOOK = { op: 'look', kind: 'box', id: 'x', view: 'n', args: encode([]), isStale: false }
+const LOOK = { op: 'query', type: 'box', id: 'x', view: 'n', args: encode([]), isStale: false }
 const asking = (request: object, number: unknown = 1, packer?: Packr) =>
   frameFor(host.host, ['request', number, request, 1], packer)
 const calling = (call: object) => ({
   op: 'calls',
-  kind: 'box',
+  type: 'box',
   id: 'x',
-  calls: [{ id: 'c', since: host.nowMs(), name: 'add', caller: null, args: encode([]), ...call }],
+  calls: [{ id: 'c', issuedAt: host.nowMs(), name: 'add', caller: null, args: encode([]), ...call }],
 })
 
 // At most ten: further refusals are only counted.
@@ -108,7 +108,7 @@ it('an admin is audited at the front, and also if it poses as an entity', async 
   const calls = stage
     .logged('audit')
     .filter(({ user, action, outcome }) => `${user} ${action} ${outcome}` === 'ops call OK')
-  expect(calls).toMatchObject(Array(2).fill({ app: 'app', kind: 'box', command: 'add' }))
+  expect(calls).toMatchObject(Array(2).fill({ app: 'app', type: 'box', command: 'add' }))
 })
 
 /** One call on a bare HTTP/2 connection, which sends all these messages at once and does not end. */

@@ -4,7 +4,7 @@ import { request } from 'node:https'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fillCertFolder } from '../../../cli/admin/cert-folder.js'
-import { entity, NonRetryableError, type OpenOptions, open, task, workflow } from '../../../src/app/index.js'
+import { entity, NonRetryableError, type CreateAppOptions, createApp, task, workflow } from '../../../src/app/index.js'
 import { dialingAs } from '../../../src/client/credentials.js'
 import { type ConnectOptions, connect, type Holdfast, initCluster } from '../../../src/client/index.js'
 import { Dialer } from '../../../src/common/grpc/dialer.js'
@@ -16,7 +16,7 @@ export const DEADLINE_MS = 120_000
 
 export const Box = entity(
   'box',
-  { initial: () => ({ n: 0 }), events: { added: (state) => void state.n++ } },
+  { initialState: () => ({ n: 0 }), events: { added: (state) => void state.n++ } },
   {
     commands: {
       add(turn) {
@@ -92,8 +92,8 @@ export class Stage extends Bench {
     return new Dialer({ ...(await dialingAs({ certs: this.certs(holder), ...options })), expects: ['node', 'host'] })
   }
 
-  async open(db: Holdfast, options: Partial<OpenOptions> = {}) {
-    const app = await open(db, { app: 'app', logger: this.hostLines, deadlineMs: 60_000, watchdogMs: 0, ...options })
+  async open(db: Holdfast, options: Partial<CreateAppOptions> = {}) {
+    const app = await createApp(db, { name: 'app', logger: this.hostLines, timeout: 60_000, watchdogTimeout: 0, ...options })
     this.atEnd(() => app.close())
     return app
   }

@@ -6,7 +6,7 @@ import { routes } from '../../../src/app/console/console.js'
 import { consumer } from '../../../src/app/consumer/consumer.js'
 import { encode } from '../../../src/app/entity/values.js'
 import { FRONT_RIGHTS } from '../../../src/app/http/guard.js'
-import type { Request } from '../../../src/app/host/messages.js'
+import type { HostRequest } from '../../../src/app/host/messages.js'
 import { operations } from '../../../src/common/protocol/operations.js'
 import { Certificates } from '../../../src/common/security/certificates.js'
 import { MONITORING_RIGHTS } from '../../../src/server/http.js'
@@ -71,8 +71,8 @@ let consoleUrl: string
 beforeAll(async () => {
   await stage.start(1, USERS)
   hostAddress = await freeAddress()
-  const runs = [Box, fails, waiting, consumer('sums', { source: Box }, () => {})]
-  host = await stage.open(await stage.as('host-app'), { runs, listen: hostAddress, http: '127.0.0.1:0' })
+  const modules = [Box, fails, waiting, consumer('sums', { source: Box }, () => {})]
+  host = await stage.open(await stage.as('host-app'), { modules, listen: hostAddress, http: '127.0.0.1:0' })
   await host.entity(Box, 'x').add()
   await (await host.start(waiting, false, { id: 'x' })).signal('go', 1)
   const stuck = await host.start(waiting, true, { id: 'to retry' })
@@ -124,26 +124,26 @@ async function askHost(holder: string, envelope: unknown): Promise<string> {
 
 function hostRows(): Row[] {
   const args = encode([])
-  const calls = (name: string, caller: string | null, kind = 'box') => ({
-    kind,
-    calls: [{ id: name, since: host.nowMs(), name, caller, args }],
+  const calls = (name: string, caller: string | null, type = 'box') => ({
+    type,
+    calls: [{ id: name, issuedAt: host.nowMs(), name, caller, args }],
   })
-  const poll = { args, after: null, patchesOf: null, isFirst: true }
-  const cases: Record<Request['op'], [what: string, verb: string, fields: object][]> = {
+  const poll = { args, after: null, baseFeed: null, isFirst: true }
+  const cases: Record<HostRequest['op'], [what: string, verb: string, fields: object][]> = {
     calls: [
       ['a command', 'call', calls('add', null)],
       ['a message of an entity', 'host', calls('add', 'box/y')],
       ['signal a run', 'call', calls('signal', '/', 'waiting')],
       ['terminate a run', 'repair', calls('terminate', '/', 'waiting')],
     ],
-    look: [['a view', 'view', { view: 'n', args, isStale: false }]],
+    query: [['a view', 'view', { view: 'n', args, isStale: false }]],
     poll: [
       ['watch a view', 'view', { ...poll, view: 'n' }],
       ['watch events', 'inspect', { ...poll, view: null, after: 0 }],
     ],
-    state: [['the state', 'inspect', { n: null }]],
-    result: [['the result of a run', 'view', { kind: 'waiting' }]],
-    unpark: [['unpark', 'repair', {}]],
+    state: [['the state', 'inspect', { revision: null }]],
+    result: [['the result of a run', 'view', { type: 'waiting' }]],
+    resume: [['unpark', 'repair', {}]],
     report: [['the report of a task', 'host', { args }]],
   }
   const row = (what: string, verb: string, envelope: unknown): Row => ({
@@ -153,9 +153,9 @@ function hostRows(): Row[] {
   })
   return [
     ...Object.entries(cases).flatMap(([op, all]) =>
-      all.map(([what, verb, fields]) => row(what, verb, ['request', 1, { op, kind: 'box', id: 'x', ...fields }, 1])),
+      all.map(([what, verb, fields]) => row(what, verb, ['request', 1, { op, type: 'box', id: 'x', ...fields }, 1])),
     ),
-    row('an order to a worker', 'host', ['order', 1, { op: 'list', kind: 'waiting', group: 0 }]),
+    row('an order to a worker', 'host', ['worker', 1, { op: 'list', type: 'waiting', shard: 0 }]),
     row('release a group', 'host', ['release', 1, 'none', 0]),
   ]
 }

@@ -36,7 +36,7 @@ beforeAll(async () => {
     front: await freeAddress(),
     console: await freeAddress(),
   }
-  await stage.open(await stage.as('host-app'), { runs: [Box], listen: ports.host, http: ports.front })
+  await stage.open(await stage.as('host-app'), { modules: [Box], listen: ports.host, http: ports.front })
   const own = {
     certificates: await Certificates.open(stage.certs('host-app')),
     takesPlain: false,

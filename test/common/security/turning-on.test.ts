@@ -1,5 +1,5 @@
 import { afterAll, expect, it } from 'vitest'
-import type { OpenOptions } from '../../../src/app/index.js'
+import type { CreateAppOptions } from '../../../src/app/index.js'
 import type { Holdfast } from '../../../src/client/index.js'
 import type { NodeOptions } from '../../../src/server/index.js'
 import { eventually, serving } from '../../server/support.js'
@@ -7,14 +7,14 @@ import { Box, DEADLINE_MS, Stage } from './stage.js'
 
 const USERS = { ann: ['read:*', 'write:*', 'call:app/box'] }
 const BOXES = ['a', 'b', 'c', 'd']
-const HOST = { runs: [Box], http: '127.0.0.1:0' }
+const HOST = { entities: [Box], http: '127.0.0.1:0' }
 const stage = new Stage()
 afterAll(() => stage.clear())
 
 /** What a process with `open` has. */
-async function program(connecting: Promise<Holdfast>, options: Partial<OpenOptions> = {}) {
+async function program(connecting: Promise<Holdfast>, options: Partial<CreateAppOptions> = {}) {
   const db = await connecting
-  const app = await stage.open(db, { deadlineMs: DEADLINE_MS, ...options })
+  const app = await stage.open(db, { timeout: DEADLINE_MS, ...options })
   return { db, app, stop: () => app.close().then(() => db.close()) }
 }
 
@@ -42,12 +42,12 @@ it(
         await goesOn()
       }
     }
-    const restartPrograms = async (options: Partial<OpenOptions>) => {
+    const restartPrograms = async (options: Partial<CreateAppOptions>) => {
       const before = caller
       caller = await program(stage.as('user-ann'), options)
       await goesOn()
       await before.stop()
-      const keyed = caller.app.entity(Box, 'keyed').with({ idempotencyKey: caller.app.idempotencyKey() })
+      const keyed = caller.app.entity(Box, 'keyed').withOptions({ idempotencyKey: caller.app.idempotencyKey() })
       const first = await keyed.add()
       for (const at of hosts.keys()) {
         await hosts[at]!.stop()

@@ -13,7 +13,7 @@ let host: Awaited<ReturnType<Stage['open']>>
 
 beforeAll(async () => {
   await stage.start(1, { ann: ALL, bob: ALL, cay: ALL, dan: ALL, ops: ['admin'] })
-  host = await stage.open(await stage.as('host-app'), { runs: [Box, waiting], http: '127.0.0.1:0' })
+  host = await stage.open(await stage.as('host-app'), { modules: [Box, waiting], http: '127.0.0.1:0' })
 })
 afterAll(() => stage.clear())
 
@@ -74,9 +74,9 @@ it.concurrent('the same session or idempotency key of two users are two', async 
     await eventually(
       async () => (await send(dialer, stage.endpoints[0]!, { path: STREAM, message, codeOf })) !== 'UNAVAILABLE',
     )
-    await (await stage.open(await stage.as(holder))).entity(Box, 'keyed').with({ idempotencyKey }).add()
+    await (await stage.open(await stage.as(holder))).entity(Box, 'keyed').withOptions({ idempotencyKey }).add()
   }
-  expect([await stage.root.get('count'), await host.entity(Box, 'keyed').look('n')]).toEqual([2, 2])
+  expect([await stage.root.get('count'), await host.entity(Box, 'keyed').query('n')]).toEqual([2, 2])
 })
 
 it.concurrent('a question about rights is answered even if connecting takes longer than its deadline', async () => {

@@ -1,7 +1,7 @@
 import type grpc from '@grpc/grpc-js'
 import loader from '@grpc/proto-loader'
 import { Packr } from 'msgpackr'
-import { type Envelope, PROTOCOL } from '../../../src/app/host/messages.js'
+import { type Envelope, HOST_PROTOCOL_VERSION } from '../../../src/app/host/messages.js'
 import { protoFolder } from '../../../src/common/grpc/declared-rights.js'
 import type { Dialer } from '../../../src/common/grpc/dialer.js'
 
@@ -52,14 +52,14 @@ const packr = new Packr({ useRecords: true })
 
 /** A frame for the host of this name, which begins with hello. */
 export function frameFor(host: string | null, envelope: unknown, packer = packr): Buffer {
-  return packer.pack([['hello', PROTOCOL, host, null], envelope])
+  return packer.pack([['hello', HOST_PROTOCOL_VERSION, host, null], envelope])
 }
 
 /** Resolves with the code of the first reply, or with OK for an envelope named `awaited`. */
 export function sendToHost(dialer: Dialer, address: string, envelopes: Buffer, awaited = 'reply'): Promise<string> {
   const codeOf = (frame: { envelopes: Buffer }) => {
     const found = (packr.unpack(frame.envelopes) as Envelope[]).find(([name]) => name === awaited)
-    return found && (found[0] === 'reply' && found[2].is === 'failure' ? found[2].code : 'OK')
+    return found && (found[0] === 'reply' && found[2].type === 'failure' ? found[2].code : 'OK')
   }
   return send(dialer, address, { path: '/holdfast.app.v1.Host/Connect', message: { envelopes }, codeOf })
 }

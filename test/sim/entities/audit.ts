@@ -1,6 +1,6 @@
 /** Checks of the whole history in the store. Each yields what is wrong. */
 import { isDeepStrictEqual } from 'node:util'
-import type { Head } from '../../../src/app/entity/rows.js'
+import type { ShardRecord } from '../../../src/app/entity/rows.js'
 import { LogCheck } from '../../../src/app/host/inspect/check-log.js'
 import type { Ledger, Log, Written } from './ledger.js'
 import { type Account, OPENING_BALANCE } from './model.js'
@@ -24,10 +24,10 @@ export function* auditLogs(ledger: Ledger, plan: EntityPlan): Generator<string> 
   for (const heads of ledger.heads) yield* auditHeads(heads)
   for (const [name, log] of ledger.logs) {
     for (const problem of [...auditLog(log), ...auditTimes(log, plan)]) yield `${name}: ${problem}`
-    if (log.key.group[1] === 'register') continue
-    for (const [n, { state }] of log.snapshots) {
-      const isFold = isDeepStrictEqual((state as Account).shown, ledger.shownBy(name)[n])
-      if (!isFold) yield `${name}: snapshot ${n} is not the fold of the log`
+    if (log.key.shard[1] === 'register') continue
+    for (const [revision, { state }] of log.snapshots) {
+      const isFold = isDeepStrictEqual((state as Account).shown, ledger.shownBy(name)[revision])
+      if (!isFold) yield `${name}: snapshot ${revision} is not the fold of the log`
     }
   }
 }
@@ -36,20 +36,20 @@ export function* auditLogs(ledger: Ledger, plan: EntityPlan): Generator<string> 
 export function* auditMessages(ledger: Ledger): Generator<string> {
   let surplus = 0
   for (const [name, { key, commits }] of ledger.logs) {
-    if (key.group[1] === 'register') continue
+    if (key.shard[1] === 'register') continue
     surplus += ledger.shownBy(name).at(-1)!.balance - OPENING_BALANCE
     const lastAt = new Map<string, number>()
-    for (const { id, kind, to, since, args } of commits.flatMap(({ sends = [] }) => sends)) {
-      const receiver = `${kind}/${to}`
+    for (const { id, type, to, issuedAt, args } of commits.flatMap(({ sends = [] }) => sends)) {
+      const receiver = `${type}/${to}`
       const run = ledger.commitsOf(receiver).find(({ call }) => call?.id === id)
       if (ledger.aside.has(id)) {
-        if (!isTrimmedSince(ledger.commitsOf(receiver), since)) yield `the message ${id} was set aside without need`
+        if (!isTrimmedSince(ledger.commitsOf(receiver), issuedAt)) yield `the message ${id} was set aside without need`
         if (run?.events === undefined) surplus += args[0] as number
       } else if (run === undefined) yield `the message ${id} never reached ${receiver}`
       if (run === undefined) continue
-      if (run.n < (lastAt.get(receiver) ?? 0)) yield `the message ${id} overtook an earlier one to ${receiver}`
-      if (run.at < since) yield `the message ${id} stands in the log of ${receiver} before its own time`
-      lastAt.set(receiver, run.n)
+      if (run.revision < (lastAt.get(receiver) ?? 0)) yield `the message ${id} overtook an earlier one to ${receiver}`
+      if (run.timeMs < issuedAt) yield `the message ${id} stands in the log of ${receiver} before its own time`
+      lastAt.set(receiver, run.revision)
     }
   }
   if (surplus !== 0) yield `the money has changed by ${surplus}`
@@ -58,27 +58,27 @@ export function* auditMessages(ledger: Ledger): Generator<string> {
 /** Whether a log was trimmed so far that it has no commit from before this time. */
 function isTrimmedSince(commits: readonly Written[], sinceMs: number): boolean {
   const oldest = commits.find(({ trimmedMs }) => trimmedMs === Number.POSITIVE_INFINITY)
-  return oldest !== undefined && oldest.n > 1 && oldest.at >= sinceMs
+  return oldest !== undefined && oldest.revision > 1 && oldest.timeMs >= sinceMs
 }
 
-function* auditHeads(heads: readonly Head[]): Generator<string> {
+function* auditHeads(heads: readonly ShardRecord[]): Generator<string> {
   for (const [at, head] of heads.slice(1).entries()) {
     const before = heads[at]!
-    if (head.n <= before.n || head.shape < before.shape) {
+    if (head.sequence <= before.sequence || head.schemaVersion < before.schemaVersion) {
       yield `the head ${JSON.stringify(head)} follows ${JSON.stringify(before)}`
     }
   }
 }
 
 function auditLog({ key, commits, snapshots }: Log): string[] {
-  const problems = commits[0]?.n === 1 ? [] : ['it never had commit 1']
+  const problems = commits[0]?.revision === 1 ? [] : ['it never had commit 1']
   const check = new LogCheck(key, undefined, (problem) => problems.push(problem))
   for (const commit of commits) {
-    const { n, outcome = {}, events, timers, sends } = commit
-    if (snapshots.has(n)) check.takeSnapshot(n, snapshots.get(n)!)
-    check.takeCommit(n, commit)
-    const saidNo = 'refused' in outcome || 'failed' in outcome
-    if (saidNo && (events ?? timers ?? sends) !== undefined) problems.push(`commit ${n} says no, and has an effect`)
+    const { revision, outcome = {}, events, timers, sends } = commit
+    if (snapshots.has(revision)) check.addSnapshot(revision, snapshots.get(revision)!)
+    check.addCommit(revision, commit)
+    const saidNo = 'rejected' in outcome || 'failed' in outcome
+    if (saidNo && (events ?? timers ?? sends) !== undefined) problems.push(`commit ${revision} says no, and has an effect`)
   }
   return problems
 }
@@ -87,10 +87,10 @@ function auditLog({ key, commits, snapshots }: Log): string[] {
 function* auditTimes({ commits }: Log, plan: EntityPlan): Generator<string> {
   const slackMs = clockSlackMs(plan)
   const due = new Map<string | undefined, number | null>()
-  for (const { n, fired, timers = [], writtenMs, trimmedMs } of commits) {
+  for (const { revision, fired, timers = [], writtenMs, trimmedMs } of commits) {
     const earlyMs = (due.get(fired) ?? 0) - writtenMs
-    if (earlyMs > slackMs) yield `commit ${n} fires ${fired} ${earlyMs} ms early`
-    if (trimmedMs - writtenMs < plan.historyMs - slackMs) yield `commit ${n} was kept for ${trimmedMs - writtenMs} ms`
+    if (earlyMs > slackMs) yield `commit ${revision} fires ${fired} ${earlyMs} ms early`
+    if (trimmedMs - writtenMs < plan.historyMs - slackMs) yield `commit ${revision} was kept for ${trimmedMs - writtenMs} ms`
     for (const [name, dueMs] of timers) due.set(name, dueMs)
   }
 }

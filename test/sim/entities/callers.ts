@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { HoldfastError } from '../../../src/common/base/errors.js'
-import { type Outcome, Refused, refusalOf } from '../../../src/app/entity/outcome.js'
-import type { Target } from '../../../src/app/host/messages.js'
+import { type Outcome, RejectedError, rejectionOutcome } from '../../../src/app/entity/outcome.js'
+import type { EntityAddress } from '../../../src/app/host/messages.js'
 import {
   checkLinearizability,
   describeOperations,
@@ -14,7 +14,7 @@ import type { Ledger, Written } from './ledger.js'
 import type { Account } from './model.js'
 import { drawAccount, type World } from './world.js'
 
-interface Call extends Target {
+interface Call extends EntityAddress {
   readonly token: string
   readonly name: string
   readonly args: readonly unknown[]
@@ -94,7 +94,7 @@ export class Callers {
     return this.#random.pick(this.#world.hosts.all.filter(isRunning))
   }
 
-  #drawCall(target: Target): Call {
+  #drawCall(target: EntityAddress): Call {
     const random = this.#random
     const base = { ...target, token: `<${++this.#tokens}>` }
     const part = random.next()
@@ -104,7 +104,7 @@ export class Callers {
     return { ...base, name: 'wind', args: [random.pick(['bell', 'fee']), inMs] }
   }
 
-  async #burst(target: Target): Promise<void> {
+  async #burst(target: EntityAddress): Promise<void> {
     const app = this.#drawApp()
     for (let left = this.#random.pick([1, 1, 2, 5]); left > 0 && isRunning(app); left--) {
       this.#call(app, this.#drawCall(target))
@@ -135,35 +135,35 @@ export class Callers {
 
   #useRegister(): void {
     const app = this.#drawApp()
-    const target = { kind: 'register', id: '0' }
-    if (this.#random.chance(0.5)) return void this.#reads.push(this.#ask(app, this.#handle(app, target).look('value')))
+    const target = { type: 'register', id: '0' }
+    if (this.#random.chance(0.5)) return void this.#reads.push(this.#ask(app, this.#handle(app, target).query('value')))
     const token = `<${++this.#tokens}>`
     this.#call(app, { ...target, token, name: this.#random.pick(['put', 'cas']), args: [this.#lastWritten] })
     this.#lastWritten = token
   }
 
-  #look(target: Target): void {
+  #look(target: EntityAddress): void {
     const app = this.#drawApp()
     const handle = this.#handle(app, target)
     const isPast = this.#random.chance(0.5)
     const part = this.#random.next()
     const answer = isPast
-      ? handle.at().then((last) => (isRunning(app) ? handle.at(Math.round(part * last.n)) : last))
-      : handle.with({ consistency: 'stale' }).look('shown')
-    this.#looks.push({ name: `${target.kind}/${target.id}`, isPast, asked: this.#ask(app, answer) })
+      ? handle.stateAt().then((last) => (isRunning(app) ? handle.stateAt(Math.round(part * last.revision)) : last))
+      : handle.withOptions({ consistency: 'stale' }).query('shown')
+    this.#looks.push({ name: `${target.type}/${target.id}`, isPast, asked: this.#ask(app, answer) })
   }
 
   #call(app: SimHost, call: Call): void {
     const { name, token, args, idempotencyKey } = call
-    const answer = this.#handle(app, call).with({ idempotencyKey })[name]!(token, ...args)
+    const answer = this.#handle(app, call).withOptions({ idempotencyKey })[name]!(token, ...args)
     this.#calls.push({ call, asked: this.#ask(app, answer) })
     answer.catch(({ code }) => {
-      if (code === 'SUSPENDED' && isRunning(app)) this.#ask(app, app.unpark(call.kind, call.id))
+      if (code === 'SUSPENDED' && isRunning(app)) this.#ask(app, app.resumeEntity(call.type, call.id))
     })
   }
 
-  #handle(app: SimHost, { kind, id }: Target) {
-    return app.entity(kind, id).with({ deadlineMs: this.#random.pick(DEADLINES_MS) })
+  #handle(app: SimHost, { type, id }: EntityAddress) {
+    return app.entity(type, id).withOptions({ timeout: this.#random.pick(DEADLINES_MS) })
   }
 
   #ask({ process }: SimHost, answer: Promise<unknown>): Asked {
@@ -173,7 +173,7 @@ export class Callers {
       this.#world.count(what)
     }
     const failed = (error: unknown) => {
-      if (error instanceof Refused) end('refusals', refusalOf(error))
+      if (error instanceof RejectedError) end('refusals', rejectionOutcome(error))
       else if (isExpected(error)) end(error.code, { failed: error.code, message: error.message })
       else throw error
     }
@@ -193,7 +193,7 @@ export class Callers {
           ? isDeepStrictEqual(logged, asked.outcome)
           : logged === undefined || mayHaveRun.has(call.token)
       if (isRight) continue
-      const told = `the call ${call.token} to ${call.kind}/${call.id} got ${JSON.stringify(asked.outcome)}`
+      const told = `the call ${call.token} to ${call.type}/${call.id} got ${JSON.stringify(asked.outcome)}`
       yield `${told}, and the log has ${JSON.stringify(logged) ?? 'nothing'}`
     }
   }
@@ -202,12 +202,12 @@ export class Callers {
   *#auditOrder(commits: ReadonlyMap<string, Written>): Generator<string> {
     const lastAt = new Map<SimProcess, Map<string, number>>()
     for (const { call, asked } of this.#calls) {
-      const n = commits.get(call.token)?.n
-      if (n === undefined || statusOf(asked) !== 'ok' || call.idempotencyKey !== undefined) continue
-      const name = `${call.kind}/${call.id}`
+      const revision = commits.get(call.token)?.revision
+      if (revision === undefined || statusOf(asked) !== 'ok' || call.idempotencyKey !== undefined) continue
+      const name = `${call.type}/${call.id}`
       const last = lastAt.get(asked.process) ?? new Map<string, number>()
-      if (n < (last.get(name) ?? 0)) yield `the call ${call.token} to ${name} overtook an earlier one of its caller`
-      lastAt.set(asked.process, last.set(name, n))
+      if (revision < (last.get(name) ?? 0)) yield `the call ${call.token} to ${name} overtook an earlier one of its caller`
+      lastAt.set(asked.process, last.set(name, revision))
     }
   }
 
@@ -215,9 +215,9 @@ export class Callers {
     for (const { name, isPast, asked } of this.#looks) {
       if (asked.outcome === null || !('reply' in asked.outcome)) continue
       const { reply } = asked.outcome
-      const past = reply as { n: number; state: Account }
+      const past = reply as { revision: number; state: Account }
       const isRight = isPast
-        ? isDeepStrictEqual(past.state.shown, ledger.shownBy(name)[past.n])
+        ? isDeepStrictEqual(past.state.shown, ledger.shownBy(name)[past.revision])
         : ledger.shownBy(name).some((shown) => isDeepStrictEqual(shown, reply))
       if (!isRight) yield `${name} never was ${JSON.stringify(reply)}`
     }
@@ -233,7 +233,7 @@ export class Callers {
     }
     for (const { call, asked } of this.#calls) {
       const commit = commits.get(call.token)
-      if (call.kind !== 'register' || commit === undefined) continue
+      if (call.type !== 'register' || commit === undefined) continue
       const write = { ...timed(asked), value: call.token }
       if (call.name === 'put') yield { ...write, op: 'put' }
       else yield { ...write, op: 'cas', expect: call.args[0] as string | null, result: commit.events !== undefined }

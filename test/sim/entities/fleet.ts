@@ -19,7 +19,7 @@ const LONG_PAUSE_MS = 64_000
 export interface Model {
   /** Before and after a deploy. */
   runs(shape: 1 | 2, shouldFail: () => boolean): readonly object[]
-  drawEntity(random: SeededRandom): { kind: string; id: string }
+  drawEntity(random: SeededRandom): { type: string; id: string }
 }
 
 /** The hosts of a run, and what an operator does to them and to the ranges. */
@@ -40,10 +40,10 @@ export class Fleet {
     this.#world = world
     this.#random = world.cluster.random.fork('fleet')
     this.#runs = this.#definitions(1)
-    const met = (limit: AppLimitName) => {
+    const onHit = (limit: AppLimitName) => {
       this.limitsMet[limit] = (this.limitsMet[limit] ?? 0) + 1
     }
-    const drawn: AppLimits = { ...appLimits, ...world.plan.limits, met }
+    const drawn: AppLimits = { ...appLimits, ...world.plan.limits, onHit }
     const exceeds = (limit: AppLimitName, amount: number) => {
       this.peaks.set(limit, Math.max(amount, this.peaks.get(limit) ?? Number.NEGATIVE_INFINITY))
       return (world.isHealed && LIFTED.includes(limit) ? appLimits : drawn).exceeds(limit, amount)
@@ -54,7 +54,7 @@ export class Fleet {
   /** Starts the hosts, and returns a caller. */
   async start(): Promise<SimHost> {
     await Promise.all(Array.from({ length: this.#world.plan.hosts }, () => this.#join()))
-    return this.#world.hosts.add('caller', { app: APP, limits: this.#limits })
+    return this.#world.hosts.add('caller', { name: APP, limits: this.#limits })
   }
 
   /** Causes the faults of nodes and hosts, and heals all. A deploy that has begun is finished. */
@@ -110,8 +110,8 @@ export class Fleet {
   }
 
   /** During `run`: a host with other work, which has faults but is not replaced. */
-  async addOutsider(runs: readonly object[]): Promise<void> {
-    this.#afflict(await this.#world.hosts.add('host', { app: APP, runs, limits: this.#limits }))
+  async addOutsider(modules: readonly object[]): Promise<void> {
+    this.#afflict(await this.#world.hosts.add('host', { name: APP, modules, limits: this.#limits }))
   }
 
   /** After the last call: what the hosts that go owe is left to the wake rows. */
@@ -126,7 +126,7 @@ export class Fleet {
   }
 
   async #join(): Promise<SimHost> {
-    const host = await this.#world.hosts.add('host', { app: APP, runs: this.#runs, limits: this.#limits })
+    const host = await this.#world.hosts.add('host', { name: APP, modules: this.#runs, limits: this.#limits })
     this.#members.push(host)
     return host
   }
@@ -144,15 +144,15 @@ export class Fleet {
     this.#runs = this.#definitions(2)
     for (const host of this.#members) {
       await host.close()
-      await host.restart({ runs: this.#runs })
+      await host.restart({ modules: this.#runs })
       await this.#world.sleep(this.#random.between(0, 1_500))
     }
   }
 
   /** In the middle of a log, which the store must not allow. */
   #split(db: Holdfast): void {
-    const { kind, id } = this.#model.drawEntity(this.#random)
-    db.cluster.split([['$app', APP, kind, this.#random.below(this.#world.plan.groups)], id, -3]).then(
+    const { type, id } = this.#model.drawEntity(this.#random)
+    db.cluster.split([['$app', APP, type, this.#random.below(this.#world.plan.groups)], id, -3]).then(
       () => this.#world.count('splits'),
       () => {},
     )

@@ -2,15 +2,15 @@ import type { Key } from '../../../src/common/base/ids.js'
 import { KEYSPACES, storedKey } from '../../../src/common/base/keyspace.js'
 import { versionMs } from '../../../src/common/base/version.js'
 import { decodeKey } from '../../../src/client/data/keys.js'
-import type { Commit, EntityKey, GroupKey, Head, RowKey, SetAside, Snapshot } from '../../../src/app/entity/rows.js'
-import { nameOf } from '../../../src/app/entity/rows.js'
+import type { Commit, EntityKey, ShardKey, ShardRecord, RowKey, DeadLetterMessage, Snapshot } from '../../../src/app/entity/rows.js'
+import { entityName } from '../../../src/app/entity/rows.js'
 import { decode } from '../../../src/app/entity/values.js'
 import type { StateRecord } from '../../../src/store/kv/types.js'
 import type { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { type Account, newAccount, reducers } from './model.js'
 
 export interface Written extends Commit {
-  readonly n: number
+  readonly revision: number
   /** The times of the versions that wrote and deleted it; Infinity: it is kept. */
   readonly writtenMs: number
   readonly trimmedMs: number
@@ -26,8 +26,8 @@ export interface Log {
 export class Ledger {
   /** By `kind/id`. */
   readonly logs = new Map<string, Log>()
-  readonly heads: (readonly Head[])[] = []
-  readonly aside = new Map<string, SetAside>()
+  readonly heads: (readonly ShardRecord[])[] = []
+  readonly aside = new Map<string, DeadLetterMessage>()
   /** The entities that are parked now, and those that have a wake row now. */
   readonly parked: EntityKey[] = []
   readonly waking: string[] = []
@@ -37,7 +37,7 @@ export class Ledger {
   constructor(cluster: SimCluster) {
     this.#cluster = cluster
     for (const key of cluster.records.keysWith(storedKey(KEYSPACES.tuple, ''))) this.#take(key)
-    for (const { commits } of this.logs.values()) commits.sort((a, b) => a.n - b.n)
+    for (const { commits } of this.logs.values()) commits.sort((a, b) => a.revision - b.revision)
   }
 
   commitsOf(name: string): readonly Written[] {
@@ -59,27 +59,27 @@ export class Ledger {
   }
 
   #take(stored: Key): void {
-    const [[, ...group], id, ...rest] = decodeKey(stored) as unknown as [['$app', ...GroupKey], (string | [string])?, ...RowKey]
-    if (group[1] === undefined) return
+    const [[, ...shard], id, ...rest] = decodeKey(stored) as unknown as [['$app', ...ShardKey], (string | [string])?, ...RowKey]
+    if (shard[1] === undefined) return
     const records = this.#cluster.records.recordsOf(stored)
     const { value } = records.at(-1)!
-    if (id === undefined) this.heads.push(records.map((record) => decode<Head>(record.value!)))
-    else if (typeof id === 'string' && rest.length > 0) this.#takeLog({ group, id }, rest, records)
+    if (id === undefined) this.heads.push(records.map((record) => decode<ShardRecord>(record.value!)))
+    else if (typeof id === 'string' && rest.length > 0) this.#takeLog({ shard, id }, rest, records)
     else if (value === null) return
-    else if (typeof id === 'string') this.parked.push({ group, id })
-    else if (id[0] === 'aside') this.aside.set(rest[1] as string, decode(value))
-    else if (id[0] === 'wake') this.waking.push(`${group[1]}/${rest[1]}`)
+    else if (typeof id === 'string') this.parked.push({ shard, id })
+    else if (id[0] === 'deadLetters') this.aside.set(rest[1] as string, decode(value))
+    else if (id[0] === 'timers') this.waking.push(`${shard[1]}/${rest[1]}`)
   }
 
   #takeLog(key: EntityKey, [minusN, isSnapshot]: RowKey, [first, ...later]: readonly StateRecord[]): void {
-    const n = -(minusN as number)
-    const name = nameOf(key)
+    const revision = -(minusN as number)
+    const name = entityName(key)
     const log: Log = this.logs.get(name) ?? { key, commits: [], snapshots: new Map() }
     this.logs.set(name, log)
-    if (later.some(({ value }) => value !== null)) this.#cluster.report(`row ${n} of ${name} was written twice`)
-    if (isSnapshot !== undefined) return void log.snapshots.set(n, decode(first!.value!))
+    if (later.some(({ value }) => value !== null)) this.#cluster.report(`row ${revision} of ${name} was written twice`)
+    if (isSnapshot !== undefined) return void log.snapshots.set(revision, decode(first!.value!))
     const trimmedMs = later[0] === undefined ? Number.POSITIVE_INFINITY : versionMs(later[0].version)
-    log.commits.push({ n, writtenMs: versionMs(first!.version), trimmedMs, ...decode<Commit>(first!.value!) })
+    log.commits.push({ revision, writtenMs: versionMs(first!.version), trimmedMs, ...decode<Commit>(first!.value!) })
   }
 }
 

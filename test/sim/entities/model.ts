@@ -1,7 +1,7 @@
 /** The entities of the workload. Every call carries a token of its own, by which its commit is found. */
 import { entity } from '../../../src/app/entity/definition.js'
-import { Refused } from '../../../src/app/entity/outcome.js'
-import type { Entity, Turn } from '../../../src/app/entity/types.js'
+import { RejectedError } from '../../../src/app/entity/outcome.js'
+import type { Entity, Context } from '../../../src/app/entity/types.js'
 import type { EntityPlan } from './plan.js'
 
 export const APP = 'bank'
@@ -46,90 +46,91 @@ export const views = {
   has: ({ shown }: { readonly shown: { readonly balance: number } }, amount: number) => shown.balance >= amount,
 }
 
-type AccountTurn = Turn<Account, typeof reducers>
-type Payee = Entity<unknown, unknown, { credit(turn: never, amount: number): void }>
+type AccountContext = Context<Account, typeof reducers>
+type Payee = Entity<unknown, unknown, { credit(ctx: never, amount: number): void }>
 
 /** What a host of this shape runs. `fails` decides whether a handler throws now, after its events. */
 export function definitionsOf(plan: EntityPlan, shape: 1 | 2, fails: () => boolean): Entity[] {
   const { stamped: _, ...first } = reducers
   const model = {
-    initial: newAccount,
+    initialState: newAccount,
     events: (shape === 1 ? first : reducers) as typeof reducers,
-    shape,
-    from: shape === 1 ? {} : { 1: (old: Account) => ({ ...old, stamps: 0 }) },
-    groups: plan.groups,
-    history: `${plan.historyMs / 1_000}s` as const,
+    version: shape,
+    migrations: shape === 1 ? {} : { 1: (old: Account) => ({ ...old, stamps: 0 }) },
+    shards: plan.groups,
+    retention: `${plan.historyMs / 1_000}s` as const,
   }
-  const move = (turn: AccountTurn, amount: number, token = '') => {
-    turn.emit('moved', { amount, age: 0 })
-    if (shape === 2) turn.emit('stamped')
+  const move = (ctx: AccountContext, amount: number, token = '') => {
+    ctx.emit('moved', { amount, age: 0 })
+    if (shape === 2) ctx.emit('stamped')
     if (fails()) throw new Error(`${ON_PURPOSE} ${token}`)
   }
-  const behavior = behaviorOf(move, (kind) => accounts.find((each) => each.kind === kind)!)
+  const behavior = behaviorOf(move, (kind) => accounts.find((each) => each.type === kind)!)
   const accounts: Payee[] = ACCOUNTS.map((kind) => entity(kind, model, behavior))
   return [...accounts, Register]
 }
 
-function behaviorOf(move: (turn: AccountTurn, amount: number, token?: string) => void, payee: (kind: string) => Payee) {
+function behaviorOf(move: (ctx: AccountContext, amount: number, token?: string) => void, payee: (kind: string) => Payee) {
   return {
     commands: {
-      pay(turn: AccountTurn, token: string, to: { kind: string; id: string }, amount: number) {
-        if (amount > turn.state.shown.balance) throw new Refused('POOR', token)
-        turn.send(payee(to.kind), to.id).credit(amount)
-        move(turn, -amount, token)
-        if (amount % 17 === 0) throw new Refused('AFTER_AN_EVENT', token)
-        return { token, balance: turn.state.shown.balance }
+      pay(ctx: AccountContext, token: string, to: { type: string; id: string }, amount: number) {
+        if (amount > ctx.state.shown.balance) throw new RejectedError('POOR', token)
+        ctx.send(payee(to.type), to.id).credit(amount)
+        move(ctx, -amount, token)
+        if (amount % 17 === 0) throw new RejectedError('AFTER_AN_EVENT', token)
+        return { token, balance: ctx.state.shown.balance }
       },
-      credit(turn: AccountTurn, amount: number) {
-        if (amount % 5 === 0) throw new Refused('UNWANTED')
-        move(turn, amount)
+      credit(ctx: AccountContext, amount: number) {
+        if (amount % 5 === 0) throw new RejectedError('UNWANTED')
+        move(ctx, amount)
       },
-      wind(turn: AccountTurn, token: string, name: string, inMs: number | null) {
-        turn.timer(name, inMs)
+      wind(ctx: AccountContext, token: string, name: string, inMs: number | null) {
+        if (inMs === null) ctx.cancelTimer(name)
+        else ctx.setTimer(name, inMs)
         return { token }
       },
-      pad(turn: AccountTurn, token: string, length: number) {
-        turn.emit('padded', '.'.repeat(length))
+      pad(ctx: AccountContext, token: string, length: number) {
+        ctx.emit('padded', '.'.repeat(length))
         return { token }
       },
     },
     timers: {
       /** Sets itself again every other time. */
-      bell(turn: AccountTurn) {
-        turn.emit('rang', 'a/~b')
-        if ('a/~b' in turn.state.shown.rings) turn.timer('bell', turn.state.shown.balance % 2 === 0 ? 0 : 300)
+      bell(ctx: AccountContext) {
+        ctx.emit('rang', 'a/~b')
+        if ('a/~b' in ctx.state.shown.rings) ctx.setTimer('bell', ctx.state.shown.balance % 2 === 0 ? 0 : 300)
       },
-      fee(turn: AccountTurn) {
-        move(turn, -1)
-        turn.send(payee('table'), '0').credit(1)
+      fee(ctx: AccountContext) {
+        move(ctx, -1)
+        ctx.send(payee('table'), '0').credit(1)
       },
     },
     views,
-    refused: (turn: AccountTurn, { args }: { readonly args: readonly unknown[] }) => move(turn, args[0] as number),
+    onRejected: (ctx: AccountContext, { args }: { readonly args: readonly unknown[] }) => move(ctx, args[0] as number),
   }
 }
 
 const Register = entity(
   'register',
   {
-    initial: () => ({ value: null as string | null }),
+    initialState: () => ({ value: null as string | null }),
     events: {
       written(state, value: string) {
         state.value = value
       },
     },
-    groups: 1,
-    history: 'forever',
+    shards: 1,
+    retention: 'forever',
   },
   {
     commands: {
-      put(turn, token: string) {
-        turn.emit('written', token)
+      put(ctx, token: string) {
+        ctx.emit('written', token)
         return { token }
       },
-      cas(turn, token: string, expected: string | null) {
-        if (turn.state.value !== expected) throw new Refused('OTHER', token)
-        turn.emit('written', token)
+      cas(ctx, token: string, expected: string | null) {
+        if (ctx.state.value !== expected) throw new RejectedError('OTHER', token)
+        ctx.emit('written', token)
         return { token }
       },
     },

@@ -26,21 +26,21 @@ export interface EntityPlan {
 }
 
 /** These are met by the simulation of workflows and consumers. */
-export type WorkLimitName = 'headMarksMax' | 'owedTasksMax' | 'reportsMax' | 'unservedMs' | 'heldEntitiesMax'
+export type WorkLimitName = 'bufferedIndexEntriesMax' | 'pendingTasksMax' | 'reportsMax' | 'noWorkerMs' | 'deadLetterEntitiesMax'
 
 export const smallLimits: Readonly<Record<Exclude<AppLimitName, WorkLimitName>, readonly number[]>> = {
   rowBytesMax: [1_500],
   snapshotAfterBytes: [1, 600],
   commitBytesMax: [300, 1_000],
   commitRowsMax: [1, 4],
-  groupCallsMax: [2, 8],
+  shardCallsMax: [2, 8],
   hostBytesMax: [2_000],
   callerCallsMax: [12],
   callerBytesMax: [3_000],
   requestCallsMax: [1, 3],
   messageBytesTarget: [100, 600],
-  residentsMax: [1, 4],
-  residentBytesMax: [500],
+  activationsMax: [1, 4],
+  activationBytesMax: [500],
   idleMs: [100, 1_000],
   recentCallsMs: [150, 500],
   logReadsMax: [1],
@@ -48,15 +48,15 @@ export const smallLimits: Readonly<Record<Exclude<AppLimitName, WorkLimitName>, 
   feedBytesMax: [200],
   watchersMax: [1, 2],
   failuresMax: [1, 2],
-  sinceAheadMsMax: [100],
-  wakePeriodMs: [700, 2_000],
+  callTimeAheadMsMax: [100],
+  timerIndexPeriodMs: [700, 2_000],
   keySearchCommitsMax: [2],
   entityFeedsMax: [1],
   unpackedBytesMax: [1, 300],
 }
 
 /** With the values of production, little of what depends on these would happen in a run of seconds. */
-const MOSTLY_SMALL: readonly string[] = ['snapshotAfterBytes', 'idleMs', 'wakePeriodMs']
+const MOSTLY_SMALL: readonly string[] = ['snapshotAfterBytes', 'idleMs', 'timerIndexPeriodMs']
 const LONG_EVERY = 40
 /** Part of the runs in which nodes join and leave. */
 const MOVING = 0.15
@@ -88,7 +88,7 @@ export function drawEntityPlan(seed: number): EntityPlan {
     faultGapMs: faultyMs / random.pick([4, 8, 16]),
     isLong,
     deploys: random.chance(0.3),
-    drains: 'idleMs' in limits && 'wakePeriodMs' in limits && random.chance(0.2),
+    drains: 'idleMs' in limits && 'timerIndexPeriodMs' in limits && random.chance(0.2),
     groups: random.pick([1, 2, 3]),
     historyMs: random.pick([1_000, 3_000, 3_600_000]),
     thinkMs: faultyMs / ACTIONS / (isLong ? 2 : 1),

@@ -1,6 +1,6 @@
 import type { Holdfast } from '../../../src/client/types.js'
 import type { AppLimitName } from '../../../src/app/entity/limits.js'
-import { readRoster } from '../../../src/app/host/routing/directory.js'
+import { readAppRegistry } from '../../../src/app/host/routing/directory.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'
 import { SimHosts } from '../../../src/testing/simulator/hosts/hosts.js'
@@ -39,7 +39,7 @@ const FEED_KEPT_MS = 13_000
 const RUN_MS_MAX = 400_000
 const EXPECTED_LINES = [new RegExp(`^error: .*(${ON_PURPOSE}|would take \\d+ bytes|is parked after)`)]
 /** What the first request after a time of rest finds, itself included where it counts. */
-const AMOUNTS_AT_REST = { callerCallsMax: 1, callerBytesMax: 0, hostBytesMax: 0, watchersMax: 1, groupCallsMax: 0 }
+const AMOUNTS_AT_REST = { callerCallsMax: 1, callerBytesMax: 0, hostBytesMax: 0, watchersMax: 1, shardCallsMax: 0 }
 
 /** Runs entities under faults of hosts and nodes, heals all, and checks. What it finds is in `violation`. */
 export function simulateEntities(job: EntityJob): Promise<EntityOutcome> {
@@ -77,7 +77,7 @@ class Run {
     this.#fleet = fleet
     this.#db = world.cluster.client()
     this.#callers = new Callers(world)
-    this.#watchers = (['absolutes', 'deltas', 'events'] as const).map((as) => new Watcher(world, as))
+    this.#watchers = (['values', 'patches', 'events'] as const).map((as) => new Watcher(world, as))
   }
 
   async run(): Promise<void> {
@@ -91,7 +91,7 @@ class Run {
     await this.#comeToRest(app)
     watching.abort()
     if (world.plan.drains) await this.#checkDrained(app)
-    await Promise.all(ACCOUNTS.map((kind) => app.entity(kind, '0').with({ deadlineMs: REST_MS }).look('shown')))
+    await Promise.all(ACCOUNTS.map((kind) => app.entity(kind, '0').withOptions({ timeout: REST_MS }).query('shown')))
     await this.#fleet.finish(this.#db, EXPECTED_LINES)
   }
 
@@ -104,13 +104,13 @@ class Run {
       const ledger = new Ledger(world.cluster)
       const unrest = [
         ...(this.#callers.isWaiting ? ['a call has not ended'] : []),
-        ...ledger.parked.map(({ group, id }) => `${group[1]}/${id} is parked`),
+        ...ledger.parked.map(({ shard, id }) => `${shard[1]}/${id} is parked`),
         ...owedIn(ledger),
         ...this.#watchers.flatMap((watcher) => [...watcher.lag(ledger)]),
       ]
       if (unrest.length === 0 || world.cluster.nowMs > untilMs) return this.#audit(ledger, unrest)
       // Tried again in the next round.
-      for (const { group, id } of ledger.parked) app.unpark(group[1], id).catch(() => {})
+      for (const { shard, id } of ledger.parked) app.resumeEntity(shard[1], id).catch(() => {})
     }
   }
 
@@ -122,7 +122,7 @@ class Run {
     world.report(unrest.map((what) => `${REST_MS} ms after the last fault ${what}`))
     world.report(auditMessages(ledger))
     world.count('messages set aside', ledger.aside.size)
-    for (const heads of ledger.heads) world.count('takeovers', new Set(heads.map(({ by }) => by)).size - 1)
+    for (const heads of ledger.heads) world.count('takeovers', new Set(heads.map(({ claimId }) => claimId)).size - 1)
     for (const { fired, settled, trimmedMs } of [...ledger.logs.values()].flatMap(({ commits }) => commits)) {
       world.count('commits')
       if (fired !== undefined) world.count('timers')
@@ -136,14 +136,14 @@ class Run {
     await world.sleep(DRAINED_MS)
     world.count('checks for leaks')
     world.report(new Ledger(world.cluster).waking.map((name) => `at rest ${name} keeps its wake row`))
-    const { hosts } = await readRoster(this.#db, APP)
+    const { hosts } = await readAppRegistry(this.#db, APP)
     for (const { place, host } of world.hosts.all.filter(({ state, host }) => state === 'up' && host !== null)) {
-      const residents = hosts.get(host!)?.residents
+      const residents = hosts.get(host!)?.activations
       if (residents !== 0) world.cluster.report(`at rest ${place} keeps ${residents} entities in memory`)
     }
     this.#fleet.peaks.clear()
     for (const handle of ACCOUNTS.flatMap((kind) => ['0', '1', '2'].map((id) => app.entity(kind, id)))) {
-      await handle.look('shown')
+      await handle.query('shown')
       for await (const _ of handle.watch({ view: ['shown'] })) break
       await world.sleep(FEED_KEPT_MS)
     }

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { applyPatch, type Patch } from '../../../src/app/entity/patch.js'
-import type { Target } from '../../../src/app/host/messages.js'
+import type { EntityAddress } from '../../../src/app/host/messages.js'
 import type { App } from '../../../src/app/host/types.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { isExpected } from './callers.js'
@@ -8,10 +8,10 @@ import type { Ledger } from './ledger.js'
 import { OPENING_BALANCE, views } from './model.js'
 import { drawAccount, type World } from './world.js'
 
-type Form = 'absolutes' | 'deltas' | 'events'
+type Form = 'values' | 'patches' | 'events'
 
 interface Update {
-  readonly n: number
+  readonly revision: number
   readonly value?: unknown
   readonly patch?: Patch
   readonly events?: unknown
@@ -21,11 +21,11 @@ interface Update {
 export class Watcher {
   readonly #world: World
   readonly #random: SeededRandom
-  readonly #target: Target
+  readonly #target: EntityAddress
   readonly #name: string
   readonly #as: Form
   readonly #view: keyof typeof views
-  readonly #seen: { readonly after: number; readonly n: number; readonly value: unknown }[] = []
+  readonly #seen: { readonly after: number; readonly revision: number; readonly value: unknown }[] = []
   /** The commits after which it was told that the log is trimmed. */
   readonly #floors: number[] = []
   #from: number | undefined
@@ -34,19 +34,19 @@ export class Watcher {
     this.#world = world
     this.#random = world.cluster.random.fork(`watcher of ${as}`)
     this.#target = drawAccount(this.#random)
-    this.#name = `${this.#target.kind}/${this.#target.id}`
+    this.#name = `${this.#target.type}/${this.#target.id}`
     this.#as = as
     this.#view = this.#random.chance(0.2) ? 'has' : 'shown'
     this.#from = as === 'events' ? 0 : undefined
   }
 
   async run(app: App, signal: AbortSignal): Promise<void> {
-    const handle = app.entity(this.#target.kind, this.#target.id)
+    const handle = app.entity(this.#target.type, this.#target.id)
     const what = this.#as === 'events' ? {} : { view: [this.#view, OPENING_BALANCE] }
     while (!signal.aborted) {
       try {
-        if (this.#floors.includes(this.#from ?? -1)) this.#from = (await handle.at()).n
-        await this.#read(handle.watch({ ...what, as: this.#as, from: this.#from, signal } as never))
+        if (this.#floors.includes(this.#from ?? -1)) this.#from = (await handle.stateAt()).revision
+        await this.#read(handle.watch({ ...what, mode: this.#as, from: this.#from, signal } as never))
       } catch (error) {
         if (!isExpected(error)) throw error
         if (error.code === 'COMPACTED') this.#floors.push(this.#from!)
@@ -59,11 +59,11 @@ export class Watcher {
   *audit(ledger: Ledger): Generator<string> {
     const commits = ledger.commitsOf(this.#name)
     const who = `the watcher of ${this.#as} of ${this.#name}`
-    for (const { after, n, value } of this.#seen) {
-      const skips = this.#as === 'events' && commits.slice(after, n - 1).some(({ events }) => events !== undefined)
-      if (n <= after || skips) yield `${who} got commit ${n} after ${after}`
-      if (!isDeepStrictEqual(value, this.#valueAt(ledger, n)))
-        yield `${who} got ${JSON.stringify(value)} for commit ${n}`
+    for (const { after, revision, value } of this.#seen) {
+      const skips = this.#as === 'events' && commits.slice(after, revision - 1).some(({ events }) => events !== undefined)
+      if (revision <= after || skips) yield `${who} got commit ${revision} after ${after}`
+      if (!isDeepStrictEqual(value, this.#valueAt(ledger, revision)))
+        yield `${who} got ${JSON.stringify(value)} for commit ${revision}`
     }
     for (const after of this.#floors) {
       if (!Number.isFinite(commits[after]?.trimmedMs)) yield `${who} was denied commit ${after + 1}, which is kept`
@@ -81,10 +81,10 @@ export class Watcher {
   }
 
   async #read(updates: AsyncIterable<Update>): Promise<void> {
-    for await (const { n, value, patch, events } of updates) {
+    for await (const { revision, value, patch, events } of updates) {
       const whole = patch === undefined ? (events ?? value) : applyPatch(this.#seen.at(-1)?.value, patch)
-      this.#seen.push({ after: this.#from ?? -1, n, value: whole })
-      this.#from = n
+      this.#seen.push({ after: this.#from ?? -1, revision, value: whole })
+      this.#from = revision
       this.#world.count(patch?.some(({ path }) => path !== '') ? 'patches' : 'updates')
       if (this.#world.isHealed) continue
       if (this.#random.chance(0.05)) return
@@ -92,9 +92,9 @@ export class Watcher {
     }
   }
 
-  #valueAt(ledger: Ledger, n: number): unknown {
-    if (this.#as === 'events') return ledger.commitsOf(this.#name)[n - 1]?.events
-    const shown = ledger.shownBy(this.#name)[n]
+  #valueAt(ledger: Ledger, revision: number): unknown {
+    if (this.#as === 'events') return ledger.commitsOf(this.#name)[revision - 1]?.events
+    const shown = ledger.shownBy(this.#name)[revision]
     return shown && views[this.#view]({ shown }, OPENING_BALANCE)
   }
 }

@@ -39,6 +39,6 @@ export class World {
 }
 
 /** A few accounts are busy; the others leave memory between their calls. */
-export function drawAccount(random: SeededRandom): { kind: string; id: string } {
-  return { kind: random.pick(ACCOUNTS), id: String(random.chance(0.6) ? 0 : random.below(5)) }
+export function drawAccount(random: SeededRandom): { type: string; id: string } {
+  return { type: random.pick(ACCOUNTS), id: String(random.chance(0.6) ? 0 : random.below(5)) }
 }

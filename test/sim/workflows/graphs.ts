@@ -5,7 +5,7 @@ import {
   SkipBranch,
   NonRetryableError,
   type Ref,
-  Refused,
+  RejectedError,
   type Run,
   type RunGraph,
   type TaskContext,
@@ -40,7 +40,7 @@ export class Graphs {
     const options = { timeout: '800ms', maxAttempts: 2, concurrency: this.#random.pick([1, 3, 100]) } as const
     const work = (context: TaskContext, ...args: unknown[]) => this.#work(context, args)
     this.tasks = { near: task('near', options, work), far: task('far', options, work) }
-    this.workflow = workflow('graph', { groups: world.plan.groups }, (w, graph: readonly Sketch[]) => {
+    this.workflow = workflow('graph', { shards: world.plan.groups }, (w, graph: readonly Sketch[]) => {
       const refs: Ref<unknown>[] = []
       for (const [at, { type, inputs }] of graph.entries()) {
         const given = inputs.map(({ from, isMaybe }) => (isMaybe ? w.optional(refs[from]!) : refs[from]!))
@@ -91,7 +91,7 @@ export class Graphs {
     for await (const { id } of app.listRuns({ workflow: 'graph' })) {
       const run = app.getRun('graph', id)
       const [graph, log] = await Promise.all([run.graph(), run.history()])
-      const result = await run.result().catch((error) => (error instanceof Refused ? SKIPPED : String(error)))
+      const result = await run.result().catch((error) => (error instanceof RejectedError ? SKIPPED : String(error)))
       found.push(id, ...log.map(({ value }) => value))
       for (const { type } of log) world.count(type)
       world.report([...this.#compare(graph, log, result)].map((problem) => `in the run ${id}, ${problem}`))
@@ -181,5 +181,5 @@ export class Graphs {
 /** Throws unless the error is one that faults or bad timing explain. */
 export function expectPassing(error: unknown): void {
   const codes = 'OUTCOME_UNKNOWN UNAVAILABLE DEADLINE_EXCEEDED OVERLOADED INVALID_STATE FINISHED EXPIRED ALREADY_SIGNALED TOO_MANY_REPLAYS'
-  if (!codes.split(' ').includes((error as Refused).code)) throw error
+  if (!codes.split(' ').includes((error as RejectedError).code)) throw error
 }

@@ -7,11 +7,11 @@ import { expectPassing, Graphs } from './graphs.js'
 import { Streams } from './streams.js'
 
 export const smallLimits: Readonly<Record<WorkLimitName, readonly number[]>> = {
-  headMarksMax: [0, 2],
-  owedTasksMax: [3],
+  bufferedIndexEntriesMax: [0, 2],
+  pendingTasksMax: [3],
   reportsMax: [0, 1],
-  unservedMs: [300],
-  heldEntitiesMax: [1],
+  noWorkerMs: [300],
+  deadLetterEntitiesMax: [1],
 }
 
 const REST_MS = 40_000
@@ -35,7 +35,7 @@ export function simulateWorkflows(job: EntityJob): Promise<EntityOutcome> {
     const consumers = job.seed % 2 === 0 ? [streams.consumer] : []
     return {
       runs: () => [graphs.workflow, graphs.tasks.near, streams.hosted, ...consumers],
-      drawEntity: (random) => ({ kind: random.pick(['graph', 'list']), id: 'a' }),
+      drawEntity: (random) => ({ type: random.pick(['graph', 'list']), id: 'a' }),
       run: (fleet) => run(world, fleet, graphs, streams),
     }
   })

@@ -8,10 +8,10 @@ import { expectPassing } from './graphs.js'
 const IDS = ['a', 'b', '\uffee', '😀']
 const BURSTS = 12
 
-function listKind(kind: string, groups: number) {
+function listKind(kind: string, shards: number) {
   return entity(
     kind,
-    { groups, initial: (): number[] => [], events: { added: (list, item: number) => list.push(item) } },
+    { shards, initialState: (): number[] => [], events: { added: (list, item: number) => list.push(item) } },
     { commands: { add: (t, item: number) => t.emit('added', item), idle() {} }, views: { items: (list) => list } },
   )
 }
@@ -48,7 +48,7 @@ export class Streams {
     const poison = random.pick([5, 13, 1_000])
     this.#world = world
     this.#random = random
-    this.hosted = { List, Copy, note, brief: workflow('brief', { groups: 1, retention: '1s' }, (w) => w.run(note)) }
+    this.hosted = { List, Copy, note, brief: workflow('brief', { shards: 1, retention: '1s' }, (w) => w.run(note)) }
     this.consumer = consumer('copier', options, async (commits, out) => {
       if (commits.length > batch.maxSize) world.report([`a batch has ${commits.length} commits`])
       for (const { id, events } of commits) {
@@ -82,15 +82,15 @@ export class Streams {
     const { running, completed } = await app.listRuns({ workflow: brief }).counts()
     if (deadLetters.length > 0) await copier.retry().catch(expectPassing)
     if (lag + deadLetters.length + gaps > 0) return [`the consumer has ${JSON.stringify({ lag, deadLetters, gaps })}`]
-    if (running > 0 || (completed > 0 && 'wakePeriodMs' in this.#world.plan.limits))
+    if (running > 0 || (completed > 0 && 'timerIndexPeriodMs' in this.#world.plan.limits))
       return ['a brief run is not erased']
     const rows = new Map<unknown, unknown>()
     for await (const { key, value } of copier.rows()) rows.set(key[0], value)
     for (const id of IDS) {
       const lists = [
-        await app.entity(List, id).look('items'),
+        await app.entity(List, id).query('items'),
         rows.get(id) ?? [],
-        await app.entity(Copy, id).look('items'),
+        await app.entity(Copy, id).query('items'),
       ]
       if (lists.some((list) => !isEqual(list, lists[0])))
         return [`list ${id}, its row and its copy are ${JSON.stringify(lists)}`]

@@ -46,8 +46,8 @@ export async function hostsPage({ db }: Visit): Promise<Page> {
         host.app,
         lines([host.host, html`<span class="dim">${host.address}</span>`]),
         [badge(host.up ? 'up' : 'gone'), !host.up && ` for ${count(Math.round(host.seenMs / 1_000))} s`],
-        lines(host.runs.map(({ kind, shape }) => (shape === 1 ? kind : `${kind}, shape ${shape}`))),
-        count(host.groups),
+        lines(host.entityTypes.map(({ type, schemaVersion }) => (schemaVersion === 1 ? type : `${type}, shape ${schemaVersion}`))),
+        count(host.shards),
         count(host.entities),
         lines(
           Object.entries(host.tasks).map(([task, { running, concurrency }]) => `${task}: ${running} of ${count(concurrency)}`),

@@ -1,6 +1,6 @@
-import { messageOf, Refused } from '../../entity/outcome.js'
-import { Owed } from '../../entity/owed.js'
-import { type Commit, nameOf } from '../../entity/rows.js'
+import { messageOf, RejectedError } from '../../entity/outcome.js'
+import { PendingWork } from '../../entity/pending-work.js'
+import { type Commit, entityName } from '../../entity/rows.js'
 import { decode } from '../../entity/values.js'
 import { entityIds, readHosts } from '../../host/inspect/lists.js'
 import { readTail, rowsNewestFirst } from '../../host/log.js'
@@ -15,13 +15,13 @@ const LINES_MAX = 50
 
 export async function entitiesPage(visit: Visit): Promise<Page> {
   if (visit.optional('kind') === undefined) {
-    const rows = (await visit.kinds('entity')).map(({ app, kind, groups, shape }) => {
+    const rows = (await visit.kinds('entity')).map(({ app, type, shards, schemaVersion }) => {
       return [
         app,
-        link('/entities', { app, kind }, kind),
-        groups,
-        shape,
-        link('/entities', { app, kind, only: 'parked' }, 'Parked ones'),
+        link('/entities', { app, kind: type }, type),
+        shards,
+        schemaVersion,
+        link('/entities', { app, kind: type, only: 'parked' }, 'Parked ones'),
       ]
     })
     return {
@@ -30,38 +30,38 @@ export async function entitiesPage(visit: Visit): Promise<Page> {
     }
   }
   const stored = await visit.kind('entity')
-  const { app, kind } = stored
+  const { app, type } = stored
   const only = visit.optional('only')
-  const { rows, last } = await firstPage(entityIds(visit.db, stored, only ? 'parked' : 'all', visit.optional('after')))
-  const body = html`${search('/entity', { app, kind }, field('Id', 'id', ''), 'Open')}
+  const { rows, last } = await firstPage(entityIds(visit.db, stored, only ? 'suspended' : 'all', visit.optional('after')))
+  const body = html`${search('/entity', { app, kind: type }, field('Id', 'id', ''), 'Open')}
 ${table(
   ['Id'],
-  rows.map((id) => [link('/entity', { app, kind, id }, id)]),
+  rows.map((id) => [link('/entity', { app, kind: type, id }, id)]),
 )}
-<p>${last && link('/entities', { app, kind, only, after: last }, 'More entities')}</p>`
-  return { title: `${only ? 'Parked entities' : 'Entities'} of ${kind}`, body }
+<p>${last && link('/entities', { app, kind: type, only, after: last }, 'More entities')}</p>`
+  return { title: `${only ? 'Parked entities' : 'Entities'} of ${type}`, body }
 }
 
 export async function entityPage(visit: Visit): Promise<Page> {
   const key = await visit.entity('entity')
-  const own = { app: key.group[0], kind: key.group[1], id: key.id }
-  const { tail, parked } = await readTail(visit.db, key)
-  if (tail === null && parked === null) throw new Refused('NOT_FOUND', `${nameOf(key)} was never called`)
-  const last = tail?.n ?? 0
+  const own = { app: key.shard[0], kind: key.shard[1], id: key.id }
+  const { tail, suspension } = await readTail(visit.db, key)
+  if (tail === null && suspension === null) throw new RejectedError('NOT_FOUND', `${entityName(key)} was never called`)
+  const last = tail?.revision ?? 0
   const n = Math.min(last, visit.number('at') ?? last)
   const step = (at: number, text: Content) => link('/entity', { ...own, at }, text)
-  const owed = new Owed(tail?.snapshot)
+  const owed = new PendingWork(tail?.snapshot)
   for (const commit of tail?.commits ?? []) owed.apply(commit)
   const owedRows = [
     ...[...owed.timers].map(([name, dueMs]) => [`timer ${name}`, time(dueMs)]),
-    ...[...owed.messages.values()].map(({ name, kind, to, since }) => [
-      `message ${name} to ${kind}/${to}`,
-      time(since),
+    ...[...owed.messages.values()].map(({ name, type, to, issuedAt }) => [
+      `message ${name} to ${type}/${to}`,
+      time(issuedAt),
     ]),
   ]
   const log = await firstPage(rowsNewestFirst(visit.db, key, n))
   const logRows = log.rows
-    .filter((row) => row.kind === 'commit')
+    .filter((row) => row.rowType === 'commit')
     .map((row) => {
       const commit = decode<Commit>(row.bytes)
       const cut = (line: string) => (line.length > LINE_LENGTH_MAX ? `${line.slice(0, LINE_LENGTH_MAX)}…` : line)
@@ -71,25 +71,25 @@ export async function entityPage(visit: Visit): Promise<Page> {
         effects.push(isFull ? '… (the command line prints all)' : html`<code>${cut(line)}</code>`)
         if (isFull) break
       }
-      return [step(row.n, row.n), time(commit.at), causeOf(commit), lines(effects)]
+      return [step(row.revision, row.revision), time(commit.timeMs), causeOf(commit), lines(effects)]
     })
-  const body = html`${parked && [note('bad', `Parked: ${parked.reason}`), action(urlOf('/entity', own), 'Let it take calls again')]}
+  const body = html`${suspension && [note('bad', `Parked: ${suspension.reason}`), action(urlOf('/entity', own), 'Let it take calls again')]}
 <h2>State after step ${count(n)} of ${count(last)}</h2>
 ${search('/entity', own, [n > 0 && step(n - 1, '← Before'), n < last && step(n + 1, 'After →'), field('Step', 'at', n, 'number')], 'Show')}
 <div id="state">${await stateAt(visit, own, n)}</div>
 <h2>Owed now</h2>${table(['What', 'Due'], owedRows, 'No timer, and no message.')}
 <h2>Log</h2>${table(['Step', 'Time', 'Cause', 'Effects'], logRows)}
-<p>${log.last && step(log.last.n - 1, 'Older steps')}</p>`
-  return { title: nameOf(key), body }
+<p>${log.last && step(log.last.revision - 1, 'Older steps')}</p>`
+  return { title: entityName(key), body }
 }
 
 async function stateAt(visit: Visit, { app, kind, id }: { app: string; kind: string; id: string }, n: number) {
   const hosts = await readHosts(visit.db, [app], Date.now())
-  if (!hosts.some(({ runs }) => runs.some((each) => each.kind === kind))) {
+  if (!hosts.some(({ entityTypes }) => entityTypes.some((each) => each.type === kind))) {
     return note('bad', `The state is computed by the code of ${kind}, and no host runs that now.`)
   }
   return visit
-    .withApp((opened) => opened.entity(kind, id).at(n))
+    .withApp((opened) => opened.entity(kind, id).stateAt(n))
     .then(
       ({ state }) => value(state, { isOpen: true }),
       (error) => note('bad', messageOf(error)),
@@ -97,7 +97,7 @@ async function stateAt(visit: Visit, { app, kind, id }: { app: string; kind: str
 }
 
 export async function unpark(visit: Visit): Promise<string> {
-  const { group, id } = await visit.entity('entity')
-  await visit.withApp((app) => app.unpark(group[1], id))
+  const { shard, id } = await visit.entity('entity')
+  await visit.withApp((app) => app.resumeEntity(shard[1], id))
   return 'It takes calls again.'
 }

@@ -1,6 +1,6 @@
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { valueToJson } from '../../../client/data/value-json.js'
-import { nameOf } from '../../entity/rows.js'
+import { entityName } from '../../entity/rows.js'
 import { isFinished } from '../../workflow/run.js'
 import type { HistoryEvent, GraphNode, RunGraph } from '../../workflow/types.js'
 import { readHosts } from '../../host/inspect/lists.js'
@@ -25,7 +25,7 @@ const repairs: Readonly<Record<string, (run: Run, name: string, data: unknown) =
 
 export async function runPage(visit: Visit): Promise<Page> {
   const key = await visit.entity('workflow')
-  const [app, kind] = key.group
+  const [app, kind] = key.shard
   const own = { app, kind, id: key.id }
   const [graph, log] = await Promise.all([readGraph(visit.db, key), readAudit(visit.db, key)])
   const absent = absenceOf(graph, await readHosts(visit.db, [app], Date.now()))
@@ -53,7 +53,7 @@ ${buttons.length > 0 && html`<h2>What you can do</h2>${buttons}`}
 <h2>Tasks and events</h2>${table(['Name', 'What', 'Status', 'Value or error'], nodes)}
 <h2>Log</h2>${from > 0 && link('/run', { ...own, to: from }, 'Older steps')}
 ${table(['Step', 'Time', 'What', 'Of', 'Details'], log.slice(from, to).map(logRow))}`
-  return { title: nameOf(key), body }
+  return { title: entityName(key), body }
 }
 
 function* buttonsOf(graph: RunGraph, node: GraphNode, own: Params): Generator<Html> {
@@ -95,9 +95,9 @@ export async function graphFile(visit: Visit): Promise<{ type: string; text: str
 }
 
 export async function repairRun(visit: Visit): Promise<string> {
-  const { group, id } = await visit.entity('workflow')
+  const { shard, id } = await visit.entity('workflow')
   const what = visit.text('do')
   if (!Object.hasOwn(repairs, what)) throw invalidArgument('do', what, Object.keys(repairs).join(', '))
   const data = visit.json('data')
-  return visit.withApp((app) => repairs[what]!(app.getRun(group[1], id), visit.optional('name') ?? '', data))
+  return visit.withApp((app) => repairs[what]!(app.getRun(shard[1], id), visit.optional('name') ?? '', data))
 }

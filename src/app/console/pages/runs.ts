@@ -9,10 +9,10 @@ import { firstPage, type Visit } from '../visit.js'
 export async function runsPage(visit: Visit): Promise<Page> {
   if (visit.optional('kind') === undefined) return overview(visit)
   const stored = await visit.kind('workflow')
-  const { app, kind } = stored
+  const { app, type } = stored
   const is = visit.optional('is') as RunStatus | undefined
   if (is !== undefined && !RUN_STATUSES.includes(is)) throw invalidArgument('is', is, RUN_STATUSES.join(', '))
-  const own = { app, kind, is, since: visit.optional('since'), until: visit.optional('until') }
+  const own = { app, kind: type, is, since: visit.optional('since'), until: visit.optional('until') }
   const afterMs = visit.number('afterMs')
   const after = afterMs === undefined ? undefined : { updatedAt: afterMs, id: visit.text('after') }
   const [counts, hosts, { rows, last }] = await Promise.all([
@@ -34,13 +34,13 @@ export async function runsPage(visit: Visit): Promise<Page> {
   const which =
     (own.since ?? own.until) === undefined ? `all stuck runs (${count(counts.stuck)})` : 'the stuck runs of this time'
   const body = html`${missing.length > 0 && note('bad', `No host runs ${missing.join(', ')}, which open runs need. They go on once one does.`)}
-<p>${RUN_STATUSES.map((each) => html`${link('/runs', { app, kind, is: each }, [count(counts[each]), ' ', badge(each)])} &ensp; `)}</p>
-${search('/runs', { app, kind }, fields, 'Search')}${search('/run', { app, kind }, field('Id', 'id', ''), 'Open')}
+<p>${RUN_STATUSES.map((each) => html`${link('/runs', { app, kind: type, is: each }, [count(counts[each]), ' ', badge(each)])} &ensp; `)}</p>
+${search('/runs', { app, kind: type }, fields, 'Search')}${search('/run', { app, kind: type }, field('Id', 'id', ''), 'Open')}
 ${is === 'stuck' && rows.length > 0 && action(urlOf('/runs', own), `Retry the failed tasks of ${which}`)}
 ${table(
   ['Run', 'Status', 'Since', 'Problem'],
   rows.map((run, at) => [
-    link('/run', { app, kind, id: run.id }, run.id),
+    link('/run', { app, kind: type, id: run.id }, run.id),
     badge(run.status),
     time(run.updatedAt),
     problems[at],
@@ -53,18 +53,18 @@ ${table(
   ['Task', 'Runs', 'Hosts that run it'],
   needs.map((need) => [need.task, count(need.runs), need.hosts]),
 )}`
-  return { title: `Runs of ${kind}`, body }
+  return { title: `Runs of ${type}`, body }
 }
 
 async function overview(visit: Visit): Promise<Page> {
   const rows = (await visit.kinds('workflow')).map(async (stored) => {
-    const { app, kind } = stored
+    const { app, type } = stored
     const counts = await countRuns(visit.db, stored)
     return [
       app,
-      link('/runs', { app, kind }, kind),
+      link('/runs', { app, kind: type }, type),
       ...RUN_STATUSES.map((is) =>
-        link('/runs', { app, kind, is }, [count(counts[is]), is === 'stuck' && counts.stuck > 0 && [' ', badge(is)]]),
+        link('/runs', { app, kind: type, is }, [count(counts[is]), is === 'stuck' && counts.stuck > 0 && [' ', badge(is)]]),
       ),
     ]
   })
@@ -73,8 +73,8 @@ async function overview(visit: Visit): Promise<Page> {
 }
 
 export async function retryRuns(visit: Visit): Promise<string> {
-  const { kind } = await visit.kind('workflow')
-  const retried = await visit.withApp((app) => app.listRuns({ workflow: kind, status: 'stuck', ...timesOf(visit) }).retry())
+  const { type } = await visit.kind('workflow')
+  const retried = await visit.withApp((app) => app.listRuns({ workflow: type, status: 'stuck', ...timesOf(visit) }).retry())
   return `Runs retried: ${count(retried)}.`
 }
 

@@ -3,11 +3,11 @@ import type { TupleElement } from '../../../common/base/tuple.js'
 import { partId, partOf } from '../../consumer/part.js'
 import type { ConsumerStatus, ConsumerHandle } from '../../consumer/types.js'
 import { expectId } from '../../entity/definition.js'
-import { Refused } from '../../entity/outcome.js'
-import { groupNumber, keys, type RowKey } from '../../entity/rows.js'
+import { RejectedError } from '../../entity/outcome.js'
+import { shardNumber, keys, type RowKey } from '../../entity/rows.js'
 import { readConsumer } from '../inspect/consumers.js'
-import { groupsOf } from '../inspect/lists.js'
-import { type AppContext, callBuiltIn, kindOf, storedKind } from './built-in.js'
+import { shardsOf } from '../inspect/lists.js'
+import { type AppContext, callBuiltIn, builtInTypeName, requireEntityType } from './built-in.js'
 
 export class ConsumerClient implements ConsumerHandle {
   readonly #context: AppContext
@@ -15,7 +15,7 @@ export class ConsumerClient implements ConsumerHandle {
 
   constructor(context: AppContext, of: unknown) {
     this.#context = context
-    this.#kind = kindOf('consumer', of)
+    this.#kind = builtInTypeName('consumer', of)
   }
 
   async status(): Promise<ConsumerStatus> {
@@ -24,7 +24,7 @@ export class ConsumerClient implements ConsumerHandle {
 
   async *rows<T>(prefix: RowKey = []): AsyncGenerator<{ partition: number; key: TupleElement[]; value: T }> {
     expectArgument('the prefix', prefix, 'an array')
-    for (const group of groupsOf(await this.#stored())) {
+    for (const group of shardsOf(await this.#stored())) {
       for await (const { key, value } of this.#context.db.scan<T>({ prefix: keys.index(group, 'rows', ...prefix) })) {
         yield { partition: group[2], key: (key as RowKey).slice(2), value }
       }
@@ -33,7 +33,7 @@ export class ConsumerClient implements ConsumerHandle {
 
   async retry(): Promise<void> {
     const stored = await this.#stored()
-    await Promise.all(groupsOf(stored).map(([, , partition]) => this.#call(partId(partition, stored.groups), 'retry')))
+    await Promise.all(shardsOf(stored).map(([, , partition]) => this.#call(partId(partition, stored.shards), 'retry')))
   }
 
   async skip(id: string, n: number): Promise<void> {
@@ -41,17 +41,17 @@ export class ConsumerClient implements ConsumerHandle {
     expectArgument('n', n, 'a whole number from 1')
     const held = (await this.status()).deadLetters.find((each) => each.id === id)
     if (held !== undefined && held.revision > n)
-      throw new Refused('NOT_FOUND', `commit ${held.revision} of ${id} is set aside, not ${n}`)
-    const { groups: parts, source } = await this.#stored()
-    const { groups } = await storedKind(this.#context, 'entity', source!)
-    await this.#call(partId(partOf(groupNumber(id, groups), { groups, parts }), parts), 'skip', id, n)
+      throw new RejectedError('NOT_FOUND', `commit ${held.revision} of ${id} is set aside, not ${n}`)
+    const { shards: parts, source } = await this.#stored()
+    const { shards } = await requireEntityType(this.#context, 'entity', source!)
+    await this.#call(partId(partOf(shardNumber(id, shards), { groups: shards, parts }), parts), 'skip', id, n)
   }
 
   #call(id: string, command: string, ...args: unknown[]): Promise<unknown> {
-    return callBuiltIn(this.#context, { type: 'consumer', kind: this.#kind, id }, command, args)
+    return callBuiltIn(this.#context, { category: 'consumer', type: this.#kind, id }, command, args)
   }
 
   #stored() {
-    return storedKind(this.#context, 'consumer', this.#kind)
+    return requireEntityType(this.#context, 'consumer', this.#kind)
   }
 }

@@ -1,8 +1,9 @@
+import { durationMs } from '../../../common/base/duration.js'
 import { expectArgument, expectOptions, invalidArgument } from '../../../common/base/arguments.js'
 import { limits as storeLimits } from '../../../common/base/limits.js'
 import { expectCaller, expectId, RESERVED_NAMES } from '../../entity/definition.js'
 import { encode, encodeChecked } from '../../entity/values.js'
-import { KEYED, type Target } from '../messages.js'
+import { IDEMPOTENT_CALL_PREFIX, type EntityAddress } from '../messages.js'
 import type { HandleOptions } from '../types.js'
 import { type AnyWatchOptions, type WatchContext, watch } from './watch.js'
 
@@ -14,9 +15,9 @@ export interface HandleContext extends WatchContext {
 
 export interface HandleSettings {
   readonly caller: string | null
-  readonly deadlineMs: number
+  readonly timeoutMs: number
   readonly isStale: boolean
-  readonly key: { readonly text: string; readonly since: number } | null
+  readonly key: { readonly text: string; readonly issuedAt: number } | null
 }
 
 const NO_ARGUMENTS = new Uint8Array(encode([]))
@@ -24,7 +25,7 @@ const NO_ARGUMENTS = new Uint8Array(encode([]))
 /** Implements `Handle`. Any name that it lacks is a command, so callers need no definition at run time. */
 export class EntityHandle {
   readonly #context: HandleContext
-  readonly #target: Target
+  readonly #target: EntityAddress
   readonly #settings: HandleSettings
 
   static {
@@ -40,7 +41,7 @@ export class EntityHandle {
     Object.setPrototypeOf(EntityHandle.prototype, commands)
   }
 
-  constructor(context: HandleContext, target: Target, settings: HandleSettings) {
+  constructor(context: HandleContext, target: EntityAddress, settings: HandleSettings) {
     this.#context = context
     this.#target = target
     this.#settings = settings
@@ -51,59 +52,58 @@ export class EntityHandle {
     return new EntityHandle(this.#context, this.#target, { ...this.#settings, caller })
   }
 
-  with(options: HandleOptions): EntityHandle {
+  withOptions(options: HandleOptions): EntityHandle {
     expectOptions(options, {
-      deadlineMs: 'a number or nothing',
+      timeout: 'a duration or nothing',
       consistency: 'a string or nothing',
       idempotencyKey: 'a string or nothing',
     })
     const before = this.#settings
-    const { deadlineMs = before.deadlineMs, consistency, idempotencyKey } = options
-    expectDeadline(deadlineMs)
+    const { timeout = before.timeoutMs, consistency, idempotencyKey } = options
     if (consistency !== undefined && consistency !== 'stale' && consistency !== 'linearizable') {
       throw invalidArgument('consistency', consistency, 'linearizable or stale')
     }
     const isStale = consistency === undefined ? before.isStale : consistency === 'stale'
-    const key = idempotencyKey === undefined ? before.key : parseKey(idempotencyKey)
-    return new EntityHandle(this.#context, this.#target, { caller: before.caller, deadlineMs, isStale, key })
+    const key = idempotencyKey === undefined ? before.key : parseIdempotencyKey(idempotencyKey)
+    return new EntityHandle(this.#context, this.#target, { caller: before.caller, timeoutMs: callTimeoutMs(timeout), isStale, key })
   }
 
-  look(view: string, ...given: unknown[]): Promise<unknown> {
+  query(view: string, ...values: unknown[]): Promise<unknown> {
     try {
       expectId('the name of the view', view)
-      const { kind, id } = this.#target
-      const { deadlineMs, isStale } = this.#settings
-      const request = { op: 'look', kind, id, view, args: this.#encode(given), isStale } as const
-      return this.#context.requests.query(request, deadlineMs).promise
+      const { type, id } = this.#target
+      const { timeoutMs, isStale } = this.#settings
+      const request = { op: 'query', type, id, view, args: this.#encode(values), isStale } as const
+      return this.#context.requests.query(request, timeoutMs).promise
     } catch (error) {
       return Promise.reject(error)
     }
   }
 
-  async at(n?: number): Promise<unknown> {
-    expectArgument('n', n, 'a whole number or nothing')
-    const request = { op: 'state', ...this.#target, n: n ?? null } as const
-    return this.#context.requests.query(request, this.#settings.deadlineMs).promise
+  async stateAt(revision?: number): Promise<unknown> {
+    expectArgument('revision', revision, 'a whole number or nothing')
+    const request = { op: 'state', ...this.#target, revision: revision ?? null } as const
+    return this.#context.requests.query(request, this.#settings.timeoutMs).promise
   }
 
   watch(options: AnyWatchOptions): AsyncIterable<object> {
-    return watch(this.#context, this.#target, options, this.#settings.deadlineMs)
+    return watch(this.#context, this.#target, options, this.#settings.timeoutMs)
   }
 
-  #call(name: string, given: readonly unknown[]): Promise<unknown> {
+  #call(name: string, values: readonly unknown[]): Promise<unknown> {
     try {
       expectId('the name of the command', name)
       const context = this.#context
-      const { caller, deadlineMs, key } = this.#settings
+      const { caller, timeoutMs, key } = this.#settings
       const nowMs = context.nowMs()
       // Its host would put off the call, and with it all that this app makes to the entity.
-      if (key !== null && key.since > nowMs + context.limits.sinceAheadMsMax) {
-        throw invalidArgument('the time of the idempotency key', key.since, `at most the cluster's, ${nowMs}`)
+      if (key !== null && key.issuedAt > nowMs + context.limits.callTimeAheadMsMax) {
+        throw invalidArgument('the time of the idempotency key', key.issuedAt, `at most the cluster's, ${nowMs}`)
       }
       // No caller gets at the outcomes of another one.
-      const id = key === null ? context.newCallId() : `${KEYED}${caller ?? ''}/${name}/${key.text}`
-      const call = { id, since: key?.since ?? nowMs, name, caller, args: this.#encode(given) }
-      return context.requests.call(this.#target, call, deadlineMs)
+      const id = key === null ? context.newCallId() : `${IDEMPOTENT_CALL_PREFIX}${caller ?? ''}/${name}/${key.text}`
+      const call = { id, issuedAt: key?.issuedAt ?? nowMs, name, caller, args: this.#encode(values) }
+      return context.requests.call(this.#target, call, timeoutMs)
     } catch (error) {
       return Promise.reject(error)
     }
@@ -114,14 +114,14 @@ export class EntityHandle {
   }
 }
 
-export function expectDeadline(deadlineMs: number): void {
-  if (deadlineMs > 0 && deadlineMs <= storeLimits.timeoutMsMax) return
-  throw invalidArgument('deadlineMs', deadlineMs, `above 0 and at most ${storeLimits.timeoutMsMax}`)
+/** Validates the `timeout` option of an app or a handle, and returns it in milliseconds. */
+export function callTimeoutMs(timeout: unknown): number {
+  return durationMs('timeout', timeout, { minMs: 1, maxMs: storeLimits.timeoutMsMax })
 }
 
-function parseKey(text: string): HandleSettings['key'] {
-  const since = /^[!-~]{1,128}@(\d{1,15})$/.exec(text)?.[1]
-  if (since !== undefined) return { text, since: Number(since) }
+function parseIdempotencyKey(text: string): HandleSettings['key'] {
+  const issuedAt = /^[!-~]{1,128}@(\d{1,15})$/.exec(text)?.[1]
+  if (issuedAt !== undefined) return { text, issuedAt: Number(issuedAt) }
   const expected = "up to 128 unique ASCII characters, @, and the cluster's time before the first try in milliseconds"
   throw invalidArgument('the idempotency key', text, expected)
 }

@@ -2,14 +2,14 @@ import { durationMs } from '../../../common/base/duration.js'
 import { expectOptions } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { expectId } from '../../entity/definition.js'
-import { type EntityKey, groupNumber } from '../../entity/rows.js'
+import { type EntityKey, shardNumber } from '../../entity/rows.js'
 import { encodeChecked } from '../../entity/values.js'
 import { checkGraph } from '../../workflow/graph.js'
 import type { HistoryEvent, RunGraph } from '../../workflow/types.js'
 import { workflowOf } from '../../workflow/workflow.js'
 import { readAudit, readGraph } from '../inspect/runs.js'
 import type { Run, StartOptions } from '../run-types.js'
-import { type AppContext, callBuiltIn, kindOf, storedKind } from './built-in.js'
+import { type AppContext, callBuiltIn, builtInTypeName, requireEntityType } from './built-in.js'
 
 const RESULT_TIMEOUT_MS_MAX = 600_000
 
@@ -21,7 +21,7 @@ export async function startRun(context: AppContext, of: unknown, input: unknown,
   const graph = typeof of === 'string' ? undefined : workflowOf(of).graphOf(input)
   if (graph !== undefined) checkGraph(graph)
   const args = encodeChecked('the graph, with its input,', [input, fairnessKey, graph], context.limits)
-  await callBuiltIn(context, { type: 'workflow', kind: run.workflow, id, isFirst: id !== options.id }, 'start', args)
+  await callBuiltIn(context, { category: 'workflow', type: run.workflow, id, createsEntity: id !== options.id }, 'start', args)
   return run
 }
 
@@ -31,7 +31,7 @@ export class RunHandle implements Run {
   readonly #context: AppContext
 
   constructor(context: AppContext, of: unknown, id: string) {
-    this.workflow = kindOf('workflow', of)
+    this.workflow = builtInTypeName('workflow', of)
     expectId('the id', id)
     this.id = id
     this.#context = context
@@ -39,11 +39,11 @@ export class RunHandle implements Run {
 
   async result(options: Parameters<Run['result']>[0] = {}): Promise<unknown> {
     const { requests, polls } = this.#context
-    const { timeout = this.#context.deadlineMs, ...others } = options
+    const { timeout = this.#context.timeoutMs, ...others } = options
     const isEndless = timeout === Number.POSITIVE_INFINITY
     expectOptions(isEndless ? others : options, { timeout: 'a string or a number or nothing' })
     const waitMs = isEndless ? null : durationMs('timeout', timeout, { minMs: 1, maxMs: RESULT_TIMEOUT_MS_MAX })
-    const pending = requests.query({ op: 'result', kind: this.workflow, id: this.id }, waitMs)
+    const pending = requests.query({ op: 'result', type: this.workflow, id: this.id }, waitMs)
     const end = () => pending.fail({ code: 'CANCELLED', message: 'the app is closed; the run goes on' })
     polls.add(end)
     try {
@@ -92,12 +92,12 @@ export class RunHandle implements Run {
   }
 
   #call(command: string, ...args: unknown[]): Promise<unknown> {
-    return callBuiltIn(this.#context, { type: 'workflow', kind: this.workflow, id: this.id }, command, args)
+    return callBuiltIn(this.#context, { category: 'workflow', type: this.workflow, id: this.id }, command, args)
   }
 
   async #key(): Promise<EntityKey> {
     const { workflow, id } = this
-    const { groups } = await storedKind(this.#context, 'workflow', workflow)
-    return { group: [this.#context.directory.app, workflow, groupNumber(id, groups)], id }
+    const { shards } = await requireEntityType(this.#context, 'workflow', workflow)
+    return { shard: [this.#context.directory.app, workflow, shardNumber(id, shards)], id }
   }
 }

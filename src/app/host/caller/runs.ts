@@ -1,12 +1,12 @@
 import { expectArgument, expectOptions, invalidArgument } from '../../../common/base/arguments.js'
 import { expectId } from '../../entity/definition.js'
-import { Refused } from '../../entity/outcome.js'
+import { RejectedError } from '../../entity/outcome.js'
 import { isFinished } from '../../workflow/run.js'
 import type { RunStatus } from '../../workflow/types.js'
-import type { StoredKind } from '../inspect/lists.js'
+import type { StoredEntityType } from '../inspect/lists.js'
 import { countRuns, RUN_STATUSES, searchRuns } from '../inspect/runs.js'
 import type { RunSummary, Run, RunCounts, RunFilter, RunList } from '../run-types.js'
-import { type AppContext, kindOf, storedKind } from './built-in.js'
+import { type AppContext, builtInTypeName, requireEntityType } from './built-in.js'
 import { RunHandle } from './run.js'
 
 const CALLS_AT_ONCE = 128
@@ -32,7 +32,7 @@ export class RunSet implements RunList {
       expectArgument('after.updatedAt', after.updatedAt, 'a whole number')
     }
     this.#context = context
-    this.#kind = kindOf('workflow', filter.workflow)
+    this.#kind = builtInTypeName('workflow', filter.workflow)
     this.#filter = filter
   }
 
@@ -67,7 +67,7 @@ export class RunSet implements RunList {
           if (await action(new RunHandle(this.#context, this.#kind, id))) count++
         } catch (error) {
           // It has ended meanwhile.
-          if (!(error instanceof Refused)) throw error
+          if (!(error instanceof RejectedError)) throw error
         }
       }
     }
@@ -75,7 +75,7 @@ export class RunSet implements RunList {
     return count
   }
 
-  #stored(): Promise<StoredKind> {
-    return storedKind(this.#context, 'workflow', this.#kind)
+  #stored(): Promise<StoredEntityType> {
+    return requireEntityType(this.#context, 'workflow', this.#kind)
   }
 }

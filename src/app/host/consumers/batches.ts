@@ -40,7 +40,7 @@ export class Batches {
   get dueMs(): number {
     if (this.#isFull || this.#hasCaughtUp || this.#failure !== null) return Number.NEGATIVE_INFINITY
     if (this.#commits > 0) return this.#firstMs + this.#bounds.lingerMs
-    return this.#items.length === 0 ? Number.POSITIVE_INFINITY : this.#takenMs + this.#ports.limits.wakePeriodMs
+    return this.#items.length === 0 ? Number.POSITIVE_INFINITY : this.#takenMs + this.#ports.limits.timerIndexPeriodMs
   }
 
   /** @throws what the source has thrown, once all before it is taken. */

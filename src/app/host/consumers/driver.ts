@@ -1,31 +1,31 @@
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { ConsumerDefinition } from '../../consumer/consumer.js'
 import { type CommitName, type HeldRow, type PartState, type PartTurn, partId } from '../../consumer/part.js'
-import type { Machine, Step } from '../../entity/machine.js'
+import type { EntityMachine, Step } from '../../entity/machine.js'
 import { messageOf } from '../../entity/outcome.js'
 import { keys, type RowKey, type RowWrite } from '../../entity/rows.js'
 import { encode } from '../../entity/values.js'
-import { rethrowOutdated } from '../log.js'
-import type { Driver } from '../owner/driver.js'
-import { Fenced } from '../owner/fence.js'
-import type { Group } from '../owner/group.js'
-import type { Resident } from '../owner/resident.js'
+import { rethrowExpiredScan } from '../log.js'
+import type { ShardDriver } from '../owner/driver.js'
+import { FencedError } from '../owner/fence.js'
+import type { Shard } from '../owner/shard.js'
+import type { Activation } from '../owner/activation.js'
 import type { AppPorts } from '../ports.js'
-import { backoffMs, persist } from '../timing.js'
+import { backoffMs, retryTransient } from '../timing.js'
 import { Batches } from './batches.js'
 import { Effects, runHandler } from './effects.js'
 import { type Item, readOrigin, Source, type StoredCommit, sourceGroups } from './source.js'
 
-const BATCH_BACKOFF = { firstMs: 200, lastMs: 10_000 }
-const HELD_BACKOFF = { firstMs: 1_000, lastMs: 60_000 }
+const BATCH_BACKOFF = { initialMs: 200, maxMs: 10_000 }
+const HELD_BACKOFF = { initialMs: 1_000, maxMs: 60_000 }
 /** After this time with what is set aside, the other entities get their turn. */
 const HELD_TURN_MS = 1_000
 /** What one step may write, so that it fits into a batch of the store, and its messages twice into a snapshot. */
 const STEP_MAX = { rows: 900, rowBytes: 1024 * 1024, messageBytes: 256 * 1024 }
 
 /** Runs one part of a consumer: one batch at a time, each committed before the next. */
-export class PartDriver implements Driver {
-  readonly #group: Group
+export class PartDriver implements ShardDriver {
+  readonly #group: Shard
   readonly #ports: AppPorts
   readonly #definition: ConsumerDefinition
   readonly #id: string
@@ -36,18 +36,18 @@ export class PartDriver implements Driver {
   /** The last commit of the part. */
   #n: number | null = null
 
-  constructor(group: Group) {
+  constructor(group: Shard) {
     this.#group = group
     this.#ports = group.host.ports
     this.#definition = group.definition as ConsumerDefinition
-    this.#id = partId(group.key[2], group.definition.groups)
+    this.#id = partId(group.key[2], group.definition.shards)
   }
 
   start(): void {
-    persist(
+    retryTransient(
       this.#ports,
       () => !this.#stop.signal.aborted,
-      () => this.#run().catch(rethrowOutdated),
+      () => this.#run().catch(rethrowExpiredScan),
     ).catch(this.#group.end)
   }
 
@@ -56,10 +56,10 @@ export class PartDriver implements Driver {
     this.#wake()
   }
 
-  onChange({ machine, committed }: Resident, step: Step | 'loaded'): void {
+  onChange({ machine, committed }: Activation, step: Step | 'loaded'): void {
     // The part had left memory, and another host has gone on with it.
-    if (step === 'loaded' && committed > (this.#n ?? committed)) throw new Fenced(undefined)
-    this.#n = machine!.n
+    if (step === 'loaded' && committed > (this.#n ?? committed)) throw new FencedError(undefined)
+    this.#n = machine!.revision
     if (step !== 'loaded' && step.commit.call !== undefined) this.#retry = { atMs: this.#nowMs(), tries: 0 }
     this.#wake()
   }
@@ -68,7 +68,7 @@ export class PartDriver implements Driver {
   async #run(): Promise<void> {
     const group = this.#group
     if ((await this.#state()).offset === null) {
-      const key = keys.origin(group.key, this.#definition.source.kind, this.#definition.groups)
+      const key = keys.origin(group.key, this.#definition.source.type, this.#definition.shards)
       const origin = await group.fetch(() => readOrigin(this.#ports.db, key))
       await this.#commit(new Effects(), [], (t) => t.emit('advanced', { ...origin, held: [], gaps: 0 }))
     }
@@ -99,13 +99,13 @@ export class PartDriver implements Driver {
       return this.#consume(items.slice(middle), result.isTooLarge ? tries : 1)
     }
     const [commit] = commits as [StoredCommit]
-    if (this.#ports.limits.exceeds('heldEntitiesMax', held.size + 1)) {
+    if (this.#ports.limits.exceeds('deadLetterEntitiesMax', held.size + 1)) {
       this.#warn(commit, `fails, and too many are set aside to go on: ${messageOf(result.error)}`, result.error)
       while (!(await this.#maybeRetryHeld())) await this.#waitUntil(this.#retry.atMs)
       return this.#consume(items, 1)
     }
     this.#warn(commit, `is set aside: ${messageOf(result.error)}`, result.error)
-    if (held.size === 0) this.#retry = { atMs: this.#nowMs() + HELD_BACKOFF.firstMs, tries: 1 }
+    if (held.size === 0) this.#retry = { atMs: this.#nowMs() + HELD_BACKOFF.initialMs, tries: 1 }
     await this.#advance(items, new Effects(), [this.#heldRow(commit, messageOf(result.error))], commits)
   }
 
@@ -163,7 +163,7 @@ export class PartDriver implements Driver {
       const held = (await this.#state()).held.find((each) => each.id === id)
       if (held === undefined) return
       const commits = await this.#readHeld(id, size)
-      const rows = commits.map(({ n }) => ({ key: keys.index(this.#group.key, 'held', id, n), value: null }))
+      const rows = commits.map(({ n }) => ({ key: keys.index(this.#group.key, 'failedCommits', id, n), value: null }))
       const result = await this.#try(
         commits.filter(({ n }) => n > held.skipUpTo),
         rows,
@@ -183,7 +183,7 @@ export class PartDriver implements Driver {
   }
 
   #readHeld(id: string, limit: number): Promise<(StoredCommit & Pick<HeldRow, 'error'>)[]> {
-    const prefix = keys.index(this.#group.key, 'held', id)
+    const prefix = keys.index(this.#group.key, 'failedCommits', id)
     return this.#group.fetch(async () => {
       const commits = []
       let bytes = 0
@@ -198,14 +198,14 @@ export class PartDriver implements Driver {
 
   #heldRow({ id, n, bytes }: StoredCommit, error: string | null): RowWrite {
     return {
-      key: keys.index(this.#group.key, 'held', id, n),
+      key: keys.index(this.#group.key, 'failedCommits', id, n),
       value: encode({ commit: bytes, error } satisfies HeldRow),
     }
   }
 
   /** One step. It waits while the receivers of earlier messages lag. */
   async #commit(effects: Effects, rows: readonly RowWrite[], record: (t: PartTurn) => void): Promise<void> {
-    const lags = ({ owed }: Machine) => encode([...owed.messages.values()]).length > STEP_MAX.messageBytes
+    const lags = ({ pending }: EntityMachine) => encode([...pending.messages.values()]).length > STEP_MAX.messageBytes
     while (effects.sends.length > 0 && lags((await this.#resident()).machine!))
       await this.#waitUntil(this.#nowMs() + 1_000)
     const step = (t: PartTurn) => {
@@ -217,10 +217,10 @@ export class PartDriver implements Driver {
     await this.#group.commits.flushed()
   }
 
-  async #resident(): Promise<Resident> {
+  async #resident(): Promise<Activation> {
     const resident = await this.#group.load(this.#id)
     if (resident.machine !== null) return resident
-    throw new Error(`${this.#definition.kind}/${this.#id} is parked, or can't be loaded`)
+    throw new Error(`${this.#definition.type}/${this.#id} is parked, or can't be loaded`)
   }
 
   async #state(): Promise<PartState> {
@@ -230,7 +230,7 @@ export class PartDriver implements Driver {
   /** Or until anything changes. Throws once the claim has ended. */
   async #waitUntil(ms: number): Promise<void> {
     this.#stop.signal.throwIfAborted()
-    const inMs = Math.min(Math.max(1, ms - this.#nowMs()), HELD_BACKOFF.lastMs)
+    const inMs = Math.min(Math.max(1, ms - this.#nowMs()), HELD_BACKOFF.maxMs)
     const cancel = this.#ports.clock.setTimer(inMs, () => this.#wake())
     await new Promise<void>((resolve) => {
       this.#wake = resolve
@@ -244,8 +244,8 @@ export class PartDriver implements Driver {
   }
 
   #warn({ id, n }: CommitName, what: string, error?: unknown): void {
-    const { kind, source } = this.#definition
-    this.#ports.logger.log('warn', `consumer ${kind}: commit ${n} of ${source.kind}/${id} ${what}`, { error })
+    const { type, source } = this.#definition
+    this.#ports.logger.log('warn', `consumer ${type}: commit ${n} of ${source.type}/${id} ${what}`, { error })
   }
 }
 

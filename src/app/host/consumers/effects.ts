@@ -7,7 +7,7 @@ import type { ConsumerContext } from '../../consumer/types.js'
 import { definitionOf, expectId, type Handler } from '../../entity/definition.js'
 import { type Commit, keys, type RowKey, type RowWrite } from '../../entity/rows.js'
 import { decode, encodeChecked } from '../../entity/values.js'
-import type { Group } from '../owner/group.js'
+import type { Shard } from '../owner/shard.js'
 import type { StoredCommit } from './source.js'
 
 const KEY_BYTES_MAX = 1_024
@@ -24,13 +24,13 @@ export class Effects {
 }
 
 /** @throws what the handler does; HoldfastError DEADLINE_EXCEEDED, CANCELLED. */
-export async function runHandler(group: Group, commits: readonly StoredCommit[], stop: AbortSignal): Promise<Effects> {
+export async function runHandler(group: Shard, commits: readonly StoredCommit[], stop: AbortSignal): Promise<Effects> {
   const { handler, timeoutMs } = group.definition as ConsumerDefinition
   const effects = new Effects()
   if (commits.length === 0) return effects
   const batch = commits.map(({ id, n, bytes }) => {
-    const { at, events } = decode<Commit>(bytes)
-    return { id, revision: n, timestamp: at, events }
+    const { timeMs, events } = decode<Commit>(bytes)
+    return { id, revision: n, timestamp: timeMs, events }
   })
   const controller = new AbortController()
   const { signal } = controller
@@ -57,7 +57,7 @@ export async function runHandler(group: Group, commits: readonly StoredCommit[],
   }
 }
 
-function outputOf(group: Group, open: () => Effects, signal: AbortSignal): ConsumerContext {
+function outputOf(group: Shard, open: () => Effects, signal: AbortSignal): ConsumerContext {
   const { db, limits } = group.host.ports
   const locate = (given: RowKey) => {
     expectArgument('the key', given, 'an array')
@@ -84,12 +84,12 @@ function outputOf(group: Group, open: () => Effects, signal: AbortSignal): Consu
       return value === null ? undefined : decode<T>(value)
     },
     send(receiver, id) {
-      const { kind, commands } = definitionOf(receiver, 'the receiver')
+      const { type, commands } = definitionOf(receiver, 'the receiver')
       expectId("the receiver's id", id)
       const sender = (name: string, ...args: unknown[]) => {
         const effects = open()
         // As deeply nested as in the commit, which must not fail.
-        const bytes = encodeChecked('a message', [[[args]], group.key, kind, id, name], limits)
+        const bytes = encodeChecked('a message', [[[args]], group.key, type, id, name], limits)
         effects.messageBytes += MESSAGE_BYTES + bytes.length
         effects.sends.push((turn) =>
           (turn.send(receiver, id) as Record<string, Handler>)[name]!(...decode<[[[unknown[]]]]>(bytes)[0][0][0]),

@@ -2,9 +2,9 @@ import { HoldfastError } from '../../../common/base/errors.js'
 import type { Change, Holdfast } from '../../../client/types.js'
 import type { ConsumerDefinition } from '../../consumer/consumer.js'
 import { type CommitName, type Cursor, compareCommits, isConsumed, type Offset, partOf } from '../../consumer/part.js'
-import { type Commit, type GroupKey, type Head, keys, type RowKey, shardOfRow } from '../../entity/rows.js'
+import { type Commit, type ShardKey, type ShardRecord, keys, type RowKey, shardOfRow } from '../../entity/rows.js'
 import { decode } from '../../entity/values.js'
-import { groupsOf } from '../inspect/lists.js'
+import { shardsOf } from '../inspect/lists.js'
 import type { AppPorts } from '../ports.js'
 
 const NOTHING: Cursor = { after: 0, changes: 0 }
@@ -32,11 +32,11 @@ export interface Item {
  */
 export class Source {
   readonly #ports: AppPorts
-  readonly #groups: readonly GroupKey[]
+  readonly #groups: readonly ShardKey[]
   readonly #cursors: Record<number, Cursor>
   readonly #token: string | null
 
-  constructor(ports: AppPorts, groups: readonly GroupKey[], { token, cursors }: Offset) {
+  constructor(ports: AppPorts, groups: readonly ShardKey[], { token, cursors }: Offset) {
     this.#ports = ports
     this.#groups = groups
     this.#cursors = { ...cursors }
@@ -79,12 +79,12 @@ export class Source {
     rows.sort((a, b) => a.version - b.version || compareCommits(a.name, b.name))
     for (const { group, name, version, value } of rows) {
       if (isConsumed(this.#cursorOf(group), name, version)) continue
-      if (name.id === '') yield this.#move(group, { after: version, changes: decode<Head>(value).changes ?? 0 })
+      if (name.id === '') yield this.#move(group, { after: version, changes: decode<ShardRecord>(value).changes ?? 0 })
       else yield this.#take(group, { ...name, bytes: value }, { after: version - 1, upTo: version })
     }
   }
 
-  async *#catchUp(group: GroupKey): AsyncGenerator<Item[]> {
+  async *#catchUp(group: ShardKey): AsyncGenerator<Item[]> {
     const { partly } = this.#cursorOf(group[2])
     if (partly !== undefined) yield* this.#scan(group, partly.upTo)
     const head = await presentCursor(this.#ports.db, group)
@@ -94,21 +94,21 @@ export class Source {
   }
 
   /** Each page is a scan of its own, so a slow handler holds no history. */
-  async *#scan(group: GroupKey, upTo: number): AsyncGenerator<Item[]> {
+  async *#scan(shard: ShardKey, upTo: number): AsyncGenerator<Item[]> {
     const { db, limits } = this.#ports
-    const { after, partly } = this.#cursorOf(group[2])
+    const { after, partly } = this.#cursorOf(shard[2])
     let last: CommitName | undefined = partly
-    let end: RowKey = partly === undefined ? [...keys.head(group), []] : keys.commit({ group, id: partly.id }, partly.n)
+    let end: RowKey = partly === undefined ? [...keys.shardRecord(shard), []] : keys.commit({ shard, id: partly.id }, partly.n)
     for (let hasMore = true; hasMore; ) {
       const items: Item[] = []
       let [rows, bytes] = [0, 0]
       hasMore = false
-      const page = { start: keys.entity({ group, id: '' }), end, limit: PAGE_ROWS, reverse: true, raw: true }
+      const page = { start: keys.entity({ shard, id: '' }), end, limit: PAGE_ROWS, reverse: true, raw: true }
       for await (const { key, value, version } of db.scan<Uint8Array>(page)) {
         const name = commitAt(key as RowKey)
         if (name !== null && version > after) {
           if (name.n !== (last?.id === name.id ? last.n + 1 : 1)) items.push({ gap: name })
-          if (version <= upTo) items.push(this.#take(group[2], { ...name, bytes: value }, { after, upTo }))
+          if (version <= upTo) items.push(this.#take(shard[2], { ...name, bytes: value }, { after, upTo }))
         }
         last = name ?? last
         end = key as RowKey
@@ -118,7 +118,7 @@ export class Source {
       }
       yield items
     }
-    yield [this.#move(group[2], { after: upTo, changes: this.#cursorOf(group[2]).changes })]
+    yield [this.#move(shard[2], { after: upTo, changes: this.#cursorOf(shard[2]).changes })]
   }
 
   #take(group: number, commit: StoredCommit, { after, upTo }: { after: number; upTo: number }): Item {
@@ -138,9 +138,9 @@ export class Source {
   }
 }
 
-export function sourceGroups({ source, groups: parts }: ConsumerDefinition, [app, , part]: GroupKey): GroupKey[] {
-  const { kind, groups } = source
-  return groupsOf({ app, kind, groups }).filter((group) => partOf(group[2], { groups, parts }) === part)
+export function sourceGroups({ source, shards: parts }: ConsumerDefinition, [app, , part]: ShardKey): ShardKey[] {
+  const { type, shards } = source
+  return shardsOf({ app, type, shards }).filter((group) => partOf(group[2], { groups: shards, parts }) === part)
 }
 
 export async function readOrigin(db: Holdfast, key: RowKey): Promise<Offset> {
@@ -149,31 +149,31 @@ export async function readOrigin(db: Holdfast, key: RowKey): Promise<Offset> {
 
 /** Fixes 'now' before `open` resolves: the parts may start much later. */
 export async function writeOrigins(db: Holdfast, app: string, definition: ConsumerDefinition): Promise<void> {
-  for (const part of groupsOf({ app, ...definition })) {
+  for (const part of shardsOf({ app, ...definition })) {
     const groups = sourceGroups(definition, part)
     const token = await newToken(db, groups)
     const cursors = await Promise.all(groups.map(async (group) => [group[2], await presentCursor(db, group)]))
     const origin: Offset = { token, cursors: Object.fromEntries(cursors) }
-    const key = keys.origin(part, definition.source.kind, definition.groups)
+    const key = keys.origin(part, definition.source.type, definition.shards)
     await db.put(key, origin, { ifAbsent: true, codec: 'msgpack' }).catch((error) => {
       if (!(error instanceof HoldfastError) || error.code !== 'CONDITION_FAILED') throw error
     })
   }
 }
 
-async function presentCursor(db: Holdfast, group: GroupKey): Promise<Cursor> {
-  const head = await db.getEntry<Head>(keys.head(group))
+async function presentCursor(db: Holdfast, group: ShardKey): Promise<Cursor> {
+  const head = await db.getEntry<ShardRecord>(keys.shardRecord(group))
   return { after: head?.version ?? 0, changes: head?.value.changes ?? 0 }
 }
 
-async function newToken(db: Holdfast, groups: readonly GroupKey[]): Promise<string> {
+async function newToken(db: Holdfast, groups: readonly ShardKey[]): Promise<string> {
   for await (const { cursor } of db.watch({ ...spanOf(groups), timeout: 10_000 })) return cursor
   throw new HoldfastError('INTERNAL', 'the changes have ended')
 }
 
-function spanOf(groups: readonly GroupKey[]): { start: RowKey; end: RowKey } {
+function spanOf(groups: readonly ShardKey[]): { start: RowKey; end: RowKey } {
   const [app, kind, first] = groups[0]!
-  return { start: keys.head([app, kind, first]), end: keys.head([app, kind, first + groups.length]) }
+  return { start: keys.shardRecord([app, kind, first]), end: keys.shardRecord([app, kind, first + groups.length]) }
 }
 
 function commitAt([, id, minusN, ...rest]: RowKey): CommitName | null {

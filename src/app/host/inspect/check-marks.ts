@@ -1,6 +1,6 @@
 import type { Listing } from '../../entity/definition.js'
-import type { Head } from '../../entity/rows.js'
-import { busyMark, statusMark } from '../../entity/summary.js'
+import type { ShardRecord } from '../../entity/rows.js'
+import { busyIndexEntry, statusIndexEntry } from '../../entity/shard-summary.js'
 
 /** Compares the indexes and counts of a group with its runs. */
 export class MarksCheck {
@@ -12,12 +12,12 @@ export class MarksCheck {
   }
 
   expect(id: string, listing: Listing): void {
-    for (const mark of [statusMark(id, listing), busyMark(id, listing)]) if (mark !== null) this.found(mark, -1)
-    for (const name of [listing.is, ...listing.tags()]) this.#add(`the count ${name}`, -1)
+    for (const mark of [statusIndexEntry(id, listing), busyIndexEntry(id, listing)]) if (mark !== null) this.found(mark, -1)
+    for (const name of [listing.status, ...listing.tags()]) this.#add(`the count ${name}`, -1)
   }
 
-  finish(head: Head | undefined): string[] {
-    for (const mark of head?.marks ?? []) this.found(mark)
+  finish(head: ShardRecord | undefined): string[] {
+    for (const mark of head?.bufferedEntries ?? []) this.found(mark)
     for (const [name, count] of Object.entries(head?.counts ?? {})) this.#add(`the count ${name}`, count)
     return [...this.#excess].map(([what, by]) => `has ${Math.abs(by)} too ${by > 0 ? 'many' : 'few'} of ${what}`)
   }

@@ -2,31 +2,31 @@ import type { Holdfast } from '../../../client/types.js'
 import { type HeldRow, type PartState, partDefinition, partId } from '../../consumer/part.js'
 import type { ConsumerStatus } from '../../consumer/types.js'
 import { appLimits } from '../../entity/limits.js'
-import { Machine } from '../../entity/machine.js'
-import { type GroupKey, type KindRow, keys, type RowKey } from '../../entity/rows.js'
+import { EntityMachine } from '../../entity/machine.js'
+import { type ShardKey, type EntityTypeRow, keys, type RowKey } from '../../entity/rows.js'
 import { readOrigin } from '../consumers/source.js'
 import { readTail } from '../log.js'
-import { groupsOf, readHeads, type StoredKind } from './lists.js'
+import { shardsOf, readShardRecords, type StoredEntityType } from './lists.js'
 
-export async function readConsumer(db: Holdfast, consumer: StoredKind & KindRow): Promise<ConsumerStatus> {
-  const { app, source = '', groups: partitions } = consumer
-  const { groups } = (await db.get<KindRow>(keys.kinds(app, source)))!
-  const states = await Promise.all(groupsOf(consumer).map((part) => readPart(db, part, source, partitions)))
-  const heads = await readHeads(db, { app, kind: source, groups })
+export async function readConsumer(db: Holdfast, consumer: StoredEntityType & EntityTypeRow): Promise<ConsumerStatus> {
+  const { app, source = '', shards: partitions } = consumer
+  const { shards } = (await db.get<EntityTypeRow>(keys.entityTypes(app, source)))!
+  const states = await Promise.all(shardsOf(consumer).map((part) => readPart(db, part, source, partitions)))
+  const heads = await readShardRecords(db, { app, type: source, shards })
   const sum = (numbers: readonly number[]) => numbers.reduce((a, b) => a + b, 0)
   const behind = sum(heads.map((head) => head?.changes ?? 0)) - sum(states.flatMap(({ consumed }) => consumed))
   const deadLetters = states.flatMap((state) => state.deadLetters)
   return { source, partitions, lag: Math.max(0, behind), deadLetters, gaps: sum(states.map(({ gaps }) => gaps)) }
 }
 
-async function readPart(db: Holdfast, group: GroupKey, source: string, parts: number) {
-  const key = { group, id: partId(group[2], parts) }
+async function readPart(db: Holdfast, group: ShardKey, source: string, parts: number) {
+  const key = { shard: group, id: partId(group[2], parts) }
   const { tail } = await readTail(db, key)
-  const { offset, held, gaps } = new Machine(partDefinition(group[1], parts), key, tail, appLimits).state as PartState
+  const { offset, held, gaps } = new EntityMachine(partDefinition(group[1], parts), key, tail, appLimits).state as PartState
   const { cursors } = offset ?? (await readOrigin(db, keys.origin(group, source, parts)))
   const deadLetters = []
   for (const { id, commits } of held) {
-    for await (const { key: row, value } of db.scan<HeldRow>({ prefix: keys.index(group, 'held', id), limit: 1 })) {
+    for await (const { key: row, value } of db.scan<HeldRow>({ prefix: keys.index(group, 'failedCommits', id), limit: 1 })) {
       deadLetters.push({ id, revision: (row as RowKey)[3] as number, commits, error: value.error ?? 'it is being tried' })
     }
   }

@@ -1,36 +1,36 @@
 import type { Holdfast } from '../../../client/types.js'
-import { type GroupKey, groupNumber, type Head, type KindRow, keys, type RowKey } from '../../entity/rows.js'
-import { GONE_AFTER_MS, readRoster } from '../routing/directory.js'
+import { type ShardKey, shardNumber, type ShardRecord, type EntityTypeRow, keys, type RowKey } from '../../entity/rows.js'
+import { HOST_EXPIRY_MS, readAppRegistry } from '../routing/directory.js'
 
-export interface StoredKind {
+export interface StoredEntityType {
   readonly app: string
-  readonly kind: string
-  readonly groups: number
+  readonly type: string
+  readonly shards: number
 }
 
-export async function readKinds(db: Holdfast, apps: readonly string[]): Promise<(StoredKind & KindRow)[]> {
+export async function readEntityTypes(db: Holdfast, apps: readonly string[]): Promise<(StoredEntityType & EntityTypeRow)[]> {
   const ofApp = async (app: string) =>
-    [...(await readRoster(db, app)).kinds].map(([kind, row]) => ({ app, kind, ...row }))
+    [...(await readAppRegistry(db, app)).entityTypes].map(([type, row]) => ({ app, type, ...row }))
   return (await Promise.all(apps.map(ofApp))).flat()
 }
 
 /** `seenMs`: the age of its last report at `nowMs`. */
 export async function readHosts(db: Holdfast, apps: readonly string[], nowMs: number) {
   const ofApp = async (app: string) => {
-    return [...(await readRoster(db, app)).hosts].map(([host, { writtenMs, residents, ...row }]) => {
+    return [...(await readAppRegistry(db, app)).hosts].map(([host, { writtenMs, activations, ...row }]) => {
       const seenMs = Math.max(0, nowMs - writtenMs)
-      return { app, host, up: seenMs <= GONE_AFTER_MS, seenMs, entities: residents, ...row }
+      return { app, host, up: seenMs <= HOST_EXPIRY_MS, seenMs, entities: activations, ...row }
     })
   }
   return (await Promise.all(apps.map(ofApp))).flat()
 }
 
-export function groupsOf({ app, kind, groups }: StoredKind): GroupKey[] {
-  return Array.from({ length: groups }, (_, number) => [app, kind, number])
+export function shardsOf({ app, type, shards }: StoredEntityType): ShardKey[] {
+  return Array.from({ length: shards }, (_, number) => [app, type, number])
 }
 
-export function readHeads(db: Holdfast, kind: StoredKind): Promise<(Head | undefined)[]> {
-  return db.getMany<Head>(groupsOf(kind).map(keys.head))
+export function readShardRecords(db: Holdfast, type: StoredEntityType): Promise<(ShardRecord | undefined)[]> {
+  return db.getMany<ShardRecord>(shardsOf(type).map(keys.shardRecord))
 }
 
 /** The names of the apps that hosts have opened. */
@@ -43,14 +43,14 @@ export async function readApps(db: Holdfast): Promise<string[]> {
 /** The ids of the entities of a kind, or of the parked ones, group by group; `after` continues behind one. */
 export async function* entityIds(
   db: Holdfast,
-  kind: StoredKind,
-  index: 'all' | 'parked',
+  type: StoredEntityType,
+  index: 'all' | 'suspended',
   after?: string,
 ): AsyncGenerator<string> {
-  const first = after === undefined ? 0 : groupNumber(after, kind.groups)
-  for (const group of groupsOf(kind).slice(first)) {
-    const prefix = keys.index(group, index)
-    const start = after !== undefined && group[2] === first ? [...prefix, after, null] : prefix
+  const first = after === undefined ? 0 : shardNumber(after, type.shards)
+  for (const shard of shardsOf(type).slice(first)) {
+    const prefix = keys.index(shard, index)
+    const start = after !== undefined && shard[2] === first ? [...prefix, after, null] : prefix
     for await (const { key } of db.scan({ start, end: [...prefix, 0], keysOnly: true }))
       yield (key as RowKey)[2] as string
   }

@@ -1,13 +1,13 @@
 /** Reads runs from their rows. Their code is built in, so this needs no host. */
 import type { Holdfast } from '../../../client/types.js'
 import { appLimits } from '../../entity/limits.js'
-import { Machine } from '../../entity/machine.js'
+import { EntityMachine } from '../../entity/machine.js'
 import {
   type Commit,
   compareIds,
   type EntityKey,
-  type GroupKey,
-  groupNumber,
+  type ShardKey,
+  shardNumber,
   keys,
   type RowKey,
   type Snapshot,
@@ -20,7 +20,7 @@ import type { HistoryEvent, RunGraph, RunStatus } from '../../workflow/types.js'
 import { anyWorkflow } from '../../workflow/workflow.js'
 import { readTail, rowsOldestFirst } from '../log.js'
 import type { RunSummary, RunCounts, RunFilter } from '../run-types.js'
-import { groupsOf, readHeads, type StoredKind } from './lists.js'
+import { shardsOf, readShardRecords, type StoredEntityType } from './lists.js'
 
 export const RUN_STATUSES: readonly RunStatus[] = ['running', 'stuck', 'completed', 'terminated']
 
@@ -31,9 +31,9 @@ type Position = Pick<RunSummary, 'id' | 'updatedAt'>
 
 /** @throws Refused NOT_FOUND */
 export async function readGraph(db: Holdfast, key: EntityKey): Promise<RunGraph> {
-  const [, kind] = key.group
+  const [, kind] = key.shard
   const { tail } = await readTail(db, key)
-  const { run } = new Machine(anyWorkflow(kind), key, tail, appLimits).state as State
+  const { run } = new EntityMachine(anyWorkflow(kind), key, tail, appLimits).state as State
   if (run === undefined) throw notFound(key.id)
   return graphOf(kind, key.id, run)
 }
@@ -43,9 +43,9 @@ export async function readAudit(db: Holdfast, key: EntityKey): Promise<HistoryEv
   const entries: HistoryEvent[] = []
   // A log that is being erased begins at a snapshot.
   let folded = { n: 0, state: {} as State }
-  for await (const { kind, n, bytes } of rowsOldestFirst(db, key)) {
-    if (kind === 'snapshot' && n > folded.n + 1) folded = { n, state: decode<Snapshot>(bytes).state as State }
-    if (kind === 'commit' && n === folded.n + 1)
+  for await (const { rowType, revision, bytes } of rowsOldestFirst(db, key)) {
+    if (rowType === 'snapshot' && revision > folded.n + 1) folded = { n: revision, state: decode<Snapshot>(bytes).state as State }
+    if (rowType === 'commit' && revision === folded.n + 1)
       entries.push(...auditOf(folded.state, ++folded.n, decode<Commit>(bytes)))
   }
   if (folded.n === 0) throw notFound(key.id)
@@ -55,18 +55,18 @@ export async function readAudit(db: Holdfast, key: EntityKey): Promise<HistoryEv
 /** Why a run is stuck; empty for others. */
 export async function readProblem(
   db: Holdfast,
-  { app, kind, groups }: StoredKind,
+  { app, type, shards }: StoredEntityType,
   { id, status }: RunSummary,
 ): Promise<string> {
   if (status !== 'stuck') return ''
-  const { nodes } = await readGraph(db, { group: [app, kind, groupNumber(id, groups)], id })
+  const { nodes } = await readGraph(db, { shard: [app, type, shardNumber(id, shards)], id })
   const node = nodes.find((each) => each.status === 'sidelined' || each.hasNoWorker)
   return node === undefined ? '' : `${node.name}: ${node.error}`
 }
 
-export async function countRuns(db: Holdfast, kind: StoredKind): Promise<RunCounts> {
+export async function countRuns(db: Holdfast, kind: StoredEntityType): Promise<RunCounts> {
   const sums = new Map<string, number>()
-  for (const head of await readHeads(db, kind)) {
+  for (const head of await readShardRecords(db, kind)) {
     for (const [name, count] of Object.entries(head?.counts ?? {})) sums.set(name, (sums.get(name) ?? 0) + count)
   }
   const byStatus = Object.fromEntries(RUN_STATUSES.map((is) => [is, sums.get(is) ?? 0])) as Record<RunStatus, number>
@@ -76,7 +76,7 @@ export async function countRuns(db: Holdfast, kind: StoredKind): Promise<RunCoun
 /** Merges the indexes of all groups, newest first. The heads are read first: a mark moves from there to a row. */
 export async function* searchRuns(
   db: Holdfast,
-  kind: StoredKind,
+  kind: StoredEntityType,
   statuses: readonly RunStatus[],
   { since = 0, until = Number.MAX_SAFE_INTEGER, after, limit = Number.POSITIVE_INFINITY }: Omit<RunFilter, 'workflow' | 'status'>,
 ): AsyncGenerator<RunSummary> {
@@ -84,12 +84,12 @@ export async function* searchRuns(
   let last: Position = { updatedAt: Math.ceil(Number(until)), id: '' }
   if (after !== undefined && compare(after, last) < 0) last = after
   if (last.updatedAt < sinceMs) return
-  const heads = await readHeads(db, kind)
+  const heads = await readShardRecords(db, kind)
   const buffered = heads
-    .flatMap((head) => head?.marks ?? [])
-    .flatMap((mark) => (mark[0] === 'is' ? [foundIn(mark)] : []))
+    .flatMap((head) => head?.bufferedEntries ?? [])
+    .flatMap((mark) => (mark[0] === 'status' ? [foundIn(mark)] : []))
     .filter((found) => statuses.includes(found.status) && found.updatedAt >= sinceMs)
-  const unread: (Iterator<RunSummary> | AsyncIterator<RunSummary>)[] = groupsOf(kind).flatMap((group) => {
+  const unread: (Iterator<RunSummary> | AsyncIterator<RunSummary>)[] = shardsOf(kind).flatMap((group) => {
     const present = statuses.filter((is) => heads[group[2]]?.counts?.[is])
     return present.map((is) => scanIndex(db, group, { is, sinceMs, before: last }))
   })
@@ -115,12 +115,12 @@ export async function* searchRuns(
 /** Each page is a scan of its own, so a slow reader holds no history. */
 async function* scanIndex(
   db: Holdfast,
-  group: GroupKey,
+  group: ShardKey,
   { is, sinceMs, before }: { is: RunStatus; sinceMs: number; before: Position },
 ): AsyncGenerator<RunSummary> {
-  const start = keys.index(group, 'is', is, sinceMs)
+  const start = keys.index(group, 'status', is, sinceMs)
   for (let limit = PAGE_ROWS.first, last = before; ; limit = Math.min(PAGE_ROWS.last, 2 * limit)) {
-    const end = keys.index(group, 'is', is, last.updatedAt, last.id)
+    const end = keys.index(group, 'status', is, last.updatedAt, last.id)
     const page: RunSummary[] = []
     for await (const { key } of db.scan({ start, end, limit, reverse: true, keysOnly: true })) {
       page.push(foundIn(key as RowKey))

@@ -1,24 +1,24 @@
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { BatchOperation, Entry } from '../../../client/types.js'
-import { type GroupKey, type Head, keys, type RowWrite } from '../../entity/rows.js'
-import { Summary } from '../../entity/summary.js'
+import { type ShardKey, type ShardRecord, keys, type RowWrite } from '../../entity/rows.js'
+import { ShardSummary } from '../../entity/shard-summary.js'
 import { encode } from '../../entity/values.js'
 import type { AppPorts } from '../ports.js'
-import { growingDeadline, persist } from '../timing.js'
+import { growingTimeout, retryTransient } from '../timing.js'
 
 /** Another claim owns the group, or one with a higher shape did. */
-export class Fenced extends Error {
+export class FencedError extends Error {
   override readonly name = 'Fenced'
-  readonly head: Head | undefined
+  readonly record: ShardRecord | undefined
 
-  constructor(head: Head | undefined) {
-    super(`the group was claimed by ${head?.by ?? 'another host'}`)
-    this.head = head
+  constructor(record: ShardRecord | undefined) {
+    super(`the group was claimed by ${record?.claimId ?? 'another host'}`)
+    this.record = record
   }
 }
 
 /** The last commits of the previous owner may come between the read of the head and its write. */
-const CLAIM_TRIES_MAX = 5
+const CLAIM_ATTEMPTS_MAX = 5
 
 /**
  * One claim of a group. Every batch checks the version of the group's head and rewrites it. So once a claim is
@@ -26,40 +26,40 @@ const CLAIM_TRIES_MAX = 5
  * and keeps in memory is the truth, until one of its own batches is refused.
  */
 export class Fence {
-  readonly by: string
+  readonly claimId: string
   /** The claim has ended: calls to the store are no longer repeated. */
-  isOver = false
+  hasEnded = false
   /** As of the last batch that was sent. */
-  summary: Summary
+  summary: ShardSummary
   readonly #ports: AppPorts
-  readonly #group: GroupKey
-  readonly #shape: number
-  readonly #isWanted = () => !this.isOver
-  #n = 0
-  #version = 0
+  readonly #shard: ShardKey
+  readonly #schemaVersion: number
+  readonly #isWanted = () => !this.hasEnded
+  #sequence = 0
+  #recordVersion = 0
 
   /** `by` is never used for another claim. */
-  constructor(ports: AppPorts, group: GroupKey, { by, shape }: Pick<Head, 'by' | 'shape'>) {
-    this.summary = new Summary(group)
+  constructor(ports: AppPorts, shard: ShardKey, { claimId, schemaVersion }: Pick<ShardRecord, 'claimId' | 'schemaVersion'>) {
+    this.summary = new ShardSummary(shard)
     this.#ports = ports
-    this.#group = group
-    this.by = by
-    this.#shape = shape
+    this.#shard = shard
+    this.claimId = claimId
+    this.#schemaVersion = schemaVersion
   }
 
   /** @throws Fenced */
   async claim(): Promise<void> {
-    let found = await this.readHead()
-    for (let tries = 0; tries < CLAIM_TRIES_MAX && !this.isOver; tries++) {
-      if (found !== undefined && found.value.shape > this.#shape) break
-      this.#n = found?.value.n ?? 0
-      this.#version = found?.version ?? 0
-      this.summary = new Summary(this.#group, found?.value)
-      const other = await this.#tryCommit([])
-      if (other === null) return
-      found = other
+    let found = await this.readRecord()
+    for (let attempt = 0; attempt < CLAIM_ATTEMPTS_MAX && !this.hasEnded; attempt++) {
+      if (found !== undefined && found.value.schemaVersion > this.#schemaVersion) break
+      this.#sequence = found?.value.sequence ?? 0
+      this.#recordVersion = found?.version ?? 0
+      this.summary = new ShardSummary(this.#shard, found?.value)
+      const conflict = await this.#tryCommit([])
+      if (conflict === null) return
+      found = conflict
     }
-    throw new Fenced(found?.value)
+    throw new FencedError(found?.value)
   }
 
   /**
@@ -67,37 +67,37 @@ export class Fence {
    * @throws Fenced. The rows may have been written before the other claim.
    */
   async commit(rows: readonly RowWrite[]): Promise<void> {
-    const other = await this.#tryCommit(rows)
-    if (other !== null) throw new Fenced(other?.value)
+    const conflict = await this.#tryCommit(rows)
+    if (conflict !== null) throw new FencedError(conflict?.value)
   }
 
-  readHead(): Promise<Entry<Head> | undefined> {
-    return persist(this.#ports, this.#isWanted, (tries) => {
-      return this.#ports.db.getEntry<Head>(keys.head(this.#group), growingDeadline(tries))
+  readRecord(): Promise<Entry<ShardRecord> | undefined> {
+    return retryTransient(this.#ports, this.#isWanted, (attempt) => {
+      return this.#ports.db.getEntry<ShardRecord>(keys.shardRecord(this.#shard), growingTimeout(attempt))
     })
   }
 
   /** Returns null, or the head that was in the way. */
-  async #tryCommit(rows: readonly RowWrite[]): Promise<Entry<Head> | undefined | null> {
+  async #tryCommit(rows: readonly RowWrite[]): Promise<Entry<ShardRecord> | undefined | null> {
     const { db } = this.#ports
-    const head: Head = { by: this.by, n: ++this.#n, shape: this.#shape, ...this.summary.stored }
-    const headKey = keys.head(this.#group)
+    const record: ShardRecord = { claimId: this.claimId, sequence: ++this.#sequence, schemaVersion: this.#schemaVersion, ...this.summary.stored }
+    const recordKey = keys.shardRecord(this.#shard)
     const operations: BatchOperation[] = [
-      { check: headKey, ifVersion: this.#version },
-      operationOf({ key: headKey, value: encode(head) }),
+      { check: recordKey, ifVersion: this.#recordVersion },
+      operationOf({ key: recordKey, value: encode(record) }),
       ...rows.map(operationOf),
     ]
     try {
       // Repeated word for word: any copy may be the one that is applied, and the check lets only one through.
-      const written = await persist(this.#ports, this.#isWanted, (tries) =>
-        db.batch(operations, growingDeadline(tries)),
+      const written = await retryTransient(this.#ports, this.#isWanted, (attempt) =>
+        db.batch(operations, growingTimeout(attempt)),
       )
-      this.#version = written.version
+      this.#recordVersion = written.version
     } catch (error) {
       if (!(error instanceof HoldfastError) || error.code !== 'CONDITION_FAILED') throw error
-      const found = await this.readHead()
-      if (found?.value.by !== head.by || found.value.n !== head.n) return found
-      this.#version = found.version
+      const found = await this.readRecord()
+      if (found?.value.claimId !== record.claimId || found.value.sequence !== record.sequence) return found
+      this.#recordVersion = found.version
     }
     return null
   }

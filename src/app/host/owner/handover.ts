@@ -3,10 +3,10 @@
  * all others. None of this is needed for safety: whenever it fails, the new host claims the group, which fences the old.
  */
 import type { Clock } from '../../../common/base/ports.js'
-import { type GroupKey, type Head, keys } from '../../entity/rows.js'
-import { type Request, type Respond, unavailable } from '../messages.js'
-import type { Link } from '../routing/link.js'
-import type { Group, GroupHost } from './group.js'
+import { type ShardKey, type ShardRecord, keys } from '../../entity/rows.js'
+import { type HostRequest, type Respond, unavailable } from '../messages.js'
+import type { HostLink } from '../routing/link.js'
+import type { Shard, ShardHost } from './shard.js'
 
 /** The time that the next host gets for each entity of a group; it may have just started, and be slow. */
 const MS_PER_ENTITY = 20
@@ -14,34 +14,34 @@ const MS_PER_ENTITY = 20
 const TOTAL_MS = { staying: 12_000, leaving: 5_000 }
 const PAUSE_MS_MAX = 1_500
 const LAST_BATCH_MS = 300
-const READ_HEAD = { timeout: 500 }
+const READ_OPTIONS = { timeout: 500 }
 
 /** The groups that this host is going to release. It serves each until its turn. */
-export class Departures {
+export class OutgoingHandovers {
   readonly #clock: Clock
-  readonly #hasSuccessor: (group: Group) => boolean
+  readonly #hasSuccessor: (shard: Shard) => boolean
   /** With what waits for their turn. */
-  readonly #queue = new Map<Group, (() => void)[]>()
+  readonly #queue = new Map<Shard, (() => void)[]>()
   /** When the queue should be empty; null: nothing is being released. */
   #endMs: number | null = null
 
-  constructor(clock: Clock, hasSuccessor: (group: Group) => boolean) {
+  constructor(clock: Clock, hasSuccessor: (shard: Shard) => boolean) {
     this.#hasSuccessor = hasSuccessor
     this.#clock = clock
   }
 
   /** Unless somebody waits for it, the group stays if its successor is gone by its turn. */
-  add(group: Group, ...waiting: (() => void)[]): void {
-    if (group.phase !== 'owned') return this.#release(group, waiting)
-    this.#queue.set(group, [...(this.#queue.get(group) ?? []), ...waiting])
+  add(shard: Shard, ...waiting: (() => void)[]): void {
+    if (shard.phase !== 'owned') return this.#release(shard, waiting)
+    this.#queue.set(shard, [...(this.#queue.get(shard) ?? []), ...waiting])
     if (this.#endMs !== null) return
     this.#endMs = this.#clock.monotonicMs() + TOTAL_MS.staying
     this.#clock.defer(() => this.#releaseNext())
   }
 
   /** Resolves once all these groups are released. */
-  async leave(groups: readonly Group[]): Promise<void> {
-    const released = groups.map((group) => new Promise<void>((resolve) => this.add(group, resolve)))
+  async releaseAll(shards: readonly Shard[]): Promise<void> {
+    const released = shards.map((shard) => new Promise<void>((resolve) => this.add(shard, resolve)))
     if (this.#endMs !== null) this.#endMs = Math.min(this.#endMs, this.#clock.monotonicMs() + TOTAL_MS.leaving)
     await Promise.all(released)
   }
@@ -52,61 +52,61 @@ export class Departures {
       this.#endMs = null
       return
     }
-    const [group, waiting] = next
-    const leftMs = Math.max(0, this.#endMs! - this.#clock.monotonicMs())
-    const goes = waiting.length > 0 || this.#hasSuccessor(group)
-    const entities = goes && group.phase === 'owned' ? group.residents.size : 0
-    const pauseMs = Math.min(entities * MS_PER_ENTITY, leftMs / this.#queue.size, PAUSE_MS_MAX)
-    this.#queue.delete(group)
-    if (goes) this.#release(group, waiting)
+    const [shard, waiting] = next
+    const remainingMs = Math.max(0, this.#endMs! - this.#clock.monotonicMs())
+    const shouldRelease = waiting.length > 0 || this.#hasSuccessor(shard)
+    const entities = shouldRelease && shard.phase === 'owned' ? shard.activations.size : 0
+    const pauseMs = Math.min(entities * MS_PER_ENTITY, remainingMs / this.#queue.size, PAUSE_MS_MAX)
+    this.#queue.delete(shard)
+    if (shouldRelease) this.#release(shard, waiting)
     this.#clock.setTimer(this.#queue.size === 0 ? 0 : pauseMs, () => this.#releaseNext())
   }
 
   /** Those who wait are told once the last batch is back, which their claim would else fence. */
-  #release(group: Group, waiting: (() => void)[]): void {
-    const tell = () => {
+  #release(shard: Shard, waiting: (() => void)[]): void {
+    const notify = () => {
       cancel()
       for (const action of waiting.splice(0)) action()
     }
-    const cancel = this.#clock.setTimer(group.phase === 'ended' ? 0 : LAST_BATCH_MS, tell)
-    group.commits.afterAll(() => this.#clock.defer(tell))
-    group.release()
+    const cancel = this.#clock.setTimer(shard.phase === 'ended' ? 0 : LAST_BATCH_MS, notify)
+    shard.commits.afterCommit(() => this.#clock.defer(notify))
+    shard.release()
   }
 }
 
 /** A group that this host is going to claim. As long as its owner answers and has not released it, requests go there. */
-export class Arrival {
-  readonly #claim: () => Group | null
-  #owner: Link | null = null
-  readonly #waiting: [Request, Respond][] = []
-  #isOver = false
+export class IncomingHandover {
+  readonly #claim: () => Shard | null
+  #owner: HostLink | null = null
+  readonly #waiting: [HostRequest, Respond][] = []
+  #isFinished = false
 
   /** `claim` is called once; it returns null if the group no longer belongs here. */
-  constructor({ ports, router }: GroupHost, key: GroupKey, claim: () => Group | null) {
+  constructor({ ports, router }: ShardHost, key: ShardKey, claim: () => Shard | null) {
     this.#claim = claim
-    ports.db.get<Head>(keys.head(key), READ_HEAD).then((head) => {
-      this.#owner = head === undefined ? null : router.answering(head.by.slice(0, head.by.lastIndexOf('.')))
-      if (this.#owner === null) return this.#end()
-      this.#owner.askToRelease(key, this.#end)
+    ports.db.get<ShardRecord>(keys.shardRecord(key), READ_OPTIONS).then((record) => {
+      this.#owner = record === undefined ? null : router.responsiveLink(record.claimId.slice(0, record.claimId.lastIndexOf('.')))
+      if (this.#owner === null) return this.#finish()
+      this.#owner.requestRelease(key, this.#finish)
       for (const [request, respond] of this.#waiting.splice(0)) this.serve(request, respond)
-    }, this.#end)
+    }, this.#finish)
   }
 
-  serve(request: Request, respond: Respond): void {
+  serve(request: HostRequest, respond: Respond): void {
     if (this.#owner === null) return void this.#waiting.push([request, respond])
     this.#owner.send(request, 'owned', (reply) => {
-      if (reply.is === 'failure' && reply.code === 'UNAVAILABLE') this.#end()
+      if (reply.type === 'failure' && reply.code === 'UNAVAILABLE') this.#finish()
       respond(reply)
     })
   }
 
-  readonly #end = (): void => {
-    if (this.#isOver) return
-    this.#isOver = true
-    const group = this.#claim()
+  readonly #finish = (): void => {
+    if (this.#isFinished) return
+    this.#isFinished = true
+    const shard = this.#claim()
     for (const [request, respond] of this.#waiting.splice(0)) {
-      if (group === null || group.phase === 'ended') respond(unavailable('the group is moving to another host'))
-      else group.serve(request, respond)
+      if (shard === null || shard.phase === 'ended') respond(unavailable('the group is moving to another host'))
+      else shard.serve(request, respond)
     }
   }
 }

@@ -1,67 +1,67 @@
-import type { Definition } from '../../entity/definition.js'
+import type { EntityDefinition } from '../../entity/definition.js'
 import { messageOf } from '../../entity/outcome.js'
-import { type EntityKey, type GroupKey, groupNumber, type Head, nameOf } from '../../entity/rows.js'
+import { type EntityKey, type ShardKey, shardNumber, type ShardRecord, entityName } from '../../entity/rows.js'
 import { PartDriver } from '../consumers/driver.js'
 import { trimLog } from '../log.js'
-import { type Request, type Respond, unavailable } from '../messages.js'
+import { type HostRequest, type Respond, unavailable } from '../messages.js'
 import type { AppPorts } from '../ports.js'
-import { Link } from '../routing/link.js'
+import { HostLink } from '../routing/link.js'
 import type { LocalHost, Router } from '../routing/router.js'
 import { Dispatcher } from '../runs/dispatcher.js'
 import { RunsDriver } from '../runs/driver.js'
 import type { Worker } from '../runs/worker.js'
 import { backoffMs, coalesced, every } from '../timing.js'
-import { Confirmations } from './confirmations.js'
-import type { Driver } from './driver.js'
-import { Fenced } from './fence.js'
-import { Group, type GroupHost, wakeRows } from './group.js'
-import { Arrival, Departures } from './handover.js'
-import { Memory } from './memory.js'
+import { OwnershipChecker } from './ownership-checker.js'
+import type { ShardDriver } from './driver.js'
+import { FencedError } from './fence.js'
+import { Shard, type ShardHost, scanTimerIndex } from './shard.js'
+import { IncomingHandover, OutgoingHandovers } from './handover.js'
+import { MemoryManager } from './memory.js'
 import { TimeSlice } from './time-slice.js'
 
 /** Hosts that disagree about a group take it from each other ever more slowly. */
-const CLAIM_BACKOFF = { firstMs: 100, lastMs: 3_000 }
+const CLAIM_BACKOFF = { initialMs: 100, maxMs: 3_000 }
 const LOSS_REMEMBERED_MS = 10_000
-const PATROL_RETRY_MS = 500
-const PATROL_READS_MAX = 256
+const CHECK_RETRY_MS = 500
+const CHECK_READS_MAX = 256
 const TRIMS_MAX = 4
 
 /** A group of a kind that this host runs, whoever owns it. */
-interface Slot {
-  readonly definition: Definition
-  readonly key: GroupKey
-  group: Group | null
+interface ShardSlot {
+  readonly definition: EntityDefinition
+  readonly key: ShardKey
+  shard: Shard | null
   /** Before there is a `group`. */
-  arrival: Arrival | null
+  incoming: IncomingHandover | null
   /** Claims lost in a row, when the last was, and when the next may be made. */
   losses: number
   lostMs: number
   claimableMs: number
   /** `n` of the head when the group was found to owe nothing in this period. */
-  quietAt: number | null
+  idleAtSequence: number | null
 }
 
 /** The groups that this host owns: claims them when a request comes or something is due, and hands them on. */
-export class Owner implements LocalHost, GroupHost {
+export class ShardOwner implements LocalHost, ShardHost {
   readonly name: string
-  readonly definitions: ReadonlyMap<string, Definition>
+  readonly definitions: ReadonlyMap<string, EntityDefinition>
   readonly ports: AppPorts
   readonly router: Router
   readonly load = { bytes: 0, watchers: 0, viewBytes: 0, reads: 0 }
   readonly slice: TimeSlice
-  readonly groups = new Set<Group>()
-  readonly memory: Memory
-  readonly confirmations: Confirmations
+  readonly shards = new Set<Shard>()
+  readonly memory: MemoryManager
+  readonly ownership: OwnershipChecker
   readonly worker: Worker
   readonly dispatcher: Dispatcher
-  readonly #slots = new Map<string, readonly Slot[]>()
-  readonly #departures: Departures
+  readonly #slots = new Map<string, readonly ShardSlot[]>()
+  readonly #outgoing: OutgoingHandovers
   readonly #onReleased: () => void
-  readonly #stops: (() => void)[]
+  readonly #timerCancels: (() => void)[]
   /** Groups whose heads have to be looked at; `#patrol` takes them. */
-  readonly #unchecked = new Set<Slot>()
+  readonly #unchecked = new Set<ShardSlot>()
   readonly #trims = new Map<string, () => Promise<void>>()
-  #trimsOpen = 0
+  #trimsInFlight = 0
   #claims = 0
   #isClosed = false
   #onEmpty = () => {}
@@ -84,90 +84,90 @@ export class Owner implements LocalHost, GroupHost {
     this.worker = worker
     this.dispatcher = new Dispatcher(ports, router, worker)
     this.#onReleased = onReleased
-    this.confirmations = new Confirmations(ports, router.directory.app)
-    this.#departures = new Departures(ports.clock, (group) => this.#hasSuccessor(group))
+    this.ownership = new OwnershipChecker(ports, router.directory.app)
+    this.#outgoing = new OutgoingHandovers(ports.clock, (shard) => this.#hasSuccessor(shard))
     this.slice = new TimeSlice(ports.clock)
-    this.memory = new Memory(ports, this.groups)
-    for (const [kind, definition] of definitions) {
-      const slots = Array.from({ length: definition.groups }, (_, number): Slot => {
-        const key = [router.directory.app, kind, number] as const
-        return { definition, key, group: null, arrival: null, losses: 0, lostMs: 0, claimableMs: 0, quietAt: null }
+    this.memory = new MemoryManager(ports, this.shards)
+    for (const [type, definition] of definitions) {
+      const slots = Array.from({ length: definition.shards }, (_, number): ShardSlot => {
+        const key = [router.directory.app, type, number] as const
+        return { definition, key, shard: null, incoming: null, losses: 0, lostMs: 0, claimableMs: 0, idleAtSequence: null }
       })
-      this.#slots.set(kind, slots)
+      this.#slots.set(type, slots)
     }
-    this.#stops = [
+    this.#timerCancels = [
       every(ports.clock, ports.limits.recentCallsMs, () => this.memory.sweep()),
-      every(ports.clock, ports.limits.wakePeriodMs, () => this.#nextPeriod()),
-      every(ports.clock, PATROL_RETRY_MS, () => void this.#patrol()),
+      every(ports.clock, ports.limits.timerIndexPeriodMs, () => this.#nextPeriod()),
+      every(ports.clock, CHECK_RETRY_MS, () => void this.#checkShards()),
     ]
   }
 
-  serve(request: Request, group: number, respond: Respond): void {
-    this.#claimed(this.#slots.get(request.kind)![group]!).serve(request, respond)
+  serve(request: HostRequest, shard: number, respond: Respond): void {
+    this.#ensureClaimed(this.#slots.get(request.type)![shard]!).serve(request, respond)
   }
 
-  serveOwned(request: Request, respond: Respond): void {
-    const slots = this.#slots.get(request.kind)
-    const group = slots?.[groupNumber(request.id, slots.length)]?.group
-    if (group?.phase === 'owned') group.serve(request, respond)
+  serveOwned(request: HostRequest, respond: Respond): void {
+    const slots = this.#slots.get(request.type)
+    const shard = slots?.[shardNumber(request.id, slots.length)]?.shard
+    if (shard?.phase === 'owned') shard.serve(request, respond)
     else respond(unavailable('the group is moving to another host'))
   }
 
-  release(kind: string, number: number, done: () => void): void {
-    const group = this.#slots.get(kind)?.[number]?.group
-    if (group) this.#departures.add(group, done)
+  release(type: string, number: number, done: () => void): void {
+    const shard = this.#slots.get(type)?.[number]?.shard
+    if (shard) this.#outgoing.add(shard, done)
     else done()
   }
 
   readonly onPlacementChanged: () => void = () => void this.#rebalance()
 
-  driverOf(group: Group): Driver | null {
-    const { type } = group.definition
-    if (type === 'entity') return null
-    return type === 'workflow' ? new RunsDriver(group, this.dispatcher) : new PartDriver(group)
+  createDriver(shard: Shard): ShardDriver | null {
+    const { category } = shard.definition
+    if (category === 'entity') return null
+    return category === 'workflow' ? new RunsDriver(shard, this.dispatcher) : new PartDriver(shard)
   }
 
   trimSoon(entity: EntityKey, beforeMs: number): void {
     // One that is dropped, or fails, is made up for after a later snapshot.
-    if (this.#trims.size >= this.ports.limits.residentsMax) return
-    this.#trims.set(nameOf(entity), () => trimLog(this.ports, entity, beforeMs))
-    if (this.#trimsOpen < TRIMS_MAX) void this.#trim()
+    if (this.#trims.size >= this.ports.limits.activationsMax) return
+    this.#trims.set(entityName(entity), () => trimLog(this.ports, entity, beforeMs))
+    if (this.#trimsInFlight < TRIMS_MAX) void this.#trim()
   }
 
-  onEnded(group: Group, error: unknown): void {
+  onEnded(shard: Shard, error: unknown): void {
     const { clock, logger, random } = this.ports
-    const [, kind, number] = group.key
-    const slot = this.#slots.get(kind)![number]!
-    slot.group = null
-    this.groups.delete(group)
-    if (this.groups.size === 0) this.#onEmpty()
+    const [, type, number] = shard.key
+    const slot = this.#slots.get(type)![number]!
+    slot.shard = null
+    this.shards.delete(shard)
+    if (this.shards.size === 0) this.#onEmpty()
     if (this.#isClosed) return
     if (error === null) {
       this.#unchecked.add(slot)
       return this.#onReleased()
     }
-    if (error instanceof Fenced) this.router.raiseShape(kind, number, error.head?.shape ?? 1)
-    else logger.log('error', `group ${number} of ${kind} is dropped from memory: ${messageOf(error)}`, { error })
+    if (error instanceof FencedError) this.router.raiseMinVersion(type, number, error.record?.schemaVersion ?? 1)
+    else logger.log('error', `group ${number} of ${type} is dropped from memory: ${messageOf(error)}`, { error })
     const nowMs = clock.monotonicMs()
     if (nowMs - slot.lostMs > LOSS_REMEMBERED_MS) slot.losses = 0
     slot.lostMs = nowMs
     slot.claimableMs = nowMs + backoffMs(random, slot.losses++, CLAIM_BACKOFF)
     // Of two hosts that can't reach each other only the first takes the group back for its timers alone.
-    if (!(error instanceof Fenced) || this.router.ranking(kind, number)[0] === this) this.#unchecked.add(slot)
+    if (!(error instanceof FencedError) || this.router.ranking(type, number)[0] === this) this.#unchecked.add(slot)
     this.router.directory.refresh().catch(() => {})
   }
 
   /** Releases all groups; those whose last batch is not back within `withinMs` are dropped. */
-  async close(withinMs: number): Promise<void> {
-    await this.#departures.leave([...this.groups].filter((group) => this.#hasSuccessor(group)))
+  async close(timeoutMs: number): Promise<void> {
+    await this.#outgoing.releaseAll([...this.shards].filter((shard) => this.#hasSuccessor(shard)))
     this.#isClosed = true
-    this.confirmations.isClosed = true
-    for (const stop of this.#stops) stop()
+    this.ownership.isClosed = true
+    for (const stop of this.#timerCancels) stop()
     this.#trims.clear()
-    for (const group of this.groups) group.release()
-    if (this.groups.size === 0) return
-    const cancel = this.ports.clock.setTimer(withinMs, () => {
-      for (const group of this.groups) group.end(new Error('the host has stopped'))
+    for (const shard of this.shards) shard.release()
+    if (this.shards.size === 0) return
+    const cancel = this.ports.clock.setTimer(timeoutMs, () => {
+      for (const shard of this.shards) shard.end(new Error('the host has stopped'))
     })
     await new Promise<void>((resolve) => {
       this.#onEmpty = resolve
@@ -175,75 +175,75 @@ export class Owner implements LocalHost, GroupHost {
     cancel()
   }
 
-  #claimed(slot: Slot): Group | Arrival {
-    if (slot.group !== null) return slot.group
-    slot.arrival ??= new Arrival(this, slot.key, () => {
-      slot.arrival = null
+  #ensureClaimed(slot: ShardSlot): Shard | IncomingHandover {
+    if (slot.shard !== null) return slot.shard
+    slot.incoming ??= new IncomingHandover(this, slot.key, () => {
+      slot.incoming = null
       if (this.router.hostOf(slot.key[1], slot.key[2]) !== this) return null
-      slot.group = new Group(this, slot.definition, slot.key, `${this.name}.${++this.#claims}`)
-      slot.group.claim(Math.max(0, slot.claimableMs - this.ports.clock.monotonicMs()))
-      this.groups.add(slot.group)
-      return slot.group
+      slot.shard = new Shard(this, slot.definition, slot.key, `${this.name}.${++this.#claims}`)
+      slot.shard.claim(Math.max(0, slot.claimableMs - this.ports.clock.monotonicMs()))
+      this.shards.add(slot.shard)
+      return slot.shard
     })
-    return slot.arrival
+    return slot.incoming
   }
 
-  #hasSuccessor({ key }: Group): boolean {
+  #hasSuccessor({ key }: Shard): boolean {
     const host = this.router.hostOf(key[1], key[2])
-    return host instanceof Link && host.state === 'up'
+    return host instanceof HostLink && host.state === 'up'
   }
 
   readonly #rebalance = coalesced(async () => {
-    for (const group of this.groups) if (this.#hasSuccessor(group)) this.#departures.add(group)
+    for (const shard of this.shards) if (this.#hasSuccessor(shard)) this.#outgoing.add(shard)
     for (const slots of this.#slots.values()) for (const slot of slots) this.#unchecked.add(slot)
-    void this.#patrol()
+    void this.#checkShards()
   })
 
   #nextPeriod(): void {
-    for (const slots of this.#slots.values()) for (const slot of slots) slot.quietAt = null
-    for (const group of this.groups) if (group.phase === 'owned') group.readWakeRows()
+    for (const slots of this.#slots.values()) for (const slot of slots) slot.idleAtSequence = null
+    for (const shard of this.shards) if (shard.phase === 'owned') shard.scheduleFromTimerIndex()
     this.onPlacementChanged()
   }
 
-  readonly #patrol = coalesced(async () => {
+  readonly #checkShards = coalesced(async () => {
     const slots = [...this.#unchecked]
     this.#unchecked.clear()
     while (slots.length > 0 && !this.#isClosed) {
-      const some = slots.splice(0, PATROL_READS_MAX)
-      const heads = this.confirmations.readHeads(some)
-      await Promise.all(some.map((slot, at) => this.#check(slot, heads[at]!).catch(() => this.#unchecked.add(slot))))
+      const batch = slots.splice(0, CHECK_READS_MAX)
+      const records = this.ownership.readShardRecords(batch)
+      await Promise.all(batch.map((slot, at) => this.#check(slot, records[at]!).catch(() => this.#unchecked.add(slot))))
     }
   })
 
   /** Claims the group if it should be here and owes something soon. Notices if another host has had it meanwhile. */
-  async #check(slot: Slot, read: Promise<Head | undefined>): Promise<void> {
-    const [, kind, number] = slot.key
-    const owned = slot.group?.phase === 'owned' ? slot.group : null
-    const head = await read
-    const isMine = () => this.router.hostOf(kind, number) === this
+  async #check(slot: ShardSlot, read: Promise<ShardRecord | undefined>): Promise<void> {
+    const [, type, number] = slot.key
+    const owned = slot.shard?.phase === 'owned' ? slot.shard : null
+    const record = await read
+    const isMine = () => this.router.hostOf(type, number) === this
     // A driver has work without calls or timers: a consumer from the start, a workflow once it has runs.
-    const isDriven = slot.definition.type === 'consumer' || head?.counts !== undefined
-    if (isDriven && slot.group === null) return void (isMine() && this.#claimed(slot))
-    if (head === undefined) return
-    this.router.raiseShape(kind, number, head.shape)
-    const { group } = slot
-    if (group !== null) {
-      if (head.by === group.fence.by) return
+    const isDriven = slot.definition.category === 'consumer' || record?.counts !== undefined
+    if (isDriven && slot.shard === null) return void (isMine() && this.#ensureClaimed(slot))
+    if (record === undefined) return
+    this.router.raiseMinVersion(type, number, record.schemaVersion)
+    const { shard } = slot
+    if (shard !== null) {
+      if (record.claimId === shard.fence.claimId) return
       // Else the head may be older than the claim.
-      if (group === owned) group.end(new Fenced(head))
+      if (shard === owned) shard.end(new FencedError(record))
       return void this.#unchecked.add(slot)
     }
-    if (!isMine() || slot.arrival !== null || slot.quietAt === head.n) return
-    for await (const _ of wakeRows(this, slot.key, 1)) return void (isMine() && this.#claimed(slot))
-    slot.quietAt = head.n
+    if (!isMine() || slot.incoming !== null || slot.idleAtSequence === record.sequence) return
+    for await (const _ of scanTimerIndex(this, slot.key, 1)) return void (isMine() && this.#ensureClaimed(slot))
+    slot.idleAtSequence = record.sequence
   }
 
   async #trim(): Promise<void> {
-    this.#trimsOpen++
+    this.#trimsInFlight++
     for (const [name, trim] of this.#trims) {
       this.#trims.delete(name)
       await trim().catch((error) => this.ports.logger.log('debug', `${name} was not trimmed: ${messageOf(error)}`))
     }
-    this.#trimsOpen--
+    this.#trimsInFlight--
   }
 }

@@ -1,99 +1,99 @@
 import { invalidArgument } from '../../../common/base/arguments.js'
-import type { Machine, Step } from '../../entity/machine.js'
-import { type Commit, nameOf } from '../../entity/rows.js'
+import type { EntityMachine, Step } from '../../entity/machine.js'
+import { type Commit, entityName } from '../../entity/rows.js'
 import { decode, encode } from '../../entity/values.js'
-import { rowsOldestFirst, trimmed } from '../log.js'
-import { failure, failureOf, type PollRequest, type Reply, type Respond, type Update } from '../messages.js'
-import { Feed } from './feed.js'
-import type { Resident } from './resident.js'
+import { rowsOldestFirst, trimmedError } from '../log.js'
+import { failure, failureOf, type PollRequest, type HostReply, type Respond, type Update } from '../messages.js'
+import { WatchFeed } from './feed.js'
+import type { Activation } from './activation.js'
 
 const PAST_COMMITS_MAX = 1_000
 
 /** The feeds of one entity. */
-export class Watchers {
-  readonly #resident: Resident
-  readonly #feeds = new Map<string, Feed>()
+export class EntityWatchers {
+  readonly #activation: Activation
+  readonly #feeds = new Map<string, WatchFeed>()
 
-  constructor(resident: Resident) {
-    this.#resident = resident
+  constructor(activation: Activation) {
+    this.#activation = activation
   }
 
-  poll(machine: Machine, request: PollRequest, respond: Respond): void {
-    const { group, key, committed } = this.#resident
+  poll(machine: EntityMachine, request: PollRequest, respond: Respond): void {
+    const { shard, key, committed } = this.#activation
     const { after, view, isFirst } = request
-    if (after !== null && after > machine.n) {
+    if (after !== null && after > machine.revision) {
       // Unless another host has gone on without this one knowing.
-      const expected = `at most ${machine.n}, the last commit of ${nameOf(key)}`
-      return group.confirm(() => respond(failure(invalidArgument('from', after, expected))))
+      const expected = `at most ${machine.revision}, the last commit of ${entityName(key)}`
+      return shard.confirmOwnership(() => respond(failure(invalidArgument('from', after, expected))))
     }
     const feed = this.#feedOf(machine, request)
     if (feed === null) {
-      const message = `${nameOf(key)} is watched with too many different views and arguments; let watchers share some`
+      const message = `${entityName(key)} is watched with too many different views and arguments; let watchers share some`
       return respond(failure({ code: 'OVERLOADED', message }))
     }
     feed.publish(committed)
     if (view === null && after !== null && after < feed.from) {
-      const upTo = Math.min(machine.n, after + PAST_COMMITS_MAX)
-      const then = { done: respond, failed: (error: unknown) => respond(failureOf(error)) }
-      return group.commits.afterAll(() => group.read(() => this.#readEvents(after, upTo), then))
+      const upTo = Math.min(machine.revision, after + PAST_COMMITS_MAX)
+      const callbacks = { done: respond, failed: (error: unknown) => respond(failureOf(error)) }
+      return shard.commits.afterCommit(() => shard.read(() => this.#readEvents(after, upTo), callbacks))
     }
-    const confirmed: Respond = (reply) => group.confirm(() => respond(reply))
-    feed.poll(request, isFirst ? confirmed : respond, group.host.ports.clock.monotonicMs())
+    const confirmed: Respond = (reply) => shard.confirmOwnership(() => respond(reply))
+    feed.poll(request, isFirst ? confirmed : respond, shard.host.ports.clock.monotonicMs())
   }
 
-  record(machine: Machine, { n, commit }: Step): void {
+  record(machine: EntityMachine, { revision, commit }: Step): void {
     if (commit.events === undefined) return
     for (const feed of this.#feeds.values()) {
       const { view, args } = feed
-      feed.record(n, view === null ? encode(commit.events) : this.#resident.guard(() => machine.view(view, args)))
+      feed.record(revision, view === null ? encode(commit.events) : this.#activation.runUserCode(() => machine.view(view, args)))
     }
   }
 
   publish(): void {
-    for (const feed of this.#feeds.values()) feed.publish(this.#resident.committed)
+    for (const feed of this.#feeds.values()) feed.publish(this.#activation.committed)
   }
 
   /** Returns whether somebody still watches. */
-  sweep(nowMs: number, kept: { bytes: number }): boolean {
+  sweep(nowMs: number, retained: { bytes: number }): boolean {
     for (const [key, feed] of this.#feeds) {
-      if (feed.sweep(nowMs, kept)) this.#resident.group.host.memory.feedBytes += key.length
+      if (feed.sweep(nowMs, retained)) this.#activation.shard.host.memory.feedBytes += key.length
       else this.#feeds.delete(key)
     }
     return this.#feeds.size > 0
   }
 
-  #feedOf(machine: Machine, request: PollRequest): Feed | null {
+  #feedOf(machine: EntityMachine, request: PollRequest): WatchFeed | null {
     const { view, args } = request
     const key = view === null ? '' : `${args.join()} ${view}`
     let feed = this.#feeds.get(key)
     if (feed === undefined) {
       if (machine.limits.exceeds('entityFeedsMax', this.#feeds.size + 1)) return null
-      const { group } = this.#resident
+      const { shard } = this.#activation
       // A feed outlasts its polls, so the bound on what waits does not cover it.
-      if (machine.limits.exceeds('hostBytesMax', group.host.memory.feedBytes)) return null
-      group.host.memory.feedBytes += key.length
-      const bytes = view === null ? encode([]) : this.#resident.guard(() => machine.view(view, args))
-      feed = new Feed(`${group.fence.by}.${machine.n}`, request, { n: machine.n, bytes }, machine.limits)
+      if (machine.limits.exceeds('hostBytesMax', shard.host.memory.feedBytes)) return null
+      shard.host.memory.feedBytes += key.length
+      const bytes = view === null ? encode([]) : this.#activation.runUserCode(() => machine.view(view, args))
+      feed = new WatchFeed(`${shard.fence.claimId}.${machine.revision}`, request, { revision: machine.revision, bytes }, machine.limits)
       this.#feeds.set(key, feed)
     }
     return feed
   }
 
-  async #readEvents(after: number, last: number): Promise<Reply> {
-    const { group, key } = this.#resident
-    const { db, limits } = group.host.ports
+  async #readEvents(after: number, last: number): Promise<HostReply> {
+    const { shard, key } = this.#activation
+    const { db, limits } = shard.host.ports
     const updates: Update[] = []
     let upTo = after
     let size = 0
-    for await (const { kind, n, bytes } of rowsOldestFirst(db, key, { after, upTo: last })) {
-      if (kind !== 'commit') continue
-      if (n !== upTo + 1 || limits.exceeds('messageBytesTarget', size)) break
+    for await (const { rowType: type, revision, bytes } of rowsOldestFirst(db, key, { after, upTo: last })) {
+      if (type !== 'commit') continue
+      if (revision !== upTo + 1 || limits.exceeds('messageBytesTarget', size)) break
       const { events } = decode<Commit>(bytes)
-      if (events !== undefined) updates.push({ n, bytes: encode(events) })
-      upTo = n
+      if (events !== undefined) updates.push({ revision, bytes: encode(events) })
+      upTo = revision
       size += bytes.length
     }
-    if (upTo === after) throw trimmed(key, after + 1)
-    return { is: 'updates', feed: '', updates, upTo }
+    if (upTo === after) throw trimmedError(key, after + 1)
+    return { type: 'updates', feed: '', updates, upTo }
   }
 }

@@ -2,20 +2,20 @@ import type { Principal } from '../../../common/access/principal.js'
 import type { AppVerb } from '../../../common/access/rights.js'
 import { assertNever } from '../../../common/base/assert.js'
 import { HoldfastError } from '../../../common/base/errors.js'
-import { type KindType, OWN_CALLER } from '../../entity/definition.js'
+import { type EntityCategory, INTERNAL_CALLER } from '../../entity/definition.js'
 import type { AppLimits } from '../../entity/limits.js'
 import type { Call } from '../../entity/machine.js'
 import { messageOf, type Outcome } from '../../entity/outcome.js'
 import { hash } from '../../entity/rows.js'
 import { decode, decodeArguments, encode } from '../../entity/values.js'
-import { type Envelope, failureOf, ownedId, type Reply, type Request, type Respond } from '../messages.js'
+import { type Envelope, failureOf, userScopedCallId, type HostReply, type HostRequest, type Respond } from '../messages.js'
 import type { Directory } from './directory.js'
 import { TEXT_LENGTH_MAX } from './well-formed.js'
 
-export type Serve = (request: Request, needs: number | 'owned', respond: Respond) => void
+export type Serve = (request: HostRequest, minVersion: number | 'owned', respond: Respond) => void
 
-interface Admitted {
-  readonly request: Request
+interface AdmittedRequest {
+  readonly request: HostRequest
   readonly isTrusted: boolean
   readonly isAudited: boolean
 }
@@ -36,47 +36,47 @@ export class CallerGuard {
   check(envelope: Envelope): void {
     const [name] = envelope
     if (!this.#principal.isValid()) throw new Error('its credentials no longer hold')
-    const isOfHosts = ['order', 'release', 'seen'].includes(name) || (name === 'hello' && envelope[3] !== null)
-    if (isOfHosts) this.#principal.demandKind('host', this.#directory.app)
+    const isHostOnly = ['worker', 'release', 'seen'].includes(name) || (name === 'hello' && envelope[3] !== null)
+    if (isHostOnly) this.#principal.demandKind('host', this.#directory.app)
   }
 
-  hungUp(error: unknown): void {
+  onProtocolError(error: unknown): void {
     // A missing right was logged where it was demanded.
     if ((error as HoldfastError).code !== 'PERMISSION_DENIED') this.#principal.refused(messageOf(error))
   }
 
-  pass(given: Request, needs: number | 'owned', respond: Respond, serve: Serve): void {
-    let admitted: Admitted
+  authorizeAndServe(original: HostRequest, minVersion: number | 'owned', respond: Respond, serve: Serve): void {
+    let admitted: AdmittedRequest
     try {
-      admitted = this.#admit(given)
+      admitted = this.#admit(original)
     } catch (error) {
       return respond(failureOf(error))
     }
     const { request, isTrusted, isAudited } = admitted
     // With a made-up shape no host would serve the group any more.
-    serve(request, isTrusted ? needs : 1, (reply) => {
+    serve(request, isTrusted ? minVersion : 1, (reply) => {
       if (isAudited) this.#audit(request, reply)
-      respond(request.op === 'poll' || request.op === 'result' ? this.#stillAllowed(request, reply) : reply)
+      respond(request.op === 'poll' || request.op === 'result' ? this.#recheckPermissions(request, reply) : reply)
     })
   }
 
-  #admit(request: Request): Admitted {
-    const verbs = this.#demand(request)
+  #admit(request: HostRequest): AdmittedRequest {
+    const verbs = this.#requirePermissions(request)
     const isTrusted = this.#principal.identity.rights().overKind('host', this.#directory.app, '*')
     const isChange = request.op === 'calls' || request.op === 'report'
     const isAudited = verbs.includes('repair') || (isChange && this.#principal.isWatched)
     if (isTrusted || request.op !== 'calls') return { request, isTrusted, isAudited }
-    const isRun = this.#directory.kinds.get(request.kind)?.type === 'workflow'
-    const calls = request.calls.map((call) => this.#own(isRun ? withoutGraph(call) : call))
+    const isRun = this.#directory.entityTypes.get(request.type)?.category === 'workflow'
+    const calls = request.calls.map((call) => this.#sanitizeCall(isRun ? withoutGraph(call) : call))
     return { request: { ...request, calls }, isTrusted, isAudited }
   }
 
-  #demand(request: Request): readonly AppVerb[] {
-    const { app, kinds } = this.#directory
-    const type = kinds.get(request.kind)?.type
-    if (type === undefined) throw new HoldfastError('UNAVAILABLE', 'the host is starting, or does not run this kind')
-    const verbs = verbsOf(request, type)
-    for (const verb of verbs) this.#principal.demandKind(verb, app, request.kind)
+  #requirePermissions(request: HostRequest): readonly AppVerb[] {
+    const { app, entityTypes } = this.#directory
+    const category = entityTypes.get(request.type)?.category
+    if (category === undefined) throw new HoldfastError('UNAVAILABLE', 'the host is starting, or does not run this kind')
+    const verbs = verbsOf(request, category)
+    for (const verb of verbs) this.#principal.demandKind(verb, app, request.type)
     return verbs
   }
 
@@ -84,19 +84,19 @@ export class CallerGuard {
    * The id belongs to the user, who so can neither fetch the outcomes of others nor displace their calls. That the entity
    * is new is not believed.
    */
-  #own({ id, since, name, caller, args }: Call): Call {
-    const latest = this.#directory.nowMs() + this.#limits.sinceAheadMsMax
-    if (since > latest)
-      throw new HoldfastError('UNAVAILABLE', `the time of a call is ${since}, expected at most ${latest}`)
-    const own = ownedId(id, this.#principal.user)
-    if (own.length > TEXT_LENGTH_MAX) throw new HoldfastError('TOO_LARGE', 'the id of a call is too long')
-    return { id: own, since, name, caller, args }
+  #sanitizeCall({ id, issuedAt, name, caller, args }: Call): Call {
+    const latest = this.#directory.nowMs() + this.#limits.callTimeAheadMsMax
+    if (issuedAt > latest)
+      throw new HoldfastError('UNAVAILABLE', `the time of a call is ${issuedAt}, expected at most ${latest}`)
+    const scopedId = userScopedCallId(id, this.#principal.user)
+    if (scopedId.length > TEXT_LENGTH_MAX) throw new HoldfastError('TOO_LARGE', 'the id of a call is too long')
+    return { id: scopedId, issuedAt, name, caller, args }
   }
 
   /** It has waited, and may tell what happened after the right was taken. */
-  #stillAllowed(request: Request, reply: Reply): Reply {
+  #recheckPermissions(request: HostRequest, reply: HostReply): HostReply {
     try {
-      this.#demand(request)
+      this.#requirePermissions(request)
       return reply
     } catch (error) {
       return failureOf(error)
@@ -104,30 +104,30 @@ export class CallerGuard {
   }
 
   /** Ids are keys of users, so only their hash is logged. The entity's own log has the rest. */
-  #audit(request: Request, reply: Reply): void {
-    const target = { app: this.#directory.app, kind: request.kind, idHash: hash(request.id) }
-    const outcome = reply.is !== 'failure' ? 'OK' : reply.mayHaveRun ? 'OUTCOME_UNKNOWN' : reply.code
+  #audit(request: HostRequest, reply: HostReply): void {
+    const target = { app: this.#directory.app, type: request.type, idHash: hash(request.id) }
+    const outcome = reply.type !== 'failure' ? 'OK' : reply.mayHaveRun ? 'OUTCOME_UNKNOWN' : reply.code
     if (request.op !== 'calls') return this.#principal.changed(request.op, outcome, target)
-    const answered = reply.is === 'outcomes' ? request.calls.slice(0, reply.outcomes.length) : request.calls
+    const answered = reply.type === 'outcomes' ? request.calls.slice(0, reply.outcomes.length) : request.calls
     for (const [at, { name }] of answered.entries()) {
-      const own = reply.is === 'outcomes' ? codeOf(decode(reply.outcomes[at]!) as Outcome) : outcome
-      this.#principal.changed('call', own, { ...target, command: name })
+      const callOutcome = reply.type === 'outcomes' ? codeOf(decode(reply.outcomes[at]!) as Outcome) : outcome
+      this.#principal.changed('call', callOutcome, { ...target, command: name })
     }
   }
 }
 
-function verbsOf(request: Request, type: KindType): readonly AppVerb[] {
+function verbsOf(request: HostRequest, category: EntityCategory): readonly AppVerb[] {
   switch (request.op) {
     case 'calls':
-      return request.calls.length === 0 ? ['call'] : request.calls.map((call) => verbOf(call, type))
-    case 'look':
+      return request.calls.length === 0 ? ['call'] : request.calls.map((call) => verbOf(call, category))
+    case 'query':
     case 'result':
       return ['view']
     case 'poll':
       return [typeof request.view === 'string' ? 'view' : 'inspect']
     case 'state':
       return ['inspect']
-    case 'unpark':
+    case 'resume':
       return ['repair']
     case 'report':
       return ['host']
@@ -136,10 +136,10 @@ function verbsOf(request: Request, type: KindType): readonly AppVerb[] {
   }
 }
 
-function verbOf({ name, caller }: Call, type: KindType): AppVerb {
-  const isMessage = caller?.includes('/') && (type === 'entity' || caller !== OWN_CALLER)
+function verbOf({ name, caller }: Call, category: EntityCategory): AppVerb {
+  const isMessage = caller?.includes('/') && (category === 'entity' || caller !== INTERNAL_CALLER)
   if (isMessage) return 'host'
-  return type === 'entity' || (type === 'workflow' && (name === 'start' || name === 'signal')) ? 'call' : 'repair'
+  return category === 'entity' || (category === 'workflow' && (name === 'start' || name === 'signal')) ? 'call' : 'repair'
 }
 
 /** The host builds it from the input: one that a user brings could name any task, with any arguments. */
@@ -148,5 +148,5 @@ function withoutGraph(call: Call): Call {
 }
 
 function codeOf(outcome: Outcome): string {
-  return 'refused' in outcome ? 'REFUSED' : 'failed' in outcome ? outcome.failed : 'OK'
+  return 'rejected' in outcome ? 'REJECTED' : 'failed' in outcome ? outcome.failed : 'OK'
 }

@@ -12,28 +12,28 @@ interface ChannelEvents {
   onEnvelope(envelope: Envelope): void
   onClose(reason: string): void
   /** A frame ends the connection. Default: a warning is logged. */
-  readonly onFault?: ((error: unknown) => void) | undefined
+  readonly onProtocolError?: ((error: unknown) => void) | undefined
 }
 
 /** Envelopes over a connection. Those of one tick travel in one frame. */
 export class Channel implements HostConnectionEvents {
   /** Counted up by the owner of the channel, and reset by every frame. Not a time: this process may have been paused. */
-  silentBeats = 0
+  silentTicks = 0
   readonly #ports: AppPorts
   readonly #events: ChannelEvents
   readonly #connection: HostConnection
   /** Anybody may be at its other end. Who dials trusts the hosts of its app. */
-  readonly #isAccepted: boolean
+  readonly #isInbound: boolean
   #unsent: Envelope[] = []
   #unsentBytes = 0
-  #told = 0
+  #lastSentVersion = 0
   #isClosed = false
 
   /** `to`: an address, or a connection that was accepted. */
   constructor(ports: AppPorts, to: string | HostConnection, events: ChannelEvents) {
     this.#ports = ports
     this.#events = events
-    this.#isAccepted = typeof to !== 'string'
+    this.#isInbound = typeof to !== 'string'
     this.#connection = typeof to === 'string' ? ports.network.connect(to, this) : to
   }
 
@@ -48,10 +48,10 @@ export class Channel implements HostConnectionEvents {
    * For hosts: whatever the other end writes after this envelope gets a higher version than all that this end has seen,
    * whatever the clocks of the nodes say. So no backup has a message delivered but not sent, or settled but not delivered.
    */
-  sendInOrder(envelope: Envelope, bytes: number): void {
+  sendCausally(envelope: Envelope, bytes: number): void {
     const { seen } = this.#ports.versions
-    if (seen > this.#told) this.send(['seen', seen])
-    this.#told = seen
+    if (seen > this.#lastSentVersion) this.send(['seen', seen])
+    this.#lastSentVersion = seen
     this.send(envelope, bytes)
   }
 
@@ -64,13 +64,13 @@ export class Channel implements HostConnectionEvents {
   }
 
   onFrame(frame: Uint8Array): void {
-    this.silentBeats = 0
+    this.silentTicks = 0
     try {
-      const envelopes = this.#isAccepted ? checked(frame) : (packr.unpack(frame) as Envelope[])
+      const envelopes = this.#isInbound ? decodeUntrustedFrame(frame) : (packr.unpack(frame) as Envelope[])
       for (const envelope of envelopes) if (!this.#isClosed) this.#events.onEnvelope(envelope)
     } catch (error) {
-      const { onFault } = this.#events
-      if (onFault !== undefined) onFault(error)
+      const { onProtocolError } = this.#events
+      if (onProtocolError !== undefined) onProtocolError(error)
       else
         this.#ports.logger.log('warn', `a connection is closed because of its last frame: ${messageOf(error)}`, {
           error,
@@ -92,7 +92,7 @@ export class Channel implements HostConnectionEvents {
   }
 }
 
-function checked(frame: Uint8Array): Envelope[] {
+function decodeUntrustedFrame(frame: Uint8Array): Envelope[] {
   // Not `unpack`, which for bytes behind the end puts all that it has read into a message, each name of a field each time.
   const [envelopes, ...more]: unknown[] = isPlain(frame, 'frame') ? packr.unpackMultiple(frame) : []
   if (more.length === 0 && Array.isArray(envelopes) && envelopes.every(isEnvelopeForHost)) return envelopes

@@ -1,16 +1,16 @@
 import type { Principal } from '../../../common/access/principal.js'
 import { formatArgument } from '../../../common/base/arguments.js'
-import { DONE, type Envelope, PROTOCOL, type Respond, replyBytes } from '../messages.js'
+import { DONE, type Envelope, HOST_PROTOCOL_VERSION, type Respond, replyBytes } from '../messages.js'
 import type { AppPorts, HostConnection, HostConnectionEvents } from '../ports.js'
 import { CallerGuard, type Serve } from './caller-guard.js'
 import { Channel } from './channel.js'
 import type { LocalHost, Router } from './router.js'
 
 /** A caller pings at every beat. */
-const SILENT_BEATS_MAX = 150
+const SILENT_TICKS_MAX = 150
 
 /** The connections that callers and other hosts have made to this host. */
-export class Inbound {
+export class InboundConnections {
   readonly #ports: AppPorts
   readonly #host: LocalHost
   readonly #router: Router
@@ -27,8 +27,8 @@ export class Inbound {
   accept(connection: HostConnection, principal?: Principal): HostConnectionEvents {
     const guard = principal && new CallerGuard(principal, this.#router.directory, this.#ports.limits)
     const channel: Channel = new Channel(this.#ports, connection, {
-      onEnvelope: (envelope) => this.#take(channel, envelope, guard),
-      onFault: guard && ((error) => guard.hungUp(error)),
+      onEnvelope: (envelope) => this.#onEnvelope(channel, envelope, guard),
+      onProtocolError: guard && ((error) => guard.onProtocolError(error)),
       onClose: () => {
         this.#channels.delete(channel)
         this.#host.worker.forget(channel)
@@ -43,44 +43,44 @@ export class Inbound {
     for (const [channel, isGreeted] of this.#channels) if (isGreeted) channel.send([notice])
   }
 
-  beat(): void {
-    for (const channel of this.#channels.keys()) if (++channel.silentBeats > SILENT_BEATS_MAX) channel.close('silent')
+  tick(): void {
+    for (const channel of this.#channels.keys()) if (++channel.silentTicks > SILENT_TICKS_MAX) channel.close('silent')
   }
 
   close(): void {
     for (const channel of this.#channels.keys()) channel.close('stopped')
   }
 
-  readonly #serve: Serve = (request, needs, respond) => {
-    if (needs === 'owned') this.#host.serveOwned(request, respond)
-    else this.#router.receive(request, needs, respond)
+  readonly #serve: Serve = (request, minVersion, respond) => {
+    if (minVersion === 'owned') this.#host.serveOwned(request, respond)
+    else this.#router.receive(request, minVersion, respond)
   }
 
-  #take(channel: Channel, envelope: Envelope, guard?: CallerGuard): void {
+  #onEnvelope(channel: Channel, envelope: Envelope, guard?: CallerGuard): void {
     guard?.check(envelope)
     if (envelope[0] === 'hello') {
       const [, protocol, to, from] = envelope
-      if (protocol !== PROTOCOL) throw new Error(`its protocol is ${formatArgument(protocol)}; expected ${PROTOCOL}`)
+      if (protocol !== HOST_PROTOCOL_VERSION) throw new Error(`its protocol is ${formatArgument(protocol)}; expected ${HOST_PROTOCOL_VERSION}`)
       if (to !== this.#host.name || this.#isLeaving) return channel.close('the host is gone')
       this.#channels.set(channel, true)
-      if (from !== null) this.#router.heardOf(from)
+      if (from !== null) this.#router.onHostSeen(from)
       channel.send(['pong'])
     } else if (this.#channels.get(channel) !== true) throw new Error('it did not begin with hello')
     else if (envelope[0] === 'ping') channel.send(['pong'])
     else if (envelope[0] === 'seen') this.#ports.versions.see(envelope[1])
     else if (envelope[0] === 'request') {
-      const [, number, request, needs] = envelope
-      const respond: Respond = (reply) => channel.sendInOrder(['reply', number, reply], replyBytes(reply))
-      if (guard === undefined) this.#serve(request, needs, respond)
-      else guard.pass(request, needs, respond, this.#serve)
-    } else if (envelope[0] === 'order') {
-      const [, number, order] = envelope
+      const [, requestId, request, minVersion] = envelope
+      const respond: Respond = (reply) => channel.sendCausally(['reply', requestId, reply], replyBytes(reply))
+      if (guard === undefined) this.#serve(request, minVersion, respond)
+      else guard.authorizeAndServe(request, minVersion, respond, this.#serve)
+    } else if (envelope[0] === 'worker') {
+      const [, requestId, order] = envelope
       this.#host.worker.serve(channel, order, (reply) =>
-        channel.sendInOrder(['reply', number, reply], replyBytes(reply)),
+        channel.sendCausally(['reply', requestId, reply], replyBytes(reply)),
       )
     } else if (envelope[0] === 'release') {
-      const [, number, kind, group] = envelope
-      this.#host.release(kind, group, () => channel.send(['reply', number, DONE]))
+      const [, requestId, type, shard] = envelope
+      this.#host.release(type, shard, () => channel.send(['reply', requestId, DONE]))
     }
   }
 }

@@ -1,33 +1,33 @@
 import { formatArgument } from '../../../common/base/arguments.js'
-import type { Definition } from '../../entity/definition.js'
+import type { EntityDefinition } from '../../entity/definition.js'
 import { messageOf } from '../../entity/outcome.js'
-import { groupNumber, hash } from '../../entity/rows.js'
-import { type Failure, failure, type Request, type Respond, unavailable } from '../messages.js'
+import { shardNumber, hash } from '../../entity/rows.js'
+import { type Failure, failure, type HostRequest, type Respond, unavailable } from '../messages.js'
 import type { AppPorts } from '../ports.js'
 import type { Worker } from '../runs/worker.js'
 import { Directory } from './directory.js'
-import { Link } from './link.js'
+import { HostLink } from './link.js'
 
 /** The host in this process. */
 export interface LocalHost {
   readonly name: string
-  readonly definitions: ReadonlyMap<string, Definition>
+  readonly definitions: ReadonlyMap<string, EntityDefinition>
   readonly worker: Worker
-  serve(request: Request, group: number, respond: Respond): void
+  serve(request: HostRequest, shard: number, respond: Respond): void
   /** For a group that it is handing on: fails unless it still has it. */
-  serveOwned(request: Request, respond: Respond): void
-  release(kind: string, group: number, done: () => void): void
+  serveOwned(request: HostRequest, respond: Respond): void
+  release(type: string, shard: number, done: () => void): void
   /** Groups may belong to other hosts than before. */
   onPlacementChanged(): void
 }
 
 /** What is known about the groups of a kind, by number. */
 interface Placement {
-  readonly groups: number
+  readonly shards: number
   /** The lowest shape that can serve it. */
-  readonly shapes: number[]
+  readonly minVersions: number[]
   /** A cache of `hostOf`. */
-  hosts: (Link | LocalHost | null)[]
+  hosts: (HostLink | LocalHost | null)[]
 }
 
 /**
@@ -38,33 +38,33 @@ interface Placement {
 export class Router {
   readonly directory: Directory
   readonly #ports: AppPorts
-  readonly #links = new Map<string, Link>()
+  readonly #links = new Map<string, HostLink>()
   readonly #placements = new Map<string, Placement>()
   #local: LocalHost | null = null
   #isClosed = false
 
   constructor(ports: AppPorts, app: string) {
     this.#ports = ports
-    this.directory = new Directory(ports, app, () => this.#relink())
+    this.directory = new Directory(ports, app, () => this.#updateLinks())
   }
 
   /** Null: this process hosts nothing, or no longer. */
   setLocal(local: LocalHost | null): void {
     this.#local = local
-    this.#changed()
+    this.#invalidatePlacement()
   }
 
   /** One attempt. `respond` is called once, possibly at once. Returns false if no host gets the request. */
-  send(request: Request, respond: Respond): boolean {
-    const { kind, id } = request
-    const placement = this.#placementOf(kind)
-    const group = groupNumber(id, placement?.groups ?? 1)
-    const host = this.hostOf(kind, group)
-    if (host === null) void this.#explain(kind, group).then(respond)
-    else if (!(host instanceof Link)) host.serve(request, group, respond)
+  send(request: HostRequest, respond: Respond): boolean {
+    const { type, id } = request
+    const placement = this.#placementOf(type)
+    const shard = shardNumber(id, placement?.shards ?? 1)
+    const host = this.hostOf(type, shard)
+    if (host === null) void this.#explainNoHost(type, shard).then(respond)
+    else if (!(host instanceof HostLink)) host.serve(request, shard, respond)
     else {
-      host.send(request, this.#shapeOf(kind, group), (reply) => {
-        if (reply.is === 'failure' && reply.shape !== undefined) this.raiseShape(kind, group, reply.shape)
+      host.send(request, this.#minVersionOf(type, shard), (reply) => {
+        if (reply.type === 'failure' && reply.schemaVersion !== undefined) this.raiseMinVersion(type, shard, reply.schemaVersion)
         respond(reply)
       })
     }
@@ -72,77 +72,77 @@ export class Router {
   }
 
   /** A request from another process, which knows that the group needs `shape`. */
-  receive(request: Request, shape: number, respond: Respond): void {
-    const { kind, id } = request
-    const definition = this.#local?.definitions.get(kind)
+  receive(request: HostRequest, schemaVersion: number, respond: Respond): void {
+    const { type, id } = request
+    const definition = this.#local?.definitions.get(type)
     if (definition === undefined) return respond(unavailable('the host is starting or stopping'))
-    const group = groupNumber(id, definition.groups)
-    this.raiseShape(kind, group, shape)
-    const needed = this.#shapeOf(kind, group)
-    if (needed <= definition.shape) this.send(request, respond)
-    else respond({ ...unavailable(`the host runs an older shape of ${kind}`), shape: needed })
+    const shard = shardNumber(id, definition.shards)
+    this.raiseMinVersion(type, shard, schemaVersion)
+    const needed = this.#minVersionOf(type, shard)
+    if (needed <= definition.schemaVersion) this.send(request, respond)
+    else respond({ ...unavailable(`the host runs an older shape of ${type}`), schemaVersion: needed })
   }
 
-  hostOf(kind: string, group: number): Link | LocalHost | null {
-    const hosts = this.#placementOf(kind)?.hosts
+  hostOf(type: string, shard: number): HostLink | LocalHost | null {
+    const hosts = this.#placementOf(type)?.hosts
     if (hosts === undefined) return null
-    hosts[group] ??= this.ranking(kind, group).find((host) => !(host instanceof Link) || host.state !== 'down') ?? null
-    return hosts[group]
+    hosts[shard] ??= this.ranking(type, shard).find((host) => !(host instanceof HostLink) || host.state !== 'down') ?? null
+    return hosts[shard]
   }
 
   /** The living hosts that can serve a group, in order, whether they can be reached or not. */
-  ranking(kind: string, group: number): (Link | LocalHost)[] {
-    const needed = this.#shapeOf(kind, group)
-    const hosts: [string, Link | LocalHost][] = [...this.#links].filter(([name]) => {
-      return this.directory.hosts.get(name)?.runs.some((runs) => runs.kind === kind && runs.shape >= needed)
+  ranking(type: string, shard: number): (HostLink | LocalHost)[] {
+    const needed = this.#minVersionOf(type, shard)
+    const hosts: [string, HostLink | LocalHost][] = [...this.#links].filter(([name]) => {
+      return this.directory.hosts.get(name)?.entityTypes.some((hosted) => hosted.type === type && hosted.schemaVersion >= needed)
     })
     const local = this.#local
-    if (local !== null && (local.definitions.get(kind)?.shape ?? 0) >= needed) hosts.push([local.name, local])
-    const weight = (name: string) => hash(`${name}/${kind}/${group}`)
+    if (local !== null && (local.definitions.get(type)?.schemaVersion ?? 0) >= needed) hosts.push([local.name, local])
+    const weight = (name: string) => hash(`${name}/${type}/${shard}`)
     return hosts.sort(([a], [b]) => weight(b) - weight(a) || (a < b ? -1 : 1)).map(([, host]) => host)
   }
 
   /** The link to another host, if that takes requests. */
-  answering(name: string): Link | null {
+  responsiveLink(name: string): HostLink | null {
     const link = this.#links.get(name)
-    return link?.isAnswering ? link : null
+    return link?.isResponsive ? link : null
   }
 
-  raiseShape(kind: string, group: number, shape: number): void {
-    const placement = this.#placementOf(kind)
-    if (placement === undefined || !(shape > this.#shapeOf(kind, group))) return
-    placement.shapes[group] = shape
-    placement.hosts[group] = null
+  raiseMinVersion(type: string, shard: number, schemaVersion: number): void {
+    const placement = this.#placementOf(type)
+    if (placement === undefined || !(schemaVersion > this.#minVersionOf(type, shard))) return
+    placement.minVersions[shard] = schemaVersion
+    placement.hosts[shard] = null
   }
 
   /** A host has shown itself. If it is new, waiting for the next heartbeat would mean a second of disagreement. */
-  heardOf(name: string): void {
+  onHostSeen(name: string): void {
     if (!this.#links.has(name)) this.directory.refresh().catch(() => {})
   }
 
-  beat(): void {
-    for (const link of this.#links.values()) link.beat()
+  tick(): void {
+    for (const link of this.#links.values()) link.tick()
   }
 
   close(): void {
     this.#isClosed = true
-    this.#relink()
+    this.#updateLinks()
   }
 
-  #placementOf(kind: string): Placement | undefined {
-    const known = this.#placements.get(kind)
+  #placementOf(type: string): Placement | undefined {
+    const known = this.#placements.get(type)
     if (known !== undefined) return known
-    const groups = this.directory.kinds.get(kind)?.groups
-    if (groups === undefined) return undefined
-    this.#placements.set(kind, { groups, shapes: [], hosts: [] })
-    return this.#placements.get(kind)
+    const shards = this.directory.entityTypes.get(type)?.shards
+    if (shards === undefined) return undefined
+    this.#placements.set(type, { shards, minVersions: [], hosts: [] })
+    return this.#placements.get(type)
   }
 
-  #shapeOf(kind: string, group: number): number {
-    return this.#placements.get(kind)?.shapes[group] ?? 1
+  #minVersionOf(type: string, shard: number): number {
+    return this.#placements.get(type)?.minVersions[shard] ?? 1
   }
 
-  #relink(): void {
+  #updateLinks(): void {
     const { hosts, self } = this.directory
     for (const [name, link] of this.#links) {
       if (hosts.has(name) && !this.#isClosed) continue
@@ -151,33 +151,33 @@ export class Router {
     }
     for (const [to, { address }] of hosts) {
       if (this.#links.has(to) || to === self || this.#isClosed) continue
-      this.#links.set(to, new Link(this.#ports, { address, to, from: self }, () => this.#changed()))
+      this.#links.set(to, new HostLink(this.#ports, { address, to, from: self }, () => this.#invalidatePlacement()))
     }
-    this.#changed()
+    this.#invalidatePlacement()
   }
 
-  #changed(): void {
+  #invalidatePlacement(): void {
     for (const placement of this.#placements.values()) placement.hosts = []
     this.#local?.onPlacementChanged()
   }
 
   /** Why there is no host, after a fresh look at the directory. */
-  async #explain(kind: string, group: number): Promise<Failure> {
+  async #explainNoHost(type: string, shard: number): Promise<Failure> {
     try {
       await this.directory.refresh()
     } catch (error) {
       return unavailable(`the list of hosts can't be read: ${messageOf(error)}`)
     }
-    const { app, kinds } = this.directory
+    const { app, entityTypes } = this.directory
     const advice = `start a process that has it in open(db, { app: '${app}', runs })`
-    if (!kinds.has(kind)) {
-      const known = kinds.size === 0 ? 'nor any other kind' : `only ${[...kinds.keys()].join(', ')}`
-      const message = `no host of the app ${app} has ever run ${formatArgument(kind)}, ${known}; ${advice}`
+    if (!entityTypes.has(type)) {
+      const known = entityTypes.size === 0 ? 'nor any other kind' : `only ${[...entityTypes.keys()].join(', ')}`
+      const message = `no host of the app ${app} has ever run ${formatArgument(type)}, ${known}; ${advice}`
       return failure({ code: 'INVALID_ARGUMENT', message })
     }
-    const shape = this.#shapeOf(kind, group)
-    const problems = this.ranking(kind, group).map((host) => (host instanceof Link ? ` (${host.problem})` : ''))
-    const what = shape > 1 ? `${kind} with shape ${shape} or higher` : kind
+    const schemaVersion = this.#minVersionOf(type, shard)
+    const problems = this.ranking(type, shard).map((host) => (host instanceof HostLink ? ` (${host.downReason})` : ''))
+    const what = schemaVersion > 1 ? `${type} with shape ${schemaVersion} or higher` : type
     return unavailable(`no host that can be reached runs ${what}${problems.slice(0, 3).join('')}; ${advice}`)
   }
 }

@@ -5,7 +5,7 @@
 import { anyOf, type Check, exactly, isCount, listOf, objectOf, tupleOf } from '../../../common/base/checks.js'
 import { isId } from '../../entity/definition.js'
 import { appLimits } from '../../entity/limits.js'
-import { type Envelope, type Order, type Request, requestBytes } from '../messages.js'
+import { type Envelope, type WorkerRequest, type HostRequest, requestBytes } from '../messages.js'
 
 export const TEXT_LENGTH_MAX = 1_024
 /** Each may become an object. A full frame of the smallest requests has a fifth of this. */
@@ -73,49 +73,49 @@ function byOp(all: Readonly<Record<string, Record<string, Check>>>, common: Reco
 
 const isCall = objectOf({
   id: isText,
-  since: isCount,
+  issuedAt: isCount,
   name: isText,
   caller: orNull(isText),
   args: isArguments,
-  isFirst: anyOf(exactly(undefined), exactly(true)),
+  createsEntity: anyOf(exactly(undefined), exactly(true)),
 })
 
 const hasFieldsOfRequest = byOp(
   {
     calls: { calls: listOf(isCall) },
-    look: { view: isText, args: isArguments, isStale: isFlag },
+    query: { view: isText, args: isArguments, isStale: isFlag },
     poll: {
       view: orNull(isText),
       args: isArguments,
       after: orNull(isCount),
-      patchesOf: orNull(isText),
+      baseFeed: orNull(isText),
       isFirst: isFlag,
     },
-    state: { n: orNull(isCount) },
+    state: { revision: orNull(isCount) },
     report: { args: isValue },
     result: {},
-    unpark: {},
-  } satisfies Record<Request['op'], object>,
-  { kind: isText, id: isId },
+    resume: {},
+  } satisfies Record<HostRequest['op'], object>,
+  { type: isText, id: isId },
 )
-const isRequest: Check = (value) => hasFieldsOfRequest(value) && requestBytes(value as Request) <= REQUEST_BYTES_MAX
+const isRequest: Check = (value) => hasFieldsOfRequest(value) && requestBytes(value as HostRequest) <= REQUEST_BYTES_MAX
 
 const isJob = objectOf({
-  ...{ kind: isText, id: isId, name: isText, group: isCount, task: isText, attempt: isCount, args: isBytes },
+  ...{ type: isText, id: isId, name: isText, shard: isCount, task: isText, attempt: isCount, args: isBytes },
   jobId: objectOf({ startedAt: isCount, node: isCount, jobNumber: isCount, execution: isCount }),
 })
 
-const isOrder = byOp({
-  room: { task: isText, count: isCount },
+const isWorkerRequest = byOp({
+  slots: { task: isText, count: isCount },
   run: { job: isJob },
   follow: { name: isText },
   abort: { name: isText },
-  list: { kind: isText, group: isCount },
-} satisfies Record<Order['op'], object>)
+  list: { type: isText, shard: isCount },
+} satisfies Record<WorkerRequest['op'], object>)
 
 const envelopes = {
   request: [isCount, isRequest, anyOf(isCount, exactly('owned'))],
-  order: [isCount, isOrder],
+  worker: [isCount, isWorkerRequest],
   seen: [isCount],
   ping: [],
   release: [isCount, isText, isCount],

@@ -1,12 +1,12 @@
 import type { HostRow } from '../../entity/rows.js'
 import type { AppPorts } from '../ports.js'
-import type { Link } from '../routing/link.js'
+import type { HostLink } from '../routing/link.js'
 import type { Router } from '../routing/router.js'
 import { TaskQueue } from './task-queue.js'
 import type { Issuer, Ticket, WorkerLink } from './ticket.js'
 import type { Worker } from './worker.js'
 
-/** Above `owedTasksMax`, a key with more than this part of it starts no more runs. */
+/** Above `pendingTasksMax`, a key with more than this part of it starts no more runs. */
 const KEY_SHARE = 1 / 1_000
 
 /** Hands out the tasks of all groups of a host, from memory. Nobody polls the store. */
@@ -35,7 +35,7 @@ export class Dispatcher {
   findWorkers(): WorkerLink[] {
     for (const [name, { isGone }] of this.#workers) if (isGone()) this.#workers.delete(name)
     for (const [name, { tasks }] of this.#router.directory.hosts) {
-      const link = this.#workers.has(name) ? null : this.#router.answering(name)
+      const link = this.#workers.has(name) ? null : this.#router.responsiveLink(name)
       if (link !== null && Object.keys(tasks).length > 0) this.#add(name, link, new Set(Object.keys(tasks)))
     }
     return [...this.#workers.values()]
@@ -59,8 +59,8 @@ export class Dispatcher {
   /** Whether runs with this fairness key should not be started now. */
   isFull(keyOf: () => string): boolean {
     const { limits } = this.#ports
-    if (!limits.exceeds('owedTasksMax', this.#owed)) return false
-    return this.#owed > 2 * limits.owedTasksMax || (this.#owedByKey.get(keyOf()) ?? 0) > KEY_SHARE * limits.owedTasksMax
+    if (!limits.exceeds('pendingTasksMax', this.#owed)) return false
+    return this.#owed > 2 * limits.pendingTasksMax || (this.#owedByKey.get(keyOf()) ?? 0) > KEY_SHARE * limits.pendingTasksMax
   }
 
   beat(): void {
@@ -68,10 +68,10 @@ export class Dispatcher {
     for (const queue of this.#queues.values()) queue.beat()
   }
 
-  #add(name: string, link: Link, tasks: ReadonlySet<string>): void {
+  #add(name: string, link: HostLink, tasks: ReadonlySet<string>): void {
     const { failures } = link
     const isGone = () => link.failures !== failures
-    const worker = { name, tasks, isGone, order: link.order.bind(link, failures) }
+    const worker = { name, tasks, isGone, order: link.sendToWorker.bind(link, failures) }
     this.#workers.set(name, worker)
     for (const issuer of this.issuers) void issuer.survey(worker)
   }

@@ -4,10 +4,10 @@ import { decode, decodeArguments, encode } from '../../entity/values.js'
 import type { RunTurn } from '../../workflow/commands.js'
 import { argumentsOf, isNews, isWanted, markUnserved, type Report, reassign, takeReport } from '../../workflow/jobs.js'
 import type { Run, State } from '../../workflow/run.js'
-import { DONE, type Job, type Request, type Respond, type RunRequest, unavailable } from '../messages.js'
-import type { Driver } from '../owner/driver.js'
-import type { Group } from '../owner/group.js'
-import type { Resident } from '../owner/resident.js'
+import { DONE, type Job, type HostRequest, type Respond, type RunRequest, unavailable } from '../messages.js'
+import type { ShardDriver } from '../owner/driver.js'
+import type { Shard } from '../owner/shard.js'
+import type { Activation } from '../owner/activation.js'
 import type { Dispatcher } from './dispatcher.js'
 import { FairQueue } from './fair-queue.js'
 import { Results } from './results.js'
@@ -26,8 +26,8 @@ const NONE: readonly never[] = []
  * Keeps a ticket for each task that the runs of a group owe. A ticket is queued once its step is committed. A new owner
  * finds the runs by their 'busy' marks, and asks all workers what they have before it hands out anything of theirs.
  */
-export class RunsDriver implements Driver, Issuer {
-  readonly #group: Group
+export class RunsDriver implements ShardDriver, Issuer {
+  readonly #group: Shard
   readonly #dispatcher: Dispatcher
   readonly #results: Results
   /** By run. */
@@ -37,14 +37,14 @@ export class RunsDriver implements Driver, Issuer {
   #provenMs = Number.NEGATIVE_INFINITY
   #stopRetention = () => {}
 
-  constructor(group: Group, dispatcher: Dispatcher) {
+  constructor(group: Shard, dispatcher: Dispatcher) {
     this.#group = group
     this.#dispatcher = dispatcher
     this.#results = new Results(group)
   }
 
   start(): void {
-    const hasRuns = this.#group.fence.summary.at > 0
+    const hasRuns = this.#group.fence.summary.lastCommitAt > 0
     const workers = this.#dispatcher.findWorkers()
     this.#dispatcher.issuers.add(this)
     this.#stopRetention = startRetention(this.#group)
@@ -61,7 +61,7 @@ export class RunsDriver implements Driver, Issuer {
     this.#tickets.clear()
   }
 
-  onChange(resident: Resident, step: Step | 'loaded'): void {
+  onChange(resident: Activation, step: Step | 'loaded'): void {
     const { id } = resident.key
     const run = runOf(resident)
     const before = this.#tickets.get(id) ?? NONE
@@ -78,7 +78,7 @@ export class RunsDriver implements Driver, Issuer {
     else this.#afterProof(queue)
   }
 
-  serve(resident: Resident, request: RunRequest, respond: Respond): void {
+  serve(resident: Activation, request: RunRequest, respond: Respond): void {
     if (request.op === 'result') return this.#results.serve(resident, respond)
     const report = decode<Report>(request.args)
     const ticket = this.#tickets.get(request.id)?.find(({ jobId }) => jobId.node === report.jobId.node)
@@ -93,7 +93,7 @@ export class RunsDriver implements Driver, Issuer {
     this.#afterProof(() => respond(DONE))
   }
 
-  isOverloadedBy(request: Request): boolean {
+  isOverloadedBy(request: HostRequest): boolean {
     const call = request.op === 'calls' ? request.calls[0] : undefined
     return call?.name === 'start' && this.#dispatcher.isFull(() => fairnessKeyOf(call))
   }
@@ -103,7 +103,7 @@ export class RunsDriver implements Driver, Issuer {
   }
 
   maybeJob(ticket: Ticket): Job | null {
-    const resident = this.#group.residents.get(ticket.id)
+    const resident = this.#group.activations.get(ticket.id)
     const isProven = this.#isProven(PROOF_MS)
     return isProven && ticket.doubt === null && resident?.machine ? this.#jobOf(guardedRunOf(resident), ticket) : null
   }
@@ -126,12 +126,12 @@ export class RunsDriver implements Driver, Issuer {
   }
 
   survey(worker: WorkerLink): Promise<void> {
-    const [, kind, group] = this.#group.key
+    const [, type, shard] = this.#group.key
     return new Promise((resolve) => {
-      worker.order({ op: 'list', kind, group }, (reply) => {
-        for (const job of reply.is === 'jobs' && this.#group.phase === 'owned' ? reply.jobs : NONE) {
+      worker.order({ op: 'list', type, shard }, (reply) => {
+        for (const job of reply.type === 'jobs' && this.#group.phase === 'owned' ? reply.jobs : NONE) {
           if (this.#tickets.has(job.id)) this.#adopt(worker, job)
-          else this.#group.resident(job.id).whenLoaded(() => this.#adopt(worker, job))
+          else this.#group.activation(job.id).whenLoaded(() => this.#adopt(worker, job))
         }
         resolve()
       })
@@ -147,7 +147,7 @@ export class RunsDriver implements Driver, Issuer {
     if (ticket.hasNoWorker) this.#withRun(ticket, (resident) => this.#recordDoubt(resident, ticket))
   }
 
-  #recordDoubt(resident: Resident, ticket: Ticket): void {
+  #recordDoubt(resident: Activation, ticket: Ticket): void {
     const { doubt, jobId } = ticket
     if (doubt !== null) resident.step((t: RunTurn) => reassign(t, jobId.node, doubt))
     ticket.doubt = null
@@ -181,15 +181,15 @@ export class RunsDriver implements Driver, Issuer {
   #close(ticket: Ticket): false {
     this.#dispatcher.close(ticket)
     for (const worker of ticket.holders) {
-      this.#group.commits.afterAll(() => worker.order({ op: 'abort', name: this.#nameOf(ticket) }, () => {}))
+      this.#group.commits.afterCommit(() => worker.order({ op: 'abort', name: this.#nameOf(ticket) }, () => {}))
     }
     return false
   }
 
   /** Only if the ticket is still open then. A run that is parked gets new tickets when it is loaded again. */
-  #withRun(ticket: Ticket, action: (resident: Resident) => void): void {
+  #withRun(ticket: Ticket, action: (resident: Activation) => void): void {
     if (!ticket.isOpen || this.#group.phase !== 'owned') return
-    const resident = this.#group.resident(ticket.id)
+    const resident = this.#group.activation(ticket.id)
     resident.whenLoaded(() => {
       if (resident.machine !== null) return void (ticket.isOpen && action(resident))
       for (const each of this.#tickets.get(ticket.id) ?? NONE) this.#close(each)
@@ -200,10 +200,10 @@ export class RunsDriver implements Driver, Issuer {
   /** The inputs of an open ticket do not change, so they are committed if its own step is. */
   #jobOf(run: Run, ticket: Ticket): Job {
     const { id, task, jobId } = ticket
-    const [, kind, group] = this.#group.key
+    const [, type, shard] = this.#group.key
     const node = run.nodes[jobId.node]!
     const args = encode(argumentsOf(run, node))
-    return { kind, id, name: this.#nameOf(ticket), group, task, jobId, attempt: node.count + 1, args }
+    return { type, id, name: this.#nameOf(ticket), shard, task, jobId, attempt: node.count + 1, args }
   }
 
   #nameOf({ id, jobId }: Ticket): string {
@@ -216,7 +216,7 @@ export class RunsDriver implements Driver, Issuer {
 
   #afterProof(action: () => void): void {
     const askedMs = this.#nowMs()
-    this.#group.settled(() => {
+    this.#group.afterConfirmedCommit(() => {
       this.#provenMs = Math.max(this.#provenMs, askedMs)
       action()
     })
@@ -229,9 +229,9 @@ export class RunsDriver implements Driver, Issuer {
   /** Keys take turns here too. Marks in the head come first: they may become rows during the scan. */
   async #loadBusyRuns(): Promise<void> {
     const group = this.#group
-    const { marks = [] } = group.fence.summary.stored
+    const { bufferedEntries = [] } = group.fence.summary.stored
     const ids = new FairQueue<string>()
-    for (const mark of marks) if (mark[0] === 'busy') ids.push(mark[1], mark[2])
+    for (const mark of bufferedEntries) if (mark[0] === 'busy') ids.push(mark[1], mark[2])
     await group.fetch(async () => {
       for await (const { key } of group.host.ports.db.scan({ prefix: keys.index(group.key, 'busy'), keysOnly: true })) {
         ids.push(...((key as RowKey).slice(2) as [string, string]))
@@ -253,10 +253,10 @@ function fairnessKeyOf({ args }: Call): string {
   }
 }
 
-function guardedRunOf(resident: Resident): Run {
-  return resident.guard(() => runOf(resident)!)
+function guardedRunOf(resident: Activation): Run {
+  return resident.runUserCode(() => runOf(resident)!)
 }
 
-function runOf({ machine }: Resident): Run | undefined {
+function runOf({ machine }: Activation): Run | undefined {
   return (machine!.state as State).run
 }

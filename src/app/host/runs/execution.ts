@@ -105,10 +105,10 @@ export class Execution {
 
   #endingOf(error: unknown): Ending {
     if (error instanceof SkipBranch) return { type: 'skipped', error: messageOf(error.message) }
-    const { kind, id, task, attempt: tried } = this.job
+    const { type, id, task, attempt: tried } = this.job
     const maxAttempts = error instanceof NonRetryableError ? 1 : this.#task.maxAttempts
     if (this.#phase === 'running') {
-      const message = `${task} of ${kind}/${id} failed, try ${tried}${tried < maxAttempts ? '' : ', the last'}: ${messageOf(error)}`
+      const message = `${task} of ${type}/${id} failed, try ${tried}${tried < maxAttempts ? '' : ', the last'}: ${messageOf(error)}`
       this.#host.ports.logger.log(tried < maxAttempts ? 'info' : 'warn', message, error instanceof NonRetryableError ? {} : { error })
     }
     return { type: 'failed', error: messageOf(error), maxAttempts }
@@ -137,10 +137,10 @@ class Context implements TaskContext {
   readonly #execution: Execution
 
   constructor(app: string, execution: Execution) {
-    const { kind, id, jobId, attempt: tried } = execution.job
-    this.workflow = kind
+    const { type, id, jobId, attempt: tried } = execution.job
+    this.workflow = type
     this.runId = id
-    this.idempotencyKey = `${app}/${kind}/${id}/${jobId.node}.${jobId.execution}@${jobId.startedAt}`
+    this.idempotencyKey = `${app}/${type}/${id}/${jobId.node}.${jobId.execution}@${jobId.startedAt}`
     this.attempt = tried
     this.#execution = execution
   }

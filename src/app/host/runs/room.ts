@@ -21,7 +21,7 @@ export class Room {
 
   ask(owner: object, count: number, respond: Respond): void {
     this.forget(owner)
-    if (count === 0) respond({ is: 'room', count })
+    if (count === 0) respond({ type: 'slots', count })
     else this.#asked.set(owner, { count, respond })
     this.#grant()
   }
@@ -66,7 +66,7 @@ export class Room {
       if (!(count > 0)) return
       this.#asked.delete(owner)
       this.#kept.set(owner, { count, beats: 0 })
-      asked.respond({ is: 'room', count })
+      asked.respond({ type: 'slots', count })
     }
   }
 

@@ -1,4 +1,4 @@
-import type { Job, Order } from '../messages.js'
+import type { Job, WorkerRequest } from '../messages.js'
 import type { AppPorts } from '../ports.js'
 import { FairQueue } from './fair-queue.js'
 import { isWaiting, type Ticket, type WorkerLink } from './ticket.js'
@@ -49,12 +49,12 @@ export class TaskQueue {
   }
 
   /** Gives the worker the order, and queues the ticket again if the job ends there while it is still wanted. */
-  entrust(worker: WorkerLink, ticket: Ticket, order: Order): void {
+  entrust(worker: WorkerLink, ticket: Ticket, order: WorkerRequest): void {
     ticket.holders = [...ticket.holders, worker]
     worker.order(order, (reply) => {
       ticket.holders = ticket.holders.filter((holder) => holder !== worker)
       if (!ticket.isOpen) return
-      if (reply.is !== 'failure') ticket.doubt = `host ${worker.name} has dropped it`
+      if (reply.type !== 'failure') ticket.doubt = `host ${worker.name} has dropped it`
       else if (reply.code !== 'OVERLOADED') ticket.doubt = `it was lost with ${reply.message}`
       if (!ticket.isQueued) this.push(ticket)
     })
@@ -67,7 +67,7 @@ export class TaskQueue {
       this.#servedMs = clock.monotonicMs()
       this.#unmarked = null
       if (this.size > 0) this.#askSoon()
-    } else if (limits.exceeds('unservedMs', clock.monotonicMs() - this.#servedMs)) {
+    } else if (limits.exceeds('noWorkerMs', clock.monotonicMs() - this.#servedMs)) {
       for (const [ticket] of this.#prepared.splice(0)) this.push(ticket)
       this.#unmarked ??= this.#waiting.toArray()
       for (const ticket of this.#unmarked.splice(-UNSERVED_PER_BEAT)) ticket.issuer.markUnserved(ticket)
@@ -101,10 +101,10 @@ export class TaskQueue {
     const count = this.#preparing > 0 ? this.#prepared.length : this.size
     if (count === 0 || this.#isResting || this.#asked.has(worker)) return
     this.#asked.add(worker)
-    worker.order({ op: 'room', task: this.#task, count }, (reply) => {
+    worker.order({ op: 'slots', task: this.#task, count }, (reply) => {
       this.#asked.delete(worker)
-      if (reply.is !== 'room') return
-      if (this.#fill(worker, reply.count) > 0) worker.order({ op: 'room', task: this.#task, count: 0 }, () => {})
+      if (reply.type !== 'slots') return
+      if (this.#fill(worker, reply.count) > 0) worker.order({ op: 'slots', task: this.#task, count: 0 }, () => {})
       if (this.size > 0) this.#askSoon()
     })
   }

@@ -1,11 +1,11 @@
 import type { JobId } from '../../workflow/jobs.js'
-import type { Job, Order, Respond } from '../messages.js'
+import type { Job, WorkerRequest, Respond } from '../messages.js'
 
 /** A worker, as long as its connection stands. */
 export interface WorkerLink {
   readonly name: string
   readonly tasks: ReadonlySet<string>
-  order(order: Order, respond: Respond): void
+  order(order: WorkerRequest, respond: Respond): void
 }
 
 /** A job that a run owes, in the memory of its owner. It stays there when the run does not, so it has no arguments. */

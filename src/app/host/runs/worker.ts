@@ -3,7 +3,7 @@ import type { HostRow } from '../../entity/rows.js'
 import { encode } from '../../entity/values.js'
 import type { Ending, Report } from '../../workflow/jobs.js'
 import type { TaskDefinition } from '../../workflow/task.js'
-import { DONE, type Job, jobNameBytes, type Order, overloaded, type Respond } from '../messages.js'
+import { DONE, type Job, jobNameBytes, type WorkerRequest, overloaded, type Respond } from '../messages.js'
 import { TimeSlice } from '../owner/time-slice.js'
 import type { AppPorts } from '../ports.js'
 import type { Router } from '../routing/router.js'
@@ -11,7 +11,7 @@ import { backoffMs } from '../timing.js'
 import { Execution, type ExecutionHost } from './execution.js'
 import { Room } from './room.js'
 
-const BACKOFF = { firstMs: 10, lastMs: 1_000 }
+const BACKOFF = { initialMs: 10, maxMs: 1_000 }
 /** After about ten minutes a result is dropped, and its task will run again: else one workflow could fill the worker. */
 const REPORT_TRIES_MAX = 800
 
@@ -52,9 +52,9 @@ export class Worker implements ExecutionHost {
   }
 
   /** `owner` is the same object for all orders of one connection. */
-  serve(owner: object, order: Order, respond: Respond): void {
+  serve(owner: object, order: WorkerRequest, respond: Respond): void {
     switch (order.op) {
-      case 'room':
+      case 'slots':
         return this.#rooms.get(order.task)!.ask(owner, order.count, respond)
       case 'run':
         if (this.#jobs.has(order.job.name) || this.#maybeAccept(owner, order.job)) {
@@ -67,7 +67,7 @@ export class Worker implements ExecutionHost {
         this.#abort(this.#jobs.get(order.name), 'the result of this task is no longer wanted')
         return respond(DONE)
       case 'list':
-        return respond({ is: 'jobs', jobs: this.#list(order) })
+        return respond({ type: 'jobs', jobs: this.#list(order) })
       default:
         return assertNever(order)
     }
@@ -100,12 +100,12 @@ export class Worker implements ExecutionHost {
 
   report(execution: Execution, ending: Ending, durationMs: number): void {
     const { clock, random } = this.ports
-    const { kind, id, jobId } = execution.job
+    const { type, id, jobId } = execution.job
     const args = encode({ jobId, host: this.name, durationMs, ending } satisfies Report)
     const send = (tries: number) => {
       if (this.#phase === 'closed') return
-      this.#router.send({ op: 'report', kind, id, args }, (reply) => {
-        if (reply.is === 'failure' && tries < REPORT_TRIES_MAX)
+      this.#router.send({ op: 'report', type, id, args }, (reply) => {
+        if (reply.type === 'failure' && tries < REPORT_TRIES_MAX)
           return void clock.setTimer(backoffMs(random, tries, BACKOFF), () => send(tries + 1))
         if (this.#isFull()) for (const room of this.#rooms.values()) room.grantSoon()
         this.#reports.count--
@@ -168,11 +168,11 @@ export class Worker implements ExecutionHost {
   }
 
   /** A job that is left out is handed out again. */
-  #list({ kind, group }: Pick<Job, 'kind' | 'group'>): Pick<Job, 'id' | 'name'>[] {
+  #list({ type, shard }: Pick<Job, 'type' | 'shard'>): Pick<Job, 'id' | 'name'>[] {
     const jobs = []
     let bytes = 0
     for (const { job } of this.#jobs.values()) {
-      if (job.kind !== kind || job.group !== group) continue
+      if (job.type !== type || job.shard !== shard) continue
       if (this.ports.limits.exceeds('messageBytesTarget', bytes)) break
       jobs.push({ id: job.id, name: job.name })
       bytes += jobNameBytes(job)

@@ -1,3 +1,4 @@
+import { DEFINITION_OPTION_TYPES } from '../../../app/entity/definition.js'
 import { expectArgument, expectOptions } from '../../../common/base/arguments.js'
 import type { LogLevel } from '../../../common/base/ports.js'
 import { HoldfastClient } from '../../../client/holdfast.js'
@@ -6,8 +7,8 @@ import { appLimits } from '../../../app/entity/limits.js'
 import type { Entity } from '../../../app/entity/types.js'
 import { openApp } from '../../../app/host/app.js'
 import { type AppPorts, noWatchdog } from '../../../app/host/ports.js'
-import { persist } from '../../../app/host/timing.js'
-import type { App, AppOptions } from '../../../app/host/types.js'
+import { retryTransient } from '../../../app/host/timing.js'
+import type { App, AppDefinitions } from '../../../app/host/types.js'
 import type { Place } from '../world/network.js'
 import type { SimProcess } from '../world/process.js'
 import type { SimHosts } from './hosts.js'
@@ -48,8 +49,8 @@ export class SimHost implements SimulatedHost {
   readonly listRuns: App['listRuns'] = (filter) => this.#app.listRuns(filter)
   readonly consumer: App['consumer'] = (of) => this.#app.consumer(of)
 
-  unpark(of: Entity | string, id: string): Promise<void> {
-    return this.#app.unpark(of, id)
+  resumeEntity(of: Entity | string, id: string): Promise<void> {
+    return this.#app.resumeEntity(of, id)
   }
 
   nowMs(): number {
@@ -58,6 +59,10 @@ export class SimHost implements SimulatedHost {
 
   idempotencyKey(): string {
     return this.#app.idempotencyKey()
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
   }
 
   async close(): Promise<void> {
@@ -73,17 +78,19 @@ export class SimHost implements SimulatedHost {
     if (this.state !== 'stopped') this.#end('crashed')
   }
 
-  async restart(changed: Pick<AppOptions, 'runs'> = {}): Promise<void> {
-    expectOptions(changed, { runs: 'an array or nothing' })
+  async restart(changed: AppDefinitions = {}): Promise<void> {
+    expectOptions(changed, DEFINITION_OPTION_TYPES)
     this.crash()
-    this.options = { ...this.options, runs: changed.runs ?? this.options.runs }
+    if (Object.values(changed).some((list) => list !== undefined)) {
+      this.options = { ...this.options, entities: [], workflows: [], tasks: [], consumers: [], modules: [], ...changed }
+    }
     const { limits: _, ...options } = this.options
     const ports = this.#spawn()
     const { process } = this
     const open = async () => {
       const isAlive = () => process.isAlive
       // As under a supervisor, if the store can't be reached.
-      this.#app = await persist(ports, isAlive, () => openApp(ports, options))
+      this.#app = await retryTransient(ports, isAlive, () => openApp(ports, options))
       if (isAlive()) this.#become('up')
     }
     await Promise.race([this.#ended, open()]).catch((error) => {

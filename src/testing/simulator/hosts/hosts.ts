@@ -1,6 +1,6 @@
 import { invalidArgument } from '../../../common/base/arguments.js'
 import type { Holdfast } from '../../../client/types.js'
-import { type Definition, definitionsIn } from '../../../app/entity/definition.js'
+import { type EntityDefinition, definitionsIn, listedDefinitions } from '../../../app/entity/definition.js'
 import { check } from '../../../app/host/inspect/check.js'
 import type { SimCluster } from '../cluster.js'
 import type { OnAcknowledged } from '../workload/observed-core.js'
@@ -91,15 +91,15 @@ export class SimHosts {
 
   /** Checks the rows of every app, with the highest shape of each kind. */
   async check(db: Holdfast): Promise<void> {
-    const apps = new Map<string, Map<string, Definition>>()
-    for (const { app, runs = [] } of this.all.map(({ options }) => options)) {
-      const kinds = apps.get(app) ?? new Map<string, Definition>()
-      for (const [kind, definition] of definitionsIn(runs)) {
-        if (definition.shape >= (kinds.get(kind)?.shape ?? 0)) apps.set(app, kinds.set(kind, definition))
+    const apps = new Map<string, Map<string, EntityDefinition>>()
+    for (const { name, ...definitions } of this.all.map(({ options }) => options)) {
+      const kinds = apps.get(name) ?? new Map<string, EntityDefinition>()
+      for (const [kind, definition] of definitionsIn(listedDefinitions(definitions))) {
+        if (definition.schemaVersion >= (kinds.get(kind)?.schemaVersion ?? 0)) apps.set(name, kinds.set(kind, definition))
       }
     }
     for (const [app, kinds] of apps) {
-      const { problems } = await check(db, app, { runs: [...kinds.values()] })
+      const { problems } = await check(db, app, { modules: [...kinds.values()] })
       for (const problem of problems) this.cluster.report(`in the app ${app}, ${problem}`)
     }
   }

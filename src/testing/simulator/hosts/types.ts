@@ -1,6 +1,6 @@
 import type { Holdfast } from '../../../client/types.js'
 import type { AppLimits } from '../../../app/entity/limits.js'
-import type { App, AppOptions } from '../../../app/host/types.js'
+import type { App, AppDefinitions, AppOptions } from '../../../app/host/types.js'
 
 export interface SimulatedAppOptions extends AppOptions {
   /**
@@ -28,7 +28,7 @@ export interface SimulatedHost extends App {
    * Crashes it, if it runs, and starts a new process with a new name at the same address; with other `runs` that is a
    * deploy. Resolves once the app is open, or the process has crashed again.
    */
-  restart(options?: Pick<AppOptions, 'runs'>): Promise<void>
+  restart(options?: AppDefinitions): Promise<void>
   /** Like SIGSTOP, until `resume`. */
   pause(): void
   resume(): void

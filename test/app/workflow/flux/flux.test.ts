@@ -91,10 +91,10 @@ describe("Flux's workflows, calm and while hosts and leaders are killed", () => 
   ])('refuses a graph where %s', async (problem, define) => {
     const cluster = simulate({ seed: 1, nodes: 3 })
     await cluster.run(async () => {
-      const runs = define(() => undefined)
-      const host = await cluster.host({ app: 'flux', runs })
-      const app = await cluster.app({ app: 'flux' })
-      expect(await errorOf(app.start(runs[0] as Workflow<string>, 'x', { id: 'x' }))).toContain(
+      const modules = define(() => undefined)
+      const host = await cluster.host({ name: 'flux', modules })
+      const app = await cluster.app({ name: 'flux' })
+      expect(await errorOf(app.start(modules[0] as Workflow<string>, 'x', { id: 'x' }))).toContain(
         `INVALID_ARGUMENT: ${problem}`,
       )
       // By name, it is the host that builds the graph.

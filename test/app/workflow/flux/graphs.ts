@@ -19,7 +19,7 @@ function graph(rows: Record<string, Row>): Define {
         return result === undefined ? `${name}(${values.map((value) => value ?? '-')})` : result(...values)
       }),
     }))
-    const flow = workflow('flow', { groups: 2 }, (w, input: unknown) => {
+    const flow = workflow('flow', { shards: 2 }, (w, input: unknown) => {
       const refs: Record<string, Ref<unknown>> = {}
       const resolve = (word: string) => {
         if (word === 'input') return input
@@ -126,7 +126,7 @@ export const marketing: Define = (work) => {
     await work(context, 0)
     return `sent to ${address}`
   })
-  const flow = workflow('flow', { groups: 2 }, (w, addresses: string[]) => {
+  const flow = workflow('flow', { shards: 2 }, (w, addresses: string[]) => {
     for (const address of addresses) w.run(send, address)
   })
   return [flow, send]

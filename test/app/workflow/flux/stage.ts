@@ -54,8 +54,8 @@ async function play(define: Define, script: Script, { seed, isCalm }: { seed: nu
       return cluster.clock.sleep(Math.max(ms, TASK_MS))
     }
   const body = async () => {
-    for (const at of [0, 1]) hosts.push(await cluster.host({ app: 'flux', runs: define(workAt(at)) }))
-    const app = await cluster.app({ app: 'flux', deadlineMs: 120_000 })
+    for (const at of [0, 1]) hosts.push(await cluster.host({ name: 'flux', modules: define(workAt(at)) }))
+    const app = await cluster.app({ name: 'flux', timeout: 120_000 })
     const graphs = await Promise.all((await script({ app, cluster, isCalm })).map(endOf))
     await striking
     return graphs

@@ -1,3 +1,4 @@
+import { type Duration, durationMs } from '../common/base/duration.js'
 import { randomInt } from 'node:crypto'
 import inspector from 'node:inspector'
 import { AUDIT } from '../common/access/audit.js'
@@ -7,23 +8,22 @@ import type { Logger, Random } from '../common/base/ports.js'
 import { connectionOf } from '../client/connections.js'
 import { realClock } from '../client/real-ports.js'
 import type { Holdfast } from '../client/types.js'
-import { definitionsIn } from './entity/definition.js'
+import { definitionsIn, listedDefinitions } from './entity/definition.js'
 import { appLimits } from './entity/limits.js'
 import { Front, frontAddress, type HttpOptions } from './http/front.js'
 import { FrontGuard } from './http/guard.js'
 import { frontLimits } from './http/limits.js'
-import { openApp } from './host/app.js'
+import { APP_OPTION_TYPES, openApp } from './host/app.js'
 import { noWatchdog } from './host/ports.js'
 import type { App, AppOptions } from './host/types.js'
 import { formatAddress, isLoopback, isUnnamed, parseAddress, parseDialled } from '../common/process/addresses.js'
 import { NodeLogger } from '../common/process/node-logger.js'
 import { GrpcHostNetwork } from './host-network.js'
-import { collectSooner } from './heap.js'
 import { openSecurity } from './security.js'
 import { closeOnSigterm } from './sigterm.js'
 import { WatchdogThread } from './watchdog.js'
 
-export interface OpenOptions extends AppOptions, HttpOptions {
+export interface CreateAppOptions extends AppOptions, HttpOptions {
   /** host:port at which a host takes calls of other processes. Default: a free port of 127.0.0.1. */
   readonly listen?: string | undefined
   /** host:port under which others reach `listen`. Default: the same. */
@@ -37,29 +37,27 @@ export interface OpenOptions extends AppOptions, HttpOptions {
    * If a command, reducer or view runs for this many milliseconds, its entity is parked and the process is killed.
    * 0: never. Default 2,000, but 0 if the process was started for a debugger.
    */
-  readonly watchdogMs?: number | undefined
+  readonly watchdogTimeout?: Duration | undefined
   /** Gets the failures of commands, with `error` among the fields. Default: warnings, errors and the audit go to the console. */
   readonly logger?: Logger | undefined
 }
 
-export interface OpenedApp extends App {
+export interface RunningApp extends App {
   /** Where `http` is served, such as 'http://127.0.0.1:7800'; null without that option. */
   readonly url: string | null
 }
 
-const expected = {
-  app: 'a string',
-  runs: 'an array or nothing',
-  deadlineMs: 'a number or nothing',
+const OPTION_TYPES = {
+  ...APP_OPTION_TYPES,
   listen: 'a string or nothing',
   advertise: 'a string or nothing',
   insecure: 'true or false or nothing',
-  watchdogMs: 'a whole number or nothing',
+  watchdogTimeout: 'a duration or nothing',
   logger: 'an object with a function log or nothing',
   http: 'a string or nothing',
   authenticate: 'a function or nothing',
   fallback: 'a function or nothing',
-} satisfies Readonly<Record<keyof OpenOptions, ExpectedType>>
+} satisfies Readonly<Record<keyof CreateAppOptions, ExpectedType>>
 
 const WATCHDOG_MS = 2_000
 
@@ -82,22 +80,23 @@ const consoleLogger: Logger = {
  * @throws HoldfastError INVALID_ARGUMENT, also if a kind is stored with another number of groups; PERMISSION_DENIED for
  * an address outside loopback, or for a host of an app that was restored and not resumed; UNAVAILABLE.
  */
-export async function open(db: Holdfast, options: OpenOptions): Promise<OpenedApp> {
+export async function createApp(db: Holdfast, options: CreateAppOptions): Promise<RunningApp> {
   const hasTls = connectionOf(db).credentials.certs !== undefined
-  expectOptions(options, expected)
-  const { runs, deadlineMs, logger = consoleLogger } = options
-  const { dialledAs, ...listening } = listeningOf(options, hasTls)
+  expectOptions(options, OPTION_TYPES)
+  const modules = listedDefinitions(options)
+  const { timeout, logger = consoleLogger } = options
+  const { advertisedHost, ...listening } = resolveListenAddress(options, hasTls)
   const httpAddress = frontAddress(options, hasTls)
-  const hosts = runs?.length ? [dialledAs] : httpAddress && []
+  const hosts = modules.length > 0 ? [advertisedHost] : httpAddress && []
   // Anybody who reaches a port can cause a refusal.
-  const thinned = new NodeLogger(logger, () => null, realClock)
+  const throttledLogger = new NodeLogger(logger, () => null, realClock)
   const security = await openSecurity(db, {
-    app: options.app,
+    app: options.name,
     hosts,
     insecure: options.insecure ?? false,
-    logger: thinned,
+    logger: throttledLogger,
   })
-  const network = new GrpcHostNetwork({ ...listening, ...security, logger: thinned })
+  const network = new GrpcHostNetwork({ ...listening, ...security, logger: throttledLogger })
   const watchdog = startWatchdog(db, options, logger)
   const ports = {
     db,
@@ -109,9 +108,8 @@ export async function open(db: Holdfast, options: OpenOptions): Promise<OpenedAp
     watchdog: watchdog ?? noWatchdog,
     logger,
     limits: appLimits,
-    onCrowded: collectSooner,
   }
-  const app = await openApp(ports, { app: options.app, runs, deadlineMs }).catch(async (error) => {
+  const app = await openApp(ports, { name: options.name, modules, timeout }).catch(async (error) => {
     await watchdog?.close()
     throw error
   })
@@ -122,9 +120,9 @@ export async function open(db: Holdfast, options: OpenOptions): Promise<OpenedAp
     await front?.close()
     await closeApp()
     await watchdog?.close()
-    forgetSigterm?.()
+    removeSigtermHandler?.()
   }
-  const forgetSigterm = app.host === null && front === null ? null : closeOnSigterm(close)
+  const removeSigtermHandler = app.host === null && front === null ? null : closeOnSigterm(close)
   const url = await front?.listen(httpAddress!).catch(async (error) => {
     await close()
     throw error
@@ -132,7 +130,7 @@ export async function open(db: Holdfast, options: OpenOptions): Promise<OpenedAp
   return Object.assign(app, { close, url: url ?? null })
 }
 
-function listeningOf({ listen = '127.0.0.1:0', advertise, insecure }: OpenOptions, hasTls: boolean) {
+function resolveListenAddress({ listen = '127.0.0.1:0', advertise, insecure }: CreateAppOptions, hasTls: boolean) {
   const { host, port } = parseAddress('listen', listen)
   if (!isLoopback(host) && !hasTls && insecure !== true) {
     const problem = `listen ${listen} is outside loopback, and anyone who reaches it can call any entity under any name`
@@ -141,21 +139,22 @@ function listeningOf({ listen = '127.0.0.1:0', advertise, insecure }: OpenOption
       `${problem}; connect with certs, or say insecure: true if you trust the network`,
     )
   }
-  const dialledAs = advertise === undefined ? host : parseDialled('advertise', advertise).host
-  if (isUnnamed(dialledAs)) {
+  const advertisedHost = advertise === undefined ? host : parseDialled('advertise', advertise).host
+  if (isUnnamed(advertisedHost)) {
     throw invalidArgument('advertise', advertise, `the host:port under which others reach ${listen}`)
   }
   const addressOf = (bound: number) => advertise ?? formatAddress({ host, port: bound })
-  return { host, port, addressOf, dialledAs }
+  return { host, port, addressOf, advertisedHost }
 }
 
-function startWatchdog(db: Holdfast, options: OpenOptions, logger: Logger): WatchdogThread | null {
-  const { app, runs = [], watchdogMs = inspector.url() === undefined ? WATCHDOG_MS : 0 } = options
-  const kinds = [...definitionsIn(runs).keys()]
-  if (kinds.length === 0 || watchdogMs === 0) return null
+function startWatchdog(db: Holdfast, options: CreateAppOptions, logger: Logger): WatchdogThread | null {
+  const { name, watchdogTimeout = inspector.url() === undefined ? WATCHDOG_MS : 0 } = options
+  const limitMs = durationMs('watchdogTimeout', watchdogTimeout)
+  const entityTypes = [...definitionsIn(listedDefinitions(options)).keys()]
+  if (entityTypes.length === 0 || limitMs === 0) return null
   const { credentials, addresses } = connectionOf(db)
   return new WatchdogThread(
-    { app, kinds, cluster: { ...credentials, endpoints: addresses() }, limitMs: watchdogMs },
+    { app: name, entityTypes, cluster: { ...credentials, endpoints: addresses() }, limitMs },
     logger,
   )
 }

@@ -1,17 +1,17 @@
-import type { Commit, OwedMessage, Snapshot } from './rows.js'
+import type { Commit, PendingMessage, Snapshot } from './rows.js'
 
 const NONE: ReadonlyMap<string, never> = new Map<string, never>()
 
 /** The timers and messages of an entity, and its wake row. They follow from its rows alone, without its definition. */
-export class Owed {
-  wake: number | null = null
+export class PendingWork {
+  wakeAt: number | null = null
   // Most entities owe nothing, and an empty Map takes 200 bytes.
   #timers: Map<string, number> | null = null
-  #messages: Map<string, OwedMessage> | null = null
+  #messages: Map<string, PendingMessage> | null = null
 
   constructor(snapshot?: Snapshot) {
     if (snapshot === undefined) return
-    this.apply({ timers: [...snapshot.timers], sends: [...snapshot.messages], wake: snapshot.wake })
+    this.apply({ timers: [...snapshot.timers], sends: [...snapshot.messages], wakeAt: snapshot.wakeAt })
   }
 
   /** Due times by name. */
@@ -20,7 +20,7 @@ export class Owed {
   }
 
   /** By id, in the order in which they were sent. */
-  get messages(): ReadonlyMap<string, OwedMessage> {
+  get messages(): ReadonlyMap<string, PendingMessage> {
     return this.#messages ?? NONE
   }
 
@@ -30,8 +30,8 @@ export class Owed {
   }
 
   /** The latest time that the wake row may have; null if nothing is owed. */
-  wakeNeeded(periodMs: number): number | null {
-    const firstMessageMs = this.#messages?.values().next().value?.since ?? Number.POSITIVE_INFINITY
+  requiredWakeAt(periodMs: number): number | null {
+    const firstMessageMs = this.#messages?.values().next().value?.issuedAt ?? Number.POSITIVE_INFINITY
     const firstMs = Math.min(this.firstTimerMs, firstMessageMs)
     return Number.isFinite(firstMs) ? firstMs - (firstMs % periodMs) : null
   }
@@ -40,13 +40,13 @@ export class Owed {
    * From when on the wake row has to be moved; Infinity: it is right. A row that is too early stays until its period is
    * over, so a timer that is pushed back with every call costs one write per period.
    */
-  wakeMovesAtMs(periodMs: number): number {
-    const needed = this.wakeNeeded(periodMs)
-    if (needed === this.wake) return Number.POSITIVE_INFINITY
-    return this.wake === null || (needed !== null && needed < this.wake) ? 0 : this.wake + periodMs
+  timerIndexUpdateAtMs(periodMs: number): number {
+    const needed = this.requiredWakeAt(periodMs)
+    if (needed === this.wakeAt) return Number.POSITIVE_INFINITY
+    return this.wakeAt === null || (needed !== null && needed < this.wakeAt) ? 0 : this.wakeAt + periodMs
   }
 
-  apply({ fired, settled, timers = [], sends = [], wake }: Partial<Commit>): void {
+  apply({ fired, settled, timers = [], sends = [], wakeAt }: Partial<Commit>): void {
     if (fired !== undefined) this.#timers?.delete(fired)
     if (settled !== undefined) this.#messages?.delete(settled)
     for (const [name, dueMs] of timers) {
@@ -58,6 +58,6 @@ export class Owed {
       this.#messages ??= new Map()
       this.#messages.set(message.id, message)
     }
-    if (wake !== undefined) this.wake = wake
+    if (wakeAt !== undefined) this.wakeAt = wakeAt
   }
 }

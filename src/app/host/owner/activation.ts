@@ -1,0 +1,439 @@
+import { invalidArgument } from '../../../common/base/arguments.js'
+import { assertNever } from '../../../common/base/assert.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import { type Call, EntityMachine, type Step, type LogTail } from '../../entity/machine.js'
+import type { Outcome } from '../../entity/outcome.js'
+import { RecentCalls } from '../../entity/recent-calls.js'
+import { type EntityKey, entityName, type PendingMessage, type Suspension, suspensionRows, type RowWrite } from '../../entity/rows.js'
+import { encode, encodeChecked } from '../../entity/values.js'
+import { readTail, type StoredEntity, trimmedError } from '../log.js'
+import {
+  type Failure,
+  failure,
+  failureOf,
+  type QueryRequest,
+  overloaded,
+  type HostReply,
+  type HostRequest,
+  type Respond,
+  unavailable,
+} from '../messages.js'
+import { backoffMs } from '../timing.js'
+import { FencedError } from './fence.js'
+import type { Shard } from './shard.js'
+import { EntityOutbox } from './outbox.js'
+import { type CallBatch, searchLog, tooOldOutcome } from './search.js'
+import { EntityWatchers } from './watchers.js'
+
+/** Pauses before a handler that failed is tried again. */
+const HANDLER_BACKOFF = { initialMs: 1_000, maxMs: 30_000 }
+const SEARCH_SWEEPS = 15
+const NEW_ENTITY: StoredEntity = { tail: null, snapshotAt: 0, suspension: null }
+
+/** When its rows are read. 'last': only watchers wait for it. 'none': it is known to have none. */
+export type LoadPriority = 'soon' | 'last' | 'none'
+
+/**
+ * An entity in the memory of its group's owner. Steps are taken at once, and what they show is held back until their
+ * batch is committed: replies, views, messages, updates.
+ */
+export class Activation {
+  readonly shard: Shard
+  readonly key: EntityKey
+  /** The last commit that is acknowledged. */
+  committed = 0
+  /** Monotonic time of the last sweep before which it was used; Infinity: since the last one. */
+  usedMs = Number.POSITIVE_INFINITY
+  /** Whether its state stays unpacked; if not, in how many ticks it was used since the last sweep. For `Memory`. */
+  staysUnpacked = false
+  uses = 0
+  #machine: EntityMachine | null = null
+  /** Why it can't run. */
+  #loadFailure: Failure | null = null
+  #isProvisionallySuspended = false
+  /** What waits for the load; null if there is none. */
+  #waiting: (() => void)[] | null = null
+  /** Requests that wait for the next search of the log; null if none is running. */
+  #searches: CallBatch[] | null = null
+  #recent: RecentCalls | null = null
+  #outbox: EntityOutbox | null = null
+  #watchers: EntityWatchers | null = null
+  /** Failures in a row, of calls and of the handlers of what it owes, and until when those pause. */
+  #callFailures = 0
+  #handlerFailures = 0
+  #pausedUntilMs = 0
+  #trimmedMs = 0
+  #sweepsInSearch = 0
+  /** The commit of the last timer that fired. */
+  #lastTimerRevision = 0
+
+  constructor(shard: Shard, id: string, load: LoadPriority) {
+    this.shard = shard
+    this.key = { shard: shard.key, id }
+    if (load === 'none') this.#install(NEW_ENTITY)
+    else this.#load(load === 'last')
+  }
+
+  /** Null while it is being loaded, or if it can't run. */
+  get machine(): EntityMachine | null {
+    return this.#machine
+  }
+
+  /** Whether it may leave memory. With rows that are not committed it must not: the next load would miss them. */
+  get isIdle(): boolean {
+    if (this.#waiting !== null || this.#searches !== null || this.isWatched || (this.#outbox?.inFlight ?? 0) > 0)
+      return false
+    return this.#machine === null || this.#machine.revision === this.committed
+  }
+
+  get isWatched(): boolean {
+    return this.#watchers !== null
+  }
+
+  get bytes(): number {
+    return this.#machine?.bytes ?? 0
+  }
+
+  serve(request: HostRequest, respond: Respond): void {
+    this.usedMs = Number.POSITIVE_INFINITY
+    if (this.#waiting !== null) return void this.#waiting.push(() => this.serve(request, respond))
+    const machine = this.#machine
+    switch (request.op) {
+      case 'calls':
+        return this.#call({ calls: request.calls, respond, searchedUpTo: 0, found: null })
+      case 'query':
+        return machine === null ? this.#respondWithLoadFailure(respond) : this.#query(machine, request, respond)
+      case 'poll':
+        if (machine === null) return this.#respondWithLoadFailure(respond)
+        this.#watchers ??= new EntityWatchers(this)
+        return this.#watchers.poll(machine, request, respond)
+      case 'state':
+        return this.shard.read(() => this.#stateAt(request.revision), {
+          done: respond,
+          failed: (error) => this.shard.confirmOwnership(() => respond(failureOf(error))),
+        })
+      case 'report':
+      case 'result':
+        if (machine === null) return this.#respondWithLoadFailure(respond)
+        if (this.shard.driver?.serve) return this.shard.driver.serve(this, request, respond)
+        return respond(failure(invalidArgument('the kind', request.type, 'a workflow')))
+      case 'resume':
+        this.#setSuspension(null)
+        return this.shard.commits.afterCommit(() => respond({ type: 'outcomes', outcomes: [encode({})] }))
+      default:
+        return assertNever(request)
+    }
+  }
+
+  /** Runs `action` once no load is going on; never, if the group is no longer owned. */
+  whenLoaded(action: () => void): void {
+    if (this.#waiting !== null) this.#waiting.push(action)
+    else if (this.shard.phase === 'owned') action()
+  }
+
+  onCommitted(): void {
+    this.#watchers?.publish()
+    this.processPendingWork()
+  }
+
+  /** Fires the timers that are due, sends messages, and sets the alarm for what comes next. */
+  processPendingWork(): void {
+    const machine = this.#machine
+    const { shard } = this
+    if (machine === null || machine.pending.wakeAt === null || shard.phase !== 'owned') return
+    const { pending } = machine
+    const nowMs = shard.nowMs()
+    if (nowMs < this.#pausedUntilMs) return shard.setAlarm(this.key.id, this.#pausedUntilMs)
+    // Timers wait for the commit of the last ones, or one that sets itself again would outrun the store.
+    const mustWait = pending.firstTimerMs > nowMs || this.#lastTimerRevision > this.committed
+    const timers = mustWait ? [] : [...pending.timers].sort(([, a], [, b]) => a - b)
+    for (const [name] of timers) {
+      const isDue = (pending.timers.get(name) ?? Number.POSITIVE_INFINITY) <= nowMs
+      if (isDue && !this.#tryStep(machine, () => machine.fireTimer(name, nowMs))) return
+      this.#lastTimerRevision = machine.revision
+    }
+    const moved = machine.maybeUpdateTimerIndex(nowMs)
+    if (moved !== null) this.#record(machine, moved)
+    if (pending.messages.size > 0) this.#outbox ??= new EntityOutbox(this)
+    const retryMs = this.#outbox?.deliver(pending.messages.values(), nowMs) ?? Number.POSITIVE_INFINITY
+    const timerMs = pending.firstTimerMs > nowMs ? pending.firstTimerMs : Number.POSITIVE_INFINITY
+    const nextMs = Math.min(timerMs, retryMs, machine.timerIndexUpdateAtMs)
+    if (Number.isFinite(nextMs)) shard.setAlarm(this.key.id, nextMs)
+  }
+
+  /** Returns whether the message is no longer owed. */
+  settleMessage(message: PendingMessage, outcome: Outcome): boolean {
+    const machine = this.#machine
+    if (machine === null) return false
+    if (!machine.pending.messages.has(message.id)) return true
+    return this.#tryStep(machine, () => machine.settleMessage(message, outcome, this.shard.nowMs()))
+  }
+
+  /** A step of its driver, with further rows. Returns false if it could not be taken. */
+  step<T>(handler: (ctx: T) => void, rows: readonly RowWrite[] = []): boolean {
+    const machine = this.#machine
+    if (machine === null || this.shard.phase !== 'owned') return false
+    return this.#tryStep(machine, () => {
+      const step = machine.step(handler as (ctx: unknown) => void, this.shard.nowMs())
+      step.rows.push(...rows)
+      return step
+    })
+  }
+
+  /** Deletes an idle entity, which has these rows besides its marks. Calls wait, and then find a new one. */
+  erase(rows: readonly RowWrite[]): void {
+    const { timeMs, listing } = this.#machine!
+    const tally = this.shard.commits.add(rows, { id: this.key.id, before: listing, after: null })
+    tally.erasedAt = Math.max(tally.erasedAt, timeMs)
+    this.#machine = null
+    this.#recent = null
+    this.#lastTimerRevision = 0
+    this.#waiting = []
+    this.shard.commits.afterCommit(() => (this.#waiting!.length === 0 ? this.shard.evict(this, timeMs) : this.#load()))
+  }
+
+  /** Called every `recentCallsMs`. */
+  sweep(nowMs: number, retained: { bytes: number }): void {
+    const machine = this.#machine
+    const wasUsed = this.usedMs > nowMs
+    if (wasUsed) this.usedMs = nowMs
+    // More slowly during searches, which would else never catch up.
+    if (machine !== null && (this.#searches === null || ++this.#sweepsInSearch % SEARCH_SWEEPS === 0)) {
+      if (this.#recent!.rotate(machine)) machine.limits.onHit('recentCallsMs')
+    }
+    if (this.#watchers?.sweep(nowMs, retained) === false) this.#watchers = null
+    // A watchdog's suspicion ends without a word to this host, and so may a failure of the store.
+    if (this.#loadFailure !== null && this.#waiting === null && (wasUsed || this.#isProvisionallySuspended)) this.#load()
+  }
+
+  pack(): void {
+    this.#machine?.pack()
+  }
+
+  /** Runs code of the user. */
+  runUserCode<T>(action: () => T): T {
+    const { watchdog } = this.shard.host.ports
+    if (!this.staysUnpacked) this.shard.host.memory.onUnpacked(this)
+    watchdog.enter(this.key)
+    try {
+      return action()
+    } finally {
+      watchdog.leave()
+    }
+  }
+
+  /** Drops the machine, and loads it again once its rows are committed. */
+  #reload(): void {
+    this.#machine = null
+    this.#waiting = []
+    this.shard.commits.afterCommit(() => this.#load())
+  }
+
+  #load(isForWatcher = false): void {
+    this.#waiting ??= []
+    const finish = (loadFailure: Failure | null) => {
+      const waiting = this.#waiting!
+      this.#waiting = null
+      this.#loadFailure = loadFailure
+      if (loadFailure === null) this.shard.driver?.onChange(this, 'loaded')
+      this.processPendingWork()
+      for (const action of waiting) this.whenLoaded(action)
+    }
+    const callbacks = {
+      done: (stored: StoredEntity) => finish(this.#install(stored)),
+      failed: (error: unknown) => finish(failureOf(error)),
+    }
+    this.shard.read(() => readTail(this.shard.host.ports.db, this.key), callbacks, isForWatcher ? this.key.id : undefined)
+  }
+
+  /** Returns why the entity can't run, or null. */
+  #install({ tail, snapshotAt, suspension }: StoredEntity): Failure | null {
+    if (suspension !== null && this.shard.nowMs() < suspension.untilMs) {
+      this.#isProvisionallySuspended = Number.isFinite(suspension.untilMs)
+      const name = entityName(this.key)
+      const advice = `After mending it: holdfast entity ${name} --app ${this.key.shard[0]} --unpark`
+      return failure({ code: 'SUSPENDED', message: `${name} is parked: ${suspension.reason}. ${advice}` })
+    }
+    try {
+      this.#machine = this.#replay(tail)
+    } catch (error) {
+      // The rows may be those of a higher shape, which has taken the group without this host knowing.
+      if (this.#loadFailure === null) this.shard.confirmOwnership(() => this.#logError(error as HoldfastError))
+      return failureOf(error)
+    }
+    // Only a host that has lost the group finds other commits than those that it wrote.
+    if (this.#recent !== null && this.#machine.revision !== this.committed) throw new FencedError(undefined)
+    this.committed = this.#machine.revision
+    this.shard.host.memory.grow(0, this.bytes)
+    if (this.#recent === null) {
+      const commits = tail?.commits ?? []
+      this.#recent = new RecentCalls({ revision: this.committed - commits.length, timeMs: snapshotAt })
+      for (const { call } of commits) if (call !== undefined) this.#recent.add(call.id)
+    } else {
+      const step = this.#machine.maybeCatchUpSnapshot(this.shard.nowMs())
+      if (step !== null) this.#record(this.#machine, step)
+    }
+    return null
+  }
+
+  #replay(tail: LogTail | null): EntityMachine {
+    const { definition, host } = this.shard
+    return this.runUserCode(() => new EntityMachine(definition, this.key, tail, host.ports.limits))
+  }
+
+  #respondWithLoadFailure(respond: Respond): void {
+    const loadFailure = this.#loadFailure!
+    this.shard.confirmOwnership(() => respond(loadFailure))
+  }
+
+  #call(request: CallBatch): void {
+    const { calls, respond, found, searchedUpTo } = request
+    const machine = this.#machine
+    if (machine === null) return this.#respondWithLoadFailure(respond)
+    const { limits } = machine
+    const recent = this.#recent!
+    const nowMs = this.shard.nowMs()
+    if (calls.some(({ issuedAt }) => limits.exceeds('callTimeAheadMsMax', issuedAt - nowMs))) {
+      return respond(unavailable("the time of a call is ahead of the cluster's, as far as its host knows that"))
+    }
+    // Also after a search: another copy of the call may have run meanwhile.
+    if (calls.some((call) => found?.has(call.id) !== true && recent.mayHaveRun(call, searchedUpTo))) {
+      return this.#searches === null ? this.#search([request]) : void this.#searches.push(request)
+    }
+    const outcomes: Uint8Array[] = []
+    const { load, slice } = this.shard.host
+    let bytes = -load.bytes
+    for (const call of calls) {
+      const known = found?.get(call.id) ?? (this.#mayBeErased(machine, call) ? tooOldOutcome(this.key) : undefined)
+      // A request may contain one idempotency key twice.
+      if (known === undefined && outcomes.length > 0 && recent.has(call.id)) break
+      if (known === undefined && slice.isUsedUp()) break
+      outcomes.push(known ?? this.#run(machine, call, nowMs))
+      bytes += outcomes.at(-1)!.length
+      if (this.#machine === null || limits.exceeds('messageBytesTarget', bytes + load.bytes)) break
+    }
+    if (outcomes.length === 0) return respond(overloaded(machine.definition.type))
+    this.shard.commits.afterCommit(() => respond({ type: 'outcomes', outcomes }))
+  }
+
+  /** Whether the call may have run in an earlier entity with this id. */
+  #mayBeErased({ revision, createdAt }: EntityMachine, { issuedAt }: Call): boolean {
+    const { erasedAt } = this.shard.fence.summary
+    return erasedAt > 0 && issuedAt <= erasedAt && (revision === 0 || createdAt > issuedAt)
+  }
+
+  #run(machine: EntityMachine, call: Call, nowMs: number): Uint8Array {
+    const { step, outcome, failure } = this.runUserCode(() => machine.call(call, nowMs))
+    this.#recent!.add(call.id)
+    this.#record(machine, step)
+    if (failure === null) this.#callFailures = 0
+    else if (failure.code !== 'INVALID_ARGUMENT') this.#logError(failure)
+    // An error before the first event costs no load and does not count, or wrong arguments would park any entity.
+    if (machine.isStale && failure?.code === 'COMMAND_FAILED') this.#onFailure(machine, failure, ++this.#callFailures)
+    else if (machine.isStale) this.#reload()
+    return outcome
+  }
+
+  /** One search serves all requests that came while the last one ran. Other calls go on meanwhile. */
+  #search(requests: readonly CallBatch[]): void {
+    const { shard } = this
+    this.#searches = []
+    const finish = (each: (request: CallBatch) => void) => {
+      for (const request of requests) each(request)
+      const next = this.#searches!
+      this.#searches = null
+      if (next.length > 0) this.#search(next)
+    }
+    shard.commits.afterCommit(() => {
+      shard.read(() => searchLog(shard.host.ports, this.key, this.committed, requests), {
+        done: () => finish((request) => this.whenLoaded(() => this.#call(request))),
+        failed: (error) => finish(({ respond }) => respond(failureOf(error))),
+      })
+    })
+  }
+
+  #query(machine: EntityMachine, { type, view, args, isStale }: QueryRequest, respond: Respond): void {
+    const { revision, limits } = machine
+    const { load, slice } = this.shard.host
+    if (limits.exceeds('hostBytesMax', load.viewBytes) || slice.isUsedUp()) return respond(overloaded(type))
+    const outcome = this.runUserCode(() => machine.view(view, args))
+    this.shard.trackViewBytes(outcome.length)
+    const send = () => {
+      this.shard.trackViewBytes(-outcome.length)
+      respond({ type: 'outcomes', outcomes: [outcome] })
+    }
+    const answer = () => (revision <= this.committed ? send() : this.shard.commits.afterCommit(send))
+    if (isStale) answer()
+    else this.shard.confirmOwnership(answer)
+  }
+
+  async #stateAt(revision: number | null): Promise<HostReply> {
+    const { db, limits } = this.shard.host.ports
+    let { tail } = await readTail(db, this.key)
+    const last = tail?.revision ?? 0
+    if (revision !== null && revision > last) throw invalidArgument('revision', revision, `at most ${last}, the last commit of ${entityName(this.key)}`)
+    if (revision !== null && revision < last) tail = (await readTail(db, this.key, revision)).tail
+    if (tail === null && revision !== null && revision > 0) throw trimmedError(this.key, revision)
+    const reply = { n: revision ?? last, state: this.#replay(tail).state }
+    return { type: 'outcomes', outcomes: [encodeChecked('the state', { reply }, limits)] }
+  }
+
+  /** Takes a step for something that is owed. Returns false if its handler failed. */
+  #tryStep(machine: EntityMachine, takeStep: () => Step): boolean {
+    try {
+      this.#record(machine, this.runUserCode(takeStep))
+      this.#handlerFailures = 0
+      return true
+    } catch (error) {
+      if (!(error instanceof HoldfastError)) throw error
+      const { shard } = this
+      this.#logError(error)
+      this.#pausedUntilMs = shard.nowMs() + backoffMs(shard.host.ports.random, this.#handlerFailures, HANDLER_BACKOFF)
+      shard.setAlarm(this.key.id, this.#pausedUntilMs)
+      this.#onFailure(machine, error, ++this.#handlerFailures)
+      return false
+    }
+  }
+
+  #onFailure(machine: EntityMachine, error: HoldfastError, failures: number): void {
+    if (machine.limits.exceeds('failuresMax', failures + 1)) {
+      this.shard.host.ports.logger.log('error', `${entityName(this.key)} is parked after ${failures} failures in a row`)
+      this.#setSuspension({ reason: `${failures} failures in a row, the last: ${error.message}`.toWellFormed() })
+    } else if (machine.isStale) this.#reload()
+  }
+
+  #setSuspension(suspension: Suspension | null): void {
+    this.#callFailures = 0
+    this.#handlerFailures = 0
+    this.#pausedUntilMs = 0
+    this.shard.commits.add(suspensionRows(this.key, suspension))
+    this.#reload()
+  }
+
+  #record(machine: EntityMachine, step: Step): void {
+    const { shard } = this
+    const { revision } = step
+    this.usedMs = Number.POSITIVE_INFINITY
+    shard.commits.addStep(step)
+    shard.commits.afterCommit(() => {
+      this.committed = revision
+      shard.justCommitted.add(this)
+    })
+    this.#watchers?.record(machine, step)
+    if (!machine.isStale) shard.driver?.onChange(this, step)
+    if (step.hasSnapshot) this.#maybeTrim(machine)
+  }
+
+  #maybeTrim({ createdAt, definition }: EntityMachine): void {
+    const beforeMs = this.shard.nowMs() - definition.retentionMs
+    if (beforeMs < Math.max(createdAt, this.#trimmedMs) + definition.retentionMs / 4) return
+    this.#trimmedMs = beforeMs
+    this.shard.host.trimSoon(this.key, beforeMs)
+  }
+
+  #logError(error: HoldfastError): void {
+    let { cause } = error
+    while (cause instanceof HoldfastError && cause.cause !== undefined) cause = cause.cause
+    this.shard.host.ports.logger.log('error', error.message, { error: cause })
+  }
+}
