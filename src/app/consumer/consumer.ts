@@ -7,10 +7,10 @@ import type { ConsumedCommit, Consumer, ConsumerOptions, ConsumerContext } from 
 const MiB = 1024 * 1024
 const PARTS_DEFAULT = 4
 const PARTS_MAX = 1_024
-/** A part has a cursor for each of its groups, all in one row. */
+/** A partition stores its position in each of its source shards, and all positions must fit into one row. */
 const PART_GROUPS_MAX = 4_096
 
-/** A `Consumer` as hosts see it. */
+/** The internal form of a `Consumer`, validated and with defaults applied. */
 export interface ConsumerDefinition extends EntityDefinition {
   readonly category: 'consumer'
   readonly source: EntityDefinition
@@ -22,9 +22,17 @@ export interface ConsumerDefinition extends EntityDefinition {
 }
 
 /**
- * Defines a consumer, which gets every commit with events of a kind, in order per entity. What the handler does through
- * `out` happens exactly once. The handler itself may get a commit again, after a failure or a crash.
- * @throws HoldfastError INVALID_ARGUMENT
+ * Defines a consumer, which receives the events of all entities of one type, in batches and in order per entity. Writes
+ * and messages made through `ctx` take effect exactly once. The handler itself may see a commit again after an error or
+ * a crash.
+ *
+ * @example
+ * ```ts
+ * const lastSeen = consumer('last-seen', { source: Counter }, (batch, ctx) => {
+ *   for (const { id, timestamp } of batch) ctx.put([id], timestamp)
+ * })
+ * ```
+ * @throws HoldfastError `INVALID_ARGUMENT` if the name or an option is invalid.
  */
 export function consumer<E>(
   name: string,
@@ -42,17 +50,17 @@ export function consumer<E>(
     timeout: duration,
   })
   expectOptions(options.batch ?? {}, { maxSize: count, maxBytes: count, linger: duration })
-  expectArgument('the function of the consumer', handler, 'a function')
+  expectArgument("the consumer's handler", handler, 'a function')
   const source = definitionOf(options.source, 'source')
   const { from = 'earliest', maxAttempts = 3, timeout = '1m' } = options
   const { maxSize = 500, maxBytes = MiB, linger = 0 } = options.batch ?? {}
   const partsMax = Math.min(PARTS_MAX, source.shards)
   const partsMin = Math.ceil(source.shards / PART_GROUPS_MAX)
   const { partitions = Math.max(partsMin, Math.min(PARTS_DEFAULT, partsMax)) } = options
-  if (source.category !== 'entity') throw invalidArgument('source', source.type, `a kind of entity, not a ${source.category}`)
+  if (source.category !== 'entity') throw invalidArgument('source', source.type, `an entity type, not a ${source.category}`)
   if (from !== 'earliest' && from !== 'now') throw invalidArgument('from', from, "'earliest' or 'now'")
   if (partitions < partsMin || partitions > partsMax)
-    throw invalidArgument('partitions', partitions, `${partsMin} to ${partsMax}, for the groups of ${source.type}`)
+    throw invalidArgument('partitions', partitions, `${partsMin} to ${partsMax}, given the number of shards of ${source.type}`)
   if (maxBytes > 4 * MiB) throw invalidArgument('batch.maxBytes', maxBytes, `at most ${4 * MiB}`)
   const definition: ConsumerDefinition = {
     ...partDefinition(name, partitions),

@@ -1,6 +1,8 @@
 /**
- * A part of a consumer reads a slice of its source's groups. It is the only entity of a group of its own, with its offset
- * as its state. So offset, rows and messages are one fenced commit.
+ * The state of a consumer partition, which reads a contiguous slice of its source's shards.
+ *
+ * Each partition is a built-in entity, alone in its own shard, whose state is its offset. The new offset and the
+ * handler's rows and messages are therefore written in one fenced commit, which makes them exactly-once.
  */
 import { expectArgument } from '../../common/base/arguments.js'
 import { builtInEntity, type EntityDefinition } from '../entity/definition.js'
@@ -14,41 +16,49 @@ export interface CommitName {
 }
 
 /**
- * How far a group of the source is consumed. Unlike a token it never expires: commits are rows that are written once, and
- * their versions grow within a group.
+ * How far one source shard has been consumed. Unlike a watch cursor, a position never expires: commits are write-once
+ * rows, and their versions increase within a shard.
  */
 export interface Cursor {
-  /** All commits up to this version. */
+  /** All commits up to and including this version are consumed. */
   readonly after: number
-  /** Of those above it up to the version `upTo`, the ones up to this commit, in the order of `compareCommits`. */
+  /**
+   * Progress among the commits with versions in (`after`, `upTo`]: those up to and including this one, in
+   * `compareCommits` order, are consumed too.
+   */
   readonly partly?: CommitName & { readonly upTo: number }
-  /** To compare with `changes` of the group's head. */
+  /** The number of consumed commits that had events. The lag is the shard record's count minus this one. */
   readonly changes: number
 }
 
 export interface Offset {
-  /** For `db.changes`, and not behind any commit that has yet to be consumed. Null: the rows have to be scanned. */
+  /**
+   * The `db.watch` cursor to resume from, which is never past an unconsumed commit. If null, the shards must be
+   * scanned.
+   */
   token: string | null
-  /** By the number of the group. */
+  /** The position in each source shard, by shard number. */
   readonly cursors: Record<number, Cursor>
 }
 
 export interface PartState {
-  /** Null: at its origin. */
+  /** Null until the partition has committed its starting offset. */
   offset: Offset | null
-  /** Entities with commits in 'held' rows. */
+  /** The source entities that have dead-lettered commits, each of which is stored in a `DeadLetterRow`. */
   held: { readonly id: string; commits: number; skipUpTo: number }[]
   gaps: number
 }
 
-/** `commit`: the encoded row. `error`: null if it only waits behind another one. */
+/**
+ * A copy of an encoded commit that was dead-lettered. `error` is null if it is only queued behind a commit that failed.
+ */
 export interface HeldRow {
   readonly commit: Uint8Array
   readonly error: string | null
 }
 
 const events = {
-  /** `held`: the entity of each commit that is set aside. */
+  /** A batch was consumed. `deadLetters` has one entity id for each commit that was dead-lettered. */
   advanced(state: PartState, { token, cursors, held, gaps }: Offset & { held: string[]; gaps: number }) {
     state.offset = { token, cursors: Object.assign(state.offset?.cursors ?? {}, cursors) }
     state.gaps += gaps
@@ -73,28 +83,30 @@ export type PartTurn = Context<PartState, typeof events>
 export function partDefinition(name: string, parts: number): EntityDefinition {
   const initialState = (): PartState => ({ offset: null, held: [], gaps: 0 })
   const commands = {
-    /** The driver tries again after any call. */
+    /** Needs no code, because `PartitionDriver` retries the dead letters after any call. */
     retry() {},
     skip(t: PartTurn, id: string, n: number) {
-      expectArgument('the number of the commit', n, 'a whole number')
-      if (!t.state.held.some((each) => each.id === id)) throw new RejectedError('NOT_FOUND', `nothing of ${id} is set aside`)
+      expectArgument('the revision', n, 'a whole number')
+      if (!t.state.held.some((each) => each.id === id)) throw new RejectedError('NOT_FOUND', `entity ${id} has no dead letters`)
       t.emit('skipped', { id, n })
     },
   }
   return builtInEntity('consumer', name, { shards: parts, retention: '10m', initialState, events }, { commands })
 }
 
-/** The id of its entity: the first that belongs to its group. */
+/** Returns the entity id of a partition: the first candidate that hashes to the shard with the partition's number. */
 export function partId(part: number, parts: number): string {
   for (let salt = 0; ; salt++) if (shardNumber(`${part}.${salt}`, parts) === part) return `${part}.${salt}`
 }
 
-/** The part that reads a group of the source. Each has neighbouring groups, which are one span of keys. */
+/**
+ * Returns the partition that reads a source shard. A partition gets adjacent shards, so it can watch a single key span.
+ */
 export function partOf(group: number, { groups, parts }: { groups: number; parts: number }): number {
   return Math.floor((group * parts) / groups)
 }
 
-/** The order of a reverse scan, which has the commits of each entity oldest first. */
+/** Orders commits as a reverse scan returns them: by descending entity id, and oldest first within an entity. */
 export function compareCommits(a: CommitName, b: CommitName): number {
   return compareIds(b.id, a.id) || a.n - b.n
 }

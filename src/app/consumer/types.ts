@@ -2,84 +2,132 @@ import type { Duration } from '../../common/base/duration.js'
 import type { TupleElement } from '../../common/base/tuple.js'
 import type { Entity, EventOf, Context } from '../entity/types.js'
 
+/** The options of {@link consumer}. */
 export interface ConsumerOptions<E> {
-  /** The kind whose events it gets. Fixed when first run. */
+  /** The entity type whose events are consumed. Fixed when the consumer is first hosted. */
   readonly source: Entity<unknown, E>
-  /** Where it begins when first run: with all commits that the entities' `history` has, or with new ones. Default 'earliest'. */
+  /**
+   * Where a new consumer starts: at the oldest commits that the source still retains, or with new commits only.
+   * @defaultValue `'earliest'`
+   */
   readonly from?: 'earliest' | 'now'
   /**
-   * Its parts, which run side by side, on any hosts. Each takes 1 to 4,096 groups of the kind. Fixed when first run.
-   * Default 4, or the nearest possible number.
+   * The number of partitions, which run concurrently on any hosts. Each reads 1 to 4,096 shards of the source. Fixed
+   * when the consumer is first hosted.
+   * @defaultValue 4, or the nearest number that the source's shards allow
    */
   readonly partitions?: number
+  /** How commits are grouped into batches. */
   readonly batch?: {
-    /** Commits in a batch. Default 500. */
+    /**
+     * The maximum number of commits in a batch.
+     * @defaultValue 500
+     */
     readonly maxSize?: number
-    /** Their size; a larger commit comes alone. At most 4 MiB, default 1 MiB. */
+    /**
+     * The maximum size of a batch in bytes, at most 4 MiB. A larger commit is delivered alone.
+     * @defaultValue 1 MiB
+     */
     readonly maxBytes?: number
-    /** How long a batch that is not full waits for more, up to 60,000. Default 0. */
+    /**
+     * How long a batch that is not full waits for more commits, at most `'1m'`.
+     * @defaultValue 0
+     */
     readonly linger?: Duration
   }
-  /** After this many failures a batch is halved, until the commits that fail are found and set aside. Default 3. */
+  /**
+   * After this many failed attempts, a batch is bisected until the failing commits are found and dead-lettered.
+   * @defaultValue 3
+   */
   readonly maxAttempts?: number
-  /** Time for one batch. Default '1m'. */
+  /**
+   * The time limit for one call of the handler.
+   * @defaultValue `'1m'`
+   */
   readonly timeout?: Duration
 }
 
-/** A step of an entity that has events. */
+/** One commit of a source entity. Commits without events are not delivered. */
 export interface ConsumedCommit<E> {
+  /** The id of the entity. */
   readonly id: string
-  /** Grows for each entity. To write to a database of your own exactly once, keep the last `n` of each `id` there. */
+  /**
+   * The entity's revision, which increases with each commit. To update an external database exactly once, store the
+   * last `revision` of each `id` there.
+   */
   readonly revision: number
-  /** The cluster's time in milliseconds since the Unix epoch. */
+  /** When the commit was made: cluster time, in milliseconds since the Unix epoch. */
   readonly timestamp: number
+  /** The commit's events in order, each as `[name, data]`. */
   readonly events: readonly EventOf<E>[]
 }
 
-/** What a handler does in the cluster. It is stored with the offset, in one commit, if the handler succeeds. */
+/**
+ * The second argument of a consumer's handler. If the handler succeeds, its writes and messages are committed
+ * atomically with the consumer's offset.
+ */
 export interface ConsumerContext extends Pick<Context<unknown, unknown>, 'send'> {
-  /** From 0. An entity always has the same part, and each part has rows of its own. */
+  /**
+   * The partition number, starting at 0. An entity always maps to the same partition, and each partition has its own
+   * rows.
+   */
   readonly partition: number
-  /** Aborted after the time-out, and when the part moves to another host. */
+  /** Aborted on timeout, and when the partition moves to another host. */
   readonly signal: AbortSignal
-  /** A row of this part, with what this batch has put. Keys take at most 1 KiB. */
+  /** Reads a row of this partition, including the writes of the current batch. Keys are limited to 1 KiB. */
   get<T = unknown>(key: readonly TupleElement[]): Promise<T | undefined>
+  /** Writes a row of this partition. */
   put(key: readonly TupleElement[], value: unknown): void
+  /** Deletes a row of this partition. */
   delete(key: readonly TupleElement[]): void
 }
 
-/** A consumer, as `consumer` returns it. */
+/** A consumer definition, as returned by {@link consumer}. */
 export interface Consumer {
+  /** Distinguishes consumers from other definitions. */
   readonly category: 'consumer'
+  /** The name given to `consumer`. */
   readonly type: string
 }
 
+/** The progress of a consumer, summed over its partitions. */
 export interface ConsumerStatus {
+  /** The entity type that is consumed. */
   readonly source: string
+  /** The number of partitions. */
   readonly partitions: number
-  /** Commits that it has yet to get. */
+  /** The number of commits that have not been delivered yet. */
   readonly lag: number
-  /** The entities whose commit `n` has failed. `commits` counts that one, and those that wait behind it. */
+  /** One entry per entity with a failed commit. That entity's later commits wait behind it. */
   readonly deadLetters: readonly {
+    /** The id of the entity. */
     readonly id: string
+    /** The revision of the commit that failed. */
     readonly revision: number
+    /** The number of dead-lettered commits, including the one that failed. */
     readonly commits: number
+    /** The handler's last error. */
     readonly error: string
   }[]
-  /** How often an entity's `history` had cut commits that it may not have had; the log of the host names the entities. */
+  /**
+   * How often the source's retention deleted commits that may not have been consumed. The host's log names the
+   * entities.
+   */
   readonly gaps: number
 }
 
-/** A consumer of an app, wherever it runs. Reading needs no host. */
+/** Inspects and repairs a consumer from any process. `status` and `rows` work even if no host is running. */
 export interface ConsumerHandle {
+  /** Reads the consumer's lag and dead letters. */
   status(): Promise<ConsumerStatus>
-  /** The rows that it has put, part by part. */
+  /** Iterates over the rows that the handler has written under `prefix`, one partition after another. */
   rows<T = unknown>(prefix?: readonly TupleElement[]): AsyncIterable<{ partition: number; key: TupleElement[]; value: T }>
-  /** Tries what is set aside now. It does that by itself too, with pauses that grow to a minute. */
+  /** Retries all dead letters now. They are also retried automatically, with delays that grow to a minute. */
   retry(): Promise<void>
   /**
-   * Gives up the commits of an entity up to `n` that are set aside.
-   * @throws Refused NOT_FOUND
+   * Permanently drops an entity's dead-lettered commits up to and including `revision`.
+   *
+   * @throws RejectedError `NOT_FOUND` if there are none.
    */
   skip(id: string, revision: number): Promise<void>
 }

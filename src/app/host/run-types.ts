@@ -1,105 +1,153 @@
 import type { Duration } from '../../common/base/duration.js'
 import type { HistoryEvent, RunGraph, RunStatus, Workflow } from '../workflow/types.js'
 
+/** The options of `app.start`. */
 export interface StartOptions {
-  /** 1 to 256 characters. With an id of your own `start` is safe to repeat. Default: a new one, which saves a read. */
+  /**
+   * The run id, 1 to 256 characters. Choosing the id makes `start` safe to repeat, and costs one read.
+   * @defaultValue a new unique id
+   */
   readonly id?: string | undefined
-  /** Where tasks wait for room, keys take turns: use the tenant, say. Default: one key for all runs. */
+  /**
+   * When all workers are busy, queued tasks are dispatched round-robin by this key, for example a tenant id.
+   * @defaultValue one key shared by all runs
+   */
   readonly fairnessKey?: string | undefined
 }
 
 /**
- * One run of a workflow. A call that changes it resolves once that is on disk on a majority, and runs at most once. If the
- * run says no, it throws `Refused`, with a sentence as `details`: NOT_FOUND, UNKNOWN_NAME, FINISHED, or as listed.
+ * A handle to one run of a workflow. A call that changes the run is applied at most once, and resolves when the change
+ * is on disk on a majority of replicas.
+ *
+ * A rejected call throws `RejectedError` with an explanation in `details`. Besides the codes listed per method, these
+ * can occur: `NOT_FOUND` (no such run), `UNKNOWN_NAME` (no such step) and `FINISHED` (the run is completed or
+ * terminated).
  */
 export interface Run<Result = unknown> {
+  /** The name of the workflow. */
   readonly workflow: string
+  /** The run id. */
   readonly id: string
   /**
-   * Waits until the run is completed. Can be asked from any process, as long as the run is kept. `deadlineMs`: up to
-   * 600,000, or Infinity; default: that of the app.
-   * @throws Refused STUCK: a task is sidelined; ask again after the repair. CANCELLED. SKIPPED: the run is
-   * completed, but what it returns was cancelled. HoldfastError DEADLINE_EXCEEDED: the run goes on.
+   * Waits for the run to complete and returns its result. Works from any process for as long as the run is retained.
+   * `timeout` is at most `'10m'`, or `Infinity`, and defaults to the app's timeout.
+   *
+   * @throws RejectedError `STUCK` if a task is sidelined (call again after repairing it), `TERMINATED`, or `SKIPPED` if
+   * the step that the workflow returns was skipped.
+   * @throws HoldfastError `DEADLINE_EXCEEDED` on timeout. The run continues.
    */
   result(options?: { readonly timeout?: Duration | undefined }): Promise<Result>
   /**
-   * Triggers an event, now or `at` a time of the cluster (milliseconds since the Unix epoch). May be repeated.
-   * @throws Refused ALREADY_SIGNALED, with other data; EXPIRED.
+   * Sends the signal that `w.waitForSignal(name)` waits for. With `at` (cluster time, in milliseconds since the Unix
+   * epoch), it is delivered at that time. Sending the same data again does nothing.
+   *
+   * @example
+   * ```ts
+   * await app.getRun(verifySeller, 's-1').signal('verdict', { ok: true })
+   * ```
+   * @throws RejectedError `ALREADY_SIGNALED` if it was sent with different data, or `EXPIRED` after the signal's
+   * timeout.
    */
   signal(name: string, data?: unknown, options?: { readonly at?: number | Date | undefined }): Promise<void>
   /**
-   * Changes the data of an event, or the result of a task. Tasks that have failed with it are tried again.
-   * @throws Refused INVALID_STATE: a task is running with it, or none has yet to run.
+   * Replaces the data of a signal or the result of a task, and retries the tasks that failed with the old value.
+   *
+   * @throws RejectedError `INVALID_STATE` if the step has no value, a task is running with it, or no pending or failed
+   * task depends on it.
    */
   override(name: string, data: unknown): Promise<void>
   /**
-   * Sets a replay event: its task and all behind it run again, under the next execution version. Also for a completed run.
-   * @throws Refused INVALID_STATE: the task has neither completed nor failed. TOO_MANY_REPLAYS: the sixth time.
+   * Sets a replay input, and reruns its task and everything downstream under the next execution number. Also works on a
+   * completed run.
+   *
+   * @throws RejectedError `INVALID_STATE` if the task has neither completed nor failed, or `TOO_MANY_REPLAYS` after
+   * five replays of this input.
    */
   replay(name: string, data: unknown): Promise<void>
   /**
-   * Gives a task that is errored or sidelined all its tries again, at once; by default all such. Returns their number.
-   * @throws Refused INVALID_STATE
+   * Immediately retries the named task, or all failed tasks, with a fresh attempt count. Returns the number of tasks
+   * retried.
+   *
+   * @throws RejectedError `INVALID_STATE` if the named task is neither retrying nor sidelined.
    */
   retry(task?: string): Promise<number>
   /**
-   * Sets the result of a task that has failed, or that no host runs, without running it.
-   * @throws Refused INVALID_STATE
+   * Sets the result of a task without running it.
+   *
+   * @throws RejectedError `INVALID_STATE` unless the task has failed or has no worker.
    */
   complete(task: string, result?: unknown): Promise<void>
-  /** Ends the run for good. Running tasks are aborted, and their results discarded. */
+  /** Ends the run permanently, without any cleanup. Running tasks are aborted and their results discarded. */
   terminate(): Promise<void>
-  /** Read from the store, like the log: no host has to run. */
+  /** Returns the status and value of every step. Reads the store directly, so no host is needed. */
   graph(): Promise<RunGraph>
-  /** All that has happened, oldest first. */
+  /** Returns the run's events, oldest first. Reads the store directly, so no host is needed. */
   history(): Promise<HistoryEvent[]>
 }
 
+/** One run, as listed by `app.listRuns`. */
 export interface RunSummary {
+  /** The run id. */
   readonly id: string
+  /** The run's status at the time of listing. */
   readonly status: RunStatus
-  /** When it got this status. */
+  /** When the status last changed, in milliseconds since the Unix epoch. */
   readonly updatedAt: number
 }
 
+/** Selects the runs of `app.listRuns`. */
 export interface RunFilter {
+  /** The workflow, or its name. */
   readonly workflow: Workflow | string
-  /** Default: any status. */
+  /**
+   * Matches only runs with this status.
+   * @defaultValue any status
+   */
   readonly status?: RunStatus | undefined
-  /** Only runs that got their status at or after `since`, and before `until`; milliseconds since the Unix epoch. */
+  /** Matches only runs whose `updatedAt` is at or after this time, in milliseconds since the Unix epoch. */
   readonly since?: number | Date | undefined
+  /** Matches only runs whose `updatedAt` is before this time. */
   readonly until?: number | Date | undefined
-  /** Continues behind this run of an earlier search. */
+  /** For pagination: the last run of the previous page. */
   readonly after?: Pick<RunSummary, 'id' | 'updatedAt'> | undefined
-  /** Default: all. */
+  /**
+   * The maximum number of runs.
+   * @defaultValue no limit
+   */
   readonly limit?: number | undefined
 }
 
+/** The number of a workflow's runs in each status. */
 export interface RunCounts extends Readonly<Record<RunStatus, number>> {
-  /** How many of the running and stuck ones name each task, by `name@version`. */
+  /** For each task, as `name@version`, the number of running or stuck runs whose graph contains it. */
   readonly requiredTasks: Readonly<Record<string, number>>
 }
 
 /**
- * The runs that match a filter, newest first, read in pages. One whose status changes meanwhile may be missed. If a range
- * does not answer, the search fails.
+ * The runs that match a filter, most recently updated first. They are read in pages, so a run whose status changes
+ * during the iteration may be missed. The iteration throws if a range is unavailable.
  */
 export interface RunList extends AsyncIterable<RunSummary> {
-  /** Of all runs of the workflow, whatever else the filter says. Reads one row per group. */
+  /** Counts all runs of the workflow, ignoring the rest of the filter. Reads one row per shard. */
   counts(): Promise<RunCounts>
-  /** `retry()` of each that is open. Returns the number of runs in which a task had failed. */
+  /** Retries the failed tasks of all matching runs. Returns the number of runs that had any. */
   retry(): Promise<number>
-  /** `cancel()` of each that is open. Returns their number. */
+  /** Terminates all matching runs that are running or stuck. Returns their number. */
   terminate(): Promise<number>
 }
 
-/** The workflows of an app. */
+/** The methods of an `App` that start and find workflow runs. */
 export interface WorkflowClient {
   /**
-   * Starts a run, and resolves once it is stored. With the id and the input of an existing run, it returns that one. Given
-   * the name of a workflow, its host builds the graph, and what goes wrong in that is COMMAND_FAILED.
-   * @throws Refused ALREADY_STARTED, with another input. HoldfastError INVALID_ARGUMENT, for a graph that can't run;
-   * TOO_LARGE: input, graph and results of a run take at most 512 KiB.
+   * Starts a run, and resolves once it is stored. If a run with the same id and input exists, returns that run.
+   *
+   * @example
+   * ```ts
+   * const run = await app.start(quote, ['pen', 'paper'], { id: 'q-1' })
+   * console.log(await run.result())
+   * ```
+   * @throws RejectedError `ALREADY_STARTED` if the id is in use with a different input.
+   * @throws HoldfastError `INVALID_ARGUMENT` for an invalid graph, or `TOO_LARGE` if input and graph exceed 512 KiB.
    */
   start<Input, Result>(
     workflow: Workflow<Input, Result>,
@@ -110,7 +158,15 @@ export interface WorkflowClient {
   start<Result>(workflow: Workflow<void, Result>): Promise<Run<Result>>
   /** Starts a run by workflow name. A host builds the graph; an error in doing so is thrown as `COMMAND_FAILED`. */
   start(workflow: string, input?: unknown, options?: StartOptions): Promise<Run>
-  /** A handle; it costs nothing. */
+  /** Returns a handle to a run. Makes no request, and does not check that the run exists. */
   getRun<Result>(workflow: Workflow<never, Result> | string, id: string): Run<Result>
+  /**
+   * Selects runs to iterate over, count, retry or terminate. Iterating and counting need no host.
+   *
+   * @example
+   * ```ts
+   * for await (const { id } of app.listRuns({ workflow: quote, status: 'stuck' })) console.log(id)
+   * ```
+   */
   listRuns(filter: RunFilter): RunList
 }

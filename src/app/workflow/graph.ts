@@ -1,4 +1,4 @@
-/** The graph of a run as it is stored, how the function of a workflow leaves one, and which ones are refused. */
+/** The stored form of a run's graph, the builder with which a workflow function creates it, and its validation. */
 import { type Duration, durationMs } from '../../common/base/duration.js'
 import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
@@ -6,13 +6,19 @@ import { expectName, type Handler } from '../entity/definition.js'
 import { isTask } from './task.js'
 
 export const NODES_MAX = 1_000
-/** Each argument is a copy, and all of them have to fit into one message to a worker. */
+/**
+ * How often a task may take the same node as an argument. Each is a copy, and all must fit into one message to a
+ * worker.
+ */
 const REPEATS_MAX = 8
 
-/** `node`: a position in the graph. `maybe`: it may be cancelled. `after`: it is no argument. */
+/** A dependency on another node. */
 export interface Edge {
+  /** The index of that node in the graph. */
   readonly node: number
+  /** Set by `w.optional`: the dependency may be skipped. */
   readonly optional?: true
+  /** Set by `w.after`: the dependency is awaited, but its value is not passed. */
   readonly after?: true
 }
 
@@ -20,16 +26,16 @@ export type Input = Edge | { readonly value: unknown }
 
 export interface NodeSpec {
   readonly type: 'task' | 'signal' | 'replay' | 'timer'
-  /** The id of a task, or the name of an event. */
+  /** `name@version` for a task, the name of a signal or replay input, or 'sleep' for a timer. */
   readonly of: string
   readonly inputs: readonly Input[]
-  /** The duration of a timer, or the time for an event. */
+  /** The duration of a timer, or the timeout of a signal. */
   readonly ms?: number
 }
 
 export interface Graph {
   readonly version: number
-  /** Each comes after its inputs, so there is no cycle. */
+  /** In topological order: every node comes after its inputs, so there are no cycles. */
   readonly nodes: readonly NodeSpec[]
   readonly result: Input
 }
@@ -43,7 +49,7 @@ class Ref {
     this.edge = edge
   }
 
-  // Without a compiler `ref.field` would silently be undefined.
+  // Throw on property access. In plain JavaScript, `ref.field` would otherwise silently be undefined.
   static {
     const get = (plain: object, name: string | symbol) => {
       const isProbe = typeof name === 'symbol' ? name !== Symbol.toPrimitive : name === 'then' || name === 'href'
@@ -55,8 +61,9 @@ class Ref {
 }
 
 /**
- * Calls the function of a workflow.
- * @throws HoldfastError INVALID_ARGUMENT, or what the function throws.
+ * Calls a workflow function with a `WorkflowBuilder`, and returns the graph that the function described.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT`, or whatever the function throws.
  */
 export function buildGraph(build: Handler, version: number, input: unknown): Graph {
   const nodes: NodeSpec[] = []
@@ -65,17 +72,17 @@ export function buildGraph(build: Handler, version: number, input: unknown): Gra
     return new Ref(nodes, { node: nodes.push(node) - 1 })
   }
   const edgeOf = (ref: unknown): Edge => {
-    if (!(ref instanceof Ref)) throw invalidArgument('the argument', ref, 'a Ref, as w.run and w.event return it')
+    if (!(ref instanceof Ref)) throw invalidArgument('the argument', ref, 'a Ref, as returned by w.run or w.waitForSignal')
     if (ref.nodes === nodes) return ref.edge
-    throw invalid(`nothing in this run makes the input ${ref.nodes[ref.edge.node]!.of}: it is a Ref of another run`)
+    throw invalid(`the input ${ref.nodes[ref.edge.node]!.of} is a Ref of another run; create it with this run's builder`)
   }
   const inputOf = (value: unknown): Input => (value instanceof Ref ? edgeOf(value) : { value: withoutRefs(value) })
   const steps = (after: readonly Edge[]) => ({
     run(task: unknown, ...inputs: unknown[]) {
-      if (!isTask(task)) throw invalidArgument('the first argument of w.run', task, 'what task() returns')
+      if (!isTask(task)) throw invalidArgument('the first argument of w.run', task, 'a task defined with task()')
       return add({ type: 'task', of: task.id, inputs: [...inputs.map(inputOf), ...after] })
     },
-    sleep: (time: Duration) => add({ type: 'timer', of: 'sleep', inputs: after, ms: durationMs('the sleep', time) }),
+    sleep: (time: Duration) => add({ type: 'timer', of: 'sleep', inputs: after, ms: durationMs('the duration of w.sleep', time) }),
   })
   const builder = {
     ...steps([]),
@@ -91,43 +98,47 @@ export function buildGraph(build: Handler, version: number, input: unknown): Gra
   const returned = build(builder, input)
   if (typeof (returned as PromiseLike<unknown> | null)?.then === 'function') {
     void (returned as PromiseLike<unknown>).then(undefined, () => {})
-    throw invalid('the function of a workflow returned a promise; it only describes the graph: wait in tasks')
+    throw invalid('the workflow function returned a promise; it must build the graph synchronously, so await inside tasks')
   }
   return { version, nodes, result: inputOf(returned) }
 }
 
-/** @throws HoldfastError INVALID_ARGUMENT, naming the node that can't run. */
+/**
+ * Validates a graph, which may have come from another process.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT`, naming the invalid node.
+ */
 export function checkGraph({ nodes, result }: Graph): void {
   if (nodes.length > NODES_MAX) throw tooMany()
   const replayed = new Map<number, string>()
   const names = namesOf(nodes)
   const sourceOf = (name: string, { node }: Edge): NodeSpec => {
     if (Number.isInteger(node) && nodes[node] !== undefined) return nodes[node]
-    throw invalid(`${name} has an input that nothing makes`)
+    throw invalid(`${name} has an input that is not in the graph`)
   }
   for (const [at, { type, of, inputs }] of nodes.entries()) {
     const name = names[at]!
-    if (type === 'signal' || type === 'replay') expectName('the name of an event', of)
+    if (type === 'signal' || type === 'replay') expectName('the name of a signal or replay input', of)
     if (name !== of && (type === 'signal' || type === 'replay')) {
-      throw invalid(`the name ${of} is used twice; give the event a name of its own`)
+      throw invalid(`the name ${of} is used twice; each signal and replay input needs a unique name`)
     }
     if (inputs.length > REPEATS_MAX) checkRepeats(name, inputs, names)
     let own: number | undefined
     for (const edge of inputs.filter(isEdge)) {
       const source = sourceOf(name, edge)
-      if (edge.node >= at) throw invalid(`${name} needs ${names[edge.node]}, which is not before it: that is a cycle`)
+      if (edge.node >= at) throw invalid(`${name} needs ${names[edge.node]}, which does not precede it; a graph cannot have a cycle`)
       if (source.type !== 'replay' || own === edge.node) continue
       const other = replayed.get(edge.node)
-      if (type !== 'task') throw invalid(`the replay event ${source.of} belongs to a timer; expected a task`)
-      if (other) throw invalid(`the replay event ${source.of} belongs to ${other} and ${name}; expected one task`)
-      if (own !== undefined) throw invalid(`${name} has the replay events ${names[own]} and ${source.of}; expected one`)
+      if (type !== 'task') throw invalid(`the replay input ${source.of} belongs to a timer; expected a task`)
+      if (other) throw invalid(`the replay input ${source.of} belongs to ${other} and ${name}; expected one task`)
+      if (own !== undefined) throw invalid(`${name} has the replay inputs ${names[own]} and ${source.of}; expected one`)
       own = edge.node
       replayed.set(own, name)
     }
   }
   if (isEdge(result)) sourceOf('the result', result)
   const unused = nodes.find(({ type }, at) => type === 'replay' && !replayed.has(at))
-  if (unused !== undefined) throw invalid(`the replay event ${unused.of} belongs to no task; pass it to one`)
+  if (unused !== undefined) throw invalid(`the replay input ${unused.of} belongs to no task; pass it to one`)
 }
 
 function checkRepeats(name: string, inputs: readonly Input[], names: readonly string[]): void {
@@ -139,6 +150,7 @@ function checkRepeats(name: string, inputs: readonly Input[], names: readonly st
   }
 }
 
+/** Gives each node a unique name: `price`, `price#2` and so on. */
 export function namesOf(nodes: readonly NodeSpec[]): string[] {
   const uses = new Map<string, number>()
   return nodes.map(({ type, of }) => {
@@ -153,12 +165,15 @@ export function isEdge(input: Input): input is Edge {
   return 'node' in input
 }
 
-/** For a better message than the encoder's, which also refuses those that lie deeper. */
+/**
+ * Rejects a Ref directly inside an array or object. The encoder catches deeper ones too, but with a less helpful
+ * message.
+ */
 function withoutRefs(value: unknown): unknown {
   const parts = typeof value === 'object' && value !== null && !ArrayBuffer.isView(value) ? Object.values(value) : []
   if (!parts.some((part) => part instanceof Ref)) return value
   throw invalid(
-    'a Ref stands in an array or an object; pass each to a task as an argument of its own, and join them there',
+    'a Ref cannot be nested in an array or object; pass each Ref to the task as a separate argument',
   )
 }
 

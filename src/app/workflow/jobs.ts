@@ -1,12 +1,18 @@
-/** What a run does about its workers. A job is one attempt at a task; several hosts may run copies of it. */
+/**
+ * Turns the reports of workers into events of a run. A job is one attempt at a task. After a failover, several workers
+ * may be running copies of the same job, and only one result is accepted.
+ */
 import { lackOfRoom, type RunTurn, runOf, timed } from './commands.js'
 import { inputValue, type Node, type Run, type Valued } from './run.js'
 
 const PAUSE_MS = { first: 1_000, last: 60_000 }
-/** A task that ends its process would else take one host after the other with it, for ever. */
+/**
+ * How often a job is reassigned before its task is sidelined. Otherwise a task that crashes its process would kill
+ * hosts forever.
+ */
 const LOSSES_MAX = 10
 
-/** Tells a job from all others of runs with this id. */
+/** Identifies a job within a run. `startedAt` distinguishes the run from deleted earlier runs with the same id. */
 export interface JobId {
   readonly startedAt: number
   readonly node: number
@@ -16,7 +22,7 @@ export interface JobId {
 
 export type Ending =
   | ({ readonly type: 'completed' } & Valued)
-  /** A result after the time-out, or after the job was aborted. */
+  /** The handler returned after it had timed out or been aborted. */
   | ({ readonly type: 'late'; readonly error: string } & Valued)
   | { readonly type: 'failed'; readonly error: string; readonly maxAttempts: number }
   | { readonly type: 'skipped'; readonly error: string }
@@ -28,6 +34,7 @@ export interface Report {
   readonly ending: Ending
 }
 
+/** Whether the run is still waiting for this job. */
 export function isWanted(run: Run | undefined, { startedAt, node, jobNumber }: JobId): boolean {
   return run?.startedAt === startedAt && run.nodes[node]?.status === 'running' && run.nodes[node].jobNumber === jobNumber
 }
@@ -36,7 +43,10 @@ export function argumentsOf(run: Run, { spec }: Node): unknown[] {
   return spec.inputs.filter((input) => !('after' in input)).map((input) => inputValue(run, input))
 }
 
-/** Whether a report takes a step. Late errors do not, nor do copies of the report that has completed the task. */
+/**
+ * Whether a report should be committed. Failures of obsolete jobs are ignored, and so are duplicates of the report that
+ * completed the task.
+ */
 export function isNews(run: Run | undefined, { jobId, ending }: Report): boolean {
   const node = run?.startedAt === jobId.startedAt ? run.nodes[jobId.node] : undefined
   if (node === undefined) return false
@@ -44,6 +54,7 @@ export function isNews(run: Run | undefined, { jobId, ending }: Report): boolean
   return ending.type === 'completed' && (node.jobNumber !== jobId.jobNumber || node.status !== 'completed')
 }
 
+/** Emits the event for a job's outcome, and schedules a retry if the task failed and has attempts left. */
 export function takeReport(t: RunTurn, { jobId, host, durationMs, ending }: Report): void {
   const run = runOf(t)
   const node = run.nodes[jobId.node]!
@@ -57,7 +68,7 @@ export function takeReport(t: RunTurn, { jobId, host, durationMs, ending }: Repo
     }
     const { value, bytes } = ending
     if (ending.type === 'late' || !isWanted(run, jobId)) {
-      const error = ending.type === 'late' ? ending.error : 'the result is no longer wanted'
+      const error = ending.type === 'late' ? ending.error : 'the result is no longer needed'
       return t.emit('discarded', { ...about, execution: jobId.execution, value, error })
     }
     const lack = lackOfRoom(run, node, bytes)
@@ -66,11 +77,14 @@ export function takeReport(t: RunTurn, { jobId, host, durationMs, ending }: Repo
   })
 }
 
-/** Before a job that may have been started already is handed out. */
+/**
+ * Records that a job which may already have started is being dispatched again, or sidelines its task if that has
+ * happened too often.
+ */
 export function reassign(t: RunTurn, node: number, why: string): void {
   const about = { at: t.nowMs, node }
   if (runOf(t).nodes[node]!.losses < LOSSES_MAX) return t.emit('reassigned', { ...about, error: why })
-  const error = `it was lost with its host more than ${LOSSES_MAX} times; it may be what ends or blocks them`
+  const error = `the task was lost with its host more than ${LOSSES_MAX} times; check whether it crashes or blocks the process`
   t.emit('failed', { ...about, error, dueAt: null })
 }
 
@@ -79,5 +93,5 @@ export function markUnserved(t: RunTurn, node: number): void {
 }
 
 export function unservedText({ spec }: Node): string {
-  return `no host runs the task ${spec.of}; it goes on once one has it in open(db, { runs })`
+  return `no worker for task ${spec.of}; the run continues once a host lists it in createApp(db, { tasks })`
 }

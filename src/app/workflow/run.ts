@@ -1,12 +1,17 @@
 /**
- * The state of a run, and its reducers. The semantics are those of Flipkart's Flux. Which tasks are owed is not stored
- * beside the state but follows from it: those that are 'running'.
+ * The state of a workflow run, and the reducers that apply its events. The semantics follow Flipkart's Flux.
+ *
+ * No task queue is stored. The tasks to dispatch are exactly the nodes whose status is 'running', so a commit cannot
+ * record a result and lose the tasks that this result unblocks.
  */
 import type { Listing } from '../entity/definition.js'
 import { type Graph, type Input, isEdge, type NodeSpec, namesOf } from './graph.js'
 import type { SignalStatus, RunStatus, TaskStatus } from './types.js'
 
-/** With it the state of the largest graph fits into a row, whatever fails. */
+/**
+ * The limit on a run's input, graph and values together. With the next limit, which all nodes share for their error
+ * messages, it keeps the largest state within one row.
+ */
 export const VALUES_BYTES_MAX = 512 * 1024
 const ERRORS_LENGTH_MAX = 30_000
 
@@ -15,18 +20,21 @@ export interface Node {
   readonly name: string
   status: TaskStatus | SignalStatus
   updatedAt: number
+  /** The number of the last replay that reset this node, or 0. */
   execution: number
-  /** Grows whenever it becomes 'running', so it tells the result that is wanted from all earlier ones. */
+  /**
+   * Incremented whenever the task becomes 'running'. Distinguishes the current job's report from those of earlier jobs.
+   */
   jobNumber: number
-  /** Failed tries of a task; uses of a replay event. */
+  /** For a task, the number of failed attempts. For a replay input, the number of replays. */
   count: number
-  /** How often this attempt was handed out again. */
+  /** How often the current job has been reassigned. */
   losses: number
-  /** No host runs it. */
+  /** The task is ready, but no host has its code. */
   hasNoWorker: boolean
   dueAt: number | null
   value: unknown
-  /** Of the value; 0: it has none. */
+  /** The encoded size of `value`, or 0 if the node has no value. */
   bytes: number
   error: string | null
 }
@@ -36,7 +44,7 @@ export interface Run {
   readonly input: unknown
   readonly fairnessKey: string
   readonly startedAt: number
-  /** Of input and graph. */
+  /** The encoded size of the input and the graph. */
   readonly bytes: number
   readonly nodes: readonly Node[]
   readonly result: Input
@@ -45,7 +53,7 @@ export interface Run {
   replays: number
 }
 
-/** Empty until it is started. */
+/** The state of the entity that holds a run. It is empty until the run is started. */
 export interface State {
   run?: Run
 }
@@ -74,7 +82,7 @@ export const reducers = {
     state.run = { version, input, fairnessKey, startedAt: at, bytes, nodes, result, status: 'running', updatedAt: at, replays: 0 }
     advance(state.run, at)
   },
-  /** With `dueMs` it is triggered then. */
+  /** A signal was sent. If `dueAt` is set, the signal stays pending until then. */
   signaled: reducer((node, e: About & Valued & { dueAt?: number }) => {
     become(node, e.dueAt === undefined ? 'triggered' : 'pending', e.at, e)
     node.dueAt = e.dueAt ?? null
@@ -84,7 +92,7 @@ export const reducers = {
     else become(node, node.spec.type === 'timer' || node.bytes > 0 ? 'triggered' : 'skipped', at)
   }),
   completed: reducer((node, e: About & Valued & Tried) => become(node, 'completed', e.at, e)),
-  /** With `dueMs` it is tried again then. */
+  /** An attempt failed. The task is retried at `dueAt`, or sidelined if that is null. */
   failed: reducer((node, e: About & Tried & { error: string; dueAt: number | null }, { nodes }) => {
     become(node, e.dueAt === null ? 'sidelined' : 'retrying', e.at)
     node.count++
@@ -100,7 +108,7 @@ export const reducers = {
   noWorker: reducer((node, _: About & { error: string }) => {
     node.hasNoWorker = true
   }),
-  /** For the audit alone. */
+  /** A result arrived too late. It appears in the history and changes nothing. */
   discarded(_state: State, _: About & Tried & { execution: number; value: unknown; error: string }): void {},
   retried: reducer((node, { at }: About) => reset(node, at)),
   overridden: reducer((node, e: About & Valued, run) => {
@@ -131,7 +139,10 @@ function reducer<E extends About>(change: (node: Node, event: E, run: Run) => vo
   }
 }
 
-/** Starts and cancels what can be. One pass is enough, as each node comes after its inputs. */
+/**
+ * Starts or skips every pending node whose inputs allow it, and updates the run's status. One pass is enough, because
+ * nodes are in topological order.
+ */
 function advance(run: Run, at: number): void {
   let isOpen = false
   let isStuck = false
@@ -155,7 +166,10 @@ function setRunStatus(run: Run, status: RunStatus, at: number): void {
   run.updatedAt = at
 }
 
-/** A plain value is an input that is there. A replay event is neither awaited nor counted. */
+/**
+ * Whether a node with these inputs can start. Plain values are always ready, and replay inputs are ignored. The node is
+ * skipped if a required input was skipped, or if all of its inputs were.
+ */
 function readiness({ nodes }: Run, inputs: readonly Input[]): 'ready' | 'missing' | 'skipped' {
   let [ready, missing, skipped] = [0, 0, 0]
   for (const input of inputs) {
@@ -230,9 +244,10 @@ export function inputValue({ nodes }: Run, input: Input): unknown {
   return isEdge(input) ? nodes[input.node]!.value : input.value
 }
 
-/** The status of an id that was called but not started. Its rows are deleted like those of a finished run. */
+/** The index status of an id that received a call but was never started. Retention deletes it like a finished run. */
 export const ABSENT = 'absent'
 
+/** Describes how a run appears in its shard's indexes and counters. */
 export function listingOf({ run }: State, createdMs: number): Listing {
   if (run === undefined) return { status: ABSENT, updatedAt: createdMs, busyKey: null, tags: () => [] }
   const { status, updatedAt, fairnessKey, nodes } = run

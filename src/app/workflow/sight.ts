@@ -1,4 +1,4 @@
-/** What a run shows of itself. */
+/** Derives the public views of a run from its state and commits: its result, graph and history. */
 import type { Handler } from '../entity/definition.js'
 import { type Outcome, rejectionOutcome } from '../entity/outcome.js'
 import type { Commit } from '../entity/rows.js'
@@ -8,18 +8,18 @@ import { unservedText } from './jobs.js'
 import { inputValue, type Node, type Run, reducers, type State } from './run.js'
 import type { HistoryEvent, GraphNode, RunGraph } from './types.js'
 
-/** What `result` answers; null: it has to wait. */
+/** Returns the outcome of `run.result()`, or null if the caller must keep waiting. */
 export function outcomeOf(id: string, { run }: State): Outcome | null {
   const no = (code: string, sentence: string) => rejectionOutcome(refusal(code, sentence))
   if (run === undefined) return rejectionOutcome(notFound(id))
   if (run.status === 'running') return null
-  if (run.status === 'terminated') return no('TERMINATED', `${id} was cancelled`)
+  if (run.status === 'terminated') return no('TERMINATED', `run ${id} was terminated`)
   if (run.status === 'stuck') {
     const node = run.nodes.find(({ status }) => status === 'sidelined')
     return node === undefined ? null : no('STUCK', `${node.name} of ${id} is sidelined: ${node.error}`)
   }
   const source = isEdge(run.result) && !run.result.optional ? run.nodes[run.result.node]! : null
-  if (source?.status === 'skipped') return no('SKIPPED', `${id} has no result, as ${source.name} was cancelled`)
+  if (source?.status === 'skipped') return no('SKIPPED', `run ${id} has no result because ${source.name} was skipped`)
   return { reply: inputValue(run, run.result) }
 }
 
@@ -48,7 +48,7 @@ function nodeOf({ nodes }: Run, node: Node): GraphNode {
   return { name, type, status, updatedAt, inputs, execution, failures: type === 'task' ? node.count : 0, ...optional }
 }
 
-/** The entries of commit `n`, which is folded into the state on the way. */
+/** Yields the history events of one commit, and applies the commit to `state` while doing so. */
 export function* auditOf(state: State, revision: number, commit: Commit): Generator<HistoryEvent> {
   const { timeMs: timestamp, events = [], call, outcome = {} } = commit
   if ('rejected' in outcome || 'failed' in outcome) {
@@ -69,7 +69,6 @@ export function* auditOf(state: State, revision: number, commit: Commit): Genera
   }
 }
 
-/** Without the fields that are undefined. */
 function given<const T extends object>(fields: T): { [Name in keyof T]?: Exclude<T[Name], undefined> } {
   return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as never
 }

@@ -3,17 +3,17 @@ import { expectArgument, expectOptions } from '../../common/base/arguments.js'
 import { expectName, exportedBy, type Handler, TASK_BRAND } from '../entity/definition.js'
 import type { Task, TaskOptions } from './types.js'
 
-/** Thrown by a task that no further try would help. It is sidelined at once. */
+/** Throw this from a task when another attempt would not help. The task is sidelined immediately. */
 export class NonRetryableError extends Error {
   override readonly name = 'NonRetryableError'
 }
 
-/** Thrown by a task to end its branch: it is cancelled, and so is all that needs its result. */
+/** Throw this from a task to skip it, along with every step that requires its result. */
 export class SkipBranch extends Error {
   override readonly name = 'SkipBranch'
 }
 
-/** A `Task` as workers see it. */
+/** The internal form of a `Task`, validated and with defaults applied. */
 export interface TaskDefinition {
   /** `name@version` */
   readonly id: string
@@ -24,9 +24,16 @@ export interface TaskDefinition {
 }
 
 /**
- * Defines a task: any function, which may wait, call other systems and use randomness. It runs at least once, on a host
- * that has it in `runs`; one result counts. Arguments and result are values that `db.put` accepts.
- * @throws HoldfastError INVALID_ARGUMENT
+ * Defines a task: a function that may do I/O, wait and use randomness. A task runs at least once, on any host that
+ * lists it in `createApp`, and exactly one result is recorded. Its arguments and result must be values that `db.put`
+ * accepts.
+ *
+ * @example
+ * ```ts
+ * const price = task('price', (ctx, item: string) => catalog.priceOf(item))
+ * const charge = task('charge', { timeout: '30s' }, (ctx, cents: number) => bank.charge(cents, ctx.idempotencyKey))
+ * ```
+ * @throws HoldfastError `INVALID_ARGUMENT` if the name or an option is invalid.
  */
 export function task<Args extends readonly unknown[], Result>(
   name: string,
@@ -47,7 +54,7 @@ export function task(name: string, ...rest: unknown[]): Task {
     maxAttempts: 'a whole number from 1 or nothing',
     concurrency: 'a whole number from 1 or nothing',
   })
-  expectArgument(`the function of ${name}`, handler, 'a function')
+  expectArgument(`the handler of ${name}`, handler, 'a function')
   const { version = 1, timeout = '10m', maxAttempts = 5, concurrency = 100 } = options
   const definition: TaskDefinition = { id: `${name}@${version}`, timeoutMs: timeoutMs('timeout', timeout), maxAttempts, concurrency, handler }
   return Object.assign(definition, { name, version, [TASK_BRAND]: true })

@@ -1,148 +1,218 @@
 import type { Duration } from '../../common/base/duration.js'
 import type { Entity } from '../entity/types.js'
 
-/** The value that a task or an event will have. Only other tasks can see it. */
+/** A placeholder for the future value of a step. To use the value, pass the `Ref` to a task. */
 export interface Ref<out T> {
-  /** For the compiler only. */
+  /** Carries the type for the compiler. It does not exist at run time. */
   readonly '~value': T
 }
 
-/** Each argument of a task is a value, or a `Ref` to one. */
+/** The arguments of a task in `w.run`. Each is a plain value or a `Ref` to one. */
 export type TaskInputs<Args extends readonly unknown[]> = { [At in keyof Args]: Args[At] | Ref<Args[At]> }
 
-/** The first argument of a task. */
+/** The first argument of a task handler. */
 export interface TaskContext {
-  /** The name of the workflow, and the id of the run. */
+  /** The name of the workflow. */
   readonly workflow: string
+  /** The id of the run. */
   readonly runId: string
-  /** For idempotency: the same for all tries of this task in this run, on any host. A replay gets another. */
+  /**
+   * A key with which other systems can deduplicate this task's effects. It is the same for all attempts of this step,
+   * on any host. Only `run.replay` changes it.
+   */
   readonly idempotencyKey: string
-  /** From 1. Tries that were lost with their host do not count. */
+  /** The attempt number, starting at 1. Attempts that were lost with their host are not counted. */
   readonly attempt: number
-  /** Aborted when the result is no longer wanted: after the time-out, `cancel` or `replay`, or as the host stops. */
+  /** Aborted when the result is no longer needed: on timeout, `run.terminate`, `run.replay` or host shutdown. */
   readonly signal: AbortSignal
 }
 
+/** The options of {@link task}. */
 export interface TaskOptions {
-  /** Runs name a task with its version. Raise it if open runs must not get the new code, and keep the old. Default 1. */
+  /**
+   * Runs refer to a task by name and version. If open runs must not get changed code, raise the version and keep
+   * hosting the old one as well.
+   * @defaultValue 1
+   */
   readonly version?: number
-  /** Time for one try, at most '24d'. Default '10m'. */
+  /**
+   * The time limit for one attempt, at most `'24d'`.
+   * @defaultValue `'10m'`
+   */
   readonly timeout?: Duration
-  /** After this many failures it is sidelined. Pauses begin at 1 s, and double up to a minute. Default 5. */
+  /**
+   * The task is sidelined after this many failed attempts. The delay between attempts starts at 1 s and doubles up to a
+   * minute.
+   * @defaultValue 5
+   */
   readonly maxAttempts?: number
-  /** How many of it each host runs at the same time. Default 100. */
+  /**
+   * How many attempts of this task each host runs concurrently.
+   * @defaultValue 100
+   */
   readonly concurrency?: number
 }
 
-/** A task, as `task` returns it. */
+/** A task definition, as returned by {@link task}. */
 export interface Task<Args extends readonly unknown[] = never, Result = unknown> {
+  /** The name given to `task`. */
   readonly name: string
+  /** See {@link TaskOptions.version}. */
   readonly version: number
-  /** Its function, for unit tests. */
+  /** The task's function, which unit tests can call directly. */
   readonly handler: (context: TaskContext, ...args: Args) => Result | PromiseLike<Result>
 }
 
-/** What can wait for other steps. */
+/** Adds steps that can depend on other steps. */
 export interface StepBuilder {
   /**
-   * A task, which runs once all its inputs are there, and is cancelled if one is. In a run it has the name of the task;
-   * further uses of the same task are `name#2`, `name#3`.
+   * Adds a task to the graph. It starts once all its inputs have values, and is skipped if a required input is skipped.
+   * The step is named after the task; further uses of the same task are named `name#2`, `name#3` and so on.
    */
   run<Args extends readonly unknown[], Result>(task: Task<Args, Result>, ...inputs: NoInfer<TaskInputs<Args>>): Ref<Result>
-  /** A timer. */
+  /** Adds a durable timer. Use it with `w.after` to delay other steps. */
   sleep(duration: Duration): Ref<void>
 }
 
-/** Collects the graph of a run: at most 1,000 tasks, events and timers. */
+/** Builds the graph of a run, which can have up to 1,000 tasks, signals and timers. */
 export interface WorkflowBuilder extends StepBuilder {
-  /** A value from outside, given by `run.post`. If none has come `within` this time from the start, it is cancelled. */
+  /**
+   * Adds a step whose value is sent with `run.signal(name, data)`. The step is skipped if no signal arrives within
+   * `timeout`, counted from the start of the run. By default it waits forever.
+   */
   waitForSignal<T>(name: string, options?: { readonly timeout?: Duration }): Ref<T>
-  /** An input of one task, undefined at first. `run.replay` sets it, and runs that task and all behind it again. */
+  /**
+   * Adds a replay input, to be passed to exactly one task. It is undefined until `run.replay` sets it, which reruns
+   * that task and everything downstream.
+   */
   replay<T>(name: string): Ref<T | undefined>
-  /** An input that is undefined if it was cancelled. The task is cancelled only if all its inputs are. */
+  /**
+   * Makes an input optional: the task receives undefined if the input was skipped. The task is still skipped if all of
+   * its inputs were.
+   */
   optional<T>(ref: Ref<T>): Ref<T | undefined>
-  /** Steps that wait for these without taking their values. */
+  /** Returns a builder whose steps wait for `refs` without receiving their values. */
   after(...refs: readonly Ref<unknown>[]): StepBuilder
 }
 
+/** The options of {@link workflow}. */
 export interface WorkflowOptions {
-  /** Recorded in each run, to tell which code made its graph. Default 1. */
+  /**
+   * Recorded in each run, to show which code built its graph.
+   * @defaultValue 1
+   */
   readonly version?: number
-  /** How long a run is kept once it is completed or cancelled. Applies to all stored runs. Default '30d'. */
+  /**
+   * How long a run is kept after it is completed or terminated. A change also applies to existing runs.
+   * @defaultValue `'30d'`
+   */
   readonly retention?: Duration | 'forever'
-  /** As for entities: 1 to 65,536, fixed when first run. Bounds the hosts that own runs, not the workers. Default 16. */
+  /**
+   * The number of shards, from 1 to 65,536, fixed when the workflow is first hosted. It limits how many hosts can own
+   * runs, not how many can run tasks.
+   * @defaultValue 16
+   */
   readonly shards?: number
 }
 
-/** What entities and consumers can `send` to a run. */
+/** The messages that entities and consumers can `send` to a run. */
 export interface RunCommands<Input> {
+  /** Starts the run, like `app.start`. */
   start(turn: never, input: Input, fairnessKey?: string): void
+  /** Sends a signal, like `run.signal`. */
   signal(turn: never, name: string, data?: unknown): void
+  /** Terminates the run, like `run.terminate`. */
   terminate(turn: never): void
 }
 
-/** A workflow, as `workflow` returns it. */
+/** A workflow definition, as returned by {@link workflow}. */
 export interface Workflow<Input = never, Result = unknown> extends Entity<unknown, unknown, RunCommands<Input>> {
-  /** For the compiler only. */
+  /** Carries the types for the compiler. It does not exist at run time. */
   readonly signature?: (input: Input) => Result
 }
 
-/** 'stuck': a task is sidelined, or no host runs it. Other branches go on. */
+/** The status of a run. It is `stuck` while one of its tasks is sidelined or has no worker; other branches continue. */
 export type RunStatus = 'running' | 'stuck' | 'completed' | 'terminated'
 
 /**
- * As in Flux. 'pending': waits for inputs. 'running': at a worker, or waits for room at one. 'retrying': will be
- * tried again. 'sidelined': will not, until somebody says so.
+ * The status of a task in a run.
+ *
+ * - `pending`: waiting for its inputs.
+ * - `running`: executing on a worker, or queued for one.
+ * - `completed`: its result is recorded.
+ * - `skipped`: it threw `SkipBranch`, a required input was skipped, or the run was terminated.
+ * - `retrying`: an attempt failed, and the next one is scheduled.
+ * - `sidelined`: it failed permanently, and waits for `retry`, `override` or `complete`.
  */
 export type TaskStatus = 'pending' | 'running' | 'completed' | 'skipped' | 'retrying' | 'sidelined'
+/** The status of a signal, timer or replay input. A signal that times out is `skipped`. */
 export type SignalStatus = 'pending' | 'triggered' | 'skipped'
 
-/** A task, event or timer of a run. Times are the cluster's, in milliseconds since the Unix epoch. */
+/** One step of a run. Times are cluster time, in milliseconds since the Unix epoch. */
 export interface GraphNode {
+  /** The step's name, unique within the run, such as `price` or `price#2`. */
   readonly name: string
+  /** Whether the step was added by `w.run`, `w.waitForSignal`, `w.replay` or `w.sleep`. */
   readonly type: 'task' | 'signal' | 'replay' | 'timer'
+  /** A `TaskStatus` for a task, otherwise a `SignalStatus`. */
   readonly status: TaskStatus | SignalStatus
+  /** When the status last changed. */
   readonly updatedAt: number
   /** `name@version`, for a task. */
   readonly task?: string
-  /** The nodes that it depends on. */
+  /** The steps that this one depends on, by name. */
   readonly inputs: readonly { readonly from: string; readonly isOptional: boolean }[]
-  /** 0, or the number of the last replay that made it run again. */
+  /** The number of the last replay that reran this step, or 0 if none has. */
   readonly execution: number
-  /** Failed tries since it last became ready. */
+  /** The number of failed attempts since the task last became ready. */
   readonly failures: number
-  /** The result of a task, or the data of an event. */
+  /** The result of a task, or the data of a signal or replay input. */
   readonly value?: unknown
+  /** Why the last attempt failed, or why the task cannot start. */
   readonly error?: string
-  /** It is 'running', but no host runs this task. */
+  /** Set if the task is ready, but no host has its code. */
   readonly hasNoWorker?: true
-  /** It is an event that is 'pending' only until `dueMs`. */
+  /** Set if the signal has been sent for a future time, and is pending until `dueAt`. */
   readonly isScheduled?: true
-  /** When it is tried again, is triggered, or expires. */
+  /** When the task is retried, the timer or scheduled signal fires, or the wait for a signal times out. */
   readonly dueAt?: number
 }
 
-/** A run at one moment. */
+/** A snapshot of a run. Times are cluster time, in milliseconds since the Unix epoch. */
 export interface RunGraph {
+  /** The name of the workflow. */
   readonly workflow: string
+  /** The run id. */
   readonly id: string
+  /** The version of the workflow that built the graph. */
   readonly version: number
+  /** The status of the run as a whole. */
   readonly status: RunStatus
-  /** When it got this status. */
+  /** When the status last changed. */
   readonly updatedAt: number
+  /** When the run was started. */
   readonly startedAt: number
+  /** The input given to `start`. */
   readonly input: unknown
+  /** The fairness key given to `start`, or an empty string. */
   readonly fairnessKey: string
+  /** The result, once the run is completed. */
   readonly result?: unknown
-  /** Each comes after its inputs. */
+  /** The steps, each listed after its inputs. */
   readonly nodes: readonly GraphNode[]
 }
 
-/** One line of the audit of a run. */
+/** One event in the history of a run. */
 export interface HistoryEvent {
-  /** The number of its commit. */
+  /** The revision of the commit that recorded the event. Several events can share one. */
   readonly revision: number
+  /** Cluster time, in milliseconds since the Unix epoch. */
   readonly timestamp: number
+  /**
+   * What happened. `completed`, `failed` and `skipped` are outcomes of a task. `timerFired` ends a sleep, a retry delay
+   * or the wait for a signal. `reassigned` means that an attempt was dispatched again, `discarded` that a result came
+   * too late, and `rejected` that a call to the run failed.
+   */
   readonly type:
     | 'started'
     | 'signaled'
@@ -158,14 +228,20 @@ export interface HistoryEvent {
     | 'replayed'
     | 'terminated'
     | 'rejected'
+  /** The name of the step that the event concerns. */
   readonly node?: string
+  /** See {@link GraphNode.execution}. */
   readonly execution?: number
+  /** The attempt number, if a worker reported the event. */
   readonly attempt?: number
-  /** The worker, and the time that the try took there. */
+  /** The host that ran the attempt. */
   readonly host?: string
+  /** How long the attempt ran, in milliseconds. */
   readonly durationMs?: number
+  /** The input, result or signal data that the event recorded. */
   readonly value?: unknown
+  /** The error message, or the reason for the event. */
   readonly error?: string
-  /** The nodes that got a new status or execution by it. */
+  /** The new status of each step that this event changed or reran, by step name. */
   readonly changes: Readonly<Record<string, TaskStatus | SignalStatus>>
 }

@@ -10,18 +10,24 @@ import type { WorkflowBuilder, Ref, Workflow, WorkflowOptions } from './types.js
 
 const SHARDS_DEFAULT = 16
 
-/** A `Workflow` as hosts see it: a kind of entity whose commands and reducers are built in. */
+/** The internal form of a `Workflow`: an entity type whose commands and reducers are built in. */
 export interface WorkflowDefinition extends EntityDefinition {
   readonly keepMs: number
-  /** Calls the user's function. The graph is not checked yet. */
+  /** Calls the user's workflow function. The caller must validate the result with `checkGraph`. */
   graphOf(input: unknown): Graph
 }
 
 /**
- * Defines a workflow. `build` is called when a run is started, and never replayed: it may loop and branch over the input.
- * The run keeps the graph that it leaves, so new code concerns only new runs. It returns the result of the run: a `Ref`,
- * a value, or nothing.
- * @throws HoldfastError INVALID_ARGUMENT
+ * Defines a workflow. `build` describes the graph of a run and returns its result: a `Ref`, a plain value or nothing.
+ *
+ * `build` is called when a run starts and is never replayed, so it need not be deterministic. It may loop and branch on
+ * the input. Each run stores its graph, so changing `build` affects only new runs.
+ *
+ * @example
+ * ```ts
+ * const quote = workflow('quote', (w, items: string[]) => w.run(total, ...items.map((item) => w.run(price, item))))
+ * ```
+ * @throws HoldfastError `INVALID_ARGUMENT` if the name or an option is invalid.
  */
 export function workflow<Input = void, Result = void>(
   name: string,
@@ -40,7 +46,7 @@ export function workflow(name: string, ...rest: unknown[]): Workflow {
     retention: 'a string or a number or nothing',
     shards: 'a whole number from 1 or nothing',
   })
-  expectArgument('the function of the workflow', build, 'a function')
+  expectArgument('the workflow function', build, 'a function')
   const { version = 1, retention = '30d', shards = SHARDS_DEFAULT } = options
   const graphOf = (input: unknown) => buildGraph(build, version, copyOf('the input', input))
   const all: Record<string, (t: RunTurn, ...args: never[]) => unknown> = {
@@ -65,17 +71,23 @@ export function workflow(name: string, ...rest: unknown[]): Workflow {
   return definition
 }
 
-/** The function of a workflow may change its input, which a second start is compared with, or later its plain values. */
+/**
+ * Deep-copies a value that is shared with user code. A workflow function might mutate its input, which repeated starts
+ * are compared with, or later mutate a value that it put into the graph.
+ */
 function copyOf<T>(what: string, value: T): T {
   return typeof value === 'object' ? decode(encodeChecked(what, value, appLimits)) : value
 }
 
-/** Enough to fold the rows of any workflow. */
+/**
+ * Returns a definition that can load any workflow's stored runs without its code, since all workflows share their
+ * reducers.
+ */
 export function anyWorkflow(name: string): EntityDefinition {
   return definitionOf(workflow(name, () => {}))
 }
 
 export function workflowOf(value: unknown): WorkflowDefinition {
   if ((value as EntityDefinition | null)?.category === 'workflow') return value as WorkflowDefinition
-  throw invalidArgument('the workflow', value, 'what workflow() returns, or its name')
+  throw invalidArgument('the workflow', value, 'a workflow definition or its name')
 }

@@ -37,7 +37,7 @@ afterAll(async () => {
   await cluster.stop()
 })
 
-/** A name with a space gets stuck. */
+/** Starts and approves a seller verification. A name that contains a space makes the run stuck. */
 async function verify(id: string, name: string): Promise<void> {
   const run = await shop.start(sellers.verifySeller, name, { id })
   await Promise.all([run.signal('verdict', { ok: true }), errorOf(run.result())])
@@ -78,11 +78,11 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     expect(await text()).toMatch(new RegExp(`${shop.host}.*verify-seller.*notify@1: 0 of 10`, 's'))
   })
 
-  it('follows placement by itself, and explains a range', async () => {
+  it('refreshes the placement page automatically, and explains a range', async () => {
     await follow('placement')
     await cluster.db.cluster.configure({ deadAfter: 777_000 }, { timeout: PATIENT.timeout })
     await page.getByText('dead after 777 s').waitFor()
-    // A click could meet a reload.
+    // Navigate by URL, because a click could race with the automatic refresh.
     await expect
       .poll(() => page.goto(`${running.url}/range?id=2`).then(() => text()), PATIENT)
       .toMatch(/range 2: .*voters/)
@@ -120,7 +120,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     expect((await run.history()).filter(({ type }) => type === 'replayed')).toHaveLength(1)
   })
 
-  it('cancels a run, shows the event that comes too late, and takes no markup from data', async () => {
+  it('terminates a run, shows a late signal as rejected, and escapes markup in data', async () => {
     const id = '"><b id=x>&/?#'
     const run = await shop.start(sellers.verifySeller, id, { id })
     await follow('runs', 'verify-seller', id)
@@ -132,7 +132,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     expect(await text()).toMatch(/rejected\s+signal: FINISHED/)
   })
 
-  it('shows an entity at any step', async () => {
+  it('shows an entity at any revision', async () => {
     for (const amount of [5, 10, 20]) await shop.entity(Counter, 'visits').as('ann').add(amount)
     await follow('entities', 'counter', 'visits')
     expect(await text('#state')).toBe('{"count":35}')
@@ -142,7 +142,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     await expect.poll(() => shop.entity(Counter, 'all').query('count'), PATIENT).toBe(35)
   })
 
-  it('lets a consumer go on without a commit', async () => {
+  it('skips a dead letter', async () => {
     await shop.entity(Counter, 'odd').add(1)
     await expect.poll(setAside, PATIENT).toBe(1)
     await follow('consumers')
@@ -164,7 +164,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
   })
 })
 
-it('the console keeps to loopback and its own origin, and says what is wrong with a request', async () => {
+it('the console accepts only loopback addresses and its own origin, and rejects invalid requests', async () => {
   const status = async (path: string, init = {}) => (await fetch(running.url + path, init)).status
   const run = '/run?app=shop&kind=verify-seller&id=nobody'
   expect(await errorOf(startConsole(ports(), '0.0.0.0:0'))).toMatch(/^PERMISSION_DENIED/)

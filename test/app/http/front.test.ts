@@ -95,7 +95,7 @@ async function listen(path: string, headers = {}) {
   return (count: number) => vi.waitUntil(() => events().length >= count && events(), LONG)
 }
 
-/** A front before one made-up handle, with timers that fire only on request. */
+/** Starts a gateway whose app has one fake entity handle, and whose timers fire only when the test calls them. */
 async function frontOf(methods: object, limits: Partial<FrontLimits> = {}) {
   const handle: object = { with: () => handle, look: () => 0, ...methods }
   const timers = new Set<() => void>()
@@ -129,14 +129,14 @@ describe('commands and views over HTTP', () => {
     expect((await ask('GET /box/a/echo?args=["bob"]')).json).toEqual([null, 'bob'])
   })
 
-  it('keeps values that JSON lacks', async () => {
+  it('round-trips values that JSON cannot represent', async () => {
     await ask('POST /box/odd/set', { body: '[[9007199254740993, {"$bytes":"AQ=="}, {"$number":"NaN"}]]' })
     const { json } = await ask('GET /box/odd/value')
     expect(json).toEqual([{ $bigint: '9007199254740993' }, { $bytes: 'AQ==' }, { $number: 'NaN' }])
     expect((await ask('POST /box/odd/refuse')).json).toMatchObject({ code: 'NO', details: { max: { $bigint: '1' } } })
   })
 
-  it('keeps the text of an exception from the browser', async () => {
+  it('hides exception messages from the client', async () => {
     expect((await ask('POST /box/a/crash')).json).toMatchObject({
       code: 'COMMAND_FAILED',
       message: "see the server's log",
@@ -178,14 +178,14 @@ describe('commands and views over HTTP', () => {
     expect((await app.entity(Box, 'bad').stateAt()).state.count).toBe(0)
   })
 
-  it('tells an unknown outcome from a definite failure', async () => {
+  it('distinguishes an unknown outcome from a definite failure', async () => {
     const { url } = await frontOf({ fail: (code: ErrorCode) => Promise.reject(new HoldfastError(code, '')) })
     const fail = (code: ErrorCode) => ask('POST /a/b/fail', { url, body: `["${code}"]` })
     expect(await fail('OUTCOME_UNKNOWN')).toMatchObject({ status: 504, json: { mayHaveBeenApplied: true } })
     expect(await fail('DEADLINE_EXCEEDED')).toMatchObject({ status: 503, json: { mayHaveBeenApplied: false } })
   })
 
-  it('listens only on a free address of loopback, until the app is closed', async () => {
+  it('listens only on a free loopback address, and ends its streams when the app closes', async () => {
     const at = (http: string) => createApp(cluster.db, { name: 'front', http })
     await expect(at('0.0.0.0:0')).rejects.toMatchObject({ code: 'PERMISSION_DENIED' })
     await expect(at(new URL(app.url!).host)).rejects.toThrow('EADDRINUSE')
@@ -205,7 +205,7 @@ describe('server-sent events', () => {
     expect((await second(2)).join(' ')).toBe('2,b 3,c')
   })
 
-  it('have deltas that apply to the JSON form', async () => {
+  it('carry patches that apply to the JSON form of the value', async () => {
     const events = await listen('/box/patches/value?mode=patches')
     await events(1)
     for (const value of [{ a: 1 }, { a: 1, $b: 1n }, { a: 2, $b: 1n }]) await app.entity(Box, 'patches').set(value)
@@ -214,7 +214,7 @@ describe('server-sent events', () => {
     expect(applyPatch(undefined, patches.flat())).toEqual((await ask('GET /box/patches/value')).json)
   })
 
-  it('end with a failure that clears the id, and the next try has its status', async () => {
+  it('end with a failure event that clears the id, so that reconnecting gets the error status', async () => {
     const events = await listen('/box/hidden/value')
     await events(1)
     await app.entity(Box, 'hidden').set('secret')
@@ -222,15 +222,15 @@ describe('server-sent events', () => {
     expect((await ask('GET /box/hidden/value', { headers: STREAM })).status).toBe(409)
   })
 
-  it('have status 200 if the server is to blame, so that browsers try again', async () => {
+  it('report server errors with status 200, so that browsers reconnect', async () => {
     const { url } = await frontOf({ look: () => Promise.reject(new HoldfastError('UNAVAILABLE', '')) })
     const response = await send('GET /a/b/c', { url, headers: STREAM })
     expect([response.statusCode, await text(response)]).toEqual([200, expect.stringContaining('event: failure')])
   })
 })
 
-describe('the bounds of the front', () => {
-  it('takes no updates for a reader that does not read, and then drops it', async () => {
+describe('gateway limits', () => {
+  it('stops pulling updates for a stalled client, and then disconnects it', async () => {
     let taken = 0
     const { url, timers } = await frontOf({
       async *watch({ signal }: { signal: AbortSignal }) {
@@ -248,7 +248,7 @@ describe('the bounds of the front', () => {
   it.each([
     [{ heldBytesMax: frontLimits.requestBytes * 1.5 }, 'OVERLOADED'],
     [{ connectionsMax: 1 }, 'closed'],
-  ])('refuses requests beyond %o until a watcher has gone', async (limits, refusal) => {
+  ])('rejects requests beyond %o until a stream is closed', async (limits, refusal) => {
     const { url } = await frontOf({ watch: silence }, limits)
     const look = async () => (await ask('GET /a/b/c', { url }).catch(() => ({ json: { code: 'closed' } }))).json
     const stream = await send('GET /a/b/c', { url, headers: STREAM })
@@ -257,7 +257,7 @@ describe('the bounds of the front', () => {
     await vi.waitUntil(async () => (await look()) === 0, LONG)
   })
 
-  it('answers open calls when it closes, and does not wait for bodies', async () => {
+  it('finishes calls in flight when it closes, but does not wait for incomplete bodies', async () => {
     let reply: ((value: number) => void) | undefined
     const slow = () =>
       new Promise((resolve) => {

@@ -5,7 +5,7 @@ import { writeOrigins } from '../../../src/app/host/consumers/source.js'
 import { simulate } from '../../../src/testing/index.js'
 import { errorOf, List, listEntity, scenario, take, upTo } from '../host/fixtures.js'
 
-/** A consumer of lists that notes the items of each batch that it has handled. */
+/** Defines a consumer of `List` entities that records the items of each successful batch. */
 function noting(
   options: Partial<ConsumerOptions<unknown>> = {},
   each: (item: unknown, out: ConsumerContext) => unknown = () => {},
@@ -27,7 +27,7 @@ describe('a consumer', () => {
   it.each([
     ['earliest', [1, 2, 3]],
     ['now', [2, 3]],
-  ] as const)('begins at %s, goes on where it was, and says how far behind it is', (from, items) =>
+  ] as const)('starts from %s, resumes after a crash, and reports its lag', (from, items) =>
     scenario({}, async ({ app, cluster }) => {
       const { notes, batches } = noting({ from, partitions: 3 })
       const list = app.entity(List, 'a')
@@ -44,7 +44,7 @@ describe('a consumer', () => {
     }),
   )
 
-  it('gets batches by size, bytes and time', () => {
+  it('limits batches by count, bytes and linger time', () => {
     const { notes, batches } = noting({ batch: { maxSize: 4, maxBytes: 2_500, linger: 2_000 } })
     return scenario({ modules: [List, notes] }, async ({ app, cluster }) => {
       const sizesAfter = async (ms: number, items: unknown[]) => {
@@ -58,7 +58,7 @@ describe('a consumer', () => {
     })
   })
 
-  it('sets aside what fails with all behind it of that entity, goes on with the others, and can be repaired', () => {
+  it('dead-letters a failing commit and its successors, continues with other entities, and can be repaired', () => {
     const bad = new Set<unknown>(['a2', 'a3'])
     const { notes, batches } = noting({ maxAttempts: 1, timeout: '100ms' }, (item, out) => {
       out.put([item as string], true)
@@ -72,9 +72,9 @@ describe('a consumer', () => {
       expect(await setAside()).toEqual([{ id: 'a', revision: 2, commits: 3, error: 'Error: no' }])
       expect(batches.splice(0).flat().sort()).toEqual(['a1', 'b1'])
       expect(await errorOf(handle.skip('b', 1))).toMatch(/^NOT_FOUND/)
-      expect(await errorOf(handle.skip('a', 1))).toMatch(/commit 2 of a is set aside, not 1/)
+      expect(await errorOf(handle.skip('a', 1))).toMatch(/first dead letter of a is revision 2, not 1/)
       await handle.skip('a', 2)
-      expect(await setAside()).toEqual([{ id: 'a', revision: 3, commits: 2, error: 'it did not end within 100 ms' }])
+      expect(await setAside()).toEqual([{ id: 'a', revision: 3, commits: 2, error: 'the handler timed out after 100 ms' }])
       bad.clear()
       await cluster.clock.sleep(5_000)
       expect([await setAside(), batches.flat()]).toEqual([[], ['a3', 'a4']])
@@ -82,7 +82,7 @@ describe('a consumer', () => {
     })
   })
 
-  it('halves a batch that makes more rows than one commit takes', () => {
+  it('bisects a batch that writes more rows than fit into one commit', () => {
     const { notes } = noting({}, (count, out) => upTo(count as number).map((n) => out.put([count as number, n], n)))
     return scenario({ modules: [List, notes] }, async ({ app, cluster }) => {
       await Promise.all([500, 501, 901].map((count) => app.entity(List, 'a').add(count)))
@@ -94,7 +94,7 @@ describe('a consumer', () => {
     })
   })
 
-  it('is told where history has cut commits', () => {
+  it('reports a gap where retention has deleted commits', () => {
     const Short = listEntity({ retention: '1s' })
     const { notes, batches } = noting({ source: Short })
     return scenario({ modules: [Short], limits: { snapshotAfterBytes: 1 } }, async ({ app, cluster }) => {
@@ -102,11 +102,11 @@ describe('a consumer', () => {
       const host = await cluster.host({ name: 'test', modules: [notes] })
       await cluster.clock.sleep(1_000)
       expect(await app.consumer(notes).status()).toMatchObject({ lag: 0, gaps: 1 })
-      expect(host.logs.join()).toContain(`commit ${batches[0]![0]} of list/a is the next that is kept`)
+      expect(host.logs.join()).toContain(`commit ${batches[0]![0]} of list/a is the oldest one retained`)
     })
   })
 
-  it('does not make the others wait for all that hang', () => {
+  it('keeps consuming while retries of dead letters hang', () => {
     let mustHang = false
     const { notes, batches } = noting({ maxAttempts: 1, timeout: '2s' }, (item) => {
       return item === 'bad' && (mustHang ? new Promise(() => {}) : Promise.reject(new Error('no')))
@@ -122,7 +122,7 @@ describe('a consumer', () => {
     })
   })
 
-  it('goes on in the middle of a write after its token has expired', async () => {
+  it('resumes in the middle of a store batch after its watch cursor has expired', async () => {
     let isStuck = true
     const { notes, batches } = noting({ batch: { maxSize: 1 } }, (item) => isStuck && item === 3 && new Promise(() => {}))
     const cluster = simulate({ seed: 1, nodes: 1 })
@@ -146,13 +146,13 @@ describe('a consumer', () => {
     await cluster.run(run, { limitMs: 1_000_000 })
   })
 
-  it('has enough parts for the offset of each to fit into a row', () => {
+  it('requires enough partitions for each offset to fit into a row', () => {
     const source = listEntity({ shards: 65_536 })
     expect(() => noting({ source })).toThrow(/partitions is 1; expected 16 to 1024/)
     expect(consumer('notes', { source }, () => {})).toMatchObject({ shards: 16 })
   })
 
-  it('does not begin where a first start with other parts, which has failed, would have', () =>
+  it('ignores the starting offsets of a failed registration with a different partition count', () =>
     scenario({}, async ({ app, cluster }) => {
       const addToAll = (item: string) => Promise.all(upTo(8).map((n) => app.entity(List, `${n}`).add(item)))
       const { notes, batches } = noting({ from: 'now' })
@@ -163,7 +163,7 @@ describe('a consumer', () => {
       expect(batches.flat()).toEqual(Array(8).fill('new'))
     }))
 
-  it('takes no step on the state that another host has left meanwhile', () => {
+  it('does not commit after another host has advanced its partition', () => {
     let onCall = (): unknown => Promise.reject(new Error('no'))
     const { notes } = noting({ maxAttempts: 1 }, () => onCall())
     return scenario({}, async ({ app, cluster }) => {
@@ -186,7 +186,7 @@ describe('a consumer', () => {
     })
   })
 
-  it('keeps its number of parts', () =>
+  it('rejects a change of its partition count', () =>
     scenario({ modules: [noting().notes] }, async ({ cluster }) => {
       expect(await errorOf(cluster.host({ name: 'test', modules: [noting({ partitions: 2 }).notes] }))).toMatch(
         /say partitions: 1/,

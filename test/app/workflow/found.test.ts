@@ -1,4 +1,4 @@
-/** The smallest case of each fault that was found by reading. */
+/** Minimal regression tests for bugs in starting runs and in queuing their tasks. */
 import { describe, expect, it } from 'vitest'
 import { entity, task, workflow } from '../../../src/app/index.js'
 import { errorOf, scenario, upTo } from '../host/fixtures.js'
@@ -7,8 +7,8 @@ const text = task('text', (_, length: number) => 'x'.repeat(length))
 const count = task('count', (_, ...texts: string[]) => texts.length)
 const one = workflow('one', { shards: 1 }, (w, length: number) => w.run(text, length))
 
-describe('a start', () => {
-  it('keeps its input, whatever the function of the workflow does to it', () => {
+describe('starting a run', () => {
+  it('stores the original input even if the workflow function mutates it', () => {
     const drains = workflow('drains', { shards: 1 }, (w, texts: string[]) => w.run(count, ...texts.splice(0)))
     return scenario({ modules: [drains, count] }, async ({ app }) => {
       const run = await app.start(drains, ['x'], { id: 'a' })
@@ -17,7 +17,7 @@ describe('a start', () => {
     })
   })
 
-  it('by message, with a fairness key that no index can hold, does not stop the group', () => {
+  it('by a message with an invalid fairness key fails without stopping the shard', () => {
     const Sender = entity(
       'sender',
       { shards: 1, initialState: () => ({}), events: {} },
@@ -31,7 +31,7 @@ describe('a start', () => {
     })
   })
 
-  it('is refused if one result would be multiplied beyond what a connection carries', () => {
+  it('is rejected if a task takes one result more often than fits into a message', () => {
     const repeats = workflow('repeats', { shards: 1 }, (w, times: number) =>
       w.run(count, ...Array(times).fill(w.run(text, 500_000))),
     )
@@ -44,8 +44,8 @@ describe('a start', () => {
   })
 })
 
-describe('a queue', () => {
-  it('is still fair after the store was away', () =>
+describe('a task queue', () => {
+  it('is still fair after a store outage', () =>
     scenario({ modules: [one] }, async ({ app, cluster }) => {
       let calls = 0
       const slow = task('text', { concurrency: 4 }, () => cluster.clock.sleep(1_000).then(() => `${++calls}`))
@@ -60,7 +60,7 @@ describe('a queue', () => {
       expect(Number(await small.result({ timeout: 60_000 })) - before).toBeLessThan(16)
     }))
 
-  it('does not encode a large value for all its takers in one tick', () => {
+  it('yields to the event loop while encoding a large value for many tasks', () => {
     const fans = workflow('fans', { shards: 1 }, (w) => {
       const large = w.run(text, 400_000)
       for (const _ of upTo(12)) w.run(count, large)

@@ -43,14 +43,14 @@ describe('a run', () => {
     })
   })
 
-  it('is started once by its id, and keeps its result, graph and log', () =>
+  it('starts once per id, and retains its result, graph and history', () =>
     scenario({ modules: runs }, async ({ app, hosts }) => {
       const [run] = await Promise.all([app.start(chain, 3, { id: 'a' }), app.start('chain', 3, { id: 'a' })])
       expectTypeOf(run).toEqualTypeOf<Run<number>>()
       expect(await run.result()).toBe(12)
       await hosts[0]!.restart()
       expect(await app.getRun(chain, 'a').result()).toBe(12)
-      expect(await errorOf(app.start(chain, 4, { id: 'a' }))).toMatch(/^ALREADY_STARTED.* with another input than 4/)
+      expect(await errorOf(app.start(chain, 4, { id: 'a' }))).toMatch(/^ALREADY_STARTED.* with an input other than 4/)
       await hosts[0]!.close()
       expect(await run.history()).toMatchObject([
         { type: 'started', value: 3, changes: { double: 'running' } },
@@ -62,13 +62,13 @@ describe('a run', () => {
       expect(toMermaid(await run.graph())).toContain('n2["double#35;2<br>completed"]:::completed\n  n0 --> n1')
     }))
 
-  it('has types that the compiler checks between tasks', () => {
+  it('type-checks the values passed between tasks', () => {
     const typed = workflow('typed', (w, n: number) => {
-      // @ts-expect-error a string is no number
+      // @ts-expect-error a string is not a number
       w.run(double, w.run(text, n))
       // @ts-expect-error it may be undefined
       w.run(double, w.optional(w.run(double, n)))
-      // @ts-expect-error so may a replay event
+      // @ts-expect-error so may a replay input
       w.run(double, w.replay<number>('again'))
       // @ts-expect-error an input is missing
       w.run(double)
@@ -77,15 +77,15 @@ describe('a run', () => {
     expect(typed.type).toBe('typed')
   })
 
-  it('tries again after 1, 2 and 4 s under one key, is sidelined, and goes on after retry', () => {
+  it('retries a task after 1, 2 and 4 s with one idempotency key, sidelines it, and continues after retry()', () => {
     const keys: string[] = []
     const flaky = task('flaky', { maxAttempts: 4 }, ({ idempotencyKey, attempt: tried }) => {
-      if (keys.push(idempotencyKey) < 5) throw new Error(`down at try ${tried}`, { cause: { status: 503 } })
+      if (keys.push(idempotencyKey) < 5) throw new Error(`down at attempt ${tried}`, { cause: { status: 503 } })
     })
     const flow = workflow('flow', (w) => w.run(flaky))
     return scenario({ modules: [flaky, flow] }, async ({ app }) => {
       const run = await app.start(flow)
-      expect(await errorOf(run.result())).toMatch(/^STUCK.*flaky .* down at try 4 \({"status":503}\)/)
+      expect(await errorOf(run.result())).toMatch(/^STUCK.*flaky .* down at attempt 4 \({"status":503}\)/)
       const times = (await run.history()).filter(({ type }) => type === 'failed').map(({ timestamp }) => timestamp)
       expect(times.map((ms) => Math.floor((ms - times[0]!) / 1_000))).toEqual([0, 1, 3, 7])
       expect(await run.retry()).toBe(1)
@@ -94,24 +94,24 @@ describe('a run', () => {
     })
   })
 
-  it('takes an event once, now or at a time, until it expires', () =>
+  it('accepts a signal once, immediate or scheduled, until its timeout', () =>
     scenario({ modules: runs }, async ({ app, hosts }) => {
       const [now, later, never] = (await Promise.all(upTo(3).map(() => app.start(waits)))) as [Run, Run, Run]
       const at = app.nowMs() + 5_000
       await Promise.all([now.signal('n', 1), now.signal('n', 1), later.signal('n', 2, { at: new Date(at) })])
-      expect(await errorOf(later.signal('n', 3))).toMatch(/^ALREADY_SIGNALED.*amend/)
+      expect(await errorOf(later.signal('n', 3))).toMatch(/^ALREADY_SIGNALED.*override/)
       expect(await errorOf(never.signal('n', 3, { at: at + 60_000 }))).toMatch(/^EXPIRED/)
       expect(await errorOf(never.signal('m', 3))).toMatch(/^UNKNOWN_NAME.*no signal "m"; it has n/)
       await later.override('n', 3)
       await hosts[0]!.restart()
       expect([await now.result(), await later.result()]).toEqual([1, 3])
       expect((await later.graph()).updatedAt).toBeGreaterThanOrEqual(at)
-      expect(await errorOf(never.result({ timeout: 100 }))).toMatch(/^DEADLINE_EXCEEDED.*holdfast run waits\//)
+      expect(await errorOf(never.result({ timeout: 100 }))).toMatch(/^DEADLINE_EXCEEDED.*holdfast workflow describe waits\//)
       expect(await errorOf(never.result({ timeout: Number.POSITIVE_INFINITY }))).toMatch(/^SKIPPED/)
-      expect(await errorOf(never.signal('n', 4))).toMatch(/^FINISHED.*n = 4 comes too late/)
+      expect(await errorOf(never.signal('n', 4))).toMatch(/^FINISHED.*n = 4 is too late/)
     }))
 
-  it('sleeps from the moment at which what it follows is done', () => {
+  it('starts a timer when its dependencies have finished', () => {
     const flow = workflow('flow', (w) => w.after(w.after(w.waitForSignal('go')).sleep('3s')).run(double, 1))
     return scenario({ modules: [flow, double] }, async ({ app, cluster }) => {
       const run = await app.start(flow)
@@ -123,7 +123,7 @@ describe('a run', () => {
     })
   })
 
-  it('is started by a message of an entity, and is no entity for callers', () => {
+  it('can be started by a message from an entity, but cannot be called as an entity', () => {
     const Starter = entity(
       'starter',
       { initialState: () => ({}), events: {} },
@@ -139,7 +139,7 @@ describe('a run', () => {
     })
   })
 
-  it('is erased also if memory keeps nothing', () => {
+  it('is deleted after its retention even if it is evicted immediately', () => {
     const flow = workflow('flow', { retention: '1s', shards: 1 }, (w) => w.run(text, 5_000))
     return scenario(
       { modules: [flow, text], limits: { timerIndexPeriodMs: 1_000, recentCallsMs: 0.2 } },
@@ -151,7 +151,7 @@ describe('a run', () => {
     )
   })
 
-  it('is erased when its time is over, however long its log, and its id is free again', () => {
+  it('is deleted after its retention however long its history, which frees its id', () => {
     const flow = workflow('flow', { retention: '5s', shards: 1 }, (w, n: number) => w.run(double, n))
     return scenario({ modules: [flow, double], limits: { timerIndexPeriodMs: 1_000 } }, async ({ app, cluster }) => {
       const [short, long] = [await app.start(flow, 1, { id: 'short' }), await app.start(flow, 1, { id: 'long' })]
@@ -166,7 +166,7 @@ describe('a run', () => {
 })
 
 describe('many runs', () => {
-  it('are counted, searched newest first, retried and cancelled together', () =>
+  it('can be counted, listed newest first, and retried or terminated in bulk', () =>
     scenario({ modules: runs }, async ({ app }) => {
       const start = (n: number) => app.start(chain, n, { id: `${n}` }).then((run) => errorOf(run.result()))
       await Promise.all(upTo(40).map(start))
@@ -198,7 +198,7 @@ describe('many runs', () => {
       })
     }))
 
-  it('that are short write one row per step, and one for the index', () =>
+  it('write one row per commit and only one index row if they finish quickly', () =>
     scenario({ modules: runs }, async ({ app, cluster }) => {
       const changes = cluster.db
         .watch({ start: [['$app', 'test', 'chain', 0]], end: [['$app', 'test', 'chain', 2]] })
@@ -217,7 +217,7 @@ describe('bad input', () => {
     expect(() => workflow('w', { ttl: '1d' } as never, () => {})).toThrow(/"ttl".*retention/)
   })
 
-  it('a graph that cannot run is refused by name, and nothing is stored', () =>
+  it('rejects an invalid graph with a specific message, and stores nothing', () =>
     scenario({ modules: runs }, async ({ app }) => {
       const any = task('any', (_, ..._args: unknown[]) => {})
       let foreign: unknown
@@ -226,33 +226,33 @@ describe('bad input', () => {
           (w) => {
             foreign = w.replay('fix')
           },
-          /replay event fix belongs to no task/,
+          /replay input fix belongs to no task/,
         ],
-        [(w) => w.run(any, foreign), /nothing in this run makes the input fix/],
+        [(w) => w.run(any, foreign), /the input fix is a Ref of another run/],
         [(w) => [w.waitForSignal('e'), w.waitForSignal('e')].length, /name e is used twice/],
-        [(w) => w.run(any, { nested: w.waitForSignal('e') }), /Ref.* an argument of its own/],
+        [(w) => w.run(any, { nested: w.waitForSignal('e') }), /Ref.* a separate argument/],
         [(w) => `${w.waitForSignal('e')}`, /a Ref has no value/],
         [(w) => Reflect.get(w.waitForSignal('e'), 'field'), /a Ref has no value/],
         [async (w) => w.run(any), /returned a promise/],
         [(w) => upTo(1_001).map(() => w.run(any)), /more than 1000 nodes/],
-        [(w) => w.sleep('soon' as never), /the sleep is "soon"/],
+        [(w) => w.sleep('soon' as never), /w.sleep is "soon"/],
       ]
       for (const [build, message] of cases)
         expect(await errorOf(app.start(workflow('chain', build)))).toMatch(message)
       expect(await all(app.listRuns({ workflow: chain }))).toEqual([])
     }))
 
-  it('so is a cycle or a loose input, which the builder cannot even express', () => {
+  it('rejects a hand-made graph with a cycle or a dangling input', () => {
     const needing = (of: string, node: number): NodeSpec => ({ type: 'task', of: `${of}@1`, inputs: [{ node }] })
     const check =
       (...nodes: NodeSpec[]) =>
       () =>
         checkGraph({ version: 1, nodes, result: { value: 0 } })
     expect(check(needing('a', 1), needing('b', 0))).toThrow(/a needs b, .* cycle/)
-    expect(check(needing('a', 7))).toThrow(/a has an input that nothing makes/)
+    expect(check(needing('a', 7))).toThrow(/a has an input that is not in the graph/)
   })
 
-  it('a result over the bound, alone or with the others, sidelines its task, which can be completed by hand', () =>
+  it('sidelines a task whose result exceeds the size limit of the run, and lets it be completed manually', () =>
     scenario({ modules: runs }, async ({ app, cluster }) => {
       const run = await app.start(texts, [2_000_000, 300_000, 300_000])
       await cluster.clock.sleep(2_000)

@@ -13,7 +13,7 @@ interface Scene {
   readonly app: App
   readonly hosts: readonly SimulatedHost[]
   readonly calls: { readonly worker: string; readonly atMs: number; readonly context: TaskContext }[]
-  /** A host with only the task, which sleeps and returns this name. */
+  /** Starts a host that has only the task, which sleeps and then returns `name`. */
   worker(name: string, options?: TaskOptions): Promise<SimulatedHost>
 }
 
@@ -45,7 +45,7 @@ describe('a task', () => {
     ['crash', 100],
     ['pause', 1_300],
     ['close', 3_200],
-  ] as const)('starts elsewhere after the %s of its worker within %i ms, under the same key', (fault, withinMs) =>
+  ] as const)('restarts elsewhere after a %s of its worker within %i ms, with the same idempotency key', (fault, withinMs) =>
     withWorkers({}, async ({ app, calls, cluster, worker }) => {
       const first = await worker('first', { maxAttempts: 1 })
       const run = await app.start(naps, { ms: 5_000 })
@@ -59,7 +59,7 @@ describe('a task', () => {
     }),
   )
 
-  it('outlives the owner of its run, and the next one can abort it', () =>
+  it('survives a restart of the owner of its run, and can be aborted by the new owner', () =>
     withWorkers({}, async ({ app, calls, cluster, hosts, worker }) => {
       await worker('first')
       const [kept, cancelled] = [await app.start(naps, { ms: 4_000 }), await app.start(naps, { ms: 4_000 })]
@@ -73,32 +73,32 @@ describe('a task', () => {
       expect([await steps(kept), await steps(cancelled)]).toEqual(['started completed', 'started terminated discarded'])
     }))
 
-  it('that is done after its time-out has failed, and its result is in the log', () =>
+  it('fails on timeout, and its late result appears in the history', () =>
     withWorkers({}, async ({ app, calls, cluster, worker }) => {
       await worker('slow', { timeout: '1s', maxAttempts: 1 })
       const run = await app.start(naps, { ms: 1_500 })
       await cluster.clock.sleep(2_000)
-      expect(await errorOf(run.result())).toMatch(/^STUCK.*did not end within 1000 ms/)
+      expect(await errorOf(run.result())).toMatch(/^STUCK.*timed out after 1000 ms/)
       expect(calls[0]!.context.signal.reason.code).toBe('DEADLINE_EXCEEDED')
       const late = (await run.history()).at(-1)!
-      expect(late).toMatchObject({ type: 'discarded', error: 'the result came after the time-out' })
+      expect(late).toMatchObject({ type: 'discarded', error: 'the result came after the timeout' })
       await run.complete('nap', late.value)
       expect(await run.result()).toBe('slow')
     }))
 
-  it('that no host runs in its version makes the run stuck, until one does', () =>
+  it('makes its run stuck until a worker has the required version', () =>
     withWorkers({}, async ({ app, cluster, worker }) => {
       await worker('new', { version: 2 })
       const old = await app.start(naps, { ms: 1 })
       expect(await (await app.start(naps, { ms: 1, version: 2 })).result()).toBe('new')
       await cluster.clock.sleep(11_000)
       expect(await app.listRuns({ workflow: naps }).counts()).toMatchObject({ stuck: 1, requiredTasks: { 'nap@1': 1 } })
-      expect((await old.graph()).nodes[0]!.error).toMatch(/no host runs the task nap@1/)
+      expect((await old.graph()).nodes[0]!.error).toMatch(/no worker for task nap@1/)
       await worker('old')
       expect(await old.result()).toBe('old')
     }))
 
-  it('that kills every host is sidelined in the end', () => {
+  it('is eventually sidelined if it crashes every host', () => {
     let kill = () => {}
     const poison = task('nap', () => kill())
     return scenario({ modules: [naps, poison] }, async ({ app, cluster, hosts }) => {
@@ -111,7 +111,7 @@ describe('a task', () => {
     })
   })
 
-  it('is not handed out by an owner that wakes from a pause in which it was cancelled', () =>
+  it('is not dispatched by an owner that was paused while the run was terminated', () =>
     withWorkers({}, async ({ app, calls, cluster, hosts, worker }) => {
       const run = await app.start(naps, { ms: 1 })
       hosts[0]!.pause()
@@ -125,7 +125,7 @@ describe('a task', () => {
 })
 
 describe('a worker', () => {
-  it('runs no more than concurrency for all owners, and a key with ten tasks does not wait for one with many', () =>
+  it('enforces concurrency across owners, and does not let a busy fairness key starve a small one', () =>
     withWorkers({ hosts: 2 }, async ({ app, calls, hosts, worker }) => {
       const start = (fairnessKey: string, count: number) =>
         Promise.all(upTo(count).map(() => app.start(naps, { ms: 200 }, { fairnessKey })))
@@ -141,7 +141,7 @@ describe('a worker', () => {
       expect(Math.min(...calls.slice(4).map(({ atMs }, at) => atMs - calls[at]!.atMs))).toBeGreaterThanOrEqual(199)
     }))
 
-  it('that lags makes owners refuse new runs of the key that has most', () =>
+  it('that falls behind makes owners reject new runs of the busiest fairness key', () =>
     withWorkers({ limits: { pendingTasksMax: 3 } }, async ({ app }) => {
       const start = (fairnessKey: string) => errorOf(app.start(naps, { ms: 1 }, { fairnessKey }))
       for (const _ of upTo(4)) await start('large')

@@ -21,14 +21,20 @@ import { SKIPPED, compute, drawGraph, oracle, type Sketch } from './oracle.js'
 const RUNS = 7
 const ACTIONS = 6
 
-/** Runs of random graphs, people who repair them at random, and the comparison of all that with the oracle. */
+/**
+ * A workload that starts runs of random graphs, signals and repairs them at random, and checks the outcomes against the
+ * oracle.
+ */
 export class Graphs {
   readonly tasks
   readonly workflow
   readonly #world: World
   readonly #random: SeededRandom
   readonly #calls: { id: string; node: number; execution: number; args: unknown[] }[] = []
-  /** Whether each value that was given to a run has to be in its log, or must not be. */
+  /**
+   * For each value sent to a run, whether it must (true) or must not (false) appear in the history. Unknown outcomes
+   * are omitted.
+   */
   readonly #given = new Map<number, boolean>()
   readonly #started = new Map<string, { run: Run; graph: readonly Sketch[] }>()
   readonly #races: Promise<unknown>[] = []
@@ -70,7 +76,7 @@ export class Graphs {
     await Promise.all(Array.from({ length: RUNS }, (_, at) => live(at).catch(expectPassing)))
   }
 
-  /** Only a sidelined task gets a call. All else has to go on without one. */
+  /** Describes the runs that are still open. Sidelined tasks are retried; everything else must finish without help. */
   async unrest(app: App): Promise<string[]> {
     await Promise.all(this.#races)
     const open: string[] = []
@@ -137,7 +143,8 @@ export class Graphs {
     if (random.chance(0.02)) return run.terminate()
     if (events.length === 0 || random.chance(0.1)) return run.retry()
     const at = random.pick(events)
-    // With several, some would keep the old value.
+    // Override only signals with one dependent. With several, some would keep the old value, which the oracle does not
+    // model.
     const hasOneTaker = graph.filter(({ inputs }) => inputs.some(({ from }) => from === at)).length === 1
     const verb = graph[at]!.type === 'replay' ? 'replay' : hasOneTaker && random.chance(0.5) ? 'override' : 'signal'
     return this.#give(run, verb, at)
@@ -154,7 +161,9 @@ export class Graphs {
     }
   }
 
-  /** A result that is on its way when its task is replayed: the worker has not heard of that. */
+  /**
+   * Replays a run just before a task returns, so that the result is in flight before the worker learns of the replay.
+   */
   async #raceWithReplay(id: string): Promise<void> {
     const { run, graph = [] } = this.#started.get(id) ?? {}
     const at = graph.findIndex(({ type }) => type === 'replay')

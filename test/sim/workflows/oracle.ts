@@ -1,7 +1,10 @@
 import { hash } from '../../../src/app/entity/rows.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 
-/** A node of a random graph. 'near' and 'far' are tasks; a 'replay' belongs to the task after it. */
+/**
+ * A node of a random graph. 'near' tasks run on the owners of runs and on a separate worker, 'far' tasks only on that
+ * worker. A 'replay' node is an input of the next task.
+ */
 export interface Sketch {
   readonly type: 'near' | 'far' | 'signal' | 'replay' | 'timer'
   readonly inputs: readonly { readonly from: number; readonly isMaybe: boolean }[]
@@ -9,13 +12,16 @@ export interface Sketch {
 
 export const SKIPPED = 'skipped'
 
-/** What every task computes. So one wrong input shows in all behind it, and a replay changes what is cancelled. */
+/**
+ * The function of every task. It hashes the arguments, so one wrong input changes all downstream values, and a replay
+ * changes which tasks are skipped.
+ */
 export function compute(node: number, args: readonly unknown[]): number | typeof SKIPPED {
   const value = hash(JSON.stringify([node, args]))
   return value % 7 === 0 ? SKIPPED : value
 }
 
-/** How each node ends, given the data of the events that were posted and the replays in their order. */
+/** The reference model: computes each node's final state from the signals that were sent and the replays, in order. */
 export function oracle(
   graph: readonly Sketch[],
   posted: ReadonlyMap<number, unknown>,
@@ -37,7 +43,7 @@ export function oracle(
   return ends
 }
 
-/** It ends with a task. */
+/** Generates a graph whose last node is a task. */
 export function drawGraph(random: SeededRandom): Sketch[] {
   const graph: Sketch[] = []
   for (let left = 2 + random.below(6); left > 0; left--) {

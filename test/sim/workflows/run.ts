@@ -13,7 +13,7 @@ await runSuite({
   demanded: [
     ...HOST_FAULTS.map((kind) => `fault: ${kind}`),
     'replicas on nodes that joined',
-    ...['faults of nodes', 'splits', 'joins', 'leaves', 'deploys', 'erased', 'consumed', 'set aside'],
+    ...['faults of nodes', 'splits', 'joins', 'leaves', 'deploys', 'erased', 'consumed', 'dead-lettered'],
     ...STEPS.split(' '),
   ],
 })

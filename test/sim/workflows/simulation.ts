@@ -15,9 +15,12 @@ export const smallLimits: Readonly<Record<WorkLimitName, readonly number[]>> = {
 }
 
 const REST_MS = 40_000
-const EXPECTED_LINES = [/^(info|warn): .* failed, try \d/, /^warn: consumer .*set aside/]
+const EXPECTED_LINES = [/^(info|warn): .* failed, attempt \d/, /^warn: consumer .*dead-lettered/]
 
-/** As for entities. The bounds of a run are made for rows of the real size. */
+/**
+ * Extends the random entity plan with small workflow limits. The row size keeps its default, because a run's size limit
+ * depends on it.
+ */
 export function drawWorkflowPlan(seed: number): EntityPlan {
   const random = new SeededRandom(seed).fork('workflow plan')
   const plan = drawEntityPlan(seed)
@@ -31,7 +34,7 @@ export function drawWorkflowPlan(seed: number): EntityPlan {
 export function simulateWorkflows(job: EntityJob): Promise<EntityOutcome> {
   return simulateApp(job, drawWorkflowPlan(job.seed), (world) => {
     const [graphs, streams] = [new Graphs(world), new Streams(world)]
-    // Else it begins late, with a scan.
+    // With odd seeds only the worker that joins later hosts the consumer, which then has to catch up by scanning.
     const consumers = job.seed % 2 === 0 ? [streams.consumer] : []
     return {
       runs: () => [graphs.workflow, graphs.tasks.near, streams.hosted, ...consumers],

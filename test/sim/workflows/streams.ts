@@ -16,13 +16,16 @@ function listKind(kind: string, shards: number) {
   )
 }
 
-/** Lists, and a consumer that copies them twice: into its rows, and by messages. Also runs that are soon erased. */
+/**
+ * A workload that appends to list entities while a consumer copies them twice: into its own rows, and by message into
+ * other entities. It also starts runs with a short retention, to exercise their deletion.
+ */
 export class Streams {
   readonly hosted
   readonly consumer
   readonly #world: World
   readonly #random: SeededRandom
-  /** The keys under which the task of each brief run was called. */
+  /** The idempotency keys that the task of each short-lived run has seen, by run id. */
   readonly #keys = new Map<string, Set<string>>()
 
   constructor(world: World) {
@@ -105,8 +108,8 @@ export class Streams {
     for await (const { value } of app.consumer(this.consumer).rows<number[]>()) world.count('consumed', value.length)
     world.count('erased', this.#keys.size - (await app.listRuns({ workflow: 'brief' }).counts()).completed)
     world.count(
-      'set aside',
-      world.hosts.all.flatMap(({ logs }) => logs).filter((line) => line.includes('is set aside')).length,
+      'dead-lettered',
+      world.hosts.all.flatMap(({ logs }) => logs).filter((line) => line.includes('was dead-lettered')).length,
     )
   }
 }

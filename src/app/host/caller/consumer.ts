@@ -9,6 +9,7 @@ import { readConsumer } from '../inspect/consumers.js'
 import { shardsOf } from '../inspect/lists.js'
 import { type AppContext, callBuiltIn, builtInTypeName, requireEntityType } from './built-in.js'
 
+/** Implements `app.consumer`. Reads go to the store, and repairs to the hosts that own the partitions. */
 export class ConsumerClient implements ConsumerHandle {
   readonly #context: AppContext
   readonly #kind: string
@@ -41,7 +42,7 @@ export class ConsumerClient implements ConsumerHandle {
     expectArgument('n', n, 'a whole number from 1')
     const held = (await this.status()).deadLetters.find((each) => each.id === id)
     if (held !== undefined && held.revision > n)
-      throw new RejectedError('NOT_FOUND', `commit ${held.revision} of ${id} is set aside, not ${n}`)
+      throw new RejectedError('NOT_FOUND', `the first dead letter of ${id} is revision ${held.revision}, not ${n}`)
     const { shards: parts, source } = await this.#stored()
     const { shards } = await requireEntityType(this.#context, 'entity', source!)
     await this.#call(partId(partOf(shardNumber(id, shards), { groups: shards, parts }), parts), 'skip', id, n)

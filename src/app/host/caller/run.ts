@@ -13,6 +13,10 @@ import { type AppContext, callBuiltIn, builtInTypeName, requireEntityType } from
 
 const RESULT_TIMEOUT_MS_MAX = 600_000
 
+/**
+ * Implements `app.start`. Given a definition, it builds the graph in this process; given a name, it leaves that to the
+ * host.
+ */
 export async function startRun(context: AppContext, of: unknown, input: unknown, options: StartOptions = {}): Promise<Run> {
   expectOptions(options, { id: 'a string or nothing', fairnessKey: 'a string or nothing' })
   const { id = context.newCallId(), fairnessKey = '' } = options
@@ -20,11 +24,15 @@ export async function startRun(context: AppContext, of: unknown, input: unknown,
   const run = new RunHandle(context, of, id)
   const graph = typeof of === 'string' ? undefined : workflowOf(of).graphOf(input)
   if (graph !== undefined) checkGraph(graph)
-  const args = encodeChecked('the graph, with its input,', [input, fairnessKey, graph], context.limits)
+  const args = encodeChecked('the graph and input', [input, fairnessKey, graph], context.limits)
   await callBuiltIn(context, { category: 'workflow', type: run.workflow, id, createsEntity: id !== options.id }, 'start', args)
   return run
 }
 
+/**
+ * Implements `Run`. Changes and `result` go to the host that owns the run; the graph and history are read from the
+ * store.
+ */
 export class RunHandle implements Run {
   readonly workflow: string
   readonly id: string
@@ -44,14 +52,14 @@ export class RunHandle implements Run {
     expectOptions(isEndless ? others : options, { timeout: 'a string or a number or nothing' })
     const waitMs = isEndless ? null : durationMs('timeout', timeout, { minMs: 1, maxMs: RESULT_TIMEOUT_MS_MAX })
     const pending = requests.query({ op: 'result', type: this.workflow, id: this.id }, waitMs)
-    const end = () => pending.fail({ code: 'CANCELLED', message: 'the app is closed; the run goes on' })
+    const end = () => pending.fail({ code: 'CANCELLED', message: 'the app was closed while waiting for the result; the run continues' })
     polls.add(end)
     try {
       return await pending.promise
     } catch (error) {
       if (!(error instanceof HoldfastError) || (error.code !== 'DEADLINE_EXCEEDED' && error.code !== 'UNAVAILABLE')) throw error
       const name = `${this.workflow}/${this.id}`
-      const advice = `it goes on: ask again, or see what it waits for with holdfast run ${name}`
+      const advice = `the run continues: call result() again, or inspect it with holdfast workflow describe ${name}`
       throw new HoldfastError('DEADLINE_EXCEEDED', `${name} has no result after ${waitMs} ms; ${advice}`, { cause: error })
     } finally {
       polls.delete(end)

@@ -11,6 +11,7 @@ import { RunHandle } from './run.js'
 
 const CALLS_AT_ONCE = 128
 
+/** Implements `app.listRuns`. It searches the run indexes in the store, and makes one call per run for bulk changes. */
 export class RunSet implements RunList {
   readonly #context: AppContext
   readonly #kind: string
@@ -57,7 +58,10 @@ export class RunSet implements RunList {
     yield* searchRuns(this.#context.db, await this.#stored(), statuses, this.#filter)
   }
 
-  /** Counts those for which the action returns true. A run that it changes becomes newer than the search. */
+  /**
+   * Applies `action` to each matching open run, and counts those for which it returns true. A changed run moves to the
+   * newest end of the index, which the search has already passed.
+   */
   async #forEachOpen(action: (run: Run) => Promise<boolean>): Promise<number> {
     const found = this.#search(RUN_STATUSES.filter((is) => !isFinished(is)))
     let count = 0
@@ -66,7 +70,7 @@ export class RunSet implements RunList {
         try {
           if (await action(new RunHandle(this.#context, this.#kind, id))) count++
         } catch (error) {
-          // It has ended meanwhile.
+          // A rejection means that the run has finished in the meantime.
           if (!(error instanceof RejectedError)) throw error
         }
       }

@@ -2,10 +2,13 @@ import type { ConsumerDefinition } from '../../consumer/consumer.js'
 import type { AppPorts } from '../ports.js'
 import type { Item } from './source.js'
 
-/** Items without commits are no reason for a step, unless there are this many. */
+/** Items that only advance the offset do not trigger a batch until there are this many. */
 const ITEMS_MAX = 10_000
 
-/** Cuts what a source reads into batches. It reads ahead while less than one is there. */
+/**
+ * Groups the items of a `SourceReader` into batches by count, size and linger time. It reads ahead until one full batch
+ * is buffered.
+ */
 export class Batches {
   readonly #ports: AppPorts
   readonly #bounds: ConsumerDefinition['batch']
@@ -14,7 +17,7 @@ export class Batches {
   #items: Item[] = []
   #commits = 0
   #bytes = 0
-  /** Monotonic times: when the first commit came, and when the last batch left. */
+  /** Monotonic times at which the newest batch got its first commit, and at which the last batch was taken. */
   #firstMs = 0
   #takenMs: number
   #isScanning = false
@@ -36,14 +39,17 @@ export class Batches {
     void this.#read()
   }
 
-  /** The monotonic time from which there is something to take. A token is stored now and then, so that it does not expire. */
+  /**
+   * The monotonic time at which the next batch is due. Even without commits one is due periodically, so that the stored
+   * watch cursor does not expire.
+   */
   get dueMs(): number {
     if (this.#isFull || this.#hasCaughtUp || this.#failure !== null) return Number.NEGATIVE_INFINITY
     if (this.#commits > 0) return this.#firstMs + this.#bounds.lingerMs
     return this.#items.length === 0 ? Number.POSITIVE_INFINITY : this.#takenMs + this.#ports.limits.timerIndexPeriodMs
   }
 
-  /** @throws what the source has thrown, once all before it is taken. */
+  /** Removes and returns the next batch. If the source failed, throws its error once all earlier items are taken. */
   take(): Item[] {
     if (this.#items.length === 0) throw this.#failure!.error
     let [count, commits, bytes] = [0, 0, 0]

@@ -18,22 +18,31 @@ import { type Item, readOrigin, Source, type StoredCommit, sourceGroups } from '
 
 const BATCH_BACKOFF = { initialMs: 200, maxMs: 10_000 }
 const HELD_BACKOFF = { initialMs: 1_000, maxMs: 60_000 }
-/** After this time with what is set aside, the other entities get their turn. */
+/** How long a partition retries dead letters before it returns to new commits. */
 const HELD_TURN_MS = 1_000
-/** What one step may write, so that it fits into a batch of the store, and its messages twice into a snapshot. */
+/**
+ * Limits on one commit's effects. The rows must fit into one store batch, and two commits' messages into a snapshot.
+ */
 const STEP_MAX = { rows: 900, rowBytes: 1024 * 1024, messageBytes: 256 * 1024 }
 
-/** Runs one part of a consumer: one batch at a time, each committed before the next. */
+/**
+ * Runs one consumer partition on the host that owns it. It passes one batch at a time to the handler, and commits the
+ * effects with the new offset before it starts the next. Commits that keep failing are dead-lettered and retried
+ * between batches.
+ */
 export class PartDriver implements ShardDriver {
   readonly #group: Shard
   readonly #ports: AppPorts
   readonly #definition: ConsumerDefinition
   readonly #id: string
   readonly #stop = new AbortController()
-  /** The next try at what is set aside, in monotonic time; the rounds so far, and the entities left in this one. */
+  /**
+   * The dead-letter retry schedule: the monotonic time of the next retry, the rounds so far, and the entities remaining
+   * in this round.
+   */
   #retry: { atMs: number; tries: number; left?: string[] } = { atMs: Number.NEGATIVE_INFINITY, tries: 0 }
   #wake = () => {}
-  /** The last commit of the part. */
+  /** The partition's latest revision known to this driver. */
   #n: number | null = null
 
   constructor(group: Shard) {
@@ -52,19 +61,22 @@ export class PartDriver implements ShardDriver {
   }
 
   stop(): void {
-    this.#stop.abort(new HoldfastError('CANCELLED', 'this part of the consumer has left the host'))
+    this.#stop.abort(new HoldfastError('CANCELLED', 'this host no longer owns the consumer partition'))
     this.#wake()
   }
 
   onChange({ machine, committed }: Activation, step: Step | 'loaded'): void {
-    // The part had left memory, and another host has gone on with it.
+    // The partition was evicted, and another host has advanced it since.
     if (step === 'loaded' && committed > (this.#n ?? committed)) throw new FencedError(undefined)
     this.#n = machine!.revision
     if (step !== 'loaded' && step.commit.call !== undefined) this.#retry = { atMs: this.#nowMs(), tries: 0 }
     this.#wake()
   }
 
-  /** If its source fails it is called again, and goes on from the offset. Any other error ends the claim. */
+  /**
+   * The main loop. If reading the source fails, it is restarted from the committed offset. Any other error releases the
+   * shard.
+   */
   async #run(): Promise<void> {
     const group = this.#group
     if ((await this.#state()).offset === null) {
@@ -81,7 +93,10 @@ export class PartDriver implements ShardDriver {
     }
   }
 
-  /** Commits of an entity that has one set aside follow it there, which keeps their order. */
+  /**
+   * Handles one batch, bisecting it on failure. Commits of an entity that already has dead letters are dead-lettered
+   * too, which preserves their order.
+   */
   async #consume(items: readonly Item[], tries: number): Promise<void> {
     const held = new Set((await this.#state()).held.map(({ id }) => id))
     const commits = items.flatMap(({ commit }) => commit ?? [])
@@ -100,11 +115,11 @@ export class PartDriver implements ShardDriver {
     }
     const [commit] = commits as [StoredCommit]
     if (this.#ports.limits.exceeds('deadLetterEntitiesMax', held.size + 1)) {
-      this.#warn(commit, `fails, and too many are set aside to go on: ${messageOf(result.error)}`, result.error)
+      this.#warn(commit, `failed, and the partition is blocked because too many entities are dead-lettered: ${messageOf(result.error)}`, result.error)
       while (!(await this.#maybeRetryHeld())) await this.#waitUntil(this.#retry.atMs)
       return this.#consume(items, 1)
     }
-    this.#warn(commit, `is set aside: ${messageOf(result.error)}`, result.error)
+    this.#warn(commit, `was dead-lettered: ${messageOf(result.error)}`, result.error)
     if (held.size === 0) this.#retry = { atMs: this.#nowMs() + HELD_BACKOFF.initialMs, tries: 1 }
     await this.#advance(items, new Effects(), [this.#heldRow(commit, messageOf(result.error))], commits)
   }
@@ -121,10 +136,13 @@ export class PartDriver implements ShardDriver {
       const { token = t.state.offset!.token } = items.findLast((item) => item.token !== undefined) ?? {}
       t.emit('advanced', { token, cursors, held: held.map(({ id }) => id), gaps: gaps.length })
     })
-    for (const gap of gaps) this.#warn(gap, 'is the next that is kept; give the entity a longer history')
+    for (const gap of gaps) this.#warn(gap, "is the oldest one retained, so earlier commits may have been missed; increase the entity's retention")
   }
 
-  /** `rows` have to fit into the same step. */
+  /**
+   * Calls the handler with retries, and returns its effects or the last error. `rows` must fit into the same commit as
+   * the effects.
+   */
   async #try(commits: readonly StoredCommit[], rows: readonly RowWrite[], tries: number) {
     for (let tried = 1; ; tried++) {
       this.#stop.signal.throwIfAborted()
@@ -151,13 +169,13 @@ export class PartDriver implements ShardDriver {
     }
     while (retry.left.length > 0 && this.#nowMs() < startMs + HELD_TURN_MS) await this.#release(retry.left.shift()!)
     const leastMs = retry.left.length > 0 ? 0 : backoffMs(this.#ports.random, retry.tries++, HELD_BACKOFF)
-    // Commits that hang until their time-out leave most of the time to the others.
+    // Spend at most a fifth of the time on dead letters, even if they hang until their timeout.
     const pauseMs = Math.max(leastMs, 4 * (this.#nowMs() - startMs))
     retry.atMs = (await this.#state()).held.length === 0 ? Number.POSITIVE_INFINITY : this.#nowMs() + pauseMs
     return true
   }
 
-  /** In batches that double, until one commit fails alone. */
+  /** Redelivers an entity's dead letters in batches of doubling size, until none remain or a single commit fails. */
   async #release(id: string): Promise<void> {
     for (let size = 1; ; ) {
       const held = (await this.#state()).held.find((each) => each.id === id)
@@ -203,7 +221,10 @@ export class PartDriver implements ShardDriver {
     }
   }
 
-  /** One step. It waits while the receivers of earlier messages lag. */
+  /**
+   * Commits the effects, `rows` and the event from `record` atomically. First waits while too many earlier messages are
+   * undelivered.
+   */
   async #commit(effects: Effects, rows: readonly RowWrite[], record: (t: PartTurn) => void): Promise<void> {
     const lags = ({ pending }: EntityMachine) => encode([...pending.messages.values()]).length > STEP_MAX.messageBytes
     while (effects.sends.length > 0 && lags((await this.#resident()).machine!))
@@ -213,7 +234,7 @@ export class PartDriver implements ShardDriver {
       for (const send of effects.sends) send(t)
     }
     const isTaken = (await this.#resident()).step(step, [...effects.rows.values(), ...rows])
-    if (!isTaken) throw new Error('the consumer could not take its step')
+    if (!isTaken) throw new Error('the consumer partition could not commit its batch')
     await this.#group.commits.flushed()
   }
 
@@ -227,7 +248,10 @@ export class PartDriver implements ShardDriver {
     return (await this.#resident()).machine!.state as PartState
   }
 
-  /** Or until anything changes. Throws once the claim has ended. */
+  /**
+   * Waits until the given monotonic time, or until the partition or its source changes. Throws once the driver is
+   * stopped.
+   */
   async #waitUntil(ms: number): Promise<void> {
     this.#stop.signal.throwIfAborted()
     const inMs = Math.min(Math.max(1, ms - this.#nowMs()), HELD_BACKOFF.maxMs)
@@ -258,5 +282,5 @@ function excessOf({ rows, rowBytes, messageBytes }: Effects, more: readonly RowW
   const [what, size, most] = sizes.find((each) => each[1] > each[2]) ?? []
   return what === undefined
     ? null
-    : new HoldfastError('TOO_LARGE', `it makes ${size} ${what}; expected at most ${most}`)
+    : new HoldfastError('TOO_LARGE', `the batch produces ${size} ${what}; expected at most ${most}`)
 }

@@ -11,19 +11,23 @@ import type { Shard } from '../owner/shard.js'
 import type { StoredCommit } from './source.js'
 
 const KEY_BYTES_MAX = 1_024
-/** The fields of an owed message, besides its receiver and arguments. */
+/** The estimated size of a pending message, excluding its receiver and arguments. */
 const MESSAGE_BYTES = 128
 
-/** What one call of a consumer's handler wants to be done. */
+/** The writes and messages of one call of a consumer's handler, buffered until they are committed. */
 export class Effects {
-  /** By key. */
+  /** The last write to each row, by encoded key. */
   readonly rows = new Map<string, RowWrite>()
   readonly sends: ((turn: PartTurn) => void)[] = []
   rowBytes = 0
   messageBytes = 0
 }
 
-/** @throws what the handler does; HoldfastError DEADLINE_EXCEEDED, CANCELLED. */
+/**
+ * Calls a consumer's handler with one batch, and returns the effects that it buffered.
+ *
+ * @throws Whatever the handler throws, or HoldfastError `DEADLINE_EXCEEDED` or `CANCELLED`.
+ */
 export async function runHandler(group: Shard, commits: readonly StoredCommit[], stop: AbortSignal): Promise<Effects> {
   const { handler, timeoutMs } = group.definition as ConsumerDefinition
   const effects = new Effects()
@@ -36,12 +40,12 @@ export async function runHandler(group: Shard, commits: readonly StoredCommit[],
   const { signal } = controller
   const onStop = () => controller.abort(stop.reason)
   const cancel = group.host.ports.clock.setTimer(timeoutMs, () => {
-    controller.abort(new HoldfastError('DEADLINE_EXCEEDED', `it did not end within ${timeoutMs} ms`))
+    controller.abort(new HoldfastError('DEADLINE_EXCEEDED', `the handler timed out after ${timeoutMs} ms`))
   })
   let isOver = false
   const open = () => {
     if (!isOver) return effects
-    throw new HoldfastError('COMMAND_FAILED', 'this batch is over: use `out` only until the handler has ended')
+    throw new HoldfastError('COMMAND_FAILED', 'this batch has finished; use the context only while the handler is running')
   }
   stop.addEventListener('abort', onStop)
   try {
@@ -88,7 +92,8 @@ function outputOf(group: Shard, open: () => Effects, signal: AbortSignal): Consu
       expectId("the receiver's id", id)
       const sender = (name: string, ...args: unknown[]) => {
         const effects = open()
-        // As deeply nested as in the commit, which must not fail.
+        // Nest the arguments as deeply as the commit will, so that a depth error surfaces here and not while
+        // committing.
         const bytes = encodeChecked('a message', [[[args]], group.key, type, id, name], limits)
         effects.messageBytes += MESSAGE_BYTES + bytes.length
         effects.sends.push((turn) =>

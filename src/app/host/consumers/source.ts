@@ -9,26 +9,31 @@ import type { AppPorts } from '../ports.js'
 
 const NOTHING: Cursor = { after: 0, changes: 0 }
 const PAGE_ROWS = 1_000
-/** After these a token is of no use. */
+/** Errors after which a watch cursor is unusable, so that the reader must catch up by scanning. */
 const EXPIRED: readonly string[] = ['COMPACTED', 'WRONG_CLUSTER', 'DATA_LOSS']
 
 export interface StoredCommit extends CommitName {
   readonly bytes: Uint8Array
 }
 
-/** What changes in the offset once this and all items before it are consumed. So a batch can end at any item. */
+/**
+ * One unit of progress: possibly a commit, and how the offset changes once this item and all earlier ones are consumed.
+ * A batch can therefore end at any item.
+ */
 export interface Item {
   readonly commit?: StoredCommit
   readonly cursor?: readonly [group: number, Cursor]
   readonly token?: string | null
-  /** Commits before this one are no longer kept. */
+  /** Set if retention has deleted the commits just before this one. */
   readonly gap?: CommitName
 }
 
 /**
- * The commits with events of one part, from an offset on. It follows the changes of its groups. Without a token it first
- * takes one, and then scans each group up to the version that its head has afterwards: so the two overlap, and the
- * cursors drop what comes twice.
+ * Reads the commits of a partition's source shards, starting at an offset. Normally it follows them with `db.watch`.
+ *
+ * Without a usable watch cursor it catches up by scanning. It first takes a new cursor, and then scans each shard up to
+ * the version that the shard record has afterwards. Scan and watch therefore overlap without a gap, and the shard
+ * positions filter out the duplicates.
  */
 export class Source {
   readonly #ports: AppPorts
@@ -47,7 +52,8 @@ export class Source {
     const { db } = this.#ports
     for (let from = this.#token; ; from = null) {
       if (from === null) {
-        // A cursor within a scan means nothing to a feed, and another replica may still honour the old token.
+        // Clear the stored cursor first. A watch cannot resume from a mid-scan position, and after a restart another
+        // replica might still accept the old cursor.
         yield [{ token: null }]
         from = await newToken(db, this.#groups)
         const oldestFirst = this.#groups.toSorted((a, b) => this.#cursorOf(a[2]).after - this.#cursorOf(b[2]).after)
@@ -72,7 +78,7 @@ export class Source {
   *#itemsOf(changes: readonly Change<Uint8Array>[]): Generator<Item> {
     const rows = changes.flatMap((change) => {
       const key = change.key as RowKey
-      // The head is written with every commit, and sorts behind them under this name.
+      // The shard record is written in every batch of commits. The empty id sorts it after them.
       const name = key.length === 1 ? { id: '', n: 0 } : commitAt(key)
       return change.deleted || name === null ? [] : [{ ...change, name, group: shardOfRow(key)[2] }]
     })
@@ -93,7 +99,10 @@ export class Source {
     yield [this.#move(group[2], head)]
   }
 
-  /** Each page is a scan of its own, so a slow handler holds no history. */
+  /**
+   * Scans a shard's unconsumed commits up to version `upTo`. Each page is a separate scan, so a slow handler does not
+   * hold back MVCC garbage collection.
+   */
   async *#scan(shard: ShardKey, upTo: number): AsyncGenerator<Item[]> {
     const { db, limits } = this.#ports
     const { after, partly } = this.#cursorOf(shard[2])
@@ -147,7 +156,10 @@ export async function readOrigin(db: Holdfast, key: RowKey): Promise<Offset> {
   return (await db.get<Offset>(key)) ?? { token: null, cursors: {} }
 }
 
-/** Fixes 'now' before `open` resolves: the parts may start much later. */
+/**
+ * Stores the starting offsets of a `from: 'now'` consumer. This happens before `createApp` resolves, because the
+ * partitions may start much later.
+ */
 export async function writeOrigins(db: Holdfast, app: string, definition: ConsumerDefinition): Promise<void> {
   for (const part of shardsOf({ app, ...definition })) {
     const groups = sourceGroups(definition, part)
@@ -168,7 +180,7 @@ async function presentCursor(db: Holdfast, group: ShardKey): Promise<Cursor> {
 
 async function newToken(db: Holdfast, groups: readonly ShardKey[]): Promise<string> {
   for await (const { cursor } of db.watch({ ...spanOf(groups), timeout: 10_000 })) return cursor
-  throw new HoldfastError('INTERNAL', 'the changes have ended')
+  throw new HoldfastError('INTERNAL', 'the watch ended without returning a cursor')
 }
 
 function spanOf(groups: readonly ShardKey[]): { start: RowKey; end: RowKey } {

@@ -8,6 +8,7 @@ import { readOrigin } from '../consumers/source.js'
 import { readTail } from '../log.js'
 import { shardsOf, readShardRecords, type StoredEntityType } from './lists.js'
 
+/** Reads a consumer's lag and dead letters directly from the store, so no host is needed. */
 export async function readConsumer(db: Holdfast, consumer: StoredEntityType & EntityTypeRow): Promise<ConsumerStatus> {
   const { app, source = '', shards: partitions } = consumer
   const { shards } = (await db.get<EntityTypeRow>(keys.entityTypes(app, source)))!
@@ -27,7 +28,7 @@ async function readPart(db: Holdfast, group: ShardKey, source: string, parts: nu
   const deadLetters = []
   for (const { id, commits } of held) {
     for await (const { key: row, value } of db.scan<HeldRow>({ prefix: keys.index(group, 'failedCommits', id), limit: 1 })) {
-      deadLetters.push({ id, revision: (row as RowKey)[3] as number, commits, error: value.error ?? 'it is being tried' })
+      deadLetters.push({ id, revision: (row as RowKey)[3] as number, commits, error: value.error ?? 'waiting to be retried' })
     }
   }
   return { consumed: Object.values(cursors).map(({ changes }) => changes), deadLetters, gaps }

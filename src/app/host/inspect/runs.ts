@@ -1,4 +1,4 @@
-/** Reads runs from their rows. Their code is built in, so this needs no host. */
+/** Reads, counts and searches runs directly in the store. Their reducers are built in, so no host is needed. */
 import type { Holdfast } from '../../../client/types.js'
 import { appLimits } from '../../entity/limits.js'
 import { EntityMachine } from '../../entity/machine.js'
@@ -29,7 +29,7 @@ const SCANS_AT_ONCE = 64
 
 type Position = Pick<RunSummary, 'id' | 'updatedAt'>
 
-/** @throws Refused NOT_FOUND */
+/** Loads a run's current state. Throws RejectedError `NOT_FOUND` if there is no such run. */
 export async function readGraph(db: Holdfast, key: EntityKey): Promise<RunGraph> {
   const [, kind] = key.shard
   const { tail } = await readTail(db, key)
@@ -38,10 +38,10 @@ export async function readGraph(db: Holdfast, key: EntityKey): Promise<RunGraph>
   return graphOf(kind, key.id, run)
 }
 
-/** @throws Refused NOT_FOUND */
+/** Rebuilds a run's history from its log. Throws RejectedError `NOT_FOUND` if there is no such run. */
 export async function readAudit(db: Holdfast, key: EntityKey): Promise<HistoryEvent[]> {
   const entries: HistoryEvent[] = []
-  // A log that is being erased begins at a snapshot.
+  // If retention has already truncated the log, start from its snapshot.
   let folded = { n: 0, state: {} as State }
   for await (const { rowType, revision, bytes } of rowsOldestFirst(db, key)) {
     if (rowType === 'snapshot' && revision > folded.n + 1) folded = { n: revision, state: decode<Snapshot>(bytes).state as State }
@@ -52,7 +52,7 @@ export async function readAudit(db: Holdfast, key: EntityKey): Promise<HistoryEv
   return entries
 }
 
-/** Why a run is stuck; empty for others. */
+/** Returns why a run is stuck, or an empty string if it is not. */
 export async function readProblem(
   db: Holdfast,
   { app, type, shards }: StoredEntityType,
@@ -73,7 +73,10 @@ export async function countRuns(db: Holdfast, kind: StoredEntityType): Promise<R
   return { ...byStatus, requiredTasks: Object.fromEntries([...sums].filter(([name]) => name.includes('@')).sort()) }
 }
 
-/** Merges the indexes of all groups, newest first. The heads are read first: a mark moves from there to a row. */
+/**
+ * Lists runs, newest first, by merging the status indexes of all shards. Shard records are read before index rows,
+ * because entries move from the record to a row and could otherwise be missed.
+ */
 export async function* searchRuns(
   db: Holdfast,
   kind: StoredEntityType,
@@ -112,7 +115,10 @@ export async function* searchRuns(
   }
 }
 
-/** Each page is a scan of its own, so a slow reader holds no history. */
+/**
+ * Scans one status index of a shard. Each page is a separate scan, so a slow reader does not hold back MVCC garbage
+ * collection.
+ */
 async function* scanIndex(
   db: Holdfast,
   group: ShardKey,
@@ -131,7 +137,7 @@ async function* scanIndex(
   }
 }
 
-/** From a mark, or its key. */
+/** Decodes a status index entry, or the key of its row. */
 function foundIn(elements: readonly unknown[]): RunSummary {
   const [status, updatedAt, id] = elements.slice(-3) as [RunStatus, number, string]
   return { id, status, updatedAt }

@@ -6,10 +6,16 @@ import { TaskQueue } from './task-queue.js'
 import type { Issuer, Ticket, WorkerLink } from './ticket.js'
 import type { Worker } from './worker.js'
 
-/** Above `pendingTasksMax`, a key with more than this part of it starts no more runs. */
+/**
+ * Once a host is over its limit of outstanding tasks, a fairness key holding more than this share of the limit cannot
+ * start runs.
+ */
 const KEY_SHARE = 1 / 1_000
 
-/** Hands out the tasks of all groups of a host, from memory. Nobody polls the store. */
+/**
+ * Dispatches the tasks of all workflow shards that this host owns. It tracks the reachable workers and keeps one
+ * in-memory `TaskQueue` per task definition. Tasks are pushed to workers; nothing polls the store.
+ */
 export class Dispatcher {
   readonly issuers = new Set<Issuer>()
   readonly #ports: AppPorts
@@ -31,7 +37,10 @@ export class Dispatcher {
     return Object.fromEntries([...this.#queues].filter(([, { size }]) => size > 0).map(([id, { size }]) => [id, size]))
   }
 
-  /** The workers that answer. Each new connection is surveyed before anything else is sent over it. */
+  /**
+   * Refreshes and returns the reachable workers. A newly connected worker is asked for its jobs before it is sent
+   * anything else.
+   */
   findWorkers(): WorkerLink[] {
     for (const [name, { isGone }] of this.#workers) if (isGone()) this.#workers.delete(name)
     for (const [name, { tasks }] of this.#router.directory.hosts) {
@@ -56,7 +65,7 @@ export class Dispatcher {
     this.#count(ticket.key, -1)
   }
 
-  /** Whether runs with this fairness key should not be started now. */
+  /** Backpressure: whether new runs with this fairness key must be rejected. At twice the limit, all keys are. */
   isFull(keyOf: () => string): boolean {
     const { limits } = this.#ports
     if (!limits.exceeds('pendingTasksMax', this.#owed)) return false

@@ -14,26 +14,36 @@ import { Results } from './results.js'
 import { startRetention } from './retention.js'
 import { type Issuer, isWaiting, type Ticket, type WorkerLink } from './ticket.js'
 
-/** Without a newer proof of its claim a host hands out nothing: after a pause its whole queue may be done or cancelled. */
+/**
+ * A host dispatches only if it confirmed its ownership of the shard this recently. After a process pause, a new owner
+ * may have completed or terminated everything in its queue.
+ */
 const PROOF_MS = 500
-/** Sweeps renew the proof within this time, so a prepared job does not lose its room to a read again and again. */
+/**
+ * The same limit for prepared jobs. Sweeps reconfirm ownership within this time, so a prepared job does not repeatedly
+ * lose its worker slot while it waits for another confirmation.
+ */
 const PREPARED_PROOF_MS = 5_000
 const LOADS_AT_ONCE = 8
-const INHERITED = 'the run has a new owner, and the task was waiting or was lost'
+const INHERITED = 'the run moved to a new owner while the task was queued or lost'
 const NONE: readonly never[] = []
 
 /**
- * Keeps a ticket for each task that the runs of a group owe. A ticket is queued once its step is committed. A new owner
- * finds the runs by their 'busy' marks, and asks all workers what they have before it hands out anything of theirs.
+ * Connects the runs of one owned shard to the host's `Dispatcher`. It keeps a `QueuedTask` for every task whose status
+ * is 'running', and commits the reports of workers.
+ *
+ * A task is enqueued only after the commit that made it ready is durable. A new owner finds the runs with such tasks
+ * through the shard's index. Before dispatching any of them, it asks all workers which jobs they still have, so a
+ * failover does not start those jobs again.
  */
 export class RunsDriver implements ShardDriver, Issuer {
   readonly #group: Shard
   readonly #dispatcher: Dispatcher
   readonly #results: Results
-  /** By run. */
+  /** The outstanding tasks, by run id. */
   readonly #tickets = new Map<string, readonly Ticket[]>()
   #surveyed: Promise<unknown> = Promise.resolve()
-  /** Monotonic time at which the claim is known to have stood. */
+  /** The latest monotonic time at which this host is known to have owned the shard. */
   #provenMs = Number.NEGATIVE_INFINITY
   #stopRetention = () => {}
 
@@ -53,7 +63,7 @@ export class RunsDriver implements ShardDriver, Issuer {
     this.#loadBusyRuns().catch(this.#group.end)
   }
 
-  /** Jobs go on, and report to the next owner. */
+  /** Forgets the shard's tasks. Jobs already at workers keep running, and report to the next owner. */
   stop(): void {
     this.#stopRetention()
     this.#dispatcher.issuers.delete(this)
@@ -84,11 +94,11 @@ export class RunsDriver implements ShardDriver, Issuer {
     const ticket = this.#tickets.get(request.id)?.find(({ jobId }) => jobId.node === report.jobId.node)
     const isOwed = ticket !== undefined && isWanted(runOf(resident), report.jobId) && report.ending.type !== 'late'
     const others = isOwed ? ticket.holders.filter(({ name }) => name !== report.host) : NONE
-    // The error of a copy that was given up on must not end the one that took its place.
+    // A failure from a worker that was presumed lost must not fail the copy of the job that replaced it.
     const isOvertaken = report.ending.type === 'failed' && others.length > 0 && others.length === ticket!.holders.length
     if (!isOvertaken && isNews(runOf(resident), report)) {
       if (isOwed) ticket.holders = others
-      if (!resident.step((t: RunTurn) => takeReport(t, report))) return respond(unavailable('the run takes no step'))
+      if (!resident.step((t: RunTurn) => takeReport(t, report))) return respond(unavailable('the run cannot commit the report now'))
     }
     this.#afterProof(() => respond(DONE))
   }
@@ -121,7 +131,7 @@ export class RunsDriver implements ShardDriver, Issuer {
     this.#withRun(ticket, (resident) => {
       if (!isWaiting(ticket) || ticket.hasNoWorker) return
       ticket.hasNoWorker = resident.step((t: RunTurn) => markUnserved(t, ticket.jobId.node))
-      ticket.doubt = 'a host runs the task again'
+      ticket.doubt = 'a worker for the task is available again'
     })
   }
 
@@ -140,7 +150,7 @@ export class RunsDriver implements ShardDriver, Issuer {
 
   #adopt(worker: WorkerLink, { id, name }: Pick<Job, 'id' | 'name'>): void {
     const ticket = this.#tickets.get(id)?.find((each) => this.#nameOf(each) === name)
-    // Unless it is the job of a later owner.
+    // Abort an unknown job only after confirming ownership, because a newer owner may have dispatched it.
     if (ticket === undefined) return this.#afterProof(() => worker.order({ op: 'abort', name }, () => {}))
     if (ticket.holders.includes(worker)) return
     this.#dispatcher.queueOf(ticket).entrust(worker, ticket, { op: 'follow', name })
@@ -186,7 +196,10 @@ export class RunsDriver implements ShardDriver, Issuer {
     return false
   }
 
-  /** Only if the ticket is still open then. A run that is parked gets new tickets when it is loaded again. */
+  /**
+   * Loads the task's run, and calls `action` if the task is still open. If the run is suspended, its tasks are dropped;
+   * they are recreated when it loads again.
+   */
   #withRun(ticket: Ticket, action: (resident: Activation) => void): void {
     if (!ticket.isOpen || this.#group.phase !== 'owned') return
     const resident = this.#group.activation(ticket.id)
@@ -197,7 +210,10 @@ export class RunsDriver implements ShardDriver, Issuer {
     })
   }
 
-  /** The inputs of an open ticket do not change, so they are committed if its own step is. */
+  /**
+   * Builds the job for a worker. An open task's inputs never change, so they are durable if the commit that made it
+   * ready is.
+   */
   #jobOf(run: Run, ticket: Ticket): Job {
     const { id, task, jobId } = ticket
     const [, type, shard] = this.#group.key
@@ -226,7 +242,10 @@ export class RunsDriver implements ShardDriver, Issuer {
     return this.#group.host.ports.clock.monotonicMs()
   }
 
-  /** Keys take turns here too. Marks in the head come first: they may become rows during the scan. */
+  /**
+   * Loads all runs that have outstanding tasks, round-robin by fairness key. The index entries buffered in the shard
+   * record are read first, because they may be flushed to rows during the scan.
+   */
   async #loadBusyRuns(): Promise<void> {
     const group = this.#group
     const { bufferedEntries = [] } = group.fence.summary.stored
@@ -244,7 +263,7 @@ export class RunsDriver implements ShardDriver, Issuer {
   }
 }
 
-/** Wrong arguments are for the command to refuse. */
+/** Extracts the fairness key from a `start` call. Malformed arguments are left for the command to reject. */
 function fairnessKeyOf({ args }: Call): string {
   try {
     return String(decodeArguments(args)[1] ?? '')

@@ -8,21 +8,21 @@ import type { TaskContext } from '../../workflow/types.js'
 import type { Job, Respond } from '../messages.js'
 import type { AppPorts } from '../ports.js'
 
-/** A function that ignores its signal keeps its place for this long. */
+/** A handler that ignores its abort signal keeps its slot for this long. */
 const ABANDONED_AFTER_MS = 60_000
 
 export interface ExecutionHost {
   readonly ports: AppPorts
   readonly app: string
   report(execution: Execution, ending: Ending, tookMs: number): void
-  /** Called once: the function has ended, was abandoned, or will never be called. */
+  /** Called exactly once, when the handler has finished, has been abandoned, or will never be called. */
   onStopped(execution: Execution): void
 }
 
-/** One call of the function of a task. */
+/** Runs one job on a worker: calls the task's handler, enforces its timeout, and reports the outcome. */
 export class Execution {
   readonly job: Job
-  /** The owners that wait until the worker no longer has the job. */
+  /** The shard owners to notify when the worker no longer has this job. */
   readonly followers = new Map<object, Respond>()
   isStopped = false
   readonly #host: ExecutionHost
@@ -39,7 +39,7 @@ export class Execution {
     this.#task = task
   }
 
-  /** Made on demand, as that takes longer than many a task. */
+  /** Created lazily, because constructing an AbortController takes longer than many tasks do. */
   get controller(): AbortController {
     this.#controller ??= new AbortController()
     return this.#controller
@@ -68,7 +68,7 @@ export class Execution {
     this.stop()
   }
 
-  /** Gives up its place and its timers. */
+  /** Releases the job's slot and cancels its timer. */
   stop(): void {
     this.#cancelTimer()
     if (this.isStopped) return
@@ -78,12 +78,12 @@ export class Execution {
 
   #end(endingOf: () => Ending): void {
     const ending = endingOf()
-    // The function may have held up the timer.
+    // A handler that blocked the event loop may have kept the timeout from firing.
     if (this.#phase === 'running' && this.#tookMs() > this.#task.timeoutMs) this.#timeOut()
-    // What an aborted function returns may be half of a result. It is for the audit only.
+    // An aborted handler may return a partial result, so that is reported as 'late' and only appears in the history.
     if (this.#phase === 'running') this.#host.report(this, ending, this.#tookMs())
     else if (ending.type === 'completed') {
-      const why = this.#phase === 'aborted' ? 'it was aborted' : 'the time-out'
+      const why = this.#phase === 'aborted' ? 'the task was aborted' : 'the timeout'
       this.#host.report(this, { ...ending, type: 'late', error: `the result came after ${why}` }, this.#tookMs())
     }
     this.#phase = 'ended'
@@ -91,7 +91,7 @@ export class Execution {
   }
 
   #timeOut(): void {
-    const error = new HoldfastError('DEADLINE_EXCEEDED', `it did not end within ${this.#task.timeoutMs} ms`)
+    const error = new HoldfastError('DEADLINE_EXCEEDED', `the task timed out after ${this.#task.timeoutMs} ms`)
     this.#host.report(this, this.#endingOf(error), this.#tookMs())
     this.#signal('timed out', error)
   }
@@ -108,7 +108,7 @@ export class Execution {
     const { type, id, task, attempt: tried } = this.job
     const maxAttempts = error instanceof NonRetryableError ? 1 : this.#task.maxAttempts
     if (this.#phase === 'running') {
-      const message = `${task} of ${type}/${id} failed, try ${tried}${tried < maxAttempts ? '' : ', the last'}: ${messageOf(error)}`
+      const message = `${task} of ${type}/${id} failed, attempt ${tried}${tried < maxAttempts ? '' : ', the last'}: ${messageOf(error)}`
       this.#host.ports.logger.log(tried < maxAttempts ? 'info' : 'warn', message, error instanceof NonRetryableError ? {} : { error })
     }
     return { type: 'failed', error: messageOf(error), maxAttempts }
@@ -119,7 +119,9 @@ export class Execution {
   }
 }
 
-/** Another try would repeat the task's effects, and end the same way. */
+/**
+ * A result that cannot be stored is not retried: another attempt would repeat the task's effects and fail the same way.
+ */
 function resultOf(value: unknown): Ending {
   try {
     return { type: 'completed', value, bytes: sizeOfResult(value) }

@@ -1,4 +1,7 @@
-/** First in, first out, in constant time: `shift` of a long array is not, nor is taking the first of a Set. */
+/**
+ * A FIFO queue with amortized constant-time operations, which neither `shift` on a long array nor taking a Set's first
+ * item offers.
+ */
 class Line<T> {
   #front: T[] = []
   #back: T[] = []
@@ -48,7 +51,7 @@ export class FairQueue<T> {
     return line.shift()
   }
 
-  /** Key by key. */
+  /** Returns all items, grouped by key. */
   toArray(): T[] {
     return this.#turns.toArray().flatMap((key) => this.#lines.get(key)!.toArray())
   }

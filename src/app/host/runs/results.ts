@@ -5,11 +5,14 @@ import { failure, type Respond } from '../messages.js'
 import type { Shard } from '../owner/shard.js'
 import type { Activation } from '../owner/activation.js'
 
-/** After this time a caller has to ask again, so one that has gone costs nothing. */
+/** A waiting caller must repeat its request after this time, so callers that have gone away do not accumulate. */
 const WAIT_MS = 20_000
-const NOT_YET = failure({ code: 'UNAVAILABLE', message: 'the run has not ended yet' })
+const NOT_YET = failure({ code: 'UNAVAILABLE', message: 'the run has not finished yet' })
 
-/** The callers that wait for the results of a group's runs. They keep no run in memory. */
+/**
+ * Holds the `run.result()` long polls of one shard until their runs have an outcome. A waiter does not keep its run in
+ * memory.
+ */
 export class Results {
   readonly #group: Shard
   readonly #waiting = new Map<string, { readonly sinceMs: number; readonly callers: Respond[] }>()
@@ -29,7 +32,7 @@ export class Results {
     if (waiting !== undefined && this.#maybeAnswer(resident, waiting.callers)) this.#waiting.delete(resident.key.id)
   }
 
-  /** Returns whether somebody still waits. */
+  /** Expires old long polls. Returns whether any remain. */
   sweep(nowMs: number): boolean {
     for (const [id, { sinceMs, callers }] of this.#waiting) {
       if (nowMs - sinceMs < WAIT_MS) return true

@@ -5,14 +5,19 @@ import type { Shard } from '../owner/shard.js'
 import { coalesced, every } from '../timing.js'
 
 const PAGE_RUNS = 32
-/** With its marks and the head this fits into a batch of the store. */
+/** This many deletes fit into one store batch, together with the run's index entries and the shard record. */
 const ERASED_ROWS_MAX = 900
 
-/** Erases the finished runs of a group once their time is over. Returns a function that ends that. */
+/**
+ * Periodically deletes a shard's finished runs whose retention period has passed. Returns a function that stops this.
+ */
 export function startRetention(group: Shard): () => void {
   const { clock, limits } = group.host.ports
   const { keepMs } = workflowOf(group.definition)
-  /** All before it is erased, and scans would only meet tombstones there. */
+  /**
+   * Where the next scan of each status index starts. Earlier entries are deleted, and scanning them would only read
+   * tombstones.
+   */
   const fromMs = { completed: 0, terminated: 0, [ABSENT]: 0 }
   const pass = coalesced(async () => {
     const beforeMs = group.nowMs() - keepMs
@@ -25,12 +30,15 @@ export function startRetention(group: Shard): () => void {
   return every(clock, limits.timerIndexPeriodMs, () => void pass().catch(group.end))
 }
 
-/** Returns the time at which the next pass has to begin. */
+/**
+ * Deletes the runs that reached a status in [`fromMs`, `beforeMs`). Returns the time from which the next pass must
+ * scan.
+ */
 async function eraseAll(group: Shard, is: string, { fromMs, beforeMs }: { fromMs: number; beforeMs: number }) {
   const end = keys.index(group.key, 'status', is, beforeMs)
   let nextMs = beforeMs
   for (let start = keys.index(group.key, 'status', is, fromMs); ; ) {
-    // Marks of runs that have just ended are written first; and the deletes of one page before the next is read.
+    // Flush first, so that the scan sees the entries of runs that just finished, and the deletes of the previous page.
     await group.commits.flushed()
     const page = await readKeys(group, { start, end, limit: PAGE_RUNS })
     const eraseOne = async ([, , , ms, id]: RowKey) => {
@@ -42,7 +50,10 @@ async function eraseAll(group: Shard, is: string, { fromMs, beforeMs }: { fromMs
   }
 }
 
-/** All its rows go in one batch, so a run is whole or gone. A long log is cut down to its last snapshot first. */
+/**
+ * Deletes a run if it is expired and idle, and returns whether it did. All its rows go in one batch, so a run is either
+ * readable or gone. A log that is too long for one batch is truncated to a new snapshot, and deleted in a later pass.
+ */
 async function maybeErase(group: Shard, id: string, beforeMs: number): Promise<boolean> {
   const { machine: found, key, isIdle } = await group.load(id)
   if (!isIdle || !found?.listing || !isFinished(found.listing.status) || found.listing.updatedAt >= beforeMs) return false
@@ -51,7 +62,7 @@ async function maybeErase(group: Shard, id: string, beforeMs: number): Promise<b
     found.snapshotBytes === 0
       ? Array.from({ length: revision }, (_, at) => keys.commit(key, at + 1))
       : await readKeys(group, { start: keys.commit(key, revision), end: keys.commit(key, 0), limit: ERASED_ROWS_MAX + 1 })
-  // It may have taken a step, or left memory.
+  // The run may have committed again or been evicted during the read.
   const resident = await group.load(id)
   const { machine } = resident
   if (machine?.revision !== revision || !resident.isIdle || group.phase !== 'owned') return false
@@ -65,7 +76,10 @@ async function maybeErase(group: Shard, id: string, beforeMs: number): Promise<b
   return true
 }
 
-/** Up to commit `n`, oldest first. Unlike trimming it is fenced: a later run with this id has the same keys. */
+/**
+ * Deletes a run's log up to the given revision, oldest first. Unlike ordinary log trimming this is fenced, because a
+ * later run with the same id reuses the keys.
+ */
 async function eraseLog(group: Shard, key: EntityKey, n: number): Promise<void> {
   const span = { start: keys.commit(key, n), end: keys.commit(key, 0), limit: ERASED_ROWS_MAX, reverse: true }
   for (let rows = await readKeys(group, span); rows.length > 0; rows = await readKeys(group, span)) {

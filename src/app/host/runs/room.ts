@@ -1,15 +1,18 @@
 import type { Clock } from '../../../common/base/ports.js'
 import type { Respond } from '../messages.js'
 
-/** Room that its owner has neither used nor given back is free again after this many beats. */
+/** A reservation that its owner has neither used nor returned expires after this many ticks. */
 const KEPT_BEATS = 5
 
-/** The places that a worker has for one task. Owners take turns at them, so the one in its own process is not favoured. */
+/**
+ * Enforces a task's `concurrency` on one worker. Shard owners request slots before they send jobs. Free slots are
+ * divided evenly among the waiting owners, so the owner in the worker's own process is not favoured.
+ */
 export class Room {
   used = 0
   readonly #clock: Clock
   readonly #places: () => number
-  /** By owner, in the order in which they asked. */
+  /** Unanswered requests by owner, oldest first. */
   readonly #asked = new Map<object, { readonly count: number; readonly respond: Respond }>()
   readonly #kept = new Map<object, { count: number; beats: number }>()
   #isGranting = false
@@ -26,7 +29,7 @@ export class Room {
     this.#grant()
   }
 
-  /** Takes a place that is kept for the owner, or one that nobody waits for. */
+  /** Takes a slot that is reserved for `owner`, or a free slot if no other owner is waiting. */
   maybeTake(owner: object): boolean {
     const kept = this.#kept.get(owner)
     if (kept === undefined && (this.#asked.size > 0 || this.#free() <= 0)) return false
@@ -50,7 +53,7 @@ export class Room {
     this.grantSoon()
   }
 
-  /** With all that becomes free in this tick. */
+  /** Defers granting, so that all slots freed in this event loop iteration are granted together. */
   grantSoon(): void {
     if (this.#isGranting || this.#asked.size === 0) return
     this.#isGranting = true

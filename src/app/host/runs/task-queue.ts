@@ -3,26 +3,36 @@ import type { AppPorts } from '../ports.js'
 import { FairQueue } from './fair-queue.js'
 import { isWaiting, type Ticket, type WorkerLink } from './ticket.js'
 
-/** A ticket whose range does not answer holds up the others for this long. */
+/**
+ * How long the queue waits for a task's run to load before it moves on, for example because the run's range is
+ * unavailable.
+ */
 const PREPARE_MS = 100
 const UNSERVED_PER_BEAT = 200
 
-/** The waiting jobs of one task, over all groups of a host. It asks workers for room, and fills what they grant. */
+/**
+ * The queue of one task definition, across all shards that this host owns. It requests slots from the workers that have
+ * the task, and fills the granted slots round-robin by fairness key. If there is no such worker for too long, it marks
+ * the waiting runs as stuck.
+ */
 export class TaskQueue {
   readonly #ports: AppPorts
   readonly #task: string
   readonly #workers: ReadonlyMap<unknown, WorkerLink>
-  /** Tickets that were closed or taken over stay in it until their turn, or until they are half of it. */
+  /**
+   * Entries that were closed or found at a worker are removed lazily: when they reach the front, or when half the queue
+   * is obsolete.
+   */
   #waiting = new FairQueue<Ticket>()
   #obsolete = 0
-  /** They have had their turn. */
+  /** Tasks that reached the front and whose runs have since been loaded. They get the next slots. */
   readonly #prepared: (readonly [Ticket, () => Job | null])[] = []
   #preparing = 0
   readonly #asked = new WeakSet<WorkerLink>()
   #isAsking = false
   #isResting = false
   #servedMs: number
-  /** Tickets that have yet to be marked as unserved; null while the task is served. */
+  /** Tasks that have yet to be marked as having no worker. Null while there is a worker. */
   #unmarked: Ticket[] | null = null
 
   constructor(ports: AppPorts, task: string, workers: ReadonlyMap<unknown, WorkerLink>) {
@@ -48,14 +58,17 @@ export class TaskQueue {
     if (isQueued) this.#obsolete++
   }
 
-  /** Gives the worker the order, and queues the ticket again if the job ends there while it is still wanted. */
+  /**
+   * Assigns a task to a worker. The worker replies when it no longer has the job; if the task is still open then, it is
+   * requeued.
+   */
   entrust(worker: WorkerLink, ticket: Ticket, order: WorkerRequest): void {
     ticket.holders = [...ticket.holders, worker]
     worker.order(order, (reply) => {
       ticket.holders = ticket.holders.filter((holder) => holder !== worker)
       if (!ticket.isOpen) return
-      if (reply.type !== 'failure') ticket.doubt = `host ${worker.name} has dropped it`
-      else if (reply.code !== 'OVERLOADED') ticket.doubt = `it was lost with ${reply.message}`
+      if (reply.type !== 'failure') ticket.doubt = `host ${worker.name} dropped the task`
+      else if (reply.code !== 'OVERLOADED') ticket.doubt = `the task was lost: ${reply.message}`
       if (!ticket.isQueued) this.push(ticket)
     })
   }
@@ -82,12 +95,12 @@ export class TaskQueue {
     for (const ticket of tickets) this.push(ticket)
   }
 
-  /** This host's own worker comes first. */
+  /** Returns the workers that have this task, with this host's own worker first. */
   #offering(): WorkerLink[] {
     return [...this.#workers.values()].filter(({ tasks }) => tasks.has(this.#task))
   }
 
-  /** After the other steps of the same batch. */
+  /** Requests slots in a microtask, so that one request covers all tasks of a committed batch. */
   #askSoon(): void {
     if (this.#isAsking) return
     this.#isAsking = true
@@ -109,7 +122,10 @@ export class TaskQueue {
     })
   }
 
-  /** Returns the room that is left. No more tickets get their turn than there is room for, or later keys would wait. */
+  /**
+   * Sends jobs into the granted slots, and returns how many are unused. It dequeues no more tasks than there are slots,
+   * because dequeued tasks would get ahead of fairness keys that arrive later.
+   */
   #fill(worker: WorkerLink, room: number): number {
     let left = room
     let bytes = 0
@@ -132,7 +148,10 @@ export class TaskQueue {
     return left
   }
 
-  /** Many tasks may take one large value. To encode it for all at once would leave pings unanswered. */
+  /**
+   * Yields to the event loop. Many tasks may take the same large value, and encoding it for all of them in one go would
+   * leave pings unanswered.
+   */
   #rest(): void {
     this.#isResting = true
     this.#ports.clock.setTimer(1, () => {
@@ -153,7 +172,8 @@ export class TaskQueue {
     this.#preparing++
     ticket.isQueued = true
     ticket.issuer.prepare(ticket, (jobOf) => {
-      // While the store is away, ever more tickets get their turn. They must not all stand before the next key.
+      // While the store is unavailable, more and more tasks are dequeued and time out. Requeue the excess to stay fair
+      // to other keys.
       if (isAwaited || this.#prepared.length < room) this.#prepared.push([ticket, jobOf])
       else this.push(ticket)
       goOn()

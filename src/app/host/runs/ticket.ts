@@ -1,40 +1,43 @@
 import type { JobId } from '../../workflow/jobs.js'
 import type { Job, WorkerRequest, Respond } from '../messages.js'
 
-/** A worker, as long as its connection stands. */
+/** A shard owner's view of a worker, valid for the life of one connection. */
 export interface WorkerLink {
   readonly name: string
   readonly tasks: ReadonlySet<string>
   order(order: WorkerRequest, respond: Respond): void
 }
 
-/** A job that a run owes, in the memory of its owner. It stays there when the run does not, so it has no arguments. */
+/**
+ * A task attempt that is queued or at a worker, as the run's owner tracks it. It holds no arguments, because it stays
+ * in memory after its run is evicted.
+ */
 export interface Ticket {
   readonly issuer: Issuer
-  /** Of the run. */
+  /** The run id. */
   readonly id: string
   readonly key: string
   readonly task: string
   readonly jobId: JobId
-  /** False once the run no longer wants it, or the claim has ended. */
+  /** False once the run no longer needs this attempt, or this host has lost the shard. */
   isOpen: boolean
-  /** It is in its queue, or on its way there or from there. */
+  /** Whether the task is in its queue, about to be enqueued, or being prepared. */
   isQueued: boolean
   hasNoWorker: boolean
-  /** What the run has to record before this is handed out. */
+  /** If set, the run must record a 'reassigned' event with this reason before the task is dispatched. */
   doubt: string | null
-  /** The workers that have it. */
+  /** The workers that currently have the job. */
   holders: readonly WorkerLink[]
 }
 
-/** The group that a ticket is from. */
+/** What the dispatcher needs from the shard that a task belongs to. Implemented by `RunsDriver`. */
 export interface Issuer {
-  /** The job, if it can leave at once. */
+  /** Returns the job if it can be sent immediately, or null if `prepare` is needed first. */
   maybeJob(ticket: Ticket): Job | null
-  /** Loads the run, and takes the step that is needed. Calls `done` if the job can leave then. */
+  /** Loads the run, records any reassignment and confirms ownership. Calls `done` only if all that succeeds. */
   prepare(ticket: Ticket, done: (jobOf: () => Job | null) => void): void
   markUnserved(ticket: Ticket): void
-  /** Takes over the jobs of the group that the worker has, and aborts those that are no longer wanted. */
+  /** Asks a worker for its jobs of this shard, adopts those that are still needed, and aborts the rest. */
   survey(worker: WorkerLink): Promise<void>
 }
 

@@ -12,12 +12,15 @@ import { Execution, type ExecutionHost } from './execution.js'
 import { Room } from './room.js'
 
 const BACKOFF = { initialMs: 10, maxMs: 1_000 }
-/** After about ten minutes a result is dropped, and its task will run again: else one workflow could fill the worker. */
+/**
+ * An undeliverable report is dropped after about ten minutes, and its task will run again. Otherwise one workflow
+ * without an owner could fill the worker.
+ */
 const REPORT_TRIES_MAX = 800
 
 /**
- * Runs the tasks that owners hand to this host. It has a job until the result is committed, by whichever host owns the
- * run by then, and lists it to new owners. So a task outlives the owner that started it.
+ * Runs the jobs that shard owners send to this host. The worker keeps a job until its result is committed by whichever
+ * host owns the run by then, and lists its jobs to new owners. A task therefore survives the owner that dispatched it.
  */
 export class Worker implements ExecutionHost {
   readonly name: string
@@ -27,7 +30,7 @@ export class Worker implements ExecutionHost {
   readonly #tasks: ReadonlyMap<string, TaskDefinition>
   readonly #rooms = new Map<string, Room>()
   readonly #jobs = new Map<string, Execution>()
-  /** Executions that go on although the worker no longer has their job. */
+  /** Executions whose handler is still running although their job has been dropped. */
   readonly #strays = new Set<Execution>()
   readonly #slice: TimeSlice
   readonly #reports = { count: 0, bytes: 0 }
@@ -51,7 +54,7 @@ export class Worker implements ExecutionHost {
     return Object.fromEntries(offers)
   }
 
-  /** `owner` is the same object for all orders of one connection. */
+  /** Handles a request from a shard owner. `owner` identifies the connection. */
   serve(owner: object, order: WorkerRequest, respond: Respond): void {
     switch (order.op) {
       case 'slots':
@@ -64,7 +67,7 @@ export class Worker implements ExecutionHost {
       case 'follow':
         return this.#follow(owner, order.name, respond)
       case 'abort':
-        this.#abort(this.#jobs.get(order.name), 'the result of this task is no longer wanted')
+        this.#abort(this.#jobs.get(order.name), 'the result of this task is no longer needed')
         return respond(DONE)
       case 'list':
         return respond({ type: 'jobs', jobs: this.#list(order) })
@@ -73,7 +76,7 @@ export class Worker implements ExecutionHost {
     }
   }
 
-  /** The connection has ended. Its jobs go on. */
+  /** Releases the reservations of a closed connection. Its jobs keep running. */
   forget(owner: object): void {
     for (const room of this.#rooms.values()) room.forget(owner)
     for (const { followers } of this.#jobs.values()) followers.delete(owner)
@@ -83,7 +86,10 @@ export class Worker implements ExecutionHost {
     for (const room of this.#rooms.values()) room.beat()
   }
 
-  /** Takes no more jobs. Those that are not done within this time are aborted, and so start elsewhere. */
+  /**
+   * Stops accepting jobs and waits for the running ones. Those that outlast the grace period are aborted, and restart
+   * on another worker.
+   */
   async close(withinMs: number): Promise<void> {
     this.#phase = 'draining'
     if (this.#jobs.size > 0) {
@@ -94,7 +100,7 @@ export class Worker implements ExecutionHost {
       cancel()
     }
     this.#phase = 'closed'
-    for (const execution of this.#jobs.values()) this.#abort(execution, 'the host stops')
+    for (const execution of this.#jobs.values()) this.#abort(execution, 'the host is shutting down')
     for (const execution of this.#strays) execution.stop()
   }
 
@@ -137,7 +143,10 @@ export class Worker implements ExecutionHost {
     return true
   }
 
-  /** Not all at once, if they compute: a host that answers no ping counts as lost. */
+  /**
+   * Starts handlers for one time slice and then yields. CPU-bound handlers would otherwise delay pings, and the host
+   * would be presumed lost.
+   */
   #startSome(): void {
     let count = 0
     while (count < this.#unstarted.length && !this.#slice.isUsedUp()) void this.#unstarted[count++]!.run()
@@ -148,7 +157,7 @@ export class Worker implements ExecutionHost {
   #follow(owner: object, name: string, respond: Respond): void {
     const followers = this.#jobs.get(name)?.followers
     if (followers === undefined) return respond(DONE)
-    // That was an earlier claim, or was given up on.
+    // An earlier request on this connection belongs to a previous ownership of the shard, or was abandoned.
     followers.get(owner)?.(DONE)
     followers.set(owner, respond)
   }
@@ -167,7 +176,7 @@ export class Worker implements ExecutionHost {
     if (this.#jobs.size === 0) this.#onIdle()
   }
 
-  /** A job that is left out is handed out again. */
+  /** Lists as many of a shard's jobs as fit into one message. The owner dispatches any omitted job again. */
   #list({ type, shard }: Pick<Job, 'type' | 'shard'>): Pick<Job, 'id' | 'name'>[] {
     const jobs = []
     let bytes = 0

@@ -23,7 +23,7 @@ async function until(cluster: SimulatedCluster, run: Run, name: string, is: Task
   while ((await run.graph()).nodes.find((node) => node.name === name)!.status !== is) await cluster.clock.sleep(100)
 }
 
-describe("Flux's workflows, calm and while hosts and leaders are killed", () => {
+describe("Flux's example workflows, with and without host and leader crashes", () => {
   it('SimpleWorkflow: the input and two results reach the last task', () =>
     calmAndKilled(graphs.simple, async ({ app }) => {
       const run = await start(app)
@@ -31,7 +31,7 @@ describe("Flux's workflows, calm and while hosts and leaders are killed", () => 
       return [run]
     }))
 
-  it('CancelPathWorkflow: a join runs unless all its inputs are cancelled', () =>
+  it('CancelPathWorkflow: a join runs unless all its inputs are skipped', () =>
     calmAndKilled(graphs.cancelPath, async ({ app }) => {
       const run = await start(app)
       expect(await tasksBy('status', run)).toEqual({
@@ -42,7 +42,7 @@ describe("Flux's workflows, calm and while hosts and leaders are killed", () => 
       return [run]
     }))
 
-  it('TestReplayEventTriggerWorkflow: a replay raises the execution of all behind it', () =>
+  it('TestReplayEventTriggerWorkflow: a replay raises the execution number of all downstream tasks', () =>
     calmAndKilled(graphs.replayTrigger, async ({ app }) => {
       const run = await start(app)
       const first = { t1: 1, t2: 2, t3: 3, t4: 4, t5: 5, t6: 6, t8: 8, t9: 9 }
@@ -80,15 +80,15 @@ describe("Flux's workflows, calm and while hosts and leaders are killed", () => 
       expect(await valuesOf(run)).toMatchObject({ t3: 44, t6: 42, t9: 50 })
       const log = (await run.history()).filter(({ node }) => node === 't3')
       expect(log.filter(({ type }) => type === 'completed')).toMatchObject([{ execution: 1, value: 44 }])
-      // Under kills the late result may die with its host.
+      // With crashes, the late result may be lost with its host.
       if (isCalm) expect(log.filter(({ type }) => type === 'discarded')).toMatchObject([{ execution: 0, value: 12 }])
       return [run]
     }))
 
   it.each([
-    ['the replay event RE1 belongs to task2 and task3', graphs.sharedReplay],
-    ['task2 has the replay events RE1 and RE2', graphs.doubleReplay],
-  ])('refuses a graph where %s', async (problem, define) => {
+    ['the replay input RE1 belongs to task2 and task3', graphs.sharedReplay],
+    ['task2 has the replay inputs RE1 and RE2', graphs.doubleReplay],
+  ])('rejects a graph in which %s', async (problem, define) => {
     const cluster = simulate({ seed: 1, nodes: 3 })
     await cluster.run(async () => {
       const modules = define(() => undefined)
@@ -97,7 +97,7 @@ describe("Flux's workflows, calm and while hosts and leaders are killed", () => 
       expect(await errorOf(app.start(modules[0] as Workflow<string>, 'x', { id: 'x' }))).toContain(
         `INVALID_ARGUMENT: ${problem}`,
       )
-      // By name, it is the host that builds the graph.
+      // When a run is started by workflow name, the host builds the graph.
       const calm = await errorOf(start(app))
       cluster.crash('leader')
       const [killed] = await Promise.all([errorOf(start(app)), host.restart()])
@@ -107,11 +107,12 @@ describe("Flux's workflows, calm and while hosts and leaders are killed", () => 
     await cluster.verify()
   })
 
-  it('EventUpdateWorkflow: amend repairs two tasks that timed out, but not while one runs', () =>
+  it('EventUpdateWorkflow: override repairs two tasks that timed out, but is rejected while one is running', () =>
     calmAndKilled(graphs.eventUpdate, async ({ app, cluster }) => {
       const run = await start(app)
       await until(cluster, run, 'task1', 'completed')
-      // If a kill delays the first until both have timed out, it starts them again, and the second is refused.
+      // Override twice. If a crash delays the first call until both tasks have timed out, it restarts them, and the
+      // second call is rejected.
       const errors = await Promise.all(upTo(2).map(() => errorOf(run.override('task1', 'bad'))))
       expect(errors.join()).toMatch(/INVALID_STATE: .*task[24] is running/)
       for (const name of ['task2', 'task4']) await until(cluster, run, name, 'sidelined')
@@ -144,7 +145,7 @@ describe("Flux's workflows, calm and while hosts and leaders are killed", () => 
       return runs
     }))
 
-  it('EmailMarketingWorkflow: a task per address, side by side', () =>
+  it('EmailMarketingWorkflow: runs one task per address concurrently', () =>
     calmAndKilled(graphs.marketing, async ({ app }) => {
       const addresses = upTo(10).map((n) => `${n}@example.com`)
       const run = await app.start('flow', addresses, { id: 'x' })

@@ -2,14 +2,20 @@
 import { SkipBranch, type Ref, type TaskOptions, task, workflow } from '../../../../src/app/index.js'
 import type { Define } from './stage.js'
 
-/** Inputs: `input` of the run, `task`, `?task` that may be cancelled, `!event` from outside, `@event` to replay. */
+/**
+ * Describes one task. `inputs` is a space-separated list of: `input` (the run's), `task`, `?task` (optional), `!signal`
+ * and `@replayInput`.
+ */
 type Row = readonly [
   inputs: string,
   result?: ((...values: unknown[]) => unknown) | undefined,
   options?: TaskOptions & { readonly takesMs?: (...values: unknown[]) => number },
 ]
 
-/** The workflow 'flow'. By default a task has one try of a second, and returns its own call as text. */
+/**
+ * Defines a workflow named 'flow' from a table of tasks. By default a task gets one attempt of a second, and returns
+ * its own call as text.
+ */
 function graph(rows: Record<string, Row>): Define {
   return (work) => {
     const steps = Object.entries(rows).map(([name, [inputs, result, { takesMs, ...options } = {}]]) => ({

@@ -6,14 +6,14 @@ import { upTo } from '../../host/fixtures.js'
 import { isFullVolume } from '../../../support/volume.js'
 
 const TASK_MS = 20
-/** From the beginning of a task: while it works, or while its result is being stored. */
+/** Delays from the start of a task to the crash, chosen to hit while it runs or while its result is being stored. */
 const KILL_AFTER_MS = [TASK_MS / 2, TASK_MS + 1, TASK_MS / 2, TASK_MS + 3]
 const DOWN_MS = 100
 
 export type Define = (work: Work) => object[]
 type Script = (scene: { app: App; cluster: SimulatedCluster; isCalm: boolean }) => Promise<Run[]>
 
-/** Plays the script calm and under kills. The runs that it returns must complete with the same graphs. */
+/** Runs the script without faults and then with crashes. The runs that it returns must end with the same graphs. */
 export async function calmAndKilled(define: Define, script: Script): Promise<void> {
   const calm = await play(define, script, { seed: 0, isCalm: true })
   for (const seed of upTo(isFullVolume ? 3 : 1)) {
@@ -21,12 +21,15 @@ export async function calmAndKilled(define: Define, script: Script): Promise<voi
     deepStrictEqual(graphs, calm.graphs)
     ok(
       kills > 0 && repeated > calm.repeated,
-      `seed ${seed}: ${kills} leaders were killed, and ${repeated} tries began again`,
+      `seed ${seed}: ${kills} leaders were killed, and ${repeated} attempts were repeated`,
     )
   }
 }
 
-/** Unless calm, each new try of a task kills its host and the leading node, if the last victims are back. */
+/**
+ * Runs the script once. With faults, each new task attempt crashes its host and the leader node, provided that the
+ * previous victims have restarted.
+ */
 async function play(define: Define, script: Script, { seed, isCalm }: { seed: number; isCalm: boolean }) {
   const cluster = simulate({ seed, nodes: 3 })
   const hosts: SimulatedHost[] = []
