@@ -2,7 +2,7 @@
 // over a loopback stream within one process, which includes the work of both ends.
 // Usage: node dist/bench/micro/wire.js [--json]
 
-import { Audit } from '../../src/common/access/audit.js'
+import { AuditLog } from '../../src/common/access/audit.js'
 import { ANYBODY, Principal } from '../../src/common/access/principal.js'
 import type { Generation, Key, RangeId, SessionId, Version } from '../../src/common/base/ids.js'
 import { silentLogger } from '../../src/common/base/ports.js'
@@ -148,7 +148,7 @@ async function streamRow(batch: number, kind: 'put' | 'get'): Promise<Row> {
     closed: () => {},
     init: refuses,
     access: {} as ClientHandler['access'],
-    authenticate: async (credentials) => new Principal(ANYBODY, credentials, new Audit(silentLogger, realClock)),
+    authenticate: async (credentials) => new Principal(ANYBODY, credentials, new AuditLog(silentLogger, realClock)),
     unary: {
       get: refuses,
       getMany: refuses,

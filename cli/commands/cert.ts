@@ -1,13 +1,13 @@
 import { isIP } from 'node:net'
 import { Command, InvalidArgumentError } from 'commander'
 import { expectAccessName } from '../../src/common/access/policy.js'
-import type { Applicant } from '../../src/common/security/authority.js'
+import type { CertificateRequest } from '../../src/common/security/ca.js'
 import { commaList, integer, jsonOption } from '../input/arguments.js'
 import type { Context } from '../context.js'
 import { table } from '../output/tables.js'
 import { writeJson } from '../output/terminal.js'
 
-interface CertFlags extends Partial<Record<Applicant['kind'], Applicant[]>> {
+interface CertFlags extends Partial<Record<CertificateRequest['kind'], CertificateRequest[]>> {
   readonly days: number
   readonly cluster?: string
   readonly renew?: true
@@ -65,8 +65,8 @@ Examples:
     })
 }
 
-function applicants(kind: Applicant['kind']) {
-  return (text: string, previous: readonly Applicant[] = []): Applicant[] => {
+function applicants(kind: CertificateRequest['kind']) {
+  return (text: string, previous: readonly CertificateRequest[] = []): CertificateRequest[] => {
     const [name = '', list] = kind === 'user' ? [text] : text.split(/=(.*)/s)
     expectAccessName(`the name of a ${kind}`, name)
     const hosts = list === undefined ? [] : commaList(list)

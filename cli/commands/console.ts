@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { Command, Option } from 'commander'
-import { Audit } from '../../src/common/access/audit.js'
+import { AuditLog } from '../../src/common/access/audit.js'
 import { connectionOf } from '../../src/client/connections.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { realClock } from '../../src/client/real-ports.js'
@@ -47,10 +47,10 @@ function securityOf(db: Holdfast, context: Context): ConsoleSecurity | undefined
   const { dialing, addresses } = connectionOf(db)
   const { certificates } = dialing
   if (!certificates) return undefined
-  const audit = new Audit(new NodeLogger(processLogger('warn'), () => null, realClock), realClock)
+  const audit = new AuditLog(new NodeLogger(processLogger('warn'), () => null, realClock), realClock)
   const { kind = 'user' } = certificates.current.own ?? {}
   return {
-    tls: kind === 'user' ? null : { certificates, takesPlain: false, audit },
+    tls: kind === 'user' ? null : { certificates, allowsPlaintext: false, audit },
     connect: (login) => context.connect({ endpoints: addresses(), certs: certificates.folder, ...login, audit: true }),
   }
 }

@@ -27,7 +27,7 @@ export function roleCommand(context: Context): Command {
   const { terminal } = context
   const list = accessCommand('list', 'show all roles').action(async (options: ClusterOptions) => {
     const { roles } = await withCluster(context, options, (db) => db.auth.list())
-    const rows = roles.map(({ name, rights }) => [name, printable(rights.join(' '))])
+    const rows = roles.map(({ name, permissions }) => [name, printable(permissions.join(' '))])
     await (options.json ? writeJson(terminal, roles) : terminal.write(table(['ROLE', 'RIGHTS'], rows)))
   })
   const put = changeCommand('put', 'create a role, or replace its rights')

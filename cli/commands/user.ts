@@ -1,6 +1,6 @@
 import { buffer, text } from 'node:stream/consumers'
 import { Command, Option } from 'commander'
-import { randomText } from '../../src/common/security/secrets.js'
+import { randomText } from '../../src/common/security/passwords.js'
 import { accessCommand, type ChangeOptions, change, changeCommand, existed } from '../admin/access.js'
 import { type ClusterOptions, commaList } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
@@ -16,7 +16,7 @@ export function userCommand(context: Context): Command {
   const { terminal } = context
   const list = accessCommand('list', 'show all users').action(async (options: ClusterOptions) => {
     const { users } = await withCluster(context, options, (db) => db.auth.list())
-    const rows = users.map(({ name, roles, hasSecret }) => [name, roles.join(',') || '-', hasSecret ? 'yes' : 'no'])
+    const rows = users.map(({ name, roles, hasPassword }) => [name, roles.join(',') || '-', hasPassword ? 'yes' : 'no'])
     await (options.json ? writeJson(terminal, users) : terminal.write(table(['USER', 'ROLES', 'SECRET'], rows)))
   })
   const remove = accessCommand('delete', 'end all access of a user')

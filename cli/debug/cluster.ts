@@ -37,7 +37,7 @@ export async function fetchPage(
     if (!certificates) return void httpGet(`http://${address}${path}`, options, resolve).on('error', reject)
     // Any node of the cluster will do: by default this port is on loopback, which no certificate names.
     const checkServerIdentity = (_: string, shown: PeerCertificate) => {
-      const objection = certificates.objection(shown, ['node'])
+      const objection = certificates.rejectionReason(shown, ['node'])
       return objection === null ? undefined : new Error(objection)
     }
     const tls = { ...certificates.current.options, checkServerIdentity, rejectUnauthorized: true }

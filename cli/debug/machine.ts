@@ -22,10 +22,10 @@ export function machineReport(env: Readonly<Record<string, string | undefined>>)
 }
 
 export async function certificateReport(folder: string) {
-  const { own, authorities } = (await Certificates.open(folder)).current
+  const { own, cas } = (await Certificates.open(folder)).current
   return {
     own: own && { kind: own.kind, names: own.certificate.subjectAltName, until: own.certificate.validTo },
-    authoritiesUntil: authorities.map(({ validTo }) => validTo),
+    authoritiesUntil: cas.map(({ validTo }) => validTo),
   }
 }
 

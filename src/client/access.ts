@@ -11,7 +11,7 @@ const DEADLINE_MS_MIN = 5_000
 export interface UserInfo {
   readonly name: string
   readonly roles: readonly string[]
-  readonly hasSecret: boolean
+  readonly hasPassword: boolean
 }
 
 export interface UserSettings {
@@ -27,14 +27,14 @@ export interface UserSettings {
  */
 export interface AuthApi {
   /** The user of this client; "-" without TLS. */
-  whoAmI(): Promise<{ user: string; rights: readonly string[] }>
+  whoAmI(): Promise<{ user: string; permissions: readonly string[] }>
   /** A token that stands for this user for 15 minutes; with `app` only at the hosts and HTTP fronts of that app. */
-  login(options?: { readonly app?: string | undefined }): Promise<{ token: string; validMs: number }>
+  login(options?: { readonly app?: string | undefined }): Promise<{ token: string; expiresInMs: number }>
   list(): Promise<{ users: readonly UserInfo[]; roles: readonly Role[] }>
   putUser(name: string, settings?: UserSettings): Promise<{ changed: boolean }>
   deleteUser(name: string): Promise<{ changed: boolean }>
-  /** Creates the role, or replaces its rights. */
-  putRole(name: string, rights: readonly string[]): Promise<{ changed: boolean }>
+  /** Creates the role, or replaces its permissions. */
+  putRole(name: string, permissions: readonly string[]): Promise<{ changed: boolean }>
   /** Refused while a user has it. */
   deleteRole(name: string): Promise<{ changed: boolean }>
   /** All users and roles as JSON, with the hashes of their secrets. Needs the right `backup`. */
@@ -74,12 +74,12 @@ export class AuthClient implements AuthApi {
       { ...settings, password: password ?? undefined },
       { roles: 'an array of strings or nothing', password: 'a string or nothing' },
     )
-    if (password === '') throw invalidArgument('the secret', password, '12 to 256 characters, or null for none')
+    if (password === '') throw invalidArgument('the password', password, '12 to 256 characters, or null for none')
     return this.#call('putUser', {
       name,
       roles: roles ?? [],
       keepRoles: roles === undefined,
-      secret: password === null ? '' : (password ?? null),
+      password: password === null ? '' : (password ?? null),
     })
   }
 
@@ -87,9 +87,9 @@ export class AuthClient implements AuthApi {
     return this.#call('deleteUser', { name })
   }
 
-  async putRole(name: string, rights: readonly string[]) {
-    expectArgument('the rights', rights, 'an array of strings')
-    return this.#call('putRole', { name, rights })
+  async putRole(name: string, permissions: readonly string[]) {
+    expectArgument('the permissions', permissions, 'an array of strings')
+    return this.#call('putRole', { name, permissions })
   }
 
   deleteRole(name: string) {

@@ -1,7 +1,7 @@
 import { expectOptions } from '../common/base/arguments.js'
 import { HoldfastError } from '../common/base/errors.js'
 import { Certificates } from '../common/security/certificates.js'
-import { authorizationOf } from '../common/security/credentials.js'
+import { formatAuthorization } from '../common/security/credentials.js'
 import type { DialerOptions } from '../common/grpc/dialer.js'
 
 /** Who a client is (docs/guides/security.md). If none of the first four is given, they come from HOLDFAST_CERTS and so on. */
@@ -58,11 +58,11 @@ export async function dialingAs({
   token,
   audit = false,
 }: CredentialOptions): Promise<DialerOptions> {
-  const login = user !== undefined ? { user, secret: password } : token === undefined ? null : { token }
+  const login = user !== undefined ? { user, password } : token === undefined ? null : { token }
   return {
     certificates: certs === undefined ? null : await Certificates.open(certs),
-    authorization: login && (async () => authorizationOf(login)),
-    isByHand: audit,
+    authorization: login && (async () => formatAuthorization(login)),
+    wantsAudit: audit,
   }
 }
 

@@ -110,7 +110,7 @@ async function serve(
       // Else a stranger could pile them up behind a secret that waits to be checked.
       if (answer.socket === null) throw new HoldfastError('OVERLOADED', 'the answer to the last request is not out yet')
       const principal = await authenticate(credentialsOf(request))
-      principal.demand([MONITORING_RIGHTS[path]])
+      principal.requireAny([MONITORING_RIGHTS[path]])
       return send(answer, 200, pages.metricsType, await pages.metrics())
     }
     default:

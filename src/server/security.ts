@@ -1,10 +1,10 @@
-import { Audit } from '../common/access/audit.js'
+import { AuditLog } from '../common/access/audit.js'
 import type { Logger, Metrics } from '../common/base/ports.js'
 import type { ClientCore } from '../client/core.js'
 import type { NodeSecurity } from '../common/protocol/status.js'
 import { Certificates } from '../common/security/certificates.js'
 import { authenticator } from '../common/security/credentials.js'
-import { Users } from '../common/security/users.js'
+import { UserStore } from '../common/security/users.js'
 import { Dialer } from '../common/grpc/dialer.js'
 import { realClock } from './real-ports.js'
 
@@ -27,11 +27,11 @@ interface Parts {
 /** What the listeners and connections of a node share. @throws HoldfastError INVALID_ARGUMENT for unfit certificates. */
 export async function openSecurity({ certs, insecure, hosts, logger, metrics, core, isOwn }: Parts) {
   const certificates = certs === undefined ? null : await Certificates.open(certs, { kinds: ['node'], hosts }, logger)
-  const audit = new Audit(logger, realClock, () => metrics.count('refusals_total', 1))
-  const users = new Users(core, realClock)
-  const checking = (how: { mayBeOld: boolean }) =>
+  const audit = new AuditLog(logger, realClock, () => metrics.count('refusals_total', 1))
+  const users = new UserStore(core, realClock)
+  const checking = (how: { allowStale: boolean }) =>
     authenticator({
-      takesAnybody: insecure,
+      allowsUnauthenticated: insecure,
       audit,
       identify: certificates && ((claim, from) => users.identify(claim, from, how)),
     })
@@ -43,9 +43,9 @@ export async function openSecurity({ certs, insecure, hosts, logger, metrics, co
     audit,
     users,
     dialer: new Dialer({ certificates, mayBePlain: insecure, isOwn }),
-    tls: certificates && { certificates, takesPlain: insecure, audit },
-    authenticate: checking({ mayBeOld: false }),
+    tls: certificates && { certificates, allowsPlaintext: insecure, audit },
+    authenticate: checking({ allowStale: false }),
     /** Metrics matter most when the meta range can't be reached. */
-    authenticateMonitor: checking({ mayBeOld: true }),
+    authenticateMonitor: checking({ allowStale: true }),
   }
 }

@@ -296,7 +296,7 @@ async function startIn(
         await bootsSeen.admit({ node: info.node, boot: theirs, history, rival: rival() })
       },
       logReaches: (reached) => {
-        if (bootsSeen.isKeptOut(reached.node)) throw givenUp(reached.node)
+        if (bootsSeen.isFenced(reached.node)) throw givenUp(reached.node)
         bootsSeen.onFrame(reached)
       },
       frame: (frame) => open?.store.receive(frame),

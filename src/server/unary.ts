@@ -51,7 +51,7 @@ export class UnaryService implements UnaryHandler {
 
   async getMany(request: GetManyAsked, call: CallContext): Promise<readonly (Entry | null)[]> {
     const keys = request.keys.map((key) => stored(request.namespace, key))
-    call.principal.demandKeys('read', keys)
+    call.principal.requireKeys('read', keys)
     return (await this.client.get(keys, { ...call, weak: request.weak })).map((row) =>
       row === null ? null : entry(row),
     )
@@ -103,7 +103,7 @@ export class UnaryService implements UnaryHandler {
     const start = stored(namespace, request.start)
     const end = request.end === null ? whole.end : stored(namespace, request.end)
     if (start >= end!) return { entries: [], next: null }
-    call.principal.demandSpan({ start, end })
+    call.principal.requireSpan({ start, end })
     const page = await this.client.scanPage({ start, end, reverse, limit, keysOnly, at: null }, { ...call, weak })
     return { entries: page.rows.map(entry), next: page.resume === null ? null : userBytes(page.resume) }
   }
@@ -112,14 +112,14 @@ export class UnaryService implements UnaryHandler {
     const { namespace, from, keysOnly } = request
     const start = stored(namespace, request.start)
     const end = request.end === null ? keyspaceSpan(KEYSPACES[namespace]).end! : stored(namespace, request.end)
-    principal.demandSpan({ start, end })
+    principal.requireSpan({ start, end })
     // The usual deadline: if this node is cut off, the caller should soon continue at another one.
     const call = { signal, timeout: limits.defaultTimeoutMs }
     for await (const batch of this.client.changes({ start, end, from, keysOnly, ...CHANGES_BATCH }, call)) {
       await principal.identity.renew?.()
-      principal.demandSpan({ start, end })
+      principal.requireSpan({ start, end })
       // The token comes from the caller, and names keys too.
-      principal.demandKeys(
+      principal.requireKeys(
         'read',
         batch.changes.map(({ key }) => key),
       )
@@ -130,12 +130,12 @@ export class UnaryService implements UnaryHandler {
 
   async split({ namespace, key }: KeyAsked, call: CallContext) {
     const split = this.client.split(stored(namespace, key), call)
-    return { range: await audited(split, (outcome) => call.principal.changed('split', outcome)) }
+    return { range: await audited(split, (outcome) => call.principal.logChange('split', outcome)) }
   }
 
   transfer(request: TransferAsked, call: CallContext): Promise<void> {
     return audited(this.client.transfer(request, call), (outcome) =>
-      call.principal.changed('transfer', outcome, { ...request }),
+      call.principal.logChange('transfer', outcome, { ...request }),
     )
   }
 
@@ -151,11 +151,11 @@ export class UnaryService implements UnaryHandler {
   /** Async, so that errors of the checks are rejections, too. */
   async #write(conditions: readonly Condition[], writes: readonly Write[], call: CallContext) {
     const { principal } = call
-    principal.demandBatch({ conditions, writes })
+    principal.requireBatch({ conditions, writes })
     refuseUnreadable(writes)
-    const { isWatched } = principal
+    const { isAudited } = principal
     const written = this.client.write({ conditions, writes, returnCurrent: false }, call)
-    return isWatched ? audited(written, (outcome) => principal.wrote(writes.length, outcome)) : written
+    return isAudited ? audited(written, (outcome) => principal.logWrites(writes.length, outcome)) : written
   }
 
   /** @throws HoldfastError UNAVAILABLE while the node is starting or belongs to no cluster yet. */

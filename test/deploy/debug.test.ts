@@ -84,7 +84,7 @@ describe('holdfast debug', () => {
   it('tells a user without the right monitor nothing of the cluster', async () => {
     const { status, placement, recoveries, monitoring, missing } = await debug('user-reader')
     expect([status, placement, recoveries, monitoring[0].metrics]).toEqual([undefined, undefined, undefined, undefined])
-    expect(missing.status).toMatch(/lacks the right monitor/)
+    expect(missing.status).toMatch(/lacks the permission monitor/)
   })
 
   it('does not quote a file that is given by mistake', async () => {

@@ -14,20 +14,20 @@ async function canListen(port: number): Promise<boolean> {
 }
 
 /** The first port of its block of 50. */
-function holderOf(port: number): number {
+function subjectOf(port: number): number {
   return port - (port % 50)
 }
 
 test('ports are not given to others while they are reserved, and nothing listens after their release', async () => {
   const [one, other] = [await takeFreePorts(6), await takeFreePorts(6)]
   expect(new Set([...one.ports, ...other.ports]).size).toBe(12)
-  expect(await canListen(holderOf(one.ports[0]!))).toBe(false)
+  expect(await canListen(subjectOf(one.ports[0]!))).toBe(false)
   await Promise.all([one.release(), other.release()])
   // Another process may have just been given one of the blocks, but not all of them.
   const isLeft = async () => {
     const { ports, release } = await takeFreePorts(1)
     await release()
-    return canListen(holderOf(ports[0]!))
+    return canListen(subjectOf(ports[0]!))
   }
   await expect.poll(isLeft, { timeout: 60_000 }).toBe(true)
 })

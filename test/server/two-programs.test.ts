@@ -86,7 +86,7 @@ test('nodes with two versions of the program store the same data; the newer form
   expect(await refusal(nodes[1]!.start())).toMatchObject({
     code: 'PERMISSION_DENIED',
     message: expect.stringContaining(
-      `this program supports up to ${RANGE_VERSION}: start a newer version on this node`,
+      `this binary supports up to ${RANGE_VERSION}: start a newer version on this node`,
     ),
   })
   nodes[1]!.program = next

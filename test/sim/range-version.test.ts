@@ -77,7 +77,7 @@ describe('the range version', () => {
     cluster.node(2).rangeVersion = RANGE_VERSION
     cluster.restart(2)
     await cluster.runFor(LONG_MS)
-    const knows = `at range version ${NEXT}, and this program supports up to ${RANGE_VERSION}: start a newer version`
+    const knows = `at range version ${NEXT}, and this binary supports up to ${RANGE_VERSION}: start a newer version`
     expect(cluster.violations.join('\n')).toContain(knows)
   })
 })

@@ -3,9 +3,9 @@ import type { Policy } from '../../src/common/access/policy.js'
 import type { Identity } from '../../src/common/access/principal.js'
 import type { HoldfastError } from '../../src/common/base/errors.js'
 import { every } from '../../src/app/host/timing.js'
-import { Callers } from '../../src/common/security/callers.js'
-import { TOKEN_MS } from '../../src/common/security/tokens.js'
-import { Users } from '../../src/common/security/users.js'
+import { CallerAuthenticator } from '../../src/common/security/callers.js'
+import { TOKEN_LIFETIME_MS } from '../../src/common/security/tokens.js'
+import { UserStore } from '../../src/common/security/users.js'
 import { SimCluster } from '../../src/testing/simulator/cluster.js'
 
 const CALL = { timeout: 60_000 }
@@ -16,7 +16,7 @@ const numbered =
   (n: number, stamp = 's') =>
   (): Policy => ({
     users: [{ name: 'ann', roles: ['r'], hash: null, stamp }],
-    roles: [{ name: 'r', rights: [`host:${n}`] }],
+    roles: [{ name: 'r', permissions: [`host:${n}`] }],
   })
 
 async function start(seed: number) {
@@ -26,7 +26,7 @@ async function start(seed: number) {
     const { core, process } = cluster.clientCore()
     const state = { isCutOff: false, aheadMs: 0 }
     const clock = { ...process.clock, wallMs: () => cluster.nowMs + state.aheadMs }
-    return { state, clock, users: new Users(() => (state.isCutOff ? expect.unreachable() : core), clock) }
+    return { state, clock, users: new UserStore(() => (state.isCutOff ? expect.unreachable() : core), clock) }
   }
   const admin = node().users
   const change = (edit: (policy: Policy) => Policy) => cluster.run(() => admin.change(edit, CALL))
@@ -36,7 +36,7 @@ async function start(seed: number) {
 
 function numberOf(identity: Identity): number | null {
   try {
-    return Number(identity.rights().texts[0]!.slice('host:'.length))
+    return Number(identity.permissions().texts[0]!.slice('host:'.length))
   } catch (error) {
     expect((error as HoldfastError).code).toBe('UNAVAILABLE')
     return null
@@ -44,12 +44,12 @@ function numberOf(identity: Identity): number | null {
 }
 
 describe('users and roles', () => {
-  it.each([1, 2, 3])('no node or host goes by rights from before a change that has returned, seed %i', async (seed) => {
+  it.each([1, 2, 3])('no node or host goes by permissions from before a change that has returned, seed %i', async (seed) => {
     const { cluster, node, change } = await start(seed)
     const { users, clock, state } = node()
-    const callers = new Callers(clock, async (claim) => {
-      const { user, rights } = await users.identify(claim, '', { app: 'a' })
-      const answer = { user, rights: rights().texts, refusal: null, validMs: users.leftMs }
+    const callers = new CallerAuthenticator(clock, async (claim) => {
+      const { user, permissions } = await users.identify(claim, '', { app: 'a' })
+      const answer = { user, permissions: permissions().texts, rejection: null, expiresInMs: users.remainingMs }
       await new Promise<void>((resolve) => clock.setTimer(100 * seed, resolve))
       return answer
     })
@@ -73,26 +73,26 @@ describe('users and roles', () => {
   it('changes at several nodes at once are all kept', async () => {
     const { cluster, node } = await start(4)
     const add = (name: string) =>
-      node().users.change((policy) => ({ ...policy, roles: [...policy.roles, { name, rights: [] }] }), CALL)
+      node().users.change((policy) => ({ ...policy, roles: [...policy.roles, { name, permissions: [] }] }), CALL)
     await cluster.run(() => Promise.all(['a', 'b', 'c'].map(add)))
     const { roles } = await cluster.run(() => node().users.policy(CALL))
     expect(roles.map(({ name }) => name).sort()).toEqual(['a', 'b', 'c', 'r'])
   })
 
-  it("a token holds at any node, until it expires or the secret changes, and can't be traded for a longer one", async () => {
+  it("a token holds at any node, until it expires or the password changes, and can't be traded for a longer one", async () => {
     const { cluster, node, change } = await start(5)
     const [first, second] = [node(), node()]
     const show = (token: string) =>
       cluster.run(() => second.users.identify({ user: null, authorization: `Bearer ${token}` }, ''))
-    const { token } = first.users.token(await cluster.run(() => first.users.identify(ANN, '')), null)
-    second.state.aheadMs = TOKEN_MS - 5_000
+    const { token } = first.users.issueToken(await cluster.run(() => first.users.identify(ANN, '')), null)
+    second.state.aheadMs = TOKEN_LIFETIME_MS - 5_000
     const open = await show(token)
-    const traded = second.users.token(open, null).token
-    second.state.aheadMs = TOKEN_MS
-    expect(open.rights).toThrow('has expired')
+    const traded = second.users.issueToken(open, null).token
+    second.state.aheadMs = TOKEN_LIFETIME_MS
+    expect(open.permissions).toThrow('has expired')
     await expect(show(traded)).rejects.toThrow('has expired')
     second.state.aheadMs = 0
     await change(numbered(0, 'another'))
-    await expect(show(token)).rejects.toThrow('the secret of ann has changed')
+    await expect(show(token)).rejects.toThrow('the password of ann has changed')
   })
 })

@@ -31,7 +31,7 @@ async function acquire(path) {
     for (;;) {
       // The link appears atomically, with the process id in the file.
       if (tryLink(mine, path)) return
-      const holder = holderOf(path)
+      const holder = subjectOf(path)
       if (holder !== null && !isHeld({ path, holder })) {
         removeStale({ path, holder })
         continue
@@ -55,7 +55,7 @@ function tryLink(from, to) {
   }
 }
 
-function holderOf(path) {
+function subjectOf(path) {
   try {
     return Number(readFileSync(path, 'utf8'))
   } catch (error) {
@@ -76,7 +76,7 @@ function removeStale({ path, holder }) {
     if (error.code === 'ENOENT') return
     throw error
   }
-  if (holderOf(aside) !== holder) tryLink(aside, path)
+  if (subjectOf(aside) !== holder) tryLink(aside, path)
   rmSync(aside, { force: true })
 }
 

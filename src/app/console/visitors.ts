@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Holdfast } from '../../client/types.js'
-import { type Login, loginOf, unauthenticated } from '../../common/security/credentials.js'
+import { type Login, parseAuthorization, unauthenticated } from '../../common/security/credentials.js'
 
 const VISITORS_MAX = 64
 const IDLE_MS = 60_000
@@ -19,7 +19,7 @@ export class Visitors {
   async as<T>(authorization: string | undefined, action: (db: Holdfast) => Promise<T>): Promise<T> {
     if (authorization === undefined)
       throw unauthenticated('log in as a user with a secret; see `holdfast user put --help`')
-    const login = loginOf(authorization)
+    const login = parseAuthorization(authorization)
     const name = createHash('sha256').update(JSON.stringify(login)).digest('base64')
     if (!this.#open.has(name)) this.#begin(name, login)
     const visitor = this.#open.get(name)!

@@ -28,9 +28,9 @@ export class FrontGuard {
     { host }: HostPort,
   ) {
     // For a proxy on the same machine, whose certificate browsers trust.
-    this.tls = { ...security.tls, takesPlain: isLoopback(host) }
+    this.tls = { ...security.tls, allowsPlaintext: isLoopback(host) }
     this.#admit = security.admit
-    this.#isInsecure = security.tls.takesPlain
+    this.#isInsecure = security.tls.allowsPlaintext
     this.#app = options.name
     this.#hasOwnLogins = options.authenticate !== undefined
   }
@@ -38,15 +38,15 @@ export class FrontGuard {
   /** @throws HoldfastError UNAUTHENTICATED, PERMISSION_DENIED, UNAVAILABLE */
   async admit(request: IncomingMessage, kind: string): Promise<Principal> {
     const principal = await this.#identify(request)
-    principal.demandKind(FRONT_RIGHTS[request.method as keyof typeof FRONT_RIGHTS], this.#app, kind)
+    principal.requireApp(FRONT_RIGHTS[request.method as keyof typeof FRONT_RIGHTS], this.#app, kind)
     return principal
   }
 
   /** The front calls as its host, so the owner of the entity does not learn who it is. */
   async audited<Reply>(principal: Principal, { kind, id, name }: Route, call: () => Promise<Reply>): Promise<Reply> {
-    if (!principal.isWatched) return call()
+    if (!principal.isAudited) return call()
     const tell = (outcome: string) =>
-      principal.changed('call', outcome, { app: this.#app, type: kind, idHash: hash(id), command: name })
+      principal.logChange('call', outcome, { app: this.#app, type: kind, idHash: hash(id), command: name })
     const reply = await call().catch((error: unknown) => {
       tell(error instanceof RejectedError ? 'REFUSED' : (error as HoldfastError).code)
       throw error
@@ -59,15 +59,15 @@ export class FrontGuard {
   async *watch<Update>(principal: Principal, kind: string, updates: AsyncIterable<Update>): AsyncIterable<Update> {
     for await (const update of updates) {
       await principal.identity.renew?.()
-      principal.demandKind('view', this.#app, kind)
+      principal.requireApp('view', this.#app, kind)
       yield update
     }
   }
 
   #identify(request: IncomingMessage): Promise<Principal> {
     const shown = { ...credentialsOf(request), ...(this.#hasOwnLogins && { authorization: null }) }
-    if (this.#isInsecure || shown.holder !== null || shown.authorization !== null) return this.#admit(shown)
-    return this.#admit({ ...shown, holder: { kind: 'user', name: ANONYMOUS } }).catch((error: HoldfastError) => {
+    if (this.#isInsecure || shown.subject !== null || shown.authorization !== null) return this.#admit(shown)
+    return this.#admit({ ...shown, subject: { kind: 'user', name: ANONYMOUS } }).catch((error: HoldfastError) => {
       throw error.code === 'UNAUTHENTICATED' ? unauthenticated(NO_CREDENTIALS) : error
     })
   }

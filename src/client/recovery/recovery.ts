@@ -113,7 +113,7 @@ export class Recovery {
   async #picture(): Promise<Picture> {
     const { surveys, silent } = await this.#survey()
     const isOut = (node: NodeId) =>
-      surveys.every(({ peers }) => peers.some((each) => each.node === node && each.isKeptOut))
+      surveys.every(({ peers }) => peers.some((each) => each.node === node && each.isFenced))
     return { surveys, silent, unnamed: silent.filter((node) => !isOut(node)), plan: planRecovery(surveys) }
   }
 
@@ -126,7 +126,7 @@ export class Recovery {
   async #surveyOf(node: NodeId): Promise<NodeInventory> {
     const reader = Math.floor(this.#ports.clock.monotonicMs() * 1_000)
     for (let text = ''; ; ) {
-      const page = await this.#ports.order(node, { kind: 'survey', reader, offset: text.length })
+      const page = await this.#ports.order(node, { kind: 'inventory', reader, offset: text.length })
       text += page
       if (page.length < INVENTORY_PAGE_CHARACTERS) return JSON.parse(text) as NodeInventory
     }
@@ -150,9 +150,9 @@ function refusalOf({ surveys, silent, unnamed }: Picture, lost: readonly NodeId[
     )
   }
   for (const survey of surveys) {
-    for (const { node, isHeard, isKeptOut } of survey.peers) {
-      if (isHeard && !answers(node)) return refusal(`node ${node} is not lost: node ${survey.node} has just heard it`)
-      if (isKeptOut && answers(node)) return refusal(`node ${node} was given up as lost, but runs: stop it`)
+    for (const { node, isReachable, isFenced } of survey.peers) {
+      if (isReachable && !answers(node)) return refusal(`node ${node} is not lost: node ${survey.node} has just heard it`)
+      if (isFenced && answers(node)) return refusal(`node ${node} was given up as lost, but runs: stop it`)
     }
   }
   return null

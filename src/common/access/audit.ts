@@ -1,56 +1,59 @@
 import type { Clock, Logger } from '../base/ports.js'
 
-/** The message of every line of the audit. Loggers neither filter these by level nor thin them out. */
+/** The message of every audit log line. Loggers must not filter these lines by level or rate-limit them. */
 export const AUDIT = 'audit'
 
-const SUM_MS = 1_000
+const FLUSH_INTERVAL_MS = 1_000
 
+/** Who performed an audited action. */
 export interface Actor {
   readonly user: string
   /** The address that the call came from. */
   readonly from: string
 }
 
-/** Never keys or values of users, nor error messages, which may quote them. */
+/**
+ * Extra fields of an audit line. They must not contain user keys or values, nor error messages, which may quote them.
+ */
 export type AuditFields = Readonly<Record<string, unknown>>
 
-/** Logs who has changed what, and who was refused. */
-export class Audit {
+/** Writes the audit log: who changed what, and who was denied access. */
+export class AuditLog {
   readonly #logger: Logger
   readonly #clock: Pick<Clock, 'setTimer'>
-  readonly #onRefusal: () => void
-  readonly #sums = new Map<string, { actor: Actor; outcome: string; writes: number }>()
+  readonly #onRejection: () => void
+  readonly #writeCounts = new Map<string, { actor: Actor; outcome: string; writes: number }>()
   #cancelTimer: (() => void) | null = null
 
-  constructor(logger: Logger, clock: Pick<Clock, 'setTimer'>, onRefusal = () => {}) {
+  constructor(logger: Logger, clock: Pick<Clock, 'setTimer'>, onRejection = () => {}) {
     this.#logger = logger
     this.#clock = clock
-    this.#onRefusal = onRefusal
+    this.#onRejection = onRejection
   }
 
-  /** `outcome`: OK, or an error code. */
-  changed({ user, from }: Actor, action: string, outcome: string, fields: AuditFields = {}): void {
+  /** Logs one change. `outcome` is 'OK' or an error code. */
+  logChange({ user, from }: Actor, action: string, outcome: string, fields: AuditFields = {}): void {
     this.#logger.log('info', AUDIT, { user, from, action, ...fields, outcome })
   }
 
-  /** Summed up for a second, as an import has millions. */
-  wrote(actor: Actor, writes: number, outcome: string): void {
+  /** Logs data writes. They are aggregated per second, because an import makes millions. */
+  logWrites(actor: Actor, writes: number, outcome: string): void {
     const name = `${actor.user} ${actor.from} ${outcome}`
-    const sum = this.#sums.get(name)
-    if (sum === undefined) this.#sums.set(name, { actor, outcome, writes })
+    const sum = this.#writeCounts.get(name)
+    if (sum === undefined) this.#writeCounts.set(name, { actor, outcome, writes })
     else sum.writes += writes
-    this.#cancelTimer ??= this.#clock.setTimer(SUM_MS, () => this.flush())
+    this.#cancelTimer ??= this.#clock.setTimer(FLUSH_INTERVAL_MS, () => this.flush())
   }
 
-  refused(from: string, why: string): void {
-    this.#onRefusal()
-    this.#logger.log('warn', 'refused', { from, why })
+  logRejection(from: string, reason: string): void {
+    this.#onRejection()
+    this.#logger.log('warn', 'access denied', { from, reason })
   }
 
   flush(): void {
     this.#cancelTimer?.()
     this.#cancelTimer = null
-    for (const { actor, outcome, writes } of this.#sums.values()) this.changed(actor, 'write', outcome, { writes })
-    this.#sums.clear()
+    for (const { actor, outcome, writes } of this.#writeCounts.values()) this.logChange(actor, 'write', outcome, { writes })
+    this.#writeCounts.clear()
   }
 }

@@ -1,25 +1,30 @@
 import { expectOptions, invalidArgument } from '../base/arguments.js'
 import { HoldfastError } from '../base/errors.js'
-import { Rights } from './rights.js'
+import { Permissions } from './permissions.js'
 
-/** Known by certificate only, and needs no entry: so no change of the policy locks everybody out. */
+/**
+ * The built-in superuser. It authenticates by certificate and is not in the policy, so no policy change can lock it
+ * out.
+ */
 export const ROOT = 'root'
-/** Who visits an HTTP front without credentials, if there is such a user. */
+/** If a user with this name exists, HTTP gateway requests without credentials run as that user. */
 export const ANONYMOUS = 'anonymous'
 
 export interface User {
   readonly name: string
   readonly roles: readonly string[]
-  /** Of the secret; null: the user has none. */
+  /** The password hash, or null if the user has no password. */
   readonly hash: string | null
-  /** Drawn anew with each secret. Tokens and connections end when it changes. */
+  /** A random value that changes with the password. A change invalidates the user's tokens and connections. */
   readonly stamp: string
 }
 
+/** A named set of permissions that can be assigned to users. */
 export interface Role {
+  /** The role's unique name. */
   readonly name: string
-  /** Such as `read:cart/*`, `call:game/table` or `monitor`; see docs/guides/security.md. */
-  readonly rights: readonly string[]
+  /** Permissions such as `read:cart/*`, `call:game/table` or `monitor`. See docs/guides/security.md. */
+  readonly permissions: readonly string[]
 }
 
 /** The users and roles of a cluster: one value of the meta range (decision 0041). */
@@ -33,13 +38,17 @@ export function expectAccessName(what: string, name: unknown): void {
   throw invalidArgument(what, name, '1 to 64 letters, digits, "_", ".", "@" or "-"')
 }
 
-/** @throws HoldfastError INVALID_ARGUMENT, with the first thing that is wrong. */
+/**
+ * Validates a policy.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT`, describing the first problem.
+ */
 export function checkPolicy({ users, roles }: Policy): void {
   expectOptions({ users, roles }, { users: 'an array', roles: 'an array' })
   for (const role of roles) {
-    expectOptions(role, { name: 'a string', rights: 'an array of strings' })
+    expectOptions(role, { name: 'a string', permissions: 'an array of strings' })
     expectAccessName('the name of a role', role.name)
-    new Rights(role.rights)
+    new Permissions(role.permissions)
   }
   const known = new Set(roles.map(({ name }) => name))
   for (const user of users) {
@@ -47,7 +56,7 @@ export function checkPolicy({ users, roles }: Policy): void {
     expectOptions({ ...user, hash: user?.hash === null ? '' : user?.hash }, { ...texts, roles: 'an array of strings' })
     expectAccessName('the name of a user', user.name)
     if (user.name === ROOT)
-      throw invalid('root is built in, and known by certificate only; give another user a role with admin')
+      throw invalid('root is built in and authenticates only by certificate; give another user a role with the admin permission')
     const missing = user.roles.find((role) => !known.has(role))
     if (missing !== undefined) {
       throw invalidArgument(`a role of ${user.name}`, missing, [...known].join(', ') || 'one made by `holdfast role put`')
@@ -58,22 +67,28 @@ export function checkPolicy({ users, roles }: Policy): void {
   }
 }
 
-export function rightsOf({ roles }: Policy, user: User): Rights {
-  return new Rights([...new Set(roles.flatMap(({ name, rights }) => (user.roles.includes(name) ? rights : [])))])
+export function permissionsOf({ roles }: Policy, user: User): Permissions {
+  return new Permissions([...new Set(roles.flatMap(({ name, permissions }) => (user.roles.includes(name) ? permissions : [])))])
 }
 
-/** The list with `item` in place of the one with this name, sorted; null removes it. */
-export function replaced<Item extends User | Role>(items: readonly Item[], name: string, item: Item | null): Item[] {
+/**
+ * Returns a sorted copy of the list in which `item` replaces the entry called `name`. A null `item` removes the entry.
+ */
+export function replaceByName<Item extends User | Role>(items: readonly Item[], name: string, item: Item | null): Item[] {
   const others = items.filter((each) => each.name !== name)
   return item === null ? others : [...others, item].sort((a, b) => (a.name < b.name ? -1 : 1))
 }
 
-/** @throws HoldfastError INVALID_ARGUMENT while a user has it. */
+/**
+ * Returns the policy without a role.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if a user still has the role.
+ */
 export function withoutRole({ users, roles }: Policy, name: string): Policy {
   const holders = users.filter((user) => user.roles.includes(name)).map((user) => user.name)
   if (holders.length > 0)
-    throw invalid(`the role ${name} is still that of ${holders.join(', ')}; take it from them first`)
-  return { users, roles: replaced(roles, name, null) }
+    throw invalid(`the role ${name} is still assigned to ${holders.join(', ')}; remove it from these users first`)
+  return { users, roles: replaceByName(roles, name, null) }
 }
 
 function invalid(message: string): HoldfastError {

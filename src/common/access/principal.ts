@@ -2,104 +2,109 @@ import type { Span } from '../base/descriptor.js'
 import { HoldfastError } from '../base/errors.js'
 import type { Key } from '../base/ids.js'
 import type { WriteBody } from '../protocol/write.js'
-import type { Actor, Audit, AuditFields } from './audit.js'
-import { type AppVerb, type KeyVerb, Rights, rightOver, type Verb } from './rights.js'
+import type { Actor, AuditLog, AuditFields } from './audit.js'
+import { type AppVerb, type KeyVerb, Permissions, formatAppPermission, type Verb } from './permissions.js'
 
-/** What credentials have proved. */
+/** The result of authentication: who the caller is, and how to look up their current permissions. */
 export interface Identity {
   readonly user: string
-  /** 'anybody': nothing, at a listener that asks for nothing. */
+  /** 'anybody' is an unauthenticated caller on a listener that requires no credentials. */
   readonly kind: 'user' | 'node' | 'anybody'
   /** Wall time at which the token expires, if there is one. */
-  readonly untilMs?: number | undefined
+  readonly expiresAtMs?: number | undefined
   /**
-   * As of at most a second ago.
-   * @throws HoldfastError UNAUTHENTICATED: the credentials no longer hold. UNAVAILABLE: that is not known.
+   * Returns the permissions as of at most one second ago.
+   *
+   * @throws HoldfastError `UNAUTHENTICATED` if the credentials are no longer valid, `UNAVAILABLE` if that cannot be
+   * checked.
    */
-  rights(): Rights
-  /** For whoever asks for `rights` less than once a second. */
+  permissions(): Permissions
+  /** Refreshes the cached permissions. Needed by code that calls `permissions` less than once a second. */
   renew?(): PromiseLike<unknown>
 }
 
-export function unlimited(kind: Identity['kind'], user: string): Identity {
-  return { kind, user, rights: () => Rights.UNLIMITED }
+export function unrestrictedIdentity(kind: Identity['kind'], user: string): Identity {
+  return { kind, user, permissions: () => Permissions.UNLIMITED }
 }
 
-export const ANYBODY = unlimited('anybody', '-')
+export const ANYBODY = unrestrictedIdentity('anybody', '-')
 
-/** Who makes a call. Each `demand` throws like `Identity.rights`, or logs and throws PERMISSION_DENIED. */
+/**
+ * An authenticated caller, with methods for authorization and auditing. Each `require…` method logs and throws
+ * `PERMISSION_DENIED` if a permission is missing, and can also throw the errors of {@link Identity.permissions}.
+ */
 export class Principal implements Actor {
   readonly identity: Identity
   readonly user: string
   readonly from: string
-  /** The client says that it is the command line or the console. */
-  readonly isByHand: boolean
-  readonly #audit: Audit
+  /** Whether the client asked for its writes to be audited, as the CLI and the console do. */
+  readonly wantsAudit: boolean
+  readonly #audit: AuditLog
 
-  constructor(identity: Identity, { from, isByHand }: { from: string; isByHand: boolean }, audit: Audit) {
+  constructor(identity: Identity, { from, wantsAudit }: { from: string; wantsAudit: boolean }, audit: AuditLog) {
     this.identity = identity
     this.user = identity.user
     this.from = from
-    this.isByHand = isByHand
+    this.wantsAudit = wantsAudit
     this.#audit = audit
   }
 
-  /** Whether its changes of data are audited. An admin can't avoid it by using another client. */
-  get isWatched(): boolean {
-    return this.isByHand || (this.identity.kind === 'user' && this.identity.rights().has('admin'))
+  /** Whether this caller's data writes are audited. An admin's always are, whichever client they use. */
+  get isAudited(): boolean {
+    return this.wantsAudit || (this.identity.kind === 'user' && this.identity.permissions().has('admin'))
   }
 
-  /** False once its credentials no longer hold. Asking keeps its rights at hand. */
+  /** Returns false once the credentials are known to be invalid. Calling it also keeps the cached permissions fresh. */
   isValid(): boolean {
     try {
-      this.identity.rights()
+      this.identity.permissions()
       return true
     } catch (error) {
       return (error as HoldfastError).code === 'UNAVAILABLE'
     }
   }
 
-  /** One of these, over anything. None: any user will do. */
-  demand(verbs: readonly Verb[]): void {
-    const rights = this.identity.rights()
-    if (verbs.length > 0 && !verbs.some((verb) => rights.has(verb))) this.#refuse(verbs.join(' or '))
+  /** Requires at least one of the verbs, with any scope. An empty list admits every authenticated user. */
+  requireAny(verbs: readonly Verb[]): void {
+    const permissions = this.identity.permissions()
+    if (verbs.length > 0 && !verbs.some((verb) => permissions.has(verb))) this.#reject(verbs.join(' or '))
   }
 
-  demandKeys(verb: KeyVerb, keys: readonly Key[]): void {
-    const rights = this.identity.rights()
-    for (const key of keys) if (!rights.overKey(verb, key)) this.#refuse(`${verb} over a key of this call`)
+  requireKeys(verb: KeyVerb, keys: readonly Key[]): void {
+    const permissions = this.identity.permissions()
+    for (const key of keys) if (!permissions.allowsKey(verb, key)) this.#reject(`${verb} on a key of this call`)
   }
 
-  demandSpan(span: Span): void {
-    if (!this.identity.rights().overSpan('read', span)) this.#refuse('read over the whole span of this call')
+  requireSpan(span: Span): void {
+    if (!this.identity.permissions().allowsSpan('read', span)) this.#reject('read on the whole span of this call')
   }
 
-  /** Conditions and sums tell what is stored, so they need `read`. */
-  demandBatch({ conditions, writes }: Pick<WriteBody, 'conditions' | 'writes'>): void {
+  /** Authorizes a batch. Conditions and increments reveal stored values, so they need `read` too. */
+  requireBatch({ conditions, writes }: Pick<WriteBody, 'conditions' | 'writes'>): void {
     const keyOf = ({ key }: { key: Key }) => key
-    this.demandKeys('write', writes.map(keyOf))
-    this.demandKeys('read', [...conditions, ...writes.filter(({ kind }) => kind === 'add')].map(keyOf))
+    this.requireKeys('write', writes.map(keyOf))
+    this.requireKeys('read', [...conditions, ...writes.filter(({ kind }) => kind === 'add')].map(keyOf))
   }
 
-  demandKind(verb: AppVerb, app: string, kind = '*'): void {
-    if (!this.identity.rights().overKind(verb, app, kind)) this.#refuse(rightOver(verb, app, kind))
+  requireApp(verb: AppVerb, app: string, type = '*'): void {
+    if (!this.identity.permissions().allowsApp(verb, app, type)) this.#reject(formatAppPermission(verb, app, type))
   }
 
-  changed(action: string, outcome: string, fields?: AuditFields): void {
-    this.#audit.changed(this, action, outcome, fields)
+  logChange(action: string, outcome: string, fields?: AuditFields): void {
+    this.#audit.logChange(this, action, outcome, fields)
   }
 
-  wrote(writes: number, outcome: string): void {
-    if (writes > 0) this.#audit.wrote(this, writes, outcome)
+  logWrites(writes: number, outcome: string): void {
+    if (writes > 0) this.#audit.logWrites(this, writes, outcome)
   }
 
-  refused(why: string): void {
-    this.#audit.refused(this.from, why)
+  logRejection(reason: string): void {
+    this.#audit.logRejection(this.from, reason)
   }
 
-  #refuse(right: string): never {
-    const why = `the user ${this.user} lacks the right ${right}`
-    this.refused(why)
-    throw new HoldfastError('PERMISSION_DENIED', why)
+  #reject(permission: string): never {
+    const reason = `the user ${this.user} lacks the permission ${permission}`
+    this.logRejection(reason)
+    throw new HoldfastError('PERMISSION_DENIED', reason)
   }
 }

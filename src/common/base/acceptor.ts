@@ -1,22 +1,25 @@
 import type { Descriptor, NodeInfo } from './descriptor.js'
 import type { ClusterId, NodeId } from './ids.js'
 
-/** What a cluster begins with. A node without a cluster becomes a founding member by accepting one that names it. */
+/**
+ * The initial nodes and ranges of a cluster. Uninitialized nodes agree on one config by single-decree Paxos, and each
+ * node that the chosen config lists becomes a member.
+ */
 export interface BootstrapConfig {
   readonly cluster: ClusterId
   readonly nodes: readonly NodeInfo[]
   readonly ranges: readonly Descriptor[]
-  /** Data directories, identified by their tokens, and the nodes that they become. */
+  /** Assigns a node id to each data directory, which is identified by its random token. */
   readonly tokens: readonly { readonly node: NodeId; readonly token: string }[]
 }
 
-/** A Paxos ballot: one attempt to found a cluster, by the node with this token. Ordered by round, then by token. */
+/** A Paxos ballot: one attempt to bootstrap a cluster, by the node with this token. Ordered by round, then by token. */
 export interface Ballot {
   readonly round: number
   readonly token: string
 }
 
-/** A node's Paxos acceptor state while it belongs to no cluster. It is on disk before it is sent. */
+/** The Paxos acceptor state of a node that has no cluster yet. The node persists it before replying. */
 export interface AcceptorState {
   /** The node ignores attempts with a lower ballot. */
   readonly promised: Ballot

@@ -6,7 +6,7 @@ const isStrings = (value: unknown) => Array.isArray(value) && value.every(isStri
 
 const isObject = (value: unknown) => typeof value === 'object' && value !== null && !Array.isArray(value)
 
-/** Kinds of arguments: the text used in error messages, and the check. */
+/** Type checks for arguments of the public API, keyed by the description that error messages use. */
 const kinds = {
   'a string': isString,
   'a number': (value: unknown) => Number.isFinite(value),
@@ -29,13 +29,17 @@ const kinds = {
 }
 
 type Kind = keyof typeof kinds
-/** 'or nothing': the argument may be undefined. */
+/** The expected type of an argument. The suffix 'or nothing' also allows undefined. */
 export type ExpectedType = Kind | `${Kind} or nothing`
 
-/** Longest part of a wrong value that a message shows, in characters. */
-const SHOWN_MAX = 100
+/** Error messages truncate an invalid value to this many characters. */
+const FORMATTED_LENGTH_MAX = 100
 
-/** @throws HoldfastError INVALID_ARGUMENT, which names the argument, its value and what was expected. */
+/**
+ * Validates the type of one argument.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT`, naming the argument, its value and the expected type.
+ */
 export function expectArgument(name: string, value: unknown, expected: ExpectedType): void {
   const isOptional = expected.endsWith(' or nothing')
   if (isOptional && value === undefined) return
@@ -43,28 +47,29 @@ export function expectArgument(name: string, value: unknown, expected: ExpectedT
   if (!kinds[kind](value)) throw invalidArgument(name, value, expected)
 }
 
-/** Checks each option, and refuses unknown names, which would be typos. */
+/** Validates the type of each option. Unknown names are rejected, so that a typo is never silently ignored. */
 export function expectOptions(options: unknown, expected: Readonly<Record<string, ExpectedType>>): void {
   expectArgument('the options', options, 'an object')
-  const given = options as Readonly<Record<string, unknown>>
-  const unknown = Object.keys(given).find((name) => !Object.hasOwn(expected, name))
+  const values = options as Readonly<Record<string, unknown>>
+  const unknown = Object.keys(values).find((name) => !Object.hasOwn(expected, name))
   if (unknown !== undefined) {
     const names = Object.keys(expected).join(', ')
     throw new HoldfastError('INVALID_ARGUMENT', `there is no option ${JSON.stringify(unknown)}; expected ${names}`)
   }
-  for (const [name, each] of Object.entries(expected)) expectArgument(name, given[name], each)
+  for (const [name, each] of Object.entries(expected)) expectArgument(name, values[name], each)
 }
 
+/** Creates the error "NAME is VALUE; expected EXPECTED". */
 export function invalidArgument(name: string, value: unknown, expected: string): HoldfastError {
   return new HoldfastError('INVALID_ARGUMENT', `${name} is ${formatArgument(value)}; expected ${expected}`)
 }
 
-/** The value as error messages show it, truncated. */
+/** Formats any value for an error message, truncated. */
 export function formatArgument(value: unknown): string {
   if (typeof value === 'function') return 'a function'
   if (typeof value === 'bigint') return `${value}n`
   const text = typeof value === 'object' || typeof value === 'string' ? jsonOf(value) : String(value)
-  return text.length > SHOWN_MAX ? `${text.slice(0, SHOWN_MAX)}…` : text
+  return text.length > FORMATTED_LENGTH_MAX ? `${text.slice(0, FORMATTED_LENGTH_MAX)}…` : text
 }
 
 function jsonOf(value: unknown): string {

@@ -1,9 +1,9 @@
-/** A broken invariant. Never caught in order to continue: the node stops. */
+/** A violated invariant. Code never catches this error in order to continue: the node stops. */
 export class AssertionError extends Error {
   override readonly name = 'AssertionError'
 }
 
-/** Enabled in production, too. `details` are appended to the message. */
+/** Checks an invariant, in production too. `details` are appended to the message. */
 export function assert(condition: boolean, message: string, ...details: unknown[]): asserts condition {
   if (!condition) throw new AssertionError(details.length > 0 ? `${message}: ${details.map(show).join(', ')}` : message)
 }

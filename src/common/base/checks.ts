@@ -1,4 +1,4 @@
-/** Checks for the form of what was decoded from the network. */
+/** A predicate on the shape of untrusted data. The combinators in this file build validators for decoded messages. */
 export type Check = (value: unknown) => boolean
 
 export const isCount: Check = (value) => Number.isSafeInteger(value) && (value as number) >= 0
@@ -20,7 +20,7 @@ export function tupleOf(...checks: readonly Check[]): Check {
     Array.isArray(value) && value.length === checks.length && checks.every((check, at) => check(value[at]))
 }
 
-/** A plain object with no other fields. One that is missing is checked as undefined. */
+/** Matches a plain object that has only these fields. A missing field is checked as undefined. */
 export function objectOf(fields: Readonly<Record<string, Check>>): Check {
   const checks = Object.entries(fields)
   return (value) =>

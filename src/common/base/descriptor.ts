@@ -1,14 +1,15 @@
 import type { Generation, Key, NodeId, RangeId, ReplicaId } from './ids.js'
 
-/** Half-open: includes `start`, excludes `end`. An `end` of null is the end of the key space. */
+/** A half-open interval of keys: it includes `start` and excludes `end`. An `end` of null means unbounded. */
 export interface Span {
   readonly start: Key
   readonly end: Key | null
 }
 
 /**
- * 'incoming' and 'outgoing' exist only during a joint configuration (thesis 4.3): the new voters are 'voter' and
- * 'incoming', the old ones 'voter' and 'outgoing', and decisions need a majority of both.
+ * A replica's role in its Raft group. 'incoming' and 'outgoing' exist only during joint consensus (Raft thesis, section
+ * 4.3): the new voters are 'voter' and 'incoming', the old ones 'voter' and 'outgoing', and decisions need a majority
+ * of both sets.
  */
 export type ReplicaRole = 'voter' | 'learner' | 'incoming' | 'outgoing'
 

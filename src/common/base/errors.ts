@@ -1,9 +1,12 @@
 /**
- * The error catalogue. Every error that leaves a node or the SDK is a HoldfastError with one of these codes.
+ * Describes every error code. Each error from a node or the SDK is a {@link HoldfastError} with one of these codes.
  *
- * `mayHaveBeenApplied`, for a write: 'no' = certainly not applied, 'unknown' = it may have been. `retry`: 'sdk' = the
- * SDK retries until the deadline, under the same request id; 'caller' = the caller may retry once the cause is gone;
- * 'never' = the same call would fail again.
+ * - `grpc`: the status code in the gRPC API.
+ * - `mayHaveBeenApplied`: 'no' if a failed write was certainly not applied, otherwise 'unknown'.
+ * - `retry`: 'sdk' if the SDK retries until the timeout, under the same request id; 'caller' if you may retry once the
+ *   cause is gone; 'never' if the same call would fail again.
+ * - `exit`: the exit code of the command line.
+ * - `text`: a short description.
  */
 export const errorCatalogue = {
   NOT_LEADER: {
@@ -46,7 +49,7 @@ export const errorCatalogue = {
     mayHaveBeenApplied: 'no',
     retry: 'never',
     exit: 2,
-    text: 'a size is over its limit',
+    text: 'a size limit was exceeded',
   },
   INVALID_ARGUMENT: {
     grpc: 'INVALID_ARGUMENT',
@@ -68,7 +71,7 @@ export const errorCatalogue = {
     mayHaveBeenApplied: 'no',
     retry: 'never',
     exit: 5,
-    text: 'the stored data is damaged, and there is no other copy',
+    text: 'the stored data is corrupt, and there is no other copy',
   },
   UNAVAILABLE: {
     grpc: 'UNAVAILABLE',
@@ -103,7 +106,7 @@ export const errorCatalogue = {
     mayHaveBeenApplied: 'no',
     retry: 'never',
     exit: 5,
-    text: 'the version is older than the history that is kept',
+    text: 'the version is older than the retained history',
   },
   WRONG_CLUSTER: {
     grpc: 'FAILED_PRECONDITION',
@@ -117,14 +120,14 @@ export const errorCatalogue = {
     mayHaveBeenApplied: 'no',
     retry: 'never',
     exit: 5,
-    text: 'a version lies too far in the future',
+    text: 'a version is too far in the future',
   },
   PERMISSION_DENIED: {
     grpc: 'PERMISSION_DENIED',
     mayHaveBeenApplied: 'no',
     retry: 'never',
     exit: 5,
-    text: 'this is not allowed',
+    text: 'the operation is not allowed',
   },
   UNAUTHENTICATED: {
     grpc: 'UNAUTHENTICATED',
@@ -152,7 +155,7 @@ export const errorCatalogue = {
     mayHaveBeenApplied: 'no',
     retry: 'caller',
     exit: 5,
-    text: 'the entity takes no calls until its code is mended',
+    text: 'the entity accepts no calls until its code is fixed',
   },
   INTERNAL: {
     grpc: 'INTERNAL',
@@ -163,27 +166,35 @@ export const errorCatalogue = {
   },
 } as const
 
+/** The code of a {@link HoldfastError}. See docs/reference/errors.md. */
 export type ErrorCode = keyof typeof errorCatalogue
 
+/** All error codes. */
 export const errorCodes = Object.keys(errorCatalogue) as ErrorCode[]
 
 export function isErrorCode(value: unknown): value is ErrorCode {
   return typeof value === 'string' && Object.hasOwn(errorCatalogue, value)
 }
 
+/** Optional details for constructing a {@link HoldfastError}. */
 export interface ErrorDetails {
-  /** Wait at least this long before trying again (OVERLOADED). */
+  /** For `OVERLOADED`: the minimum number of milliseconds to wait before retrying. */
   readonly retryAfterMs?: number
-  /** Overrides the catalogue's value of the code, for reads: they change nothing, whatever their error. */
+  /** Overrides the catalogue. Set for reads, which change nothing whatever their error code. */
   readonly mayHaveBeenApplied?: false
+  /** The underlying error. */
   readonly cause?: unknown
 }
 
-/** What every failed call throws. `mayHaveBeenApplied` is true only where a write's outcome is unknown. */
+/** The error that every failed call throws. Branch on {@link HoldfastError.code}, not on the message. */
 export class HoldfastError extends Error {
+  /** The name of the error class. */
   override readonly name: string = 'HoldfastError'
+  /** The kind of failure. */
   readonly code: ErrorCode
+  /** True if the call was a write whose outcome is unknown. If false, the call changed nothing. */
   readonly mayHaveBeenApplied: boolean
+  /** For `OVERLOADED`: the minimum number of milliseconds to wait before retrying, if known. */
   readonly retryAfterMs: number | undefined
 
   constructor(code: ErrorCode, message: string, details: ErrorDetails = {}) {

@@ -3,7 +3,7 @@ import { KEYSPACES, splitStoredKey } from './keyspace.js'
 import { textFromUtf8 } from './text.js'
 import { decodeTuple } from './tuple.js'
 
-/** A stored key for messages: as the user gave it to the SDK, else its bytes as text. */
+/** Formats a stored key for messages: a tuple as JSON, any other key as quoted text. */
 export function formatKey(key: Key): string {
   if (key.length < 4) return JSON.stringify(key)
   const { keyspace, bytes } = splitStoredKey(key)

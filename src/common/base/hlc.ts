@@ -3,7 +3,7 @@ import type { NodeId, Version } from './ids.js'
 import type { Limits } from './limits.js'
 import { versionAt } from './version.js'
 
-/** One reading of this node's two clocks, taken together. Milliseconds. */
+/** A simultaneous reading of this node's wall clock and monotonic clock. */
 export interface ClockReading {
   readonly wallMs: number
   readonly monotonicMs: number
@@ -15,150 +15,157 @@ const SLEW = 1 / 10
  * If log time lags the median by more than this, it started from wrong clocks, or all clocks were wrong and have been
  * corrected.
  */
-const BEHIND_MS = 1_000
-/** How long such a lag must last before log time jumps forward; within this time of its start it jumps at once. */
-const BELIEVED_AFTER_MS = 10_000
-/** A node not heard from for this long counts as gone, if enough others remain for a majority. */
-const GONE_AFTER_MS = 3_600_000
+const LAG_MS_MAX = 1_000
+/**
+ * How long such a lag must last before log time jumps forward. During this long after its start, it jumps immediately.
+ */
+const JUMP_AFTER_MS = 10_000
+/** The clock of a node that has been silent for this long is ignored, if enough other nodes remain. */
+const READING_TTL_MS = 3_600_000
 
 /** The last reading of another node's wall clock. */
-interface Heard {
-  /** That wall clock minus our monotonic clock. */
+interface PeerReading {
+  /** The peer's wall clock minus our monotonic clock. */
   readonly offsetMs: number
-  /** Our monotonic clock when it arrived. */
+  /** Our monotonic time when the reading arrived. */
   atMs: number
-  /** Made before a gap in our own clocks: right if our wall clock was set, too early if the machine was suspended. */
-  isDoubtful?: true
+  /**
+   * The reading predates a jump between our own two clocks. It is still correct if our wall clock was stepped, but too
+   * early if the machine was suspended.
+   */
+  isSuspect?: true
 }
 
-interface Others {
+interface PeerOffsets {
   readonly offsetsMs: readonly number[]
   readonly untilMs: number
-  readonly isDoubtful: boolean
+  readonly isSuspect: boolean
 }
 
 /**
- * The physical part of version timestamps, called log time. (The logical part: a leader assigns versions above all that
- * it has seen.)
+ * Provides the physical part of the hybrid logical clock, called log time. (For the logical part, a leader assigns
+ * versions above every version it has seen.)
  *
- * Log time follows the lower median of the wall clocks of all known nodes, including this one, and advances with the
- * monotonic clock: it converges on the median by running up to a tenth faster or slower. So one clock that jumps, or a
- * node that starts with a clock an hour off, creates no versions that other nodes refuse. Log time never goes back, so
- * its first value can't be corrected downwards: a member of a cluster reads it only once it has heard a majority
- * (`isKnown`).
+ * Log time follows the lower median of the wall clocks of all known nodes, including this one. It advances with the
+ * monotonic clock, and converges on the median by running up to 10% faster or slower. One clock that jumps, or starts
+ * an hour off, therefore creates no versions that other nodes reject. Log time never goes back, so its first value
+ * cannot be corrected downwards: a cluster member reads it only after observing a majority of clocks (`isKnown`).
  *
- * That majority may be two clocks, one of them a day slow. Log time then starts a day behind, and would need ten days
- * to catch up at a tenth of the pace. So it jumps forward: at once if it has just started, else after the lag has
- * lasted for a while. Jumps of versions are harmless to retention, which goes by the monotonic clock
- * (`replicas/upkeep/retention.ts`).
+ * That majority may be two clocks, one of them a day slow. Log time then starts a day behind, and slewing would take
+ * ten days to catch up. So it jumps forward: immediately if it has just started, otherwise once the lag has persisted.
+ * Such jumps do not shorten history retention, which is measured on the monotonic clock.
  *
- * `versionMax` is the highest version accepted from outside. It follows the upper median, so that a node whose clock
- * is slow does not refuse versions that the others created.
+ * `versionMax` is the highest version accepted from other nodes and clients. It follows the upper median, so that a
+ * node with a slow clock does not reject versions that the others created.
  */
 export class LogClock {
   readonly #versionAheadMsMax: number
-  readonly #heard = new Map<NodeId, Heard>()
-  /** The largest number of nodes that hold one range together with this node. */
+  readonly #readings = new Map<NodeId, PeerReading>()
+  /** The largest number of nodes in any range that has a replica on this node. */
   #nodes = 1
   #last: { readonly logMs: number; readonly monotonicMs: number } | null = null
-  /** Monotonic time of the first reading; null before it. */
-  #begunMs: number | null = null
-  /** Since when log time has lagged the median; null: it does not. */
+  /** Monotonic time at which log time was first read, or null if it has not been. */
+  #startedAtMs: number | null = null
+  /** Monotonic time since which log time has lagged the median, or null if it does not lag. */
   #behindSinceMs: number | null = null
 
-  /** When another clock last seemed to go back. */
+  /** Monotonic time at which a peer's clock last appeared to go backwards. */
   #setBackMs = Number.NEGATIVE_INFINITY
 
-  /** Memo of the medians for the last reading: a turn asks for them three times. */
-  #computed: (ClockReading & { readonly lowerMs: number; readonly upperMs: number }) | null = null
+  /** Caches the medians for the last reading, because each loop iteration needs them three times. */
+  #cachedMedians: (ClockReading & { readonly lowerMs: number; readonly upperMs: number }) | null = null
 
-  /** The others' offsets in order, and until when none of them has been silent for too long; null: to be computed. */
-  #others: Others | null = null
+  /** Caches the peers' sorted offsets until the first of them expires. Null if they must be recomputed. */
+  #peerOffsets: PeerOffsets | null = null
 
   constructor({ versionAheadMsMax }: Pick<Limits, 'versionAheadMsMax'>) {
     this.#versionAheadMsMax = versionAheadMsMax
   }
 
-  /** Log time is known only once the clocks of a majority of `nodes` are. */
+  /** Makes `isKnown` false until the clocks of a majority of this many nodes have been observed. */
   requireMajorityOf(nodes: number): void {
     this.#nodes = nodes
-    if (nodes > 1) for (const [node, { isDoubtful }] of this.#heard) if (isDoubtful) this.#heard.delete(node)
-    this.#forgetMedians()
+    if (nodes > 1) for (const [node, { isSuspect }] of this.#readings) if (isSuspect) this.#readings.delete(node)
+    this.#clearCache()
   }
 
   get isKnown(): boolean {
-    return this.#heard.size + 1 > this.#nodes >> 1
+    return this.#readings.size + 1 > this.#nodes >> 1
   }
 
   /** Records another node's wall clock, as its frame carried it, and our monotonic clock when the frame arrived. */
   observe(reading: { node: NodeId; wallMs: number; monotonicMs: number }): void {
     const { node, wallMs, monotonicMs } = reading
     const offsetMs = wallMs - monotonicMs
-    const before = this.#heard.get(node)
-    // Frames come by the thousand, each with a slightly different delay: not every one is worth another median.
-    const isCurrent = before !== undefined && !before.isDoubtful && isPresent(before, monotonicMs)
+    const before = this.#readings.get(node)
+    // Thousands of frames arrive, each with a slightly different delay. A change below 1 ms keeps the cached medians.
+    const isCurrent = before !== undefined && !before.isSuspect && isFresh(before, monotonicMs)
     if (isCurrent && Math.abs(offsetMs - before.offsetMs) < 1) {
       before.atMs = monotonicMs
       return
     }
-    if (before !== undefined && before.offsetMs - offsetMs > BEHIND_MS) this.#setBackMs = monotonicMs
-    this.#heard.set(node, { offsetMs, atMs: monotonicMs })
-    this.#forgetMedians()
+    if (before !== undefined && before.offsetMs - offsetMs > LAG_MS_MAX) this.#setBackMs = monotonicMs
+    this.#readings.set(node, { offsetMs, atMs: monotonicMs })
+    this.#clearCache()
   }
 
   /**
-   * For when this node's own two clocks contradict each other: earlier readings are worthless then, and the next ones
-   * may have been queued since before. Log time counts as just started again. A node that is a majority by itself waits
-   * for no new ones, so it keeps them: its own clock alone must not set log time forward.
+   * Called when this node's wall clock and monotonic clock disagree about the elapsed time. Earlier readings are then
+   * unreliable, and the next ones may have been queued before the jump, so log time warms up again.
+   *
+   * A node that is a majority by itself will not wait for new readings. It keeps the old ones, because its own clock
+   * alone must not move log time forward.
    */
   invalidateReadings(): void {
-    if (this.#nodes > 1) this.#heard.clear()
-    for (const observe of this.#heard.values()) observe.isDoubtful = true
-    this.#begunMs = null
+    if (this.#nodes > 1) this.#readings.clear()
+    for (const observe of this.#readings.values()) observe.isSuspect = true
+    this.#startedAtMs = null
     this.#behindSinceMs = null
-    this.#forgetMedians()
+    this.#clearCache()
   }
 
   /** Whole milliseconds since the Unix epoch, for `versionAt`. Never decreases. */
   logTimeMs(own: ClockReading): number {
     const { monotonicMs } = own
-    this.#begunMs ??= monotonicMs
+    this.#startedAtMs ??= monotonicMs
     const runMs = this.#logMs(own)
     const { lowerMs } = this.#medians(own)
-    const logMs = this.#isLeftBehind(own, lowerMs - runMs) ? lowerMs : runMs
+    const logMs = this.#shouldJump(own, lowerMs - runMs) ? lowerMs : runMs
     this.#last = { logMs, monotonicMs }
     return Math.floor(logMs)
   }
 
-  /** Whether log time started so recently that it may rest on clocks that are wrong. */
+  /** Whether log time started so recently that it may be based on wrong clocks. */
   isWarmingUp({ monotonicMs }: ClockReading): boolean {
-    return this.#begunMs === null || monotonicMs - this.#begunMs < BELIEVED_AFTER_MS
+    return this.#startedAtMs === null || monotonicMs - this.#startedAtMs < JUMP_AFTER_MS
   }
 
-  /** Whether `versionMax` may be too low. After a pause of this node, frames that have waited tell the time of before it. */
+  /** Whether `versionMax` may be too low. After this process is paused, queued frames carry outdated clock readings. */
   isUncertain(own: ClockReading): boolean {
-    return this.isWarmingUp(own) || own.monotonicMs - this.#setBackMs < BELIEVED_AFTER_MS
+    return this.isWarmingUp(own) || own.monotonicMs - this.#setBackMs < JUMP_AFTER_MS
   }
 
-  #isLeftBehind(own: ClockReading, behindMs: number): boolean {
-    if (behindMs <= BEHIND_MS) {
+  #shouldJump(own: ClockReading, behindMs: number): boolean {
+    if (behindMs <= LAG_MS_MAX) {
       this.#behindSinceMs = null
       return false
     }
     this.#behindSinceMs ??= own.monotonicMs
-    return this.isWarmingUp(own) || own.monotonicMs - this.#behindSinceMs >= BELIEVED_AFTER_MS
-  }
-
-  /** Versions from outside above this one are refused. Never below log time, so never refuses our own. */
-  versionMax(own: ClockReading): Version {
-    const { upperMs } = this.#medians(own)
-    const doorMs = this.#last === null ? upperMs : Math.max(upperMs, this.#logMs(own))
-    return versionAt(Math.floor(doorMs) + this.#versionAheadMsMax)
+    return this.isWarmingUp(own) || own.monotonicMs - this.#behindSinceMs >= JUMP_AFTER_MS
   }
 
   /**
-   * The upper median itself, while log time may still be converging on the lower one. For checks of staleness: of two
-   * clocks the later one counts, since a slow clock would make old data look fresh.
+   * The highest version accepted from peers and clients. It is never below log time, so our own versions always pass.
+   */
+  versionMax(own: ClockReading): Version {
+    const { upperMs } = this.#medians(own)
+    const baseMs = this.#last === null ? upperMs : Math.max(upperMs, this.#logMs(own))
+    return versionAt(Math.floor(baseMs) + this.#versionAheadMsMax)
+  }
+
+  /**
+   * The upper median of the wall clocks, without slewing. Staleness checks use it, because a slow clock would make old
+   * data look fresh.
    */
   upperMedianMs(own: ClockReading): number {
     return this.#medians(own).upperMs
@@ -179,47 +186,47 @@ export class LogClock {
     return runMs + Math.max(-slewMs, Math.min(slewMs, targetMs - runMs))
   }
 
-  #forgetMedians(): void {
-    this.#computed = null
-    this.#others = null
+  #clearCache(): void {
+    this.#cachedMedians = null
+    this.#peerOffsets = null
   }
 
   #medians(own: ClockReading): { lowerMs: number; upperMs: number } {
-    const known = this.#computed
+    const known = this.#cachedMedians
     if (known !== null && known.wallMs === own.wallMs && known.monotonicMs === own.monotonicMs) return known
     const { monotonicMs } = own
-    if (this.#others === null || monotonicMs >= this.#others.untilMs) this.#others = this.#present(own)
-    const { offsetsMs, isDoubtful } = this.#others
+    if (this.#peerOffsets === null || monotonicMs >= this.#peerOffsets.untilMs) this.#peerOffsets = this.#selectOffsets(own)
+    const { offsetsMs, isSuspect } = this.#peerOffsets
     let before = 0
     while (before < offsetsMs.length && offsetsMs[before]! + monotonicMs < own.wallMs) before++
-    // The walls in order are those of the others with this node's own at `before`.
+    // Indexes the sorted wall clocks: those of the peers, with this node's own inserted at index `before`.
     const wallMs = (at: number): number => {
       if (at === before) return own.wallMs
       return offsetsMs[at < before ? at : at - 1]! + monotonicMs
     }
     const lowerMs = wallMs(offsetsMs.length >>> 1)
     const medianMs = wallMs((offsetsMs.length + 1) >>> 1)
-    const upperMs = isDoubtful ? Math.max(medianMs, own.wallMs) : medianMs
-    this.#computed = { wallMs: own.wallMs, monotonicMs, lowerMs, upperMs }
-    return this.#computed
+    const upperMs = isSuspect ? Math.max(medianMs, own.wallMs) : medianMs
+    this.#cachedMedians = { wallMs: own.wallMs, monotonicMs, lowerMs, upperMs }
+    return this.#cachedMedians
   }
 
   /**
-   * Nodes gone for long are ignored, except as many as it takes to fill up a range's nodes: an old reading is better
-   * than too few.
+   * Selects the readings for the median. Expired readings are ignored, unless they are needed to have one for each node
+   * of a range: an old reading is better than too few.
    */
-  #present({ monotonicMs }: ClockReading): Others {
-    const newestFirst = [...this.#heard.values()].sort((a, b) => b.atMs - a.atMs)
-    const present = newestFirst.filter((observe, at) => isPresent(observe, monotonicMs) || at + 1 < this.#nodes)
-    const gone = newestFirst.map(({ atMs }) => atMs + GONE_AFTER_MS).filter((atMs) => atMs > monotonicMs)
+  #selectOffsets({ monotonicMs }: ClockReading): PeerOffsets {
+    const newestFirst = [...this.#readings.values()].sort((a, b) => b.atMs - a.atMs)
+    const selected = newestFirst.filter((observe, at) => isFresh(observe, monotonicMs) || at + 1 < this.#nodes)
+    const expiries = newestFirst.map(({ atMs }) => atMs + READING_TTL_MS).filter((atMs) => atMs > monotonicMs)
     return {
-      offsetsMs: present.map(({ offsetMs }) => offsetMs).sort((a, b) => a - b),
-      untilMs: Math.min(...gone, Number.POSITIVE_INFINITY),
-      isDoubtful: present.some(({ isDoubtful }) => isDoubtful),
+      offsetsMs: selected.map(({ offsetMs }) => offsetMs).sort((a, b) => a - b),
+      untilMs: Math.min(...expiries, Number.POSITIVE_INFINITY),
+      isSuspect: selected.some(({ isSuspect }) => isSuspect),
     }
   }
 }
 
-function isPresent({ atMs }: Heard, monotonicMs: number): boolean {
-  return monotonicMs - atMs < GONE_AFTER_MS
+function isFresh({ atMs }: PeerReading, monotonicMs: number): boolean {
+  return monotonicMs - atMs < READING_TTL_MS
 }

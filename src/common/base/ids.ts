@@ -11,9 +11,9 @@ export type NodeId = Brand<number, 'NodeId'>
 export type RangeId = Brand<number, 'RangeId'>
 /** One replica of a range; unique within its range, never reused. */
 export type ReplicaId = Brand<number, 'ReplicaId'>
-/** One start of a node: a random safe integer, new at every process start. */
+/** Identifies one run of a node's process: a random safe integer, generated at every start. */
 export type IncarnationId = Brand<number, 'IncarnationId'>
-/** 32 hex digits, drawn once when a cluster is initialised. */
+/** 32 random hex digits, generated when a cluster is initialized. */
 export type ClusterId = Brand<string, 'ClusterId'>
 /** A client session: 22 characters of base64url (128 random bits). */
 export type SessionId = Brand<string, 'SessionId'>

@@ -7,10 +7,10 @@ import { nestedEnd } from './tuple.js'
 const TUPLES = storedKey(KEYSPACES.tuple, '')
 
 /**
- * Tuple keys whose first element is itself a tuple form a group with all others that begin with the same one. A split
- * never separates the keys of a group, so one batch can always write any of them. Other keys belong to no group.
+ * Returns the first key of the key group that contains `key`, or null if the key is in no group.
  *
- * Returns the first key of the group, which has only that element, or null.
+ * A key group consists of all tuple keys that begin with the same nested tuple, such as `[['cart', 7], …]`. A split
+ * never separates the keys of a group, so one atomic batch can always write any of them.
  */
 export function keyGroupOf(key: Key): Key | null {
   if (!key.startsWith(TUPLES)) return null
@@ -25,8 +25,8 @@ export function splitsKeyGroup(at: Key): boolean {
 }
 
 /**
- * Where a range with this span is split if `at` was requested: at the start of the key's group, or behind the group if
- * the range begins with it. null: the range has room for this group only.
+ * Adjusts the requested split key `at` so that it does not divide a key group. Returns the start of the key's group, or
+ * the start of the next group if the range begins with this one. Returns null if the span covers only this group.
  */
 export function splitPoint(at: Key, span: Span): Key | null {
   const group = keyGroupOf(at)
@@ -36,7 +36,7 @@ export function splitPoint(at: Key, span: Span): Key | null {
   return isBefore(next, span.end) ? next : null
 }
 
-/** The first key of the lowest possible group behind this one: the same tuple with one more element, null. */
+/** The first key of the lowest possible group after this one, which is the same tuple with null appended. */
 export function nextKeyGroup(group: Key): Key {
   return `${group.slice(0, -1)}\x01\0` as Key
 }

@@ -34,7 +34,7 @@ export function keyspaceSpan(keyspace: number): Span {
 /** The span of the meta range: all internal key spaces. */
 export const META_SPAN: Span = { start: '' as Key, end: storedKey(FIRST_DATA_KEYSPACE, '') }
 
-/** Where the meta range has the users and roles. */
+/** The key in the meta range that stores all users and roles. */
 export const POLICY_KEY = storedKey(KEYSPACES.meta, 'u')
 
 /** The span that the data ranges divide among themselves. */

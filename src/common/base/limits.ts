@@ -10,42 +10,45 @@ const defaults = {
   batchBytesMax: 4 * MiB,
   /** Largest gRPC message accepted. */
   messageBytesMax: 5 * MiB,
-  /** Frames between nodes and to clients are split near this size (one larger item still travels alone). */
+  /** Frames between nodes and to clients are split near this size. A larger single item is sent alone. */
   frameBytesMax: 1 * MiB,
-  /** Entries of one append message (one larger entry still travels alone). */
+  /** Size of the entries in one Raft append message. A larger single entry is sent alone. */
   appendBytesMax: 1 * MiB,
-  /** Entries of one range applied in one turn. */
+  /** Size of the entries that one range applies in one loop iteration. */
   applyBytesPerIteration: 1 * MiB,
   /** Payload of one Raft entry. */
   entryBytesMax: 4 * MiB + 64 * KiB,
-  /** Commands of one range are gathered into one entry up to this size (a larger single command travels alone). */
+  /** A range batches commands into one Raft entry up to this size. A larger command gets an entry of its own. */
   entryBytesTarget: 512 * KiB,
   entryCommandsMax: 2_000,
   clientRequestsInFlightMax: 4_096,
   clientBytesInFlightMax: 64 * MiB,
-  /** Calls of one client that wait for a free slot; above it they fail with OVERLOADED. */
+  /** Calls that one client queues once its in-flight limit is reached. Further calls fail with OVERLOADED. */
   clientRequestsWaitingMax: 131_072,
   clientBytesWaitingMax: 256 * MiB,
-  /** For all clients of a node together; above it new requests are refused with OVERLOADED. */
+  /** Requests in flight from all clients of a node. Further requests are rejected with OVERLOADED. */
   nodeRequestsInFlightMax: 65_536,
   nodeBytesInFlightMax: 128 * MiB,
-  /** Replies not yet taken by all clients together; above it the client with the most of them is disconnected. */
+  /** Unread replies buffered for all clients. Above this size, the client with the largest backlog is disconnected. */
   nodeReplyBytesMax: 128 * MiB,
   /** Proposals of one range that are queued or in the log and not yet applied. */
   rangeProposalBytesMax: 16 * MiB,
   /** Reads of one range that wait for confirmation or apply: their keys, plus 64 bytes each. */
   rangeReadBytesMax: 16 * MiB,
-  /** Keys and pages being read from the state database at once: each may return a value of the largest size. */
+  /** Concurrent reads of keys and pages from the state database. Each may return a value of the maximum size. */
   coldReadsInFlightMax: 64,
   /** Reads that wait for the state database: their keys, plus 256 bytes each. */
   coldReadKeyBytesMax: 32 * MiB,
-  /** A leader splits its range above this size on disk: compressed, with the versions that are kept. Met by splits by load too. */
+  /**
+   * A leader splits its range above this size on disk (compressed, including retained versions). Load-based splits also
+   * count as hits of this limit.
+   */
   splitBytes: 64 * MiB,
-  /** For how long a leader watches the keys of its requests before it splits its range by load. */
+  /** How long a leader samples request keys before it splits its range by load. */
   loadSampleMs: 10_000,
   splitsWaitingMax: 1_000,
   transfersWaitingMax: 1_000,
-  /** Rows in the reply to one get (one larger row still travels alone); the client requests the rest. */
+  /** Size of the rows in one get reply. A larger single row is sent alone. The client requests the remaining keys. */
   getBytesMax: 4 * MiB,
   scanRowsMax: 1_000,
   scanBytesMax: 1 * MiB,
@@ -54,35 +57,37 @@ const defaults = {
    * size.
    */
   scanReadBytesMax: 4 * MiB,
-  /** A page of changes: their keys and values, plus 128 bytes each (one larger command still travels alone). */
+  /** Size of a page of changes: keys and values, plus 128 bytes each. A larger single command is sent alone. */
   changesBytesMax: 1 * MiB,
-  /** How much of the journal is read for one page of changes. */
+  /** How much of the change log is read for one page of changes. */
   changesLogReadBytes: 128 * KiB,
-  /** Pages of changes that a node reads from the state database at once. */
+  /** Pages of changes that a node reads from the state database concurrently. */
   changesReadsInFlightMax: 4,
   /** Requests that wait at a node for a change or for the disk; a watcher has one for each range. */
   changesWaitingMax: 16_384,
   /** The latest changes that a node keeps in memory, in equal shares for the ranges that are watched there. */
   recentChangesBytesMax: 16 * MiB,
-  /** How many of them are searched for one page, and then the rest of a command. */
+  /** How many in-memory changes are searched for one page. The search continues to the end of the current command. */
   recentChangesSearchedMax: 2_048,
   /** A request that has waited this long for a change gets an empty page. */
   changesWaitMs: 1_000,
   /** A watched replica that has applied nothing for this long requests an empty entry. */
   changesIdleMs: 2_000,
-  /** Written but not yet in LevelDB; above it proposals are refused with OVERLOADED. */
+  /** Writes that are applied but not yet in LevelDB. Above this size, proposals are rejected with OVERLOADED. */
   writeBufferBytesMax: 64 * MiB,
   /** Batches queued for LevelDB are combined up to about this size. */
   stateBatchBytesTarget: 1 * MiB,
-  /** Size of the pages in which the journal is read when sessions are rebuilt from it. */
+  /** Page size for reading the change log when sessions are rebuilt from it. */
   changeLogPageBytes: 1 * MiB,
-  /** Records that collection or a snapshot reads from LevelDB at once. Collection deletes them in one batch. */
+  /** Records that GC or a snapshot fetches in one LevelDB read. GC deletes them in one batch. */
   stateReadRowsMax: 512,
-  /** The same in bytes (one larger record still travels alone). */
+  /** Like `stateReadRowsMax`, in bytes. A larger single record is read alone. */
   stateReadBytesMax: 1 * MiB,
-  /** After reading this many records, a pass of collection ends with the current key. */
+  /** After reading this many records, a GC pass ends with the current key. */
   gcPassRowsMax: 2_048,
-  /** A pass over changed keys only, with a seek for each, costs as much at this many. */
+  /**
+   * Keys in a GC pass that visits only changed keys. It seeks to each key, so this many cost as much as a full pass.
+   */
   gcPassKeysMax: 128,
   /** Cache of the newest records of recently used keys, index included. */
   latestCacheBytes: 64 * MiB,
@@ -96,19 +101,19 @@ const defaults = {
   /** Larger values are not cached. */
   latestCacheValueBytesMax: 2 * KiB,
   walSegmentBytes: 32 * MiB,
-  /** A larger log batch is announced in the batch before it, because recovery reads this far past the last batch. */
-  walLookaheadBytes: 1 * MiB,
   /**
-   * Commit indexes that wait to be written along with the next synced batch; above it they get a batch of their own.
+   * A larger WAL batch is announced in the batch before it, because recovery reads only this far past the last batch.
    */
+  walLookaheadBytes: 1 * MiB,
+  /** Commit indexes waiting to piggyback on the next synced WAL batch. Above this number they get their own batch. */
   walLazyItemsMax: 4_096,
-  /** Neighbouring entries are read from the log with one call up to this size (one larger entry still is). */
+  /** Adjacent entries are fetched from the WAL in one read up to this size. A larger single entry is read alone. */
   walReadBytesMax: 256 * KiB,
-  /** A state sync starts once this much was logged since the last one. */
+  /** The state database is synced once this much has been written to the WAL since the last sync. */
   stateSyncEveryBytes: 32 * MiB,
   /**
-   * Likewise once this many commands were applied, at most twice a second: a start replays them before it accepts
-   * writes.
+   * The state database is also synced after this many commands, at most twice a second, because a restarting node must
+   * replay them before it accepts writes.
    */
   replayCommandsTarget: 1_000,
 
@@ -119,40 +124,43 @@ const defaults = {
   /** If more ranges of a node have such entries, these wait for the next heartbeat. */
   promptDeferralsMax: 8,
   /**
-   * Entries kept in memory though they are in the log on disk, over all ranges: for followers that lag a little, and
-   * for apply.
+   * Raft entries cached in memory after they reach the WAL, over all ranges. They serve apply and slightly lagging
+   * followers.
    */
   tailBytesMax: 32 * MiB,
   /**
-   * Log kept on a node for slow or dead replicas, over all ranges; a replica that lags further gets a snapshot. A start
-   * reads all of it.
+   * Raft log retained for slow or dead followers, over all ranges of a node. A follower that lags further gets a
+   * snapshot. A restarting node reads all of the retained log.
    */
   logRetainedForFollowersBytes: 64 * MiB,
-  /** The same, including the log kept for replicas that are receiving a snapshot. */
+  /** Like `logRetainedForFollowersBytes`, but including the log retained for replicas that are receiving a snapshot. */
   logRetainedForSnapshotsBytes: 256 * MiB,
-  /** Records in one chunk of a snapshot (one larger record still travels alone). */
+  /** Size of the records in one snapshot chunk. A larger single record is sent alone. */
   snapshotChunkBytes: 512 * KiB,
-  /** Snapshots that a node receives, and sends, at once. Up to two more if they are more urgent than all others. */
+  /**
+   * Snapshots that a node receives and sends concurrently. Up to two more are allowed if they have the highest
+   * priority.
+   */
   snapshotsInMax: 2,
   snapshotsOutMax: 4,
   /** Rate limit for all snapshots that a node sends, together. */
   snapshotBytesPerSecond: 64 * MiB,
   /**
-   * For all that it sends, and for all that it receives, while clients use the node at either end. Each record counts 512 bytes more than
-   * its size; a repair counts a quarter.
+   * A lower rate limit for each direction, which applies while clients use the sending or the receiving node. Each
+   * record counts 512 bytes more than its size, and repairs count a quarter.
    */
   snapshotThrottledBytesPerSecond: 1 * MiB,
   /** Both ends abort a snapshot that has made no progress for this long. */
   snapshotIdleMs: 10_000,
   /**
-   * A snapshot that takes longer than this continues at a newer version: until then the log behind it is kept, and
-   * history is collected only below its version. Must be well below `historyRetentionMs`, since a partial snapshot can be
-   * continued only while its history is kept.
+   * A snapshot that takes longer than this continues at a newer version. Until then it holds back log truncation and
+   * GC. Must be well below `historyRetentionMs`, since a partial snapshot can be resumed only while its history is
+   * retained.
    */
   snapshotMsMax: 240_000,
-  /** Replicas of a node for which records that its state database has lost are fetched at the same time. */
+  /** Replicas that a node repairs concurrently, by fetching lost records from other replicas. */
   repairsMax: 4,
-  /** A replica whose missing records nobody has sent for this long gets a snapshot, unless they come before it. */
+  /** If a repair receives no records for this long, the replica also asks for a snapshot. */
   repairIdleMs: 10_000,
 
   /**
@@ -168,10 +176,13 @@ const defaults = {
   /** Ranges in one reply to a lookup of routes. */
   routesMax: 500,
 
-  /** Replicas that look for a leader at the same time; four times as many of those whose leader was lost at rest. */
+  /**
+   * Replicas that unquiesce to find a leader concurrently. The limit is four times as high for replicas that lost their
+   * leader while quiescent.
+   */
   unquiescingMax: 500,
 
-  /** While the ticks of a node are later than this on average, its background work gives way. */
+  /** Background work backs off while a node's ticks are later than this on average. */
   overloadLagMs: 25,
 
   tickMs: 20,
@@ -186,13 +197,13 @@ const defaults = {
    * Outcomes that one range remembers; above it a command discards the oldest early. Each session keeps at least one.
    */
   sessionOutcomesMax: 250_000,
-  /** Versions replaced longer ago than this may be deleted, unless a read holds them. */
+  /** Versions overwritten longer ago than this may be garbage-collected, unless a read pins them. */
   historyRetentionMs: 600_000,
   /** How long a version stays readable after a page was read at it. */
   readPinMs: 30_000,
-  /** How long a scan holds its version while its caller requests no page. */
+  /** How long a scan pins its version while its caller requests no page. */
   scanPauseMsMax: 3_600_000,
-  /** Reads hold history for at most this long beyond `historyRetentionMs`. */
+  /** Reads pin history for at most this long beyond `historyRetentionMs`. */
   historyPinMsMax: 86_400_000,
   /** How often the replicas of a range that was written to compare digests. */
   digestIntervalMs: 600_000,
@@ -203,23 +214,23 @@ export type LimitName = keyof typeof defaults
 
 export const LIMIT_NAMES = Object.keys(defaults) as LimitName[]
 
-/** Bounds and times as numbers; sizes in bytes. */
+/** The numeric value of every limit. Sizes are in bytes. */
 export type LimitValues = { readonly [Name in LimitName]: number }
 
 /**
- * Every bound and default time of the system, passed to the constructors of nodes and clients. `...Max` is a bound of
- * the design. Limits that apply (src/store/kv) depends on must be equal on all nodes of a cluster.
+ * All limits and default timings, injected into nodes and clients so that tests can shrink them. A name ending in `Max`
+ * is an upper bound. Limits that the state machine (src/store/kv) depends on must be equal on all nodes of a cluster.
  */
 export interface Limits extends LimitValues {
   /**
-   * Called when a limit is reached: something is refused, cut, discarded or delayed because of it. For statistics only.
+   * Records that a limit caused something to be rejected, truncated, discarded or delayed. Used only for statistics.
    */
   hit(limit: LimitName): void
-  /** Whether `amount` is above the limit; calls `met` if so. */
+  /** Returns whether `amount` is above the limit, and calls `hit` if so. */
   exceeds(limit: LimitName, amount: number): boolean
 }
 
-/** The limits of production. */
+/** The limits used in production. */
 export const limits: Limits = {
   ...defaults,
   hit() {},
@@ -236,15 +247,15 @@ checkLimits(limits)
 export function checkLimits(limits: LimitValues): void {
   assert(limits.batchBytesMax < limits.entryBytesMax, 'a full batch must fit into an entry')
   assert(limits.entryBytesMax < limits.messageBytesMax, 'an entry must fit into a message')
-  assert(limits.clientBytesInFlightMax < limits.nodeBytesInFlightMax, 'one client must not use up what all may')
+  assert(limits.clientBytesInFlightMax < limits.nodeBytesInFlightMax, 'one client must not exhaust the limit of a node')
   assert(limits.keyBytesMax + limits.valueBytesMax < limits.batchBytesMax, 'one write must fit into a batch')
   assert(limits.heartbeatTicks * 3 <= limits.electionTicksMin, 'an election timeout must outlast lost heartbeats')
-  assert(limits.batchBytesMax < limits.rangeProposalBytesMax, 'one batch must find room in a range')
+  assert(limits.batchBytesMax < limits.rangeProposalBytesMax, 'one batch must fit into the proposal queue')
   assert(limits.getBytesMax < limits.messageBytesMax, 'the answer to a get must fit into a message')
   const routesBytesMax = limits.routesMax * (2 * limits.keyBytesMax + 256)
   assert(routesBytesMax < limits.messageBytesMax, 'routes with the longest keys must fit into a message')
-  const askedBytesMax = limits.batchOperationsMax * limits.keyBytesMax
-  assert(askedBytesMax + 64 < limits.rangeReadBytesMax, 'one read must find room in a range')
-  const coldBytesMax = askedBytesMax + 256 * limits.batchOperationsMax
-  assert(coldBytesMax <= limits.coldReadKeyBytesMax, 'one read must find room among those that wait for the disk')
+  const requestBytesMax = limits.batchOperationsMax * limits.keyBytesMax
+  assert(requestBytesMax + 64 < limits.rangeReadBytesMax, 'one read must fit into the read queue')
+  const coldBytesMax = requestBytesMax + 256 * limits.batchOperationsMax
+  assert(coldBytesMax <= limits.coldReadKeyBytesMax, 'one read must fit into the disk read queue')
 }

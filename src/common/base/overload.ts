@@ -3,15 +3,17 @@ import type { Clock, Metrics } from './ports.js'
 
 /** The lag is a moving average over about this many timers. */
 const TIMERS = 8
-/** A timer counts as at most this late, so a single stall is no overload. */
+/** Caps each lag sample, so that a single stall does not count as overload. */
 const LATE_MS_MAX = 100
 const PERIOD_MS = 3_000
 const BUDGET_MS_MAX = 120_000
-/** Earned for each millisecond outside a period. So periods take a quarter of the time at most. */
+/**
+ * Budget earned per millisecond outside a backoff period. In the long run, backoff takes at most a quarter of the time.
+ */
 const BUDGET_PER_MS = 1 / 3
 const PAUSE_MS = 1_000
 
-/** What background work sees of `Overload`. */
+/** Tells background work when to slow down. Implemented by {@link OverloadDetector}. */
 export interface Backoff {
   /** How long to wait between two steps now; usually 0. */
   readonly pauseMs: number
@@ -20,8 +22,8 @@ export interface Backoff {
 export const noBackoff: Backoff = { pauseMs: 0 }
 
 /**
- * Makes background work give way to callers while the event loop lags, as CockroachDB does by the latency of its
- * scheduler. That work must get done under any load, so there is a budget (decision 0044).
+ * Makes background work yield to client requests while the event loop lags, as CockroachDB does based on scheduler
+ * latency. Background work must progress under any load, so each backoff period is paid from a budget (decision 0044).
  */
 export class OverloadDetector implements Backoff {
   readonly #clock: Pick<Clock, 'monotonicMs'>
@@ -29,7 +31,7 @@ export class OverloadDetector implements Backoff {
   readonly #metrics: Pick<Metrics, 'count'>
   #lagMs = 0
   #untilMs: number
-  /** As of `#untilMs`. */
+  /** The backoff budget that remains at the end of the latest period (`#untilMs`). */
   #budgetMs = BUDGET_MS_MAX
 
   constructor(clock: Pick<Clock, 'monotonicMs'>, limits: Limits, metrics: Pick<Metrics, 'count'>) {

@@ -1,24 +1,24 @@
 import type { Clock } from './ports.js'
 
 /**
- * Turns of the event loop. In one turn Node reads up to two megabytes from each socket, and delivers them in the same
- * turn or the next.
+ * Event loop iterations to wait. In one iteration Node reads up to 2 MB from each socket, and delivers the data in that
+ * iteration or the next.
  */
-const TURNS = 4
+const ITERATIONS = 4
 
 /**
- * Runs `action` after the data that is waiting in the sockets has been read and delivered, or after a fixed number of
- * turns. Timers run before sockets are read: after a pause of the process, a timeout would otherwise fire although the
- * reply has arrived. Returns a function that cancels it.
+ * Runs `action` after a few event loop iterations, so that data waiting in sockets is delivered first. Node runs timers
+ * before it reads sockets, so after a process pause a timeout would otherwise fire although the reply has arrived.
+ * Returns a function that cancels the action.
  */
 export function afterPendingInput(clock: Pick<Clock, 'defer'>, action: () => void): () => void {
-  let turnsLeft = TURNS
-  const turn = (): void => {
-    if (turnsLeft === 0) action()
-    else if (turnsLeft-- > 0) clock.defer(turn)
+  let remaining = ITERATIONS
+  const step = (): void => {
+    if (remaining === 0) action()
+    else if (remaining-- > 0) clock.defer(step)
   }
-  turn()
+  step()
   return () => {
-    turnsLeft = -1
+    remaining = -1
   }
 }

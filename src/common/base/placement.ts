@@ -1,12 +1,20 @@
 /**
- * How the arranger, the node that leads the meta range, hears a node. 'joining': it was quiet within the last minute, and
- * gets no leads for balance. 'suspect': it does not answer. 'dead': it has not for `deadAfterMs`, so its replicas are replaced.
+ * A node's liveness as seen by the allocator, which runs on the leader of the meta range.
+ *
+ * - `up`: the node responds.
+ * - `joining`: it responds, but did not at some time in the last minute, so no leaderships are rebalanced to it yet.
+ * - `suspect`: it does not respond.
+ * - `dead`: it has not responded for `deadAfterMs`, so its replicas are replaced.
  */
 export type NodeHealth = 'up' | 'joining' | 'suspect' | 'dead'
 
 /**
- * What the operator wants of a node. 'draining': it gives up its leads and keeps its replicas. 'decommissioning': it gives up
- * both. 'decommissioned': that is done, and it may be switched off.
+ * The state that an operator has requested for a node.
+ *
+ * - `active`: the node takes replicas and leaderships.
+ * - `draining`: it transfers its leaderships away and keeps its replicas.
+ * - `decommissioning`: its replicas are moved away too.
+ * - `decommissioned`: it has no replicas left and can be shut down.
  */
 export type NodeMembership = 'active' | 'draining' | 'decommissioning' | 'decommissioned'
 
@@ -23,35 +31,37 @@ export type PlacementRule =
   | 'count'
   | 'bytes'
 
-/** 'move': of a replica. 'transfer': a transfer of leadership. 'split': where it halves the load. */
+/** `move` adds, removes or moves a replica; `transfer` moves leadership; `split` divides a range's load in half. */
 export type PlacementOperationKind = 'move' | 'transfer' | 'split'
 
-/** Settings of a whole cluster, stored in the meta range. */
+/** Cluster-wide placement settings. Change them with `db.cluster.configure()`. */
 export interface PlacementSettings {
-  /** Voters of each range, from 1 to 7. Default: as many as the cluster was created with. */
+  /** The number of voting replicas of each range, from 1 to 7. */
   readonly replicas: number
-  /** The replicas of a node that has not answered for this many milliseconds are replaced. From 5,000; default 300,000. */
+  /** Milliseconds after which an unresponsive node is considered dead, and its replicas are replaced. */
   readonly deadAfterMs: number
-  /** No new orders are given, not even for repairs. Default false. */
+  /** Whether the allocator is paused. It then starts no operations, not even repairs. */
   readonly paused: boolean
 }
 
 export const REPLICAS_MAX = 7
-/** A report lists no more. */
+/** The maximum number of problems in a placement report. */
 export const PROBLEMS_MAX = 1_000
 export const DEAD_AFTER_MS = { min: 5_000, default: 300_000 } as const
 
-/** Repairs go on while a minority of the voters is silent; all other moves wait for it. */
+/**
+ * Whether the rule restores replication. Such moves proceed while a minority of voters is unreachable; all others wait.
+ */
 export function isRepair(rule: PlacementRule): boolean {
   return rule === 'dead' || rule === 'decommissioning' || rule === 'replication'
 }
 
-/** With fewer than three copies a range can't lose one and go on, whatever its policy. */
+/** Whether a voter is down, or fewer than three are live, in which case the range cannot survive another failure. */
 export function isUnderReplicated({ live, voters }: { live: number; voters: number }): boolean {
   return live < Math.max(3, voters)
 }
 
-/** What an order does, in a few words. */
+/** Describes a placement operation in a few words. */
 export function describeOperation({ kind, from, to }: { kind: PlacementOperationKind; from: number | null; to: number | null }): string {
   if (kind === 'split') return 'split by load'
   if (from === null) return to === null ? 'drop a learner' : `add a replica on node ${to}`
@@ -59,7 +69,7 @@ export function describeOperation({ kind, from, to }: { kind: PlacementOperation
   return `move the ${kind === 'transfer' ? 'leadership' : 'replica'} from node ${from} to node ${to}`
 }
 
-/** The data that an order copies. */
+/** Formats the amount of data that a placement operation copies. */
 export function describeSize({ kind, to, bytes }: { kind: PlacementOperationKind; to: number | null; bytes: number }): string {
   return kind === 'move' && to !== null ? formatMebibytes(bytes) : '-'
 }
@@ -69,7 +79,7 @@ export function pluralize(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`
 }
 
-/** What a node last reported is not shown once it is silent. */
+/** Formats a node's event loop utilization. An unreachable node's last report is outdated, so it is not shown. */
 export function describeBusy({ health, busyPercent }: { health: NodeHealth; busyPercent: number }): string {
   return health === 'suspect' || health === 'dead' ? '-' : `${busyPercent} %`
 }
@@ -87,11 +97,11 @@ export function describePlacement(report: {
   nodes: readonly { id: number; health: NodeHealth; replicas: number }[]
 }): string {
   const { settings, balanced, running, problems, nodes } = report
-  const quiet = nodes.find(({ health, replicas }) => health === 'suspect' && replicas > 0)
-  const stuck = quiet ? `waiting until node ${quiet.id} is back or counts as dead` : 'no move is possible now'
+  const suspect = nodes.find(({ health, replicas }) => health === 'suspect' && replicas > 0)
+  const stuck = suspect ? `waiting until node ${suspect.id} is back or counts as dead` : 'no move is possible now'
   const idle = !balanced ? 'not balanced yet' : problems.length > 0 ? stuck : 'balanced'
   const state = settings.paused ? 'paused' : running.length > 0 ? `${pluralize(running.length, 'move')} under way` : idle
   const ranges = `${pluralize(problems.length, 'range')}${problems.length < PROBLEMS_MAX ? '' : ' or more'}`
-  const trouble = problems.length > 0 ? `${ranges} with problems, ` : ''
-  return `${trouble}${state}; ${pluralize(settings.replicas, 'replica')} of each range, a node is dead after ${settings.deadAfterMs / 1_000} s`
+  const problemSummary = problems.length > 0 ? `${ranges} with problems, ` : ''
+  return `${problemSummary}${state}; ${pluralize(settings.replicas, 'replica')} of each range, a node is dead after ${settings.deadAfterMs / 1_000} s`
 }

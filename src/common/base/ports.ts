@@ -1,4 +1,7 @@
-/** Interfaces to the outside world. The real implementations are in src/server, the simulated ones in src/testing/simulator. */
+/**
+ * The source of time and timers. Like the other ports in this file, it is injected so that the simulator can replace
+ * it.
+ */
 
 export interface Clock {
   /** Milliseconds since the Unix epoch; may jump. */
@@ -52,26 +55,19 @@ export interface Metrics {
 
 export const silentMetrics: Metrics = { observe() {}, count() {} }
 
-/**
- * Correct but rare behaviour that the simulator can force where the code asks `Buggify`: an entry with one command
- * ('short entry'), full queues of proposals or reads, a read round sent one turn later ('late round'), a scan page of
- * one row ('short page'), a state sync before it is due ('early sync'), a log truncated up to the applied index, so
- * that lagging replicas need a snapshot ('log cut early'), a spare log segment that has to be created anew ('spare
- * lost'), a transfer of leadership ('leadership transferred'), a delay of the first checkpoint of a range created by a
- * split ('late checkpoint'), a full snapshot where an incremental one would do ('whole snapshot').
- */
+/** Correct but rare code paths that the simulator can force through {@link Buggify}, as FoundationDB's simulator does. */
 export const RARE_PATHS = [
-  'short entry',
-  'proposals full',
-  'reads full',
-  'late round',
-  'short page',
-  'early sync',
-  'log cut early',
-  'spare lost',
-  'leadership transferred',
-  'late checkpoint',
-  'whole snapshot',
+  'short entry', // A Raft entry holds only one command.
+  'proposals full', // The proposal queue is full.
+  'reads full', // The read queue is full.
+  'late round', // A ReadIndex round is sent one loop iteration late.
+  'short page', // A scan page holds only one row.
+  'early sync', // The state database is synced before it is due.
+  'log cut early', // A Raft log is truncated to its applied index, so lagging replicas need a snapshot.
+  'spare lost', // The spare WAL segment must be created again.
+  'leadership transferred', // A leader transfers its leadership without need.
+  'late checkpoint', // The first checkpoint of a range created by a split is delayed.
+  'whole snapshot', // A full snapshot is sent where an incremental one would do.
 ] as const
 
 export type RarePath = (typeof RARE_PATHS)[number]
@@ -82,7 +78,7 @@ export type Buggify = (path: RarePath) => boolean
 export const neverBuggify: Buggify = () => false
 
 /**
- * Ends the process at once: sends nothing, runs no handlers. In the simulator, crashes the node. Never returns
- * normally.
+ * Terminates the process immediately, without sending anything or running handlers. In the simulator, it crashes the
+ * node. It never returns.
  */
 export type Fatal = (reason: string, cause?: unknown) => never

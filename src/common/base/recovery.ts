@@ -1,52 +1,63 @@
 import type { Descriptor, Span } from './descriptor.js'
 import type { IncarnationId, Generation, LogIndex, NodeId, RangeId, ReplicaId, Term, Version } from './ids.js'
 
-/** What is exchanged to recover ranges that have lost their majority for good (decision 0038). */
+/** The position of an entry in a Raft log. */
 
 export interface RaftLogPosition {
   readonly index: LogIndex
   readonly term: Term
 }
 
+/** What a node reports about one replica during loss-of-quorum recovery (decision 0038). */
 export interface ReplicaInventory {
   readonly replica: ReplicaId
-  /** As applied. */
+  /** The descriptor in the replica's applied state. */
   readonly descriptor: Descriptor
-  /** Of the last configuration in its log: one set, or two during a joint change. None if it has never had a state. */
+  /**
+   * The voters of the last configuration in the log: one set, or two during joint consensus. Empty if the replica never
+   * had state.
+   */
   readonly voters: readonly (readonly ReplicaId[])[]
-  /** 'repairing': damaged, and it asks other replicas for what it lacks. */
-  readonly state: 'intact' | 'repairing' | 'damaged' | 'none'
-  /** It leads, and has committed an entry of its term. */
-  readonly serves: boolean
+  /**
+   * The condition of the replica's data. 'repairing' means that it is corrupt, and is fetching lost records from other
+   * replicas.
+   */
+  readonly state: 'intact' | 'repairing' | 'corrupt' | 'none'
+  /** Whether the replica is the leader and has committed an entry in its term. */
+  readonly isServing: boolean
   readonly clock: Version
   readonly truncated: LogIndex
   readonly applied: LogIndex
-  /** How far it could apply its log: up to the end, or a damaged entry. */
-  readonly reach: RaftLogPosition
+  /** The last entry that the replica could apply: the end of its log, or the entry before a corrupt one. */
+  readonly replayLimit: RaftLogPosition
   readonly last: RaftLogPosition
-  readonly isLogDamaged: boolean
+  readonly isLogCorrupt: boolean
 }
 
-/** A node with the marks of its rejoins so far. Only a later rejoin lets a lost node in again. */
+/** A node with a marker for each time it has rejoined. A node declared lost is readmitted only after a later rejoin. */
 export interface NodeRejoins {
   readonly node: NodeId
   readonly rejoins: readonly IncarnationId[]
 }
 
-/** The only mark of an id that is given up in case a node has it. Not a field, as 0.1.0 refuses records with new ones. */
+/**
+ * Used as the only rejoin marker of a node id that a recovery retires as a precaution, in case an unknown node has it.
+ */
 export const RESERVED_ID_MARKER = 0 as IncarnationId
 
-/** Those that are known to exist. */
+/** The lost nodes that are known to exist, without the ids that were retired as a precaution. */
 export function knownLostNodes(lost: readonly NodeRejoins[]): NodeId[] {
   return lost.filter(({ rejoins }) => !rejoins.includes(RESERVED_ID_MARKER)).map(({ node }) => node)
 }
 
 export interface PeerInventory extends NodeRejoins {
-  /** Within the last seconds. */
-  readonly isHeard: boolean
-  readonly isKeptOut: boolean
+  /** Whether a message from the peer arrived within the last few seconds. */
+  readonly isReachable: boolean
+  /** Whether the node rejects this peer because an earlier recovery declared it lost. */
+  readonly isFenced: boolean
 }
 
+/** One value for each kind of id that the cluster allocates. */
 export interface IdCounters {
   readonly node: NodeId
   readonly range: RangeId
@@ -54,6 +65,7 @@ export interface IdCounters {
   readonly metaReplica: ReplicaId
 }
 
+/** Everything that a surviving node reports for planning a loss-of-quorum recovery. */
 export interface NodeInventory {
   readonly node: NodeId
   readonly replicas: readonly ReplicaInventory[]
@@ -68,7 +80,7 @@ export interface PossibleLoss {
   readonly after: Version
 }
 
-/** Never changed, and kept by every node for ever. */
+/** The immutable record of one recovery. Every node stores it permanently. */
 export interface RecoveryRecord {
   /** Milliseconds since the epoch. Identifies the record. */
   readonly atMs: number
@@ -76,27 +88,34 @@ export interface RecoveryRecord {
   readonly losses: readonly PossibleLoss[]
 }
 
-/** A replica as it was surveyed. If it has changed since, the step that names it is skipped. */
+/** A replica as its inventory described it. If it has changed since, the step that refers to it is skipped. */
 export interface ReplicaRef {
   readonly range: RangeId
   readonly replica: ReplicaId
-  readonly reach: RaftLogPosition
+  readonly replayLimit: RaftLogPosition
 }
 
+/** An action that the recovery planner assigns to a node. */
 export type RecoveryStep =
   /** Applies the log, committed or not. */
   | { readonly kind: 'replay'; readonly source: ReplicaRef }
-  /** Removes a replica that has nothing which another one does not have newer. */
+  /** Removes a replica whose keys are all covered by newer replicas. */
   | { readonly kind: 'discard'; readonly source: ReplicaRef }
-  /** Replaces the source by one new range for each span. Without a source these are empty. */
-  | { readonly kind: 'refound'; readonly source: ReplicaRef | null; readonly spans: readonly Span[] }
+  /**
+   * Forces a new quorum: replaces the source with one new range per span. Without a source, the new ranges are empty.
+   */
+  | { readonly kind: 'forceQuorum'; readonly source: ReplicaRef | null; readonly spans: readonly Span[] }
 
+/** A request from the client that coordinates a recovery to a surviving node. */
 export type RecoveryCommand =
-  /** Asks for a page of the node's survey, as JSON. Offset 0 takes a new one; `reader` names it for the other pages. */
-  | { readonly kind: 'survey'; readonly reader: number; readonly offset: number }
+  /**
+   * Requests a page of the node's inventory as JSON. Offset 0 takes a new inventory, which later pages select by
+   * `reader`.
+   */
+  | { readonly kind: 'inventory'; readonly reader: number; readonly offset: number }
   | { readonly kind: 'record'; readonly record: RecoveryRecord }
-  /** `next`: ids above all that were in use. */
+  /** Executes recovery steps. The ids in `next` are higher than any id that was in use. */
   | { readonly kind: 'steps'; readonly steps: readonly RecoveryStep[]; readonly next: IdCounters }
 
-/** A shorter page is the last one. */
+/** The page size of an inventory. A shorter page is the last one. */
 export const INVENTORY_PAGE_CHARACTERS = 256 * 1024

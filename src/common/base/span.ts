@@ -1,7 +1,7 @@
 import type { Span } from './descriptor.js'
 import type { Key } from './ids.js'
 
-/** A span is [start, end) in byte order; an `end` of null lies behind every key. */
+/** Whether `key` is in the half-open span. An `end` of null sorts after every key. */
 
 export function contains(span: Span, key: Key): boolean {
   return span.start <= key && (span.end === null || key < span.end)
@@ -12,7 +12,7 @@ export function isValid(span: Span): boolean {
   return span.end === null || span.start < span.end
 }
 
-/** Both must be valid. */
+/** Whether two spans share a key. Both must be valid. */
 export function overlaps(a: Span, b: Span): boolean {
   return isBefore(a.start, b.end) && isBefore(b.start, a.end)
 }
@@ -31,7 +31,7 @@ export function intersection(a: Span, b: Span): Span | null {
   return { start: a.start > b.start ? a.start : b.start, end: compareEnds(a.end, b.end) < 0 ? a.end : b.end }
 }
 
-/** The keys of all these spans, as few spans as possible, in order. All must be valid. */
+/** Returns the union of valid spans as a sorted list of as few spans as possible. */
 export function mergeSpans(spans: readonly Span[]): readonly Span[] {
   const result: Span[] = []
   for (const span of spans.toSorted((a, b) => compareEnds(a.start, b.start))) {
@@ -44,14 +44,14 @@ export function mergeSpans(spans: readonly Span[]): readonly Span[] {
 
 /** The parts of `span` that none of `others` covers. All must be valid. */
 export function difference(span: Span, others: readonly Span[]): readonly Span[] {
-  return others.reduce<readonly Span[]>((left, other) => left.flatMap((each) => cutOut(each, other)), [span])
+  return others.reduce<readonly Span[]>((left, other) => left.flatMap((each) => subtract(each, other)), [span])
 }
 
-function cutOut(span: Span, other: Span): readonly Span[] {
+function subtract(span: Span, other: Span): readonly Span[] {
   if (!overlaps(span, other)) return [span]
   const before = { start: span.start, end: other.start }
-  const behind = other.end === null ? [] : [{ start: other.end, end: span.end }]
-  return [before, ...behind].filter(isValid)
+  const after = other.end === null ? [] : [{ start: other.end, end: span.end }]
+  return [before, ...after].filter(isValid)
 }
 
 /** Whether a key lies before an `end`. */

@@ -5,20 +5,23 @@ import { afterPendingInput } from './pending-input.js'
 const SLOT_MS = 4
 const SLOTS = 1_024
 
-/** An object with one timer. It is a list node itself, so that starting and stopping the timer allocate nothing. */
+/**
+ * Base class for objects that have one timer on a {@link TimerWheel}. The object is its own list node, so arming and
+ * disarming allocate nothing.
+ */
 export abstract class WheelTimer {
   /**
-   * Used by the wheel: neighbours in the list of a slot (`before` of the first one is the list's head), and the
-   * absolute slot; 0: not armed, -1: due in the present walk.
+   * Managed by the wheel. The links form the doubly linked list of a slot, which starts with a sentinel. `slot` is the
+   * absolute slot number, 0 if the timer is not armed, or -1 if it is about to fire.
    */
-  declare before: WheelTimer | null
-  declare after: WheelTimer | null
+  declare previousTimer: WheelTimer | null
+  declare nextTimer: WheelTimer | null
   declare slot: number
 
-  /** Assigned, as V8 defines the fields of a class with many subclasses on a slow path. */
+  /** Assigns the fields here because V8 initializes class fields on a slow path when a class has many subclasses. */
   constructor() {
-    this.before = null
-    this.after = null
+    this.previousTimer = null
+    this.nextTimer = null
     this.slot = 0
   }
 
@@ -42,8 +45,8 @@ export class TimerWheel {
   readonly #clock: Clock
   readonly #heads: readonly Head[]
   #armedCount = 0
-  /** Slots up to this one were walked. */
-  #walked = 0
+  /** Slots up to this one have been processed. */
+  #processedSlot = 0
   #timerSlot = 0
   #cancelTimer: (() => void) | null = null
   #closed = false
@@ -54,32 +57,32 @@ export class TimerWheel {
   }
 
   /** Starts the timer, or moves it to `dueMs` (monotonic time). */
-  arm(timed: WheelTimer, dueMs: number): void {
-    this.disarm(timed)
+  arm(timer: WheelTimer, dueMs: number): void {
+    this.disarm(timer)
     if (this.#closed) return
-    if (this.#armedCount === 0) this.#walked = Math.floor(this.#clock.monotonicMs() / SLOT_MS)
-    const slot = Math.max(Math.ceil(dueMs / SLOT_MS), this.#walked + 1)
+    if (this.#armedCount === 0) this.#processedSlot = Math.floor(this.#clock.monotonicMs() / SLOT_MS)
+    const slot = Math.max(Math.ceil(dueMs / SLOT_MS), this.#processedSlot + 1)
     const head = this.#head(slot)
-    timed.slot = slot
-    timed.before = head
-    timed.after = head.after
-    if (head.after !== null) head.after.before = timed
-    head.after = timed
+    timer.slot = slot
+    timer.previousTimer = head
+    timer.nextTimer = head.nextTimer
+    if (head.nextTimer !== null) head.nextTimer.previousTimer = timer
+    head.nextTimer = timer
     this.#armedCount++
     if (this.#cancelTimer === null || slot < this.#timerSlot) this.#startTimer(slot)
   }
 
-  disarm(timed: WheelTimer): void {
-    if (timed.slot <= 0) {
-      timed.slot = 0
+  disarm(timer: WheelTimer): void {
+    if (timer.slot <= 0) {
+      timer.slot = 0
       return
     }
-    assert(timed.before !== null, 'an armed entry is linked')
-    timed.before.after = timed.after
-    if (timed.after !== null) timed.after.before = timed.before
-    timed.before = null
-    timed.after = null
-    timed.slot = 0
+    assert(timer.previousTimer !== null, 'an armed entry is linked')
+    timer.previousTimer.nextTimer = timer.nextTimer
+    if (timer.nextTimer !== null) timer.nextTimer.previousTimer = timer.previousTimer
+    timer.previousTimer = null
+    timer.nextTimer = null
+    timer.slot = 0
     this.#armedCount--
   }
 
@@ -100,22 +103,22 @@ export class TimerWheel {
     const delayMs = Math.max(0, slot * SLOT_MS - this.#clock.monotonicMs())
     this.#cancelTimer = this.#clock.setTimer(delayMs, () => {
       const lateMs = this.#clock.monotonicMs() - slot * SLOT_MS
-      if (lateMs <= SLOT_MS) return this.#walk()
+      if (lateMs <= SLOT_MS) return this.#fireDue()
       // 0 is earlier than any slot, so arming a timer meanwhile does not start another one.
       this.#timerSlot = 0
-      this.#cancelTimer = afterPendingInput(this.#clock, () => this.#walk())
+      this.#cancelTimer = afterPendingInput(this.#clock, () => this.#fireDue())
     })
   }
 
-  #walk(): void {
+  #fireDue(): void {
     this.#cancelTimer = null
     const nowMs = this.#clock.monotonicMs()
     const due = this.#takeDue(Math.floor(nowMs / SLOT_MS))
-    for (const timed of due) {
-      // The mark is gone if an earlier callback of this walk disarmed this timer, or armed it again.
-      if (timed.slot !== -1) continue
-      timed.slot = 0
-      timed.onDue(nowMs)
+    for (const timer of due) {
+      // The slot is no longer -1 if an earlier callback in this loop disarmed or re-armed the timer.
+      if (timer.slot !== -1) continue
+      timer.slot = 0
+      timer.onDue(nowMs)
     }
     // A callback may have armed a timer and started the clock's timer for it, though an older one is due earlier.
     if (this.#armedCount === 0) return
@@ -126,27 +129,27 @@ export class TimerWheel {
   /** Unlinks the due timers and marks them with slot -1, so that the callback of one can still disarm another. */
   #takeDue(nowSlot: number): WheelTimer[] {
     const due: WheelTimer[] = []
-    const from = Math.max(this.#walked + 1, nowSlot - SLOTS + 1)
+    const from = Math.max(this.#processedSlot + 1, nowSlot - SLOTS + 1)
     for (let slot = from; slot <= nowSlot; slot++) {
-      let timed = this.#head(slot).after
-      while (timed !== null) {
-        const after: WheelTimer | null = timed.after
-        if (timed.slot <= nowSlot) {
-          this.disarm(timed)
-          timed.slot = -1
-          due.push(timed)
+      let timer = this.#head(slot).nextTimer
+      while (timer !== null) {
+        const after: WheelTimer | null = timer.nextTimer
+        if (timer.slot <= nowSlot) {
+          this.disarm(timer)
+          timer.slot = -1
+          due.push(timer)
         }
-        timed = after
+        timer = after
       }
     }
-    this.#walked = Math.max(this.#walked, nowSlot)
+    this.#processedSlot = Math.max(this.#processedSlot, nowSlot)
     return due
   }
 
   #nextOccupied(): number {
-    for (let slot = this.#walked + 1; slot <= this.#walked + SLOTS; slot++) {
-      if (this.#head(slot).after !== null) return slot
+    for (let slot = this.#processedSlot + 1; slot <= this.#processedSlot + SLOTS; slot++) {
+      if (this.#head(slot).nextTimer !== null) return slot
     }
-    return this.#walked + SLOTS
+    return this.#processedSlot + SLOTS
   }
 }

@@ -33,7 +33,7 @@ type Kind = 0 | 1
 const NUMBER: Kind = 0
 const BIGINT: Kind = 1
 
-/** -0 is encoded as 0. The caller must refuse NaN. */
+/** Encodes a number; -0 becomes 0. The caller must reject NaN. */
 export function encodeNumber(value: number, kind: Kind = NUMBER): string {
   if (value === 0) return String.fromCharCode(ZERO, kind)
   const negative = value < 0
@@ -106,10 +106,10 @@ function encodeDouble(magnitude: number, negative: boolean, kind: Kind): string 
 function head(exponent: number, negative: boolean): string {
   if (exponent >= 0 && exponent < 64) return String.fromCharCode(negative ? NEGATIVE - exponent : POSITIVE + exponent)
   const biased = exponent < 0 ? exponent + SMALL_BIAS : exponent
-  const shown = negative ? EXPONENT_MAX - biased : biased
+  const encoded = negative ? EXPONENT_MAX - biased : biased
   const small = negative ? NEGATIVE_SMALL : POSITIVE_SMALL
   const large = negative ? NEGATIVE_LARGE : POSITIVE_LARGE
-  return String.fromCharCode(exponent < 0 ? small : large, shown >>> 8, shown & 0xff)
+  return String.fromCharCode(exponent < 0 ? small : large, encoded >>> 8, encoded & 0xff)
 }
 
 function body(groups: readonly number[], negative: boolean, kind: Kind): string {
@@ -133,9 +133,9 @@ function readExponent(bytes: string, at: number, negative: boolean): { exponent:
   const code = bytes.charCodeAt(at)
   if (code > NEGATIVE_LARGE && code <= NEGATIVE) return { exponent: NEGATIVE - code, from: at + 1 }
   if (code >= POSITIVE && code < POSITIVE_LARGE) return { exponent: code - POSITIVE, from: at + 1 }
-  if (at + 3 > bytes.length) throw cutOff()
-  const shown = bytes.charCodeAt(at + 1) * 256 + bytes.charCodeAt(at + 2)
-  const biased = negative ? EXPONENT_MAX - shown : shown
+  if (at + 3 > bytes.length) throw truncatedError()
+  const encoded = bytes.charCodeAt(at + 1) * 256 + bytes.charCodeAt(at + 2)
+  const biased = negative ? EXPONENT_MAX - encoded : encoded
   const small = code === NEGATIVE_SMALL || code === POSITIVE_SMALL
   return { exponent: small ? biased - SMALL_BIAS : biased, from: at + 3 }
 }
@@ -150,7 +150,7 @@ function readBody(bytes: string, from: number, negative: boolean): { groups: num
     groups.push(byte >>> 2)
     if (mark !== MORE) return { groups, kind: (mark === 1) !== negative ? BIGINT : NUMBER, end: at + 1 }
   }
-  throw cutOff()
+  throw truncatedError()
 }
 
 function doubleOf(groups: readonly number[], exponent: number): number {
@@ -166,6 +166,6 @@ function bigintOf(groups: readonly number[], exponent: number): bigint {
   return shift >= 0 ? whole << BigInt(shift) : whole >> BigInt(-shift)
 }
 
-function cutOff(): HoldfastError {
+function truncatedError(): HoldfastError {
   return new HoldfastError('INVALID_ARGUMENT', 'this is not a tuple key: it is cut off within a number')
 }

@@ -12,7 +12,7 @@ import { decodeNumber, encodeBigint, encodeNumber, NUMBER_CODES } from './tuple-
  * inside them is followed by 255, and no code is 0 or 255). There is no terminator, so the encoding of a tuple's prefix
  * is a prefix of the tuple's encoding.
  *
- * Different tuples have different encodings, except that -0 equals 0. Values without a place in this order are refused
+ * Different tuples have different encodings, except that -0 equals 0. Values without a place in this order are rejected
  * with INVALID_ARGUMENT, which names the value and its index: NaN, strings with a lone surrogate, undefined, holes,
  * objects. Buffers are accepted as bytes; decoding returns plain Uint8Arrays.
  */
@@ -72,33 +72,33 @@ function encodeElement(element: unknown, tuple: readonly unknown[], index: numbe
   switch (typeof element) {
     case 'string': {
       const utf8 = utf8FromText(element)
-      if (utf8 === null) throw refused('a string with a lone surrogate', [...path, index])
+      if (utf8 === null) throw invalidElement('a string with a lone surrogate', [...path, index])
       return `\x05${escapeZeros(utf8)}\0`
     }
     case 'number':
-      if (Number.isNaN(element)) throw refused('NaN', [...path, index])
+      if (Number.isNaN(element)) throw invalidElement('NaN', [...path, index])
       return encodeNumber(element)
     case 'bigint': {
       const bytes = encodeBigint(element)
-      if (bytes === undefined) throw refused('a bigint of more than 65,536 bits', [...path, index])
+      if (bytes === undefined) throw invalidElement('a bigint of more than 65,536 bits', [...path, index])
       return bytes
     }
     case 'boolean':
       return element ? '\x03' : '\x02'
     case 'undefined':
-      throw refused(index in tuple ? 'undefined' : 'a hole', [...path, index])
+      throw invalidElement(index in tuple ? 'undefined' : 'a hole', [...path, index])
     case 'object':
       if (element === null) return '\x01'
       if (isBytes(element)) return `\x04${escapeZeros(binaryFromBytes(element))}\0`
       if (Array.isArray(element)) return encodeNested(element, [...path, index])
-      throw refused(`an object (${element.constructor?.name ?? 'without prototype'})`, [...path, index])
+      throw invalidElement(`an object (${element.constructor?.name ?? 'without prototype'})`, [...path, index])
     default:
-      throw refused(`a ${typeof element}`, [...path, index])
+      throw invalidElement(`a ${typeof element}`, [...path, index])
   }
 }
 
 function encodeNested(tuple: readonly unknown[], path: readonly number[]): string {
-  if (path.length > DEPTH_MAX) throw refused(`nested more than ${DEPTH_MAX} deep`, path)
+  if (path.length > DEPTH_MAX) throw invalidElement(`nested more than ${DEPTH_MAX} deep`, path)
   let bytes = '\xa0'
   for (let index = 0; index < tuple.length; index += 1) bytes += encodeElement(tuple[index], tuple, index, path)
   return bytes + END
@@ -171,7 +171,7 @@ function bytesFromBinary(binary: string): Uint8Array {
   return bytes
 }
 
-function refused(what: string, path: readonly number[]): HoldfastError {
+function invalidElement(what: string, path: readonly number[]): HoldfastError {
   return new HoldfastError('INVALID_ARGUMENT', `a tuple key cannot hold ${what}: element [${path.join('][')}]`)
 }
 

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
-import { isOneOf, VERBS, type Verb } from '../access/rights.js'
+import { isOneOf, VERBS, type Verb } from '../access/permissions.js'
 
 /** The folder of the .proto files in the package. */
 export const protoFolder = join(dirname(createRequire(import.meta.url).resolve('holdfast/package.json')), 'proto')

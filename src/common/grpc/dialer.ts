@@ -2,7 +2,7 @@ import { X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
 import type { PeerCertificate, TLSSocket } from 'node:tls'
 import grpc from '@grpc/grpc-js'
-import { type Certificates, type Holder, misnamed } from '../security/certificates.js'
+import { type Certificates, type CertificateSubject, hostMismatch } from '../security/certificates.js'
 import { channelOptions } from './methods.js'
 import { targetOf } from './names.js'
 
@@ -13,12 +13,12 @@ export interface DialerOptions {
   /** Default: no TLS. */
   readonly certificates?: Certificates | null
   /** Whose certificate the other end must show. Default: a node's. */
-  readonly expects?: readonly Holder['kind'][]
+  readonly expects?: readonly CertificateSubject['kind'][]
   /** Dials without TLS where it has failed with it, and back: for the time in which a cluster turns TLS on. */
   readonly mayBePlain?: boolean
   /** The header of each call. It is sent only over TLS. */
   readonly authorization?: (() => Promise<string>) | null
-  readonly isByHand?: boolean
+  readonly wantsAudit?: boolean
   /** Whether this is the process's own listener, which its certificate need not name. */
   isOwn?(address: string): boolean
 }
@@ -40,9 +40,9 @@ export class Dialer {
       return new grpc.Client(targetOf(address), grpc.credentials.createInsecure(), options)
     const host = address.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1')
     const checkServerIdentity = (_: string, shown: PeerCertificate) => {
-      const wrong = this.#options.isOwn?.(address) ? null : misnamed(new X509Certificate(shown.raw), host)
+      const wrong = this.#options.isOwn?.(address) ? null : hostMismatch(new X509Certificate(shown.raw), host)
       const why =
-        certificates.objection(shown, this.#options.expects ?? ['node']) ?? (wrong && `its certificate ${wrong}`)
+        certificates.rejectionReason(shown, this.#options.expects ?? ['node']) ?? (wrong && `its certificate ${wrong}`)
       return why === null ? undefined : new Error(why)
     }
     const tls = new RenewedCredentials(certificates, { checkServerIdentity, rejectUnauthorized: true })
@@ -56,7 +56,7 @@ export class Dialer {
 
   metadata(): grpc.Metadata {
     const metadata = new grpc.Metadata()
-    if (this.#options.isByHand) metadata.set(BY_HAND_KEY, 'true')
+    if (this.#options.wantsAudit) metadata.set(BY_HAND_KEY, 'true')
     return metadata
   }
 

@@ -3,7 +3,7 @@ import type grpc from '@grpc/grpc-js'
 import type { Principal } from '../access/principal.js'
 import { assert } from '../base/assert.js'
 import { HoldfastError } from '../base/errors.js'
-import { holderOf } from '../security/certificates.js'
+import { subjectOf } from '../security/certificates.js'
 import type { Credentials } from '../security/credentials.js'
 import { BY_HAND_KEY } from './dialer.js'
 import { holdfastErrorOf, statusOf } from './statuses.js'
@@ -23,7 +23,7 @@ export function gate(admit: Admit): grpc.ServerInterceptor {
   let waiting = 0
   const admitBounded: Admit = async (credentials, path) => {
     try {
-      if (++waiting <= WAITING_MAX || credentials.holder !== null) return await admit(credentials, path)
+      if (++waiting <= WAITING_MAX || credentials.subject !== null) return await admit(credentials, path)
       throw new HoldfastError('OVERLOADED', 'too many callers wait to be checked')
     } finally {
       waiting--
@@ -69,8 +69,8 @@ export function principalOf({ metadata }: { readonly metadata: grpc.Metadata }):
 function credentialsOf(call: grpc.ServerInterceptingCallInterface, metadata: grpc.Metadata): Credentials {
   return {
     from: call.getPeer(),
-    holder: holderOf(call.getAuthContext().sslPeerCertificate ?? {}),
+    subject: subjectOf(call.getAuthContext().sslPeerCertificate ?? {}),
     authorization: metadata.get('authorization')[0]?.toString() ?? null,
-    isByHand: metadata.get(BY_HAND_KEY).length > 0,
+    wantsAudit: metadata.get(BY_HAND_KEY).length > 0,
   }
 }

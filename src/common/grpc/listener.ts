@@ -1,7 +1,7 @@
 import net from 'node:net'
 import grpc from '@grpc/grpc-js'
 import type { Logger } from '../base/ports.js'
-import { addressOf, cut, type ListenerTls, TlsAcceptor } from '../security/acceptor.js'
+import { addressOf, destroySoon, type ListenerTls, TlsAcceptor } from '../security/acceptor.js'
 import { type Admit, gate } from './gate.js'
 import { serverOptions } from './methods.js'
 
@@ -67,7 +67,7 @@ export async function listen(options: {
     socket.on('close', () => sockets.delete(name))
     socket.on('error', (error) => logger.log('debug', `connection of ${name} failed: ${error.message}`))
     if (!secured) return injector.injectConnection(socket)
-    secured.take(socket)
+    secured.handleConnection(socket)
     socket.on('close', () => strangers.delete(name))
     if (admit === undefined || strangers.add(name).size <= STRANGERS_MAX) return
     const [oldest] = strangers
@@ -91,7 +91,7 @@ export async function listen(options: {
     get connections() {
       return sockets.size
     },
-    cut: (peer) => cut(sockets.get(peer)),
+    cut: (peer) => destroySoon(sockets.get(peer)),
     async close(graceMs) {
       const closed = new Promise<void>((resolve) => acceptor.close(() => resolve()))
       secured?.close()

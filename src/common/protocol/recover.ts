@@ -68,7 +68,7 @@ const isKey: Check = (value) =>
   typeof value === 'string' && value.length <= 2 * limits.keyBytesMax && !/[\u0100-\uffff]/.test(value)
 const hasBounds = objectOf({ start: isKey, end: anyOf(isKey, exactly(null)) })
 const isSpan: Check = (value) => hasBounds(value) && isValid(value as Span)
-const isSource = objectOf({ range: isId, replica: isId, reach: objectOf({ index: isCount, term: isCount }) })
+const isSource = objectOf({ range: isId, replica: isId, replayLimit: objectOf({ index: isCount, term: isCount }) })
 
 const isRecord = objectOf({
   atMs: isCount,
@@ -78,11 +78,11 @@ const isRecord = objectOf({
 
 const isStep = anyOf(
   objectOf({ kind: anyOf(exactly('replay'), exactly('discard')), source: isSource }),
-  objectOf({ kind: exactly('refound'), source: anyOf(isSource, exactly(null)), spans: listOf(isSpan) }),
+  objectOf({ kind: exactly('forceQuorum'), source: anyOf(isSource, exactly(null)), spans: listOf(isSpan) }),
 )
 
 const isOrder = anyOf(
-  objectOf({ kind: exactly('survey'), reader: isCount, offset: isCount }),
+  objectOf({ kind: exactly('inventory'), reader: isCount, offset: isCount }),
   objectOf({ kind: exactly('record'), record: isRecord }),
   objectOf({
     kind: exactly('steps'),

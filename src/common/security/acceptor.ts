@@ -1,22 +1,24 @@
 import { constants } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { createServer, type PeerCertificate, type Server, type TLSSocket } from 'node:tls'
-import type { Audit } from '../access/audit.js'
-import { type Certificates, HOLDER_KINDS, type Loaded } from './certificates.js'
+import type { AuditLog } from '../access/audit.js'
+import { type Certificates, CERTIFICATE_KINDS, type LoadedCertificates } from './certificates.js'
 
 const HANDSHAKE_MS_MAX = 10_000
-/** Above it the oldest is cut: a real one takes milliseconds. */
+/** Above this many pending handshakes, the oldest is closed. A legitimate handshake takes only milliseconds. */
 const HANDSHAKES_MAX = 512
 const SWEEP_MS = 1_000
 const HANDSHAKE_RECORD = 0x16
 
 export interface ListenerTls {
   readonly certificates: Certificates
-  /** Takes connections without TLS, too. */
-  readonly takesPlain: boolean
-  /** Takes only the certificates of nodes. Default: any of the cluster, or none. */
+  /** Whether plaintext connections are accepted too. */
+  readonly allowsPlaintext: boolean
+  /**
+   * Whether a node certificate is required. By default a client may present any certificate of the cluster, or none.
+   */
   readonly isForNodes?: boolean
-  readonly audit: Pick<Audit, 'refused'>
+  readonly audit: Pick<AuditLog, 'logRejection'>
 }
 
 interface Handshake {
@@ -25,13 +27,13 @@ interface Handshake {
   readonly sinceMs: number
 }
 
-/** Does the TLS handshakes of a listener. Nothing that a refused connection has sent reaches HTTP or gRPC. */
+/** Performs the TLS handshakes of a listener. No data from a rejected connection reaches the HTTP or gRPC server. */
 export class TlsAcceptor {
   readonly #tls: ListenerTls
   readonly #protocol: string
   readonly #accept: (socket: Socket) => void
   readonly #handshakes = new Map<string, Handshake>()
-  readonly #servers = new WeakMap<Loaded, Server>()
+  readonly #servers = new WeakMap<LoadedCertificates, Server>()
   readonly #timer = setInterval(() => this.#sweep(), SWEEP_MS).unref()
 
   constructor(tls: ListenerTls, protocol: 'h2' | 'http/1.1', accept: (socket: Socket) => void) {
@@ -40,29 +42,29 @@ export class TlsAcceptor {
     this.#accept = accept
   }
 
-  take(socket: Socket): void {
-    const name = nameOf(socket)
+  handleConnection(socket: Socket): void {
+    const name = connectionKey(socket)
     const handshake = { socket, from: addressOf(socket), sinceMs: performance.now() }
     if (this.#handshakes.size >= HANDSHAKES_MAX)
-      this.#refuse(this.#handshakes.keys().next().value!, 'too many handshakes are open')
+      this.#reject(this.#handshakes.keys().next().value!, 'too many handshakes are open')
     this.#handshakes.set(name, handshake)
     socket.on('error', () => socket.destroy())
     socket.once('close', () => {
-      if (this.#handshakes.get(name) === handshake) this.#refuse(name, 'the TLS handshake was not completed')
+      if (this.#handshakes.get(name) === handshake) this.#reject(name, 'the TLS handshake was not completed')
     })
     socket.once('readable', () => this.#begin(name, socket))
   }
 
   close(): void {
     clearInterval(this.#timer)
-    for (const { socket } of this.#handshakes.values()) cut(socket)
+    for (const { socket } of this.#handshakes.values()) destroySoon(socket)
     this.#handshakes.clear()
   }
 
   #begin(name: string, socket: Socket): void {
     const first = socket.read() as Buffer | null
     if (first === null) {
-      // A probe of the port.
+      // The peer closed without sending anything, as a TCP health check does.
       this.#handshakes.delete(name)
       return void socket.destroy()
     }
@@ -71,7 +73,7 @@ export class TlsAcceptor {
       socket.allowHalfOpen = false
       return void this.#server().emit('connection', socket)
     }
-    if (!this.#tls.takesPlain) return this.#refuse(name, 'it does not speak TLS')
+    if (!this.#tls.allowsPlaintext) return this.#reject(name, 'it does not speak TLS')
     this.#handshakes.delete(name)
     this.#accept(socket)
   }
@@ -80,54 +82,58 @@ export class TlsAcceptor {
     const loaded = this.#tls.certificates.current
     const known = this.#servers.get(loaded)
     if (known !== undefined) return known
-    // A resumed session would skip the check of the certificate. `#secured` rejects what is not authorized.
+    // Session tickets are disabled because a resumed session skips certificate checks. `#onSecure` rejects invalid
+    // certificates.
     const checks = { requestCert: true, rejectUnauthorized: false, secureOptions: constants.SSL_OP_NO_TICKET }
     const server = createServer({ ...loaded.options, ...checks, ALPNProtocols: [this.#protocol] })
-    server.on('secureConnection', (socket) => this.#secured(socket))
+    server.on('secureConnection', (socket) => this.#onSecure(socket))
     server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
-      this.#refuse(nameOf(socket), `the TLS handshake failed: ${error.code}`)
+      this.#reject(connectionKey(socket), `the TLS handshake failed: ${error.code}`)
       socket.destroy()
     })
     this.#servers.set(loaded, server)
     return server
   }
 
-  #secured(socket: TLSSocket): void {
+  #onSecure(socket: TLSSocket): void {
     socket.on('error', () => socket.destroy())
     const certificate: Partial<PeerCertificate> = socket.getPeerCertificate() ?? {}
-    const shown = certificate.raw === undefined ? null : (certificate as PeerCertificate)
-    const objection = this.#objection(socket, shown)
-    if (objection !== null) this.#refuse(nameOf(socket), objection)
-    if (!this.#handshakes.delete(nameOf(socket))) return cut(socket)
-    if (shown !== null) this.#tls.certificates.sockets.add(socket)
+    const peer = certificate.raw === undefined ? null : (certificate as PeerCertificate)
+    const rejectionReason = this.#rejectionReason(socket, peer)
+    if (rejectionReason !== null) this.#reject(connectionKey(socket), rejectionReason)
+    if (!this.#handshakes.delete(connectionKey(socket))) return destroySoon(socket)
+    if (peer !== null) this.#tls.certificates.sockets.add(socket)
     this.#accept(socket)
   }
 
-  #objection(socket: TLSSocket, certificate: PeerCertificate | null): string | null {
+  #rejectionReason(socket: TLSSocket, certificate: PeerCertificate | null): string | null {
     const { certificates, isForNodes } = this.#tls
     if (this.#protocol === 'h2' && socket.alpnProtocol !== 'h2') return 'it does not speak HTTP/2'
     if (certificate === null) return isForNodes ? 'it has no certificate' : null
     if (!socket.authorized) return `its certificate is not valid here: ${socket.authorizationError}`
-    return certificates.objection(certificate, isForNodes ? ['node'] : HOLDER_KINDS)
+    return certificates.rejectionReason(certificate, isForNodes ? ['node'] : CERTIFICATE_KINDS)
   }
 
-  #refuse(name: string, why: string): void {
+  #reject(name: string, reason: string): void {
     const handshake = this.#handshakes.get(name)
     if (handshake === undefined) return
     this.#handshakes.delete(name)
-    this.#tls.audit.refused(handshake.from, why)
-    cut(handshake.socket)
+    this.#tls.audit.logRejection(handshake.from, reason)
+    destroySoon(handshake.socket)
   }
 
   #sweep(): void {
     for (const [name, { sinceMs }] of this.#handshakes) {
-      if (performance.now() - sinceMs > HANDSHAKE_MS_MAX) this.#refuse(name, 'the TLS handshake took too long')
+      if (performance.now() - sinceMs > HANDSHAKE_MS_MAX) this.#reject(name, 'the TLS handshake took too long')
     }
   }
 }
 
-/** Not at once: Node 20 crashes if a socket is destroyed from a callback of the TLS socket around it. */
-export function cut(socket: Socket | undefined): void {
+/**
+ * Destroys a socket in the next event loop iteration. Node 20 crashes if a socket is destroyed from a callback of the
+ * TLS socket that wraps it.
+ */
+export function destroySoon(socket: Socket | undefined): void {
   setImmediate(() => socket?.destroy())
 }
 
@@ -135,7 +141,7 @@ export function addressOf({ remoteAddress, remotePort }: Socket): string {
   return `${remoteAddress}:${remotePort}`
 }
 
-/** The same for a socket and the TLS socket around it. */
-function nameOf(socket: Socket): string {
+/** Identifies a connection. The result is the same for a socket and the TLS socket that wraps it. */
+function connectionKey(socket: Socket): string {
   return `${addressOf(socket)} ${socket.localAddress}`
 }

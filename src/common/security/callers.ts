@@ -1,63 +1,66 @@
 import type { Identity } from '../access/principal.js'
-import { Rights } from '../access/rights.js'
+import { Permissions } from '../access/permissions.js'
 import { HoldfastError } from '../base/errors.js'
 import type { Clock } from '../base/ports.js'
-import { type Claim, loginOf, unauthenticated } from './credentials.js'
-import { Leased } from './leased.js'
+import { type Claim, parseAuthorization, unauthenticated } from './credentials.js'
+import { LeasedCache } from './leased-cache.js'
 
-const KNOWN_MAX = 1_024
-const NEW_MAX = 64
+const CACHE_SIZE_MAX = 1_024
+const PENDING_MAX = 64
 
-/** What a node says about a claim. */
-export interface Identified {
+/** A node's answer to a request to verify credentials. */
+export interface IdentifyResult {
   readonly user: string
-  readonly rights: readonly string[]
-  /** Why it is not accepted; null: it is. */
-  readonly refusal: string | null
-  /** For how long, from before the question, this may be relied on. */
-  readonly validMs: number
+  readonly permissions: readonly string[]
+  /** Why the credentials were rejected, or null if they are valid. */
+  readonly rejection: string | null
+  /** How long the answer may be cached, counted from before the request was sent. */
+  readonly expiresInMs: number
 }
 
-type Verdict = Omit<Identified, 'rights'> & { readonly rights: Rights }
+type Verdict = Omit<IdentifyResult, 'permissions'> & { readonly permissions: Permissions }
 
-/** The users that call a host. It sees no hashes and can't make tokens: it asks the nodes. */
-export class Callers {
+/**
+ * Authenticates the callers of an app host by asking a node, and caches the answers. A host never sees password hashes
+ * and cannot sign tokens.
+ */
+export class CallerAuthenticator {
   readonly #clock: Clock
-  readonly #ask: (claim: Claim) => Promise<Identified>
-  readonly #known = new Map<string, Leased<Verdict>>()
-  #new = 0
+  readonly #verify: (claim: Claim) => Promise<IdentifyResult>
+  readonly #cache = new Map<string, LeasedCache<Verdict>>()
+  #pending = 0
 
-  constructor(clock: Clock, ask: (claim: Claim) => Promise<Identified>) {
+  constructor(clock: Clock, verify: (claim: Claim) => Promise<IdentifyResult>) {
     this.#clock = clock
-    this.#ask = ask
+    this.#verify = verify
   }
 
   /** @throws HoldfastError UNAUTHENTICATED, UNAVAILABLE, OVERLOADED */
   async identify(claim: Claim): Promise<Identity> {
-    const name = JSON.stringify(claim.user ?? loginOf(claim.authorization ?? ''))
-    const leased = this.#known.get(name) ?? this.#add(name, claim)
+    const name = JSON.stringify(claim.user ?? parseAuthorization(claim.authorization ?? ''))
+    const leased = this.#cache.get(name) ?? this.#add(name, claim)
     const { user } = await leased.fresh()
-    const rights = (): Rights => {
+    const permissions = (): Permissions => {
       const verdict = leased.current()
-      if (verdict.refusal !== null) throw unauthenticated(verdict.refusal)
-      return verdict.rights
+      if (verdict.rejection !== null) throw unauthenticated(verdict.rejection)
+      return verdict.permissions
     }
-    rights()
-    return { kind: 'user', user, rights, renew: () => leased.fresh() }
+    permissions()
+    return { kind: 'user', user, permissions, renew: () => leased.fresh() }
   }
 
-  #add(name: string, claim: Claim): Leased<Verdict> {
-    // Anybody can make up headers, but not certificates.
-    if (claim.user === null && this.#new >= NEW_MAX)
-      throw new HoldfastError('OVERLOADED', 'too many callers wait to be checked')
-    const leased = new Leased(this.#clock, async () => {
-      const answer = await this.#ask(claim)
-      return { value: { ...answer, rights: new Rights(answer.rights) }, validMs: answer.validMs }
+  #add(name: string, claim: Claim): LeasedCache<Verdict> {
+    // Only claims without a certificate are limited, because an attacker can invent any number of headers.
+    if (claim.user === null && this.#pending >= PENDING_MAX)
+      throw new HoldfastError('OVERLOADED', 'too many callers are waiting for authentication; retry later')
+    const leased = new LeasedCache(this.#clock, async () => {
+      const answer = await this.#verify(claim)
+      return { value: { ...answer, permissions: new Permissions(answer.permissions) }, expiresInMs: answer.expiresInMs }
     })
-    const ended = () => this.#new--
-    this.#new++
+    const ended = () => this.#pending--
+    this.#pending++
     leased.fresh().then(ended, ended)
-    if (this.#known.set(name, leased).size > KNOWN_MAX) this.#known.delete(this.#known.keys().next().value!)
+    if (this.#cache.set(name, leased).size > CACHE_SIZE_MAX) this.#cache.delete(this.#cache.keys().next().value!)
     return leased
   }
 }

@@ -3,157 +3,160 @@ import { readFile } from 'node:fs/promises'
 import { isIP } from 'node:net'
 import { join } from 'node:path'
 import { createSecureContext, type PeerCertificate, type SecureContext, type SecureContextOptions } from 'node:tls'
-import { isOneOf } from '../access/rights.js'
+import { isOneOf } from '../access/permissions.js'
 import { HoldfastError } from '../base/errors.js'
 import { type Logger, silentLogger } from '../base/ports.js'
-import { CertifiedSockets, endOf } from './certified.js'
+import { PeerCertificateMonitor, expiryOf } from './certificate-monitor.js'
 
-/** The names in a Kubernetes secret of type tls. */
-export const FILES = { ca: 'ca.crt', cert: 'tls.crt', key: 'tls.key' } as const
-export const HOLDER_KINDS = ['node', 'host', 'user'] as const
+/** The file names in a certificate directory. They match a Kubernetes TLS secret. */
+export const CERTIFICATE_FILES = { ca: 'ca.crt', cert: 'tls.crt', key: 'tls.key' } as const
+export const CERTIFICATE_KINDS = ['node', 'host', 'user'] as const
 const REREAD_MS = 500
 
-/** Whom a certificate names, as O, OU and CN of its subject. */
-export interface Holder {
+/** The identity in a certificate, stored in the O, OU and CN fields of its subject. */
+export interface CertificateSubject {
   readonly cluster: string
-  readonly kind: (typeof HOLDER_KINDS)[number]
+  readonly kind: (typeof CERTIFICATE_KINDS)[number]
   readonly name: string
 }
 
-/** The content of a folder at one time. */
-export interface Loaded {
+/** The parsed contents of a certificate directory. */
+export interface LoadedCertificates {
   readonly options: SecureContextOptions
   readonly context: SecureContext
-  readonly authorities: readonly X509Certificate[]
-  /** Null: it has only the authority, for a client that is known by its secret. */
-  readonly own: (Holder & { readonly certificate: X509Certificate }) | null
+  readonly cas: readonly X509Certificate[]
+  /** This process's certificate. Null if the directory has only the CA, as for a client that uses a password. */
+  readonly own: (CertificateSubject & { readonly certificate: X509Certificate }) | null
 }
 
-/** What a listener needs of its own certificate. */
-export interface Serving {
-  readonly kinds: readonly Holder['kind'][]
-  /** The names or addresses under which it is dialled. */
+/** The requirements that a listener's own certificate must meet. */
+export interface ListenerRequirements {
+  readonly kinds: readonly CertificateSubject['kind'][]
+  /** The DNS names or IP addresses that clients use to reach the listener. */
   readonly hosts: readonly string[]
 }
 
-/** A folder of certificates. It is read again while it is used; what can't be used never replaces what can. */
+/**
+ * A certificate directory that is reloaded while in use, so that certificates can be rotated without a restart. If the
+ * new files are invalid, the previous ones stay in use.
+ */
 export class Certificates {
   readonly folder: string
-  readonly sockets = new CertifiedSockets(() => this.current.authorities)
-  #loaded: Loaded
+  readonly sockets = new PeerCertificateMonitor(() => this.current.cas)
+  #loaded: LoadedCertificates
   #readMs = performance.now()
   #problem = ''
-  readonly #serving: Serving | undefined
+  readonly #requirements: ListenerRequirements | undefined
   readonly #logger: Logger
 
-  private constructor(folder: string, loaded: Loaded, serving: Serving | undefined, logger: Logger) {
+  private constructor(folder: string, loaded: LoadedCertificates, requirements: ListenerRequirements | undefined, logger: Logger) {
     this.folder = folder
     this.#loaded = loaded
-    this.#serving = serving
+    this.#requirements = requirements
     this.#logger = logger
   }
 
   /** @throws HoldfastError INVALID_ARGUMENT, naming the folder and what is wrong. */
-  static async open(folder: string, serving?: Serving, logger = silentLogger): Promise<Certificates> {
-    return new Certificates(folder, await load(folder, serving, null), serving, logger)
+  static async open(folder: string, requirements?: ListenerRequirements, logger = silentLogger): Promise<Certificates> {
+    return new Certificates(folder, await load(folder, requirements, null), requirements, logger)
   }
 
-  get current(): Loaded {
+  get current(): LoadedCertificates {
     if (performance.now() - this.#readMs >= REREAD_MS) void this.#reread()
     return this.#loaded
   }
 
-  /** When the own certificate or the last of the authorities expires, whichever is first. */
+  /** Wall time at which this process's certificate or the longest-lived CA expires, whichever is first. */
   get expiresMs(): number {
-    const { own, authorities } = this.current
+    const { own, cas } = this.current
     return Math.min(
-      Math.max(...authorities.map(endOf)),
-      own === null ? Number.POSITIVE_INFINITY : endOf(own.certificate),
+      Math.max(...cas.map(expiryOf)),
+      own === null ? Number.POSITIVE_INFINITY : expiryOf(own.certificate),
     )
   }
 
-  /** Why a certificate with a valid signature is still not accepted; null: it is. */
-  objection(certificate: PeerCertificate, kinds: readonly Holder['kind'][]): string | null {
-    const holder = holderOf(certificate)
-    if (holder === null) return `its certificate has no subject of the form ${SUBJECT}`
-    const { cluster } = this.#loaded.own ?? holder
-    if (holder.cluster !== cluster) return `its certificate is for the cluster ${holder.cluster}, expected ${cluster}`
-    return kinds.includes(holder.kind) ? null : `its certificate is that of a ${holder.kind}, expected a ${kinds[0]}`
+  /** Checks the subject of a peer's correctly signed certificate. Returns the reason to reject it, or null. */
+  rejectionReason(certificate: PeerCertificate, kinds: readonly CertificateSubject['kind'][]): string | null {
+    const subject = subjectOf(certificate)
+    if (subject === null) return `its certificate has no subject of the form ${SUBJECT}`
+    const { cluster } = this.#loaded.own ?? subject
+    if (subject.cluster !== cluster) return `its certificate is for the cluster ${subject.cluster}, expected ${cluster}`
+    return kinds.includes(subject.kind) ? null : `it has a ${subject.kind} certificate, expected a ${kinds[0]} certificate`
   }
 
   async #reread(): Promise<void> {
     const before = this.#loaded
     this.#readMs = Number.POSITIVE_INFINITY
     try {
-      this.#loaded = await load(this.folder, this.#serving, before)
+      this.#loaded = await load(this.folder, this.#requirements, before)
       this.#problem = ''
       if (this.#loaded !== before) this.#logger.log('info', 'certificates renewed', { until: new Date(this.expiresMs) })
     } catch (error) {
       const { message } = error as Error
-      if (message !== this.#problem) this.#logger.log('warn', `${message}. The former ones stay in use`)
+      if (message !== this.#problem) this.#logger.log('warn', `${message}. The previous certificates stay in use`)
       this.#problem = message
     }
     this.#readMs = performance.now()
   }
 }
 
-const SUBJECT = `O=CLUSTER, OU=${HOLDER_KINDS.join('|')}, CN=NAME`
+const SUBJECT = `O=CLUSTER, OU=${CERTIFICATE_KINDS.join('|')}, CN=NAME`
 
-export function holderOf({ subject }: Partial<PeerCertificate>): Holder | null {
-  // A part that occurs twice is an array.
+export function subjectOf({ subject }: Partial<PeerCertificate>): CertificateSubject | null {
+  // Node returns an array for a subject field that occurs twice. Such a subject is invalid.
   const [cluster, kind, name] = [subject?.O, subject?.OU, subject?.CN].map((part) =>
     typeof part === 'string' ? part : '',
   )
-  return cluster && name && isOneOf(HOLDER_KINDS, kind) ? { cluster, kind, name } : null
+  return cluster && name && isOneOf(CERTIFICATE_KINDS, kind) ? { cluster, kind, name } : null
 }
 
-/** Why a certificate is not valid for this name or address; null: it is. */
-export function misnamed(certificate: X509Certificate, host: string): string | null {
+/** Returns why the certificate is not valid for this DNS name or IP address, or null if it is valid. */
+export function hostMismatch(certificate: X509Certificate, host: string): string | null {
   const found = isIP(host) === 0 ? certificate.checkHost(host, { subject: 'never' }) : certificate.checkIP(host)
   return found === undefined ? `is for ${certificate.subjectAltName ?? 'no address'}, not for ${host}` : null
 }
 
-async function load(folder: string, serving: Serving | undefined, before: Loaded | null): Promise<Loaded> {
+async function load(folder: string, requirements: ListenerRequirements | undefined, before: LoadedCertificates | null): Promise<LoadedCertificates> {
   try {
-    const [ca, cert, key] = await Promise.all(Object.values(FILES).map((name) => readIfThere(join(folder, name))))
+    const [ca, cert, key] = await Promise.all(Object.values(CERTIFICATE_FILES).map((name) => readIfExists(join(folder, name))))
     const { options: old } = before ?? {}
     if (before !== null && ca === old?.ca && cert === old?.cert && key === old?.key) return before
-    const authorities = parseAll(ca)
-    if (authorities.length === 0) {
+    const cas = parseAll(ca)
+    if (cas.length === 0) {
       throw new Error(
-        `${FILES.ca} is missing or empty; expected one of the folders that \`holdfast cert\` makes, such as user-root`,
+        `${CERTIFICATE_FILES.ca} is missing or empty; expected one of the folders that \`holdfast cert\` makes, such as user-root`,
       )
     }
-    const hasOwn = cert !== undefined || key !== undefined || serving !== undefined || before?.own != null
-    if (hasOwn && !(cert && key)) throw new Error(`${cert ? FILES.key : FILES.cert} is missing or empty`)
-    const own = hasOwn ? checkedOwn(parseAll(cert), authorities, serving) : null
+    const hasOwn = cert !== undefined || key !== undefined || requirements !== undefined || before?.own != null
+    if (hasOwn && !(cert && key)) throw new Error(`${cert ? CERTIFICATE_FILES.key : CERTIFICATE_FILES.cert} is missing or empty`)
+    const own = hasOwn ? validateOwnCertificate(parseAll(cert), cas, requirements) : null
     const options = { ca, cert, key, minVersion: 'TLSv1.3' } as const
-    return { options, context: createSecureContext(options), authorities, own }
+    return { options, context: createSecureContext(options), cas, own }
   } catch (cause) {
-    const why = (cause as Error).message.replace(
+    const reason = (cause as Error).message.replace(
       /.*key values mismatch/,
-      `${FILES.key} is not the key of ${FILES.cert}`,
+      `${CERTIFICATE_FILES.key} is not the key of ${CERTIFICATE_FILES.cert}`,
     )
-    throw new HoldfastError('INVALID_ARGUMENT', `the certificates in ${folder} can't be used: ${why}`, { cause })
+    throw new HoldfastError('INVALID_ARGUMENT', `the certificates in ${folder} can't be used: ${reason}`, { cause })
   }
 }
 
-/** Others check all this too, but they refuse without a word. */
-function checkedOwn(chain: X509Certificate[], authorities: X509Certificate[], serving?: Serving): Loaded['own'] {
+/** Validates this process's own certificate. Peers make the same checks, but disconnect without giving a reason. */
+function validateOwnCertificate(chain: X509Certificate[], cas: X509Certificate[], requirements?: ListenerRequirements): LoadedCertificates['own'] {
   const [certificate] = chain
-  const holder = certificate && holderOf(certificate.toLegacyObject())
-  if (!holder) throw new Error(`${FILES.cert} has no certificate with a subject of the form ${SUBJECT}`)
+  const subject = certificate && subjectOf(certificate.toLegacyObject())
+  if (!subject) throw new Error(`${CERTIFICATE_FILES.cert} has no certificate with a subject of the form ${SUBJECT}`)
   const { validFrom, validTo } = certificate
   const problem = [
-    endOf(certificate) <= Date.now() && `expired on ${validTo}; see \`holdfast cert --renew\``,
+    expiryOf(certificate) <= Date.now() && `expired on ${validTo}; see \`holdfast cert --renew\``,
     Date.parse(validFrom) > Date.now() && `is not valid before ${validFrom}`,
-    !authorities.some(({ publicKey }) => chain.at(-1)!.verify(publicKey)) && `is signed by no authority in ${FILES.ca}`,
-    serving?.kinds.includes(holder.kind) === false &&
-      `is that of a ${holder.kind}; expected one of \`holdfast cert --${serving.kinds[0]}\``,
-    ...(serving?.hosts ?? []).map((host) => misnamed(certificate, host)),
+    !cas.some(({ publicKey }) => chain.at(-1)!.verify(publicKey)) && `is not signed by any CA in ${CERTIFICATE_FILES.ca}`,
+    requirements?.kinds.includes(subject.kind) === false &&
+      `is that of a ${subject.kind}; expected one of \`holdfast cert --${requirements.kinds[0]}\``,
+    ...(requirements?.hosts ?? []).map((host) => hostMismatch(certificate, host)),
   ].find(Boolean)
-  if (problem) throw new Error(`${FILES.cert} ${problem}`)
-  return { ...holder, certificate }
+  if (problem) throw new Error(`${CERTIFICATE_FILES.cert} ${problem}`)
+  return { ...subject, certificate }
 }
 
 function parseAll(pem = ''): X509Certificate[] {
@@ -162,7 +165,7 @@ function parseAll(pem = ''): X509Certificate[] {
   )
 }
 
-export function readIfThere(path: string): Promise<string | undefined> {
+export function readIfExists(path: string): Promise<string | undefined> {
   return readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return undefined
     throw error

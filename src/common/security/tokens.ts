@@ -1,29 +1,37 @@
 import { createHmac } from 'node:crypto'
 import { unauthenticated } from './credentials.js'
-import { isSameText } from './secrets.js'
+import { constantTimeEqual } from './passwords.js'
 
-export const TOKEN_MS = 15 * 60_000
+export const TOKEN_LIFETIME_MS = 15 * 60_000
 const FORMAT = 'hf1'
 
-export interface TokenContent {
+export interface TokenClaims {
   readonly user: string
   /** See `User.stamp`. */
   readonly stamp: string
-  /** Wall time. */
+  /** The wall time at which the token expires. */
   readonly untilMs: number
-  /** Valid only at the hosts of this app, which so can't act as their callers elsewhere. Null: anywhere. */
+  /**
+   * The token's audience, or null if it is valid everywhere. Stops an app's hosts from reusing a caller's token
+   * elsewhere.
+   */
   readonly app: string | null
 }
 
-export function signToken(content: TokenContent, key: string): string {
+/** Creates a bearer token: the claims as JSON, signed with HMAC-SHA256. */
+export function signToken(content: TokenClaims, key: string): string {
   return signed(Buffer.from(JSON.stringify(content)).toString('base64url'), key)
 }
 
-/** @throws HoldfastError UNAUTHENTICATED, unless it was signed with this key. */
-export function readToken(token: string, key: string): TokenContent {
+/**
+ * Verifies a token's signature and returns its claims. The caller checks expiry and audience.
+ *
+ * @throws HoldfastError `UNAUTHENTICATED` if the token was not signed with this key.
+ */
+export function verifyToken(token: string, key: string): TokenClaims {
   const [, content = ''] = token.split('.')
-  if (!isSameText(token, signed(content, key))) throw unauthenticated('the token is not one of this cluster')
-  return JSON.parse(Buffer.from(content, 'base64url').toString()) as TokenContent
+  if (!constantTimeEqual(token, signed(content, key))) throw unauthenticated('the token was not issued by this cluster')
+  return JSON.parse(Buffer.from(content, 'base64url').toString()) as TokenClaims
 }
 
 function signed(content: string, key: string): string {

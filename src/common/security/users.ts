@@ -1,79 +1,84 @@
-import { checkPolicy, type Policy, rightsOf, type User } from '../access/policy.js'
+import { checkPolicy, type Policy, permissionsOf, type User } from '../access/policy.js'
 import type { Identity } from '../access/principal.js'
-import type { Rights } from '../access/rights.js'
+import type { Permissions } from '../access/permissions.js'
 import { HoldfastError } from '../base/errors.js'
 import { type Key, NO_VERSION, type Version } from '../base/ids.js'
 import { POLICY_KEY } from '../base/keyspace.js'
 import type { Clock } from '../base/ports.js'
 import type { CoreCallOptions, ClientCore } from '../../client/core.js'
 import type { Condition } from '../protocol/conditions.js'
-import { type Claim, loginOf, unauthenticated } from './credentials.js'
-import { LEASE_MS, Leased } from './leased.js'
-import { randomText, Secrets } from './secrets.js'
-import { readToken, signToken, TOKEN_MS } from './tokens.js'
+import { type Claim, parseAuthorization, unauthenticated } from './credentials.js'
+import { LEASE_MS, LeasedCache } from './leased-cache.js'
+import { randomText, PasswordHasher } from './passwords.js'
+import { verifyToken, signToken, TOKEN_LIFETIME_MS } from './tokens.js'
 
 const VERSION_ONLY = { start: POLICY_KEY, end: `${POLICY_KEY}\0` as Key, reverse: false, limit: 1, keysOnly: true }
 
-interface Stored {
+interface StoredPolicy {
   readonly version: Version
   readonly policy: Policy
-  /** Signs tokens. It is in no dump. */
+  /** The key that signs tokens. Dumps and backups never include it. */
   readonly key: string
-  readonly byName: ReadonlyMap<string, { readonly user: User; rights?: Rights }>
+  readonly byName: ReadonlyMap<string, { readonly user: User; permissions?: Permissions }>
 }
 
-interface Proof {
+interface VerifiedClaim {
   readonly user: string
   readonly stamp: string
   readonly untilMs?: number
 }
 
-/** The users of the cluster, for one node. It reads and writes them as a client of the meta range. */
-export class Users {
-  readonly secrets = new Secrets()
+/**
+ * A node's view of the cluster's users and roles. It authenticates callers, issues tokens and updates the policy, which
+ * it reads and writes as a client of the meta range.
+ */
+export class UserStore {
+  readonly passwords = new PasswordHasher()
   readonly #core: () => ClientCore
   readonly #clock: Clock
-  readonly #leased: Leased<Stored>
+  readonly #leased: LeasedCache<StoredPolicy>
 
   constructor(core: () => ClientCore, clock: Clock) {
     this.#core = core
     this.#clock = clock
-    this.#leased = new Leased(clock, async () => ({
+    this.#leased = new LeasedCache(clock, async () => ({
       value: await this.#read({ timeout: LEASE_MS }),
-      validMs: LEASE_MS,
+      expiresInMs: LEASE_MS,
     }))
   }
 
-  /** For how long the rights that are known now may be used. */
-  get leftMs(): number {
-    return this.#leased.leftMs
+  /** How much longer the cached permissions may be used. */
+  get remainingMs(): number {
+    return this.#leased.remainingMs
   }
 
   /**
-   * `app`: the claim was made to a host of this app. `mayBeOld`: without the meta range, the last known rights count.
-   * @throws HoldfastError UNAUTHENTICATED, UNAVAILABLE, OVERLOADED
+   * Verifies a claim. `app` is set if the claim was presented to a host of that app. With `allowStale`, the last known
+   * policy is used while the meta range is unavailable.
+   *
+   * @throws HoldfastError `UNAUTHENTICATED`, `UNAVAILABLE` or `OVERLOADED`.
    */
   async identify(
     claim: Claim,
     from: string,
-    { app, mayBeOld }: { app?: string; mayBeOld?: boolean } = {},
+    { app, allowStale }: { app?: string; allowStale?: boolean } = {},
   ): Promise<Identity> {
     const leased = this.#leased
     const fresh = () => leased.fresh(app === undefined ? undefined : 0.7 * LEASE_MS)
-    const stored = await fresh().catch((error: unknown) => (mayBeOld ? leased.last : null) ?? Promise.reject(error))
-    const proof = await this.#prove(stored, claim, from, app)
-    // The check of a secret may have waited for long.
-    if (!mayBeOld) await fresh()
-    const rights = () => this.#rightsOf(mayBeOld ? stored : leased.current(), proof)
-    rights()
-    return { kind: 'user', user: proof.user, untilMs: proof.untilMs, rights, renew: fresh }
+    const stored = await fresh().catch((error: unknown) => (allowStale ? leased.last : null) ?? Promise.reject(error))
+    const proof = await this.#verify(stored, claim, from, app)
+    // The lease may have expired while the password check was queued.
+    if (!allowStale) await fresh()
+    const permissions = () => this.#permissionsOf(allowStale ? stored : leased.current(), proof)
+    permissions()
+    return { kind: 'user', user: proof.user, expiresAtMs: proof.untilMs, permissions, renew: fresh }
   }
 
-  /** A token that was got for a token expires with it. */
-  token(identity: Identity, app: string | null): { token: string; validMs: number } {
+  /** Issues a token. If the caller authenticated with a token, the new one expires at the same time. */
+  issueToken(identity: Identity, app: string | null): { token: string; expiresInMs: number } {
     const nowMs = this.#clock.wallMs()
-    const { user, untilMs = nowMs + TOKEN_MS } = identity
-    identity.rights()
+    const { user, expiresAtMs = nowMs + TOKEN_LIFETIME_MS } = identity
+    identity.permissions()
     const { byName, key } = this.#leased.last ?? {}
     const stamp = byName?.get(user)?.user.stamp
     if (stamp === undefined) {
@@ -82,33 +87,36 @@ export class Users {
         'only users made by `holdfast user put` get tokens, and only over TLS',
       )
     }
-    return { token: signToken({ user, stamp, untilMs, app }, key!), validMs: untilMs - nowMs }
+    return { token: signToken({ user, stamp, untilMs: expiresAtMs, app }, key!), expiresInMs: expiresAtMs - nowMs }
   }
 
   async policy(call: CoreCallOptions): Promise<Policy> {
     return (await this.#read(call)).policy
   }
 
-  /** Resolves once the change is in force everywhere, with whether there was anything to change. */
+  /**
+   * Updates the policy by compare-and-swap, then waits until all cached copies have expired. Returns whether it
+   * changed.
+   */
   async change(edit: (policy: Policy) => Policy, call: CoreCallOptions & { timeout: number }): Promise<boolean> {
     const untilMs = this.#clock.monotonicMs() + call.timeout
-    const left = () => ({ ...call, timeout: Math.max(1, untilMs - this.#clock.monotonicMs()) })
+    const remaining = () => ({ ...call, timeout: Math.max(1, untilMs - this.#clock.monotonicMs()) })
     for (;;) {
-      const stored = await this.#read(left())
+      const stored = await this.#read(remaining())
       const { users, roles } = edit(stored.policy)
       checkPolicy({ users, roles })
       const differs = JSON.stringify({ users, roles }) !== JSON.stringify(stored.policy)
-      if (differs && !(await this.#replace(stored, { users, roles }, left()))) continue
-      // Also if another call has just made the same change.
+      if (differs && !(await this.#replace(stored, { users, roles }, remaining()))) continue
+      // Wait even if nothing differs, because another call may have just made the same change.
       if (differs || stored.version !== NO_VERSION)
         await new Promise<void>((resolve) => this.#clock.setTimer(LEASE_MS, resolve))
       return differs
     }
   }
 
-  /** False: another change came first. */
+  /** Writes the policy if its version is unchanged. Returns false if a concurrent update won. */
   async #replace(
-    { version, key: tokenKey }: Pick<Stored, 'version' | 'key'>,
+    { version, key: tokenKey }: Pick<StoredPolicy, 'version' | 'key'>,
     policy: Policy,
     call: CoreCallOptions,
   ): Promise<boolean> {
@@ -127,14 +135,14 @@ export class Users {
     }
   }
 
-  async #read(call: CoreCallOptions): Promise<Stored> {
+  async #read(call: CoreCallOptions): Promise<StoredPolicy> {
     const { rows } = await this.#core().scanPage(VERSION_ONLY, call)
     const { last } = this.#leased
     if (last !== null && last.version === rows[0]?.version) return last
     const [row] = await this.#core().get([POLICY_KEY], call)
     const { key, ...policy } = parse(row?.value)
     const version = row?.version ?? NO_VERSION
-    // After a restore: whoever has the backup must not be able to sign tokens.
+    // A restored policy has no signing key, so that a backup cannot be used to forge tokens. Generate a new one.
     if (key === undefined)
       return this.#replace({ version, key: randomText() }, policy, call).then(() => this.#read(call))
     return {
@@ -145,27 +153,27 @@ export class Users {
     }
   }
 
-  async #prove({ byName, key }: Stored, claim: Claim, from: string, app: string | undefined): Promise<Proof> {
+  async #verify({ byName, key }: StoredPolicy, claim: Claim, from: string, app: string | undefined): Promise<VerifiedClaim> {
     if (claim.user !== null) return { user: claim.user, stamp: byName.get(claim.user)?.user.stamp ?? '' }
-    const login = loginOf(claim.authorization ?? '')
+    const login = parseAuthorization(claim.authorization ?? '')
     if ('token' in login) {
-      const content = readToken(login.token, key)
+      const content = verifyToken(login.token, key)
       if (content.app === null || content.app === app) return content
       throw unauthenticated(`the token is valid only at the hosts of ${content.app}`)
     }
     const { hash = null, stamp = '' } = byName.get(login.user)?.user ?? {}
-    if (await this.secrets.matches(login, hash, from)) return { user: login.user, stamp }
-    throw unauthenticated('the user or the secret is wrong')
+    if (await this.passwords.matches(login, hash, from)) return { user: login.user, stamp }
+    throw unauthenticated('the user or the password is wrong')
   }
 
-  #rightsOf({ byName, policy }: Stored, { user, stamp, untilMs }: Proof): Rights {
+  #permissionsOf({ byName, policy }: StoredPolicy, { user, stamp, untilMs }: VerifiedClaim): Permissions {
     const found = byName.get(user)
     if (found === undefined) throw unauthenticated(`the cluster has no user ${user}; see \`holdfast user put\``)
-    if (found.user.stamp !== stamp) throw unauthenticated(`the secret of ${user} has changed`)
+    if (found.user.stamp !== stamp) throw unauthenticated(`the password of ${user} has changed`)
     if (untilMs !== undefined && this.#clock.wallMs() >= untilMs)
       throw unauthenticated(`the token of ${user} has expired`)
-    found.rights ??= rightsOf(policy, found.user)
-    return found.rights
+    found.permissions ??= permissionsOf(policy, found.user)
+    return found.permissions
   }
 }
 

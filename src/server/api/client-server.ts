@@ -92,7 +92,7 @@ export async function startClientServer(options: {
     ...options,
     async admit(credentials, path) {
       const principal = await handler.authenticate(credentials)
-      if (principal.identity.kind === 'user') principal.demand(verbsFor(path))
+      if (principal.identity.kind === 'user') principal.requireAny(verbsFor(path))
       return principal
     },
     addServices(server) {

@@ -50,17 +50,17 @@ export class StreamGuard {
   #check(request: Request): void {
     const { principal } = this
     if (principal.identity.kind !== 'user') return
-    principal.demand(verbsFor(request.kind))
+    principal.requireAny(verbsFor(request.kind))
     switch (request.kind) {
       case 'get':
-        return principal.demandKeys('read', request.keys)
+        return principal.requireKeys('read', request.keys)
       case 'scan':
       case 'changes':
-        return principal.demandSpan(request)
+        return principal.requireSpan(request)
       case 'write':
-        return principal.demandBatch(request)
+        return principal.requireBatch(request)
       case 'configure':
-        return principal.demand(request.finalizeUpgrade ? ['admin'] : [])
+        return principal.requireAny(request.finalizeUpgrade ? ['admin'] : [])
       case 'split':
       case 'transfer':
       case 'placement':
@@ -97,16 +97,16 @@ export class StreamGuard {
   #auditOf(request: Request): ((outcome: string) => void) | null {
     const { principal } = this
     if (request.kind === 'write')
-      return principal.isWatched ? (outcome) => principal.wrote(request.writes.length, outcome) : null
+      return principal.isAudited ? (outcome) => principal.logWrites(request.writes.length, outcome) : null
     const fields = auditFieldsOf(request)
-    return fields && ((outcome) => principal.changed(request.kind, outcome, fields))
+    return fields && ((outcome) => principal.logChange(request.kind, outcome, fields))
   }
 }
 
 function auditFieldsOf(request: Request): Record<string, unknown> | null {
   if (request.kind === 'split') return { range: request.range }
   if (request.kind === 'transfer') return { range: request.range, to: request.to }
-  if (request.kind === 'recover') return request.order.kind === 'survey' ? null : { order: request.order.kind }
+  if (request.kind === 'recover') return request.order.kind === 'inventory' ? null : { order: request.order.kind }
   if (request.kind !== 'configure') return null
   const { replicas, deadAfterMs, paused, finalizeUpgrade, node } = request
   const all = { replicas, deadAfterMs, paused, finalizeUpgrade, target: node?.id, intent: node?.intent }

@@ -325,7 +325,7 @@ export interface Roster {
   readonly hasKnownPeers: boolean
   readonly records: readonly RecoveryRecord[]
   readonly durableRecords: readonly RecoveryRecord[]
-  isKeptOut(node: NodeId): boolean
+  isFenced(node: NodeId): boolean
   /** Keeps the record's lost nodes out from now on. Calls `done` when it is on disk, or that has failed. */
   keep(record: RecoveryRecord, done: () => void): void
 }

@@ -36,7 +36,7 @@ export async function takeLock(directory: string): Promise<() => Promise<void>> 
     return () => rm(name, { force: true }).finally(release)
   } catch (error) {
     await release()
-    throw isLocked(error as Error) ? inUse(directory, await holderOf(name)) : refused(directory, error as Error)
+    throw isLocked(error as Error) ? inUse(directory, await subjectOf(name)) : refused(directory, error as Error)
   }
 }
 
@@ -116,7 +116,7 @@ async function clear(path: string): Promise<void> {
 }
 
 /** Read from `LOCK`, which may still name an earlier owner until the new one has written its own line. */
-async function holderOf(name: string): Promise<string> {
+async function subjectOf(name: string): Promise<string> {
   const [, pid, start] = /^(\d{1,10}) (\S+)\n$/.exec((await readOrNull(name)) ?? '') ?? []
   if (pid === undefined) return 'another process'
   if (Number(pid) !== process.pid && (await startTime(Number(pid))) === start) return `process ${pid}`

@@ -137,7 +137,7 @@ export class PeerIncarnations {
     return [...new Set([...this.#seen.keys(), ...lost])].map((node) => {
       const rejoins = this.#seen.get(node)?.rejoins ?? []
       const isHeard = (this.#heard.get(node)?.atMs ?? sinceMs) > sinceMs
-      return { node, rejoins, isHeard, isKeptOut: this.isKeptOut(node) }
+      return { node, rejoins, isReachable: isHeard, isFenced: this.isFenced(node) }
     })
   }
 
@@ -151,7 +151,7 @@ export class PeerIncarnations {
   }
 
   /** Whether the node was given up since it was admitted. Check this for each frame: its session may still be open. */
-  isKeptOut(node: NodeId): boolean {
+  isFenced(node: NodeId): boolean {
     return this.#records.length > 0 && this.#isLost({ node, rejoins: this.#seen.get(node)?.rejoins ?? [] })
   }
 

@@ -35,7 +35,7 @@ function on(node: number, changes: Partial<typeof usual> = {}): ReplicaInventory
     applied: index - unapplied,
     reach: { index, term },
     last: { index, term },
-    isLogDamaged: false,
+    isLogCorrupt: false,
   }
   return { replica: node, descriptor, voters, state, serves, clock: 7, ...log } as unknown as ReplicaInventory
 }
@@ -128,7 +128,7 @@ describe('the plan of a recovery', () => {
   })
 
   it('prefers an intact state to a damaged one, and that to none', () => {
-    const damaged = on(1, { state: 'damaged', index: 20 })
+    const damaged = on(1, { state: 'corrupt', index: 20 })
     expect(planOf(damaged, on(2)).losses).toMatchObject([{ after: 7, source: { node: 2 } }])
     expect(planOf(damaged, on(2, { state: 'none' })).losses).toMatchObject([{ after: 0, source: { node: 1 } }])
   })

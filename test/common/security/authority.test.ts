@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import type grpc from '@grpc/grpc-js'
 import { afterAll, afterEach, expect, it, vi } from 'vitest'
 import { silentLogger } from '../../../src/common/base/ports.js'
-import { issue, type KeyPair, newAuthority } from '../../../src/common/security/authority.js'
+import { issueCertificate, type KeyPair, createCa } from '../../../src/common/security/ca.js'
 import { Certificates } from '../../../src/common/security/certificates.js'
 import { Dialer } from '../../../src/common/grpc/dialer.js'
 import { listen } from '../../../src/common/grpc/listener.js'
@@ -16,7 +16,7 @@ const x509 = await import('@peculiar/x509')
 const NODE = { kind: 'node', name: 'n', hosts: ['127.0.0.1'] } as const
 const HOUR_MS = 3_600_000
 const UNTIL_MS = Date.now() + 9 * HOUR_MS
-const [old, next] = [await newAuthority('c', UNTIL_MS), await newAuthority('c', UNTIL_MS)]
+const [old, next] = [await createCa('c', UNTIL_MS), await createCa('c', UNTIL_MS)]
 const bench = new Bench()
 let folders = 0
 afterEach(() => vi.useRealTimers())
@@ -35,7 +35,7 @@ async function connection(server: Certificates, client: Certificates) {
   const connect = (call: grpc.ServerDuplexStream<Buffer, Buffer>) => call.write(Buffer.of(1))
   const listener = await listen({
     ...{ host: '127.0.0.1', port: 0, logger: silentLogger },
-    tls: { certificates: server, takesPlain: false, isForNodes: true, audit: { refused() {} } },
+    tls: { certificates: server, allowsPlaintext: false, isForNodes: true, audit: { logRejection() {} } },
     addServices: (grpcServer) => grpcServer.addService(streamMethods, { connect }),
   })
   bench.atEnd(() => listener.close(0))
@@ -63,16 +63,16 @@ const CUT = [{ code: 14 }]
 
 it.concurrent('who has dialled hangs up once it no longer trusts the authority of the other end', async () => {
   const both = old.cert + next.cert
-  const client = await certificatesOf(await issue(next, NODE, UNTIL_MS), both)
-  const { cut } = await connection(await certificatesOf(await issue(old, NODE, UNTIL_MS), both), client)
+  const client = await certificatesOf(await issueCertificate(next, NODE, UNTIL_MS), both)
+  const { cut } = await connection(await certificatesOf(await issueCertificate(old, NODE, UNTIL_MS), both), client)
   await writeFile(join(client.folder, 'ca.crt'), next.cert)
   expect(await cut).toMatchObject(CUT)
 })
 
 it.concurrent('a chain that only names the new authority does not keep a connection of the old one open', async () => {
   const both = old.cert + next.cert
-  const server = await certificatesOf(await issue(next, NODE, UNTIL_MS), both)
-  const stolen = await issue(old, NODE, UNTIL_MS)
+  const server = await certificatesOf(await issueCertificate(next, NODE, UNTIL_MS), both)
+  const stolen = await issueCertificate(old, NODE, UNTIL_MS)
   const cert = stolen.cert + (await lookalike(old, next, UNTIL_MS)) + old.cert
   const { cut } = await connection(server, await certificatesOf({ ...stolen, cert }, both))
   await writeFile(join(server.folder, 'ca.crt'), next.cert)
@@ -80,11 +80,11 @@ it.concurrent('a chain that only names the new authority does not keep a connect
 })
 
 it('a connection ends when its authority expires, though its certificate lasts longer', async () => {
-  const brief = await newAuthority('c', Date.now() + HOUR_MS)
+  const brief = await createCa('c', Date.now() + HOUR_MS)
   // `issue` would end it with the authority.
-  const lasting = await issue({ ...brief, cert: await lookalike(brief, brief, UNTIL_MS) }, NODE, UNTIL_MS)
+  const lasting = await issueCertificate({ ...brief, cert: await lookalike(brief, brief, UNTIL_MS) }, NODE, UNTIL_MS)
   const both = brief.cert + next.cert
-  const server = await certificatesOf(await issue(next, NODE, UNTIL_MS), both)
+  const server = await certificatesOf(await issueCertificate(next, NODE, UNTIL_MS), both)
   const { cut } = await connection(server, await certificatesOf(lasting, both))
   vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 2 * HOUR_MS })
   expect(await cut).toMatchObject(CUT)

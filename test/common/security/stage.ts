@@ -123,7 +123,7 @@ export class Stage extends Bench {
     })
   }
 
-  logged(message: 'audit' | 'refused'): Record<string, unknown>[] {
+  logged(message: 'audit' | 'access denied'): Record<string, unknown>[] {
     const all = [...this.nodes.map(({ lines }) => lines), this.hostLines].flatMap(({ whole }) => whole)
     return all.filter((line) => line.message === message).map(({ fields }) => fields as Record<string, unknown>)
   }

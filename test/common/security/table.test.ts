@@ -18,7 +18,7 @@ import { frameFor, HUNG_UP, methods, STREAM, send, sendToHost } from './wire.js'
 const DOCUMENT = new URL('../../../../docs/reference/permissions.md', import.meta.url)
 const KINDS = ['box', 'waiting', 'sums']
 const overKinds = (verb: string, more = '') => KINDS.map((kind) => `${verb}:app/${kind}${more}`)
-/** By verb: the rights that suffice, those that end just short, and the verbs that include it. */
+/** By verb: the permissions that suffice, those that end just short, and the verbs that include it. */
 const VERBS: Readonly<Record<string, { right: string[]; short?: string[]; within?: string[] }>> = {
   read: { right: ['read:k*', 'read:l'], short: ['read:k*'], within: ['backup'] },
   write: { right: ['write:k*', 'write:l'], short: ['write:k*'] },
@@ -79,8 +79,8 @@ beforeAll(async () => {
   await eventually(async () => (await stuck.graph()).nodes.some(({ status }) => status === 'sidelined'))
   const tls = {
     certificates: await Certificates.open(stage.certs('host-app')),
-    takesPlain: false,
-    audit: { refused() {} },
+    allowsPlaintext: false,
+    audit: { logRejection() {} },
   }
   const served = await serveConsole(stage.root, '127.0.0.1:0', { tls, connect: (login) => stage.as('client', login) })
   stage.atEnd(async () => served.close())

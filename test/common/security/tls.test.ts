@@ -10,9 +10,9 @@ import { runInNewContext } from 'node:vm'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { serveConsole } from '../../../cli/admin/apps.js'
 import { fillCertFolder } from '../../../cli/admin/cert-folder.js'
-import { Audit } from '../../../src/common/access/audit.js'
+import { AuditLog } from '../../../src/common/access/audit.js'
 import { realClock } from '../../../src/client/real-ports.js'
-import { issue, newAuthority } from '../../../src/common/security/authority.js'
+import { issueCertificate, createCa } from '../../../src/common/security/ca.js'
 import { Certificates } from '../../../src/common/security/certificates.js'
 import { callIdentify } from '../../../src/server/peers/peer-calls.js'
 import { eventually, freeAddress, Lines, serving } from '../../server/support.js'
@@ -39,8 +39,8 @@ beforeAll(async () => {
   await stage.open(await stage.as('host-app'), { modules: [Box], listen: ports.host, http: ports.front })
   const own = {
     certificates: await Certificates.open(stage.certs('host-app')),
-    takesPlain: false,
-    audit: new Audit(consoleLines, realClock),
+    allowsPlaintext: false,
+    audit: new AuditLog(consoleLines, realClock),
   }
   const served = await serveConsole(stage.root, ports.console, {
     tls: own,
@@ -67,8 +67,8 @@ async function intruders(): Promise<((address: string) => Promise<unknown>)[]> {
   )
   const soon = Date.now() + 3_600_000
   const pairs = [
-    await issue({ cert: cert!, key: key! }, NODE, Date.now() - 60_000),
-    await issue(await newAuthority('holdfast', soon), NODE, soon),
+    await issueCertificate({ cert: cert!, key: key! }, NODE, Date.now() - 60_000),
+    await issueCertificate(await createCa('holdfast', soon), NODE, soon),
   ]
   const hello = await new Promise<Buffer>((write) => tls.connect({ socket: new Duplex({ write, read() {} }) }))
   const bytes = [
@@ -101,7 +101,7 @@ describe('random bytes, half handshakes, expired and foreign certificates', () =
       for (const intrude of all) await intrude(address)
       await lines.reach(/refused$/, all.length)
       const told = lines.whole
-        .filter(({ message }) => message === 'refused')
+        .filter(({ message }) => message === 'access denied')
         .map(({ fields }) => fields as { from: string })
       expect(new Set(told.map(({ from }) => from)).size).toBe(told.length)
       expect(JSON.stringify(told)).toContain('CERT_HAS_EXPIRED')
@@ -166,7 +166,7 @@ it('certificates, and then the authority, are replaced without a restart or a fa
     }
   }
   await writeFile(join(stage.certs('node-all'), 'tls.key'), 'half written')
-  await stage.nodes[0]!.lines.find(/The former ones stay in use/)
+  await stage.nodes[0]!.lines.find(/The previous certificates stay in use/)
   const applicants = await fillCertFolder(stage.certs(), { applicants: [], days: 2, renew: true })
   await shows(stage.certs())
 

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { encodeKey } from '../../../src/client/data/keys.js'
-import { authorizationOf } from '../../../src/common/security/credentials.js'
+import { formatAuthorization } from '../../../src/common/security/credentials.js'
 import { AccessConnection } from '../../../src/client/grpc/access-connection.js'
 import { eventually } from '../../server/support.js'
 import { Box, SECRET, Stage, waiting } from './stage.js'
@@ -17,11 +17,11 @@ beforeAll(async () => {
 })
 afterAll(() => stage.clear())
 
-it.concurrent('a secret and its tokens hold at nodes, hosts and fronts, until it is changed', async () => {
-  expect(await stage.cli('user-root', 'user put eve --role ann --secret stdin', `${SECRET}\n`)).toMatchObject({
+it.concurrent('a password and its tokens hold at nodes, hosts and fronts, until it is changed', async () => {
+  expect(await stage.cli('user-root', 'user put eve --role ann --password stdin', `${SECRET}\n`)).toMatchObject({
     exit: 0,
   })
-  const login = { user: 'eve', secret: SECRET }
+  const login = { user: 'eve', password: SECRET }
   await expect(stage.as('client', { ...login, password: `${SECRET}!` })).rejects.toMatchObject(UNKNOWN)
   const eve = await stage.as('client', login)
   expect(await (await stage.open(eve)).entity(Box, 'eve').add()).toEqual([1, null])
@@ -29,10 +29,10 @@ it.concurrent('a secret and its tokens hold at nodes, hosts and fronts, until it
   const forHosts = { token: (await eve.auth.login({ app: 'app' })).token }
   await expect(stage.as('client', forHosts)).rejects.toThrow('valid only at the hosts of app')
   const byToken = await stage.as('client', { token })
-  const post = (as: Parameters<typeof authorizationOf>[0]) =>
+  const post = (as: Parameters<typeof formatAuthorization>[0]) =>
     stage.https('client', `${host.url}/box/eve/add`, {
       method: 'POST',
-      headers: { authorization: authorizationOf(as) },
+      headers: { authorization: formatAuthorization(as) },
     })
   expect([(await post(login)).body, (await post(forHosts)).body].map((body) => JSON.parse(body) as unknown)).toEqual([
     [2, 'eve'],
@@ -79,13 +79,13 @@ it.concurrent('the same session or idempotency key of two users are two', async 
   expect([await stage.root.get('count'), await host.entity(Box, 'keyed').query('n')]).toEqual([2, 2])
 })
 
-it.concurrent('a question about rights is answered even if connecting takes longer than its deadline', async () => {
+it.concurrent('a question about permissions is answered even if connecting takes longer than its deadline', async () => {
   const access = new AccessConnection(await stage.dialer('user-bob'), () => stage.endpoints)
   stage.atEnd(async () => access.close())
   expect(await eventually(() => access.call('whoAmI', {}, 0).catch(() => null))).toMatchObject({ user: 'bob' })
 })
 
-it('the audit names who changed what, and no key, value or secret', async () => {
+it('the audit names who changed what, and no key, value or password', async () => {
   await host.start(waiting, false, { id: 'hush' })
   await (await stage.as('user-dan')).put('by a service', 1)
   const lines = [
@@ -94,7 +94,7 @@ it('the audit names who changed what, and no key, value or secret', async () => 
     'placement --pause',
     'run waiting/hush cancel',
     'role put r read:hush*',
-    'user put u --secret stdin',
+    'user put u --password stdin',
   ]
   for (const ran of await Promise.all(lines.map((line) => stage.cli('user-ops', line, `hush ${SECRET}`))))
     expect(ran).toMatchObject({ exit: 0 })
@@ -108,5 +108,5 @@ it('the audit names who changed what, and no key, value or secret', async () => 
     'user put',
     'write',
   ])
-  expect(JSON.stringify([stage.logged('audit'), stage.logged('refused')])).not.toMatch(/hush|68757368|"dan"/)
+  expect(JSON.stringify([stage.logged('audit'), stage.logged('access denied')])).not.toMatch(/hush|68757368|"dan"/)
 })

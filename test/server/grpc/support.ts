@@ -1,6 +1,6 @@
 import http2 from 'node:http2'
 import grpc from '@grpc/grpc-js'
-import { Audit } from '../../../src/common/access/audit.js'
+import { AuditLog } from '../../../src/common/access/audit.js'
 import { ANYBODY, Principal } from '../../../src/common/access/principal.js'
 import type { ClusterId, NodeId, RangeId, Version } from '../../../src/common/base/ids.js'
 import { type Clock, type Logger, silentLogger } from '../../../src/common/base/ports.js'
@@ -99,7 +99,7 @@ export function handlerOf(options: {
     closed: (sink) => closed.put(sink),
     init: options.init ?? refuses,
     access: {} as ClientHandler['access'],
-    authenticate: async (credentials) => new Principal(ANYBODY, credentials, new Audit(silentLogger, realClock)),
+    authenticate: async (credentials) => new Principal(ANYBODY, credentials, new AuditLog(silentLogger, realClock)),
     unary: { ...noUnary, ...options.unary },
   }
   return { handler, batches, closed, sinks }

@@ -349,7 +349,7 @@ describe('the range version', () => {
 
   test('an unknown one is neither applied nor used at a start', () => {
     const range = new Harness()
-    const message = /range 2 is at range version 3, and this program supports up to 2/
+    const message = /range 2 is at range version 3, and this binary supports up to 2/
     expect(() => range.apply({ kind: 'rangeVersion', version: v(1), to: 3 })).toThrow(message)
     expect(() => new Harness(bookkeeping({ rangeVersion: 3 }))).toThrow(message)
   })

@@ -216,7 +216,7 @@ export class Bench {
       bootstrap: this.#birth,
       roster: {
         ...{ peers: [], hasKnownPeers: false, records: [], durableRecords: [] },
-        isKeptOut: () => false,
+        isFenced: () => false,
         keep: (_, done) => done(),
       },
       wal,

@@ -74,7 +74,7 @@ describe('an index that could not be read at a start', () => {
     }))
     const duties = new MetaPublisher({
       ...{ limits, bootstrap, self: () => node, index: new MetaIndex(), others: () => [], send: () => {}, markActive: () => {} },
-      isKeptOut: () => false,
+      isFenced: () => false,
       replicas: new Map(replicas.map((each) => [each.descriptor.range, each as unknown as Replica])),
     })
     for (let tick = 1; tick <= 10; tick++) {

@@ -258,5 +258,5 @@ it.each([
   const old = [ahead, rejoinMark(4_999, 2 ** 48 - 1)]
   await expect(seen.admit(claim([1], old))).rejects.toThrow('was given up as lost')
   await seen.admit(claim([1, 2], [...old, mark]))
-  expect(seen.isKeptOut(NODE)).toBe(false)
+  expect(seen.isFenced(NODE)).toBe(false)
 })

@@ -94,6 +94,6 @@ describe('the identity of a node', () => {
   it('is refused with both numbers if it has a newer format', async () => {
     const files = memoryFiles()
     await files.replace('node.json', new Uint8Array(Buffer.from('{ "format": 2 }')))
-    await expect(readIdentity(files)).rejects.toThrow('it is of format 2, this program supports up to 1')
+    await expect(readIdentity(files)).rejects.toThrow('it is of format 2, this binary supports up to 1')
   })
 })

@@ -1,5 +1,5 @@
 import type { Principal } from '../../../common/access/principal.js'
-import type { AppVerb } from '../../../common/access/rights.js'
+import type { AppVerb } from '../../../common/access/permissions.js'
 import { assertNever } from '../../../common/base/assert.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { type EntityCategory, INTERNAL_CALLER } from '../../entity/definition.js'
@@ -37,12 +37,12 @@ export class CallerGuard {
     const [name] = envelope
     if (!this.#principal.isValid()) throw new Error('its credentials no longer hold')
     const isHostOnly = ['worker', 'release', 'seen'].includes(name) || (name === 'hello' && envelope[3] !== null)
-    if (isHostOnly) this.#principal.demandKind('host', this.#directory.app)
+    if (isHostOnly) this.#principal.requireApp('host', this.#directory.app)
   }
 
   onProtocolError(error: unknown): void {
     // A missing right was logged where it was demanded.
-    if ((error as HoldfastError).code !== 'PERMISSION_DENIED') this.#principal.refused(messageOf(error))
+    if ((error as HoldfastError).code !== 'PERMISSION_DENIED') this.#principal.logRejection(messageOf(error))
   }
 
   authorizeAndServe(original: HostRequest, minVersion: number | 'owned', respond: Respond, serve: Serve): void {
@@ -62,9 +62,9 @@ export class CallerGuard {
 
   #admit(request: HostRequest): AdmittedRequest {
     const verbs = this.#requirePermissions(request)
-    const isTrusted = this.#principal.identity.rights().overKind('host', this.#directory.app, '*')
+    const isTrusted = this.#principal.identity.permissions().allowsApp('host', this.#directory.app, '*')
     const isChange = request.op === 'calls' || request.op === 'report'
-    const isAudited = verbs.includes('repair') || (isChange && this.#principal.isWatched)
+    const isAudited = verbs.includes('repair') || (isChange && this.#principal.isAudited)
     if (isTrusted || request.op !== 'calls') return { request, isTrusted, isAudited }
     const isRun = this.#directory.entityTypes.get(request.type)?.category === 'workflow'
     const calls = request.calls.map((call) => this.#sanitizeCall(isRun ? withoutGraph(call) : call))
@@ -76,7 +76,7 @@ export class CallerGuard {
     const category = entityTypes.get(request.type)?.category
     if (category === undefined) throw new HoldfastError('UNAVAILABLE', 'the host is starting, or does not run this kind')
     const verbs = verbsOf(request, category)
-    for (const verb of verbs) this.#principal.demandKind(verb, app, request.type)
+    for (const verb of verbs) this.#principal.requireApp(verb, app, request.type)
     return verbs
   }
 
@@ -107,11 +107,11 @@ export class CallerGuard {
   #audit(request: HostRequest, reply: HostReply): void {
     const target = { app: this.#directory.app, type: request.type, idHash: hash(request.id) }
     const outcome = reply.type !== 'failure' ? 'OK' : reply.mayHaveRun ? 'OUTCOME_UNKNOWN' : reply.code
-    if (request.op !== 'calls') return this.#principal.changed(request.op, outcome, target)
+    if (request.op !== 'calls') return this.#principal.logChange(request.op, outcome, target)
     const answered = reply.type === 'outcomes' ? request.calls.slice(0, reply.outcomes.length) : request.calls
     for (const [at, { name }] of answered.entries()) {
       const callOutcome = reply.type === 'outcomes' ? codeOf(decode(reply.outcomes[at]!) as Outcome) : outcome
-      this.#principal.changed('call', callOutcome, { ...target, command: name })
+      this.#principal.logChange('call', callOutcome, { ...target, command: name })
     }
   }
 }

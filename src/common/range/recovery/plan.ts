@@ -81,7 +81,7 @@ export function planRecovery(surveys: readonly NodeInventory[]): Plan {
 
   const losses = [...claims.flatMap(lossesOf), ...gaps.map((span) => ({ span, after: NO_VERSION, source: null }))]
   const first = Math.min(...surveys.map(({ node }) => node)) as NodeId
-  const empty = gaps.map((span): NodeStep => ({ node: first, step: { kind: 'refound', source: null, spans: [span] } }))
+  const empty = gaps.map((span): NodeStep => ({ node: first, step: { kind: 'forceQuorum', source: null, spans: [span] } }))
   return {
     losses: losses.sort((a, b) => compareEnds(a.span.start, b.span.start)),
     steps: losses.length === 0 ? [] : nextSteps(claims, empty),
@@ -103,18 +103,18 @@ function nextSteps(claims: readonly Claim[], empty: readonly NodeStep[]): readon
     return { node: source.node, step: { kind, source: surveyed(source) } }
   }
   const intact = claims.filter(({ source }) => source.state === 'intact')
-  const longest = firstOfEachRange(intact.toSorted((a, b) => comparePlaces(b.source.reach, a.source.reach)))
-  const replays = longest.filter(({ source }) => source.applied < source.reach.index)
+  const longest = firstOfEachRange(intact.toSorted((a, b) => comparePlaces(b.source.replayLimit, a.source.replayLimit)))
+  const replays = longest.filter(({ source }) => source.applied < source.replayLimit.index)
   if (replays.length > 0) return replays.map((claim) => about('replay', claim))
 
   const needless = claims.filter(({ spans }) => spans.length === 0)
   if (needless.length > 0) return needless.map((claim) => about('discard', claim))
 
   const continued = firstOfEachRange(claims).map(({ source, spans }): NodeStep => {
-    return { node: source.node, step: { kind: 'refound', source: surveyed(source), spans } }
+    return { node: source.node, step: { kind: 'forceQuorum', source: surveyed(source), spans } }
   })
   const all = [...continued, ...empty]
-  const meta = all.find(({ step }) => step.kind === 'refound' && overlaps(step.spans[0]!, META_SPAN))
+  const meta = all.find(({ step }) => step.kind === 'forceQuorum' && overlaps(step.spans[0]!, META_SPAN))
   return meta === undefined ? all : [meta]
 }
 
@@ -131,7 +131,7 @@ function newestFirst(a: Survivor, b: Survivor): number {
     Number(a.state === 'none') - Number(b.state === 'none') ||
     b.descriptor.generation - a.descriptor.generation ||
     Number(b.state === 'intact') - Number(a.state === 'intact') ||
-    comparePlaces(b.reach, a.reach) ||
+    comparePlaces(b.replayLimit, a.replayLimit) ||
     b.applied - a.applied ||
     a.node - b.node ||
     rangeOf(a) - rangeOf(b)
@@ -148,7 +148,7 @@ function unsettledOf(replicas: readonly Survivor[]): readonly Survivor[] {
 }
 
 function isServed(replicas: readonly Survivor[]): boolean {
-  return replicas.some(({ serves }) => serves)
+  return replicas.some(({ isServing }) => isServing)
 }
 
 /** The clock is what the source has applied so far, so this stays true whatever a replay adds. */
@@ -172,7 +172,7 @@ function nextIds(surveys: readonly NodeInventory[]): IdCounters {
 }
 
 function surveyed(source: Survivor): ReplicaRef {
-  return { range: rangeOf(source), replica: source.replica, reach: source.reach }
+  return { range: rangeOf(source), replica: source.replica, replayLimit: source.replayLimit }
 }
 
 function rangeOf({ descriptor }: Survivor): RangeId {

@@ -20,9 +20,9 @@ export function canElect(survivors: readonly ReplicaInventory[]): boolean {
   })
 }
 
-function mayCampaign({ replica, descriptor, voters, isLogDamaged }: ReplicaInventory): boolean {
+function mayCampaign({ replica, descriptor, voters, isLogCorrupt }: ReplicaInventory): boolean {
   const wasVoter = descriptor.replicas.some((each) => each.replica === replica && each.role !== 'learner')
-  return !isLogDamaged && (wasVoter || voters.flat().includes(replica))
+  return !isLogCorrupt && (wasVoter || voters.flat().includes(replica))
 }
 
 /** A candidate without a state must get one by repair, or pass its log on to a replica that has one. */

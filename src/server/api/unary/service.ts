@@ -43,7 +43,7 @@ export class UnaryService {
     const run = (name: string): Run => {
       if (name === 'init')
         return (asked, { principal }) =>
-          audited(init(asked as InitRequest), (outcome) => principal.changed('init', outcome))
+          audited(init(asked as InitRequest), (outcome) => principal.logChange('init', outcome))
       return (asked, context) => (handler[name as keyof UnaryHandler] as Run).call(handler, asked, context)
     }
     const changes: grpc.handleServerStreamingCall<Buffer, Buffer> = (call) => void this.#streams.serve(call, handler)
@@ -69,7 +69,7 @@ export class UnaryService {
     const serve = async (call: grpc.ServerUnaryCall<Buffer, Buffer>, hold: CallContext['hold']): Promise<Buffer> => {
       // Again, as the caller may have held its message back since the gate.
       await principalOf(call).identity.renew?.()
-      principalOf(call).demand(verbsFor(call.getPath()))
+      principalOf(call).requireAny(verbsFor(call.getPath()))
       const asked = decode(call.request)
       check?.(asked)
       const result = await run(asked, contextOf(call, hold))

@@ -24,7 +24,7 @@ export interface MetaPublisherDeps {
   readonly replicas: ReadonlyMap<RangeId, Replica>
   /** The nodes to ask if this node has no replica of the meta range. */
   readonly others: () => readonly NodeId[]
-  isKeptOut(node: NodeId): boolean
+  isFenced(node: NodeId): boolean
   send(to: NodeId, message: PeerMessage): void
   markActive(replica: Replica): void
 }
@@ -175,7 +175,7 @@ export class MetaPublisher {
       (result) => {
         if (result?.kind !== 'allocated') return redirect()
         const node = result.first as NodeId
-        if (this.#deps.isKeptOut(node)) return this.join({ ...request, token: `instead of ${node}` }, done)
+        if (this.#deps.isFenced(node)) return this.join({ ...request, token: `instead of ${node}` }, done)
         this.onReport([], [{ node, clientAddress, peerAddress, pid }])
         done({ kind: 'joined', node })
       },

@@ -60,7 +60,7 @@ export class Recovery {
   /** Tells log time of how many nodes it needs a majority, which a recovery lowers. */
   countClocks(): void {
     const { replicas, nodes, roster, time } = this.#parts
-    const lost = new Set(roster.peers.filter(({ isKeptOut }) => isKeptOut).map(({ node }) => node))
+    const lost = new Set(roster.peers.filter(({ isFenced }) => isFenced).map(({ node }) => node))
     const own = [...replicas.values()]
     const count = (ids: readonly NodeId[]) => ids.filter((node) => !lost.has(node)).length
     const counts = own.map(({ descriptor }) => count(voterNodes(descriptor)))
@@ -70,9 +70,9 @@ export class Recovery {
   }
 
   #take(order: RecoveryCommand): string | ReplyError {
-    if (order.kind === 'survey') return this.#page(order)
+    if (order.kind === 'inventory') return this.#page(order)
     const { roster, self, wake } = this.#parts
-    const heard = [self, ...roster.peers.filter(({ isHeard }) => isHeard)].map(({ node }) => node)
+    const heard = [self, ...roster.peers.filter(({ isReachable }) => isReachable)].map(({ node }) => node)
     const alive = order.kind === 'record' ? order.record.lost.find(({ node }) => heard.includes(node)) : undefined
     if (alive !== undefined)
       return failure('PERMISSION_DENIED', `node ${alive.node} is not lost: node ${self.node} hears it`)
@@ -89,7 +89,7 @@ export class Recovery {
     return ''
   }
 
-  #page({ reader, offset }: RecoveryCommand & { kind: 'survey' }): string | ReplyError {
+  #page({ reader, offset }: RecoveryCommand & { kind: 'inventory' }): string | ReplyError {
     if (offset === 0) this.#open = { reader, text: JSON.stringify(this.#survey()) }
     if (this.#open?.reader !== reader)
       return failure('PERMISSION_DENIED', 'another recovery surveys this node: run only one')

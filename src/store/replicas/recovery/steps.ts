@@ -37,20 +37,20 @@ export function runSteps(
   }
   // A source that has split needs a checkpoint of that, or a start would find it over the keys of its child.
   parts.stateSync.start(() => {
-    for (const step of steps) withIds(parts, step.kind === 'refound' ? step.spans : [], (heirs) => run(step, heirs))
+    for (const step of steps) withIds(parts, step.kind === 'forceQuorum' ? step.spans : [], (heirs) => run(step, heirs))
     ended()
   })
 }
 
-function unchanged(parts: RecoveryParts, { range, replica: id, reach }: ReplicaRef): Replica | undefined {
+function unchanged(parts: RecoveryParts, { range, replica: id, replayLimit }: ReplicaRef): Replica | undefined {
   const replica = parts.replicas.get(range)
-  return replica?.id === id && comparePlaces(reachOf(replica, parts), reach) === 0 ? replica : undefined
+  return replica?.id === id && comparePlaces(reachOf(replica, parts), replayLimit) === 0 ? replica : undefined
 }
 
-function replay(parts: RecoveryParts, replica: Replica, { reach }: ReplicaRef): void {
+function replay(parts: RecoveryParts, replica: Replica, { replayLimit }: ReplicaRef): void {
   replica.syncTicks()
   replica.raft.stepDown()
-  replica.raft.learnCommitted([reach])
+  replica.raft.learnCommitted([replayLimit])
   parts.markActive(replica)
 }
 

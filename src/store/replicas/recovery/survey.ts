@@ -11,20 +11,20 @@ export function surveyOf(replica: Replica, parts: RecoveryParts): ReplicaInvento
     descriptor,
     voters: [raft.configuration.voters, raft.configuration.outgoing].filter((set) => set.length > 0),
     state: stateOf(replica),
-    serves: replica.isLeader && raft.isReadyToServe(),
+    isServing: replica.isLeader && raft.isReadyToServe(),
     clock,
     truncated,
     applied,
-    reach: reachOf(replica, parts),
+    replayLimit: reachOf(replica, parts),
     last: { index: raft.lastIndex, term: raft.termAt(raft.lastIndex) },
-    isLogDamaged: parts.wal.corruptIndexes(range).some((index) => index > applied),
+    isLogCorrupt: parts.wal.corruptIndexes(range).some((index) => index > applied),
   }
 }
 
 function stateOf(replica: Replica): ReplicaInventory['state'] {
   if (replica.hasState) return 'intact'
   if (replica.checkpoint().storages.length === 0) return 'none'
-  return replica.isBeingRepaired ? 'repairing' : 'damaged'
+  return replica.isBeingRepaired ? 'repairing' : 'corrupt'
 }
 
 export function reachOf(replica: Replica, { wal }: RecoveryParts): RaftLogPosition {

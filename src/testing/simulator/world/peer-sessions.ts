@@ -253,7 +253,7 @@ export class PeerSessions {
   }
 
   #frame(from: NodeId, { session, batch, frame }: Packet & { kind: 'frame' }): void {
-    if (this.#parts.bootsSeen.isKeptOut(from)) this.forget(from)
+    if (this.#parts.bootsSeen.isFenced(from)) this.forget(from)
     if (this.#accepted.has(session)) {
       this.#parts.bootsSeen.onFrame({ node: frame.from, boot: frame.incarnation, batch })
       return this.#parts.frame(frame)

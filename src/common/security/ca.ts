@@ -1,8 +1,8 @@
 import { createPrivateKey, KeyObject, randomBytes, webcrypto } from 'node:crypto'
 import { isIP } from 'node:net'
-import type { Holder } from './certificates.js'
+import type { CertificateSubject } from './certificates.js'
 
-// The library needs this before it is loaded.
+// The x509 library requires this polyfill to be loaded first.
 await import('reflect-metadata')
 const x509 = await import('@peculiar/x509')
 
@@ -10,24 +10,25 @@ const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' }
 /** Certificates are valid from this long ago, for machines whose clocks lag. */
 const BACKDATED_MS = 3_600_000
 
-/** Both in PEM. */
+/** A certificate and its private key, both PEM-encoded. */
 export interface KeyPair {
   readonly cert: string
   readonly key: string
 }
 
-export interface Applicant extends Omit<Holder, 'cluster'> {
-  /** The names and addresses under which it is dialled. */
+export interface CertificateRequest extends Omit<CertificateSubject, 'cluster'> {
+  /** The DNS names and IP addresses that the certificate is valid for. */
   readonly hosts: readonly string[]
 }
 
-export async function newAuthority(cluster: string, untilMs: number): Promise<KeyPair> {
+/** Creates a self-signed certificate authority for a cluster. */
+export async function createCa(cluster: string, untilMs: number): Promise<KeyPair> {
   const keys = await newKeys()
   const certificate = await x509.X509CertificateGenerator.createSelfSigned({
-    // Unique, as two authorities are trusted while one replaces the other.
-    name: [{ O: [cluster] }, { CN: [`authority ${randomBytes(4).toString('hex')}`] }],
+    // The name is unique because two CAs are trusted during a CA rotation.
+    name: [{ O: [cluster] }, { CN: [`CA ${randomBytes(4).toString('hex')}`] }],
     keys,
-    ...termsOf(untilMs),
+    ...commonFields(untilMs),
     extensions: [
       new x509.BasicConstraintsExtension(true, 0, true),
       new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign, true),
@@ -37,19 +38,19 @@ export async function newAuthority(cluster: string, untilMs: number): Promise<Ke
   return pairOf(certificate.toString('pem'), keys)
 }
 
-/** With a new key. It expires with the authority at the latest. */
-export async function issue(authority: KeyPair, { kind, name, hosts }: Applicant, untilMs: number): Promise<KeyPair> {
-  const { subjectName: issuer, publicKey, notAfter } = new x509.X509Certificate(authority.cert)
+/** Issues a certificate for a new private key. It expires no later than the CA. */
+export async function issueCertificate(ca: KeyPair, { kind, name, hosts }: CertificateRequest, untilMs: number): Promise<KeyPair> {
+  const { subjectName: issuer, publicKey, notAfter } = new x509.X509Certificate(ca.cert)
   const keys = await newKeys()
-  const secret = createPrivateKey(authority.key).export({ type: 'pkcs8', format: 'der' })
+  const privateKey = createPrivateKey(ca.key).export({ type: 'pkcs8', format: 'der' })
   const { clientAuth, serverAuth } = x509.ExtendedKeyUsage
   const names = hosts.map((value) => ({ type: isIP(value) === 0 ? 'dns' : 'ip', value }) as const)
   const certificate = await x509.X509CertificateGenerator.create({
     subject: [{ O: issuer.getField('O') }, { OU: [kind] }, { CN: [name] }],
     issuer,
     publicKey: keys.publicKey,
-    signingKey: await webcrypto.subtle.importKey('pkcs8', secret, ALGORITHM, false, ['sign']),
-    ...termsOf(Math.min(untilMs, notAfter.getTime())),
+    signingKey: await webcrypto.subtle.importKey('pkcs8', privateKey, ALGORITHM, false, ['sign']),
+    ...commonFields(Math.min(untilMs, notAfter.getTime())),
     extensions: [
       new x509.BasicConstraintsExtension(false, undefined, true),
       new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
@@ -61,20 +62,20 @@ export async function issue(authority: KeyPair, { kind, name, hosts }: Applicant
   return pairOf(certificate.toString('pem'), keys)
 }
 
-/** What `issue` or `newAuthority` has put into a certificate. */
-export function contentOf(cert: string): Applicant & { readonly cluster: string; readonly until: Date } {
+/** Reads the subject, hosts and expiry of a certificate made by `issueCertificate` or `createCa`. */
+export function parseCertificate(cert: string): CertificateRequest & { readonly cluster: string; readonly until: Date } {
   const certificate = new x509.X509Certificate(cert)
   const [cluster, kind, name] = ['O', 'OU', 'CN'].map((field) => certificate.subjectName.getField(field)[0])
   const hosts =
     certificate.getExtension(x509.SubjectAlternativeNameExtension)?.names.items.map(({ value }) => value) ?? []
-  return { cluster: cluster!, kind: kind as Holder['kind'], name: name!, hosts, until: certificate.notAfter }
+  return { cluster: cluster!, kind: kind as CertificateSubject['kind'], name: name!, hosts, until: certificate.notAfter }
 }
 
 function newKeys(): Promise<webcrypto.CryptoKeyPair> {
   return webcrypto.subtle.generateKey(ALGORITHM, true, ['sign', 'verify'])
 }
 
-function termsOf(untilMs: number) {
+function commonFields(untilMs: number) {
   const serialNumber = `01${randomBytes(16).toString('hex')}`
   return {
     serialNumber,

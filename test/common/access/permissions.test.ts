@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { checkPolicy, withoutRole } from '../../../src/common/access/policy.js'
-import { Rights } from '../../../src/common/access/rights.js'
+import { Permissions } from '../../../src/common/access/permissions.js'
 import { POLICY_KEY } from '../../../src/common/base/keyspace.js'
 import { encodeKey } from '../../../src/client/data/keys.js'
 import { storedSpan } from '../../../src/client/scans/spans.js'
@@ -17,33 +17,33 @@ const RUNS = { numRuns: 2_000 }
 describe('a right over keys', () => {
   it('covers exactly the strings that it names', () => {
     const property = fc.property(word, word, (own, key) => {
-      const rights = new Rights([`read:${own}*`, `write:${own}`])
-      expect(rights.overKey('read', encodeKey(key))).toBe(key.startsWith(own))
-      expect(rights.overSpan('read', storedSpan({ prefix: key }))).toBe(key.startsWith(own))
-      expect(rights.overKey('write', encodeKey(key))).toBe(key === own)
+      const permissions = new Permissions([`read:${own}*`, `write:${own}`])
+      expect(permissions.allowsKey('read', encodeKey(key))).toBe(key.startsWith(own))
+      expect(permissions.allowsSpan('read', storedSpan({ prefix: key }))).toBe(key.startsWith(own))
+      expect(permissions.allowsKey('write', encodeKey(key))).toBe(key === own)
     })
     fc.assert(property, RUNS)
   })
 
   it('covers exactly the tuples and groups that it names', () => {
     const property = fc.property(elements, elements, (own, key) => {
-      const rights = new Rights([`read:${open(own)}`, `write:[${open(own)}]`])
-      expect(rights.overKey('read', encodeKey(key))).toBe(begins(key, own))
-      expect(rights.overKey('write', encodeKey([key, 'x']))).toBe(begins(key, own))
-      expect(rights.overKey('write', encodeKey(key))).toBe(false)
+      const permissions = new Permissions([`read:${open(own)}`, `write:[${open(own)}]`])
+      expect(permissions.allowsKey('read', encodeKey(key))).toBe(begins(key, own))
+      expect(permissions.allowsKey('write', encodeKey([key, 'x']))).toBe(begins(key, own))
+      expect(permissions.allowsKey('write', encodeKey(key))).toBe(false)
     })
     fc.assert(property, RUNS)
   })
 
-  it('covers neither a span without an end, nor the gap between two rights', () => {
-    const rights = new Rights(['read:a*', 'read:b*', 'read:d*'])
-    expect(rights.overSpan('read', storedSpan({ start: 'a', end: 'c' }))).toBe(true)
-    expect(rights.overSpan('read', storedSpan({ start: 'a', end: 'e' }))).toBe(false)
-    expect(rights.overSpan('read', { start: encodeKey('d'), end: null })).toBe(false)
+  it('covers neither a span without an end, nor the gap between two permissions', () => {
+    const permissions = new Permissions(['read:a*', 'read:b*', 'read:d*'])
+    expect(permissions.allowsSpan('read', storedSpan({ start: 'a', end: 'c' }))).toBe(true)
+    expect(permissions.allowsSpan('read', storedSpan({ start: 'a', end: 'e' }))).toBe(false)
+    expect(permissions.allowsSpan('read', { start: encodeKey('d'), end: null })).toBe(false)
   })
 
   it('never reaches the key that signs tokens', () => {
-    expect(new Rights(['admin', 'backup', 'read:*']).overKey('read', POLICY_KEY)).toBe(false)
+    expect(new Permissions(['admin', 'backup', 'read:*']).allowsKey('read', POLICY_KEY)).toBe(false)
   })
 })
 
@@ -56,7 +56,7 @@ it('a right over an app reaches the rows that it needs, and no others', () => {
     keys.apps('b'),
   ]
   const reach = (right: string, verb: 'read' | 'write') =>
-    rows.map((key) => Number(new Rights([right]).overKey(verb, encodeKey(key)))).join('')
+    rows.map((key) => Number(new Permissions([right]).allowsKey(verb, encodeKey(key)))).join('')
   expect(
     ['call:a/k', 'inspect:a/k', 'repair:a/*', 'host:a'].map((right) => [reach(right, 'read'), reach(right, 'write')]),
   ).toEqual([
@@ -78,11 +78,11 @@ it.each([
   'call:*/*',
   'host:a/b',
   'admin:x',
-])('%s is not a right', (text) => expect(() => new Rights([text])).toThrow('expected read: or write:'))
+])('%s is not a right', (text) => expect(() => new Permissions([text])).toThrow('expected read: or write:'))
 
 it('a policy has no user root, and no user with an unknown role', () => {
   const user = { name: 'ann', roles: ['r'], hash: null, stamp: 's' }
-  const roles = [{ name: 'r', rights: [] }]
+  const roles = [{ name: 'r', permissions: [] }]
   expect(() => checkPolicy({ users: [user], roles: [] })).toThrow('a role of ann is "r"')
   expect(() => checkPolicy({ users: [{ ...user, name: 'root' }], roles })).toThrow('root is built in')
   expect(() => withoutRole({ users: [user], roles }, 'r')).toThrow('still that of ann')

@@ -1,0 +1,151 @@
+import { APP_KEY_TAG } from '../base/app-keys.js'
+import { formatArgument, invalidArgument } from '../base/arguments.js'
+import type { Span } from '../base/descriptor.js'
+import type { Key } from '../base/ids.js'
+import { DATA_SPAN, KEYSPACES, storedKey } from '../base/keyspace.js'
+import { prefixEnd, compareEnds, contains, mergeSpans } from '../base/span.js'
+import { utf8FromText } from '../base/text.js'
+import { encodeTuple, type TupleElement } from '../base/tuple.js'
+
+const KEY_VERBS = ['read', 'write'] as const
+const ENTITY_VERBS = ['call', 'view', 'inspect', 'repair'] as const
+const CLUSTER_VERBS = ['monitor', 'operate', 'backup', 'admin'] as const
+export const VERBS = [...KEY_VERBS, ...ENTITY_VERBS, 'host', ...CLUSTER_VERBS] as const
+
+export type Verb = (typeof VERBS)[number]
+export type KeyVerb = (typeof KEY_VERBS)[number]
+export type AppVerb = (typeof ENTITY_VERBS)[number] | 'host'
+
+const EXPECTED =
+  `read: or write: with keys such as *, cart/*, ["user",*] or [["game",*]]; ${ENTITY_VERBS.join(':, ')}: with APP/TYPE ` +
+  `or APP/*; host:APP; or one of ${CLUSTER_VERBS.join(', ')}`
+
+/**
+ * A parsed set of permissions such as `read:cart/*`, which answers authorization checks. See docs/guides/security.md.
+ */
+export class Permissions {
+  /** The permissions of root and of nodes. Unlike any role, they include the internal keys. */
+  static readonly UNLIMITED = new Permissions(['admin'], { start: '' as Key, end: null })
+  readonly texts: readonly string[]
+  readonly #verbs = new Set<Verb>()
+  /** The permitted spans per verb. They are merged, so a request is allowed only if a single span covers it. */
+  readonly #spans: Record<KeyVerb, Span[]> = { read: [], write: [] }
+  readonly #appPermissions = new Set<string>()
+
+  /** @throws HoldfastError `INVALID_ARGUMENT`, naming the malformed permission. */
+  constructor(texts: readonly string[], allKeys = DATA_SPAN) {
+    this.texts = texts
+    for (const text of texts) if (!this.#add(text)) throw invalidArgument('a permission', text, EXPECTED)
+    if (this.has('operate') || this.has('backup')) this.#verbs.add('monitor')
+    if (this.has('backup')) this.#addKeys('read', allKeys)
+    if (this.has('admin')) this.#addKeys('write', allKeys)
+    for (const verb of KEY_VERBS) this.#spans[verb] = [...mergeSpans(this.#spans[verb])]
+  }
+
+  /** Whether the verb is granted with any scope. */
+  has(verb: Verb): boolean {
+    return this.#verbs.has(verb) || this.#verbs.has('admin')
+  }
+
+  allowsKey(verb: KeyVerb, key: Key): boolean {
+    return this.#spans[verb].some((granted) => contains(granted, key))
+  }
+
+  allowsSpan(verb: KeyVerb, { start, end }: Span): boolean {
+    return this.#spans[verb].some((granted) => granted.start <= start && compareEnds(end, granted.end) <= 0)
+  }
+
+  allowsApp(verb: AppVerb, app: string, type: string): boolean {
+    const granted = this.#appPermissions
+    return (
+      this.has('admin') || granted.has(`host:${app}`) || granted.has(`${verb}:${app}/*`) || granted.has(`${verb}:${app}/${type}`)
+    )
+  }
+
+  /** Lists the permissions that apply to this app. */
+  forApp(app: string): readonly string[] {
+    return this.has('admin') ? ['admin'] : [...this.#appPermissions].filter((text) => text.split(/[:/]/)[1] === app)
+  }
+
+  #add(text: string): boolean {
+    const [, verb, scope] = /^(\w+)(?::(.+))?$/s.exec(text) ?? []
+    if (!isOneOf(VERBS, verb)) return false
+    this.#verbs.add(verb)
+    if (isOneOf(CLUSTER_VERBS, verb)) return scope === undefined
+    if (scope === undefined) return false
+    if (isOneOf(KEY_VERBS, verb)) {
+      const span = spanOf(scope)
+      if (span !== null) this.#addKeys(verb, span)
+      return span !== null
+    }
+    const [, app, type] = /^(\w[\w.-]*)(?:\/(\w[\w.-]*|\*))?$/.exec(scope) ?? []
+    if (app === undefined || (verb === 'host') !== (type === undefined)) return false
+    this.#appPermissions.add(text)
+    if (verb === 'repair') this.#appPermissions.add(`inspect:${scope}`)
+    this.#addRows(verb, app, type ?? '*')
+    return true
+  }
+
+  /**
+   * Grants access to the rows that the SDK touches for an app permission. Their layout is in src/app/entity/rows.ts.
+   */
+  #addRows(verb: AppVerb, app: string, type: string): void {
+    this.#addKeys('read', tuplePrefix(encodeTuple([[APP_KEY_TAG]])), tuplePrefix(encodeTuple([[APP_KEY_TAG, app]])))
+    if (verb === 'call' || verb === 'view') return
+    const rows = keyGroupPrefix(type === '*' ? [APP_KEY_TAG, app] : [APP_KEY_TAG, app, type])
+    this.#addKeys('read', rows)
+    if (verb === 'host') this.#addKeys('write', rows, singleKeySpan(storedKey(KEYSPACES.tuple, encodeTuple([[APP_KEY_TAG], app]))))
+  }
+
+  #addKeys(verb: KeyVerb, ...spans: Span[]): void {
+    this.#verbs.add(verb)
+    this.#spans[verb].push(...spans)
+  }
+}
+
+export function isOneOf<Name extends string>(names: readonly Name[], text: string | undefined): text is Name {
+  return names.includes(text as Name)
+}
+
+/** Formats an app permission for a message. The result is quoted and truncated, because `type` is untrusted. */
+export function formatAppPermission(verb: AppVerb, app: string, type: string): string {
+  return formatArgument(verb === 'host' ? `host:${app}` : `${verb}:${app}/${type}`)
+}
+
+function spanOf(keys: string): Span | null {
+  if (keys === '*') return DATA_SPAN
+  if (keys.startsWith('[')) return tupleSpanOf(keys)
+  const bytes = utf8FromText(keys.replace(/\*$/, ''))
+  // Only a trailing * is a wildcard. Reject a*b, whose author probably expects a glob.
+  if (bytes === null || bytes.includes('*')) return null
+  const start = storedKey(KEYSPACES.raw, bytes)
+  return keys.endsWith('*') ? { start, end: prefixEnd(start) } : singleKeySpan(start)
+}
+
+function tupleSpanOf(keys: string): Span | null {
+  const [, head = keys, tail = ''] = /^(.*), ?\*(\]\]?)$/s.exec(keys) ?? []
+  try {
+    const tuple = JSON.parse(head + tail) as TupleElement[]
+    if (tail === ']]') return tuple.length === 1 ? keyGroupPrefix(tuple[0] as TupleElement[]) : null
+    return tail === ']' ? tuplePrefix(encodeTuple(tuple)) : singleKeySpan(storedKey(KEYSPACES.tuple, encodeTuple(tuple)))
+  } catch {
+    return null
+  }
+}
+
+function singleKeySpan(key: Key): Span {
+  return { start: key, end: `${key}\0` as Key }
+}
+
+/**
+ * The span of all tuples with this encoded prefix. A 0xff after the prefix would turn its final zero into an escaped
+ * byte of a longer element, so the span ends there.
+ */
+function tuplePrefix(encoded: string): Span {
+  return { start: storedKey(KEYSPACES.tuple, encoded), end: storedKey(KEYSPACES.tuple, `${encoded}\xff`) }
+}
+
+/** The span of all key groups that begin with these elements. */
+function keyGroupPrefix(elements: readonly TupleElement[]): Span {
+  return tuplePrefix(encodeTuple([elements]).slice(0, -1))
+}
