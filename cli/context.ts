@@ -3,16 +3,16 @@ import type { ConnectOptions, Holdfast, InitOptions, InitResult } from '../src/c
 import { type ClusterOptions, credentialsOf, endpointsOf } from './input/arguments.js'
 import type { Terminal } from './output/terminal.js'
 
-/** The environment of a command. Tests pass their own. */
+/** Everything that a command uses from the outside world. Tests pass fakes. */
 export interface Context {
   readonly terminal: Terminal
   readonly connect: (options: ConnectOptions) => Promise<Holdfast>
   readonly initCluster: (addresses: readonly string[], options: InitOptions) => Promise<InitResult>
-  /** For commands that succeed with another code than 0, for example if a key was not found. */
+  /** Set by a command that does not throw but must exit with a non-zero code, as when a key is not found. */
   exitCode: number
 }
 
-/** Connects, runs `action`, and closes the connection in any case. */
+/** Connects to the cluster, runs `action`, and always closes the connection. */
 export async function withCluster<T>(
   context: Context,
   options: ClusterOptions,
@@ -31,7 +31,7 @@ export async function withCluster<T>(
   }
 }
 
-/** Returns null if the cluster does not answer: for commands that an outage must not end. */
+/** Runs `action`, and returns null if it throws a `HoldfastError`. For commands that must survive an outage. */
 export async function ignoreUnavailable<T>(action: () => Promise<T>): Promise<T | null> {
   try {
     return await action()

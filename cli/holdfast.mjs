@@ -1,6 +1,6 @@
 #!/usr/bin/env node
-// The holdfast command. It exists before the first build, too: npx caches a package whose command is missing, and would
-// never find it later.
+// The `holdfast` executable. It is checked in rather than built, because npx caches a package whose executable is
+// missing and would not find it after the first build.
 import { existsSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { fileURLToPath } from 'node:url'

@@ -49,7 +49,7 @@ Examples:
   holdfast bench --count 1000 --json`,
     )
     .action(async (options: BenchOptions) => {
-      if (context.terminal.notesAreTty) context.terminal.note(`${options.op}: up to ${options.seconds} s\n`)
+      if (context.terminal.stderrIsTty) context.terminal.note(`${options.op}: up to ${options.seconds} s\n`)
       const result = await withCluster(context, options, (db) => generateLoad(db, options))
       if (options.json) await writeJson(context.terminal, result)
       else await context.terminal.write(resultTable(result))

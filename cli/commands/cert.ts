@@ -52,8 +52,8 @@ Examples:
     )
     .action(async (folder: string, { node = [], host = [], user = [], json, ...order }: CertFlags) => {
       if (order.cluster !== undefined) expectAccessName('the cluster', order.cluster)
-      const { fillCertFolder } = await import('../admin/cert-folder.js')
-      const all = await fillCertFolder(folder, { ...order, applicants: [...node, ...host, ...user] })
+      const { issueCertificates } = await import('../admin/cert-folder.js')
+      const all = await issueCertificates(folder, { ...order, applicants: [...node, ...host, ...user] })
       if (json) return writeJson(terminal, all)
       const rows = all.map((each) => [
         each.folder,

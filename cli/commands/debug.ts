@@ -58,7 +58,7 @@ Examples:
     })
 }
 
-/** Runs `get`. If that fails, the reason is recorded under `name`, and the result is undefined. */
+/** Runs `get`. If it fails, records the reason under `name` and returns undefined. */
 type Attempt = <Part>(name: string, get: () => Promise<Part>) => Promise<Part | undefined>
 
 async function collect(context: Context, options: DebugOptions) {
@@ -68,24 +68,24 @@ async function collect(context: Context, options: DebugOptions) {
   const attempt: Attempt = (name, get) =>
     get().catch((error: Error) => {
       missing[name] = error.message
-      terminal.note(`without ${name}: ${error.message}\n`)
+      terminal.note(`skipping ${name}: ${error.message}\n`)
       return undefined
     })
   const at = new Date().toISOString()
   const file = options.config ?? (existsSync(CONFIG_FILE) ? CONFIG_FILE : null)
   const settings = await attempt('settings', () =>
     readStartSettings({ file, env, flags: {} }).catch(() => {
-      // The reason may quote the file, which could be any file.
-      throw new Error('they are missing or invalid; `holdfast start` says why')
+      // The original error is dropped because it may quote the file, which could contain secrets.
+      throw new Error('the settings are missing or invalid; run `holdfast start` to see why')
     }),
   )
   const data = options.data ?? settings?.data
   const certs = options.certs ?? settings?.certs
-  // On the machine of a node, its settings say how to reach it.
-  const own = env.HOLDFAST_ENDPOINTS ? undefined : (settings?.advertise ?? settings?.listen)
-  const endpoint = options.endpoint ?? (own === undefined ? endpointsOf(options, env) : [own])
-  const reaching = { ...options, endpoint, ...(certs !== undefined && { certs }) }
-  const cluster = await clusterReport(context, reaching, attempt)
+  // On a node's machine, the node's own settings say how to connect to it.
+  const localAddress = env.HOLDFAST_ENDPOINTS ? undefined : (settings?.advertise ?? settings?.listen)
+  const endpoint = options.endpoint ?? (localAddress === undefined ? endpointsOf(options, env) : [localAddress])
+  const connection = { ...options, endpoint, ...(certs !== undefined && { certs }) }
+  const cluster = await clusterReport(context, connection, attempt)
   const logs: Record<string, unknown> = {}
   for (const path of options.log ?? []) {
     logs[path] = await attempt(`the log ${path}`, () =>
@@ -110,12 +110,12 @@ async function clusterReport(
   options: DebugOptions & { endpoint: readonly string[] },
   attempt: Attempt,
 ) {
-  const answers = await attempt('the cluster', () =>
+  const reports = await attempt('the cluster', () =>
     withCluster(context, options, ({ cluster }) =>
       Promise.all([
         attempt('status', async () => {
           const first = await cluster.status()
-          // A busy machine may not have finished its handshakes in time.
+          // Ask again if a node seems down: on a busy machine the first TLS handshakes may have been too slow.
           return statusWithoutKeys(first.nodes.every(({ up }) => up) ? first : await cluster.status())
         }),
         attempt('placement', () => cluster.placement()),
@@ -123,17 +123,17 @@ async function clusterReport(
       ]),
     ),
   )
-  const [status, placement, recoveries] = answers ?? []
-  const addresses = options.http ?? (status?.nodes.map(({ address }) => address) ?? options.endpoint).map(monitoringOf)
-  const asking = { credentials: credentialsOf(options, context.terminal.env), deadlineMs: options.deadline }
+  const [status, placement, recoveries] = reports ?? []
+  const addresses = options.http ?? (status?.nodes.map(({ address }) => address) ?? options.endpoint).map(monitoringAddress)
+  const fetchOptions = { credentials: credentialsOf(options, context.terminal.env), deadlineMs: options.deadline }
   const monitoring = addresses.map(async (address) => {
-    const page = (path: string) => attempt(address + path, () => fetchPage({ address, path }, asking))
+    const page = (path: string) => attempt(address + path, () => fetchPage({ address, path }, fetchOptions))
     const [live, ready, metrics] = await Promise.all([page('/livez'), page('/readyz'), page('/metrics')])
     return { address, live: live?.[0], ready: ready?.[0], metrics }
   })
   return { status, placement, recoveries, monitoring: await Promise.all(monitoring) }
 }
 
-function monitoringOf(clientAddress: string): string {
+function monitoringAddress(clientAddress: string): string {
   return clientAddress.replace(/\d+$/, String(splitAddress(clientAddress).port + HTTP_PORT_OFFSET))
 }

@@ -7,11 +7,11 @@ import { integer } from '../input/arguments.js'
 import { type Context, ignoreUnavailable } from '../context.js'
 import { followEvents } from '../dev/events.js'
 import { greeting } from '../dev/greeting.js'
-import { type DevNode, type DevState, Layout } from '../dev/layout.js'
+import { type DevNode, type DevState, DevDirectory } from '../dev/directory.js'
 import { lockFolder } from '../dev/lock.js'
-import { choosePorts, refusePortsInUse } from '../dev/ports.js'
+import { choosePorts, checkPortsFree } from '../dev/ports.js'
 import { Supervisor } from '../dev/supervisor.js'
-import { isServing } from '../dev/watch.js'
+import { isServing } from '../dev/status-changes.js'
 import { HTTP_PORT_OFFSET } from '../node/start-config.js'
 
 const DEFAULT_NODES = 3
@@ -20,7 +20,7 @@ const CONSOLE_PORT_OFFSET = 300
 const NODES_MAX = 9
 const RANGES_MAX = 1_000
 const REPLICAS_MAX = 3
-const SERVE_MS_MAX = 60_000
+const STARTUP_TIMEOUT_MS = 60_000
 const POLL_MS = 100
 /** A Ctrl-C may arrive twice, from the terminal and from npm: signals within this time count as one. */
 const SAME_SIGNAL_MS = 1_000
@@ -72,100 +72,100 @@ Examples:
 }
 
 async function runDev(options: DevOptions, context: Context): Promise<void> {
-  const say = (line: string) => void context.terminal.write(`${new Date().toTimeString().slice(0, 8)} ${line}\n`)
-  const layout = new Layout(options.data)
-  const unlock = lockFolder(layout)
+  const log = (line: string) => void context.terminal.write(`${new Date().toTimeString().slice(0, 8)} ${line}\n`)
+  const directory = new DevDirectory(options.data)
+  const unlock = lockFolder(directory)
   try {
-    if (options.reset) for (const path of layout.reset()) say(`removed ${path}`)
-    const state = await stateFor(options, layout)
-    const supervisor = new Supervisor({ nodes: state.nodes, layout, restart: options.restart, say })
+    if (options.reset) for (const path of directory.reset()) log(`removed ${path}`)
+    const state = await prepareState(options, directory)
+    const supervisor = new Supervisor({ nodes: state.nodes, directory, restart: options.restart, log })
     const stop = stopSignal(supervisor)
     try {
-      await serve({ state, layout, supervisor, say, context }, stop)
+      await serve({ state, directory, supervisor, log, context }, stop)
     } finally {
-      say('stopping all nodes')
+      log('stopping all nodes')
       await supervisor.stopAll()
-      say('stopped; the data is kept')
+      log('stopped; the data is kept')
     }
   } finally {
     unlock()
   }
 }
 
-interface Parts {
+interface ServeDeps {
   readonly state: Omit<DevState, 'format'>
-  readonly layout: Layout
+  readonly directory: DevDirectory
   readonly supervisor: Supervisor
-  readonly say: (line: string) => void
+  readonly log: (line: string) => void
   readonly context: Context
 }
 
-/** The state of the last run, adapted to the options; or a new one. */
-async function stateFor(options: DevOptions, layout: Layout): Promise<Omit<DevState, 'format'>> {
-  const known = layout.read()
-  if (known !== null) refuseOtherSize(known, options, layout)
-  const portBefore = known?.nodes[0]?.port ?? DEFAULT_PORT
-  const { port = portBefore } = options
-  const stays = known !== null && (port === 0 || port === portBefore)
-  const nodes = stays
-    ? known.nodes
-    : await choosePorts({ nodes: known?.nodes.length ?? options.nodes ?? DEFAULT_NODES, port })
+/** Loads the saved state of the cluster, or creates it, applies the flags to it, and saves it. */
+async function prepareState(options: DevOptions, directory: DevDirectory): Promise<Omit<DevState, 'format'>> {
+  const saved = directory.read()
+  if (saved !== null) checkNodeCount(saved, options, directory)
+  const savedPort = saved?.nodes[0]?.port ?? DEFAULT_PORT
+  const { port = savedPort } = options
+  const keepsPorts = saved !== null && (port === 0 || port === savedPort)
+  const nodes = keepsPorts
+    ? saved.nodes
+    : await choosePorts({ nodes: saved?.nodes.length ?? options.nodes ?? DEFAULT_NODES, port })
   const advice =
-    known === null ? 'choose others with --port N, or --port 0 for any free ports' : 'choose others with --port N'
-  await refusePortsInUse(nodes, advice)
-  if (known?.initialised && !stays) await forkAll(layout, nodes)
-  layout.prepare(nodes)
-  const state = { initialised: known?.initialised ?? false, ranges: options.ranges ?? known?.ranges ?? 1, nodes }
-  layout.write(state)
+    saved === null ? 'choose others with --port N, or --port 0 for any free ports' : 'choose others with --port N'
+  await checkPortsFree(nodes, advice)
+  if (saved?.initialised && !keepsPorts) await forkAll(directory, nodes)
+  directory.prepare(nodes)
+  const state = { initialised: saved?.initialised ?? false, ranges: options.ranges ?? saved?.ranges ?? 1, nodes }
+  directory.write(state)
   return state
 }
 
 /**
- * A moved directory looks like a copy whose original still runs. So at other ports the cluster gets a new identity,
- * which is safe in both cases.
+ * Gives the cluster a new identity when it starts on other ports. A moved directory cannot be told from a copy whose
+ * original is still running, and a new identity is safe in both cases.
  */
-async function forkAll(layout: Layout, nodes: readonly DevNode[]): Promise<void> {
+async function forkAll(directory: DevDirectory, nodes: readonly DevNode[]): Promise<void> {
   const { forkNode } = await import('../../src/server/index.js')
   for (const { number } of nodes) {
-    await forkNode({ dataDirectory: layout.dataFolder(number), name: `at port ${nodes[0]!.port}` })
+    await forkNode({ dataDirectory: directory.dataFolder(number), name: `at port ${nodes[0]!.port}` })
   }
 }
 
-function refuseOtherSize(known: DevState, options: DevOptions, layout: Layout): void {
-  if (options.nodes === undefined || options.nodes === known.nodes.length) return
+function checkNodeCount(saved: DevState, options: DevOptions, directory: DevDirectory): void {
+  if (options.nodes === undefined || options.nodes === saved.nodes.length) return
   throw new HoldfastError(
     'PERMISSION_DENIED',
-    `the cluster in ${layout.folder} has ${known.nodes.length} nodes, not ${options.nodes}: omit --nodes to start it, add --reset to delete it first, or use another directory with --data`,
+    `the cluster in ${directory.folder} has ${saved.nodes.length} nodes, not ${options.nodes}: omit --nodes to start it, add --reset to delete it first, or use another directory with --data`,
   )
 }
 
-async function serve({ state, layout, supervisor, say, context }: Parts, stop: AbortSignal): Promise<void> {
+async function serve({ state, directory, supervisor, log, context }: ServeDeps, stop: AbortSignal): Promise<void> {
   const endpoints = state.nodes.map(({ port }) => `127.0.0.1:${port}`)
-  say(`starting ${state.nodes.length} nodes in ${layout.folder}`)
+  log(`starting ${state.nodes.length} nodes in ${directory.folder}`)
   await supervisor.startAll(stop)
   if (stop.aborted) return
   if (!state.initialised) {
     await context.initCluster(endpoints.slice(0, 1), { replicas: Math.min(REPLICAS_MAX, state.nodes.length) })
-    layout.write({ ...state, initialised: true })
+    directory.write({ ...state, initialised: true })
   }
-  const db = await context.connect({ endpoints, timeout: SERVE_MS_MAX, signal: stop })
+  const db = await context.connect({ endpoints, timeout: STARTUP_TIMEOUT_MS, signal: stop })
   try {
     const status = await waitUntilServing(db, state.nodes.length, stop)
     if (status === null) return
     const { serveConsole } = await import('../admin/apps.js')
     const [{ port, httpPort }] = state.nodes as [DevNode]
-    // Beside ports that were drawn, a fixed one might be taken from another cluster.
-    const wanted = httpPort === port + HTTP_PORT_OFFSET ? port + CONSOLE_PORT_OFFSET : 0
-    const pages = await serveConsole(db, `127.0.0.1:${wanted}`).catch(() => serveConsole(db, '127.0.0.1:0'))
-    await context.terminal.write(greeting(status, state, { command: commandName(context), consoleUrl: pages.url }))
-    await followEvents(status, { db, supervisor, ranges: state.ranges, say }, stop).finally(pages.close)
+    // If the nodes use random ports, so does the console: a fixed offset could collide with another cluster.
+    const consolePort = httpPort === port + HTTP_PORT_OFFSET ? port + CONSOLE_PORT_OFFSET : 0
+    const consoleServer = await serveConsole(db, `127.0.0.1:${consolePort}`).catch(() => serveConsole(db, '127.0.0.1:0'))
+    await context.terminal.write(greeting(status, state, { command: commandName(context), consoleUrl: consoleServer.url }))
+    await followEvents(status, { db, supervisor, ranges: state.ranges, log }, stop).finally(consoleServer.close)
   } finally {
     await db.close()
   }
 }
 
 async function waitUntilServing(db: Holdfast, nodes: number, stop: AbortSignal): Promise<ClusterStatus | null> {
-  const until = performance.now() + SERVE_MS_MAX
+  const until = performance.now() + STARTUP_TIMEOUT_MS
   for (;;) {
     const status = await ignoreUnavailable(() => db.cluster.status())
     if (stop.aborted) return null
@@ -173,14 +173,14 @@ async function waitUntilServing(db: Holdfast, nodes: number, stop: AbortSignal):
     if (performance.now() > until) {
       throw new HoldfastError(
         'UNAVAILABLE',
-        `the cluster is not ready after ${SERVE_MS_MAX / 1000} s; see the node.log of each node`,
+        `the cluster is not ready after ${STARTUP_TIMEOUT_MS / 1000} s; see the node.log of each node`,
       )
     }
     await sleep(POLL_MS)
   }
 }
 
-/** Aborted by the first Ctrl-C. Another one kills the nodes at once. */
+/** Returns a signal that the first Ctrl-C aborts. A second Ctrl-C kills the nodes immediately. */
 function stopSignal(supervisor: Supervisor): AbortSignal {
   const controller = new AbortController()
   let firstAt = Number.POSITIVE_INFINITY

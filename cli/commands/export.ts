@@ -7,7 +7,7 @@ import { formatRow } from '../data/rows.js'
 
 const EXPORT_DEADLINE_MS = 30_000
 /** Output is written in parts of about this size. */
-const PART_CHARACTERS = 64 * 1024
+const FLUSH_CHARACTERS = 64 * 1024
 
 interface ExportOptions extends ClusterOptions {
   readonly output?: string
@@ -46,7 +46,7 @@ Examples:
       const started = performance.now()
       const rows = await withCluster(context, options, (db) => {
         const write = (sink: Sink) => writeRows(db, options.keyType, sink)
-        return options.output === undefined ? write(context.terminal) : OutputFile.hold(options.output, write)
+        return options.output === undefined ? write(context.terminal) : OutputFile.writeAtomically(options.output, write)
       })
       const seconds = (performance.now() - started) / 1000
       context.terminal.note(`${rows} rows in ${seconds.toFixed(1)} s\n`)
@@ -59,15 +59,15 @@ interface Sink {
 
 async function writeRows(db: Holdfast, keyType: ExportOptions['keyType'], sink: Sink): Promise<number> {
   let rows = 0
-  let part = ''
+  let buffer = ''
   for await (const entry of db.scan<Uint8Array>({ includeInternal: true, keyType, raw: true })) {
-    part += `${formatRow(entry)}\n`
+    buffer += `${formatRow(entry)}\n`
     rows += 1
-    if (part.length >= PART_CHARACTERS) {
-      await sink.write(part)
-      part = ''
+    if (buffer.length >= FLUSH_CHARACTERS) {
+      await sink.write(buffer)
+      buffer = ''
     }
   }
-  if (part !== '') await sink.write(part)
+  if (buffer !== '') await sink.write(buffer)
   return rows
 }

@@ -64,7 +64,7 @@ Examples:
       } else if (options.output === '-') {
         await context.terminal.write(entry.value)
       } else if (options.output !== undefined) {
-        await OutputFile.hold(options.output, (file) => file.write(entry.value))
+        await OutputFile.writeAtomically(options.output, (file) => file.write(entry.value))
       } else if (options.json) {
         await writeLine(context.terminal, entryToJson(entry))
       } else {

@@ -14,16 +14,16 @@ import { inputOf, writeJson, writeLine } from '../output/terminal.js'
 import { codecOption } from '../input/values.js'
 
 const IMPORT_DEADLINE_MS = 30_000
-const IN_FLIGHT_DEFAULT = 512
-const IN_FLIGHT_MAX = 4_096
+const CONCURRENCY_DEFAULT = 512
+const CONCURRENCY_MAX = 4_096
 const PRESPLIT_MAX = 1_000
 /** How much of standard input is read ahead as a sample. */
-const HELD_BYTES_MAX = 8 * 1024 * 1024
+const SAMPLE_BYTES_MAX = 8 * 1024 * 1024
 
 interface ImportCommandOptions extends ClusterOptions {
   readonly codec: Codec
   readonly presplit?: number
-  readonly inFlight: number
+  readonly concurrency: number
 }
 
 export function importCommand(context: Context): Command {
@@ -37,9 +37,9 @@ export function importCommand(context: Context): Command {
       ),
     )
     .addOption(
-      new Option('--in-flight <n>', 'number of concurrent puts')
-        .argParser(integer({ min: 1, max: IN_FLIGHT_MAX }))
-        .default(IN_FLIGHT_DEFAULT),
+      new Option('--concurrency <n>', 'number of concurrent puts')
+        .argParser(integer({ min: 1, max: CONCURRENCY_MAX }))
+        .default(CONCURRENCY_DEFAULT),
     )
     .addOption(endpointOption())
     .addOption(deadlineOption(IMPORT_DEADLINE_MS))
@@ -62,7 +62,7 @@ Examples:
     .action(async (file: string, options: ImportCommandOptions) => {
       const source = await openSource(file, context)
       const { rows, replaced, seconds, splits } = await withCluster(context, options, (db) =>
-        run(db, source, context, options),
+        runImport(db, source, context, options),
       )
       const perSecond = Math.round(rows / Math.max(seconds, 0.001))
       if (replaced > 0) {
@@ -74,21 +74,21 @@ Examples:
 }
 
 interface Source {
-  /** Null: unknown. */
+  /** The size of the input, or null for a stream. */
   readonly totalBytes: number | null
   /** Samples the keys, to choose where to split. */
   sample(codec: Codec): Promise<KeySample>
-  /** Reads everything from the beginning; can be called once. */
+  /** Reads the whole input from the beginning. Call it only once. */
   read(): AsyncIterable<Uint8Array>
 }
 
 async function openSource(file: string, context: Context): Promise<Source> {
   if (file === '-') return inputSource(inputOf(context.terminal))
-  const found = await stat(file)
-  if (found.isDirectory()) throw new HoldfastError('INVALID_ARGUMENT', `${file} is a directory: expected a file`)
+  const stats = await stat(file)
+  if (stats.isDirectory()) throw new HoldfastError('INVALID_ARGUMENT', `${file} is a directory: expected a file`)
   // A pipe, as in `import <(zcat rows.gz)`, can be read only once.
-  if (!found.isFile()) return inputSource(createReadStream(file))
-  const { size } = found
+  if (!stats.isFile()) return inputSource(createReadStream(file))
+  const { size } = stats
   const read = () => createReadStream(file) as AsyncIterable<Uint8Array>
   return { totalBytes: size, read, sample: (codec) => sampleOf(read(), codec) }
 }
@@ -96,27 +96,27 @@ async function openSource(file: string, context: Context): Promise<Source> {
 /** Standard input can't be read twice, so the part that was read for the sample is kept in memory. */
 function inputSource(input: AsyncIterable<Uint8Array>): Source {
   const chunks = input[Symbol.asyncIterator]()
-  const held: Uint8Array[] = []
+  const buffered: Uint8Array[] = []
   return {
     totalBytes: null,
     async sample(codec) {
-      for (let bytes = 0; bytes < HELD_BYTES_MAX; ) {
+      for (let bytes = 0; bytes < SAMPLE_BYTES_MAX; ) {
         const next = await chunks.next()
         if (next.done === true) break
-        held.push(next.value)
+        buffered.push(next.value)
         bytes += next.value.length
       }
-      return sampleOf(wholeLines(held), codec)
+      return sampleOf(completeLines(buffered), codec)
     },
     async *read() {
-      yield* held
+      yield* buffered
       yield* { [Symbol.asyncIterator]: () => chunks }
     },
   }
 }
 
 /** Omits the last line, which may be incomplete. */
-async function* wholeLines(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
+async function* completeLines(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
   const all = Buffer.concat(chunks)
   yield all.subarray(0, all.lastIndexOf(10) + 1)
 }
@@ -127,14 +127,14 @@ async function sampleOf(chunks: AsyncIterable<Uint8Array>, codec: Codec): Promis
   return sample
 }
 
-async function run(db: Holdfast, source: Source, context: Context, options: ImportCommandOptions) {
+async function runImport(db: Holdfast, source: Source, context: Context, options: ImportCommandOptions) {
   const splits = options.presplit === undefined ? 0 : await presplit(db, source, context, options)
   const progress = startProgress(context.terminal, source)
   const started = performance.now()
   try {
     const imported = await importRows(db, source.read(), {
       codec: options.codec,
-      inFlight: options.inFlight,
+      concurrency: options.concurrency,
       onProgress: (done) => progress.update(done),
     })
     return { ...imported, seconds: (performance.now() - started) / 1000, splits }
@@ -149,19 +149,19 @@ async function presplit(
   context: Context,
   options: ImportCommandOptions,
 ): Promise<number> {
-  const cuts = (await source.sample(options.codec)).cuts(options.presplit!)
-  let made = 0
-  for (const cut of cuts) made += (await splitUnlessCut(db, cut)) ? 1 : 0
-  if (cuts.length + 1 < options.presplit!) {
+  const splitKeys = (await source.sample(options.codec)).splitKeys(options.presplit!)
+  let splits = 0
+  for (const key of splitKeys) splits += (await trySplit(db, key)) ? 1 : 0
+  if (splitKeys.length + 1 < options.presplit!) {
     context.terminal.note(
-      `the keys of the input can be divided into ${cuts.length + 1} parts only, not ${options.presplit}\n`,
+      `the keys of the input can be divided into ${splitKeys.length + 1} parts only, not ${options.presplit}\n`,
     )
   }
-  return made
+  return splits
 }
 
 /** Returns false if a range already begins at the key, for example in a repeated import. */
-async function splitUnlessCut(db: Holdfast, key: KeyInput): Promise<boolean> {
+async function trySplit(db: Holdfast, key: KeyInput): Promise<boolean> {
   try {
     await db.cluster.split(key)
     return true

@@ -12,7 +12,7 @@ import {
   jsonOption,
 } from '../input/arguments.js'
 import { type Context, ignoreUnavailable, withCluster } from '../context.js'
-import { isServing } from '../dev/watch.js'
+import { isServing } from '../dev/status-changes.js'
 import { parseKey, splitKeyList } from '../input/keys.js'
 import { writeJson, writeLine } from '../output/terminal.js'
 
@@ -54,29 +54,32 @@ Examples:
   holdfast init --split-at '["user",5000]' --split-at '["user",9000]'`,
     )
     .action(async (options: InitCommandOptions) => {
-      const born = await context.initCluster(endpointsOf(options, context.terminal.env), {
+      const result = await context.initCluster(endpointsOf(options, context.terminal.env), {
         ...(options.replicas === undefined ? {} : { replicas: options.replicas }),
         ...(options.splitAt === undefined ? {} : { splitAt: options.splitAt.map((key) => parseKey(key)) }),
         timeout: options.deadline,
         ...credentialsOf(options, context.terminal.env),
       })
-      const briefly = { ...options, deadline: Math.min(options.deadline, SERVING_MS_MAX) }
-      if (born.created) await ignoreUnavailable(() => withCluster(context, briefly, (db) => serving(db, briefly.deadline)))
-      if (options.json) await writeJson(context.terminal, born)
-      else await writeLine(context.terminal, `cluster ${born.cluster} with ${born.nodes.length} nodes`)
-      const note = noteOn(born, options)
+      const shortTimeout = { ...options, deadline: Math.min(options.deadline, SERVING_MS_MAX) }
+      if (result.created) await ignoreUnavailable(() => withCluster(context, shortTimeout, (db) => waitUntilServing(db, shortTimeout.deadline)))
+      if (options.json) await writeJson(context.terminal, result)
+      else await writeLine(context.terminal, `cluster ${result.cluster} with ${result.nodes.length} nodes`)
+      const note = warningFor(result, options)
       if (note !== null) context.terminal.note(`${note}\n`)
     })
 }
 
-/** The nodes need a moment to open their replicas, in which `status` would report a lost majority. */
-async function serving(db: Holdfast, withinMs: number): Promise<void> {
-  const untilMs = performance.now() + withinMs
+/**
+ * Waits until every range has a leader. The nodes need a moment to open their replicas, and `holdfast status` would
+ * report a lost majority during that time.
+ */
+async function waitUntilServing(db: Holdfast, timeoutMs: number): Promise<void> {
+  const untilMs = performance.now() + timeoutMs
   while (!isServing(await db.cluster.status(), 1) && performance.now() < untilMs) await sleep(POLL_MS)
 }
 
 /** A note about results that the user may not expect. */
-function noteOn({ created, nodes }: InitResult, { replicas, splitAt }: InitCommandOptions): string | null {
+function warningFor({ created, nodes }: InitResult, { replicas, splitAt }: InitCommandOptions): string | null {
   if (!created) {
     const ignored = [replicas === undefined ? [] : ['--replicas'], splitAt === undefined ? [] : ['--split-at']].flat()
     return `the cluster already existed${ignored.length === 0 ? '' : `, so ${ignored.join(' and ')} had no effect`}`

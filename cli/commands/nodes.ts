@@ -1,7 +1,7 @@
 import { Command } from 'commander'
 import { type ClusterOptions, deadlineOption, endpointOption, jsonOption } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { placementBeside } from '../output/placement-reports.js'
+import { tryPlacement } from '../output/placement-reports.js'
 import { nodesTable } from '../output/status-tables.js'
 import { writeJson } from '../output/terminal.js'
 
@@ -23,7 +23,7 @@ Examples:
       await withCluster(context, options, async (db) => {
         const status = await db.cluster.status()
         if (options.json) await writeJson(terminal, status.nodes)
-        else await terminal.write(nodesTable(status, await placementBeside(db, status)))
+        else await terminal.write(nodesTable(status, await tryPlacement(db, status)))
       })
     })
 }

@@ -2,7 +2,7 @@ import { Command, Option } from 'commander'
 import { REPLICAS_MAX } from '../../src/common/base/placement.js'
 import { type ClusterOptions, deadlineOption, duration, endpointOption, integer, jsonOption } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { ordersTable, placementText } from '../output/placement-tables.js'
+import { operationsTable, placementText } from '../output/placement-tables.js'
 import { writeJson } from '../output/terminal.js'
 
 const REPLICAS_SAFE = 3
@@ -75,6 +75,6 @@ async function placement(context: Context, flags: PlacementFlags): Promise<void>
   await terminal.write(placementText(report))
   if (dryRun)
     await terminal.write(
-      `\n${report.planned.length > 0 ? ordersTable('PLANNED', report.planned) : 'nothing is planned\n'}`,
+      `\n${report.planned.length > 0 ? operationsTable('PLANNED', report.planned) : 'nothing is planned\n'}`,
     )
 }

@@ -4,7 +4,7 @@ import { limits } from '../../src/common/base/limits.js'
 import type { Codec } from '../../src/client/index.js'
 import { type ClusterOptions, deadlineOption, endpointOption, integer, jsonOption, rawOption } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { parseKey, refuseReplaced } from '../input/keys.js'
+import { parseKey, checkValidUtf8 } from '../input/keys.js'
 import { inputOf, type Terminal, writeJson, writeLine } from '../output/terminal.js'
 import { bytesOfArgument, codecOption, textFromBytes } from '../input/values.js'
 
@@ -65,7 +65,7 @@ Examples:
 /** The bytes to store: from the argument, or from standard input if the argument is -. */
 async function storedValue(argument: string, codec: Codec, terminal: Terminal): Promise<Uint8Array> {
   if (argument !== '-') {
-    refuseReplaced(argument, 'the value', 'pass it on standard input, with - as value')
+    checkValidUtf8(argument, 'the value', 'pass it on standard input, with - as value')
     return bytesOfArgument(argument, codec)
   }
   const bytes = new Uint8Array(await wholeInput(terminal))

@@ -19,7 +19,7 @@ import { writeLine } from '../output/terminal.js'
 import { entryToJson, showValue } from '../input/values.js'
 
 const LIMIT_DEFAULT = 100
-/** One row more than the limit is requested, to find out whether there are more. */
+/** The scan requests one row more than the limit, to find out whether there are more. */
 const LIMIT_MAX = Number.MAX_SAFE_INTEGER - 1
 const TABLE_ROWS = 1_000
 
@@ -77,7 +77,7 @@ Examples:
     .action(async (options: ScanCommandOptions) => {
       const asked = scanOptions(options)
       await withCluster(context, options, async (db) => {
-        const rows = new Limited(db.scan<Uint8Array>(asked), options.limit)
+        const rows = new LimitedRows(db.scan<Uint8Array>(asked), options.limit)
         if (options.json) await printLines(context, rows, options)
         else await printTable(context, rows, options)
         if (rows.hasMore) context.terminal.note(`stopped after ${rows.count} rows; use --limit to see more\n`)
@@ -109,7 +109,7 @@ const KINDS = {
   tuple: 'no tuple keys found (for string keys use --key-type raw)',
 } as const
 
-class Limited implements Rows {
+class LimitedRows implements Rows {
   readonly #rows: Rows
   readonly #limit: number
   count = 0
@@ -139,16 +139,16 @@ async function printLines({ terminal }: Context, rows: Rows, { keysOnly }: ScanC
 
 /** Prints tables of limited length, because columns can only be aligned once all their rows are known. */
 async function printTable({ terminal }: Context, rows: Rows, options: ScanCommandOptions): Promise<void> {
-  let part: string[][] = []
+  let pending: string[][] = []
   const flush = async () => {
-    if (part.length > 0)
-      await terminal.write(table(options.keysOnly ? ['KEY', 'VERSION'] : ['KEY', 'VERSION', 'VALUE'], part))
-    part = []
+    if (pending.length > 0)
+      await terminal.write(table(options.keysOnly ? ['KEY', 'VERSION'] : ['KEY', 'VERSION', 'VALUE'], pending))
+    pending = []
   }
   for await (const row of rows) {
     const key = oneLine(showKey(keyToJson(row.key)))
-    part.push(options.keysOnly ? [key, String(row.version)] : [key, String(row.version), oneLine(showValue(row))])
-    if (part.length === TABLE_ROWS) await flush()
+    pending.push(options.keysOnly ? [key, String(row.version)] : [key, String(row.version), oneLine(showValue(row))])
+    if (pending.length === TABLE_ROWS) await flush()
   }
   await flush()
 }

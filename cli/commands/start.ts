@@ -19,8 +19,8 @@ import {
   settingNames,
   variableOf,
 } from '../node/start-config.js'
-import { STOP_MS_MAX, stopWithin } from '../node/stop.js'
-import { tellParent, watchParent } from '../node/supervised.js'
+import { STOP_MS_MAX, stopWithTimeout } from '../node/stop.js'
+import { notifyParent, watchParent } from '../node/supervised.js'
 import { lowerV8ThreadsOnceLarge } from '../node/v8-threads.js'
 
 const DEFAULTS = {
@@ -139,7 +139,7 @@ Examples:
     })
 }
 
-/** The names of all settings: in the file, in the environment, as flags. */
+/** Lists each setting's name in the configuration file, in the environment and as a flag. */
 function namesTable(): string {
   return settingNames.map((name) => `  ${name.padEnd(16)}${variableOf(name).padEnd(26)}--${name}`).join('\n')
 }
@@ -148,7 +148,7 @@ interface NodeSettings {
   readonly data: string
   readonly listen: string
   readonly peerListen: string
-  /** Null: no HTTP port. */
+  /** The address of the monitoring endpoints, or null if they are turned off. */
   readonly http: string | null
   readonly advertise: string | undefined
   readonly peerAdvertise: string | undefined
@@ -166,7 +166,7 @@ async function settingsOf(flags: StartFlags, context: Context): Promise<NodeSett
   const file = flags.config ?? (existsSync(CONFIG_FILE) ? CONFIG_FILE : null)
   const settings = await readStartSettings({ file, env: context.terminal.env, flags: settingsOfFlags(flags) })
   const listen = settings.listen ?? DEFAULTS.listen
-  const http = settings.http ?? besidePort(listen)
+  const http = settings.http ?? defaultHttpAddress(listen)
   return {
     data: settings.data ?? DEFAULTS.data,
     listen,
@@ -186,7 +186,7 @@ async function settingsOf(flags: StartFlags, context: Context): Promise<NodeSett
 }
 
 /** The default HTTP address. It depends on the client port, so that several nodes on one machine do not conflict. */
-function besidePort(listen: string): string {
+function defaultHttpAddress(listen: string): string {
   const { port } = splitAddress(listen)
   const http = port === 0 ? 0 : port + HTTP_PORT_OFFSET
   return `127.0.0.1:${http > PORT_MAX ? 0 : http}`
@@ -216,28 +216,28 @@ function settingsOfFlags(flags: StartFlags): StartSettings {
 /** Runs the node until it has stopped, and returns the exit code. */
 async function runNode(settings: NodeSettings): Promise<number> {
   const logger = processLogger(settings.logLevel)
-  endOnContradiction(logger)
-  const stopAsked = waitForStop(logger)
+  exitOnUncaughtError(logger)
+  const stopRequested = waitForStop(logger)
   try {
-    const node = await open(settings, logger)
+    const node = await openNode(settings, logger)
     lowerV8ThreadsOnceLarge(node)
     const { clientAddress, peerAddress, httpAddress } = node
     logger.log('info', 'ready', { clientAddress, peerAddress, httpAddress, node: node.node, data: settings.data })
-    tellParent({ kind: 'ready', clientAddress, peerAddress, node: node.node })
-    const ended = await Promise.race([stopAsked, node.ended])
+    notifyParent({ kind: 'ready', clientAddress, peerAddress, node: node.node })
+    const ended = await Promise.race([stopRequested, node.ended])
     await stop(node, logger)
     return ended === undefined ? 0 : errorCatalogue[ended.code].exit
   } catch (error) {
     const message = error instanceof Error ? error.message : String(error)
     logger.log('error', `did not start: ${message}`, error instanceof HoldfastError ? { code: error.code } : {})
-    tellParent({ kind: 'failed', message })
+    notifyParent({ kind: 'failed', message })
     throw error
   } finally {
     logger.flush()
   }
 }
 
-async function open(settings: NodeSettings, logger: ProcessLogger): Promise<RunningNode> {
+async function openNode(settings: NodeSettings, logger: ProcessLogger): Promise<RunningNode> {
   if (settings.listen === settings.peerListen && splitAddress(settings.listen).port !== 0) {
     throw new HoldfastError(
       'INVALID_ARGUMENT',
@@ -257,7 +257,7 @@ async function open(settings: NodeSettings, logger: ProcessLogger): Promise<Runn
       logger,
     })
   } catch (error) {
-    throw namingTheFlag(error, settings)
+    throw explainListenError(error, settings)
   }
 }
 
@@ -268,22 +268,22 @@ const LISTEN_PROBLEMS: Readonly<Record<string, string>> = {
   ENOTFOUND: 'is not a name of this machine',
 }
 
-/** Adds the flag that sets the address to an error of listening. */
-function namingTheFlag(error: unknown, { listen, peerListen, http }: NodeSettings): unknown {
-  if (!isOfListening(error)) return error
+/** If `error` is a failure to listen on an address, returns an error that names the flag which sets that address. */
+function explainListenError(error: unknown, { listen, peerListen, http }: NodeSettings): unknown {
+  if (!isListenError(error)) return error
   const problem = LISTEN_PROBLEMS[error.code]
   if (problem === undefined) return error
   const all = [
-    { flag: '--listen', asked: listen },
-    { flag: '--peer-listen', asked: peerListen },
-    ...(http === null ? [] : [{ flag: '--http', asked: http }]),
+    { flag: '--listen', value: listen },
+    { flag: '--peer-listen', value: peerListen },
+    ...(http === null ? [] : [{ flag: '--http', value: http }]),
   ]
-  const where = error.address ?? error.hostname
-  const isOf = ({ host, port }: { host: string; port: number }) =>
+  const failedHost = error.address ?? error.hostname
+  const matchesError = ({ host, port }: { host: string; port: number }) =>
     // If the host is a name, the error contains only the resolved address.
-    (host === where || (where === error.address && isIP(host) === 0)) && (error.port ?? port) === port
-  const { flag, asked } = all.find((each) => isOf(splitAddress(each.asked))) ?? all[0]!
-  return new HoldfastError('UNAVAILABLE', `${asked} ${problem}: choose another address with ${flag}`, { cause: error })
+    (host === failedHost || (failedHost === error.address && isIP(host) === 0)) && (error.port ?? port) === port
+  const { flag, value } = all.find((each) => matchesError(splitAddress(each.value))) ?? all[0]!
+  return new HoldfastError('UNAVAILABLE', `${value} ${problem}: choose another address with ${flag}`, { cause: error })
 }
 
 interface ListenError extends Error {
@@ -293,17 +293,17 @@ interface ListenError extends Error {
   readonly hostname?: string
 }
 
-/** Excludes errors of files, which can also have the code EACCES. */
-function isOfListening(error: unknown): error is ListenError {
+/** Checks the system call rather than the error code, because file errors can also have the code EACCES. */
+function isListenError(error: unknown): error is ListenError {
   return (
     error instanceof Error && 'syscall' in error && ['listen', 'bind', 'getaddrinfo'].includes(String(error.syscall))
   )
 }
 
-/** After an uncaught error the state of the process is unknown: logs it and ends the process. */
-function endOnContradiction(logger: ProcessLogger): void {
+/** Logs any uncaught error and kills the process, whose state can no longer be trusted. */
+function exitOnUncaughtError(logger: ProcessLogger): void {
   const end = (kind: string) => (cause: unknown) => {
-    logger.log('error', `${kind}: this node ends`, { cause: cause instanceof Error ? cause.stack : String(cause) })
+    logger.log('error', `${kind}: this node is exiting`, { cause: cause instanceof Error ? cause.stack : String(cause) })
     endProcess()
   }
   process.on('uncaughtException', end('uncaught exception'))
@@ -313,10 +313,10 @@ function endOnContradiction(logger: ProcessLogger): void {
 /** Resolves on a signal, or when the supervising parent process has ended. */
 function waitForStop(logger: ProcessLogger): Promise<void> {
   return new Promise((resolve) => {
-    let isAsked = false
+    let isStopping = false
     const stop = (reason: string) => {
-      if (isAsked) return
-      isAsked = true
+      if (isStopping) return
+      isStopping = true
       logger.log('info', 'stopping', { reason })
       resolve()
     }
@@ -327,7 +327,7 @@ function waitForStop(logger: ProcessLogger): Promise<void> {
 
 /** Stops the node. If it takes too long, ends the process. */
 async function stop(node: RunningNode, logger: ProcessLogger): Promise<void> {
-  const code = await stopWithin(STOP_MS_MAX, node)
+  const code = await stopWithTimeout(STOP_MS_MAX, node)
   if (code === 0) {
     logger.log('info', 'stopped')
     // An open IPC channel would keep the process alive.

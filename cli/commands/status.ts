@@ -2,9 +2,9 @@ import { Command } from 'commander'
 import type { Holdfast, PlacementReport } from '../../src/client/index.js'
 import { type ClusterOptions, deadlineOption, endpointOption, jsonOption } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
-import { placementBeside, placementReports } from '../output/placement-reports.js'
+import { tryPlacement, placementReports } from '../output/placement-reports.js'
 import { placementText } from '../output/placement-tables.js'
-import { nodesTable, rangesTable, summary } from '../output/status-tables.js'
+import { nodesTable, rangesTable, statusSummary } from '../output/status-tables.js'
 import { type Terminal, writeJson } from '../output/terminal.js'
 
 const CLEAR_SCREEN = '\x1b[H\x1b[J'
@@ -32,9 +32,9 @@ Examples:
       await withCluster(context, options, async (db) => {
         const status = await db.cluster.status()
         if (options.json) return writeJson(terminal, status)
-        const placement = await placementBeside(db, status)
+        const placement = await tryPlacement(db, status)
         await terminal.write(
-          `${summary(status, placement)}\n\n${nodesTable(status, placement)}\n${rangesTable(status)}`,
+          `${statusSummary(status, placement)}\n\n${nodesTable(status, placement)}\n${rangesTable(status)}`,
         )
       })
     })

@@ -51,7 +51,7 @@ async function watch(context: Context, prefix: string | undefined, options: Watc
   const from = options.snapshot ? { snapshot: options.snapshot } : (options.from ?? 'now')
   const batch = options.limit === undefined ? {} : { maxSize: 1 }
   let left = options.limit ?? Number.POSITIVE_INFINITY
-  let isAnnounced = !terminal.notesAreTty
+  let isAnnounced = !terminal.stderrIsTty
   await withCluster(context, options, async (db) => {
     for await (const { changes, cursor, snapshot } of db.watch<Uint8Array>({ ...span, from, batch, raw: true })) {
       if (!snapshot && !isAnnounced) terminal.note('waiting for changes; Ctrl-C ends it\n')

@@ -11,27 +11,27 @@ const KEYS_COMPARED_MAX = 1_000_000
 export interface ImportOptions {
   readonly codec: Codec
   /** Maximum number of concurrent puts. */
-  readonly inFlight: number
+  readonly concurrency: number
   readonly onProgress: (done: { readonly bytes: number; readonly rows: number }) => void
 }
 
-export interface Imported {
+export interface ImportResult {
   readonly rows: number
   /** Number of rows that replaced an earlier row with the same key. */
   readonly replaced: number
 }
 
 /**
- * Puts all rows, many at a time. After the first failure no more rows are sent; once the puts in flight have ended,
- * that failure is thrown with its line number. It is safe to repeat an import.
+ * Writes all rows of a JSON Lines stream with concurrent puts. After the first failure it sends no more rows, waits for
+ * the puts in flight, and throws that failure with its line number. An import is safe to repeat.
  */
 export async function importRows(
   db: Pick<Holdfast, 'put'>,
   input: AsyncIterable<Uint8Array>,
   options: ImportOptions,
-): Promise<Imported> {
-  const keys = new KeysSeen()
-  const window = new Window(options.inFlight)
+): Promise<ImportResult> {
+  const keys = new DuplicateCounter()
+  const limiter = new PutLimiter(options.concurrency)
   let rows = 0
   let bytes = 0
   let failure: unknown = null
@@ -42,7 +42,7 @@ export async function importRows(
     } catch (error) {
       failure ??= atLine(error, line)
     } finally {
-      window.leave(stored, line.text.length)
+      limiter.release(stored, line.text.length)
     }
   }
   const counted = countBytes(input, (count) => {
@@ -54,24 +54,24 @@ export async function importRows(
       if (failure !== null) break
       const row = parseRow(line, options.codec)
       const stored = encodeKey(row.key)
-      keys.see(stored)
-      await window.enter(stored, line.text.length)
+      keys.add(stored)
+      await limiter.acquire(stored, line.text.length)
       void put(row, stored, line)
     }
   } catch (error) {
     failure ??= error
   }
-  await window.empty()
+  await limiter.drain()
   if (failure !== null) throw withProgress(failure, rows)
-  return { rows, replaced: keys.twice }
+  return { rows, replaced: keys.duplicates }
 }
 
-class KeysSeen {
+class DuplicateCounter {
   readonly #keys = new Set<string>()
-  twice = 0
+  duplicates = 0
 
-  see(key: string): void {
-    if (this.#keys.has(key)) this.twice += 1
+  add(key: string): void {
+    if (this.#keys.has(key)) this.duplicates += 1
     else if (this.#keys.size < KEYS_COMPARED_MAX) this.#keys.add(key)
   }
 }
@@ -93,49 +93,49 @@ function atLine(error: unknown, line: Line): unknown {
 
 function withProgress(error: unknown, rows: number): unknown {
   if (!(error instanceof HoldfastError)) return error
-  return new HoldfastError(error.code, `${error.message}. ${rows} rows were written before`, { cause: error })
+  return new HoldfastError(error.code, `${error.message}. ${rows} rows were written before the import stopped`, { cause: error })
 }
 
 /**
- * Limits the number and size of concurrent puts, and allows one at a time per key, so that the last of several lines
- * wins. For one producer.
+ * Limits the number and total size of concurrent puts. It admits only one put per key at a time, so that the last line
+ * with a key wins. Only one caller may wait on it at a time.
  */
-class Window {
+class PutLimiter {
   readonly #keys = new Set<string>()
   readonly #countMax: number
   #bytes = 0
-  #wake: (() => void) | null = null
+  #onRelease: (() => void) | null = null
 
   constructor(countMax: number) {
     this.#countMax = countMax
   }
 
-  async enter(key: string, bytes: number): Promise<void> {
-    while (!this.#hasRoom(key, bytes)) await this.#left()
+  async acquire(key: string, bytes: number): Promise<void> {
+    while (!this.#hasCapacity(key, bytes)) await this.#nextRelease()
     this.#keys.add(key)
     this.#bytes += bytes
   }
 
-  #hasRoom(key: string, bytes: number): boolean {
+  #hasCapacity(key: string, bytes: number): boolean {
     if (this.#keys.size === 0) return true
     return !this.#keys.has(key) && this.#keys.size < this.#countMax && this.#bytes + bytes <= BYTES_IN_FLIGHT_MAX
   }
 
-  leave(key: string, bytes: number): void {
+  release(key: string, bytes: number): void {
     this.#keys.delete(key)
     this.#bytes -= bytes
-    const wake = this.#wake
-    this.#wake = null
-    wake?.()
+    const onRelease = this.#onRelease
+    this.#onRelease = null
+    onRelease?.()
   }
 
-  async empty(): Promise<void> {
-    while (this.#keys.size > 0) await this.#left()
+  async drain(): Promise<void> {
+    while (this.#keys.size > 0) await this.#nextRelease()
   }
 
-  #left(): Promise<void> {
+  #nextRelease(): Promise<void> {
     return new Promise((resolve) => {
-      this.#wake = resolve
+      this.#onRelease = resolve
     })
   }
 }

@@ -4,7 +4,7 @@ import { membersOf, parseJson } from '../../src/client/data/json-text.js'
 import { keyFromJson, keyToJson } from '../../src/client/data/key-json.js'
 import type { Codec, Entry, KeyInput } from '../../src/client/index.js'
 import type { Line } from '../input/lines.js'
-import { base64, bytesFromBase64, bytesOfJson, isUnfit, isValueCodec, jsonOfBytes, valueCodecs } from '../input/values.js'
+import { base64, bytesFromBase64, bytesOfJson, isCodecError, isValueCodec, jsonOfBytes, valueCodecs } from '../input/values.js'
 
 /** A row with its value as stored: one line of `export` and `import`. */
 export type StoredRow = Pick<Entry<Uint8Array>, 'key' | 'value' | 'codec'>
@@ -15,15 +15,15 @@ const MEMBERS = ['key', 'value', 'bytes', 'codec', 'version']
 /** Formats the value as JSON if `parseRow` restores exactly the same bytes from it, else as base64. */
 export function formatRow({ codec, key, value }: StoredRow): string {
   const json = jsonOfBytes(value, codec)
-  const shown = json !== null && restores(json, codec, value) ? `"value":${json}` : `"bytes":"${base64(value)}"`
-  return `{"key":${JSON.stringify(keyToJson(key))},${shown},"codec":"${codec}"}`
+  const valueField = json !== null && roundTrips(json, codec, value) ? `"value":${json}` : `"bytes":"${base64(value)}"`
+  return `{"key":${JSON.stringify(keyToJson(key))},${valueField},"codec":"${codec}"}`
 }
 
-function restores(json: string, codec: Codec, value: Uint8Array): boolean {
+function roundTrips(json: string, codec: Codec, value: Uint8Array): boolean {
   try {
     return Buffer.compare(bytesOfJson(json, codec), value) === 0
   } catch (error) {
-    if (isUnfit(error)) return false
+    if (isCodecError(error)) return false
     throw error
   }
 }
@@ -40,33 +40,33 @@ export function parseRow(line: Line, fallback: Codec): StoredRow {
 
 function rowFromText(text: string, fallback: Codec): StoredRow {
   const members = membersOf(text)
-  if (members === null) throw refused('expected an object with key and value, as in {"key":"a","value":1}')
-  const odd = [...members.keys()].find((name) => !MEMBERS.includes(name))
-  if (odd !== undefined) throw refused(`unknown member ${JSON.stringify(odd)}: a row has key, value and codec`)
+  if (members === null) throw invalidRow('expected an object with key and value, as in {"key":"a","value":1}')
+  const unknownName = [...members.keys()].find((name) => !MEMBERS.includes(name))
+  if (unknownName !== undefined) throw invalidRow(`unknown member ${JSON.stringify(unknownName)}: a row has key, value and codec`)
   const codec = members.has('codec') ? JSON.parse(members.get('codec')!) : fallback
   if (!isValueCodec(codec)) {
-    throw refused(`unknown codec ${JSON.stringify(codec)}: expected ${valueCodecs.join(', ')}`)
+    throw invalidRow(`unknown codec ${JSON.stringify(codec)}: expected ${valueCodecs.join(', ')}`)
   }
   return { key: keyOf(members), value: valueFrom(members, codec), codec }
 }
 
 function keyOf(members: ReadonlyMap<string, string>): KeyInput {
   const key = members.get('key')
-  if (key === undefined) throw refused('there is no "key"')
+  if (key === undefined) throw invalidRow('there is no "key"')
   return keyFromJson(parseJson(key))
 }
 
 function valueFrom(members: ReadonlyMap<string, string>, codec: Codec): Uint8Array {
   const value = members.get('value')
   const bytes = members.get('bytes')
-  if (value !== undefined && bytes !== undefined) throw refused('there are both "value" and "bytes": expected one')
+  if (value !== undefined && bytes !== undefined) throw invalidRow('there are both "value" and "bytes": expected one')
   if (value !== undefined) return bytesOfJson(value, codec)
-  if (bytes === undefined) throw refused('there is no "value"')
+  if (bytes === undefined) throw invalidRow('there is no "value"')
   const text: unknown = JSON.parse(bytes)
   if (typeof text === 'string') return bytesFromBase64(text)
-  throw refused('"bytes" is not a string: expected base64')
+  throw invalidRow('"bytes" is not a string: expected base64')
 }
 
-function refused(message: string): HoldfastError {
+function invalidRow(message: string): HoldfastError {
   return new HoldfastError('INVALID_ARGUMENT', message)
 }

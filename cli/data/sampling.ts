@@ -7,7 +7,8 @@ import type { KeyInput } from '../../src/client/index.js'
 const SAMPLE_MAX = 20_000
 
 /**
- * A uniform sample from a stream of keys of unknown length (Vitter's algorithm R); deterministic for the same input.
+ * A uniform reservoir sample (Vitter's algorithm R) of a stream of keys, from which split keys are chosen. The same
+ * input gives the same sample.
  */
 export class KeySample {
   readonly #keys: KeyInput[] = []
@@ -20,20 +21,20 @@ export class KeySample {
       this.#keys.push(key)
       return
     }
-    const place = Math.floor(this.#next() * this.#seen)
-    if (place < SAMPLE_MAX) this.#keys[place] = key
+    const index = Math.floor(this.#next() * this.#seen)
+    if (index < SAMPLE_MAX) this.#keys[index] = key
   }
 
   /**
-   * Up to `parts` - 1 keys, in key order, that divide the sampled keys into parts of about equal size. Keys of one group
-   * stay together.
+   * Returns up to `parts` - 1 keys, in key order, that divide the sample into parts of about equal size. A key group is
+   * never divided.
    */
-  cuts(parts: number): KeyInput[] {
+  splitKeys(parts: number): KeyInput[] {
     const sorted = this.#keys.map((key) => splitPoint(encodeKey(key), DATA_SPAN)!).sort()
     const chosen = new Set<Key>()
     for (let part = 1; part < parts; part += 1) {
-      const cut = sorted[Math.floor((part * sorted.length) / parts)]
-      if (cut !== undefined && cut !== sorted[0]) chosen.add(cut)
+      const splitKey = sorted[Math.floor((part * sorted.length) / parts)]
+      if (splitKey !== undefined && splitKey !== sorted[0]) chosen.add(splitKey)
     }
     return [...chosen].map(decodeKey)
   }

@@ -5,14 +5,14 @@ import type { PeerCertificate } from 'node:tls'
 import { dialingAs } from '../../src/client/credentials.js'
 import type { ClusterStatus, CredentialOptions, RecoveryReport } from '../../src/client/index.js'
 
-/** The bounds of ranges are keys of users. Their order remains. */
+/** Removes user data from a status report. Range bounds are user keys, so only the order of the ranges is kept. */
 export function statusWithoutKeys({ cluster, nodes, ranges }: ClusterStatus) {
   return {
     cluster,
     nodes,
     ranges: ranges.map(({ id, generation, leader, members, historyHeldMs, states }) => ({
       ...{ id, generation, leader, members, historyHeldMs },
-      // A digest is a hash of data. It only matters which replicas have the same.
+      // A digest is a hash of user data. Report only which replicas agree.
       states: states.map(({ digest, ...state }) => ({
         ...state,
         sameDigestAsNode: states.find((other) => other.digest === digest)!.node,
@@ -25,7 +25,10 @@ export function recoveriesWithoutKeys(recoveries: readonly RecoveryReport[]) {
   return recoveries.map(({ timestamp, lost, missing }) => ({ atMs: timestamp, lost, missingAfter: missing.map(({ after }) => after) }))
 }
 
-/** The lines of a page of a node's monitoring port. Rejects if it is refused; /readyz may say 503. */
+/**
+ * Fetches a page from a node's monitoring port, and returns its probe result or Holdfast's own metrics, line by line.
+ * Any HTTP status but 200 is an error, except for 503 from a health probe.
+ */
 export async function fetchPage(
   { address, path }: { address: string; path: string },
   { credentials, deadlineMs }: { credentials: CredentialOptions; deadlineMs: number },
@@ -35,9 +38,9 @@ export async function fetchPage(
   const headers = authorization ? { authorization: await authorization() } : {}
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     if (!certificates) return void httpGet(`http://${address}${path}`, options, resolve).on('error', reject)
-    // Any node of the cluster will do: by default this port is on loopback, which no certificate names.
-    const checkServerIdentity = (_: string, shown: PeerCertificate) => {
-      const objection = certificates.rejectionReason(shown, ['node'])
+    // Accept any node certificate of the cluster: by default this port is on loopback, which no certificate names.
+    const checkServerIdentity = (_: string, certificate: PeerCertificate) => {
+      const objection = certificates.rejectionReason(certificate, ['node'])
       return objection === null ? undefined : new Error(objection)
     }
     const tls = { ...certificates.current.options, checkServerIdentity, rejectUnauthorized: true }

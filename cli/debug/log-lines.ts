@@ -4,41 +4,50 @@ import { AUDIT } from '../../src/common/access/audit.js'
 
 export const LOG_LINES_MAX = 5_000
 const TEXT_LENGTH_MAX = 2_000
-const HIDDEN = '…'
+const REDACTED = '…'
 
-/** Fields with a text that the node has made. All other texts are hidden, so also those that later versions add. */
-const TEXTS = new Set([
+/**
+ * The allow-list of string fields, whose text the node itself produces. All other strings are redacted, so a field that
+ * is added later is safe by default.
+ */
+const SAFE_TEXT_FIELDS = new Set([
   ...['level', 'time', 'msg', 'code', 'reason', 'why', 'what', 'role', 'order', 'replicas', 'cluster', 'until'],
   ...['subject', 'from', 'peer', 'clientAddress', 'peerAddress', 'httpAddress', 'data', 'path', 'aside'],
 ])
-const ERRORS = new Set(['cause', 'error'])
+const ERROR_FIELDS = new Set(['cause', 'error'])
 
-/** The messages of a node that may lack its id. Other lines without one may be a host's, which name entities. */
-const WITHOUT_NODE =
+/**
+ * Messages that a node may log without its id. Other lines without a node id are dropped, because they may come from an
+ * app host and name entities.
+ */
+const MESSAGES_WITHOUT_NODE_ID =
   /^(ready$|stopping$|stopped$|refused$|did not start: |join |session from |making a cluster: |fatal: |uncaught exception: this node|unhandled rejection: this node|the node did not stop|\d+ lines of the log)/
 
-/** The last lines of a node's log, without what could be data of users. They may have a prefix, as from journalctl. */
+/**
+ * Returns the last lines of a node's log, with everything redacted that could be user data. Lines may have a prefix,
+ * such as the one that journalctl adds.
+ */
 export async function readLog(input: AsyncIterable<Uint8Array>): Promise<{ omitted: number; lines: unknown[] }> {
   const lines: unknown[] = []
   let total = 0
   for await (const text of createInterface({ input: Readable.from(input), crlfDelay: Number.POSITIVE_INFINITY })) {
     total++
-    const line = safeLine(text)
+    const line = redactLine(text)
     if (line !== null && lines.push(line) > LOG_LINES_MAX) lines.shift()
   }
   return { omitted: total - lines.length, lines }
 }
 
-function safeLine(text: string): unknown {
-  const fields = parsed(text.slice(Math.max(0, text.indexOf('{"level"'))))
-  // V8's last words are no JSON.
+function redactLine(text: string): unknown {
+  const fields = parseObject(text.slice(Math.max(0, text.indexOf('{"level"'))))
+  // V8 reports running out of memory in plain text.
   if (fields === null) return /FATAL ERROR: [\w -]*out of memory/.exec(text)?.[0] ?? null
   const { msg, node } = fields
-  if (typeof msg !== 'string' || msg === AUDIT || !(typeof node === 'number' || WITHOUT_NODE.test(msg))) return null
-  return Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, safeField(name, value)]))
+  if (typeof msg !== 'string' || msg === AUDIT || !(typeof node === 'number' || MESSAGES_WITHOUT_NODE_ID.test(msg))) return null
+  return Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, redactField(name, value)]))
 }
 
-function parsed(text: string): Record<string, unknown> | null {
+function parseObject(text: string): Record<string, unknown> | null {
   try {
     return text.startsWith('{') ? (JSON.parse(text) as Record<string, unknown>) : null
   } catch {
@@ -46,26 +55,26 @@ function parsed(text: string): Record<string, unknown> | null {
   }
 }
 
-function safeField(name: string, value: unknown): unknown {
+function redactField(name: string, value: unknown): unknown {
   if (value === null || typeof value === 'number' || typeof value === 'boolean') return value
-  if (Array.isArray(value)) return value.map((each) => safeField(name, each))
-  if (ERRORS.has(name)) return safeStack(typeof value === 'string' ? value : (value as { stack?: unknown }).stack)
-  return typeof value === 'string' && TEXTS.has(name) ? safeText(value) : HIDDEN
+  if (Array.isArray(value)) return value.map((each) => redactField(name, each))
+  if (ERROR_FIELDS.has(name)) return redactStack(typeof value === 'string' ? value : (value as { stack?: unknown }).stack)
+  return typeof value === 'string' && SAFE_TEXT_FIELDS.has(name) ? redactText(value) : REDACTED
 }
 
-function safeStack(stack: unknown): unknown {
-  if (typeof stack !== 'string') return HIDDEN
+function redactStack(stack: unknown): unknown {
+  if (typeof stack !== 'string') return REDACTED
   const [message = '', ...rest] = stack.split('\n')
-  return [safeText(message), ...rest.filter((line) => /^ {4}at .*(:\d+|<anonymous>)\)?$/.test(line)).map(safeText)]
+  return [redactText(message), ...rest.filter((line) => /^ {4}at .*(:\d+|<anonymous>)\)?$/.test(line)).map(redactText)]
 }
 
 /**
- * An unexpected error may quote what it has met. So a text ends where a quotation, JSON or a stored key (which has
- * control characters) begins, and has no long hexadecimal numbers other than the ids of clusters.
+ * An unexpected error may quote user data. So the text is cut off where a quotation, JSON or a stored key (which has
+ * control characters) begins, and long hexadecimal numbers other than cluster ids are redacted.
  */
-function safeText(text: string): string {
+function redactText(text: string): string {
   return text
-    .replace(/(["{\p{Cc}]|(?<!\w)'|<Buffer|Uint8Array\().*/su, HIDDEN)
-    .replaceAll(/(?<!^|cluster |expected )\b[0-9a-f]{20,}|^[0-9a-f]{20,}(?= )/g, HIDDEN)
+    .replace(/(["{\p{Cc}]|(?<!\w)'|<Buffer|Uint8Array\().*/su, REDACTED)
+    .replaceAll(/(?<!^|cluster |expected )\b[0-9a-f]{20,}|^[0-9a-f]{20,}(?= )/g, REDACTED)
     .slice(0, TEXT_LENGTH_MAX)
 }

@@ -6,7 +6,7 @@ import { packageVersion } from '../package-version.js'
 
 const FILES_MAX = 5_000
 
-/** This program, and the machine or container that it runs in. */
+/** Describes this build of Holdfast, and the machine or container that it runs in. */
 export function machineReport(env: Readonly<Record<string, string | undefined>>) {
   return {
     holdfast: packageVersion(),
@@ -29,7 +29,7 @@ export async function certificateReport(folder: string) {
   }
 }
 
-/** Takes no lock, so the node may be running. */
+/** Lists the files of a data directory and the free space on its disk. It takes no lock, so the node may be running. */
 export async function filesReport(directory: string) {
   const format = /^holdfast \d+/.exec(await readFile(join(directory, 'FORMAT'), 'utf8').catch(() => ''))?.[0] ?? null
   const { bsize, blocks, bavail, type } = await statfs(directory)
@@ -37,7 +37,7 @@ export async function filesReport(directory: string) {
   const paths = entries.filter((entry) => entry.isFile()).map(({ parentPath, name }) => join(parentPath, name))
   const files: Record<string, string> = {}
   for (const path of paths.sort().slice(0, FILES_MAX)) {
-    // A running node deletes files meanwhile.
+    // A running node may have deleted the file since it was listed.
     const found = await stat(path).catch(() => null)
     if (found !== null) files[relative(directory, path)] = `${found.size} bytes, ${found.mtime.toISOString()}`
   }
@@ -45,14 +45,14 @@ export async function filesReport(directory: string) {
   return { format, disk, fileCount: paths.length, files }
 }
 
-/** node.json also has the directory's token, and keys at which ranges began. */
+/** Returns the harmless fields of node.json. The file also holds the directory's token and the initial split keys. */
 export async function identityReport(directory: string) {
   const text = await readFile(join(directory, 'node.json'), 'utf8')
   try {
     const { cluster, node, address, incarnations, rejoins } = JSON.parse(text) as Record<string, unknown[]>
     return { cluster, node, address, starts: incarnations!.length, rejoins: rejoins!.length }
   } catch {
-    // The parser's message quotes the file.
-    throw new Error('node.json is damaged')
+    // The parser's own message would quote the file.
+    throw new Error('node.json is corrupt')
   }
 }

@@ -7,13 +7,13 @@ const KEYS_PER_RANGE_MIN = 50
 const KEYS_READ_MAX = 20_000
 
 /**
- * Implements `dev --ranges N`. An empty cluster has no keys from which to choose split points (even parts of the byte
- * space would leave all data in one range). So this is called repeatedly until there are enough keys. Returns the
- * number of splits, or null: too few keys yet.
+ * Implements `dev --ranges N`. An empty cluster has no keys to choose split keys from, and dividing the byte space
+ * evenly would leave all data in one range. So the caller repeats this until there are enough keys. Returns the number
+ * of splits, or null if there are too few keys so far.
  */
 export async function splitByData(db: Holdfast, ranges: number): Promise<number | null> {
-  const present = (await db.cluster.ranges()).length - META_RANGES
-  if (present >= ranges) return 0
+  const existing = (await db.cluster.ranges()).length - META_RANGES
+  if (existing >= ranges) return 0
   const sample = new KeySample()
   let keys = 0
   for (const keyType of ['raw', 'tuple'] as const) {
@@ -23,7 +23,7 @@ export async function splitByData(db: Holdfast, ranges: number): Promise<number 
     }
   }
   if (keys < ranges * KEYS_PER_RANGE_MIN) return null
-  const cuts = sample.cuts(ranges).slice(0, ranges - present)
-  for (const cut of cuts) await db.cluster.split(cut)
-  return cuts.length
+  const splitKeys = sample.splitKeys(ranges).slice(0, ranges - existing)
+  for (const splitKey of splitKeys) await db.cluster.split(splitKey)
+  return splitKeys.length
 }

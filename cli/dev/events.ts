@@ -3,7 +3,7 @@ import type { ClusterStatus, Holdfast } from '../../src/client/index.js'
 import { ignoreUnavailable } from '../context.js'
 import { splitByData } from './auto-split.js'
 import type { Supervisor } from './supervisor.js'
-import { rangeChanges, remembered } from './watch.js'
+import { rangeChanges, withLastKnownLeaders } from './status-changes.js'
 
 const POLL_MS = 500
 const SPLIT_POLLS = 4
@@ -11,15 +11,15 @@ const SPLIT_POLLS = 4
 export interface EventOptions {
   readonly db: Holdfast
   readonly supervisor: Supervisor
-  /** Wanted number of data ranges; 1: do not split. */
+  /** The number of data ranges to split the cluster into. With 1, nothing is split. */
   readonly ranges: number
-  readonly say: (line: string) => void
+  readonly log: (line: string) => void
 }
 
-/** Prints a line for every change of the cluster, until `stop`. */
+/** Polls the cluster and prints a line for each change of a node or range, until `stop` is aborted. */
 export async function followEvents(first: ClusterStatus, options: EventOptions, stop: AbortSignal): Promise<void> {
-  const { db, say } = options
-  const nodes = new NodeHeartbeats(first, options)
+  const { db, log } = options
+  const nodes = new NodeMonitor(first, options)
   let before = first
   let wantsSplit = options.ranges > 1
   for (let poll = 1; !stop.aborted; poll += 1) {
@@ -28,45 +28,45 @@ export async function followEvents(first: ClusterStatus, options: EventOptions, 
     if (stop.aborted) return
     if (after === null) continue
     nodes.compare(after)
-    for (const line of rangeChanges(before, after)) say(line)
-    before = remembered(before, after)
+    for (const line of rangeChanges(before, after)) log(line)
+    before = withLastKnownLeaders(before, after)
     if (wantsSplit && poll % SPLIT_POLLS === 0) wantsSplit = !(await splitOnce(options))
   }
 }
 
-async function splitOnce({ db, ranges, say }: EventOptions): Promise<boolean> {
-  const made = await ignoreUnavailable(() => splitByData(db, ranges))
-  if (made === null) return false
-  if (made > 0) say(`the data was split into ${made + 1} ranges (--ranges ${ranges})`)
+async function splitOnce({ db, ranges, log }: EventOptions): Promise<boolean> {
+  const splits = await ignoreUnavailable(() => splitByData(db, ranges))
+  if (splits === null) return false
+  if (splits > 0) log(`the data was split into ${splits + 1} ranges (--ranges ${ranges})`)
   return true
 }
 
-/** Distinguishes nodes that were restarted from nodes that temporarily do not answer. */
-class NodeHeartbeats {
+/** Reports nodes that stop responding or come back. Process ids tell a restart from a temporary stall. */
+class NodeMonitor {
   readonly #supervisor: Supervisor
-  readonly #say: (line: string) => void
+  readonly #log: (line: string) => void
   readonly #pids = new Map<number, number | null>()
-  readonly #silent = new Set<number>()
+  readonly #unresponsive = new Set<number>()
 
-  constructor(first: ClusterStatus, { supervisor, say }: Pick<EventOptions, 'supervisor' | 'say'>) {
+  constructor(first: ClusterStatus, { supervisor, log }: Pick<EventOptions, 'supervisor' | 'log'>) {
     this.#supervisor = supervisor
-    this.#say = say
+    this.#log = log
     for (const node of first.nodes) this.#pids.set(node.id, this.#pidOf(node.address))
   }
 
   compare(after: ClusterStatus): void {
     for (const { id, address, up } of after.nodes) {
       const pid = this.#pidOf(address)
-      const isAnother = pid !== null && pid !== this.#pids.get(id)
-      if (isAnother && up) {
-        this.#say(`node ${id} is back (process ${pid})`)
+      const wasRestarted = pid !== null && pid !== this.#pids.get(id)
+      if (wasRestarted && up) {
+        this.#log(`node ${id} is back (process ${pid})`)
         this.#pids.set(id, pid)
-        this.#silent.delete(id)
-      } else if (up && this.#silent.delete(id)) {
-        this.#say(`node ${id} answers again`)
-      } else if (!up && pid !== null && !isAnother && !this.#silent.has(id)) {
-        this.#say(`node ${id} does not answer (process ${pid} is running)`)
-        this.#silent.add(id)
+        this.#unresponsive.delete(id)
+      } else if (up && this.#unresponsive.delete(id)) {
+        this.#log(`node ${id} is responding again`)
+      } else if (!up && pid !== null && !wasRestarted && !this.#unresponsive.has(id)) {
+        this.#log(`node ${id} is not responding (process ${pid} is running)`)
+        this.#unresponsive.add(id)
       }
     }
   }

@@ -1,8 +1,8 @@
 import type { ClusterStatus } from '../../src/client/index.js'
 import { nodesTable } from '../output/status-tables.js'
-import type { DevState } from './layout.js'
+import type { DevState } from './directory.js'
 
-/** Printed once the cluster is ready: its nodes, and commands to try. */
+/** The text that `holdfast dev` prints once the cluster is ready: its nodes, and commands to try. */
 export function greeting(
   status: ClusterStatus,
   state: Pick<DevState, 'nodes'>,

@@ -1,21 +1,21 @@
 import { linkSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { HoldfastError } from '../../src/common/base/errors.js'
-import type { Layout } from './layout.js'
+import type { DevDirectory } from './directory.js'
 
 /** Ensures that only one `dev` runs per directory. Returns a function that releases the lock. */
-export function lockFolder(layout: Layout): () => void {
-  mkdirSync(layout.folder, { recursive: true, mode: 0o700 })
-  const mine = `${layout.lockFile}.${process.pid}`
-  writeFileSync(mine, JSON.stringify({ pid: process.pid, started: startOf(process.pid) }))
+export function lockFolder(directory: DevDirectory): () => void {
+  mkdirSync(directory.folder, { recursive: true, mode: 0o700 })
+  const candidate = `${directory.lockFile}.${process.pid}`
+  writeFileSync(candidate, JSON.stringify({ pid: process.pid, started: processStartTime(process.pid) }))
   try {
     for (let attempt = 0; ; attempt += 1) {
-      if (tryLink(mine, layout.lockFile)) return () => rmSync(layout.lockFile, { force: true })
-      const holder = readHolder(layout.lockFile)
-      if (attempt > 0 || (holder !== null && isSameProcess(holder))) throw heldBy(holder, layout)
-      rmSync(layout.lockFile, { force: true })
+      if (tryLink(candidate, directory.lockFile)) return () => rmSync(directory.lockFile, { force: true })
+      const holder = readHolder(directory.lockFile)
+      if (attempt > 0 || (holder !== null && isSameProcess(holder))) throw lockedError(holder, directory)
+      rmSync(directory.lockFile, { force: true })
     }
   } finally {
-    rmSync(mine, { force: true })
+    rmSync(candidate, { force: true })
   }
 }
 
@@ -24,10 +24,10 @@ interface Holder {
   readonly started: string | null
 }
 
-function heldBy(holder: Holder | null, layout: Layout): HoldfastError {
+function lockedError(holder: Holder | null, directory: DevDirectory): HoldfastError {
   return new HoldfastError(
     'PERMISSION_DENIED',
-    `process ${holder?.pid ?? '?'} already runs a dev cluster in ${layout.folder}: stop it with Ctrl-C, or use another directory with --data and free ports with --port 0`,
+    `process ${holder?.pid ?? '?'} already runs a dev cluster in ${directory.folder}: stop it with Ctrl-C, or use another directory with --data and free ports with --port 0`,
   )
 }
 
@@ -49,18 +49,18 @@ function readHolder(path: string): Holder | null {
   }
 }
 
-/** Whether the process is alive, and did not just get the same id later. */
+/** Whether the lock holder is still alive. The start time guards against a reused process id. */
 function isSameProcess({ pid, started }: Holder): boolean {
   try {
     process.kill(pid, 0)
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EPERM') return false
   }
-  return started === null || startOf(pid) === null || started === startOf(pid)
+  return started === null || processStartTime(pid) === null || started === processStartTime(pid)
 }
 
 /** Start time of a process, in kernel ticks; null if there is no /proc. */
-function startOf(pid: number): string | null {
+function processStartTime(pid: number): string | null {
   try {
     const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ').at(-1)!.split(' ')
     return fields[19] ?? null

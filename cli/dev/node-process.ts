@@ -1,11 +1,11 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, openSync, renameSync, statSync } from 'node:fs'
 import { isChildMessage } from '../node/supervised.js'
-import type { DevNode, Layout } from './layout.js'
+import type { DevNode, DevDirectory } from './directory.js'
 
 /**
- * Node settings that only work from the start of a process: more threads for disk access, and less frequent garbage
- * collection.
+ * Node.js settings that can only be given when a process starts: a larger young generation for less frequent garbage
+ * collection, and more threads for disk access.
  */
 const NODE_FLAGS = ['--max-semi-space-size=32']
 const NODE_ENV = { UV_THREADPOOL_SIZE: '8' }
@@ -14,24 +14,24 @@ const STOP_MS_MAX = 20_000
 
 export interface NodeEvents {
   onReady(number: number): void
-  /** `reason`: how the process ended, for messages. */
+  /** `reason` describes how the process ended, for use in messages. */
   onEnd(number: number, reason: string): void
 }
 
 /** A node as a child process, in a process group of its own. It stops by itself when this process ends. */
 export class NodeProcess {
   readonly node: DevNode
-  readonly #layout: Layout
+  readonly #directory: DevDirectory
   readonly #others: readonly DevNode[]
   readonly #events: NodeEvents
   #child: ChildProcess | null = null
   #failure: string | null = null
   ready = false
 
-  constructor(node: DevNode, all: readonly DevNode[], layout: Layout, events: NodeEvents) {
+  constructor(node: DevNode, all: readonly DevNode[], directory: DevDirectory, events: NodeEvents) {
     this.node = node
     this.#others = all.filter((other) => other !== node)
-    this.#layout = layout
+    this.#directory = directory
     this.#events = events
   }
 
@@ -41,7 +41,7 @@ export class NodeProcess {
 
   start(): void {
     const { number } = this.node
-    const log = openLog(this.#layout.logFile(number))
+    const log = openLog(this.#directory.logFile(number))
     const child = spawn(process.execPath, [...NODE_FLAGS, mainScript(), ...this.#arguments()], {
       stdio: ['ignore', log, log, 'ipc'],
       detached: true,
@@ -59,8 +59,8 @@ export class NodeProcess {
         this.#events.onReady(number)
       }
     })
-    child.once('error', (error) => this.#ended(error.message))
-    child.once('exit', (code, signal) => this.#ended(this.#failure ?? (signal === null ? `exit code ${code}` : signal)))
+    child.once('error', (error) => this.#onExit(error.message))
+    child.once('exit', (code, signal) => this.#onExit(this.#failure ?? (signal === null ? `exit code ${code}` : signal)))
   }
 
   /** Stops the node; kills it if that takes too long. */
@@ -68,9 +68,9 @@ export class NodeProcess {
     const child = this.#child
     if (child === null) return Promise.resolve()
     return new Promise((resolve) => {
-      const cut = setTimeout(() => child.kill('SIGKILL'), STOP_MS_MAX)
+      const killTimer = setTimeout(() => child.kill('SIGKILL'), STOP_MS_MAX)
       child.once('exit', () => {
-        clearTimeout(cut)
+        clearTimeout(killTimer)
         resolve()
       })
       child.kill('SIGTERM')
@@ -84,7 +84,7 @@ export class NodeProcess {
     const join = this.#others.map((other) => `127.0.0.1:${other.peerPort}`)
     return [
       'start',
-      ...['--data', this.#layout.dataFolder(number)],
+      ...['--data', this.#directory.dataFolder(number)],
       ...['--listen', `127.0.0.1:${port}`],
       ...['--peer-listen', `127.0.0.1:${peerPort}`],
       ...['--http', `127.0.0.1:${httpPort}`],
@@ -92,7 +92,7 @@ export class NodeProcess {
     ]
   }
 
-  #ended(reason: string): void {
+  #onExit(reason: string): void {
     if (this.#child === null) return
     this.#child = null
     this.ready = false

@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto'
 import { createServer } from 'node:net'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { HTTP_PORT_OFFSET } from '../node/start-config.js'
-import type { DevNode } from './layout.js'
+import type { DevNode } from './directory.js'
 
 const PEER_PORT_OFFSET = 100
 const HOST = '127.0.0.1'
@@ -12,8 +12,8 @@ const ROWS = 400
 const TRIES_MAX = 100
 
 /**
- * Node 1 gets `port`, node 2 the next one, and so on; peer ports are 100 higher, HTTP ports 200. Port 0: any free
- * ports.
+ * Assigns ports to the nodes. Node 1 gets `port`, node 2 the next one, and so on. Peer ports are 100 higher and HTTP
+ * ports 200 higher. If `port` is 0, any free ports are used.
  */
 export async function choosePorts({ nodes, port }: { nodes: number; port: number }): Promise<DevNode[]> {
   const numbers = Array.from({ length: nodes }, (_, index) => index + 1)
@@ -33,7 +33,7 @@ export async function choosePorts({ nodes, port }: { nodes: number; port: number
 }
 
 /** Throws if a port is in use, before anything is started. `advice` says how to change the ports. */
-export async function refusePortsInUse(nodes: readonly DevNode[], advice: string): Promise<void> {
+export async function checkPortsFree(nodes: readonly DevNode[], advice: string): Promise<void> {
   for (const { number, port, peerPort, httpPort } of nodes) {
     for (const candidate of [port, peerPort, httpPort]) {
       const problem = await tryListen(candidate)

@@ -1,14 +1,14 @@
 import { HoldfastError } from '../../src/common/base/errors.js'
-import type { DevNode, Layout } from './layout.js'
+import type { DevNode, DevDirectory } from './directory.js'
 import { NodeProcess } from './node-process.js'
 
 const RESTART_MS = 2_000
 
 export interface SupervisorOptions {
   readonly nodes: readonly DevNode[]
-  readonly layout: Layout
+  readonly directory: DevDirectory
   readonly restart: boolean
-  readonly say: (line: string) => void
+  readonly log: (line: string) => void
 }
 
 /** The node processes of a `dev` cluster: starts them, restarts those that die, and stops them. */
@@ -25,9 +25,9 @@ export class Supervisor {
     this.#options = options
     this.#processes = options.nodes.map(
       (node) =>
-        new NodeProcess(node, options.nodes, options.layout, {
+        new NodeProcess(node, options.nodes, options.directory, {
           onReady: () => this.#onChange?.(),
-          onEnd: (number, reason) => this.#ended(number, reason),
+          onEnd: (number, reason) => this.#onExit(number, reason),
         }),
     )
   }
@@ -58,14 +58,14 @@ export class Supervisor {
     await Promise.all(this.#processes.map((each) => each.stop()))
   }
 
-  /** Called for the second Ctrl-C. */
+  /** Kills all nodes without waiting for a clean shutdown. */
   killAll(): void {
     for (const { pid } of this.#processes) if (pid !== null) process.kill(pid, 'SIGKILL')
   }
 
-  #ended(number: number, reason: string): void {
+  #onExit(number: number, reason: string): void {
     if (this.#phase === 'stopping') return
-    const log = this.#options.layout.logFile(number)
+    const log = this.#options.directory.logFile(number)
     if (this.#phase === 'starting') {
       this.#firstFailure ??= new HoldfastError(
         'UNAVAILABLE',
@@ -75,7 +75,7 @@ export class Supervisor {
       return
     }
     const next = this.#options.restart ? `restarting it in ${RESTART_MS / 1000} s` : 'not restarted (--no-restart)'
-    this.#options.say(`node ${number} died (${reason}): ${next}`)
+    this.#options.log(`node ${number} died (${reason}): ${next}`)
     if (this.#options.restart) this.#restartLater(number)
   }
 

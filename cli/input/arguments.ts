@@ -91,7 +91,7 @@ export function credentialsOf(
   return {
     certs: certs ?? variable('CERTS'),
     user: variable('USER'),
-    password: variable('SECRET'),
+    password: variable('PASSWORD'),
     token: variable('TOKEN'),
   }
 }

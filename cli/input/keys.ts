@@ -10,7 +10,7 @@ import type { KeyInput } from '../../src/client/index.js'
  */
 export function parseKey(text: string, { raw = false }: { raw?: boolean | undefined } = {}): KeyInput {
   if (text === '') throw new HoldfastError('INVALID_ARGUMENT', 'the key is empty: expected at least one byte')
-  refuseReplaced(text, 'the key', `write it in base64, as '{"$bytes":"…"}'`)
+  checkValidUtf8(text, 'the key', `write it in base64, as '{"$bytes":"…"}'`)
   if (raw || !/^(\[|\{"\$(bytes|stored)")/.test(text)) return text
   let parsed: unknown
   try {
@@ -25,10 +25,13 @@ export function parseKey(text: string, { raw = false }: { raw?: boolean | undefi
   return keyFromJson(parsed)
 }
 
-/** Node replaces invalid UTF-8 in arguments by U+FFFD, so that two different keys could become one. */
-export function refuseReplaced(text: string, what: string, instead: string): void {
+/**
+ * Rejects an argument that contains U+FFFD. Node.js replaces invalid UTF-8 in arguments with that character, so two
+ * different keys could become the same one.
+ */
+export function checkValidUtf8(text: string, what: string, advice: string): void {
   if (!text.includes('\ufffd')) return
-  throw new HoldfastError('INVALID_ARGUMENT', `${what} ${text} is not UTF-8, or holds U+FFFD: ${instead}`)
+  throw new HoldfastError('INVALID_ARGUMENT', `${what} ${text} is not UTF-8, or holds U+FFFD: ${advice}`)
 }
 
 /** The namespace of a key: strings and bytes are 'raw', tuples are 'tuple'. */

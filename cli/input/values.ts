@@ -30,7 +30,7 @@ export function bytesOfArgument(text: string, codec: Codec): Uint8Array {
       return bytesFromBase64(text)
     case 'json':
     case 'msgpack':
-      refuseOther(text, codec)
+      checkJson(text, codec)
       return bytesOfJson(text, codec)
   }
 }
@@ -40,7 +40,7 @@ export function bytesOfJson(text: string, codec: Codec): Uint8Array {
   return codec === 'json' ? encodeValue(text.trim(), 'utf8') : encodeValue(valueFromJson(parseJson(text)), codec)
 }
 
-/** The inverse, as a single line. Returns null if the bytes do not match the codec. */
+/** The inverse of `bytesOfJson`, as a single line. Returns null if the bytes are not valid for the codec. */
 export function jsonOfBytes(bytes: Uint8Array, codec: Codec): string | null {
   try {
     const value = decodeValue(bytes, codec)
@@ -48,17 +48,17 @@ export function jsonOfBytes(bytes: Uint8Array, codec: Codec): string | null {
     if (codec === 'json') return (decodeValue(bytes, 'utf8') as string).trim().replace(/[\r\n]/g, ' ')
     return JSON.stringify(valueToJson(value))
   } catch (error) {
-    if (isUnfit(error)) return null
+    if (isCodecError(error)) return null
     throw error
   }
 }
 
 /** Whether the error means that a value does not fit its codec, or is nested too deeply. */
-export function isUnfit(error: unknown): boolean {
+export function isCodecError(error: unknown): boolean {
   return error instanceof HoldfastError || error instanceof RangeError
 }
 
-function refuseOther(text: string, codec: Codec): void {
+function checkJson(text: string, codec: Codec): void {
   try {
     JSON.parse(text)
   } catch (error) {
@@ -67,7 +67,7 @@ function refuseOther(text: string, codec: Codec): void {
   }
 }
 
-/** Strict, because Buffer's decoder silently skips characters that are not base64. */
+/** Decodes base64 strictly. Buffer's own decoder silently skips invalid characters. */
 export function bytesFromBase64(text: string): Uint8Array {
   const trimmed = text.trim()
   if (!/^[A-Za-z0-9+/]*={0,2}$/.test(trimmed) || trimmed.length % 4 !== 0) {
@@ -76,7 +76,7 @@ export function bytesFromBase64(text: string): Uint8Array {
   return new Uint8Array(Buffer.from(trimmed, 'base64'))
 }
 
-/** Strict, because Buffer's decoder replaces invalid UTF-8 by U+FFFD. */
+/** Decodes UTF-8 strictly. Buffer's own decoder replaces invalid bytes with U+FFFD. */
 export function textFromBytes(bytes: Uint8Array, what: string): string {
   if (isUtf8(bytes)) return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('utf8')
   throw new HoldfastError('INVALID_ARGUMENT', `${what} is not UTF-8`)
@@ -91,8 +91,8 @@ export function showValue({ codec, value }: Entry<Uint8Array>): string {
 /** An entry as one line of JSON. A value that does not match its codec is printed as base64. */
 export function entryToJson({ codec, key, value, version }: Entry<Uint8Array>): string {
   const json = jsonOfBytes(value, codec)
-  const shown = json === null ? `"bytes":"${base64(value)}"` : `"value":${json}`
-  return `{"key":${JSON.stringify(keyToJson(key))},${shown},"version":${version},"codec":"${codec}"}`
+  const valueField = json === null ? `"bytes":"${base64(value)}"` : `"value":${json}`
+  return `{"key":${JSON.stringify(keyToJson(key))},${valueField},"version":${version},"codec":"${codec}"}`
 }
 
 export function base64(bytes: Uint8Array): string {

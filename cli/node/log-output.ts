@@ -2,22 +2,22 @@ import { writeSync, write as writeThen } from 'node:fs'
 
 const STANDARD_OUTPUT = 1
 const WAITING_BYTES_MAX = 4 * 1024 * 1024
-/** How long to wait before writing again to a reader that does not read. */
-const AGAIN_MS = 100
+/** How long to wait before retrying a write that failed because the pipe was full. */
+const RETRY_MS = 100
 
-export interface Dropped {
+export interface DroppedLines {
   readonly lines: number
-  /** Reason for the last of them. */
-  readonly why: string
+  /** Why the most recent line was dropped. */
+  readonly reason: string
 }
 
 /** The functions of node:fs that are used; tests replace them. */
-export interface Writing {
+export interface OutputWriter {
   write(bytes: Buffer, done: (error: NodeJS.ErrnoException | null, written: number) => void): void
   writeSync(bytes: Buffer): number
 }
 
-const standardOutput: Writing = {
+const standardOutput: OutputWriter = {
   write: (bytes, done) => writeThen(STANDARD_OUTPUT, bytes, done),
   writeSync: (bytes) => writeSync(STANDARD_OUTPUT, bytes),
 }
@@ -28,30 +28,30 @@ const standardOutput: Writing = {
  * not stop the node.
  */
 export class LogOutput {
-  readonly #to: Writing
-  readonly #onResumed: (dropped: Dropped) => void
+  readonly #writer: OutputWriter
+  readonly #onResumed: (dropped: DroppedLines) => void
   #waiting: Buffer[] = []
   /** Size of the lines in memory, including those being written. */
   #bytes = 0
   #isWriting = false
-  /** Whether the reader did not accept data a moment ago. */
+  /** Whether the pipe was full and a retry is scheduled. */
   #isStalled = false
   #dropped = 0
-  #why = ''
+  #dropReason = ''
 
   /** `onResumed` is called when a line was written after others had been dropped. */
-  constructor(onResumed: (dropped: Dropped) => void, to: Writing = standardOutput) {
+  constructor(onResumed: (dropped: DroppedLines) => void, writer: OutputWriter = standardOutput) {
     this.#onResumed = onResumed
-    this.#to = to
+    this.#writer = writer
   }
 
   write(line: string): void {
-    if (this.#take(line)) this.#writeOn()
+    if (this.#enqueue(line)) this.#writeNext()
   }
 
-  /** Writes synchronously, unless the reader does not accept data. */
+  /** Writes the line synchronously, unless the pipe is full. */
   writeNow(line: string): void {
-    if (this.#take(line)) this.flush()
+    if (this.#enqueue(line)) this.flush()
   }
 
   /** Writes all waiting lines synchronously, up to the first error. */
@@ -59,15 +59,15 @@ export class LogOutput {
     while (this.#waiting.length > 0) {
       const bytes = this.#takeWaiting()
       try {
-        this.#wrote(bytes, this.#to.writeSync(bytes))
+        this.#onWritten(bytes, this.#writer.writeSync(bytes))
       } catch (error) {
-        this.#failed(bytes, error as NodeJS.ErrnoException)
+        this.#onError(bytes, error as NodeJS.ErrnoException)
         return
       }
     }
   }
 
-  #take(line: string): boolean {
+  #enqueue(line: string): boolean {
     const bytes = Buffer.from(line)
     if (this.#bytes + bytes.length > WAITING_BYTES_MAX) {
       this.#drop(bytes, 'standard output is not being read')
@@ -78,15 +78,15 @@ export class LogOutput {
     return true
   }
 
-  #writeOn(): void {
+  #writeNext(): void {
     if (this.#isWriting || this.#isStalled || this.#waiting.length === 0) return
     this.#isWriting = true
     const bytes = this.#takeWaiting()
-    this.#to.write(bytes, (error, written) => {
+    this.#writer.write(bytes, (error, written) => {
       this.#isWriting = false
-      if (error === null) this.#wrote(bytes, written)
-      else this.#failed(bytes, error)
-      this.#writeOn()
+      if (error === null) this.#onWritten(bytes, written)
+      else this.#onError(bytes, error)
+      this.#writeNext()
     })
   }
 
@@ -94,16 +94,16 @@ export class LogOutput {
     return Buffer.concat(this.#waiting.splice(0))
   }
 
-  #wrote(bytes: Buffer, written: number): void {
+  #onWritten(bytes: Buffer, written: number): void {
     this.#bytes -= written
     if (written < bytes.length) this.#waiting.unshift(bytes.subarray(written))
     if (this.#dropped === 0) return
-    const dropped = { lines: this.#dropped, why: this.#why }
+    const dropped = { lines: this.#dropped, reason: this.#dropReason }
     this.#dropped = 0
     this.#onResumed(dropped)
   }
 
-  #failed(bytes: Buffer, error: NodeJS.ErrnoException): void {
+  #onError(bytes: Buffer, error: NodeJS.ErrnoException): void {
     if (error.code !== 'EAGAIN') {
       this.#bytes -= bytes.length
       return this.#drop(bytes, error.message)
@@ -111,15 +111,15 @@ export class LogOutput {
     this.#waiting.unshift(bytes)
     if (this.#isStalled) return
     this.#isStalled = true
-    const again = setTimeout(() => {
+    const retryTimer = setTimeout(() => {
       this.#isStalled = false
-      this.#writeOn()
-    }, AGAIN_MS)
-    again.unref()
+      this.#writeNext()
+    }, RETRY_MS)
+    retryTimer.unref()
   }
 
-  #drop(bytes: Buffer, why: string): void {
+  #drop(bytes: Buffer, reason: string): void {
     this.#dropped += bytes.toString('latin1').split('\n').length - 1
-    this.#why = why
+    this.#dropReason = reason
   }
 }

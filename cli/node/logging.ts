@@ -1,7 +1,7 @@
 import pino from 'pino'
 import { AUDIT } from '../../src/common/access/audit.js'
 import type { Logger, LogLevel } from '../../src/common/base/ports.js'
-import { type Dropped, LogOutput } from './log-output.js'
+import { type DroppedLines, LogOutput } from './log-output.js'
 
 export interface ProcessLogger extends Logger {
   /** Writes what is still in memory, as far as possible. Call it before the process ends. */
@@ -13,8 +13,8 @@ export interface ProcessLogger extends Logger {
  * continues, and lines beyond a limit are dropped.
  */
 export function processLogger(level: LogLevel): ProcessLogger {
-  const tell = ({ lines, why }: Dropped) => logger.warn({ lines }, `${lines} lines of the log were dropped: ${why}`)
-  const output = new LogOutput(tell)
+  const reportDropped = ({ lines, reason }: DroppedLines) => logger.warn({ lines }, `${lines} lines of the log were dropped: ${reason}`)
+  const output = new LogOutput(reportDropped)
   const options: pino.LoggerOptions = {
     level,
     base: null,

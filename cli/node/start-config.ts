@@ -6,26 +6,28 @@ export const CONFIG_FILE = 'holdfast.yaml'
 export const HTTP_PORT_OFFSET = 200
 export const logLevels = ['debug', 'info', 'warn', 'error'] as const
 
-/** A type of setting. `read` returns undefined for invalid input; values from the environment are strings. */
-interface Kind<Value> {
+/**
+ * The type of a setting. `read` returns undefined for invalid input. Values from the environment are always strings.
+ */
+interface SettingType<Value> {
   readonly expected: string
-  read(given: unknown): Value | undefined
+  read(input: unknown): Value | undefined
 }
 
-const text: Kind<string> = {
-  expected: 'a string that is not empty',
-  read: (given) => (typeof given === 'string' && given !== '' ? given : undefined),
+const text: SettingType<string> = {
+  expected: 'a non-empty string',
+  read: (input) => (typeof input === 'string' && input !== '' ? input : undefined),
 }
-const list: Kind<string[]> = {
-  expected: 'strings that are not empty, as a list or separated by commas',
-  read(given) {
-    const items = typeof given === 'string' ? given.split(',').map((item) => item.trim()) : given
+const list: SettingType<string[]> = {
+  expected: 'non-empty strings, as a list or separated by commas',
+  read(input) {
+    const items = typeof input === 'string' ? input.split(',').map((item) => item.trim()) : input
     return Array.isArray(items) && items.every((item) => text.read(item) !== undefined) ? items : undefined
   },
 }
-const flag: Kind<boolean> = {
+const flag: SettingType<boolean> = {
   expected: 'true or false',
-  read: (given) =>
+  read: (input) =>
     new Map<unknown, boolean>([
       ['true', true],
       ['1', true],
@@ -33,20 +35,20 @@ const flag: Kind<boolean> = {
       ['0', false],
       [true, true],
       [false, false],
-    ]).get(given),
+    ]).get(input),
 }
-const count: Kind<number> = {
+const count: SettingType<number> = {
   expected: 'a whole number from 1',
-  read: (given) => (/^[1-9]\d{0,8}$/.test(String(given)) ? Number(given) : undefined),
+  read: (input) => (/^[1-9]\d{0,8}$/.test(String(input)) ? Number(input) : undefined),
 }
-const level: Kind<(typeof logLevels)[number]> = {
+const level: SettingType<(typeof logLevels)[number]> = {
   expected: `one of ${logLevels.join(', ')}`,
-  read: (given) => logLevels.find((each) => each === given),
+  read: (input) => logLevels.find((each) => each === input),
 }
 
 /**
- * The settings of `start`: names in the file; with other spelling in the environment (HOLDFAST_PEER_LISTEN) and as
- * flags.
+ * The settings of `holdfast start`, by their names in the configuration file. `peer-listen` is also the flag
+ * `--peer-listen` and the environment variable HOLDFAST_PEER_LISTEN.
  */
 const settings = {
   data: text,
@@ -67,7 +69,7 @@ const settings = {
 
 type Settings = typeof settings
 export type StartSettings = {
-  -readonly [Name in keyof Settings]?: Settings[Name] extends Kind<infer Value> ? Value | undefined : never
+  -readonly [Name in keyof Settings]?: Settings[Name] extends SettingType<infer Value> ? Value | undefined : never
 }
 
 export const settingNames = Object.keys(settings) as readonly (keyof Settings)[]
@@ -79,7 +81,8 @@ export function variableOf(setting: string): string {
 
 /** Variables with the same prefix that are not settings of a node. */
 const OTHER_VARIABLES = [
-  'HOLDFAST_CI',
+  'HOLDFAST_TIER',
+  'HOLDFAST_NO_SKIP',
   'HOLDFAST_ENDPOINTS',
   'HOLDFAST_PYTHON',
   'HOLDFAST_USER',
@@ -90,7 +93,10 @@ const OTHER_VARIABLES = [
 const SERVICE_VARIABLE =
   /^HOLDFAST(_[A-Z0-9_]+)?_(SERVICE_HOST|SERVICE_PORT(_[A-Z0-9_]+)?|PORT(_\d+_(TCP|UDP)(_[A-Z]+)?)?)$/
 
-/** Merges the settings; precedence: flags, environment, file. Refuses unknown names, and says where they were found. */
+/**
+ * Merges the settings of a node: flags override the environment, which overrides the file. An unknown name or invalid
+ * value is an error that says where it was found.
+ */
 export async function readStartSettings(sources: {
   readonly file: string | null
   readonly env: Readonly<Record<string, string | undefined>>
@@ -110,7 +116,7 @@ async function fromFile(path: string): Promise<StartSettings> {
   try {
     parsed = parse(readFileSync(path, 'utf8'))
   } catch (error) {
-    throw damaged(path, error instanceof Error ? error.message : String(error))
+    throw configError(path, error instanceof Error ? error.message : String(error))
   }
   return check(parsed ?? {}, path)
 }
@@ -125,23 +131,23 @@ function fromEnvironment(env: Readonly<Record<string, string | undefined>>): Sta
   return check(settings, 'the environment (HOLDFAST_…)')
 }
 
-function check(value: unknown, place: string): StartSettings {
+function check(value: unknown, source: string): StartSettings {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) {
-    throw damaged(place, `expected an object of settings, got ${JSON.stringify(value)}`)
+    throw configError(source, `expected an object of settings, got ${JSON.stringify(value)}`)
   }
   const unknown = Object.keys(value).filter((name) => !Object.hasOwn(settings, name))
   if (unknown.length > 0) {
-    throw damaged(place, `unknown setting ${unknown.join(', ')}: expected ${settingNames.join(', ')}`)
+    throw configError(source, `unknown setting ${unknown.join(', ')}: expected ${settingNames.join(', ')}`)
   }
-  const read = Object.entries(value).map(([name, given]) => {
-    const kind: Kind<unknown> = settings[name as keyof Settings]
-    const found = kind.read(given)
-    if (found === undefined) throw damaged(place, `${name}: expected ${kind.expected}, got ${JSON.stringify(given)}`)
+  const read = Object.entries(value).map(([name, input]) => {
+    const kind: SettingType<unknown> = settings[name as keyof Settings]
+    const found = kind.read(input)
+    if (found === undefined) throw configError(source, `${name}: expected ${kind.expected}, got ${JSON.stringify(input)}`)
     return [name, found]
   })
   return Object.fromEntries(read) as StartSettings
 }
 
-function damaged(place: string, reason: string): HoldfastError {
-  return new HoldfastError('INVALID_ARGUMENT', `configuration in ${place}: ${reason}`)
+function configError(source: string, reason: string): HoldfastError {
+  return new HoldfastError('INVALID_ARGUMENT', `configuration in ${source}: ${reason}`)
 }

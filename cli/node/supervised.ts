@@ -1,4 +1,4 @@
-/** Messages of a node started by `dev` to its parent process, over the IPC channel. */
+/** The messages that a node started by `holdfast dev` sends to its parent process over the IPC channel. */
 export type ChildMessage =
   | {
       readonly kind: 'ready'
@@ -8,14 +8,14 @@ export type ChildMessage =
     }
   | { readonly kind: 'failed'; readonly message: string }
 
-export function tellParent(message: ChildMessage): void {
+export function notifyParent(message: ChildMessage): void {
   // Errors are ignored: if the parent has ended, `watchParent` notices it.
   if (process.connected) process.send?.(message, undefined, undefined, () => {})
 }
 
-/** Calls `gone` when the parent process has ended in any way, because that closes the IPC channel. */
-export function watchParent(gone: () => void): void {
-  if (process.channel !== undefined) process.once('disconnect', gone)
+/** Calls `onExit` when the parent process ends for any reason, which closes the IPC channel. */
+export function watchParent(onExit: () => void): void {
+  if (process.channel !== undefined) process.once('disconnect', onExit)
 }
 
 export function isChildMessage(value: unknown): value is ChildMessage {

@@ -4,7 +4,7 @@ import { valueToJson } from '../../src/client/data/value-json.js'
 import { RejectedError } from '../../src/app/entity/outcome.js'
 import type { Terminal } from './terminal.js'
 
-export const EXIT_DONE = 0
+export const EXIT_SUCCESS = 0
 export const EXIT_NOT_FOUND = 1
 export const EXIT_USAGE = 2
 export const EXIT_UNAVAILABLE = 3
@@ -12,8 +12,8 @@ export const EXIT_UNAVAILABLE = 3
 /** Prints an error and returns its exit code. */
 export function reportFailure(terminal: Terminal, error: unknown, json: boolean): number {
   // Commander has already printed its message.
-  if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT_DONE : EXIT_USAGE
-  if (error instanceof RejectedError) return reportRefusal(terminal, error, json)
+  if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT_SUCCESS : EXIT_USAGE
+  if (error instanceof RejectedError) return reportRejection(terminal, error, json)
   if (error instanceof HoldfastError) {
     terminal.note(
       json ? `${JSON.stringify({ error: errorToJson(error) })}\n` : `error: ${error.message} (${error.code})\n`,
@@ -23,20 +23,20 @@ export function reportFailure(terminal: Terminal, error: unknown, json: boolean)
   const message = error instanceof Error ? error.message : String(error)
   if (isSystemError(error)) {
     terminal.note(`error: ${message}\n`)
-    // An error with a path occurs when a file named by the user can't be opened. Others, such as a full disk, occur
-    // later.
+    // An error with a path means that a file named by the user cannot be opened, which is a usage error. Other errors,
+    // such as a full disk, are not.
     return 'path' in error ? EXIT_USAGE : EXIT_UNAVAILABLE
   }
   terminal.note(`error: ${error instanceof Error ? (error.stack ?? message) : message}\n`)
   return errorCatalogue.INTERNAL.exit
 }
 
-function reportRefusal(terminal: Terminal, refusal: RejectedError, json: boolean): number {
-  const { code } = refusal
-  const details = refusal.details === undefined ? undefined : valueToJson(refusal.details)
+function reportRejection(terminal: Terminal, rejection: RejectedError, json: boolean): number {
+  const { code } = rejection
+  const details = rejection.details === undefined ? undefined : valueToJson(rejection.details)
   const isSentence = typeof details === 'string' && !/\p{Cc}/u.test(details)
-  const text = isSentence ? refusal.message : `${code} ${JSON.stringify(details) ?? ''}`.trimEnd()
-  terminal.note(`${json ? JSON.stringify({ refused: { code, details } }) : `refused: ${text}`}\n`)
+  const text = isSentence ? rejection.message : `${code} ${JSON.stringify(details) ?? ''}`.trimEnd()
+  terminal.note(`${json ? JSON.stringify({ rejected: { code, details } }) : `rejected: ${text}`}\n`)
   return code === 'NOT_FOUND' ? EXIT_NOT_FOUND : errorCatalogue.PERMISSION_DENIED.exit
 }
 

@@ -3,13 +3,13 @@ import { rmSync } from 'node:fs'
 import { type FileHandle, open, realpath, rename, rm, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
 
-/** Reduced by the process's umask. */
+/** The permissions of a new file, before the umask is applied. */
 const NEW_FILE_MODE = 0o666
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
-interface Names {
-  readonly part: string
-  readonly whole: string
+interface Paths {
+  readonly temporary: string
+  readonly target: string
 }
 
 /**
@@ -20,38 +20,38 @@ interface Names {
 export class OutputFile {
   readonly #file: FileHandle
   /** Null for a pipe or a device, which is written to directly. */
-  readonly #names: Names | null
+  readonly #paths: Paths | null
   readonly #onSignal = (signal: NodeJS.Signals): void => {
-    if (this.#names !== null) rmSync(this.#names.part, { force: true })
+    if (this.#paths !== null) rmSync(this.#paths.temporary, { force: true })
     this.#stopListening()
     process.kill(process.pid, signal)
   }
 
-  private constructor(file: FileHandle, names: Names | null) {
+  private constructor(file: FileHandle, paths: Paths | null) {
     this.#file = file
-    this.#names = names
+    this.#paths = paths
     for (const signal of SIGNALS) process.on(signal, this.#onSignal)
   }
 
   static async open(path: string): Promise<OutputFile> {
-    const there = await stat(path).catch(() => null)
-    if (there !== null && !there.isFile()) return new OutputFile(await open(path, 'w'), null)
-    const whole = there === null ? path : await realpath(path)
-    const part = `${whole}.${randomUUID().slice(0, 8)}.part`
-    const file = new OutputFile(await open(part, 'wx', NEW_FILE_MODE), { part, whole })
-    if (there !== null) await file.#file.chmod(there.mode)
+    const existing = await stat(path).catch(() => null)
+    if (existing !== null && !existing.isFile()) return new OutputFile(await open(path, 'w'), null)
+    const target = existing === null ? path : await realpath(path)
+    const temporary = `${target}.${randomUUID().slice(0, 8)}.part`
+    const file = new OutputFile(await open(temporary, 'wx', NEW_FILE_MODE), { temporary, target })
+    if (existing !== null) await file.#file.chmod(existing.mode)
     return file
   }
 
   /** Writes a complete file, or none if `write` fails. */
-  static async hold<Result>(path: string, write: (file: OutputFile) => Promise<Result>): Promise<Result> {
+  static async writeAtomically<Result>(path: string, write: (file: OutputFile) => Promise<Result>): Promise<Result> {
     const file = await OutputFile.open(path)
     try {
       const result = await write(file)
       await file.close()
       return result
     } catch (error) {
-      await file.giveUp()
+      await file.discard()
       throw error
     }
   }
@@ -61,20 +61,20 @@ export class OutputFile {
   }
 
   async close(): Promise<void> {
-    if (this.#names === null) return this.#end()
+    if (this.#paths === null) return this.#closeHandle()
     await this.#file.sync()
-    await this.#end()
-    await rename(this.#names.part, this.#names.whole)
-    await syncFolder(dirname(this.#names.whole))
+    await this.#closeHandle()
+    await rename(this.#paths.temporary, this.#paths.target)
+    await syncFolder(dirname(this.#paths.target))
   }
 
   /** Removes the temporary file, even after `close` has failed. */
-  async giveUp(): Promise<void> {
-    await this.#end()
-    if (this.#names !== null) await rm(this.#names.part, { force: true })
+  async discard(): Promise<void> {
+    await this.#closeHandle()
+    if (this.#paths !== null) await rm(this.#paths.temporary, { force: true })
   }
 
-  async #end(): Promise<void> {
+  async #closeHandle(): Promise<void> {
     this.#stopListening()
     await this.#file.close()
   }

@@ -5,18 +5,23 @@ import type { ClusterStatus, Holdfast, PlacementReport } from '../../src/client/
 import { ignoreUnavailable } from '../context.js'
 import { EXIT_UNAVAILABLE } from './failure.js'
 
-const EVERY_MS = 1_000
-const EXTRA_DEADLINE_MS = 1_000
+const POLL_MS = 1_000
+const OPTIONAL_REPORT_TIMEOUT_MS = 1_000
 
-/** What placement adds to a status, which must also be shown in an outage. Null: it does not answer at once. */
-export async function placementBeside(db: Holdfast, { ranges }: ClusterStatus): Promise<PlacementReport | null> {
+/**
+ * Fetches the placement report that supplements a status. Returns null unless it is available promptly, because the
+ * status must also be shown during an outage.
+ */
+export async function tryPlacement(db: Holdfast, { ranges }: ClusterStatus): Promise<PlacementReport | null> {
   if (!ranges.some(({ id, leader }) => id === META_RANGE && leader !== null)) return null
-  return ignoreUnavailable(() => db.cluster.placement({ timeout: EXTRA_DEADLINE_MS }))
+  return ignoreUnavailable(() => db.cluster.placement({ timeout: OPTIONAL_REPORT_TIMEOUT_MS }))
 }
 
-/** A report every second, without end. While the cluster gives none: the reason. */
+/**
+ * Yields a placement report every second, forever. While the cluster is unavailable it yields an explanation instead.
+ */
 export async function* placementReports(db: Holdfast): AsyncGenerator<PlacementReport | string> {
-  for (; ; await setTimeout(EVERY_MS)) {
+  for (; ; await setTimeout(POLL_MS)) {
     yield db.cluster.placement().catch((error: unknown) => {
       if (!(error instanceof HoldfastError) || errorCatalogue[error.code].exit !== EXIT_UNAVAILABLE) throw error
       return `waiting for the leader of the meta range (\`holdfast status\` works without it): ${error.message}`

@@ -4,6 +4,7 @@ import { table } from './tables.js'
 
 const ROWS_MAX = 10
 
+/** Formats a placement report: a summary line, the nodes, and any problems and operations. */
 export function placementText(report: PlacementReport): string {
   const { nodes, running, completed, problems } = report
   const rows = nodes.map((node) => [
@@ -19,20 +20,20 @@ export function placementText(report: PlacementReport): string {
   ])
   return [
     `${describePlacement(report)}\n`,
-    table(['NODE', 'HEALTH', 'INTENT', 'DOMAINS', 'REPLICAS', 'SIZE', 'LEADERS', 'LOAD', 'BUSY'], rows),
+    table(['NODE', 'HEALTH', 'MEMBERSHIP', 'LOCALITY', 'REPLICAS', 'SIZE', 'LEADERS', 'LOAD', 'BUSY'], rows),
     problems.length > 0 &&
       table(
         ['RANGE', 'PROBLEM'],
         problems.slice(0, ROWS_MAX).map(({ range, reason }) => [range, reason]),
       ) + (problems.length > ROWS_MAX ? '… and more, see --json\n' : ''),
-    running.length > 0 && ordersTable('UNDER WAY', running),
-    completed.length > 0 && ordersTable('DONE', completed.slice(0, ROWS_MAX)),
+    running.length > 0 && operationsTable('RUNNING', running),
+    completed.length > 0 && operationsTable('COMPLETED', completed.slice(0, ROWS_MAX)),
   ]
     .filter((part) => part !== false)
     .join('\n')
 }
 
-export function ordersTable(heading: string, orders: readonly PlacementOperation[]): string {
-  const rows = orders.map((order) => [order.range, describeOperation(order), describeSize(order), order.rule, order.reason])
-  return table(['RANGE', heading, 'SIZE', 'RULE', 'WHY'], rows)
+export function operationsTable(heading: string, operations: readonly PlacementOperation[]): string {
+  const rows = operations.map((operation) => [operation.range, describeOperation(operation), describeSize(operation), operation.rule, operation.reason])
+  return table(['RANGE', heading, 'SIZE', 'RULE', 'REASON'], rows)
 }

@@ -8,9 +8,9 @@ export interface Progress {
 
 const silent: Progress = { update() {}, stop() {} }
 
-/** Shows a progress bar if standard error is a terminal. `totalBytes` null: unknown, no bar. */
+/** Shows a progress bar, if standard error is a terminal and `totalBytes` is known. */
 export function startProgress(terminal: Terminal, { totalBytes }: { totalBytes: number | null }): Progress {
-  if (!terminal.notesAreTty || totalBytes === null) return silent
+  if (!terminal.stderrIsTty || totalBytes === null) return silent
   const bar = new cliProgress.SingleBar({
     format: '{bar} {percentage}%  {rows} rows  {eta_formatted} left',
     barCompleteChar: '#',

@@ -5,7 +5,7 @@ import { oneLine, table } from './tables.js'
 
 const SECURITY_NOTES = { loopback: '', tls: ', TLS', insecure: ', INSECURE' }
 const INSECURE =
-  '\nNodes run with --insecure: whoever reaches one can read and change everything. See docs/guides/security.md.'
+  '\nNodes are running with --insecure: anyone who can reach one can read and change everything. See docs/guides/security.md.'
 
 export function nodesTable(status: ClusterStatus, placement: PlacementReport | null = null): string {
   const intentOf = (node: number) => {
@@ -19,7 +19,7 @@ export function nodesTable(status: ClusterStatus, placement: PlacementReport | n
       node.address,
       node.peerAddress,
       node.pid ?? '-',
-      (node.up ? 'up' : 'no answer') + SECURITY_NOTES[node.security ?? 'loopback'] + intentOf(node.id),
+      (node.up ? 'up' : 'unreachable') + SECURITY_NOTES[node.security ?? 'loopback'] + intentOf(node.id),
       node.replicas,
       node.leaders,
     ]),
@@ -28,7 +28,7 @@ export function nodesTable(status: ClusterStatus, placement: PlacementReport | n
 
 export function rangesTable(status: ClusterStatus): string {
   return table(
-    ['RANGE', 'START', 'END', 'GENERATION', 'LEADER', 'REPLICAS', 'HISTORY HELD'],
+    ['RANGE', 'START', 'END', 'GENERATION', 'LEADER', 'REPLICAS', 'HISTORY PINNED'],
     status.ranges.map((range) => [
       range.id,
       range.start === null ? '-∞' : oneLine(showKey(range.start)),
@@ -43,21 +43,21 @@ export function rangesTable(status: ClusterStatus): string {
 
 function replicasOf(range: ClusterStatus['ranges'][number]): string {
   const named = range.replicas.map((node, at) => {
-    if (hasNoState(range, node)) return `${node} (no state)`
+    if (awaitsSnapshot(range, node)) return `${node} (awaiting snapshot)`
     return range.members[at]?.role === 'learner' ? `${node} (learner)` : node
   })
   const voters = range.members.filter(({ role }) => role !== 'learner')
   const live = voters.filter(({ node }) => range.states.some((state) => state.node === node)).length
-  return `${named.join(' ')}${live < voters.length ? `, ${live} of ${voters.length} answer` : ''}`
+  return `${named.join(' ')}${live < voters.length ? `, ${live} of ${voters.length} up` : ''}`
 }
 
 /** Whether the node reports that its replica waits for a snapshot. */
-function hasNoState({ states }: ClusterStatus['ranges'][number], node: number): boolean {
+function awaitsSnapshot({ states }: ClusterStatus['ranges'][number], node: number): boolean {
   return states.some((state) => state.node === node && !state.hasState)
 }
 
 const NO_MAJORITY =
-  '\nA range lacks a majority: start the nodes that are down. If their data is lost for good, see `holdfast recover --help`.'
+  '\nA range has no majority: start the nodes that are down. If their data is permanently lost, see `holdfast recovery --help`.'
 
 function lacksMajority({ leader, members, states }: ClusterStatus['ranges'][number]): boolean {
   const voters = members.filter(({ role }) => role !== 'learner')
@@ -66,9 +66,9 @@ function lacksMajority({ leader, members, states }: ClusterStatus['ranges'][numb
 }
 
 const UNLISTED =
-  '\nRanges are missing below: no node that answers has them. If a node runs that is not listed, ask it with --endpoint.'
+  '\nRanges are missing below, because no reachable node has a replica of them. If a running node is not listed, query it with --endpoint.'
 
-/** Ranges are known only from their replicas. */
+/** Whether the listed ranges leave a gap in the key space. A range is listed only if one of its replicas responded. */
 function lacksRanges({ ranges }: ClusterStatus): boolean {
   const starts = new Set(ranges.map(({ start }) => JSON.stringify(start)))
   return !starts.has('null') || ranges.some(({ end }) => !starts.has(JSON.stringify(end)))
@@ -76,14 +76,15 @@ function lacksRanges({ ranges }: ClusterStatus): boolean {
 
 function placementNote(report: PlacementReport | null): string {
   const isNotable = report !== null && (report.settings.paused || report.running.length + report.problems.length > 0)
-  return isNotable ? `\nSee \`holdfast placement\`: ${describePlacement(report)}` : ''
+  return isNotable ? `\nSee \`holdfast placement status\`: ${describePlacement(report)}` : ''
 }
 
-export function summary(status: ClusterStatus, placement: PlacementReport | null): string {
+/** The first lines of `holdfast status`: how much of the cluster is up, and advice if anything needs attention. */
+export function statusSummary(status: ClusterStatus, placement: PlacementReport | null): string {
   const up = status.nodes.filter((node) => node.up).length
   const led = status.ranges.filter((range) => range.leader !== null).length
   const warning = status.nodes.some(({ security }) => security === 'insecure') ? INSECURE : ''
   const unlisted = lacksRanges(status) ? UNLISTED : ''
   const advice = unlisted || status.ranges.some(lacksMajority) ? unlisted + NO_MAJORITY : placementNote(placement)
-  return `cluster ${status.cluster}: ${up} of ${status.nodes.length} nodes answer, ${led} of ${status.ranges.length} ranges have a leader${advice}${warning}`
+  return `cluster ${status.cluster}: ${up} of ${status.nodes.length} nodes are up, ${led} of ${status.ranges.length} ranges have a leader${advice}${warning}`
 }

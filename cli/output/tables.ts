@@ -2,7 +2,7 @@ import stringWidth from 'string-width'
 
 export type Cell = string | number
 
-/** Columns with headings, without borders, so that awk and grep can process the output. */
+/** Formats aligned columns with headings and no borders, so that awk and grep can process the output. */
 export function table(headings: readonly string[], rows: readonly (readonly Cell[])[]): string {
   const lines = [headings, ...rows].map((row) => row.map(String))
   const widths = headings.map((_, at) => lines.reduce((most, line) => Math.max(most, widthOf(line[at] ?? '')), 0))
@@ -10,7 +10,7 @@ export function table(headings: readonly string[], rows: readonly (readonly Cell
   return lines.map((line) => `${line.map(padded).join('  ').trimEnd()}\n`).join('')
 }
 
-/** In columns of a terminal. `stringWidth` is slow, and most cells are ASCII. */
+/** The width of `text` in terminal columns. `stringWidth` is slow, so ASCII text bypasses it. */
 function widthOf(text: string): number {
   return /^[ -~]*$/.test(text) ? text.length : stringWidth(text)
 }

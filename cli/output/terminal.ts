@@ -1,31 +1,32 @@
 import { once } from 'node:events'
 import { errorCatalogue } from '../../src/common/base/errors.js'
 
-/** The result could not be printed: for a write that is like an unknown outcome. */
-const EXIT_UNTOLD = errorCatalogue.OUTCOME_UNKNOWN.exit
+/** The exit code if the result cannot be printed. After a write, that leaves the caller with an unknown outcome. */
+const EXIT_OUTPUT_FAILED = errorCatalogue.OUTCOME_UNKNOWN.exit
 
 /** Input and output of a command. Tests pass their own. */
 export interface Terminal {
-  /** Writes to standard output. Resolves when it accepts more. */
+  /** Writes to standard output. Resolves when the stream can accept more. */
   write(output: string | Uint8Array): Promise<void>
   /** Writes to standard error: messages that are not the result. */
   note(text: string): void
   /** Whether standard output is a terminal. */
   readonly outputIsTty: boolean
   /** Whether standard error is a terminal, so that progress can be shown. */
-  readonly notesAreTty: boolean
+  readonly stderrIsTty: boolean
   readonly env: Readonly<Record<string, string | undefined>>
   readonly input: AsyncIterable<Uint8Array>
   /** Whether standard input is a terminal. */
   readonly inputIsTty: boolean
 }
 
+/** The standard streams and environment of this process. */
 export function processTerminal(): Terminal {
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     // The reader closed the pipe early, as in `holdfast export | head`: not an error.
     if (error.code === 'EPIPE') process.exit(0)
     process.stderr.write(`error: the result can't be written: ${error.message}\n`)
-    process.exit(EXIT_UNTOLD)
+    process.exit(EXIT_OUTPUT_FAILED)
   })
   return {
     async write(output) {
@@ -35,7 +36,7 @@ export function processTerminal(): Terminal {
       process.stderr.write(text)
     },
     outputIsTty: process.stdout.isTTY === true,
-    notesAreTty: process.stderr.isTTY === true,
+    stderrIsTty: process.stderr.isTTY === true,
     env: process.env,
     input: process.stdin,
     inputIsTty: process.stdin.isTTY === true,

@@ -6,7 +6,7 @@ import { type App, createApp } from '../../src/app/index.js'
 import { connect, HoldfastError } from '../../src/client/index.js'
 import { readAppRegistry } from '../../src/app/host/routing/directory.js'
 import { type LocalCluster, startLocalCluster } from '../../src/testing/index.js'
-import { Harness } from '../cli/harness.js'
+import { CliHarness } from '../cli/harness.js'
 import { errorOf, List, upTo } from './host/fixtures.js'
 
 let cluster: LocalCluster
@@ -30,7 +30,7 @@ async function openHere(name: string, modules: readonly object[] = []): Promise<
 }
 
 function holdfast(line: string) {
-  const cli = new Harness((options) => connect({ ...options, endpoints: cluster.endpoints }))
+  const cli = new CliHarness((options) => connect({ ...options, endpoints: cluster.endpoints }))
   return cli.run([...line.split(' '), '--deadline', '120000'])
 }
 

@@ -11,9 +11,9 @@ import { NodeProcess, ProcessCluster } from '../../jepsen-like-tests/cluster/pro
 import { connect, type Holdfast } from '../../src/client/index.js'
 import { eventually } from '../support/eventually.js'
 import { isFullVolume } from '../support/volume.js'
-import { holdfastOnce, Spawned } from './spawned.js'
+import { runHoldfast, CliProcess } from './cli-process.js'
 
-async function stage(options: Parameters<typeof ProcessCluster.start>[0]) {
+async function startFixture(options: Parameters<typeof ProcessCluster.start>[0]) {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-backup-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   const cluster = await ProcessCluster.start({
@@ -33,13 +33,13 @@ async function all(db: Holdfast) {
 }
 
 async function succeeds(...argv: string[]): Promise<string> {
-  const { code, out, err } = await holdfastOnce(...argv)
+  const { code, out, err } = await runHoldfast(...argv)
   expect({ code, err }).toMatchObject({ code: 0 })
   return out
 }
 
-it('a cluster with TLS comes back on other nodes as of a moment, with its users, and its app waits', async () => {
-  const { folder, cluster, db } = await stage({ hasTls: true, splitAt: ['h', 'q'] })
+it('restores a TLS cluster on other nodes to a point in time, with its users, and with its app paused', async () => {
+  const { folder, cluster, db } = await startFixture({ hasTls: true, splitAt: ['h', 'q'] })
   const [location, certs] = [join(folder, 'backups'), cluster.certs!]
   const asRoot = ['--certs', join(certs, 'user-root'), '--deadline', '60000']
   const ann = { certs: join(certs, 'client'), user: 'ann', password: 'a secret of ann' }
@@ -48,7 +48,7 @@ it('a cluster with TLS comes back on other nodes as of a moment, with its users,
   await db.put([['$app'], 'shop'], null)
   await db.put('a', 1)
   const env = { ...process.env, HOLDFAST_CERTS: ann.certs, HOLDFAST_USER: ann.user, HOLDFAST_PASSWORD: ann.password }
-  const follower = new Spawned(['backup', location, '--every', '1s', '-e', cluster.endpoints.join()], { env })
+  const follower = new CliProcess(['backup', location, '--every', '1s', '-e', cluster.endpoints.join()], { env })
   onTestFinished(async () => void (await follower.stop('SIGKILL')))
   await follower.until(/full backup of 3 rows/)
   await db.put('k', 2)
@@ -79,29 +79,29 @@ it('a cluster with TLS comes back on other nodes as of a moment, with its users,
     ...['restore', location, '--data', nodes[at]!.directory, '--node', `${at + 1}`, '--at', `${version}`],
     ...['--peers', peers.join(), '--name', 'second', '--replicas', '2'],
   ]
-  expect((await holdfastOnce(...restore(0), '--at', '2020-01-01T00:00Z')).err).toContain('is not covered')
-  expect((await holdfastOnce('start', '--data', nodes[0]!.directory)).err).toContain('repeat `holdfast restore`')
+  expect((await runHoldfast(...restore(0), '--at', '2020-01-01T00:00Z')).err).toContain('is not covered')
+  expect((await runHoldfast('start', '--data', nodes[0]!.directory)).err).toContain('repeat `holdfast restore`')
   await Promise.all(nodes.map((_, at) => succeeds(...restore(at))))
-  expect(await holdfastOnce(...restore(0))).toMatchObject({
+  expect(await runHoldfast(...restore(0))).toMatchObject({
     code: 2,
     err: expect.stringContaining('expected an empty'),
   })
-  expect((await holdfastOnce('start', '--data', join(nodes[0]!.directory, 'data'))).err).toContain(
+  expect((await runHoldfast('start', '--data', join(nodes[0]!.directory, 'data'))).err).toContain(
     'it lies in the data',
   )
   for (const node of nodes) node.start()
-  const [there, asAnn] = [
+  const [restored, asAnn] = [
     await second.connect({ timeout: 120_000 }),
     await second.connect({ ...ann, timeout: 120_000 }),
   ]
-  onTestFinished(async () => void (await Promise.all([there.close(), asAnn.close()])))
+  onTestFinished(async () => void (await Promise.all([restored.close(), asAnn.close()])))
   expect(await all(asAnn)).toEqual(expected)
-  expect((await there.put('a', 'new', { ifVersion: expected[0]!.version })).version).toBeGreaterThan(accident)
+  expect((await restored.put('a', 'new', { ifVersion: expected[0]!.version })).version).toBeGreaterThan(accident)
   const { token } = await asAnn.auth.login()
   const withToken = connect({ endpoints: cluster.endpoints, certs: ann.certs, token, timeout: 60_000 })
   await expect(withToken).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
   const at = ['-e', second.endpoints.join(), ...asRoot]
-  expect(await holdfastOnce('backup', location, ...at)).toMatchObject({
+  expect(await runHoldfast('backup', location, ...at)).toMatchObject({
     code: 5,
     err: expect.stringContaining('WRONG_CLUSTER'),
   })
@@ -110,10 +110,10 @@ it('a cluster with TLS comes back on other nodes as of a moment, with its users,
   expect(await succeeds('resume', ...at)).toBe('no app waits\n')
 })
 
-// It needs root, for a file system of its own.
+// This test needs root to mount a file system of its own.
 if (isFullVolume) {
-  it('a power cut, a full disk or a kill leave a whole backup or none, and no half node', async () => {
-    const { folder, cluster, db } = await stage({})
+  it('a power cut, full disk or kill never leaves a partial backup or a partly restored node that starts', async () => {
+    const { folder, cluster, db } = await startFixture({})
     const disk = await LoopDisk.make({ directory: folder, name: 'disk', mebibytes: 320 })
     onTestFinished(() => disk.remove())
     const [location, data] = [join(disk.mountPoint, 'backups'), join(disk.mountPoint, 'data')]
@@ -122,7 +122,7 @@ if (isFullVolume) {
     const parts = () => readdirSync(join(location, 'parts')).length
     const cutPower = async (argv: string[], isDue: () => boolean) => {
       await disk.arm()
-      const process = new Spawned(argv)
+      const process = new CliProcess(argv)
       await eventually(() => isDue() || process.child.exitCode !== null)
       await process.stop('SIGKILL')
       await disk.cutPower()
@@ -135,14 +135,15 @@ if (isFullVolume) {
       await cutPower(backup, () => parts() >= before + more)
       await succeeds('backups', location, '--verify')
     }
-    // Room for one part; then for less than a log; then for a log and half of the rows.
-    const rooms = [10, 32].map((mebibytes) => ({ mebibytes, path: join(disk.mountPoint, `room ${mebibytes}`) }))
-    for (const { path, mebibytes } of rooms) writeFileSync(path, Buffer.alloc(mebibytes * 2 ** 20), { flush: true })
+    // Deleting these files frees space in steps. The backup gets enough for one chunk, the first restore too little for
+    // a WAL, and the second restore enough for a WAL and half of the rows.
+    const ballast = [10, 32].map((mebibytes) => ({ mebibytes, path: join(disk.mountPoint, `room ${mebibytes}`) }))
+    for (const { path, mebibytes } of ballast) writeFileSync(path, Buffer.alloc(mebibytes * 2 ** 20), { flush: true })
     const [before, free] = [parts(), await fillDisk(disk.mountPoint)]
     for (const [at, argv] of [backup, restore, restore].entries()) {
-      if (at !== 1) rmSync(rooms.shift()!.path)
+      if (at !== 1) rmSync(ballast.shift()!.path)
       execFileSync('sync', ['--file-system', disk.mountPoint])
-      expect((await holdfastOnce(...argv)).err).toMatch(/no space.*DISK_FULL/is)
+      expect((await runHoldfast(...argv)).err).toMatch(/no space.*DISK_FULL/is)
     }
     expect(parts()).toBe(before)
     await free()
@@ -150,11 +151,11 @@ if (isFullVolume) {
 
     await cutPower(restore, () => existsSync(join(data, 'state')))
     if (existsSync(join(data, 'RESTORING'))) {
-      expect((await holdfastOnce('start', '--data', data)).err).toContain('repeat `holdfast restore`')
+      expect((await runHoldfast('start', '--data', data)).err).toContain('repeat `holdfast restore`')
       await cutPower(restore, () => false)
     }
     const [listen, peerListen] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`)
-    const node = new Spawned([
+    const node = new CliProcess([
       'start',
       '--data',
       data,
@@ -166,8 +167,8 @@ if (isFullVolume) {
       'off',
     ])
     onTestFinished(async () => void (await node.stop('SIGKILL')))
-    const there = await connect({ endpoints: listen!, timeout: 120_000 })
-    onTestFinished(() => there.close())
-    expect(await all(there)).toEqual(await all(db))
+    const restored = await connect({ endpoints: listen!, timeout: 120_000 })
+    onTestFinished(() => restored.close())
+    expect(await all(restored)).toEqual(await all(db))
   })
 }

@@ -1,12 +1,12 @@
 import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { settingNames, variableOf } from '../../cli/node/start-config.js'
-import { stopWithin } from '../../cli/node/stop.js'
+import { stopWithTimeout } from '../../cli/node/stop.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
-import { Harness } from './harness.js'
+import { CliHarness } from './harness.js'
 
-let cli = new Harness()
+let cli = new CliHarness()
 beforeEach(() => {
-  cli = new Harness()
+  cli = new CliHarness()
 })
 
 describe('help', () => {
@@ -29,7 +29,7 @@ describe('help', () => {
   })
 })
 
-describe('usage errors end with 2 and name what is wrong', () => {
+describe('a usage error exits with 2 and says what is wrong', () => {
   it.each([
     [['gte', 'a'], /unknown command 'gte'.*\n.*Did you mean get/s],
     [['get'], /missing required argument 'key'/],
@@ -69,7 +69,7 @@ describe('usage errors end with 2 and name what is wrong', () => {
   })
 })
 
-describe('get, put and del', () => {
+describe('get, put and delete', () => {
   it('get returns the written value as text', async () => {
     expect(await cli.run(['put', 'greeting', 'hello'])).toMatchObject({ exit: 0, out: '1\n' })
     expect(await cli.run(['get', 'greeting'])).toMatchObject({ exit: 0, out: 'hello\n' })
@@ -104,7 +104,7 @@ describe('get, put and del', () => {
     }
   })
 
-  it('put refuses standard input that is no text or too large', async () => {
+  it('put rejects standard input that is not text or is too large', async () => {
     expect(await cli.run(['put', 'a', '-'], [Uint8Array.of(255)])).toMatchObject({
       exit: 2,
       err: expect.stringContaining('is not UTF-8'),
@@ -116,13 +116,13 @@ describe('get, put and del', () => {
     })
   })
 
-  it('get and del end with 1 if the key is absent', async () => {
+  it('get and delete exit with 1 if the key does not exist', async () => {
     expect(await cli.run(['get', 'none'])).toMatchObject({ exit: 1, out: '', err: 'not found: none\n' })
     expect(await cli.run(['get', 'none', '--json'])).toMatchObject({ exit: 1, out: 'null\n' })
     expect(await cli.run(['del', 'none'])).toMatchObject({ exit: 1, err: 'not found: none\n' })
   })
 
-  it('put ends with 1 if a condition is not met, and prints the present value', async () => {
+  it('put and delete exit with 1 if a condition fails', async () => {
     await cli.run(['put', 'a', '1'])
     const failed = await cli.run(['put', 'a', '2', '--if-absent'])
     expect(failed).toMatchObject({ exit: 1, err: 'error: the key has version 1 (CONDITION_FAILED)\n' })
@@ -131,7 +131,7 @@ describe('get, put and del', () => {
     expect(await cli.run(['del', 'a', '--json'])).toMatchObject({ exit: 0, json: [{ deleted: true, version: 3 }] })
   })
 
-  it('use the endpoint of the flag, or else of the environment, or else this machine', async () => {
+  it('connect to --endpoint, else to HOLDFAST_ENDPOINTS, else to this machine', async () => {
     await cli.run(['get', 'a'])
     cli.env = { HOLDFAST_ENDPOINTS: 'x:1, y:2' }
     await cli.run(['get', 'a'])
@@ -142,7 +142,7 @@ describe('get, put and del', () => {
     expect(cli.connected.map((each) => each.endpoints)).toEqual([local, ['x:1', 'y:2'], ['z:3'], local])
   })
 
-  it.each(['x', 'x:1,,y:2', 'x:1,http://y:2'])('refuse HOLDFAST_ENDPOINTS=%s, naming it', async (endpoints) => {
+  it.each(['x', 'x:1,,y:2', 'x:1,http://y:2'])('reject HOLDFAST_ENDPOINTS=%s and name the variable', async (endpoints) => {
     cli.env = { HOLDFAST_ENDPOINTS: endpoints }
     const { exit, err } = await cli.run(['get', 'a'])
     expect([exit, err]).toEqual([2, expect.stringMatching(/HOLDFAST_ENDPOINTS.*Expected/)])
@@ -164,7 +164,7 @@ describe('a failed call', () => {
     ['OUTCOME_UNKNOWN', 4],
     ['CROSSES_RANGES', 5],
     ['TOO_LARGE', 2],
-  ] as const)('%s ends with %i and tells whether it may have been applied', async (code, exit) => {
+  ] as const)('%s exits with %i and says whether the write may have been applied', async (code, exit) => {
     cli.cluster.put = () => Promise.reject(new HoldfastError(code, 'it did not work'))
     expect(await cli.run(['put', 'a', 'b'])).toMatchObject({ exit, err: `error: it did not work (${code})\n` })
     const { err } = await cli.run(['put', 'a', 'b', '--json'])
@@ -219,9 +219,9 @@ describe('scan', () => {
     expect((await cli.run(['scan', '--limit', '4', '--json'])).err).toBe('')
   })
 
-  it('says which span it searched if it found nothing', async () => {
+  it('says so if it finds nothing', async () => {
     const { exit, out, err } = await cli.run(['scan', '--prefix', 'x'])
-    expect([exit, out, err]).toEqual([0, '', 'no string keys found (for tuple keys use --key-type tuple)\n'])
+    expect([exit, out, err]).toEqual([0, '', 'no keys found\n'])
   })
 
   it('never prints control characters of a value to the terminal', async () => {
@@ -236,7 +236,7 @@ describe('scan', () => {
   })
 })
 
-describe('the cluster', () => {
+describe('cluster commands', () => {
   it('status --json is the status of the SDK', async () => {
     expect((await cli.run(['status', '--json'])).json).toEqual([await cli.cluster.status()])
     expect((await cli.run(['nodes', '--json'])).json).toEqual([(await cli.cluster.status()).nodes])
@@ -247,16 +247,16 @@ describe('the cluster', () => {
     cli.cluster.nodes = [...cli.cluster.nodes, { ...cli.cluster.nodes[0]!, id: 2, up: false }]
     cli.cluster.leader = null
     const { out } = await cli.run(['status'])
-    expect(out).toContain('cluster c0ffee: 1 of 2 nodes answer, 0 of 2 ranges have a leader')
-    expect(out).toMatch(/^2 +127\.0\.0\.1:7400 .*no answer/m)
+    expect(out).toContain('cluster c0ffee: 1 of 2 nodes are up, 0 of 2 ranges have a leader')
+    expect(out).toMatch(/^2 +127\.0\.0\.1:7400 .*unreachable/m)
   })
 
-  it('split splits a range at a key', async () => {
+  it('range split splits a range at a key', async () => {
     expect((await cli.run(['split', '["m"]'])).out).toBe('range 3 now begins at ["m"]\n')
     expect(cli.cluster.splits).toEqual([['m']])
   })
 
-  it('transfer transfers the leadership of a range to a node, or prints why that was refused', async () => {
+  it('range transfer-leader moves the leadership to a node, or prints why it failed', async () => {
     expect((await cli.run(['transfer', '2', '3'])).out).toBe('range 2 is led by node 3\n')
     expect((await cli.run(['transfer', '2', '1', '--json'])).json).toEqual([{ range: 2, leader: 1 }])
     expect(cli.cluster.transfers).toEqual([
@@ -269,13 +269,13 @@ describe('the cluster', () => {
     expect(late).toMatchObject({ exit: 4, out: '', err: 'error: node 3 has not taken the lead (OUTCOME_UNKNOWN)\n' })
   })
 
-  it('add prints the sum', async () => {
+  it('increment prints the new value', async () => {
     expect(await cli.run(['add', 'visits'])).toMatchObject({ exit: 0, out: '1\n' })
     expect(await cli.run(['add', 'visits', '--json', '--', '-3'])).toMatchObject({ json: [{ sum: -2 }] })
     expect(await cli.run(['add', 'visits', '0.5'])).toMatchObject({ exit: 2 })
   })
 
-  it('init passes on the number of replicas and the keys for splits', async () => {
+  it('init passes on the replica count and the split keys', async () => {
     const { exit, json } = await cli.run([
       'init',
       '-e',
@@ -298,19 +298,19 @@ describe('the cluster', () => {
     ])
   })
 
-  it('init says which requested options were not used, and that a single node has no other copy', async () => {
+  it('init warns about ignored options and about a single-node cluster', async () => {
     expect(await cli.run(['init'])).toMatchObject({ out: 'cluster c0ffee with 2 nodes\n', err: '' })
-    const { born } = cli
-    cli.born = { ...born, created: false }
+    const { initResult } = cli
+    cli.initResult = { ...initResult, created: false }
     expect((await cli.run(['init'])).err).toBe('the cluster already existed\n')
     expect((await cli.run(['init', '--replicas', '2', '--split-at', 'm'])).err).toBe(
       'the cluster already existed, so --replicas and --split-at had no effect\n',
     )
-    cli.born = { ...born, nodes: born.nodes.slice(0, 1) }
+    cli.initResult = { ...initResult, nodes: initResult.nodes.slice(0, 1) }
     expect((await cli.run(['init'])).err).toContain('does not replicate anything')
   })
 
-  it('returns once the ranges have leaders', async () => {
+  it('init returns once all ranges have leaders', async () => {
     const served = await cli.cluster.status()
     const answers = [{ ...served, ranges: served.ranges.map((range) => ({ ...range, leader: null })) }, served]
     cli.cluster.status = async () => answers.shift()!
@@ -332,7 +332,7 @@ describe('bench', () => {
     expect(cli.cluster.rows.size).toBe(20)
   })
 
-  it('counts failed calls by code and ends with 3', async () => {
+  it('counts failed calls by error code and exits with 3', async () => {
     cli.cluster.put = () => Promise.reject(new HoldfastError('OVERLOADED', 'full'))
     const { exit, json } = await cli.run(['bench', '--count', '5', '--json'])
     expect(exit).toBe(3)
@@ -340,12 +340,12 @@ describe('bench', () => {
   })
 })
 
-describe('the latencies of a bench', () => {
-  it('include all calls, even those without an answer in time', async () => {
+describe('the latencies that bench reports', () => {
+  it('include calls that timed out', async () => {
     const put = cli.cluster.put.bind(cli.cluster)
     let calls = 0
-    cli.cluster.put = (...asked) =>
-      ++calls % 10 === 0 ? Promise.reject(new HoldfastError('DEADLINE_EXCEEDED', 'late')) : put(...asked)
+    cli.cluster.put = (...requests) =>
+      ++calls % 10 === 0 ? Promise.reject(new HoldfastError('DEADLINE_EXCEEDED', 'late')) : put(...requests)
     const { json } = await cli.run(['bench', '--count', '100', '--deadline', '60000', '--json'])
     expect(json).toMatchObject([{ done: 90, failed: 10, p99Ms: 60_000, maxMs: 60_000 }])
     expect((json[0] as { p50Ms: number }).p50Ms).toBeLessThan(60_000)
@@ -354,8 +354,8 @@ describe('the latencies of a bench', () => {
 
 describe('an interrupted shutdown', () => {
   it('is not reported as a clean one', async () => {
-    expect(await stopWithin(1, { stop: () => new Promise(() => {}) })).toBe(3)
-    expect(await stopWithin(60_000, { stop: async () => {} })).toBe(0)
+    expect(await stopWithTimeout(1, { stop: () => new Promise(() => {}) })).toBe(3)
+    expect(await stopWithTimeout(60_000, { stop: async () => {} })).toBe(0)
   })
 })
 

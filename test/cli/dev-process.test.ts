@@ -5,13 +5,13 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { choosePorts } from '../../cli/dev/ports.js'
 import type { ClusterStatus } from '../../src/client/index.js'
 import { eventually } from '../support/eventually.js'
-import { holdfastOnce, isAlive, Spawned } from './spawned.js'
+import { runHoldfast, isAlive, CliProcess } from './cli-process.js'
 
 const STARTED = /Ctrl-C stops all nodes/
 
 let folder = ''
-let dev: Spawned | null = null
-let copy: Spawned | null = null
+let dev: CliProcess | null = null
+let copy: CliProcess | null = null
 let endpoint = ''
 
 beforeAll(() => {
@@ -25,20 +25,23 @@ afterAll(async () => {
 
 const data = () => join(folder, 'cluster')
 
-async function startDev(...argv: readonly string[]): Promise<Spawned> {
-  dev = new Spawned(['dev', '--data', data(), ...argv])
+async function startDev(...argv: readonly string[]): Promise<CliProcess> {
+  dev = new CliProcess(['dev', '--data', data(), ...argv])
   await dev.until(STARTED)
   endpoint = /-e (127\.0\.0\.1:\d+)/.exec(dev.out)![1]!
   return dev
 }
 
-const at = (...argv: readonly string[]) => holdfastOnce(...argv, '-e', endpoint, '--deadline', '20000')
+const at = (...argv: readonly string[]) => runHoldfast(...argv, '-e', endpoint, '--deadline', '20000')
 
 async function status(): Promise<ClusterStatus> {
   return JSON.parse((await at('status', '--json')).out) as ClusterStatus
 }
 
-/** Waits for a status with all nodes: on a slow disk there may be an election at any time, and a busy node is shown as down. */
+/**
+ * Polls until `up` nodes are up and every range has a leader. A single status is not reliable: a slow disk can cause an
+ * election at any time, and a busy node is reported as down.
+ */
 function statusOf(up: number): Promise<ClusterStatus> {
   return eventually(async () => {
     const now = await status()
@@ -61,8 +64,8 @@ describe.sequential('holdfast dev', () => {
     const commands = [...dev!.out.matchAll(/^ {2}npx holdfast (.*)$/gm)].map(([, command]) => command!.split(' '))
     expect(commands.map(([name]) => name)).toEqual(['put', 'get', 'scan', 'status', 'bench'])
     for (const command of commands.slice(0, 4))
-      expect(await holdfastOnce(...command, '--deadline', '20000')).toMatchObject({ code: 0 })
-    expect((await holdfastOnce(...commands[4]!, '--count', '200', '--deadline', '20000')).code).toBe(0)
+      expect(await runHoldfast(...command, '--deadline', '20000')).toMatchObject({ code: 0 })
+    expect((await runHoldfast(...commands[4]!, '--count', '200', '--deadline', '20000')).code).toBe(0)
   })
 
   it('writes a log for every node next to its data', () => {
@@ -71,8 +74,8 @@ describe.sequential('holdfast dev', () => {
     }
   })
 
-  it('refuses a second dev in the same folder and names the first', async () => {
-    const second = await holdfastOnce('dev', '--data', data())
+  it('rejects a second dev cluster in the same folder and names the first', async () => {
+    const second = await runHoldfast('dev', '--data', data())
     expect(second.code).toBe(5)
     expect(second.err).toContain(`process ${dev!.pid} already runs a dev cluster in ${data()}`)
   })
@@ -92,7 +95,7 @@ describe.sequential('holdfast dev', () => {
     await statusOf(3)
   })
 
-  it('stops all nodes on Ctrl-C and ends with 0', async () => {
+  it('stops all nodes on Ctrl-C and exits with 0', async () => {
     const pids = (await status()).nodes.map((node) => node.pid)
     const code = await dev!.stop('SIGINT')
     expect(code).toBe(0)
@@ -100,8 +103,8 @@ describe.sequential('holdfast dev', () => {
     expect(dev!.out).toContain('stopped; the data is kept')
   })
 
-  it('refuses another number of nodes and says what to do', async () => {
-    const { code, err } = await holdfastOnce('dev', '--data', data(), '--nodes', '5')
+  it('rejects a different number of nodes and says what to do', async () => {
+    const { code, err } = await runHoldfast('dev', '--data', data(), '--nodes', '5')
     expect(code).toBe(5)
     expect(err).toMatch(/has 3 nodes, not 5: omit --nodes to start it, add --reset/)
   })
@@ -153,19 +156,19 @@ describe.sequential('holdfast dev', () => {
     const folderOfCopy = join(folder, 'copy')
     cpSync(data(), folderOfCopy, { recursive: true })
     await startDev()
-    const refused = await holdfastOnce('dev', '--data', folderOfCopy)
+    const refused = await runHoldfast('dev', '--data', folderOfCopy)
     expect(refused.err).toContain('in use by another process: choose others with --port N')
     const running = await eventually(async () => {
       const [node] = await choosePorts({ nodes: 1, port: 0 })
-      copy = new Spawned(['dev', '--data', folderOfCopy, '--port', String(node!.port)])
+      copy = new CliProcess(['dev', '--data', folderOfCopy, '--port', String(node!.port)])
       // Another process may use a port next to it.
       return copy
         .until(STARTED)
         .catch((error: Error) => (error.message.includes('in use by another') ? null : Promise.reject(error)))
     }).then(() => copy!)
     const atCopy = ['-e', /-e (127\.0\.0\.1:\d+)/.exec(running.out)![1]!, '--deadline', '20000']
-    expect((await holdfastOnce('get', 'greeting', ...atCopy)).out).toBe('first\n')
-    expect((await holdfastOnce('put', 'greeting', 'second', ...atCopy)).code).toBe(0)
+    expect((await runHoldfast('get', 'greeting', ...atCopy)).out).toBe('first\n')
+    expect((await runHoldfast('put', 'greeting', 'second', ...atCopy)).code).toBe(0)
     expect((await at('get', 'greeting')).out).toBe('first\n')
     expect(await running.stop('SIGINT')).toBe(0)
   })

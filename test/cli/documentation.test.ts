@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest'
 import { greeting } from '../../cli/dev/greeting.js'
 import type { ClusterStatus } from '../../src/client/index.js'
 import { root } from '../conventions/project.js'
-import { Harness } from './harness.js'
+import { CliHarness } from './harness.js'
 
 /** From the functions that create them, so that no command is left out. */
 const commands = readdirSync(join(root, 'cli/commands')).map((file) => {
@@ -16,7 +16,7 @@ const readme = readFileSync(join(root, 'README.md'), 'utf8')
 const pages = ['README.md', 'CONTRIBUTING.md', ...readdirSync(join(root, 'docs')).map((name) => `docs/${name}`)]
 
 async function helpOf(command: string): Promise<string> {
-  const { exit, out } = await new Harness().run([command, '--help'])
+  const { exit, out } = await new CliHarness().run([command, '--help'])
   return exit === 0 ? out : `there is no command ${command}`
 }
 
@@ -43,7 +43,7 @@ describe('the commands of the command line tool', () => {
   })
 
   it('are all in the general help', async () => {
-    const { exit, out } = await new Harness().run(['--help'])
+    const { exit, out } = await new CliHarness().run(['--help'])
     expect(exit).toBe(0)
     for (const command of commands) expect(out).toMatch(new RegExp(`^  ${command}\\b`, 'm'))
   })

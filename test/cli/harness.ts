@@ -3,7 +3,7 @@ import { runCli } from '../../cli/program.js'
 import type { ConnectOptions, Holdfast, InitOptions, InitResult } from '../../src/client/index.js'
 import { MemoryCluster } from './memory-cluster.js'
 
-export interface Ran {
+export interface CommandResult {
   readonly exit: number
   readonly out: string
   readonly err: string
@@ -13,23 +13,23 @@ export interface Ran {
 
 const FIRST = { node: 1, clientAddress: '127.0.0.1:7400', peerAddress: '127.0.0.1:7500' }
 
-/** Runs command lines in this process, with a cluster that is a Map. */
-export class Harness {
+/** Runs command lines in this process, by default against a `MemoryCluster`. */
+export class CliHarness {
   readonly cluster = new MemoryCluster()
   readonly connected: ConnectOptions[] = []
   readonly inits: { readonly addresses: readonly string[]; readonly options: InitOptions }[] = []
   env: Record<string, string> = {}
   inputIsTty = false
   /** The result of `init`. */
-  born: InitResult = { cluster: 'c0ffee', nodes: [FIRST, { ...FIRST, node: 2 }], created: true }
+  initResult: InitResult = { cluster: 'c0ffee', nodes: [FIRST, { ...FIRST, node: 2 }], created: true }
   readonly #connect: Context['connect']
 
-  /** `connect`: to a real cluster instead. */
+  /** Pass `connect` to use a real cluster instead. */
   constructor(connect: Context['connect'] = async () => this.cluster as unknown as Holdfast) {
     this.#connect = connect
   }
 
-  async run(argv: readonly string[], input: string | readonly Uint8Array[] = ''): Promise<Ran> {
+  async run(argv: readonly string[], input: string | readonly Uint8Array[] = ''): Promise<CommandResult> {
     let out = ''
     let err = ''
     const context: Context = {
@@ -41,7 +41,7 @@ export class Harness {
           err += text
         },
         outputIsTty: false,
-        notesAreTty: false,
+        stderrIsTty: false,
         env: this.env,
         input: chunksOf(input),
         inputIsTty: this.inputIsTty,
@@ -52,7 +52,7 @@ export class Harness {
       },
       initCluster: async (addresses, options) => {
         this.inits.push({ addresses, options })
-        return this.born
+        return this.initResult
       },
       exitCode: 0,
     }

@@ -5,12 +5,12 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { KeySample } from '../../cli/data/sampling.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import type { Entry, ScanOptions } from '../../src/client/index.js'
-import { Harness } from './harness.js'
+import { CliHarness } from './harness.js'
 
-let cli = new Harness()
+let cli = new CliHarness()
 let folder = ''
 beforeEach(() => {
-  cli = new Harness()
+  cli = new CliHarness()
   folder = mkdtempSync(join(tmpdir(), 'holdfast-import-'))
 })
 afterEach(() => rmSync(folder, { recursive: true }))
@@ -35,7 +35,7 @@ describe('export and import', () => {
   it('preserve keys, values and codecs', async () => {
     await cli.run(['import', rowsFile(VALUES)])
     const exported = await cli.run(['export'])
-    const other = new Harness()
+    const other = new CliHarness()
     expect((await other.run(['import'], exported.out)).exit).toBe(0)
     expect((await other.run(['export'])).out).toBe(exported.out)
     const byKey = (rows: readonly unknown[]) => rows.map((row) => JSON.stringify(row)).sort()
@@ -70,7 +70,7 @@ describe('export and import', () => {
     expect(readdirSync(folder).sort()).toEqual(['out.jsonl', 'rows.jsonl'])
   })
 
-  it('export strings and tuples as of one moment, whatever is written meanwhile', async () => {
+  it('export string and tuple keys from one snapshot, despite concurrent writes', async () => {
     await cli.run([
       'import',
       rowsFile([
@@ -89,7 +89,7 @@ describe('export and import', () => {
     expect(json).toMatchObject([{ key: 'a' }, { key: ['a'] }])
   })
 
-  it('export one namespace into a file', async () => {
+  it('export one key type to a file', async () => {
     await cli.run(['import', rowsFile(VALUES)])
     const file = join(folder, 'out.jsonl')
     expect((await cli.run(['export', '--key-type', 'raw', '-o', file])).exit).toBe(0)
@@ -149,7 +149,7 @@ describe('import', () => {
       open -= 1
       return { version: 1 }
     }
-    await cli.run(['import', rowsFile(many), '--in-flight', '16'])
+    await cli.run(['import', rowsFile(many), '--concurrency', '16'])
     expect({ open, openMax }).toEqual({ open: 0, openMax: 16 })
   })
 
@@ -203,7 +203,7 @@ describe('import', () => {
     ['{"key":"a","value":1,"bytes":"AA=="}', /line 2: there are both/],
     ['{"key":"a","bytes":"?"}', /line 2: the value is not base64/],
     [Uint8Array.of(0x22, 0xff, 0x22), /line 2 is not UTF-8/],
-  ])('refuses %s by its line', async (line, message) => {
+  ])('rejects %s and gives its line number', async (line, message) => {
     const lines = ['{"key":"good","value":1}\n', line, '\n'].map((each) => Buffer.from(each))
     const { exit, err } = await cli.run(['import'], lines)
     expect(err).toMatch(message)
@@ -218,7 +218,7 @@ describe('import', () => {
       calls += 1
       return calls === 3 ? Promise.reject(new HoldfastError('DISK_FULL', 'no space')) : put(key, value, options)
     }
-    const { exit, err } = await cli.run(['import', rowsFile(many), '--in-flight', '4'])
+    const { exit, err } = await cli.run(['import', rowsFile(many), '--concurrency', '4'])
     expect(err).toMatch(/line 3: no space\. \d rows were written before \(DISK_FULL\)/)
     expect(exit).toBe(3)
     expect(calls).toBeLessThan(12)
@@ -263,14 +263,14 @@ describe('a sample of keys', () => {
     const sample = new KeySample()
     const COUNT = 100_000
     for (let index = 0; index < COUNT; index += 1) sample.add([index])
-    const cuts = sample.cuts(4).map((key) => (key as [number])[0] / COUNT)
+    const cuts = sample.splitKeys(4).map((key) => (key as [number])[0] / COUNT)
     for (const [index, cut] of cuts.entries()) expect(Math.abs(cut - (index + 1) / 4)).toBeLessThan(0.02)
   })
 
-  it('gives no keys for splits if it is empty or all keys are equal', () => {
+  it('gives no split keys if it is empty or all keys are equal', () => {
     const sample = new KeySample()
-    expect(sample.cuts(3)).toEqual([])
+    expect(sample.splitKeys(3)).toEqual([])
     for (let count = 0; count < 10; count += 1) sample.add('same')
-    expect(sample.cuts(3)).toEqual([])
+    expect(sample.splitKeys(3)).toEqual([])
   })
 })

@@ -29,7 +29,7 @@ describe('readLines', () => {
     )
   })
 
-  it('refuses an endless line with its number, using limited memory', async () => {
+  it('rejects an endless line with its line number, in bounded memory', async () => {
     async function* endless(): AsyncGenerator<Uint8Array> {
       yield Buffer.from('{}\n')
       for (;;) yield Buffer.alloc(1024 * 1024, 0x61)

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import { type Dropped, LogOutput, type Writing } from '../../cli/node/log-output.js'
+import { type DroppedLines, LogOutput, type OutputWriter } from '../../cli/node/log-output.js'
 
 /** A standard output controlled by the test: it accepts a certain number of bytes, or fails. */
-class Output implements Writing {
+class Output implements OutputWriter {
   text = ''
   next: (number | string)[] = []
   #pending: (() => void)[] = []
@@ -30,37 +30,37 @@ class Output implements Writing {
   }
 }
 
-function opened(...next: (number | string)[]) {
+function createLog(...next: (number | string)[]) {
   const output = new Output()
   output.next = next
-  const told: Dropped[] = []
-  return { output, told, log: new LogOutput((dropped) => told.push(dropped), output) }
+  const reported: DroppedLines[] = []
+  return { output, told: reported, log: new LogOutput((dropped) => reported.push(dropped), output) }
 }
 
 describe('the log on standard output', () => {
   it('is in order, even if only parts of a write are accepted', () => {
-    const { output, log } = opened(3, 2)
+    const { output, log } = createLog(3, 2)
     for (const line of ['one\n', 'twö\n', 'three\n']) log.write(line)
     output.settle()
     expect(output.text).toBe('one\ntwö\nthree\n')
   })
 
   it('drops lines while the disk is full, and reports how many afterwards', () => {
-    const { output, told, log } = opened('ENOSPC', 'ENOSPC')
+    const { output, told: reported, log } = createLog('ENOSPC', 'ENOSPC')
     log.write('one\n')
     log.write('two\n')
     log.write('three\n')
     output.settle()
-    expect([output.text, told]).toEqual(['', []])
+    expect([output.text, reported]).toEqual(['', []])
     log.write('four\n')
     output.settle()
     log.write('five\n')
     output.settle()
-    expect([output.text, told]).toEqual(['four\nfive\n', [{ lines: 3, why: 'ENOSPC' }]])
+    expect([output.text, reported]).toEqual(['four\nfive\n', [{ lines: 3, reason: 'ENOSPC' }]])
   })
 
-  it("gives up at the first error if it can't wait, and returns", () => {
-    const { output, log } = opened('ENOSPC', 'ENOSPC')
+  it('a synchronous write returns at the first error instead of retrying', () => {
+    const { output, log } = createLog('ENOSPC', 'ENOSPC')
     log.writeNow('one\n')
     log.writeNow('two\n')
     log.flush()
@@ -69,13 +69,13 @@ describe('the log on standard output', () => {
   })
 
   it('keeps lines for a slow reader, up to a limit', () => {
-    const { output, told, log } = opened('EAGAIN')
+    const { output, told: reported, log } = createLog('EAGAIN')
     const line = `${'x'.repeat(1024 * 1024 - 1)}\n`
     log.writeNow('first\n')
     for (let i = 0; i < 5; i++) log.write(line)
     log.flush()
     output.settle()
     expect(output.text).toBe(`first\n${line.repeat(3)}`)
-    expect(told).toEqual([{ lines: 2, why: 'standard output is not being read' }])
+    expect(reported).toEqual([{ lines: 2, reason: 'standard output is not being read' }])
   })
 })

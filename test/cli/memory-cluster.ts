@@ -25,7 +25,7 @@ const NODE = { peerAddress: '127.0.0.1:7500', pid: 100, replicas: 2, leaders: 2,
 
 const notInMemory = () => Promise.reject(new HoldfastError('UNAVAILABLE', 'a Map has no placement'))
 
-/** A cluster that is a Map, for tests of the commands. */
+/** A fake client that keeps its rows in a Map, for testing commands without a cluster. */
 export class MemoryCluster implements Cluster {
   readonly rows = new Map<Key, Row>()
   readonly splits: KeyInput[] = []

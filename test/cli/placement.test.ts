@@ -4,19 +4,19 @@ import { afterEach, expect, it, onTestFinished } from 'vitest'
 import { connect } from '../../src/client/index.js'
 import { root } from '../conventions/project.js'
 import { Bench } from '../server/support.js'
-import { Harness } from './harness.js'
+import { CliHarness } from './harness.js'
 
 const bench = new Bench()
 afterEach(() => bench.clear())
 
-it('drains and decommissions a node of a real cluster, and refuses the next with the reason', async () => {
+it('drains and decommissions a node of a real cluster, and explains why a second node cannot leave', async () => {
   const db = await bench.connect(await bench.cluster(4))
   const endpoints = (await db.cluster.status()).nodes.map(({ address }) => address)
-  const cli = new Harness((options) => connect({ ...options, endpoints }))
+  const cli = new CliHarness((options) => connect({ ...options, endpoints }))
   const holdfast = (line: string) => cli.run([...line.split(' '), '--deadline', '60000'])
   expect((await holdfast('placement --dead-after 2h')).out).toContain('dead after 7200 s')
   expect((await holdfast('placement --dead-after 1s')).exit).toBe(2)
-  // On a slow machine a node may count as quiet at first.
+  // On a slow machine a node may be suspect at first, so commands are retried.
   const outOf = (line: string) => expect.poll(async () => (await holdfast(line)).out, { timeout: 60_000 })
   await outOf('drain 3 --no-wait').toBe('node 3 is draining\n')
   await outOf('nodes').toMatch(/^3 .* up, draining /m)

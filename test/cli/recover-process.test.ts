@@ -5,12 +5,12 @@ import { expect, it, onTestFinished } from 'vitest'
 import { connect, initCluster, type RangeReport } from '../../src/client/index.js'
 import { takeFreePorts } from '../../src/server/free-ports.js'
 import { eventually } from '../support/eventually.js'
-import { holdfastOnce, Spawned } from './spawned.js'
+import { runHoldfast, CliProcess } from './cli-process.js'
 
-it('a cluster that has lost two of three nodes is recovered, keeps them out, and grows back to three copies', async () => {
+it('a cluster that lost two of three nodes is recovered, fences them out, and returns to three replicas', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-recover-'))
   const { ports, release } = await takeFreePorts(10)
-  const running: Spawned[] = []
+  const running: CliProcess[] = []
   onTestFinished(async () => {
     await Promise.all(running.map((each) => each.stop('SIGKILL')))
     await release()
@@ -20,10 +20,10 @@ it('a cluster that has lost two of three nodes is recovered, keeps them out, and
   const peer = (at: number) => `127.0.0.1:${ports[2 * at + 1]}`
   const start = (at: number) => {
     const places = ['--data', join(folder, `${at}`), '--listen', client(at), '--peer-listen', peer(at), '--http', 'off']
-    running.push(new Spawned(['start', ...places, '--join', [0, 1, 2].map(peer).join(',')]))
+    running.push(new CliProcess(['start', ...places, '--join', [0, 1, 2].map(peer).join(',')]))
     return running.at(-1)!
   }
-  const recover = (...argv: string[]) => holdfastOnce('recover', '-e', client(0), ...argv)
+  const recover = (...argv: string[]) => runHoldfast('recover', '-e', client(0), ...argv)
 
   await Promise.all([0, 1, 2].map((at) => start(at).until(/"msg":"ready"/)))
   await initCluster([client(0)], {})
@@ -50,5 +50,5 @@ it('a cluster that has lost two of three nodes is recovered, keeps them out, and
   await eventually(async () => (await db.cluster.status()).ranges.every(hasThreeVoters))
   await running[0]!.stop('SIGKILL')
   expect(await db.get('a')).toBe('kept')
-  expect((await holdfastOnce('recover', '--history', '-e', client(4))).out).toContain('lost: nodes 2, 3')
+  expect((await runHoldfast('recover', '--history', '-e', client(4))).out).toContain('lost: nodes 2, 3')
 }, 120_000)

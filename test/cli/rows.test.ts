@@ -97,7 +97,7 @@ describe('a row of an export', () => {
   it.each([
     ['{"id": 1234567890123456781}', '{"id": 1234567890123456781}'],
     ['{"a":1,"a":0.1000000000000000000001}', '{"a":1,"a":0.1000000000000000000001}'],
-  ])('has the JSON of another language to the digit: %s', (text, shown) => {
+  ])('preserves every digit of JSON written by another language: %s', (text, shown) => {
     expect(formatRow({ key: 'a', value: Buffer.from(text), codec: 'json' })).toContain(`"value":${shown},`)
   })
 
@@ -122,7 +122,7 @@ describe('numbers in JSON', () => {
     expect(parseJson(text)).toEqual(value)
   })
 
-  it.each(['0.3333333333333333333333', '1e400', '1e-400', '[1, 12345678.123456789012]'])('%s is refused', (text) => {
+  it.each(['0.3333333333333333333333', '1e400', '1e-400', '[1, 12345678.123456789012]'])('%s is rejected', (text) => {
     expect(() => parseJson(text)).toThrow(/would be rounded to/)
   })
 

@@ -39,20 +39,20 @@ describe('settings of start', () => {
     expect(await readStartSettings({ file, env, flags: {} })).toEqual({ http: '127.0.0.1:1' })
   })
 
-  it('an unknown name in the file is refused, with the name and the file', async () => {
+  it('an unknown setting in the file is rejected, naming the setting and the file', async () => {
     const file = configFile('lisen: 127.0.0.1:1\n')
     const read = () => readStartSettings({ file, env: {}, flags: {} })
     await expect(read()).rejects.toThrow(/holdfast\.yaml: unknown setting lisen: expected data, listen/)
   })
 
-  it('an unknown variable with our prefix in the environment is refused', async () => {
+  it('an unknown HOLDFAST_ environment variable is rejected', async () => {
     const read = () => readStartSettings({ file: null, env: { HOLDFAST_LISEN: 'x' }, flags: {} })
     await expect(read()).rejects.toThrow(/environment.*unknown setting lisen/)
   })
 
-  it('variables with our prefix that are no settings, or are set by Kubernetes, are ignored', async () => {
+  it('HOLDFAST_ variables that belong to other commands or to Kubernetes are ignored', async () => {
     const env = {
-      HOLDFAST_CI: '1',
+      HOLDFAST_TIER: '1',
       HOLDFAST_ENDPOINTS: 'a:1',
       HOLDFAST_SERVICE_HOST: '10.0.0.1',
       HOLDFAST_SERVICE_PORT_CLIENT: '7400',
@@ -69,12 +69,12 @@ describe('settings of start', () => {
     ['a wrong list', 'join: [a:1, 7]\n', /holdfast\.yaml: join: .*strings/],
     ['a wrong switch', 'insecure: maybe\n', /holdfast\.yaml: insecure: expected true or false, got "maybe"/],
     ['a wrong choice', 'log-level: loud\n', /holdfast\.yaml: log-level: .*debug/],
-  ])('refuse a damaged file: %s', async (_, text, message) => {
+  ])('reject an invalid file: %s', async (_, text, message) => {
     const file = configFile(text)
     await expect(readStartSettings({ file, env: {}, flags: {} })).rejects.toThrow(message)
   })
 
-  it('a missing file is refused', async () => {
+  it('a missing file is an error', async () => {
     const file = join(folder, 'missing.yaml')
     await expect(readStartSettings({ file, env: {}, flags: {} })).rejects.toThrow(/missing\.yaml: ENOENT/)
   })

@@ -17,10 +17,10 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { eventually } from '../support/eventually.js'
-import { holdfast, holdfastOnce, Spawned } from './spawned.js'
+import { holdfast, runHoldfast, CliProcess } from './cli-process.js'
 
 let folder = ''
-const running: Spawned[] = []
+const running: CliProcess[] = []
 beforeEach(() => {
   folder = mkdtempSync(join(tmpdir(), 'holdfast-start-'))
 })
@@ -31,13 +31,13 @@ afterEach(async () => {
 
 const data = () => join(folder, 'data')
 
-function start(...argv: readonly string[]): Spawned {
-  const node = new Spawned(['start', '--data', data(), ...argv], { cwd: folder })
+function start(...argv: readonly string[]): CliProcess {
+  const node = new CliProcess(['start', '--data', data(), ...argv], { cwd: folder })
   running.push(node)
   return node
 }
 
-async function ready(node: Spawned): Promise<string> {
+async function ready(node: CliProcess): Promise<string> {
   const line = await node.until(/^.*"msg":"ready".*$/m)
   return (JSON.parse(line[0]) as { clientAddress: string }).clientAddress
 }
@@ -49,24 +49,24 @@ async function listening(): Promise<{ server: Server; port: number }> {
 }
 
 describe('one node', () => {
-  it('is ready, becomes a cluster by init, and has its data after kill -9', async () => {
+  it('starts, forms a cluster on init, and keeps its data after kill -9', async () => {
     const first = start('--port', '0')
     const endpoint = await ready(first)
 
-    // A command that starts slowly may have no answer by its deadline.
+    // On a slow machine the command may time out before the node responds, so it is retried.
     await eventually(async () => {
-      const early = await holdfastOnce('get', 'a', '-e', endpoint, '--deadline', '500')
+      const early = await runHoldfast('get', 'a', '-e', endpoint, '--deadline', '500')
       expect(early.code).toBe(3)
       return early.err.includes('holdfast init')
     })
 
-    expect((await holdfastOnce('init', '-e', endpoint)).code).toBe(0)
-    expect((await holdfastOnce('put', 'a', 'kept', '-e', endpoint)).code).toBe(0)
+    expect((await runHoldfast('init', '-e', endpoint)).code).toBe(0)
+    expect((await runHoldfast('put', 'a', 'kept', '-e', endpoint)).code).toBe(0)
     await first.stop('SIGKILL')
 
     const second = start('--port', '0')
     const again = await ready(second)
-    expect(await holdfastOnce('get', 'a', '-e', again)).toMatchObject({ code: 0, out: 'kept\n' })
+    expect(await runHoldfast('get', 'a', '-e', again)).toMatchObject({ code: 0, out: 'kept\n' })
     expect(await second.stop('SIGTERM')).toBe(0)
     expect(second.out).toContain('"msg":"stopped"')
   })
@@ -80,7 +80,7 @@ describe('one node', () => {
         readdirSync(`/proc/${node.pid}/task`).filter((id) => getPriority(Number(id)) > getPriority(node.pid))
       expect(lowered()).toEqual([])
       const splitAt = Array.from({ length: 1_000 }, (_, at) => `k${at}`).join()
-      expect(await holdfastOnce('init', '-e', address, '--split-at', splitAt)).toMatchObject({ code: 0 })
+      expect(await runHoldfast('init', '-e', address, '--split-at', splitAt)).toMatchObject({ code: 0 })
       await eventually(() => lowered().length >= 4)
       const names = lowered().map((id) => readFileSync(`/proc/${node.pid}/task/${id}/comm`, 'utf8').trim())
       // They have a name of their own since Node 24.
@@ -101,8 +101,8 @@ describe('one node', () => {
     closeSync(full)
     try {
       const [{ clientAddress }] = (await once(node, 'message')) as [{ clientAddress: string }]
-      expect((await holdfastOnce('init', '-e', clientAddress)).code).toBe(0)
-      expect((await holdfastOnce('put', 'a', 'b', '-e', clientAddress)).code).toBe(0)
+      expect((await runHoldfast('init', '-e', clientAddress)).code).toBe(0)
+      expect((await runHoldfast('put', 'a', 'b', '-e', clientAddress)).code).toBe(0)
       node.kill('SIGTERM')
       expect(await once(node, 'exit')).toEqual([0, null])
     } finally {
@@ -111,7 +111,7 @@ describe('one node', () => {
   })
 
   it('ends when the pipe to its parent closes', async () => {
-    const node = new Spawned(['start', '--data', data(), '--port', '0'], { stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
+    const node = new CliProcess(['start', '--data', data(), '--port', '0'], { stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
     running.push(node)
     await ready(node)
     node.child.disconnect()
@@ -122,15 +122,15 @@ describe('one node', () => {
   it.each([
     ['uncaught exception', 'throw new Error("planted")'],
     ['unhandled rejection', 'Promise.reject(new Error("planted"))'],
-  ])('ends by name with an %s', async (kind, code) => {
+  ])('logs an %s and exits', async (kind, code) => {
     const planted = `process.on('SIGUSR2', () => { ${code} })`
     const env = { ...process.env, NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(planted)}` }
-    const node = new Spawned(['start', '--data', data(), '--port', '0'], { cwd: folder, env })
+    const node = new CliProcess(['start', '--data', data(), '--port', '0'], { cwd: folder, env })
     running.push(node)
     await ready(node)
     node.child.kill('SIGUSR2')
     expect((await node.ended).signal).toBe('SIGKILL')
-    expect(node.out).toMatch(new RegExp(`"level":"error".*planted.*"msg":"${kind}: this node ends"`))
+    expect(node.out).toMatch(new RegExp(`"level":"error".*planted.*"msg":"${kind}: this node is exiting"`))
   })
 
   it('makes its data directory private', async () => {
@@ -139,7 +139,7 @@ describe('one node', () => {
   })
 })
 
-describe('invalid input is refused with its name', () => {
+describe('start fails with an error that names the cause', () => {
   it('a client port in use, with the flag that changes it', async () => {
     const { server, port } = await listening()
     const node = start('--listen', `127.0.0.1:${port}`, '--peer-listen', '127.0.0.1:0', '--http', 'off')
@@ -158,7 +158,7 @@ describe('invalid input is refused with its name', () => {
     server.close()
   })
 
-  it('a port in use at another address than another flag has it', async () => {
+  it('a port in use, when another flag has the same port on a different address', async () => {
     const { server, port } = await listening()
     const node = start('--listen', `127.0.0.1:${port}`, '--peer-listen', `127.0.0.2:${port}`, '--http', 'off')
     expect((await node.ended).code).toBe(3)
@@ -177,7 +177,7 @@ describe('invalid input is refused with its name', () => {
       }
       syncBuiltinESMExports()`
     const env = { ...process.env, NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(planted)}` }
-    const node = new Spawned(['start', '--data', data(), '--port', '0'], { cwd: folder, env })
+    const node = new CliProcess(['start', '--data', data(), '--port', '0'], { cwd: folder, env })
     running.push(node)
     expect((await node.ended).code).not.toBe(0)
     expect(node.err).toContain('EACCES')
@@ -233,7 +233,7 @@ describe('invalid input is refused with its name', () => {
     expect(readFileSync(join(data(), 'FORMAT'), 'utf8')).toBe('999\n')
   })
 
-  it('a damaged configuration file in the working directory', async () => {
+  it('an invalid configuration file in the working directory', async () => {
     writeFileSync(join(folder, 'holdfast.yaml'), 'listen: [\n')
     const node = start()
     expect((await node.ended).code).toBe(2)
@@ -241,19 +241,19 @@ describe('invalid input is refused with its name', () => {
   })
 
   it('an unknown setting in the environment', async () => {
-    const node = new Spawned(['start', '--data', data()], { env: { ...process.env, HOLDFAST_LISEN: 'x' } })
+    const node = new CliProcess(['start', '--data', data()], { env: { ...process.env, HOLDFAST_LISEN: 'x' } })
     expect((await node.ended).code).toBe(2)
     expect(node.err).toContain('unknown setting lisen')
   })
 })
 
 describe("a result that can't be printed", () => {
-  it.runIf(existsSync('/dev/full'))('ends with 4, not like a value that was not found', async () => {
+  it.runIf(existsSync('/dev/full'))('exits with 4, so that it is not mistaken for a missing key', async () => {
     const full = openSync('/dev/full', 'w')
     const child = spawn(process.execPath, [holdfast, '--version'], { stdio: ['ignore', full, 'pipe'] })
     closeSync(full)
-    const [told, [code]] = await Promise.all([text(child.stderr!), once(child, 'exit')])
-    expect([code, told]).toEqual([4, expect.stringMatching(/^error: the result can't be written: ENOSPC.*\n$/)])
+    const [reported, [code]] = await Promise.all([text(child.stderr!), once(child, 'exit')])
+    expect([code, reported]).toEqual([4, expect.stringMatching(/^error: the result can't be written: ENOSPC.*\n$/)])
   })
 })
 
@@ -273,7 +273,7 @@ describe('a join address that does not answer', () => {
     await once(server, 'close')
     const node = start('--port', '0', '--join', `127.0.0.1:${port}`)
     const endpoint = await ready(node)
-    const init = await holdfastOnce('init', '-e', endpoint)
+    const init = await runHoldfast('init', '-e', endpoint)
     expect(init.code).toBe(3)
     expect(init.err).toContain(`127.0.0.1:${port}`)
   })

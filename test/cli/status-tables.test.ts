@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { rangesTable, summary } from '../../cli/output/status-tables.js'
+import { rangesTable, statusSummary } from '../../cli/output/status-tables.js'
 import { describePlacement } from '../../src/common/base/placement.js'
 import type { ClusterStatus } from '../../src/client/index.js'
 
-test('a replica without a state is marked, and so is history that is kept for readers', () => {
+test('the range table marks a replica that awaits a snapshot, and history that readers have pinned', () => {
   const state = { role: 'follower', term: 1, applied: 5, commit: 5, lastIndex: 5, digest: 1 } as const
   const range = {
     id: 2,
@@ -21,23 +21,23 @@ test('a replica without a state is marked, and so is history that is kept for re
   ]
   const status: ClusterStatus = { cluster: 'c', nodes: [], ranges: [{ ...range, states }] }
   // Node 2 does not answer, so nothing is known of it.
-  expect(rangesTable(status)).toMatch(/1 2 3 \(no state\) +2 min/)
+  expect(rangesTable(status)).toMatch(/1 2 3 \(awaiting snapshot\) +2 min/)
 })
 
-test('the summary says that ranges are missing of which no replica answers', () => {
+test('the summary warns if no replica of some range responded', () => {
   const range = { id: 1, generation: 1, leader: 1, replicas: [], members: [], states: [], historyHeldMs: 0 }
-  const saysSo = (...spans: [string | null, string | null][]) => {
+  const warns = (...spans: [string | null, string | null][]) => {
     const ranges = spans.map(([start, end]) => ({ ...range, start, end }))
-    return summary({ cluster: 'c', nodes: [], ranges }, null).includes('Ranges are missing')
+    return statusSummary({ cluster: 'c', nodes: [], ranges }, null).includes('Ranges are missing')
   }
-  expect(saysSo([null, ''], ['', 'm'], ['m', null])).toBe(false)
-  expect(saysSo([null, ''], ['m', null])).toBe(true)
-  expect(saysSo([null, ''], ['', 'm'])).toBe(true)
-  expect(saysSo(['', null])).toBe(true)
-  expect(saysSo()).toBe(true)
+  expect(warns([null, ''], ['', 'm'], ['m', null])).toBe(false)
+  expect(warns([null, ''], ['m', null])).toBe(true)
+  expect(warns([null, ''], ['', 'm'])).toBe(true)
+  expect(warns(['', null])).toBe(true)
+  expect(warns()).toBe(true)
 })
 
-test('a cluster with problems is not called balanced, and a list that was cut is not taken for all', () => {
+test('the placement summary does not call a cluster with problems balanced, and marks a truncated count', () => {
   const settings = { replicas: 3, deadAfterMs: 5_000, paused: false }
   const line = (length: number, health: 'suspect' | 'dead' = 'dead') =>
     describePlacement({

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import type { ChangeBatch, WatchOptions } from '../../src/client/index.js'
-import { Harness } from './harness.js'
+import { CliHarness } from './harness.js'
 
 const batches: ChangeBatch[] = [
   {
@@ -13,29 +13,29 @@ const batches: ChangeBatch[] = [
 ]
 
 async function watch(...args: string[]) {
-  const harness = new Harness()
-  const asked: WatchOptions[] = []
+  const harness = new CliHarness()
+  const requests: WatchOptions[] = []
   Object.assign(harness.cluster, {
     async *changes(options: WatchOptions) {
-      asked.push(options)
+      requests.push(options)
       yield* batches
     },
   })
-  return { ran: await harness.run(['watch', ...args]), asked }
+  return { ran: await harness.run(['watch', ...args]), asked: requests }
 }
 
 it('holdfast watch prints a line for each change', async () => {
-  const { ran, asked } = await watch('["a"]', '--snapshot')
-  expect(asked).toMatchObject([{ prefix: ['a'], from: { snapshot: true } }])
-  expect(ran.out).toBe('7  put  a  x\n8  del  ["a",1]\n')
+  const { ran: result, asked: requests } = await watch('["a"]', '--snapshot')
+  expect(requests).toMatchObject([{ prefix: ['a'], from: { snapshot: true } }])
+  expect(result.out).toBe('7  put  a  x\n8  del  ["a",1]\n')
   expect((await watch('--limit', '1')).ran).toMatchObject({ exit: 0, out: '7  put  a  x\n' })
   expect((await watch('--snapshot', '--from', 't1')).ran.exit).toBe(2)
 })
 
-it('holdfast watch --json prints each token behind its changes', async () => {
-  const { ran, asked } = await watch('--json', '--from', 't0')
-  expect(asked).toMatchObject([{ keyType: 'all', from: 't0' }])
-  expect(ran.json).toEqual([
+it('holdfast watch --json prints each cursor after its changes', async () => {
+  const { ran: result, asked: requests } = await watch('--json', '--from', 't0')
+  expect(requests).toMatchObject([{ keyType: 'all', from: 't0' }])
+  expect(result.json).toEqual([
     { key: 'a', value: 'x', version: 7, codec: 'utf8' },
     { token: 't1' },
     { token: 't2' },

@@ -6,7 +6,7 @@ import { recoveriesWithoutKeys } from '../../cli/debug/cluster.js'
 import { LOG_LINES_MAX, readLog } from '../../cli/debug/log-lines.js'
 import { AssertionError } from '../../src/common/base/assert.js'
 import { connect } from '../../src/client/index.js'
-import { Harness } from '../cli/harness.js'
+import { CliHarness } from '../cli/harness.js'
 import { eventually } from '../support/eventually.js'
 import { Stage } from '../common/security/stage.js'
 
@@ -44,7 +44,7 @@ describe('holdfast debug', () => {
   afterAll(() => stage.clear())
 
   async function debug(holder: string, { env = {}, deadline = '60000', more = [] as string[] } = {}) {
-    const harness = new Harness(connect)
+    const harness = new CliHarness(connect)
     harness.env = {
       HOLDFAST_ENDPOINTS: stage.endpoints.join(),
       HOLDFAST_CERTS: stage.certs(holder),

@@ -1,10 +1,10 @@
 import { join } from 'node:path'
 import { afterEach, describe, expect, it } from 'vitest'
-import { fillCertFolder } from '../../cli/admin/cert-folder.js'
+import { issueCertificates } from '../../cli/admin/cert-folder.js'
 import { fetchPage } from '../../cli/debug/cluster.js'
 import { readStartSettings } from '../../cli/node/start-config.js'
 import { STOP_MS_MAX } from '../../cli/node/stop.js'
-import { Spawned } from '../cli/spawned.js'
+import { CliProcess } from '../cli/cli-process.js'
 import { root } from '../conventions/project.js'
 import { Bench, eventually, freePort } from '../server/support.js'
 import {
@@ -66,7 +66,7 @@ it('no pod waits for the readiness of another, which needs a majority', () => {
 it('three pods, moved to loopback, are live before init, ready after it, and end on SIGTERM', async () => {
   const folder = await bench.folder()
   const applicants = [{ kind: 'node', name: 'all', hosts: ['localhost'] }] as const
-  await fillCertFolder(join(folder, 'certs'), { applicants, days: 1 })
+  await issueCertificates(join(folder, 'certs'), { applicants, days: 1 })
   const ports = new Map<string, number>()
   for (const number of [0, 1, 2]) {
     for (const { containerPort } of container.ports) ports.set(`${number}:${containerPort}`, await freePort())
@@ -81,7 +81,7 @@ it('three pods, moved to loopback, are live before init, ready after it, and end
       .replace('/var/lib/holdfast', join(folder, `volume-${number}`))
       .replace('/etc/holdfast/certs', join(folder, 'certs/node-all'))
     const env = JSON.parse(moved) as Record<string, string>
-    const node = new Spawned(container.args, { env })
+    const node = new CliProcess(container.args, { env })
     bench.atEnd(() => node.stop('SIGKILL'))
     const probe = async (kind: 'startupProbe' | 'livenessProbe' | 'readinessProbe') => {
       const { scheme, port, path } = container[kind].httpGet
@@ -99,7 +99,7 @@ it('three pods, moved to loopback, are live before init, ready after it, and end
     expect(await probe('readinessProbe')).toEqual({ ready: false, reason: 'no cluster' })
   }
   const init = await eventually(async () => {
-    const attempt = new Spawned(['init'], { env: pods[0]!.env })
+    const attempt = new CliProcess(['init'], { env: pods[0]!.env })
     // A slow machine may miss the deadline.
     return [3, 4].includes((await attempt.ended).code!) ? null : attempt
   })

@@ -11,7 +11,7 @@ import { newIdentity, readIdentity, writeIdentity } from '../../src/store/storag
 import { init } from '../../src/client/grpc/connector.js'
 import { plainDialer } from '../../src/common/grpc/dialer.js'
 import { callIdentify } from '../../src/server/peers/peer-calls.js'
-import { Spawned } from '../cli/spawned.js'
+import { CliProcess } from '../cli/cli-process.js'
 import { Bench, refusal, serving, type TestNode } from './support.js'
 
 const bench = new Bench()
@@ -90,7 +90,7 @@ describe('init', () => {
     const join = nodes.map(({ peer }) => peer).join()
     const processes = nodes.map(
       ({ directory, client, peer }) =>
-        new Spawned(['start', '--data', directory, '--listen', client, '--peer-listen', peer, '--join', join]),
+        new CliProcess(['start', '--data', directory, '--listen', client, '--peer-listen', peer, '--join', join]),
     )
     bench.atEnd(() => Promise.all(processes.map((each) => each.stop('SIGKILL'))))
     await Promise.all(processes.map((each) => each.until(/"msg":"ready"/)))

@@ -2,7 +2,7 @@ import { cp, open, readdir, readFile, rename, rm, writeFile } from 'node:fs/prom
 import { join } from 'node:path'
 import { afterEach, describe, expect, test } from 'vitest'
 import { rejoinNode } from '../../src/server/index.js'
-import { holdfastOnce, Spawned } from '../cli/spawned.js'
+import { runHoldfast, CliProcess } from '../cli/cli-process.js'
 import { isFullVolume } from '../support/volume.js'
 import { Bench, eventually, ifNobodyAnswers, refusal, serving, type TestNode } from './support.js'
 
@@ -47,7 +47,7 @@ describe('a data directory restored from an older copy', () => {
     await rename(`${old.directory}-copy`, old.directory)
 
     // As a process: `holdfast start` must end with exit code 5.
-    const child = new Spawned(['start', '--data', old.directory, '--listen', old.client, '--peer-listen', old.peer])
+    const child = new CliProcess(['start', '--data', old.directory, '--listen', old.client, '--peer-listen', old.peer])
     bench.atEnd(() => child.stop('SIGKILL'))
     expect((await child.ended).code).toBe(5)
     expect(child.out).toContain('lets it rejoin: its old data is moved aside')
@@ -60,7 +60,7 @@ describe('a data directory restored from an older copy', () => {
     await Promise.any(nodes.slice(0, 2).map(({ lines }) => lines.find(/warn: session from .*: node 3 was seen here/)))
 
     await old.stop()
-    const { code: exit, out } = await holdfastOnce('node', 'rejoin', '--data', old.directory)
+    const { code: exit, out } = await runHoldfast('node', 'rejoin', '--data', old.directory)
     expect([exit, out]).toEqual([
       0,
       expect.stringMatching(/^node 3 of cluster \w+ can be started again; .*moved to aside-1 in the data directory\n$/),

@@ -10,7 +10,7 @@ import { silentLogger } from '../../../src/common/base/ports.js'
 import { connect } from '../../../src/client/index.js'
 import { type RunningConsole, startConsole } from '../../../src/app/console/console.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
-import { Harness } from '../../cli/harness.js'
+import { CliHarness } from '../../cli/harness.js'
 import { errorOf, upTo } from '../host/fixtures.js'
 
 const PATIENT = { timeout: 120_000 }
@@ -174,7 +174,7 @@ it('the console accepts only loopback addresses and its own origin, and rejects 
 })
 
 it('the command line does the same', async () => {
-  const cli = new Harness((options) => connect({ ...options, endpoints: cluster.endpoints }))
+  const cli = new CliHarness((options) => connect({ ...options, endpoints: cluster.endpoints }))
   const holdfast = (line: string) => cli.run([...line.split(' '), '--deadline', '120000'])
   const run = (rest: string) => holdfast(`run verify-seller/c-1 ${rest}`)
   expect(await run('--log')).toMatchObject({ exit: 1, err: expect.stringContaining('never started') })

@@ -3,12 +3,12 @@ import type { IncomingMessage } from 'node:http'
 import { request } from 'node:https'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { fillCertFolder } from '../../../cli/admin/cert-folder.js'
+import { issueCertificates } from '../../../cli/admin/cert-folder.js'
 import { entity, NonRetryableError, type CreateAppOptions, createApp, task, workflow } from '../../../src/app/index.js'
 import { dialingAs } from '../../../src/client/credentials.js'
 import { type ConnectOptions, connect, type Holdfast, initCluster } from '../../../src/client/index.js'
 import { Dialer } from '../../../src/common/grpc/dialer.js'
-import { Harness } from '../../cli/harness.js'
+import { CliHarness } from '../../cli/harness.js'
 import { Bench, eventually, Lines, serving } from '../../server/support.js'
 
 export const SECRET = 'a secret that is long enough'
@@ -58,7 +58,7 @@ export class Stage extends Bench {
       { kind: 'host', name: 'app', hosts },
     ] as const
     const applicants = [...servers, ...Object.keys(users).map((name) => ({ kind: 'user', name, hosts: [] }) as const)]
-    await fillCertFolder(this.#certs, { applicants, days: 1 })
+    await issueCertificates(this.#certs, { applicants, days: 1 })
   }
 
   async makeUsers(users: RightsByUser): Promise<void> {
@@ -99,7 +99,7 @@ export class Stage extends Bench {
   }
 
   cli(holder: string, line: string, input = '') {
-    const harness = new Harness(connect)
+    const harness = new CliHarness(connect)
     harness.env = { HOLDFAST_ENDPOINTS: this.endpoints.join(), HOLDFAST_CERTS: this.certs(holder) }
     return harness.run([...line.split(' '), '--deadline', '60000'], input)
   }

@@ -9,7 +9,7 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { serveConsole } from '../../../cli/admin/apps.js'
-import { fillCertFolder } from '../../../cli/admin/cert-folder.js'
+import { issueCertificates } from '../../../cli/admin/cert-folder.js'
 import { AuditLog } from '../../../src/common/access/audit.js'
 import { realClock } from '../../../src/client/real-ports.js'
 import { issueCertificate, createCa } from '../../../src/common/security/ca.js'
@@ -167,13 +167,13 @@ it('certificates, and then the authority, are replaced without a restart or a fa
   }
   await writeFile(join(stage.certs('node-all'), 'tls.key'), 'half written')
   await stage.nodes[0]!.lines.find(/The previous certificates stay in use/)
-  const applicants = await fillCertFolder(stage.certs(), { applicants: [], days: 2, renew: true })
+  const applicants = await issueCertificates(stage.certs(), { applicants: [], days: 2, renew: true })
   await shows(stage.certs())
 
   const old = secure(ports.client, stage.files('user-root'))
   await once(old, 'data')
   const [isCut, next] = [heardOn(old), join(await stage.folder(), 'next')]
-  await fillCertFolder(next, { applicants, days: 1 })
+  await issueCertificates(next, { applicants, days: 1 })
   await cp(next, stage.certs(), { recursive: true })
   await Promise.all([shows(next), isCut])
   const seen = added

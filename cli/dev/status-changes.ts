@@ -17,7 +17,7 @@ function leaderName(leader: number | null): string {
 }
 
 /** The new status, but with the last known leader for ranges that have none at the moment. */
-export function remembered(before: ClusterStatus, after: ClusterStatus): ClusterStatus {
+export function withLastKnownLeaders(before: ClusterStatus, after: ClusterStatus): ClusterStatus {
   const known = new Map(before.ranges.map((range) => [range.id, range.leader]))
   return {
     ...after,

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 export const holdfast = fileURLToPath(new URL('../../holdfast/main.js', import.meta.url))
 
 /** A `holdfast` process, with its output so far and how it ended. */
-export class Spawned {
+export class CliProcess {
   readonly child: ChildProcess
   readonly ended: Promise<{ readonly code: number | null; readonly signal: NodeJS.Signals | null }>
   out = ''
@@ -70,10 +70,10 @@ export class Spawned {
 }
 
 /** Runs a command until it ends. */
-export async function holdfastOnce(
+export async function runHoldfast(
   ...argv: readonly string[]
 ): Promise<{ code: number | null; out: string; err: string }> {
-  const spawned = new Spawned(argv)
+  const spawned = new CliProcess(argv)
   const { code } = await spawned.ended
   return { code, out: spawned.out, err: spawned.err }
 }

@@ -5,18 +5,18 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { Layout } from '../../cli/dev/layout.js'
+import { DevDirectory } from '../../cli/dev/directory.js'
 import { lockFolder } from '../../cli/dev/lock.js'
-import { choosePorts, refusePortsInUse } from '../../cli/dev/ports.js'
+import { choosePorts, checkPortsFree } from '../../cli/dev/ports.js'
 
-let layout = new Layout('')
+let layout = new DevDirectory('')
 beforeEach(() => {
-  layout = new Layout(mkdtempSync(join(tmpdir(), 'holdfast-dev-')))
+  layout = new DevDirectory(mkdtempSync(join(tmpdir(), 'holdfast-dev-')))
 })
 afterEach(() => rmSync(layout.folder, { recursive: true }))
 
 describe('the lock of a dev folder', () => {
-  it('refuses a second dev and names the process that has the lock', () => {
+  it('rejects a second dev cluster and names the process that holds the lock', () => {
     const unlock = lockFolder(layout)
     expect(() => lockFolder(layout)).toThrow(new RegExp(`process ${process.pid} already runs a dev cluster`))
     unlock()
@@ -36,7 +36,7 @@ describe('the lock of a dev folder', () => {
     lockFolder(layout)()
   })
 
-  it('is taken over when it is damaged', () => {
+  it('is taken over if the lock file is corrupt', () => {
     writeFileSync(layout.lockFile, 'half a li')
     lockFolder(layout)()
   })
@@ -56,14 +56,14 @@ describe('the saved settings of dev', () => {
     expect(layout.read()?.nodes).toEqual([{ number: 1, port: 7450, peerPort: 7550, httpPort: 7650 }])
   })
 
-  it('a damaged file is refused with its name', () => {
+  it('a corrupt file is rejected by name', () => {
     writeFileSync(layout.stateFile, '{"format":1,"nodes":')
-    expect(() => layout.read()).toThrow(/dev\.json is damaged/)
+    expect(() => layout.read()).toThrow(/dev\.json is corrupt/)
     writeFileSync(layout.stateFile, '{"format":1,"nodes":[]}')
-    expect(() => layout.read()).toThrow(/dev\.json is damaged/)
+    expect(() => layout.read()).toThrow(/dev\.json is corrupt/)
   })
 
-  it('a newer format is refused with the name of the file', () => {
+  it('a newer format is rejected', () => {
     writeFileSync(layout.stateFile, JSON.stringify({ ...state, format: 2 }))
     expect(() => layout.read()).toThrow(/has format 2, this version supports 1/)
   })
@@ -92,16 +92,16 @@ describe('ports of a dev cluster', () => {
     expect(new Set(nodes.flatMap(({ port, peerPort, httpPort }) => [port, peerPort, httpPort])).size).toBe(15)
   })
 
-  it('are refused with port and node if in use', async () => {
+  it('a port in use is reported with its node', async () => {
     const server = createServer().listen({ host: '127.0.0.1', port: 0 })
     await once(server, 'listening')
     const { port } = server.address() as { port: number }
     const nodes = [{ number: 3, port, peerPort: port, httpPort: port }]
-    await expect(refusePortsInUse(nodes, 'give --port')).rejects.toThrow(
+    await expect(checkPortsFree(nodes, 'give --port')).rejects.toThrow(
       `port ${port} of node 3 is in use by another process: give --port`,
     )
     server.close()
     await once(server, 'close')
-    await refusePortsInUse(nodes, 'unused')
+    await checkPortsFree(nodes, 'unused')
   })
 })

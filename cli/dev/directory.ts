@@ -21,8 +21,8 @@ const stateSchema = z.object({
 export type DevState = z.infer<typeof stateSchema>
 export type DevNode = DevState['nodes'][number]
 
-/** The directory of a `dev` cluster. */
-export class Layout {
+/** The directory of a `dev` cluster: its saved state, its lock file, and the data and log of each node. */
+export class DevDirectory {
   readonly folder: string
 
   constructor(folder: string) {
@@ -62,7 +62,7 @@ export class Layout {
       const reason = error instanceof z.ZodError ? z.prettifyError(error) : String(error)
       throw new HoldfastError(
         'INVALID_ARGUMENT',
-        `${this.stateFile} is damaged (${reason}): repair the file, or start over with --reset, which deletes the data`,
+        `${this.stateFile} is corrupt (${reason}): repair the file, or start over with --reset, which deletes the data`,
       )
     }
   }
