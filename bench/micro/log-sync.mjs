@@ -12,9 +12,9 @@ const { values } = parseArgs({
   options: { directory: { type: 'string' }, appends: { type: 'string' }, dist: { type: 'string' } },
 })
 const appends = Number(values.appends ?? 2000)
-const room = new URL(`../${values.dist ?? 'dist'}/src/storage/`, import.meta.url)
+const room = new URL(`../${values.dist ?? 'dist'}/src/store/storage/`, import.meta.url)
 const { openNodeFiles } = await import(new URL('files-node.js', room))
-const { openWal } = await import(new URL('log/log.js', room))
+const { openWal } = await import(new URL('wal/wal.js', room))
 
 const MiB = 1024 * 1024
 const SEGMENT_BYTES = 32 * MiB

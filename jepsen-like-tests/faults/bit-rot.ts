@@ -11,12 +11,12 @@ const KINDS: readonly { readonly kind: string; readonly pattern: RegExp }[] = [
   { kind: 'how it ended', pattern: /^CLEAN$/ },
   { kind: 'node.json', pattern: /^node\.json$/ },
   { kind: 'peers.json', pattern: /^peers\.json$/ },
-  { kind: 'log segment', pattern: /^log\/\d+\.seg$/ },
+  { kind: 'log segment', pattern: /^wal\/\d+\.seg$/ },
   { kind: 'state table', pattern: /^state\/\d+\.(ldb|sst)$/ },
   { kind: 'state log', pattern: /^state\/\d+\.log$/ },
   { kind: 'state MANIFEST', pattern: /^state\/MANIFEST-\d+$/ },
   { kind: 'state CURRENT', pattern: /^state\/CURRENT$/ },
-  { kind: 'state damage found', pattern: /^state\/DAMAGED\.json$/ },
+  { kind: 'state damage found', pattern: /^state\/CORRUPTION\.json$/ },
   { kind: 'what LevelDB says', pattern: /^(state|lock\.db)\/LOG(\.old)?$/ },
   { kind: 'LevelDB lock', pattern: /^(state|lock\.db)\/LOCK$/ },
   // A killed process was writing the file. It gets its final name when it is complete.
@@ -24,7 +24,7 @@ const KINDS: readonly { readonly kind: string; readonly pattern: RegExp }[] = [
 ]
 
 /** Files moved aside by `holdfast node rejoin`, or by a node that has lost its state. They are not read again. */
-export const ASIDE = /^(aside-\d+|state\.damaged|state\.lost(-\d+)?)(\/|$)/
+export const ASIDE = /^(aside-\d+|state\.corrupt|state\.lost(-\d+)?)(\/|$)/
 
 export interface NodeFile {
   /** Path in the data directory. */

@@ -4,7 +4,7 @@ import type { LoopDisk } from './loop-disk.js'
 
 const SECTOR_BYTES = 512
 /** Files to which data is appended and synced: a node's log, and LevelDB's. */
-const APPENDED = /^(log\/\d+\.seg|state\/\d+\.log)$/
+const APPENDED = /^(wal\/\d+\.seg|state\/\d+\.log)$/
 
 export interface Torn {
   /** Whether the power cut took effect. */
@@ -45,7 +45,7 @@ export async function cutPowerTearing(disk: LoopDisk, data: string, random: () =
 
 async function contentsOf(data: string): Promise<Map<string, Buffer>> {
   const contents = new Map<string, Buffer>()
-  for (const folder of ['log', 'state']) {
+  for (const folder of ['wal', 'state']) {
     for (const name of await readdir(join(data, folder)).catch(() => [])) {
       const path = `${folder}/${name}`
       if (APPENDED.test(path)) contents.set(path, await readFile(join(data, path)))

@@ -7,5 +7,5 @@ export const lastErrors = {
   /** A node writes at every start. */
   full: /\(DISK_FULL\)$/,
   /** A refused start, or damage found later. SIGBUS: a table that is mapped into memory was truncated. */
-  rot: /damaged|node rejoin|corruption|checksum|another version|not whole|Database failed to open|^SIGBUS$/i,
+  rot: /damaged|node rejoin|corrupt|checksum|another version|completed writes are missing|Database failed to open|^SIGBUS$/i,
 }

@@ -37,7 +37,7 @@ export const fsyncLost: Nemesis = {
     const disk = node === undefined ? undefined : disks.get(node.directory)
     if (node === undefined || disk === undefined || !node.isUp) return null
     node.signal('SIGSTOP')
-    const undo = await disk.lose(join(node.directory, 'log')).finally(() => node.isUp && node.signal('SIGCONT'))
+    const undo = await disk.lose(join(node.directory, 'wal')).finally(() => node.isUp && node.signal('SIGCONT'))
     return {
       what: `log writes of ${named(numbers)} are lost`,
       mayEnd: { nodes: [node], saying: lastErrors.lost },

@@ -206,7 +206,7 @@ export class RotRun {
 
   /** Leaves a node with recorded damage: one of its tables is damaged, and the node is killed before it has given up the data. */
   async #recordDamage(node: NodeProcess): Promise<void> {
-    const record = join(node.directory, 'state', 'DAMAGED.json')
+    const record = join(node.directory, 'state', 'CORRUPTION.json')
     for (let attempt = 0; attempt < RECORD_ATTEMPTS; attempt++) {
       await rot(node.directory, await this.#stopped(node, 'SIGTERM', 'state table'), 'cut in half')
       node.start()

@@ -8,9 +8,9 @@ import { casesOf, ROUNDS } from '../runs/rot-cases.js'
 let directory: string
 beforeEach(async () => {
   directory = await mkdtemp(join(tmpdir(), 'holdfast-bit-rot-'))
-  await mkdir(join(directory, 'log'))
+  await mkdir(join(directory, 'wal'))
   await writeFile(
-    join(directory, 'log', '0000000001.seg'),
+    join(directory, 'wal', '0000000001.seg'),
     Buffer.concat([Buffer.alloc(100, 'abc'), Buffer.alloc(400)]),
   )
 })
@@ -18,7 +18,7 @@ afterEach(() => rm(directory, { recursive: true }))
 
 describe('bit rot', () => {
   it('changes one written bit at each position, or truncates the file to half its size', async () => {
-    const path = join(directory, 'log', '0000000001.seg')
+    const path = join(directory, 'wal', '0000000001.seg')
     const whole = await readFile(path)
     const changed: number[][] = []
     for (const place of PLACES) {
@@ -32,13 +32,13 @@ describe('bit rot', () => {
   })
 
   it('finds a file by its content', async () => {
-    expect(await rotWhere(directory, 'log segment', 'cabc')).toBe('log/0000000001.seg byte 4')
+    expect(await rotWhere(directory, 'log segment', 'cabc')).toBe('wal/0000000001.seg byte 4')
     expect(await rotWhere(directory, 'log segment', 'nowhere')).toBeNull()
   })
 
   it('refuses unknown kinds of files, and ignores files that were moved aside', async () => {
-    await mkdir(join(directory, 'aside-1', 'log'), { recursive: true })
-    await writeFile(join(directory, 'aside-1', 'log', 'anything'), 'x')
+    await mkdir(join(directory, 'aside-1', 'wal'), { recursive: true })
+    await writeFile(join(directory, 'aside-1', 'wal', 'anything'), 'x')
     expect(await filesOf(directory)).toHaveLength(1)
     await writeFile(join(directory, 'novelty'), 'x')
     await expect(filesOf(directory)).rejects.toThrow('novelty is a file of no kind')

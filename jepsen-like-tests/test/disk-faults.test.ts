@@ -57,7 +57,7 @@ it('sectors differ if any of their bytes differs, or if they are not on the disk
 
 it('the position of a file is taken from the output of filefrag', () => {
   const said = `Filesystem type is: ef53
-File size of log/0000000001.seg is 33554432 (8192 blocks of 4096 bytes)
+File size of wal/0000000001.seg is 33554432 (8192 blocks of 4096 bytes)
  ext:     logical_offset:        physical_offset: length:   expected: flags:
    0:        0..       1:      34816..     34817:      2:
    1:        2..    8191:      40960..     49149:   8190:      34818: last,eof
@@ -136,8 +136,8 @@ describe.skipIf(noDisks !== null)(`a disk of its own${because(noDisks)}`, () => 
 
   it('keeps all synced sectors and some unsynced ones after a power cut', async () => {
     const data = join(disk.mountPoint, 'data')
-    await mkdir(join(data, 'log'), { recursive: true })
-    const path = join(data, 'log', '0000000001.seg')
+    await mkdir(join(data, 'wal'), { recursive: true })
+    const path = join(data, 'wal', '0000000001.seg')
     const file = await open(path, 'w')
     await file.writeFile(Buffer.alloc(64 * 1024, 'old'))
     await file.sync()
@@ -188,7 +188,7 @@ describe.skipIf(noLosing !== null)(`a disk that loses what is written${because(n
   it('reports the error once, seems to work afterwards, and still has the earlier data', async () => {
     const disk = await LosingDisk.make({ directory, name: 'losing', mebibytes: 64 })
     scope.defer(disk.mountPoint, () => disk.remove())
-    const folder = join(disk.mountPoint, 'log')
+    const folder = join(disk.mountPoint, 'wal')
     await mkdir(folder)
     const [path, elsewhere] = [join(folder, 'segment'), join(disk.mountPoint, 'elsewhere')]
     for (const each of [path, elsewhere]) {

@@ -103,21 +103,21 @@ describe('the reason why a process ended', () => {
 describe('a fault explains', () => {
   const { eio, full, lost, rot } = lastErrors
   it.each<[string, RegExp[]]>([
-    ['fatal: cannot write the log log/0000000002.seg: EIO: i/o error, fdatasync', [eio, lost]],
-    ['did not start: cannot write to log/0000000002.seg: EIO: i/o error, fdatasync (INTERNAL)', [eio, lost]],
+    ['fatal: cannot write the WAL segment wal/0000000002.seg: EIO: i/o error, fdatasync', [eio, lost]],
+    ['did not start: cannot write to wal/0000000002.seg: EIO: i/o error, fdatasync (INTERNAL)', [eio, lost]],
     ['fatal: writing to the state database failed: IO error: x/000003.log: Input/output error', [eio, lost]],
     ['did not start: Database failed to open', [eio, lost, rot]],
-    ['fatal: cannot write the log log/0000000002.seg: no space is left on the device (ENOSPC)', [lost]],
+    ['fatal: cannot write the WAL segment wal/0000000002.seg: no space is left on the device (ENOSPC)', [lost]],
     [
       'did not start: no space is left on the device of the data directory x. Free some space (DISK_FULL)',
       [lost, full],
     ],
     [
-      'did not start: the data directory x cannot be used: its file FORMAT is damaged: found "h" (INVALID_ARGUMENT)',
+      'did not start: the data directory x cannot be used: the file FORMAT is corrupt: found "h" (INVALID_ARGUMENT)',
       [rot],
     ],
     ['refused by the cluster: node 2 was seen here. `holdfast node rejoin --data x` lets it rejoin', [rot]],
-    ['fatal: the log is damaged: log/0000000002.seg at offset 4096 (entry 3 of range 2)', [rot]],
+    ['fatal: the WAL is corrupt: wal/0000000002.seg at offset 4096 (entry 3 of range 2)', [rot]],
     ['fatal: writing to the state database failed: Corruption: block checksum mismatch', [rot]],
     ['SIGBUS', [rot]],
     ['SIGABRT', []],

@@ -15,7 +15,7 @@ import { replicaCodec } from '../store/storage/codec/replica-codec.js'
 import type { DataDirectory } from '../store/storage/data-directory.js'
 import type { Files } from '../store/storage/files.js'
 import { incarnationHistoryOf, type NodeIdentity } from '../store/storage/identity.js'
-import { writeBufferBytesOf } from '../store/storage/leveldb/database.js'
+import { memtableBytesOf } from '../store/storage/leveldb/database.js'
 import { openStateDb } from '../store/storage/leveldb/open.js'
 import { openMemberWal } from '../store/storage/member-wal.js'
 import { openStateStore } from '../store/storage/state/state-store.js'
@@ -75,7 +75,7 @@ export async function openNode(options: OpenNodeOptions): Promise<OpenNode> {
     verifyAll: options.suspect,
     nextStorage: wal.node.nextStorage,
     ...known,
-    writeBufferBytes: writeBufferBytesOf(self.node),
+    memtableBytes: memtableBytesOf(self.node),
     backoff: overload,
     logger,
   }).catch(async (error: unknown) => {

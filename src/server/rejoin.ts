@@ -68,7 +68,7 @@ export async function rejoinNode(options: RejoinOptions): Promise<Rejoined> {
     if (holdsOnlyCopy({ identity, hasPeers })) throw holdsOnlyReplicas(identity, { dataDirectory, isFormatNew })
     // The mark is written last: with the mark, but still with the old log, the node would be accepted although it may
     // have forgotten votes.
-    const aside = await directory.moveAside(['log', 'state', ...(found === null ? ['node.json'] : [])])
+    const aside = await directory.moveAside(['wal', 'state', ...(found === null ? ['node.json'] : [])])
     await writeIdentity(
       files,
       withRejoin(identity, { token: newToken(), mark: rejoinMark(realClock.wallMs(), newBootId()) }),

@@ -4,7 +4,7 @@ import { HoldfastError } from '../common/base/errors.js'
 import type { NodeId } from '../common/base/ids.js'
 import { limits } from '../common/base/limits.js'
 import type { Fatal, Logger } from '../common/base/ports.js'
-import { PeerIncarnations, givenUp } from '../store/storage/peer-incarnations.js'
+import { PeerIncarnations, declaredLostError } from '../store/storage/peer-incarnations.js'
 import { type DataDirectory, openDataDirectory } from '../store/storage/data-directory.js'
 import { isDiskFull } from '../store/storage/disk-full.js'
 import { writeIdentity } from '../store/storage/identity.js'
@@ -296,7 +296,7 @@ async function startIn(
         await bootsSeen.admit({ node: info.node, boot: theirs, history, rival: rival() })
       },
       logReaches: (reached) => {
-        if (bootsSeen.isFenced(reached.node)) throw givenUp(reached.node)
+        if (bootsSeen.isFenced(reached.node)) throw declaredLostError(reached.node)
         bootsSeen.onFrame(reached)
       },
       frame: (frame) => open?.store.receive(frame),

@@ -80,14 +80,14 @@ it('restores a TLS cluster on other nodes to a point in time, with its users, an
     ...['--peers', peers.join(), '--name', 'second', '--replicas', '2'],
   ]
   expect((await runHoldfast(...restore(0), '--at', '2020-01-01T00:00Z')).err).toContain('is not covered')
-  expect((await runHoldfast('start', '--data', nodes[0]!.directory)).err).toContain('repeat `holdfast restore`')
+  expect((await runHoldfast('start', '--data', nodes[0]!.directory)).err).toContain('run `holdfast backup restore` again')
   await Promise.all(nodes.map((_, at) => succeeds(...restore(at))))
   expect(await runHoldfast(...restore(0))).toMatchObject({
     code: 2,
     err: expect.stringContaining('expected an empty'),
   })
   expect((await runHoldfast('start', '--data', join(nodes[0]!.directory, 'data'))).err).toContain(
-    'it lies in the data',
+    'it is inside the data',
   )
   for (const node of nodes) node.start()
   const [restored, asAnn] = [
@@ -151,7 +151,7 @@ if (isFullVolume) {
 
     await cutPower(restore, () => existsSync(join(data, 'state')))
     if (existsSync(join(data, 'RESTORING'))) {
-      expect((await runHoldfast('start', '--data', data)).err).toContain('repeat `holdfast restore`')
+      expect((await runHoldfast('start', '--data', data)).err).toContain('run `holdfast backup restore` again')
       await cutPower(restore, () => false)
     }
     const [listen, peerListen] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`)

@@ -45,7 +45,7 @@ it('a cluster that lost two of three nodes is recovered, fences them out, and re
   start(3)
   start(4)
   expect((await found.ended).code).toBe(5)
-  expect(found.out).toContain('was given up as lost')
+  expect(found.out).toContain('was declared lost')
   const hasThreeVoters = ({ members }: RangeReport) => members.filter(({ role }) => role === 'voter').length === 3
   await eventually(async () => (await db.cluster.status()).ranges.every(hasThreeVoters))
   await running[0]!.stop('SIGKILL')

@@ -172,7 +172,7 @@ describe('start fails with an error that names the cause', () => {
       import { syncBuiltinESMExports } from 'node:module'
       const { readdir } = fs
       fs.readdir = async (path, ...rest) => {
-        if (String(path).endsWith('log')) throw Object.assign(new Error('EACCES: ' + path), { code: 'EACCES', syscall: 'scandir', path })
+        if (String(path).endsWith('wal')) throw Object.assign(new Error('EACCES: ' + path), { code: 'EACCES', syscall: 'scandir', path })
         return readdir(path, ...rest)
       }
       syncBuiltinESMExports()`

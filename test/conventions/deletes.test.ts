@@ -6,11 +6,11 @@ const banned: readonly { readonly what: RegExp; readonly home: string | null; re
   {
     what: /\.del\(/,
     home: 'src/store/storage/leveldb/database.ts',
-    instead: 'go through Deletions (src/store/storage/state/deletions.ts)',
+    instead: 'go through Deletions (src/store/storage/state/delete-scheduler.ts)',
   },
   {
     what: /\bdb\.remove\(/,
-    home: 'src/store/storage/state/deletions.ts',
+    home: 'src/store/storage/state/delete-scheduler.ts',
     instead: 'go through Deletions, behind the read barrier',
   },
   { what: /\blevel\.clear\(|\bdb\.clear\(/, home: null, instead: 'delete keys by name, through Deletions' },

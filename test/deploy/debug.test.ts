@@ -132,7 +132,7 @@ describe('a log in a report', () => {
     ],
     [
       'a key in hexadecimal',
-      { node: 1, msg: `the state is damaged: ${Buffer.from(PLANTED).toString('hex')} is no key` },
+      { node: 1, msg: `the state database is corrupt: ${Buffer.from(PLANTED).toString('hex')} is no key` },
     ],
     ['unknown fields', { node: 1, msg: 'new', key: PLANTED, keys: [PLANTED], what: { key: PLANTED } }],
     ['the audit', { node: 1, msg: 'audit', from: PLANTED }],

@@ -11,11 +11,11 @@ const loseState = (node: TestNode) => rm(join(node.directory, 'state'), { recurs
 
 describe('a node whose state is lost', () => {
   test.each([
-    ['it is gone', loseState, 'the state is lost: it does not hold the state as of sync'],
+    ['the file is missing', loseState, 'the state is lost: it does not contain sync marker'],
     [
       'its record of damage is unreadable',
-      (node: TestNode) => writeFile(join(node.directory, 'state', 'DAMAGED.json'), '{'),
-      'the state is damaged: DAMAGED.json is unreadable',
+      (node: TestNode) => writeFile(join(node.directory, 'state', 'CORRUPTION.json'), '{'),
+      'the state database is corrupt: CORRUPTION.json is unreadable',
     ],
   ])('reports it, keeps its replica ids, and gets its state from the others: %s', async (_, lose, what) => {
     const said = `error: ${what}`
@@ -50,14 +50,14 @@ describe('a node whose state is lost', () => {
     await db.put('a', 1)
     await node!.stop()
     // The node can no longer tell which data is missing.
-    await writeFile(join(node!.directory, 'state', 'DAMAGED.json'), '{')
+    await writeFile(join(node!.directory, 'state', 'CORRUPTION.json'), '{')
     await node!.start()
     const again = await bench.connect([node!])
     expect((await refusal(again.get('a'))).code).toBe('DATA_LOSS')
     await again.put('a', 2)
     expect(await again.get('a')).toBe(2)
     await node!.stop()
-    await rm(join(node!.directory, 'state', 'DAMAGED.json'))
+    await rm(join(node!.directory, 'state', 'CORRUPTION.json'))
     await node!.start()
     expect(await (await bench.connect([node!])).get('b')).toBeUndefined()
   })

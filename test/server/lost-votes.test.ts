@@ -65,7 +65,7 @@ describe('a data directory restored from an older copy', () => {
       0,
       expect.stringMatching(/^node 3 of cluster \w+ can be started again; .*moved to aside-1 in the data directory\n$/),
     ])
-    expect((await readdir(inside(old, 'aside-1'))).sort()).toEqual(['log', 'state'])
+    expect((await readdir(inside(old, 'aside-1'))).sort()).toEqual(['wal', 'state'])
     await old.start()
     const db = await replaced(nodes, 3)
     await db.put('a', 1)
@@ -79,7 +79,7 @@ describe('a copy of a data directory that was made while its node ran', () => {
     const old = nodes[2]!
     // While a node runs, only its log and its identity can be copied consistently. The state comes from the other
     // nodes.
-    for (const name of ['FORMAT', 'node.json', 'peers.json', 'log']) {
+    for (const name of ['FORMAT', 'node.json', 'peers.json', 'wal']) {
       // Temporary files are omitted, as they may be renamed while they are being copied.
       const filter = (path: string): boolean => !path.endsWith('.tmp')
       await cp(inside(old, name), join(`${old.directory}-copy`, name), { recursive: true, filter })
@@ -109,16 +109,16 @@ describe('files that do not belong together', () => {
     await two.start()
     await bench.init(two)
     for (const node of [one!, two]) await node.stop()
-    await rename(inside(one!, 'log'), inside(one!, 'kept'))
-    await cp(inside(two, 'log'), inside(one!, 'log'), { recursive: true })
+    await rename(inside(one!, 'wal'), inside(one!, 'kept'))
+    await cp(inside(two, 'wal'), inside(one!, 'wal'), { recursive: true })
     const { code, message } = await refusal(one!.start())
     expect([code, message]).toEqual([
       'PERMISSION_DENIED',
-      expect.stringContaining('log/ belongs to another data directory than node.json'),
+      expect.stringContaining('wal/ belongs to a different data directory than node.json'),
     ])
     expect(message).toContain('Restore the original files. No other node has a copy')
-    await rm(inside(one!, 'log'), { recursive: true })
-    await rename(inside(one!, 'kept'), inside(one!, 'log'))
+    await rm(inside(one!, 'wal'), { recursive: true })
+    await rename(inside(one!, 'kept'), inside(one!, 'wal'))
     await one!.start()
     expect(await replicasOf(one!)).toBe(2)
   })
@@ -136,7 +136,7 @@ describe('files that do not belong together', () => {
     const { code, message } = await refusal(node!.start())
     expect([code, message]).toEqual([
       'PERMISSION_DENIED',
-      expect.stringContaining('node.json is older than log/: it contains 1 starts, the log 3'),
+      expect.stringContaining('node.json is older than wal/: it records 1 starts, the WAL records 3'),
     ])
     expect(message).toContain(`Restore the original files, or run \`holdfast node rejoin --data ${node!.directory}\``)
     await writeFile(inside(node!, 'node.json'), now)
@@ -147,9 +147,9 @@ describe('files that do not belong together', () => {
     const [, node] = await bench.cluster(2)
     await node!.stop()
     const { aside } = await rejoinNode({ dataDirectory: node!.directory })
-    await rename(inside(node!, aside!, 'log'), inside(node!, 'log'))
+    await rename(inside(node!, aside!, 'wal'), inside(node!, 'wal'))
     const { message } = await refusal(node!.start())
-    expect(message).toContain('log/ belongs to another data directory than node.json, or was moved aside before')
+    expect(message).toContain('wal/ belongs to a different data directory than node.json, or was moved aside earlier')
   })
 
   test("two nodes with exchanged directories are refused, and work at each other's addresses if that is intended", async () => {
@@ -175,22 +175,22 @@ describe('files that do not belong together', () => {
 
 /** Ways to damage the log of a stopped node so that it may lack votes. */
 const harms: readonly (readonly [string, (node: TestNode) => Promise<void>, string])[] = [
-  ['the log is gone', (node) => rm(inside(node, 'log'), { recursive: true }), 'log/ is empty, but it was not'],
-  ['the log is an older copy', restoreOldLog, 'log/ is an older copy: it contains 1 starts, node.json 2'],
-  ['both tables of contents of a batch are damaged', blankFirstBlocks, 'the log is damaged: log/'],
+  ['the log is gone', (node) => rm(inside(node, 'wal'), { recursive: true }), 'wal/ is empty, but node.json says that a WAL was created'],
+  ['the log is an older copy', restoreOldLog, 'wal/ is an older copy: it records 1 starts, node.json records 2'],
+  ['both tables of contents of a batch are damaged', blankFirstBlocks, 'the WAL is corrupt: wal/'],
 ]
 
 async function restoreOldLog(node: TestNode): Promise<void> {
-  await cp(inside(node, 'log'), inside(node, 'old'), { recursive: true })
+  await cp(inside(node, 'wal'), inside(node, 'old'), { recursive: true })
   await node.start()
   await node.stop()
-  await rm(inside(node, 'log'), { recursive: true })
-  await rename(inside(node, 'old'), inside(node, 'log'))
+  await rm(inside(node, 'wal'), { recursive: true })
+  await rename(inside(node, 'old'), inside(node, 'wal'))
 }
 
 async function blankFirstBlocks(node: TestNode): Promise<void> {
-  const [name] = (await readdir(inside(node, 'log'))).sort()
-  const file = await open(inside(node, 'log', name!), 'r+')
+  const [name] = (await readdir(inside(node, 'wal'))).sort()
+  const file = await open(inside(node, 'wal', name!), 'r+')
   await file.write(Buffer.alloc(8 * 1024, 0xff), 0, 8 * 1024, 0)
   await file.close()
 }
@@ -229,7 +229,7 @@ describe('a node with the only replicas of its cluster whose log may lack data',
       const there = await readdir(node!.directory, { recursive: true })
       const { code, message } = await refusal(node!.start())
       expect(code).toBe('PERMISSION_DENIED')
-      expect(message).toContain('node 1 holds the only replicas of its cluster, and its log has lost')
+      expect(message).toContain('node 1 holds the only replicas of its cluster, and its WAL has lost')
       expect(message).toContain(why)
       expect(message).not.toContain('rejoin')
       expect((await refusal(rejoinNode({ dataDirectory: node!.directory }))).message).toContain(
@@ -246,7 +246,7 @@ describe('a node with the only replicas of its cluster whose log may lack data',
   )
 })
 
-test('if FORMAT is damaged and there are no other replicas, rejoin moves nothing, repairs it, and says that this may be enough', async () => {
+test('if FORMAT is corrupt and there are no other replicas, rejoin moves nothing, repairs it, and says that this may be enough', async () => {
   const [node] = await bench.cluster(1)
   await node!.stop()
   await writeFile(inside(node!, 'FORMAT'), 'holdfast')
@@ -294,9 +294,9 @@ describe('a lost disk', () => {
   })
 
   const damages = [
-    ['node.json damaged', 'node.json', '{}', 'node.json in the data directory is damaged', true],
-    ['FORMAT damaged', 'FORMAT', 'holdfast', 'its file FORMAT is damaged', false],
-    ['FORMAT gone', 'FORMAT', null, 'it has no file FORMAT but holds', false],
+    ['node.json damaged', 'node.json', '{}', 'node.json in the data directory is corrupt', true],
+    ['FORMAT damaged', 'FORMAT', 'holdfast', 'the file FORMAT is corrupt', false],
+    ['FORMAT gone', 'FORMAT', null, 'it has no FORMAT file but contains', false],
   ] as const
   test.each(isFullVolume ? damages : damages.slice(0, 1))(
     '%s: the refusal names the command, and it brings the node back',
@@ -313,7 +313,7 @@ describe('a lost disk', () => {
       const from = needsPeer ? { from: { node: 3, join: one!.peer } } : {}
       const { aside } = await rejoinNode({ dataDirectory: node!.directory, ...from })
       expect((await readdir(inside(node!, aside!))).sort()).toEqual(
-        needsPeer ? ['log', 'node.json', 'state'] : ['log', 'state'],
+        needsPeer ? ['wal', 'node.json', 'state'] : ['wal', 'state'],
       )
       await node!.start()
       expect(node!.id).toBe(3)

@@ -19,7 +19,7 @@ function flip(cluster: SimCluster, id: number, text: string): number {
   const { files } = cluster.node(id).disk
   const wanted = Buffer.from(text)
   let flipped = 0
-  for (const path of files.paths().filter((each) => each.startsWith('log/'))) {
+  for (const path of files.paths().filter((each) => each.startsWith('wal/'))) {
     const bytes = files.contents(path)
     const found = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).indexOf(wanted)
     if (found < 0) continue

@@ -137,7 +137,7 @@ describe('a damaged entry that no other replica has any more', () => {
     cluster.crash(3)
     const { files } = cluster.node(3).disk
     let flipped = 0
-    for (const path of files.paths().filter((each) => each.startsWith('log/'))) {
+    for (const path of files.paths().filter((each) => each.startsWith('wal/'))) {
       const bytes = files.contents(path)
       const at = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).indexOf('DAMAGE ME')
       if (at < 0) continue

@@ -212,7 +212,7 @@ describe('a recovery from a lost majority', () => {
     await recover()
     for (const id of lost) cluster.resume(id)
     await cluster.runFor(1_000)
-    expect(reasons).toEqual(lost.map(() => expect.stringContaining('was given up as lost')))
+    expect(reasons).toEqual(lost.map(() => expect.stringContaining('was declared lost')))
   })
 
   it('needs no names if the lost nodes have already rejoined with empty disks', async () => {

@@ -1,12 +1,12 @@
 import { crc32 } from 'node:zlib'
 
-/** Small JSON files, readable by people, with a checksum of their own content. */
+/** Encodes an object as human-readable JSON with an added `checksum` field. Used for small metadata files. */
 export function encodeChecksummedJson(contents: Record<string, unknown>): Uint8Array {
   const text = `${JSON.stringify({ ...contents, checksum: checksumOf(contents) }, null, 2)}\n`
   return new Uint8Array(Buffer.from(text, 'utf8'))
 }
 
-/** The content without the checksum; null if the checksum is wrong or the bytes are no JSON object. */
+/** Returns the object without its checksum, or null if the checksum is wrong or the bytes are not a JSON object. */
 export function decodeChecksummedJson(bytes: Uint8Array): Record<string, unknown> | null {
   const json = parseObject(bytes)
   if (json instanceof Error) return null
@@ -14,7 +14,7 @@ export function decodeChecksummedJson(bytes: Uint8Array): Record<string, unknown
   return checksum === checksumOf(contents) ? contents : null
 }
 
-/** Returns an Error that says why if the bytes are no JSON object. */
+/** Parses a JSON object. Returns the error instead of throwing it. */
 export function parseObject(bytes: Uint8Array): Record<string, unknown> | Error {
   try {
     const json: unknown = JSON.parse(Buffer.from(bytes).toString('utf8'))
@@ -25,7 +25,7 @@ export function parseObject(bytes: Uint8Array): Record<string, unknown> | Error 
   }
 }
 
-/** Computed over the content as compact JSON. Parsing and printing keep the order of members. */
+/** CRC-32 of the compact JSON. It is reproducible because parsing and printing preserve the order of fields. */
 function checksumOf(contents: Record<string, unknown>): string {
   return crc32(JSON.stringify(contents)).toString(16).padStart(8, '0')
 }

@@ -1,26 +1,16 @@
-import type { RangeId, StorageId, Version } from '../../common/base/ids.js'
+import type { RangeId, StorageId } from '../../common/base/ids.js'
 import { CHANGE_LOG_STORAGE, changeLogKey, rangeOfChangeLogKey, STORAGE_LIMIT, startOfStorage, storageOf } from './state/keys.js'
-import type { KeyBounds, StateGap, CorruptionRepair, StateCorruption } from './types.js'
+import type { KeyBounds, StateGap, CorruptionRepair, StateCorruption, StateExtent } from './types.js'
 
-/** What a state database may contain. */
-export interface StateExtent {
-  /** The highest storage id used so far. Higher ones may be used later. */
-  readonly highestStorage: number
-  /** The highest version that any record can have. */
-  readonly newestVersion: Version
-  /** Ranges whose journals may be needed. */
-  readonly changeLogs: Iterable<RangeId>
-}
-
-/** The storages and journals that may lack records because of a gap. */
+/** Describes a gap in terms of the storage ids and change logs that may have lost records in it. */
 export function corruptionFromGap(gap: StateGap, reason: string, { highestStorage, changeLogs }: StateExtent): StateCorruption {
   const end = startOfStorage(Math.min(highestStorage + 1, STORAGE_LIMIT))
   const { from, to, upTo } = Buffer.compare(gap.to, end) < 0 ? gap : { ...gap, to: end }
   const storages: StorageId[] = []
   for (let id = Math.max(storageOf(from), 1); startsBefore(id, to); id++) storages.push(id as StorageId)
-  const concerned = [...changeLogs].filter((range) => meetsJournal({ from, to }, range))
-  const isEmpty = storages.length === 0 && concerned.length === 0
-  return { reason, storages, changeLogs: concerned, gaps: isEmpty ? [] : [{ from, to, upTo }] }
+  const affected = [...changeLogs].filter((range) => overlapsChangeLog({ from, to }, range))
+  const isEmpty = storages.length === 0 && affected.length === 0
+  return { reason, storages, changeLogs: affected, gaps: isEmpty ? [] : [{ from, to, upTo }] }
 }
 
 export function mergeCorruption(a: StateCorruption, b: StateCorruption): StateCorruption {
@@ -36,59 +26,59 @@ export function hasSameBounds(a: StateGap, b: StateGap): boolean {
   return Buffer.compare(a.from, b.from) === 0 && Buffer.compare(a.to, b.to) === 0
 }
 
-/** Whether a record may be missing in these bounds. */
+/** Whether the bounds overlap the gap, so that a record within them may be missing. */
 export function overlapsGap({ gte, lt }: KeyBounds, { from, to }: Pick<StateGap, 'from' | 'to'>): boolean {
   return Buffer.compare(lt, from) > 0 && Buffer.compare(gte, to) < 0
 }
 
-/** The damage that remains after something was replaced; null if there is none. */
-export function corruptionAfterRepair({ reason, ...damage }: StateCorruption, of: CorruptionRepair): StateCorruption | null {
-  if ('filled' in of) return filled({ reason, ...damage }, of)
-  const storages = damage.storages.filter((id) => !('storage' in of) || id !== of.storage)
-  const changeLogs = damage.changeLogs.filter((id) => !('changeLog' in of) || id !== of.changeLog)
+/** Returns the corruption that remains after a repair, or null if none does. */
+export function corruptionAfterRepair({ reason, ...corruption }: StateCorruption, repair: CorruptionRepair): StateCorruption | null {
+  if ('filled' in repair) return afterFill({ reason, ...corruption }, repair)
+  const storages = corruption.storages.filter((id) => !('storage' in repair) || id !== repair.storage)
+  const changeLogs = corruption.changeLogs.filter((id) => !('changeLog' in repair) || id !== repair.changeLog)
   if (storages.length === 0 && changeLogs.length === 0) return null
-  const isOpen = (gap: StateGap): boolean =>
-    storages.some((id) => meetsStorage(gap, id)) || changeLogs.some((range) => meetsJournal(gap, range))
-  // A gap may go on in other storages and journals, but it no longer hides anything in this one.
-  const gaps = damage.gaps.flatMap((gap) => outside(gap, placeOf(of))).filter(isOpen)
+  const isRelevant = (gap: StateGap): boolean =>
+    storages.some((id) => overlapsStorage(gap, id)) || changeLogs.some((range) => overlapsChangeLog(gap, range))
+  // Cut the repaired part out of each gap. The rest may extend into other storage ids and change logs.
+  const gaps = corruption.gaps.flatMap((gap) => subtractBounds(gap, repairedBounds(repair))).filter(isRelevant)
   return { reason, storages, changeLogs, gaps }
 }
 
-function placeOf(of: { readonly storage: StorageId } | { readonly changeLog: RangeId }): KeyBounds {
-  if ('storage' in of) return { gte: startOfStorage(of.storage), lt: startOfStorage(of.storage + 1) }
-  return { gte: changeLogKey(of.changeLog, 0), lt: changeLogKey((of.changeLog + 1) as RangeId, 0) }
+function repairedBounds(repair: { readonly storage: StorageId } | { readonly changeLog: RangeId }): KeyBounds {
+  if ('storage' in repair) return { gte: startOfStorage(repair.storage), lt: startOfStorage(repair.storage + 1) }
+  return { gte: changeLogKey(repair.changeLog, 0), lt: changeLogKey((repair.changeLog + 1) as RangeId, 0) }
 }
 
-function filled(
-  { reason, ...damage }: StateCorruption,
+function afterFill(
+  { reason, ...corruption }: StateCorruption,
   { filled, needed }: { readonly filled: readonly KeyBounds[]; readonly needed: readonly KeyBounds[] },
 ): StateCorruption | null {
   const gaps = filled
-    .reduce((rest, bounds) => rest.flatMap((gap) => outside(gap, bounds)), damage.gaps)
-    .filter((gap) => needed.some((bounds) => isMissedIn(bounds, gap)))
+    .reduce((rest, bounds) => rest.flatMap((gap) => subtractBounds(gap, bounds)), corruption.gaps)
+    .filter((gap) => needed.some((bounds) => mayLackRecords(bounds, gap)))
   if (gaps.length === 0) return null
-  const storages = damage.storages.filter((id) => gaps.some((gap) => meetsStorage(gap, id)))
-  const changeLogs = damage.changeLogs.filter((range) => gaps.some((gap) => meetsJournal(gap, range)))
+  const storages = corruption.storages.filter((id) => gaps.some((gap) => overlapsStorage(gap, id)))
+  const changeLogs = corruption.changeLogs.filter((range) => gaps.some((gap) => overlapsChangeLog(gap, range)))
   return { reason, storages, changeLogs, gaps }
 }
 
-/** Like `meets`, but without journal records that were written after the damage. */
-function isMissedIn(bounds: KeyBounds, gap: StateGap): boolean {
+/** Like `overlapsGap`, but ignores change log records written after the corruption was found. */
+function mayLackRecords(bounds: KeyBounds, gap: StateGap): boolean {
   if (!overlapsGap(bounds, gap)) return false
   if (storageOf(bounds.gte) !== CHANGE_LOG_STORAGE) return true
   const lt = changeLogKey(rangeOfChangeLogKey(bounds.gte), gap.upTo + 1)
   return Buffer.compare(bounds.gte, lt) < 0 && Buffer.compare(gap.from, lt) < 0
 }
 
-/** The parts of a gap before and after these bounds. */
-function outside(gap: StateGap, bounds: KeyBounds): readonly StateGap[] {
+/** Returns the parts of the gap that lie before and after the bounds. */
+function subtractBounds(gap: StateGap, bounds: KeyBounds): readonly StateGap[] {
   if (!overlapsGap(bounds, gap)) return [gap]
   const { gte, lt } = bounds
   const before = Buffer.compare(gap.from, gte) < 0 ? [{ ...gap, to: gte }] : []
   return Buffer.compare(lt, gap.to) < 0 ? [...before, { ...gap, from: lt }] : before
 }
 
-function meetsStorage({ from, to }: Pick<StateGap, 'from' | 'to'>, storage: StorageId): boolean {
+function overlapsStorage({ from, to }: Pick<StateGap, 'from' | 'to'>, storage: StorageId): boolean {
   return storage >= storageOf(from) && startsBefore(storage, to)
 }
 
@@ -96,6 +86,6 @@ function startsBefore(storage: number, key: Uint8Array): boolean {
   return Buffer.compare(startOfStorage(storage), key) < 0
 }
 
-function meetsJournal({ from, to }: Pick<StateGap, 'from' | 'to'>, range: RangeId): boolean {
+function overlapsChangeLog({ from, to }: Pick<StateGap, 'from' | 'to'>, range: RangeId): boolean {
   return Buffer.compare(changeLogKey(range, 0), to) < 0 && Buffer.compare(changeLogKey((range + 1) as RangeId, 0), from) > 0
 }

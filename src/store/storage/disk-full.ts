@@ -1,4 +1,6 @@
-/** LevelDB reports the errno only as part of the message. */
+/**
+ * Whether the error or its cause means that the disk is full. LevelDB reports the errno only as part of the message.
+ */
 export function isDiskFull(error: Error): boolean {
   const { code } = error as NodeJS.ErrnoException
   if (code === 'ENOSPC' || code === 'EDQUOT') return true

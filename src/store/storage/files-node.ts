@@ -5,10 +5,15 @@ import { type Metrics, silentMetrics } from '../../common/base/ports.js'
 import type { Files, WalFile } from './files.js'
 import { SyncThread } from './sync-thread.js'
 
-/** A new segment is written and synced in pieces of this size, so that the syncs of the log never wait for all of it. */
+/**
+ * A new segment is zero-filled and synced in chunks of this size, so that a WAL sync never waits behind the whole file.
+ */
 const FILL_BYTES = 2 * 1024 * 1024
 
-/** The data directory on a real disk. Errors are those of node:fs. `close` ends the sync thread; close log files before. */
+/**
+ * Implements `Files` on a real disk. Errors come from node:fs. `close` stops the sync thread, so close all WAL files
+ * first.
+ */
 export async function openNodeFiles(
   directory: string,
   metrics: Metrics = silentMetrics,
@@ -32,12 +37,12 @@ class NodeFiles implements Files {
   }
 
   async makeDirectory(directory: string): Promise<void> {
-    const made = await mkdir(this.#path(directory), { recursive: true, mode: 0o700 })
-    if (made !== undefined) await this.syncDirectory(dirname(directory))
+    const created = await mkdir(this.#path(directory), { recursive: true, mode: 0o700 })
+    if (created !== undefined) await this.syncDirectory(dirname(directory))
   }
 
   async createWalFile(path: string, size: number): Promise<WalFile> {
-    await this.#requireRoom(dirname(path), size)
+    await this.#requireFreeSpace(dirname(path), size)
     const temporary = `${this.#path(path)}.tmp`
     const handle = await open(temporary, 'w+', 0o600)
     try {
@@ -46,17 +51,17 @@ class NodeFiles implements Files {
       await this.syncDirectory(dirname(path))
     } catch (error) {
       await handle.close()
-      // The partly written file takes up space that others may need.
+      // Free the space taken by the partly written file.
       await rm(temporary, { force: true })
       throw error
     }
-    return new NodeLogFile({ handle, size, thread: this.#thread, metrics: this.#metrics })
+    return new NodeWalFile({ handle, size, thread: this.#thread, metrics: this.#metrics })
   }
 
   async openWalFile(path: string): Promise<WalFile> {
     const handle = await open(this.#path(path), 'r+')
     const { size } = await handle.stat()
-    return new NodeLogFile({ handle, size, thread: this.#thread, metrics: this.#metrics })
+    return new NodeWalFile({ handle, size, thread: this.#thread, metrics: this.#metrics })
   }
 
   async read(path: string): Promise<Uint8Array | null> {
@@ -94,8 +99,8 @@ class NodeFiles implements Files {
     await this.#thread.close()
   }
 
-  /** Checked before writing: filling the disk to find out would take the last space from everybody else, at every attempt. */
-  async #requireRoom(directory: string, bytes: number): Promise<void> {
+  /** Checks free space before writing. Otherwise every attempt would briefly fill the disk for all other writers. */
+  async #requireFreeSpace(directory: string, bytes: number): Promise<void> {
     const { bavail, bsize } = await statfs(this.#path(directory))
     if (bavail * bsize >= bytes) return
     throw Object.assign(new Error(`ENOSPC: no space left on device, ${bytes} bytes in ${directory}`), {
@@ -108,37 +113,37 @@ class NodeFiles implements Files {
   }
 }
 
-class NodeLogFile implements WalFile {
+class NodeWalFile implements WalFile {
   readonly size: number
   readonly #handle: FileHandle
   readonly #thread: SyncThread
   readonly #metrics: Metrics
 
-  constructor(parts: { handle: FileHandle; size: number; thread: SyncThread; metrics: Metrics }) {
-    this.#handle = parts.handle
-    this.size = parts.size
-    this.#thread = parts.thread
-    this.#metrics = parts.metrics
+  constructor(deps: { handle: FileHandle; size: number; thread: SyncThread; metrics: Metrics }) {
+    this.#handle = deps.handle
+    this.size = deps.size
+    this.#thread = deps.thread
+    this.#metrics = deps.metrics
   }
 
   writeAndSync(write: { bytes: Uint8Array; at: number }, done: (error: Error | null) => void): void {
-    const began = performance.now()
+    const startedMs = performance.now()
     const bytes = write.bytes.length
     this.#thread.write({ fd: this.#handle.fd, ...write }, (error) => {
-      this.#metrics.observe('log_sync_seconds', (performance.now() - began) / 1_000)
+      this.#metrics.observe('log_sync_seconds', (performance.now() - startedMs) / 1_000)
       this.#metrics.observe('log_batch_bytes', bytes)
       done(error)
     })
   }
 
-  /** Returns fewer bytes if the file ends before. */
+  /** Returns fewer bytes than requested at the end of the file. */
   readSync(range: { at: number; length: number }): Uint8Array {
     const bytes = new Uint8Array(range.length)
-    let got = 0
-    while (got < bytes.length) {
-      const read = readSync(this.#handle.fd, bytes, got, bytes.length - got, range.at + got)
-      if (read === 0) return bytes.subarray(0, got)
-      got += read
+    let total = 0
+    while (total < bytes.length) {
+      const read = readSync(this.#handle.fd, bytes, total, bytes.length - total, range.at + total)
+      if (read === 0) return bytes.subarray(0, total)
+      total += read
     }
     return bytes
   }
@@ -158,10 +163,10 @@ async function fillWithZeros(handle: FileHandle, size: number): Promise<void> {
   await handle.sync()
 }
 
-/** null if the file or directory does not exist. */
-async function orNull<T>(found: Promise<T>): Promise<T | null> {
+/** Resolves to null if the file or directory does not exist. */
+async function orNull<T>(operation: Promise<T>): Promise<T | null> {
   try {
-    return await found
+    return await operation
   } catch (error) {
     if ((error as { code?: unknown }).code === 'ENOENT') return null
     throw error

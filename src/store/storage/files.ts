@@ -1,6 +1,6 @@
-/** What storage needs of a file system: implemented in files-node.ts, and for simulations in src/testing/simulator/world. */
+/** The file system port. files-node.ts implements it on a real disk, and the simulator implements it in memory. */
 
-/** An open log file. Only one writeAndSync may run at a time. */
+/** An open WAL segment file. Only one `writeAndSync` may run at a time. */
 export interface WalFile {
   readonly size: number
   /** Writes in place and makes that durable (fdatasync), on a separate thread. */
@@ -9,14 +9,14 @@ export interface WalFile {
   close(): Promise<void>
 }
 
-/** The data directory. Paths are relative to it, with '/'. */
+/** The data directory. Paths are relative to it and use '/' as the separator. */
 export interface Files {
   list(directory: string): Promise<string[]>
   makeDirectory(directory: string): Promise<void>
-  /** Creates a file of `size` zero bytes. File and directory are synced when it resolves. Does not use the log's sync thread. */
+  /** Creates a zero-filled file and syncs both it and its directory. Does not use the WAL's sync thread. */
   createWalFile(path: string, size: number): Promise<WalFile>
   openWalFile(path: string): Promise<WalFile>
-  /** null: there is no such file. For small files. */
+  /** Reads a small file in full. Resolves to null if it does not exist. */
   read(path: string): Promise<Uint8Array | null>
   /** Replaces the file atomically: temporary file, fsync, rename, fsync of the directory. */
   replace(path: string, bytes: Uint8Array): Promise<void>

@@ -7,90 +7,94 @@ import { decodeChecksummedJson, parseObject, encodeChecksummedJson } from './che
 import type { Files } from './files.js'
 import { WAL_DIRECTORY } from './wal/segments.js'
 
-/** One start of the node. `counter` is 1 for the first; `batch` is the log batch that recorded it. */
+/** One start of the node's process. `counter` begins at 1, and `batch` is the WAL batch that recorded the start. */
 export interface IncarnationRecord {
   readonly counter: number
   readonly id: IncarnationId
   readonly batch: number
 }
 
-/** The initial ranges and nodes of the cluster, or this node's part of them. */
+/** The initial nodes and ranges of the cluster, or the part of them that concerns this node. */
 export interface StoredBootstrapConfig {
   readonly nodes: readonly NodeInfo[]
   readonly ranges: readonly Descriptor[]
-  /** For each data directory, identified by its token, the node that it became. */
+  /** Maps the token of each data directory to the node id that it was assigned. */
   readonly tokens: readonly { readonly node: NodeId; readonly token: string }[]
 }
 
 /** The identity of this data directory, stored in node.json. */
 export interface NodeIdentity {
-  readonly format: 1
-  /** null: the node belongs to no cluster yet. Once set, this never changes. */
+  readonly format: typeof DIRECTORY_FORMAT
+  /** Null until the node belongs to a cluster. Once set, it never changes. */
   readonly cluster: ClusterId | null
-  /** null as long as `cluster` is. */
+  /** Null exactly when `cluster` is null. */
   readonly node: NodeId | null
-  /** All starts of the node, oldest first. Never shortened. */
+  /** Every start of the node, oldest first. The list is never truncated. */
   readonly incarnations: readonly IncarnationRecord[]
   /**
-   * A unique mark for each time the node came back without its former replicas, oldest first. Never shortened. It tells
-   * other nodes that the former replica ids will not be used again.
+   * A unique mark for each time the node rejoined without its replicas, oldest first. A new mark tells peers that the
+   * former replica ids will not be reused. The list is never truncated.
    */
   readonly rejoins: readonly IncarnationId[]
-  /** A log was created under this identity, so an empty one means that the log was lost. */
+  /** Whether a WAL was created under this identity. If so, an empty WAL means that it was lost. */
   readonly hasWal: boolean
   readonly bootstrap: StoredBootstrapConfig | null
   /**
-   * The peer address that the node had when it last ran. null: any address is accepted, as it has never run or was
-   * moved on purpose.
+   * The peer address that the node last ran with. Null allows any address: the node has never run, or was moved on
+   * purpose.
    */
   readonly address: string | null
   /** For a copy of a cluster: the original cluster, and the name given to the copy. */
   readonly fork: { readonly from: ClusterId; readonly name: string } | null
-  /** Its state as an acceptor while a cluster is being founded; initial once it belongs to one. */
+  /** The node's Paxos acceptor state during cluster bootstrap. It is reset once the node belongs to a cluster. */
   readonly acceptor: AcceptorState
-  /** Random, created with the directory. Joining twice with the same token gives the same node id. */
+  /** A random id of the data directory. Joining twice with the same token yields the same node id. */
   readonly token: string
 }
 
 const FILE = 'node.json'
-const FORMAT = 1
 
 /**
- * null: the directory has no node.json yet.
+ * The version of everything stored in a data directory (docs/internals/decisions/0001-disk-layout.md). It is written to
+ * both FORMAT and node.json. A directory with any other version is rejected.
+ */
+export const DIRECTORY_FORMAT = 2
+
+/**
+ * Reads node.json. Resolves to null for a new directory.
  *
- * Throws CorruptIdentityError if the file is damaged or has a newer format, or is missing although the node's log exists. It
- * is never reconstructed by guessing, because a node that has forgotten its identity could vote twice.
+ * @throws CorruptIdentityError if the file is corrupt, has another format, or is missing although a WAL exists. The
+ * identity is never guessed, because a node that has forgotten it could vote twice.
  */
 export async function readIdentity(files: Files): Promise<NodeIdentity | null> {
   const bytes = await files.read(FILE)
   if (bytes === null) {
     if ((await files.list(WAL_DIRECTORY)).length > 0)
-      throw refused(`it is missing, but ${WAL_DIRECTORY}/ holds a node's log`)
+      throw corruptIdentity(`it is missing, but ${WAL_DIRECTORY}/ is not empty`)
     return null
   }
   const json = parseObject(bytes)
-  if (json instanceof Error) throw refused(json.message)
-  if (typeof json.format === 'number' && json.format > FORMAT) {
-    throw refused(`it is of format ${json.format}, this program supports up to ${FORMAT}`)
+  if (json instanceof Error) throw corruptIdentity(json.message)
+  if (typeof json.format === 'number' && json.format !== DIRECTORY_FORMAT) {
+    throw corruptIdentity(`it has format ${json.format}, but this version of Holdfast reads only format ${DIRECTORY_FORMAT}`)
   }
   const contents = decodeChecksummedJson(bytes)
-  if (contents === null) throw refused('its checksum does not fit its contents')
-  // The checksum shows that a program wrote it like this, but one from before a change of format may have written other
-  // members.
+  if (contents === null) throw corruptIdentity('its checksum does not match its contents')
+  // Catches a build that changed the fields without raising DIRECTORY_FORMAT.
   const [members, expected] = [contents, newIdentity('')].map((each) => Object.keys(each).sort().join(', '))
-  if (members !== expected) throw refused(`it has the members ${members}, expected ${expected}`)
-  return withKeys(contents) as NodeIdentity
+  if (members !== expected) throw corruptIdentity(`it has the members ${members}, expected ${expected}`)
+  return reviveKeys(contents) as NodeIdentity
 }
 
-/** Atomic, and durable when it resolves. */
+/** Replaces node.json atomically and durably. */
 export async function writeIdentity(files: Files, identity: NodeIdentity): Promise<void> {
-  assert((identity.cluster === null) === (identity.node === null), 'a node id without a cluster', identity.node)
+  assert((identity.cluster === null) === (identity.node === null), 'node id and cluster id must be set together', identity.node)
   await files.replace(FILE, encodeChecksummedJson(toJson(identity)))
 }
 
-/** The first identity of a directory, which belongs to no cluster. */
+/** The identity of a new data directory, which belongs to no cluster yet. */
 export function newIdentity(token: string): NodeIdentity {
-  const nothing = {
+  const defaults = {
     incarnations: [],
     rejoins: [],
     hasWal: false,
@@ -99,27 +103,27 @@ export function newIdentity(token: string): NodeIdentity {
     fork: null,
     acceptor: INITIAL_ACCEPTOR_STATE,
   }
-  return { format: FORMAT, cluster: null, node: null, ...nothing, token }
+  return { format: DIRECTORY_FORMAT, cluster: null, node: null, ...defaults, token }
 }
 
-/** The number of the next start. A start that was interrupted before it was recorded here had the same number. */
+/** The counter for the next start. If a start crashes before updating node.json, the next one reuses its counter. */
 export function nextIncarnationCounter({ incarnations }: NodeIdentity): number {
   return (incarnations.at(-1)?.counter ?? 0) + 1
 }
 
 /**
- * Adds this start to the history. It must be durable, first in our log (own-log.ts) and then here, before the node
- * sends anything (decision 0009).
+ * Appends an incarnation to the history. It must be durable, first in the WAL (member-wal.ts) and then in node.json,
+ * before the node sends anything (decision 0009).
  */
-export function withIncarnation(identity: NodeIdentity, boot: { readonly id: IncarnationId; readonly batch: number }): NodeIdentity {
+export function withIncarnation(identity: NodeIdentity, incarnation: { readonly id: IncarnationId; readonly batch: number }): NodeIdentity {
   const counter = nextIncarnationCounter(identity)
-  return { ...identity, incarnations: [...identity.incarnations, { counter, ...boot }], hasWal: true }
+  return { ...identity, incarnations: [...identity.incarnations, { counter, ...incarnation }], hasWal: true }
 }
 
 /**
- * The same node without any replicas. Those that it was created with are not recreated either, as their ids have voted;
- * the ranges replace them by new ones. The new token identifies an old log, if somebody restores one. Because of the
- * new mark the other nodes accept this one again, whatever boot and log they have seen of it.
+ * Returns the identity of the same node after it has discarded all replicas. Its bootstrap replicas are not recreated,
+ * because their ids may have voted; each range assigns a new id instead. The new token exposes the old WAL if someone
+ * puts it back. The new mark makes peers accept the node regardless of the incarnation and WAL position they last saw.
  */
 export function withRejoin(identity: NodeIdentity, { token, mark }: { token: string; mark: IncarnationId }): NodeIdentity {
   const bootstrap = identity.bootstrap === null ? null : { ...identity.bootstrap, ranges: [] }
@@ -127,8 +131,8 @@ export function withRejoin(identity: NodeIdentity, { token, mark }: { token: str
 }
 
 /**
- * Whether no other node could restore what this one loses: all ranges began only here, and it has never seen a node to
- * which they could have been copied.
+ * Whether this node holds the only copy of its data: every range was bootstrapped here alone, and no other node has
+ * ever connected.
  */
 export function holdsOnlyCopy({ identity, hasPeers }: { identity: NodeIdentity; hasPeers: boolean }): boolean {
   const { bootstrap, node } = identity
@@ -137,7 +141,7 @@ export function holdsOnlyCopy({ identity, hasPeers }: { identity: NodeIdentity; 
   return ranges.length > 0 && ranges.every(({ replicas }) => replicas.every((replica) => replica.node === node))
 }
 
-/** The history that is sent to other nodes. `batches`: for each boot, the log batch that recorded it. */
+/** The history sent in the peer handshake. `batches` holds, for each incarnation, the WAL batch that recorded it. */
 export function incarnationHistoryOf({ incarnations, rejoins }: NodeIdentity): {
   boots: readonly IncarnationId[]
   batches: readonly number[]
@@ -149,13 +153,13 @@ export function incarnationHistoryOf({ incarnations, rejoins }: NodeIdentity): {
 function toJson({ bootstrap, acceptor: { promised, accepted }, ...rest }: NodeIdentity): Record<string, unknown> {
   const acceptor = {
     promised,
-    accepted: accepted === null ? null : { ...accepted, document: birthToJson(accepted.document) },
+    accepted: accepted === null ? null : { ...accepted, document: bootstrapToJson(accepted.document) },
   }
-  return { ...rest, bootstrap: bootstrap === null ? null : birthToJson(bootstrap), acceptor }
+  return { ...rest, bootstrap: bootstrap === null ? null : bootstrapToJson(bootstrap), acceptor }
 }
 
-function birthToJson(birth: StoredBootstrapConfig) {
-  return { ...birth, ranges: birth.ranges.map((range) => ({ ...range, span: spanToJson(range.span) })) }
+function bootstrapToJson(bootstrap: StoredBootstrapConfig) {
+  return { ...bootstrap, ranges: bootstrap.ranges.map((range) => ({ ...range, span: spanToJson(range.span) })) }
 }
 
 function spanToJson({ start, end }: Descriptor['span']) {
@@ -167,29 +171,29 @@ function keyToJson(stored: Key): { $bytes: string } {
 }
 
 /** Restores the keys that `keyToJson` has converted. */
-function withKeys(json: unknown): unknown {
+function reviveKeys(json: unknown): unknown {
   if (typeof json !== 'object' || json === null) return json
-  if (Array.isArray(json)) return json.map(withKeys)
+  if (Array.isArray(json)) return json.map(reviveKeys)
   if ('$bytes' in json) return Buffer.from(String(json.$bytes), 'base64').toString('latin1')
-  return Object.fromEntries(Object.entries(json).map(([name, value]) => [name, withKeys(value)]))
+  return Object.fromEntries(Object.entries(json).map(([name, value]) => [name, reviveKeys(value)]))
 }
 
-function refused(reason: string): CorruptIdentityError {
+function corruptIdentity(reason: string): CorruptIdentityError {
   return new CorruptIdentityError(reason, 'DIRECTORY --node ID --join PEER')
 }
 
-/** node.json can't be read, so this node's identity is unknown. Code INVALID_ARGUMENT. */
+/** node.json cannot be read, so the node's identity is unknown. The code is INVALID_ARGUMENT. */
 export class CorruptIdentityError extends HoldfastError {
   override readonly name = 'CorruptIdentityError'
   readonly reason: string
 
-  /** `who`: the known options, after --data, of the command that brings the node back. */
-  constructor(reason: string, who: string) {
+  /** `rejoinArguments` is what follows --data-dir in the suggested `holdfast node rejoin` command. */
+  constructor(reason: string, rejoinArguments: string) {
     super(
       'INVALID_ARGUMENT',
-      `${FILE} in the data directory is damaged, missing or not readable by this program: ${reason}. ` +
+      `${FILE} in the data directory is corrupt, missing or unsupported: ${reason}. ` +
         'It contains the identity of this node, so the node does not start without it: restore the file, or run ' +
-        `\`holdfast node rejoin --data ${who}\` with the id of the node and the peer address of another one`,
+        `\`holdfast node rejoin --data ${rejoinArguments}\` with the id of the node and the peer address of another one`,
     )
     this.reason = reason
   }

@@ -21,14 +21,14 @@ const OPEN_FILES = '/dev/fd'
 export async function takeLock(directory: string): Promise<() => Promise<void>> {
   const name = join(directory, NAME)
   const path = join(directory, DATABASE)
-  const leave = await enter(path).catch((error: Error) => {
-    throw refused(directory, error)
+  const releaseGuard = await takeProcessGuard(path).catch((error: Error) => {
+    throw cannotLockError(directory, error)
   })
-  if (leave === null) throw inUse(directory, `process ${process.pid}`)
+  if (releaseGuard === null) throw inUseError(directory, `process ${process.pid}`)
   let database: ClassicLevel | null = null
   const release = async () => {
     await database?.close()
-    leave()
+    releaseGuard()
   }
   try {
     database = await openDatabase(path)
@@ -36,30 +36,30 @@ export async function takeLock(directory: string): Promise<() => Promise<void>> 
     return () => rm(name, { force: true }).finally(release)
   } catch (error) {
     await release()
-    throw isLocked(error as Error) ? inUse(directory, await subjectOf(name)) : refused(directory, error as Error)
+    throw isLocked(error as Error) ? inUseError(directory, await subjectOf(name)) : cannotLockError(directory, error as Error)
   }
 }
 
 /**
- * Prevents a second attempt to lock within this process. A kernel lock excludes only other processes, and a process
- * loses it as soon as it closes any handle of the file. LevelDB, asked a second time, would open and close the file
- * before it refuses. A variable in memory can't prevent that, as this module and LevelDB may be loaded several times,
- * for instance in worker threads. So the list of the process's open files is used: each caller opens `lock.db/` first
- * and then looks for another handle of it. Of two callers, at least the later one finds the other.
+ * Guards against locking twice within this process. A POSIX lock excludes only other processes, and is lost as soon as
+ * the process closes any descriptor of the file. A second LevelDB instance would open and close the file before
+ * failing, which would drop the lock. An in-memory flag is not enough, because this module and LevelDB may be loaded
+ * several times, for example in worker threads. Instead each caller opens `lock.db/` and then searches the process's
+ * open files for another descriptor of it. Of two callers, at least the later one finds the other.
  *
- * Resolves to a function that ends this; null: another caller in this process was first.
+ * Resolves to a function that releases the guard, or to null if another caller holds it.
  */
-async function enter(path: string): Promise<(() => void) | null> {
+async function takeProcessGuard(path: string): Promise<(() => void) | null> {
   await mkdir(path, { recursive: true, mode: 0o700 })
-  // Synchronous from here on: of several attempts in one thread the first one succeeds.
-  const own = openSync(path, 'r')
+  // The rest is synchronous, so the first of several attempts in one thread wins.
+  const fd = openSync(path, 'r')
   try {
-    if (!isOpenTwice(own)) return () => closeSync(own)
+    if (!isOpenTwice(fd)) return () => closeSync(fd)
   } catch (error) {
-    closeSync(own)
+    closeSync(fd)
     throw error
   }
-  closeSync(own)
+  closeSync(fd)
   return null
 }
 
@@ -71,7 +71,7 @@ function isOpenTwice(file: number): boolean {
   })
 }
 
-/** null: the file was closed meanwhile. */
+/** Returns null if the descriptor has been closed in the meantime. */
 function statOpen(file: number): { readonly dev: bigint; readonly ino: bigint } | null {
   try {
     return fstatSync(file, { bigint: true })
@@ -80,7 +80,7 @@ function statOpen(file: number): { readonly dev: bigint; readonly ino: bigint } 
   }
 }
 
-/** The content of this database is irrelevant, so a damaged one is recreated. Throws LevelDB's error. */
+/** The content of this database is irrelevant, so a corrupt one is recreated. Throws LevelDB's error. */
 async function openDatabase(path: string): Promise<ClassicLevel> {
   try {
     return await openLevel(path)
@@ -99,15 +99,14 @@ async function openLevel(path: string): Promise<ClassicLevel> {
   return level
 }
 
-/** LevelDB uses the same code if the file system does not support locks. */
+/** Checks the message too, because LevelDB uses the same code when the file system does not support locks. */
 function isLocked({ code, message }: NodeJS.ErrnoException): boolean {
   return code === 'LEVEL_LOCKED' && /temporarily unavailable|Permission denied|already held/.test(message)
 }
 
 /**
- * Another process may have taken the lock meanwhile. It needs only the inode of `LOCK`, so all other files may be
- * deleted. `LOCK` must stay, as a third process would otherwise lock a new file in its place; that is why DestroyDB
- * can't be used.
+ * Deletes every file of the database except `LOCK`. Another process may have locked that inode in the meantime, and if
+ * it were deleted, a third process could lock a new file of the same name. That rules out LevelDB's DestroyDB.
  */
 async function clear(path: string): Promise<void> {
   for (const name of await readdir(path)) {
@@ -115,7 +114,7 @@ async function clear(path: string): Promise<void> {
   }
 }
 
-/** Read from `LOCK`, which may still name an earlier owner until the new one has written its own line. */
+/** Describes the lock's holder for an error message. `LOCK` may briefly name the previous holder. */
 async function subjectOf(name: string): Promise<string> {
   const [, pid, start] = /^(\d{1,10}) (\S+)\n$/.exec((await readOrNull(name)) ?? '') ?? []
   if (pid === undefined) return 'another process'
@@ -144,13 +143,13 @@ async function readOrNull(path: string): Promise<string | null> {
   }
 }
 
-function inUse(directory: string, holder: string): HoldfastError {
-  const what = `the data directory ${directory} is in use by ${holder}`
-  return new HoldfastError('PERMISSION_DENIED', `${what}: stop that process, or use another directory`)
+function inUseError(directory: string, holder: string): HoldfastError {
+  const problem = `the data directory ${directory} is in use by ${holder}`
+  return new HoldfastError('PERMISSION_DENIED', `${problem}: stop that process, or use another directory`)
 }
 
-function refused(directory: string, cause: Error): HoldfastError {
-  const what = `the data directory ${directory} cannot be written or locked: ${cause.message}`
+function cannotLockError(directory: string, cause: Error): HoldfastError {
+  const problem = `the data directory ${directory} cannot be written or locked: ${cause.message}`
   const advice = 'Use a directory that belongs to this user, on a file system that supports locks'
-  return new HoldfastError('PERMISSION_DENIED', `${what}. ${advice}`, { cause })
+  return new HoldfastError('PERMISSION_DENIED', `${problem}. ${advice}`, { cause })
 }

@@ -23,118 +23,122 @@ export interface MemberWalDeps {
   readonly logger: Logger
   readonly fatal: Fatal
   readonly buggify?: Buggify
-  /** A new random token for a directory that starts over. */
+  /** Generates a random directory token, for use when the node has to discard its replicas. */
   newToken(): string
 }
 
 /**
- * Opens the log of a member of a cluster and adds this start to its boot history, durably.
+ * Opens the WAL of a cluster member, checks it against node.json, and durably records the new incarnation in both.
  *
- * The start is written to the log first and then to node.json. So the log's boot counter equals that of node.json or is
- * one higher; any other difference shows that one of the two is outdated or from another directory. If the log was lost
- * or has lost data, votes and acknowledgements may be forgotten, and this node must not use its former replica ids.
- * Then the old data is moved aside, the node starts with an empty log, and the ranges give it new ids.
+ * The WAL is written first, so its incarnation counter equals that of node.json or is one higher. Any other difference
+ * means that one of the two is stale or from another directory. If the WAL is missing or has lost data, the node may
+ * have forgotten votes and acknowledgements and must not reuse its replica ids. Its old data is then moved aside, it
+ * starts with an empty WAL, and its ranges assign it new replica ids.
  *
- * @throws HoldfastError PERMISSION_DENIED if the log belongs to another directory or is newer than node.json: somebody has
- * misplaced files, and the right ones may still exist. The message contains the command for the case that they don't.
- * Also PERMISSION_DENIED if there is no other copy of the lost data; then nothing is moved.
+ * @throws PERMISSION_DENIED if the WAL belongs to another directory or is newer than node.json. Files were probably mixed
+ * up and the right ones may still exist, so the operator must decide.
+ * @throws PERMISSION_DENIED if the WAL has lost data of which no other node has a copy. Nothing is moved in that case.
  */
-export async function openMemberWal(parts: MemberWalDeps): Promise<{ log: Wal; identity: NodeIdentity }> {
-  const found = await openWhole(parts)
-  if (typeof found === 'string' && holdsOnlyCopy(parts)) throw nowhereElse(parts, found)
-  const { log, identity } = typeof found === 'string' ? await beginAnew(parts, found) : { ...parts, log: found }
+export async function openMemberWal(deps: MemberWalDeps): Promise<{ log: Wal; identity: NodeIdentity }> {
+  const opened = await openVerified(deps)
+  if (typeof opened === 'string' && holdsOnlyCopy(deps)) throw onlyCopyLostError(deps, opened)
+  const { log, identity } = typeof opened === 'string' ? await discardAndRejoin(deps, opened) : { ...deps, log: opened }
   try {
     const node = { ...log.node, directoryToken: identity.token, incarnationCounter: nextIncarnationCounter(identity) }
     await new Promise<void>((resolve) => log.append([{ kind: 'node', ...node }], resolve))
-    const booted = withIncarnation(identity, { id: parts.incarnation, batch: log.lastBatch })
-    await writeIdentity(parts.files, booted)
-    return { log, identity: booted }
+    const updated = withIncarnation(identity, { id: deps.incarnation, batch: log.lastBatch })
+    await writeIdentity(deps.files, updated)
+    return { log, identity: updated }
   } catch (error) {
     await log.close()
     throw error
   }
 }
 
-/** The log, or the reason why it may have lost data. */
-async function openWhole(parts: MemberWalDeps): Promise<Wal | string> {
-  // Without a log there are no replicas, and an old state store would be taken for theirs.
-  if (!parts.identity.hasWal && (await parts.files.list('log')).length === 0) await parts.moveAside(['state'])
-  const log = await openLog(parts)
+/** Resolves to the WAL, or to a string that explains why it may have lost data. */
+async function openVerified(deps: MemberWalDeps): Promise<Wal | string> {
+  // Without a WAL there are no replicas. Move any old state database away, so that new replicas do not read its
+  // records.
+  if (!deps.identity.hasWal && (await deps.files.list('wal')).length === 0) await deps.moveAside(['state'])
+  const log = await tryOpenWal(deps)
   if (typeof log === 'string') return log
-  const forgot = verdictOn(log.node, parts) ?? rangesForgotten(log, parts)
-  if (forgot === null) return log
+  const problem = checkAgainstIdentity(log.node, deps) ?? unrecoverableRangeLoss(log, deps)
+  if (problem === null) return log
   await log.close()
-  if (forgot instanceof HoldfastError) throw forgot
-  return forgot
+  if (problem instanceof HoldfastError) throw problem
+  return problem
 }
 
-async function openLog(parts: MemberWalDeps): Promise<Wal | string> {
+async function tryOpenWal(deps: MemberWalDeps): Promise<Wal | string> {
   try {
-    return await openWal(parts)
+    return await openWal(deps)
   } catch (error) {
     if (error instanceof WalDataLossError) return error.message
     throw error
   }
 }
 
-/** Ranges for which the log has lost data get new replica ids, but not if there is no other copy of them. */
-function rangesForgotten({ recovered }: Wal, parts: MemberWalDeps): string | null {
+/**
+ * Describes data loss in individual ranges if this node has their only copy. Otherwise returns null, because those
+ * ranges will replace the affected replicas.
+ */
+function unrecoverableRangeLoss({ recovered }: Wal, deps: MemberWalDeps): string | null {
   const ranges = [...recovered].flatMap(([range, { hasLostData }]) => (hasLostData ? [range] : []))
-  if (ranges.length === 0 || !holdsOnlyCopy(parts)) return null
-  return `what it held of range ${ranges.join(', ')} is damaged`
+  if (ranges.length === 0 || !holdsOnlyCopy(deps)) return null
+  return `its data for range ${ranges.join(', ')} is corrupt`
 }
 
 /**
- * null: the log belongs to this directory and is up to date. A string: it may have lost data. An error: the operator
- * must decide.
+ * Returns null if the WAL belongs to this directory and is up to date, a reason if it may have lost data, or an error
+ * if the operator must decide.
  */
-function verdictOn({ directoryToken, incarnationCounter }: NodeRecord, parts: MemberWalDeps): string | HoldfastError | null {
-  const { identity } = parts
+function checkAgainstIdentity({ directoryToken, incarnationCounter }: NodeRecord, deps: MemberWalDeps): string | HoldfastError | null {
+  const { identity } = deps
   const last = nextIncarnationCounter(identity) - 1
-  if (directoryToken === '') return identity.hasWal ? 'log/ is empty, but it was not' : null
+  if (directoryToken === '') return identity.hasWal ? 'wal/ is empty, but node.json says that a WAL was created' : null
   if (directoryToken !== identity.token) {
-    return misplaced(parts, 'log/ belongs to another data directory than node.json, or was moved aside before')
+    return mismatchError(deps, 'wal/ belongs to a different data directory than node.json, or was moved aside earlier')
   }
   if (incarnationCounter > last + 1) {
-    return misplaced(parts, `node.json is older than log/: it contains ${last} starts, the log ${incarnationCounter}`)
+    return mismatchError(deps, `node.json is older than wal/: it records ${last} starts, the WAL records ${incarnationCounter}`)
   }
-  return incarnationCounter < last ? `log/ is an older copy: it contains ${incarnationCounter} starts, node.json ${last}` : null
+  return incarnationCounter < last ? `wal/ is an older copy: it records ${incarnationCounter} starts, node.json records ${last}` : null
 }
 
-function misplaced(parts: MemberWalDeps, what: string): HoldfastError {
-  const { dataDirectory } = parts
+function mismatchError(deps: MemberWalDeps, problem: string): HoldfastError {
+  const { dataDirectory } = deps
   const command =
     `, or run \`holdfast node rejoin --data ${dataDirectory}\`: its data is moved aside, and it gets new ` +
     'replicas from the other nodes'
   return new HoldfastError(
     'PERMISSION_DENIED',
-    `the data directory ${dataDirectory} has inconsistent contents: ${what}. Restore the original files` +
-      (holdsOnlyCopy(parts) ? '. No other node has a copy of its data' : command),
+    `the data directory ${dataDirectory} has inconsistent contents: ${problem}. Restore the original files` +
+      (holdsOnlyCopy(deps) ? '. No other node has a copy of its data' : command),
   )
 }
 
-function nowhereElse({ dataDirectory, identity }: MemberWalDeps, why: string): HoldfastError {
+function onlyCopyLostError({ dataDirectory, identity }: MemberWalDeps, reason: string): HoldfastError {
   return new HoldfastError(
     'PERMISSION_DENIED',
-    `node ${identity.node} holds the only replicas of its cluster, and its log has lost acknowledged writes: ${why}. ` +
+    `node ${identity.node} holds the only replicas of its cluster, and its WAL has lost acknowledged writes: ${reason}. ` +
       'No other node could restore them, so this one does not start. Nothing was moved or deleted: all remaining data is ' +
       `in ${dataDirectory}. Restore the whole directory from a backup`,
   )
 }
 
-async function beginAnew(parts: MemberWalDeps, why: string): Promise<{ log: Wal; identity: NodeIdentity }> {
-  const { files, logger } = parts
-  const aside = await parts.moveAside(['log', 'state'])
-  const what =
-    'this node may have forgotten votes and acknowledged writes, so it gives up its replicas and gets new ones'
-  logger.log('error', `${what}: ${why}`, { aside })
-  // The new log counts its batches from 1 again. Without the mark, the other nodes would take it for an outdated copy.
-  const identity = withRejoin(parts.identity, {
-    token: parts.newToken(),
-    mark: rejoinMark(parts.clock.wallMs(), parts.incarnation),
+async function discardAndRejoin(deps: MemberWalDeps, reason: string): Promise<{ log: Wal; identity: NodeIdentity }> {
+  const { files, logger } = deps
+  const aside = await deps.moveAside(['wal', 'state'])
+  const problem =
+    'this node may have forgotten votes and acknowledged writes, so it discards its replicas and gets new ones'
+  logger.log('error', `${problem}: ${reason}`, { aside })
+  // The new WAL numbers its batches from 1 again. Without a rejoin mark, peers would mistake it for a stale copy.
+  const identity = withRejoin(deps.identity, {
+    token: deps.newToken(),
+    mark: rejoinMark(deps.clock.wallMs(), deps.incarnation),
   })
   await writeIdentity(files, identity)
-  const log = await openLog(parts)
-  if (typeof log === 'string') throw new HoldfastError('INTERNAL', `a new log is damaged: ${log}`)
+  const log = await tryOpenWal(deps)
+  if (typeof log === 'string') throw new HoldfastError('INTERNAL', `the newly created WAL is corrupt: ${log}`)
   return { log, identity }
 }

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs'
 
 /**
- * Memory of this process that is not backed by a file, which excludes the tables mapped by LevelDB; null if the system
- * does not provide it.
+ * The resident memory of this process that is not backed by a file, which excludes the tables mapped by LevelDB. Null
+ * on systems without /proc.
  */
 export function anonymousBytes(): number | null {
   try {

@@ -9,92 +9,98 @@ import { isMadeBefore } from './rejoin-mark.js'
 const FILE = 'peers.json'
 const FORMAT = 1
 /**
- * Interval for writing the positions that other nodes' logs have reached. A restart may lose this much of them, which
- * is harmless: they grow with every write, and other nodes know them too.
+ * How often the peers' WAL positions are persisted. A crash may lose this much progress, which only weakens rollback
+ * detection slightly: positions advance with every write, and other nodes track them too.
  */
-const WRITE_EVERY_MS = 10_000
-/** A node sends something every 250 ms. After this silence it counts as gone, even if its connection is still open. */
+const WRITE_INTERVAL_MS = 10_000
+/**
+ * A node sends a frame every 250 ms. After this much silence it counts as down, even if its connection is still open.
+ */
 const SILENT_MS_MAX = 2_000
-/** By then everything that a stopped process had sent has been read, also by a node that reads slowly. */
-const LATE_MS_MAX = 10_000
+/** How long after a process has stopped its last frames may still arrive, allowing for a receiver that reads slowly. */
+const FRAME_DELAY_MS_MAX = 10_000
 
-/** What a node reports of itself. Its current boot is the last one in its history. */
+/** What a peer reports about itself in the handshake. Its current incarnation is the last one in its history. */
 export interface PeerClaim {
   readonly node: NodeId
   readonly boot: IncarnationId
   readonly history: {
     readonly boots: readonly IncarnationId[]
-    /** For each boot, the number of the log batch that recorded it. */
+    /** For each incarnation, the number of the WAL batch that recorded it. */
     readonly batches: readonly number[]
     readonly rejoins: readonly IncarnationId[]
   }
-  /** Another boot of that node with an open session here. Default: none. */
+  /** Another incarnation of the same node that still has an open session here, if any. */
   readonly rival?: IncarnationId | null
 }
 
-interface Seen {
+interface PeerRecord {
   readonly boot: IncarnationId
   readonly rejoins: readonly IncarnationId[]
-  /** The last batch of its log that it reported. Everything that it sent until then is in this batch or in earlier ones. */
+  /**
+   * The last synced WAL batch that the peer reported. Every vote and acknowledgement it had sent by then is in this
+   * batch or an earlier one.
+   */
   batch: number
 }
 
 export interface PeerIncarnationsOptions {
   readonly clock: Clock
   readonly logger: Logger
-  /** Default 10 s. */
-  readonly writeEveryMs?: number
+  /** How often the peers' WAL positions are persisted. Defaults to 10 s. */
+  readonly writeIntervalMs?: number
 }
 
 /**
- * Remembers the last boot of every other node, and how far its log had reached (peers.json). A node is refused if its
- * history lacks that boot, or if its log ended earlier: its directory was restored from an old copy, or belongs to
- * another node. So it may have forgotten a vote or an acknowledgement that was counted here. It is accepted again once
- * its history has a new rejoin mark, which shows that it came back without its former replicas and will not use their
- * ids any more.
+ * Fences off peers whose disk can no longer be trusted. For each peer, peers.json stores its last known incarnation
+ * (process start) and how far its WAL had advanced. A peer is rejected in three cases:
  *
- * If two processes run on copies of one directory and claim to be the same node, the one that is connected stays as
- * long as it sends anything, whatever the history of the other one. Both copies have the same past, and only one may
- * act for the node.
- *
- * The file also has the records of recoveries from a lost majority. A node that one of them has given up is refused
- * until it has a rejoin mark from after that: its replicas belong to groups that were replaced.
+ * 1. Its history lacks that incarnation, or its WAL ended earlier. Its data directory was then restored from an old
+ *   copy or belongs to another node, so it may have forgotten a vote or an acknowledgement that was counted here. It is
+ *   accepted again once its history has a new rejoin mark, which proves that it discarded its replicas and will not
+ *   reuse their ids.
+ * 2. Another process, running on a copy of the same directory, is already connected. Only one may act for the node, so
+ *   the connected one wins for as long as it keeps sending, whatever the newcomer's history.
+ * 3. A recovery from quorum loss declared it lost, so its replicas belong to Raft groups that were replaced. It is
+ *   accepted again once it has a rejoin mark newer than the recovery. peers.json stores the recovery records too.
  */
 export class PeerIncarnations {
   readonly #files: Files
   readonly #clock: Clock
-  readonly #writeEveryMs: number
-  readonly #seen: Map<NodeId, Seen>
+  readonly #writeIntervalMs: number
+  readonly #peers: Map<NodeId, PeerRecord>
   #records: readonly RecoveryRecord[]
   #durableRecords: readonly RecoveryRecord[]
   #writing: Promise<void> = Promise.resolve()
   /** There are changes in memory that are not on disk. */
-  #isUnwritten = false
-  /** Null: no write is scheduled. */
+  #isDirty = false
+  /** Null if no write is scheduled. */
   #cancelWrite: (() => void) | null = null
   #isClosed = false
-  /** For each node, the time and boot of its last frame. */
-  readonly #heard = new Map<NodeId, { readonly boot: IncarnationId; readonly atMs: number }>()
-  /** For each node, another boot that tried to connect while one was connected, and since when. */
-  readonly #claims = new Map<NodeId, { readonly boot: IncarnationId; readonly sinceMs: number }>()
+  /** For each peer, when its last frame arrived and which incarnation sent it. */
+  readonly #lastFrames = new Map<NodeId, { readonly boot: IncarnationId; readonly atMs: number }>()
+  /**
+   * For each peer, an incarnation that tried to connect while another was connected, and the time of its first attempt.
+   */
+  readonly #contenders = new Map<NodeId, { readonly boot: IncarnationId; readonly sinceMs: number }>()
 
   private constructor(
     files: Files,
-    { clock, writeEveryMs = WRITE_EVERY_MS }: PeerIncarnationsOptions,
-    seen: Map<NodeId, Seen>,
+    { clock, writeIntervalMs = WRITE_INTERVAL_MS }: PeerIncarnationsOptions,
+    seen: Map<NodeId, PeerRecord>,
     records: readonly RecoveryRecord[] = [],
   ) {
     this.#files = files
     this.#clock = clock
-    this.#writeEveryMs = writeEveryMs
-    this.#seen = seen
+    this.#writeIntervalMs = writeIntervalMs
+    this.#peers = seen
     this.#records = records
     this.#durableRecords = records
   }
 
   /**
-   * A damaged file is treated like a missing one. Until the other nodes have connected again, a node that was restored
-   * from an old copy is not noticed; that is only worth a warning.
+   * Loads peers.json. A corrupt file is treated as missing, with a warning: a peer's rolled-back disk cannot be
+   * detected until that peer has connected once more.
    */
   static async open(files: Files, options: PeerIncarnationsOptions): Promise<PeerIncarnations> {
     const bytes = await files.read(FILE)
@@ -103,12 +109,12 @@ export class PeerIncarnations {
     if (contents?.format !== FORMAT) {
       options.logger.log(
         'warn',
-        `${FILE} is damaged and was created anew: until the other nodes have connected again, rolled-back disks of theirs go unnoticed`,
+        `${FILE} is corrupt and was reset: a rollback of another node's disk cannot be detected until that node has reconnected`,
       )
       return new PeerIncarnations(files, options, new Map())
     }
-    // The checksum shows that the content is as it was written here.
-    const peers = contents.peers as ({ node: NodeId } & Seen)[]
+    // The cast is safe: the checksum proves that this class wrote the content.
+    const peers = contents.peers as ({ node: NodeId } & PeerRecord)[]
     return new PeerIncarnations(
       files,
       options,
@@ -119,7 +125,7 @@ export class PeerIncarnations {
 
   /** Whether any other node has ever connected. */
   get hasKnownPeers(): boolean {
-    return this.#seen.size > 0
+    return this.#peers.size > 0
   }
 
   get records(): readonly RecoveryRecord[] {
@@ -130,34 +136,42 @@ export class PeerIncarnations {
     return this.#durableRecords
   }
 
-  /** The nodes that have ever connected, or were given up. */
+  /** Every node that has ever connected or that a recovery declared lost. */
   get peers(): readonly PeerInventory[] {
     const lost = this.#records.flatMap((record) => record.lost.map(({ node }) => node))
     const sinceMs = this.#clock.monotonicMs() - SILENT_MS_MAX
-    return [...new Set([...this.#seen.keys(), ...lost])].map((node) => {
-      const rejoins = this.#seen.get(node)?.rejoins ?? []
-      const isHeard = (this.#heard.get(node)?.atMs ?? sinceMs) > sinceMs
+    return [...new Set([...this.#peers.keys(), ...lost])].map((node) => {
+      const rejoins = this.#peers.get(node)?.rejoins ?? []
+      const isHeard = (this.#lastFrames.get(node)?.atMs ?? sinceMs) > sinceMs
       return { node, rejoins, isReachable: isHeard, isFenced: this.isFenced(node) }
     })
   }
 
-  /** Keeps the record's lost nodes out from now on. Calls `done` when it is on disk, or that has failed. */
+  /**
+   * Adds a recovery record and fences its lost nodes immediately. Calls `done` once the write to disk has succeeded or
+   * failed.
+   */
   keep(record: RecoveryRecord, done: () => void): void {
     if (!this.#records.some(({ atMs }) => atMs === record.atMs)) {
       this.#records = [...this.#records, record]
-      this.#isUnwritten = true
+      this.#isDirty = true
     }
-    this.#written().then(done, done)
-  }
-
-  /** Whether the node was given up since it was admitted. Check this for each frame: its session may still be open. */
-  isFenced(node: NodeId): boolean {
-    return this.#records.length > 0 && this.#isLost({ node, rejoins: this.#seen.get(node)?.rejoins ?? [] })
+    this.#flush().then(done, done)
   }
 
   /**
-   * A mark that the record lacks may be from while the survivors were down, and the node has had replicas of the old
-   * groups since. So its time counts, too. That needs only the mark and the record, so all nodes decide alike.
+   * Whether a recovery declared the node lost after it was admitted. Check this for every frame, because the node's
+   * session may still be open.
+   */
+  isFenced(node: NodeId): boolean {
+    return this.#records.length > 0 && this.#isLost({ node, rejoins: this.#peers.get(node)?.rejoins ?? [] })
+  }
+
+  /**
+   * Whether a recovery declared the node lost and the node has not rejoined since. A rejoin mark unknown to the record
+   * is not enough: the node may have rejoined while the survivors were down, and received replicas of the old Raft
+   * groups again. So the mark must also be newer than the recovery. This depends only on the mark and the record, so
+   * all nodes agree.
    */
   #isLost({ node, rejoins }: NodeRejoins): boolean {
     return this.#records.some(({ atMs, lost }) => {
@@ -166,124 +180,125 @@ export class PeerIncarnations {
     })
   }
 
-  /** The last known boot of that node. */
+  /** The node's last known incarnation, or null if it has never connected. */
   bootOf(node: NodeId): IncarnationId | null {
-    return this.#seen.get(node)?.boot ?? null
+    return this.#peers.get(node)?.boot ?? null
   }
 
   /**
-   * Resolves once the boot is durably recorded. Rejects with PERMISSION_DENIED if the node must be kept out, and with
-   * UNAVAILABLE as long as another boot of it may still be running.
+   * Checks a peer's handshake, and resolves once its incarnation is durably recorded. Rejects with PERMISSION_DENIED if the
+   * peer is fenced, and with UNAVAILABLE while another incarnation of it may still be running.
    */
   async admit({ node, boot, history, rival = null }: PeerClaim): Promise<void> {
-    if (this.#isLost({ node, rejoins: history.rejoins })) throw givenUp(node)
-    if (rival !== null) this.#refuseSecond({ node, boot, rival })
-    const known = this.#seen.get(node)
-    if (known !== undefined) refuseOlder(known, { node, boot, history })
-    const isNews = known?.boot !== boot || history.rejoins.some((mark) => !known.rejoins.includes(mark))
-    if (isNews) {
+    if (this.#isLost({ node, rejoins: history.rejoins })) throw declaredLostError(node)
+    if (rival !== null) this.#rejectDuplicate({ node, boot, rival })
+    const known = this.#peers.get(node)
+    if (known !== undefined) rejectRollback(known, { node, boot, history })
+    const hasChanged = known?.boot !== boot || history.rejoins.some((mark) => !known.rejoins.includes(mark))
+    if (hasChanged) {
       const rejoins = [...new Set([...(known?.rejoins ?? []), ...history.rejoins])]
-      this.#seen.set(node, { boot, rejoins, batch: history.batches.at(-1)! })
-      this.#isUnwritten = true
+      this.#peers.set(node, { boot, rejoins, batch: history.batches.at(-1)! })
+      this.#isDirty = true
     }
-    // Counts as a sign of life before the first frame: that may take as long as a node with a new identity needs.
-    this.#heard.set(node, { boot, atMs: this.#clock.monotonicMs() })
-    await this.#written()
+    // The handshake counts as a sign of life, because a node that is still starting may take a while to send its first
+    // frame.
+    this.#lastFrames.set(node, { boot, atMs: this.#clock.monotonicMs() })
+    await this.#flush()
   }
 
-  /** Throws if the other boot is still running, or may be. */
-  #refuseSecond({ node, boot, rival }: { node: NodeId; boot: IncarnationId; rival: IncarnationId }): void {
-    const onFrame = this.#heard.get(node)
+  /** Throws if the incarnation that is already connected may still be running. */
+  #rejectDuplicate({ node, boot, rival }: { node: NodeId; boot: IncarnationId; rival: IncarnationId }): void {
+    const onFrame = this.#lastFrames.get(node)
     const nowMs = this.#clock.monotonicMs()
     if (onFrame === undefined || onFrame.boot !== rival || nowMs - onFrame.atMs >= SILENT_MS_MAX) return
-    const known = this.#claims.get(node)
+    const known = this.#contenders.get(node)
     const claim = known?.boot === boot ? known : { boot, sinceMs: nowMs }
-    this.#claims.set(node, claim)
-    if (onFrame.atMs <= claim.sinceMs + LATE_MS_MAX) {
+    this.#contenders.set(node, claim)
+    if (onFrame.atMs <= claim.sinceMs + FRAME_DELAY_MS_MAX) {
       throw new HoldfastError(
         'UNAVAILABLE',
-        `node ${node} is still connected with an earlier start, and is accepted once that connection is silent`,
+        `an earlier incarnation of node ${node} is still connected; the new one is accepted once that connection falls silent`,
       )
     }
     throw new HoldfastError(
       'PERMISSION_DENIED',
-      `node ${node} already runs in another process, which is connected here: of two processes on copies of a data directory the first one stays`,
+      `node ${node} already runs in another process, which is connected here. Do not run two processes on copies of one data directory`,
     )
   }
 
   /**
-   * Each frame of an accepted boot says up to which batch its log is synced. That is kept in memory at once and written
-   * with the next scheduled write.
+   * Records a frame from an admitted peer. Each frame carries the number of the sender's last synced WAL batch, which
+   * takes effect immediately and is persisted by the next periodic write.
    */
   onFrame({ node, boot, batch }: { node: NodeId; boot: IncarnationId; batch: number }): void {
-    this.#heard.set(node, { boot, atMs: this.#clock.monotonicMs() })
-    const seen = this.#seen.get(node)
+    this.#lastFrames.set(node, { boot, atMs: this.#clock.monotonicMs() })
+    const seen = this.#peers.get(node)
     if (seen === undefined || seen.boot !== boot || batch <= seen.batch) return
     seen.batch = batch
-    this.#isUnwritten = true
+    this.#isDirty = true
     if (this.#isClosed) return
-    this.#cancelWrite ??= this.#clock.setTimer(this.#writeEveryMs, () => {
+    this.#cancelWrite ??= this.#clock.setTimer(this.#writeIntervalMs, () => {
       this.#cancelWrite = null
-      // If this fails, the next write includes it.
-      this.#written().catch(() => {})
+      // If this write fails, the next one includes the change.
+      this.#flush().catch(() => {})
     })
   }
 
-  /** Writes what is not on disk yet, if possible. */
+  /** Persists any pending changes, ignoring failure. */
   async close(): Promise<void> {
     this.#isClosed = true
     this.#cancelWrite?.()
-    await this.#written().catch(() => {})
+    await this.#flush().catch(() => {})
   }
 
-  /** Writes run one after another, so that an older state is never written last. */
-  #written(): Promise<void> {
+  /** Writes are serialized, so that an older state never overwrites a newer one. */
+  #flush(): Promise<void> {
     this.#writing = this.#writing.catch(() => {}).then(() => this.#write())
     return this.#writing
   }
 
   async #write(): Promise<void> {
-    if (!this.#isUnwritten) return
-    this.#isUnwritten = false
-    const peers = [...this.#seen].map(([node, seen]) => ({ node, ...seen }))
+    if (!this.#isDirty) return
+    this.#isDirty = false
+    const peers = [...this.#peers].map(([node, seen]) => ({ node, ...seen }))
     const recoveries = this.#records
     try {
       await this.#files.replace(FILE, encodeChecksummedJson({ format: FORMAT, peers, recoveries }))
       this.#durableRecords = recoveries
     } catch (error) {
-      this.#isUnwritten = true
-      throw new HoldfastError('UNAVAILABLE', `the boot of a node can't be written down: ${String(error)}`, {
+      this.#isDirty = true
+      throw new HoldfastError('UNAVAILABLE', `cannot write ${FILE}: ${String(error)}`, {
         cause: error,
       })
     }
   }
 }
 
-/** Throws PERMISSION_DENIED. */
-function refuseOlder(known: Seen, { node, history: { boots, batches, rejoins } }: PeerClaim): void {
+/** Throws PERMISSION_DENIED if the claimed history is behind what this node has already seen of the peer. */
+function rejectRollback(known: PeerRecord, { node, history: { boots, batches, rejoins } }: PeerClaim): void {
   const latest = rejoins.at(-1)
   if (latest !== undefined && !known.rejoins.includes(latest)) return
   const at = boots.indexOf(known.boot)
-  if (at < 0) throw rejected(node, 'in a start that its data directory does not contain')
-  // Compares the boot after the known one, not the current one: an old copy that is started often enough has many
-  // batches too.
+  if (at < 0) throw rollbackError(node, 'in an incarnation that its data directory does not contain')
+  // Check the incarnation that follows the known one, not the current one: an old copy that is restarted often enough
+  // reaches high batch numbers too.
   const next = batches[at + 1]
   if (next === undefined || next > known.batch) return
-  throw rejected(node, `with a log that reached batch ${known.batch}, but its next start was recorded in batch ${next}`)
+  throw rollbackError(node, `with a WAL that reached batch ${known.batch}, but its next start was recorded in batch ${next}`)
 }
 
-export function givenUp(node: NodeId): HoldfastError {
+export function declaredLostError(node: NodeId): HoldfastError {
   return new HoldfastError(
     'PERMISSION_DENIED',
-    `node ${node} was given up as lost by \`holdfast recover\`, and its ranges have continued without it. Its data ` +
-      'may have the only copy of writes that they lack. It is refused until it rejoins',
+    `node ${node} was declared lost by \`holdfast recovery apply\`, and its ranges have continued without it. Its data ` +
+      'may have the only copy of writes that they lack. It is rejected until it rejoins',
   )
 }
 
-function rejected(node: NodeId, how: string): HoldfastError {
+function rollbackError(node: NodeId, evidence: string): HoldfastError {
   return new HoldfastError(
     'PERMISSION_DENIED',
-    `node ${node} was seen here ${how}: its data directory was rolled back to ` +
-      'an older copy, or replaced. It may have forgotten votes and acknowledged writes, so it is refused until it rejoins',
+    `node ${node} was seen here ${evidence}: its data directory was rolled back to ` +
+      'an older copy, or replaced. It may have forgotten votes and acknowledged writes, so it is rejected until it rejoins',
   )
 }

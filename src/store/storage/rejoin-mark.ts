@@ -1,16 +1,18 @@
 import type { IncarnationId } from '../../common/base/ids.js'
 
-/** Version 0.1.0 made random marks below this, and takes any safe integer for one. */
-const DATED = 2 ** 52
-const PER_MS = 2 ** 10
+const MARKS_PER_MS = 2 ** 10
+const WALL_MS_MAX = Math.floor(Number.MAX_SAFE_INTEGER / MARKS_PER_MS)
 
-/** A mark that tells when it was made. */
+/**
+ * Creates the id that a node adds to its history when it rejoins without its replicas: the time followed by ten random
+ * bits. The time lets peers tell whether the node rejoined before or after a recovery from quorum loss.
+ */
 export function rejoinMark(wallMs: number, random: number): IncarnationId {
-  const ms = Math.min(Math.max(Math.floor(wallMs), 0), DATED / PER_MS - 1)
-  return (DATED + ms * PER_MS + (random % PER_MS)) as IncarnationId
+  const ms = Math.min(Math.max(Math.floor(wallMs), 1), WALL_MS_MAX)
+  return (ms * MARKS_PER_MS + (random % MARKS_PER_MS)) as IncarnationId
 }
 
-/** False for a mark without a time. */
+/** Whether the mark was created before the given time. */
 export function isMadeBefore(mark: IncarnationId, wallMs: number): boolean {
-  return mark >= DATED && (mark - DATED) / PER_MS < wallMs
+  return mark / MARKS_PER_MS < wallMs
 }

@@ -1,21 +1,21 @@
 import type { Files } from './files.js'
 
 const FILE = 'CLEAN'
-const TOP = '.'
+const ROOT = '.'
 
 /**
- * Whether the previous process shut down cleanly. Removes its mark durably, so that the next start finds one only if
- * `writeShutdownMarker` was reached again.
+ * Returns whether the previous process shut down cleanly. Durably removes the marker file, so that the next start finds
+ * one only if this process reaches `writeShutdownMarker`.
  */
 export async function consumeShutdownMarker(files: Files): Promise<boolean> {
-  const mark = await files.read(FILE)
-  if (mark === null) return false
+  const marker = await files.read(FILE)
+  if (marker === null) return false
   await files.remove(FILE)
-  await files.syncDirectory(TOP)
+  await files.syncDirectory(ROOT)
   return true
 }
 
-/** Call this last, when the log and the state store are closed. */
+/** Records a clean shutdown. Call it last, after closing the WAL and the state store. */
 export async function writeShutdownMarker(files: Files): Promise<void> {
-  await files.replace(FILE, new Uint8Array(Buffer.from('this node was stopped in order\n')))
+  await files.replace(FILE, new Uint8Array(Buffer.from('this node was shut down cleanly\n')))
 }

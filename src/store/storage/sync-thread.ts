@@ -2,23 +2,23 @@ import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from '
 import { assert } from '../../common/base/assert.js'
 
 /**
- * Indexes in `SyncShared.counters`, which count requests and answers. The thread waits for the first one to change, its
- * owner for the second.
+ * Indexes into `SyncChannel.counters`. The sync thread waits for the request count to change, and the main thread waits
+ * for the response count.
  */
-export const ASKED = 0
-export const ANSWERED = 1
+export const REQUESTS = 0
+export const RESPONSES = 1
 
 /**
- * Memory that the thread shares with its owner, for one write at a time. Messages would wake an event loop on both sides,
- * which costs more than everything else in a small write.
+ * Memory shared between the main thread and the sync thread, describing one write at a time. Passing messages instead
+ * would wake an event loop on both sides, which costs more than everything else in a small write.
  */
-export interface SyncShared {
+export interface SyncChannel {
   readonly counters: Int32Array
   /** File descriptor, offset and length in the buffer, position in the file. */
   readonly write: Float64Array
   /**
-   * To the thread: the buffer, unless it is the same shared one as before. From it: the error of a failed write, sent
-   * before the answer is counted.
+   * Carries the buffer to the sync thread, unless it is the same shared buffer as last time. In the other direction it
+   * carries the error of a failed write, posted before the response count is incremented.
    */
   readonly port: MessagePort
 }
@@ -34,51 +34,51 @@ interface Write {
   readonly at: number
 }
 
-interface Thread extends SyncShared {
+interface Thread extends SyncChannel {
   readonly worker: Worker
-  /** The shared memory that the thread has; null: it has other memory. */
+  /** The shared buffer that the sync thread currently holds. Null if it holds a private copy or nothing. */
   buffer: SharedArrayBuffer | null
 }
 
 /**
- * Writes and syncs on a thread of its own, one after another: so commits never wait for LevelDB, DNS or zlib, which use
- * libuv's pool (docs/internals/decisions/0002-log-sync-thread.md). The thread starts with the first write.
+ * Runs WAL writes and syncs one at a time on a dedicated thread, so that commits never queue behind LevelDB, DNS or
+ * zlib in libuv's pool (docs/internals/decisions/0002-log-sync-thread.md). The thread starts with the first write.
  */
 export class SyncThread {
   #thread: Thread | null = null
-  readonly #waiting: { readonly write: Write; readonly done: (error: Error | null) => void }[] = []
+  readonly #queue: { readonly write: Write; readonly done: (error: Error | null) => void }[] = []
 
   /**
-   * Bytes in shared memory are not copied, and must not change until `done`; others are copied. Always use the same
-   * shared memory: the thread's garbage collector does not know its size, so memory that is no longer used may stay
-   * allocated for hours.
+   * Queues a write and its sync. Bytes in a SharedArrayBuffer are not copied and must not change until `done`; other
+   * bytes are copied. Reuse one shared buffer: the thread's garbage collector does not know its size, so an abandoned
+   * buffer may stay allocated for hours.
    */
   write(write: Write, done: (error: Error | null) => void): void {
-    if (this.#waiting.push({ write, done }) === 1) this.#ask(write)
+    if (this.#queue.push({ write, done }) === 1) this.#submit(write)
   }
 
   async close(): Promise<void> {
-    assert(this.#waiting.length === 0, 'the sync thread is closed while it writes')
+    assert(this.#queue.length === 0, 'the sync thread was closed during a write')
     await this.#thread?.worker.terminate()
     this.#thread = null
   }
 
-  #ask({ fd, bytes, at }: Write): void {
+  #submit({ fd, bytes, at }: Write): void {
     this.#thread ??= this.#start()
     const { counters, write, port } = this.#thread
     write[0] = fd
-    write[1] = this.#pass(this.#thread, bytes)
+    write[1] = this.#shareBytes(this.#thread, bytes)
     write[2] = bytes.length
     write[3] = at
-    const answered = Atomics.waitAsync(counters, ANSWERED, counters[ANSWERED]!)
-    Atomics.add(counters, ASKED, 1)
-    Atomics.notify(counters, ASKED)
-    assert(answered.async, 'the sync thread answered what nobody asked')
-    void answered.value.then(() => this.#finish(failureOf(port)))
+    const response = Atomics.waitAsync(counters, RESPONSES, counters[RESPONSES]!)
+    Atomics.add(counters, REQUESTS, 1)
+    Atomics.notify(counters, REQUESTS)
+    assert(response.async, 'the sync thread responded without a request')
+    void response.value.then(() => this.#finish(failureOf(port)))
   }
 
-  /** Gives the thread the memory with these bytes. Returns their offset in it. */
-  #pass(thread: Thread, bytes: Uint8Array): number {
+  /** Makes the bytes accessible to the sync thread, and returns their offset in its buffer. */
+  #shareBytes(thread: Thread, bytes: Uint8Array): number {
     const { buffer, byteOffset } = bytes
     if (buffer instanceof SharedArrayBuffer) {
       if (buffer !== thread.buffer) thread.port.postMessage(buffer)
@@ -92,28 +92,28 @@ export class SyncThread {
   }
 
   #start(): Thread {
-    const { port1: port, port2: theirs } = new MessageChannel()
+    const { port1: port, port2: workerPort } = new MessageChannel()
     const counters = new Int32Array(new SharedArrayBuffer(2 * Int32Array.BYTES_PER_ELEMENT))
     const write = new Float64Array(new SharedArrayBuffer(4 * Float64Array.BYTES_PER_ELEMENT))
-    const workerData: SyncShared = { counters, write, port: theirs }
+    const workerData: SyncChannel = { counters, write, port: workerPort }
     const worker = new Worker(new URL('./sync-worker.js', import.meta.url), {
-      name: 'log sync',
-      // Without the options of the process: some are valid only for its main thread, and a worker would not start.
+      name: 'WAL sync',
+      // Do not inherit Node's flags: some are valid only for the main thread and would stop the worker from starting.
       execArgv: [],
       workerData,
-      transferList: [theirs],
+      transferList: [workerPort],
     })
     worker.on('error', (error) => {
       this.#thread = null
-      while (this.#waiting.length > 0) this.#waiting.shift()!.done(error)
+      while (this.#queue.length > 0) this.#queue.shift()!.done(error)
     })
     return { worker, counters, write, port, buffer: null }
   }
 
   #finish(error: Error | null): void {
-    const { done } = this.#waiting.shift()!
-    const [next] = this.#waiting
-    if (next !== undefined) this.#ask(next.write)
+    const { done } = this.#queue.shift()!
+    const [next] = this.#queue
+    if (next !== undefined) this.#submit(next.write)
     done(error)
   }
 }

@@ -1,19 +1,21 @@
 import { fdatasyncSync, writeSync } from 'node:fs'
 import { receiveMessageOnPort, workerData } from 'node:worker_threads'
-import { ANSWERED, ASKED, type SyncFailure, type SyncShared } from './sync-thread.js'
+import { RESPONSES, REQUESTS, type SyncFailure, type SyncChannel } from './sync-thread.js'
 
-/** The log's sync thread: executes one request after another (write in place, sync, answer) until it is terminated. */
-const { counters, write, port } = workerData as SyncShared
+/**
+ * Entry point of the WAL sync thread (see sync-thread.ts). Writes, syncs and responds in a loop until it is terminated.
+ */
+const { counters, write, port } = workerData as SyncChannel
 let buffer: ArrayBufferLike = new ArrayBuffer(0)
-for (let asked = 0; ; ) {
-  Atomics.wait(counters, ASKED, asked)
-  asked = Atomics.load(counters, ASKED)
-  const other = receiveMessageOnPort(port) as { message: ArrayBufferLike } | undefined
-  if (other !== undefined) buffer = other.message
+for (let requests = 0; ; ) {
+  Atomics.wait(counters, REQUESTS, requests)
+  requests = Atomics.load(counters, REQUESTS)
+  const newBuffer = receiveMessageOnPort(port) as { message: ArrayBufferLike } | undefined
+  if (newBuffer !== undefined) buffer = newBuffer.message
   const failure = writeAndSync()
   if (failure !== null) port.postMessage(failure)
-  Atomics.add(counters, ANSWERED, 1)
-  Atomics.notify(counters, ANSWERED)
+  Atomics.add(counters, RESPONSES, 1)
+  Atomics.notify(counters, RESPONSES)
 }
 
 function writeAndSync(): SyncFailure | null {

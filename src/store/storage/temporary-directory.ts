@@ -4,16 +4,16 @@ import { mkdtemp } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
-/** Waits for the end of its input, which is when the process at the other end has ended for any reason. */
+/** A shell script that deletes the directory once its stdin closes, which also happens when this process dies. */
 const REMOVE_AT_END = 'cat; exec rm -rf "$0"'
 
 /**
- * Creates a new private directory within the system's temporary one. `remove` deletes it with its content. If this
- * process ends without calling that, as when a test runner stops after a timeout, the directory is deleted then.
+ * Creates a private directory inside the system's temporary directory. It is deleted by `remove`, or else when this
+ * process exits for any reason, such as a test runner's timeout.
  */
 export async function makeTemporaryDirectory(prefix: string): Promise<{ path: string; remove(): Promise<void> }> {
   const path = await mkdtemp(join(tmpdir(), prefix))
-  // In its own process group, so that Ctrl-C does not end it.
+  // The remover gets its own process group, so that Ctrl-C does not kill it.
   const remover = spawn('/bin/sh', ['-c', REMOVE_AT_END, path], {
     stdio: ['pipe', 'ignore', 'ignore'],
     detached: true,

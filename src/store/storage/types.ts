@@ -3,89 +3,103 @@ import type { Generation, Key, LogIndex, RangeId, ReplicaId, StorageId, Term, Ve
 import type { Bookkeeping, JournalRecord, StateRecord, Stored } from '../kv/types.js'
 import type { Row } from '../../common/protocol/rows.js'
 import type { Entry, HardState, LogReader } from '../raft/types.js'
-import type { StateExtent } from './corruption.js'
 
-// ---- what storage needs: implemented in leveldb/, and for simulations in src/testing/simulator/world ----
+// A node stores its data in two places. The write-ahead log (`Wal`) holds the Raft logs and checkpoints of all its
+// replicas. The `StateStore` holds their applied state, MVCC records and change logs, in one LevelDB (`StateDb`).
+// Records are grouped under storage ids, which are node-local key prefixes: a snapshot is written under a new id, and
+// both sides of a split keep the old one.
+//
+// ---- The state database: implemented in leveldb/, and in memory by the simulator ----
 
+/** A physical key and its value. */
 export interface DbRow {
   readonly key: Uint8Array
   readonly value: Uint8Array
 }
 
 /**
- * An ordered store of records that are written once. It has LevelDB's weak guarantees: a crash may lose an unsynced
- * batch and preserve a later one. Keys from FF FF FF FF on are its own.
+ * An ordered key-value database whose rows are never overwritten with different content. It has LevelDB's weak
+ * guarantees: a crash may lose an unsynced batch yet preserve a later one. Keys from FF FF FF FF upward are reserved
+ * for the implementation.
  */
 export interface StateDb {
   batch(puts: readonly DbRow[], done: (error: Error | null) => void): void
   /**
-   * Call this only while no seek or range is open, and begin none before `done`: otherwise LevelDB may permanently lose
-   * other keys.
+   * Deletes rows. No `seek` or `range` may be in progress between this call and `done`, or LevelDB may permanently lose
+   * other keys (see ReadBarrier).
    */
   remove(keys: readonly Uint8Array[], done: (error: Error | null) => void): void
-  /** For each seek the first record with gte <= key < lt, or null. */
+  /** Finds, for each pair of bounds, the first row with gte <= key < lt, or null. */
   seek(
     seeks: readonly { gte: Uint8Array; lt: Uint8Array }[],
     done: (error: Error | null, found: readonly (DbRow | null)[]) => void,
   ): void
-  /** Up to `limit` records with gte <= key < lt, in order or reversed. */
+  /** Reads up to `limit` rows with gte <= key < lt, in ascending or reverse order. */
   range(
     bounds: { gte: Uint8Array; lt: Uint8Array; reverse: boolean; limit: number; bytesMax: number },
     done: (error: Error | null, rows: readonly DbRow[]) => void,
   ): void
-  /** About the bytes that these records take on disk, without reading them. The latest writes may be left out. */
+  /** Estimates the size of the rows on disk without reading them. The latest writes may not be counted. */
   size(bounds: KeyBounds, done: (error: Error | null, bytes: number) => void): void
   /**
-   * When this is done, every batch finished before the call is durable, in all log files. `marker` identifies the sync:
-   * it is higher than all before, and can be found when the database is opened next.
+   * Makes every batch that completed before the call durable. `marker` is an increasing number that identifies this
+   * sync. It is stored in the database, so the next open can verify that the synced data is still there.
    */
   sync(done: (error: Error | null, marker: number) => void): void
-  /** The marker of the last sync known to be done; 0: none. */
+  /** The marker of the last completed sync, or 0 if there was none. */
   readonly marker: number
-  /** A delete would now have to wait for compactions, and reads would wait for the delete. */
+  /** Whether compaction is so far behind that a delete would stall, and block reads while it does. */
   readonly isBusy: boolean
   /**
-   * Closes and reopens the database, after a failed batch or sync or to repair damaged tables. Checks, as at a start,
-   * that no finished write is missing, and removes damaged data. `damage`: what was lost by that; it is recorded. If
-   * the error satisfies `isDiskFull`, there is not enough room yet, and the database remains open for reads. If the
-   * disk becomes full while the database is closed, `done` waits until there is room.
+   * Closes and reopens the database, after a failed write or to repair corrupt tables. As at startup, it verifies that
+   * no completed write is missing and removes corrupt blocks. `corruption` describes the records lost that way, and has
+   * already been persisted.
+   *
+   * An error that satisfies `isDiskFull` means that there is not enough space yet; the database stays open for reads.
+   * If the disk fills up while the database is closed, `done` is delayed until space is available.
    */
-  reopen(written: Omit<StateExtent, 'highestStorage'>, done: (error: Error | null, corruption: StateCorruption | null) => void): void
-  /**
-   * A read has found damaged data in these bounds: looks for the damaged table, which `reopen` will repair. False: none
-   * was found.
-   */
+  reopen(extent: Omit<StateExtent, 'highestStorage'>, done: (error: Error | null, corruption: StateCorruption | null) => void): void
+  /** After a read hit corruption within the bounds, finds the table responsible so that `reopen` can repair it. */
   findCorruptTable(bounds: { gte: Uint8Array; lt: Uint8Array }, done: (isFound: boolean) => void): void
-  /** Called when the scrub finds damaged files. */
+  /** Called when the scrub finds a corrupt table. */
   onCorruptTable: () => void
-  /** All places where records are known to be missing. */
+  /** All key intervals in which records are known to be missing. */
   readonly gaps: readonly StateGap[]
-  /**
-   * Records the damage; `done` is called when that is durable. Later openings report it again, even if compactions have
-   * hidden it.
-   */
+  /** Durably records corruption. Later opens report it again, even if compactions have erased the evidence. */
   markCorrupt(corruption: StateCorruption, done: (error: Error | null) => void): void
-  /** Shortens the record of the damage. */
-  markRepaired(what: CorruptionRepair): void
+  /** Removes the repaired part from the recorded corruption. */
+  markRepaired(repair: CorruptionRepair): void
   readonly scrub: ScrubStatus
   close(): Promise<void>
 }
 
-/** Progress of the scrub, which checks the files of the state database. */
+/** Upper bounds on what the state database contains. Used to work out what a gap may have held. */
+export interface StateExtent {
+  /** The highest storage id used so far. Higher ones may be used later. */
+  readonly highestStorage: number
+  /** The highest version that any record can have. */
+  readonly newestVersion: Version
+  /** The ranges whose change logs may be needed. */
+  readonly changeLogs: Iterable<RangeId>
+}
+
+/** Progress of the scrub, which verifies the state database's checksums in the background. */
 export interface ScrubStatus {
   /** Number of table files. */
   readonly tables: number
   /** Number of tables that were not checked since they were created. */
   readonly uncheckedTables: number
-  /** Number of damaged tables found since the database was opened. */
+  /** Number of corrupt tables found since the database was opened. */
   readonly corruptTables: number
 }
 
-/** Records are missing between these physical keys; the records of the two keys themselves may be missing too. */
+/**
+ * An interval of physical keys in which corruption has destroyed records. The records at both ends may be missing too.
+ */
 export interface StateGap {
   readonly from: Uint8Array
   readonly to: Uint8Array
-  /** Higher versions were written after the damage was found, so none of them is missing. */
+  /** The highest version that may be missing. Higher versions were written after the corruption was found. */
   readonly upTo: Version
 }
 
@@ -96,27 +110,28 @@ export interface KeyBounds {
 }
 
 /**
- * Why data is no longer damaged: a storage id was deleted, no state here needs a range's journal any more, or what was
- * missing within some bounds was written again. In the last case, only gaps within the bounds in `needed` remain.
+ * An event that clears recorded corruption: a storage id was deleted, a range's change log is no longer needed, or the
+ * missing records within `filled` were rewritten. In the last case, gaps that do not overlap `needed` are cleared too.
  */
 export type CorruptionRepair =
   | { readonly storage: StorageId }
   | { readonly changeLog: RangeId }
   | { readonly filled: readonly KeyBounds[]; readonly needed: readonly KeyBounds[] }
 
-/** Data that is damaged or may be missing. */
+/** Describes the data in the state database that is corrupt or may be missing. */
 export interface StateCorruption {
   readonly reason: string
   readonly storages: readonly StorageId[]
-  /** The ranges whose journal records may be missing. */
+  /** The ranges whose change log records may be missing. */
   readonly changeLogs: readonly RangeId[]
   readonly gaps: readonly StateGap[]
 }
 
 /**
- * The result of opening the state database. 'lost': data that a sync had made durable is missing or can't be read; the
- * database was replaced by an empty one. 'corrupt': it is open, but what `damage` names must be fetched from other
- * replicas.
+ * The condition in which the state database was found when it was opened.
+ *
+ * - 'corrupt': it is usable, but the data described by `corruption` must be fetched from other replicas.
+ * - 'lost': synced data was missing or unreadable, so the database was replaced by an empty one.
  */
 export type StateDbHealth =
   | { readonly kind: 'intact' }
@@ -128,15 +143,18 @@ export interface OpenedStateDb {
   readonly health: StateDbHealth
 }
 
-// ---- our log ----
+// ---- The write-ahead log ----
 
-/** Keys that a replica had, and the generation of its range at that time. */
+/** A span that a replica used to cover, and the generation of its range at that time. */
 export interface VacatedSpan {
   readonly span: Span
   readonly generation: Generation
 }
 
-/** The state of a range as of D, the index up to which its state is durable in the state store. Replay starts after it. */
+/**
+ * A replica's metadata as of `applied`, the last entry whose effects are durable in the state store. After a restart,
+ * replay begins with the next entry.
+ */
 export interface Checkpoint {
   readonly replica: ReplicaId
   readonly applied: { readonly index: LogIndex; readonly term: Term }
@@ -144,121 +162,128 @@ export interface Checkpoint {
   /** For each part of the span, the storage id of its records. */
   readonly storages: readonly { readonly span: Span; readonly storage: StorageId }[]
   /**
-   * No replica needs the log up to this entry any more. At most `applied`. If the log does not have this very entry,
-   * because a snapshot was installed, it has no later ones either.
+   * The Raft log is truncated up to and including this entry, which is at most `applied`. If the log has no entry with
+   * this index and term, as after installing a snapshot, all later entries are discarded too.
    */
   readonly truncated: { readonly index: LogIndex; readonly term: Term }
-  /** The replica's span and generation before the first snapshot that may have skipped a split. Absent: there was none. */
+  /**
+   * The replica's span and generation before the first snapshot that may have skipped a split. Absent if there was no
+   * such snapshot.
+   */
   readonly vacated?: VacatedSpan
-  /** The state is damaged and is not used. It is kept until it is repaired or another one has replaced it. */
+  /** The state is corrupt and must not be served. It is kept until it is repaired or replaced. */
   readonly isInvalidated?: true
-  /** All that is wrong with it is that records are missing, at places that the state database knows. */
+  /** The invalidated state only lacks records in known gaps, so it can be repaired without a full snapshot. */
   readonly isRepairable?: true
 }
 
-/** The log's data about the node itself. The latest record counts. */
+/** Node-wide metadata in the WAL. The latest record wins. */
 export interface NodeRecord {
   /** The next unused storage id. Must be durable before the first key is written under a new id. */
   readonly nextStorage: StorageId
-  /** Token of the data directory to which the log belongs; empty before it is known. */
+  /** The token of the data directory that the WAL belongs to. Empty in a new WAL. */
   readonly directoryToken: string
-  /** Number of the node's last boot that is in the log. */
+  /** The counter of the last incarnation recorded in the WAL. */
   readonly incarnationCounter: number
-  /** Number of the last durable sync of the state store. */
+  /** The marker of the state store's last completed sync. */
   readonly stateMarker: number
 }
 
+/** One element of a WAL batch. */
 export type WalItem =
-  /** Replaces the range's log from entries[0].index on. */
+  /** Replaces the range's Raft log from `entries[0].index` onward. */
   | { readonly kind: 'entries'; readonly range: RangeId; readonly entries: readonly Entry[] }
   | { readonly kind: 'hardState'; readonly range: RangeId; readonly hardState: HardState }
   | { readonly kind: 'checkpoint'; readonly range: RangeId; readonly checkpoint: Checkpoint }
   /**
-   * The range's replica was removed: drops its hard state, entries and checkpoint, and remembers permanently the lowest
-   * replica id that is allowed from now on. A later checkpoint with such an id starts the range again. The first
-   * `vacated` of a range is remembered too.
+   * Removes the range's replica: drops its hard state, entries and checkpoint, and permanently records the lowest
+   * replica id allowed from now on. A later checkpoint with an allowed id creates a new replica. The range's first
+   * `vacated` span is kept too.
    */
   | { readonly kind: 'tombstone'; readonly range: RangeId; readonly minReplicaId: ReplicaId; readonly vacated?: VacatedSpan }
-  /** Replaces the payload of a damaged entry with the same index and term. Later entries stay. */
+  /** Replaces the corrupt payload of the entry with the same index and term. Later entries are kept. */
   | { readonly kind: 'repair'; readonly range: RangeId; readonly entry: Entry }
   | ({ readonly kind: 'node' } & NodeRecord)
 
+/** What the WAL held for one range at startup. */
 export interface RecoveredRange {
   readonly hardState: HardState
-  /** null: there is a log but no state yet, for a range whose parent's log must be replayed up to the split. */
+  /** Null if the range has a Raft log but no state yet, because its parent must first be replayed up to the split. */
   readonly checkpoint: Checkpoint | null
   readonly lastIndex: LogIndex
   readonly lastTerm: Term
   readonly lastTimestamp: Version
   /** Indexes of the 'configuration' entries after the truncation point, ascending. */
   readonly configurations: readonly LogIndex[]
-  /** Indexes of entries with a damaged payload but known index and term, ascending. A `repair` restores one. */
+  /** Ascending indexes of entries whose term is known but whose payload is corrupt. A 'repair' item restores one. */
   readonly corruptIndexes: readonly LogIndex[]
   /**
-   * The range's last checkpoint is damaged (then `checkpoint` is null), or entries are missing. So this replica may
-   * have forgotten what it acknowledged, and must not use its id any more. This remains until there is a tombstone or a
-   * new checkpoint for the range.
+   * Entries are missing, or the last checkpoint is corrupt (`checkpoint` is then null). The replica may have forgotten
+   * what it acknowledged, so it must not use its id again. Only a tombstone or a new checkpoint clears this.
    */
   readonly hasLostData: boolean
 }
 
-/** The node's log, which all ranges share: one append and one fsync for all of them. */
+/** The node's write-ahead log. All ranges share it, so one append and one fsync serve all of them. */
 export interface Wal {
   readonly recovered: ReadonlyMap<RangeId, RecoveredRange>
-  /** For removed replicas: the lowest replica id allowed from now on. */
+  /** For each range whose replica was removed, the lowest replica id allowed from now on. */
   readonly tombstones: ReadonlyMap<RangeId, ReplicaId>
-  /** What removed replicas have left with their durable tombstones. One that is damaged on disk is missing. */
+  /** The spans stored with durable tombstones. A span whose record is corrupt is omitted. */
   readonly vacated: ReadonlyMap<RangeId, VacatedSpan>
   readonly node: NodeRecord
   /**
-   * Appends one batch; calls `done` when it is durable. Only one call may be in progress: collect items meanwhile. A
-   * failed write or fsync is fatal, so there is no error result.
+   * Appends one batch and calls `done` once it is durable. Only one append may be in progress, so callers accumulate
+   * items in the meantime. A failed write or fsync is fatal, so there is no error result.
    */
   append(items: readonly WalItem[], done: () => void): void
-  /** The reader stops before the first damaged entry, and must not be asked to begin with one. */
+  /**
+   * Returns a reader for the range's Raft log. A read stops before the first corrupt entry, and must not start at one.
+   */
   reader(range: RangeId): LogReader
   /** Indexes of the range's current 'configuration' entries, ascending. */
   configurations(range: RangeId): readonly LogIndex[]
-  /** Indexes of the range's entries whose payload is damaged now, ascending. */
+  /** Indexes of the range's entries whose payload is currently corrupt, ascending. */
   corruptIndexes(range: RangeId): readonly LogIndex[]
   /**
-   * The disk has no room for the next segment. Appends still succeed until the present one is full, so avoid all that
-   * are not necessary. This is tried again every second.
+   * Whether the disk lacks space for the next segment, whose creation is retried every second. Appends still succeed
+   * until the current segment is full, so callers should make only essential ones.
    */
   readonly isFull: boolean
-  /** Calls `action` once, as soon as the log is not full; at once if it isn't. */
+  /** Calls `action` once, as soon as `isFull` is false, which may be immediately. */
   whenSpaceAvailable(action: () => void): void
-  /** How long the present append has been waiting for the disk, in milliseconds; 0 if there is none. */
+  /** How long the current append has been waiting for the disk, or 0 if none is in progress. */
   readonly oldestUnsyncedMs: number
-  /** Number of the last synced batch, counted from 1 over all starts. */
+  /** The number of the last synced batch. Numbers start at 1 and continue across restarts. */
   readonly lastBatch: number
-  /** Bytes appended since the log was opened; used to decide when to sync the state. */
+  /** Bytes appended since the WAL was opened. Used to decide when to sync the state store. */
   readonly appendedBytes: number
   /** Size of all segment files. */
   readonly diskBytes: number
   close(): Promise<void>
 }
 
-// ---- the state ----
+// ---- The state store ----
 
+/** The records produced by applying Raft entries, or received in a snapshot. */
 export interface StateBatch {
   readonly records: readonly { readonly storage: StorageId; readonly record: StateRecord }[]
   readonly changeLogs: readonly { readonly range: RangeId; readonly record: JournalRecord }[]
 }
 
-/** Journal records of `range` with from < timestamp <= to. */
+/** The change log records of `range` with from < timestamp <= to. */
 export interface ChangeLogSpan {
   readonly range: RangeId
   readonly from: Version
   readonly to: Version
 }
 
-/** A part of a range's state: all records of some keys, or a part of a journal. */
+/** Part of a range's state: the MVCC records of a key span, or an interval of a change log. */
 export type StateSlice =
   | { readonly kind: 'records'; readonly storage: StorageId; readonly span: Span }
   | ({ readonly kind: 'changeLog' } & ChangeLogSpan)
 
-/** Asks for the newest record of a key up to a version. */
+/** A request for the newest record of a key with version <= `upTo`. */
 export interface KeyLookup {
   readonly storage: StorageId
   readonly key: string
@@ -266,12 +291,12 @@ export interface KeyLookup {
 }
 
 /**
- * Null: part of it is damaged, and `onDamage` was called. `lost`: the records that are lost for good, up to these
- * versions (see `StateDb.gaps`).
+ * Receives one result per lookup, or null if any of them hit corruption, which has then been reported. `lost` lists the
+ * keys that fall into known gaps, each with the highest version that may be missing.
  */
 export type FetchCallback = (found: readonly (Stored | null)[] | null, lost?: readonly KeyLookup[]) => void
 
-/** Exactly one of the two is called, once. */
+/** A fetch that has not started yet. Call either `start` or `cancel`, exactly once. */
 export interface PreparedFetch {
   start(done: FetchCallback): void
   cancel(): void
@@ -290,6 +315,7 @@ export interface SnapshotPosition {
   readonly version: Version
 }
 
+/** A unit of snapshot transfer. It has no storage ids, because those are local to each node. */
 export interface StateChunk {
   readonly records: readonly StateRecord[]
   readonly changeLogs: readonly { readonly range: RangeId; readonly record: JournalRecord }[]
@@ -297,85 +323,102 @@ export interface StateChunk {
 
 export interface SplitEstimate {
   readonly bytes: number
-  /** `at`: a boundary of the key or group in the middle; of no use if `smallerBytes` is 0. */
+  /**
+   * The best split key, next to the middle key or key group, and the size of the smaller side. The key is useless if
+   * that size is 0. Null if the span is too small to split.
+   */
   readonly split: { readonly key: Key; readonly smallerBytes: number } | null
 }
 
 export interface GcResult {
-  /** Numbers of records. */
+  /** How many records the pass read. */
   readonly read: number
   readonly deleted: number
-  /** The key where the next call continues; null at the span's end. */
+  /** The key at which the next pass continues, or null at the end of the span. */
   readonly next: Key | null
-  /** Keys whose tombstones had to be left until a sync covers the deletes of what they hide: another pass can delete them then. */
+  /**
+   * Keys whose tombstones were kept because the deletes of their older versions are not synced yet. A pass after the
+   * next sync can delete them.
+   */
   readonly deferredKeys: readonly Key[]
 }
 
-/** Records of a span, from a replica that has them, to be written where some are missing. */
+/** A page of records fetched from another replica to fill a gap. */
 export interface GapFill {
   readonly storage: StorageId
   readonly span: Span
-  /** They begin after this place, and end at `next`; null: at the span's end. */
+  /** The page starts after this position and ends at `next`, or at the end of the span if `next` is null. */
   readonly after: SnapshotPosition
   readonly next: SnapshotPosition | null
-  /** They include all versions up to this one that any read may need. */
+  /** The page contains every version up to this one that a read may need. */
   readonly upTo: Version
   readonly records: readonly StateRecord[]
 }
 
 /** Restores records that are missing in the state database. */
 export interface GapFiller {
-  /** Nothing is missing. */
+  /** Whether there are no gaps. */
   readonly isEmpty: boolean
-  /** The parts of these pieces in which records may be missing, one for each gap. */
-  missing(pieces: readonly StateSlice[]): readonly StateSlice[]
-  /** The part of this piece before the first missing record. Null: it begins with one. */
-  readablePrefix<Piece extends StateSlice>(piece: Piece): Piece | null
-  /** Whether all records of this storage id may be missing. Then a snapshot is better, as it can be interrupted. */
+  /** Returns the parts of the slices in which records may be missing, one for each overlapping gap. */
+  missing(slices: readonly StateSlice[]): readonly StateSlice[]
+  /** Returns the part of the slice before its first gap, or null if it starts with a gap. */
+  readablePrefix<Slice extends StateSlice>(slice: Slice): Slice | null
+  /**
+   * Whether all records of the storage id may be missing. A snapshot is then the better repair, because it tolerates
+   * interruptions.
+   */
   lacksAll(storage: StorageId): boolean
   /**
-   * Writes the records, and deletes all others up to the same version: they may have been hidden by missing ones, and
-   * would return. Nobody may read these keys meanwhile. `done`: it is in LevelDB.
+   * Writes the page and deletes all other local records in its interval up to `upTo`. Those may have been shadowed by a
+   * lost record, and would otherwise reappear. The keys must not be read until `done`, which is called once the page is
+   * in LevelDB.
    */
-  fill(filling: GapFill, done: () => void): void
+  fill(page: GapFill, done: () => void): void
   /**
-   * Nothing is missing in these pieces any more, and that is durable. Other gaps are forgotten too, unless they concern
-   * `needed`.
+   * Clears the gaps in these slices, whose records must be durable by now. Other gaps are cleared too, unless they
+   * overlap `needed`.
    */
-  markFilled(pieces: readonly StateSlice[], needed: readonly StateSlice[]): void
+  markFilled(slices: readonly StateSlice[], needed: readonly StateSlice[]): void
 }
 
+/**
+ * The applied state of all replicas on a node: MVCC records and change logs in LevelDB, behind a write buffer and a
+ * cache of each key's latest record. Writes are not durable until `sync`; after a crash, the rest is replayed from the
+ * WAL.
+ */
 export interface StateStore {
   readonly gaps: GapFiller
   /**
-   * The latest record by entry order, from the cache or the overlay, without I/O. null: the key is known not to exist.
-   * undefined: unknown, use `fetch`. For a deleted key the result has the value null.
+   * Returns the key's last applied record from the cache or the write buffer, without I/O. A deleted key yields a
+   * record whose value is null. Returns null if the key is known not to exist, and undefined if a `fetch` is needed.
    */
   peek(lookup: { storage: StorageId; key: string }): Stored | null | undefined
   /**
-   * The latest records by entry order with version <= upTo, which must be what the range has applied: during replay
-   * LevelDB may have later ones. Results enter the cache unless the key was written meanwhile.
+   * Reads each key's newest record with version <= `upTo`. That must be the range's applied version, because during
+   * replay LevelDB may already hold later records. Results are cached unless the key was written in the meantime.
    */
   fetch(lookups: readonly KeyLookup[], done: FetchCallback): void
   /**
-   * Prepares a fetch of the present state that reads later, when it is started. Writes until then do not affect the
-   * result and stay in the cache.
+   * Prepares a fetch of the current state whose I/O starts later. Writes in between do not affect its result, and its
+   * result does not replace them in the cache.
    */
   prepareFetch(lookups: readonly KeyLookup[]): PreparedFetch
   /**
-   * Writes an applied batch. `peek` and `fetch` see it at once. It is passed to LevelDB when log batch `requiredWalBatch`
-   * is durable.
+   * Writes an applied batch, which `peek` and `fetch` see immediately. It stays in the write buffer at least until WAL
+   * batch `requiredWalBatch` is durable.
    */
   write(batch: StateBatch, requiredWalBatch: number): void
-  /** Log batches up to `logBatch` are durable. */
-  onWalDurable(logBatch: number): void
-  /** Marks these keys as lost up to their versions. */
+  /** Reports that all WAL batches up to `walBatch` are durable. */
+  onWalDurable(walBatch: number): void
+  /** Records a gap for each key, covering all of its versions up to `upTo`. */
   markLost(lookups: readonly KeyLookup[]): void
   /**
-   * One page at a version: for each key the newest record <= at, without tombstones. Includes everything written before
-   * the call. Null: damaged. A page may end early if many records are deleted: `next` is the start of the rest (in
-   * reverse, its end), or null. Null with a `next`: the damaged records are lost for good, and reading can continue
-   * there.
+   * Reads one page at version `at`: the newest record of each key, skipping deleted keys. Sees everything written
+   * before the call.
+   *
+   * `next` is the start of the remaining span (its end, in reverse), or null if nothing remains. A page may end early
+   * after skipping many deleted records. `rows` is null on corruption. If `next` is set in that case, the page started
+   * in a known gap and the scan can continue at `next`.
    */
   scan(
     page: {
@@ -390,100 +433,111 @@ export interface StateStore {
     done: (rows: readonly Row[] | null, next: Key | null) => void,
   ): void
   /**
-   * Journal records of `range` with from < timestamp <= to, in order. If one of them is damaged, `whole` is false and
-   * the later ones are not reported.
+   * Visits the change log records of `range` with from < timestamp <= to, in order. On reading a corrupt record it
+   * stops and calls `done(false)`.
    */
   forEachChangeLogRecord(
-    piece: { range: RangeId; from: Version; to: Version },
-    each: (record: JournalRecord) => void,
+    slice: { range: RangeId; from: Version; to: Version },
+    visit: (record: JournalRecord) => void,
     done: (isIntact: boolean) => void,
   ): void
   /**
-   * A part of a snapshot, by entry order: all versions <= upTo of the span's keys after `after`, in key order, newest
-   * version first. About `bytesMax` bytes, at least one record. Includes everything written before the call. Null:
-   * damaged.
+   * Reads a page of a snapshot: all versions <= `upTo` that follow `after`, by key and then newest first. Returns about
+   * `bytesMax` bytes but at least one record, or null on corruption. Sees everything written before the call.
    */
   readSnapshot(
     page: { storage: StorageId; span: Span; after: SnapshotPosition | null; upTo: Version; bytesMax: number },
     done: (records: readonly StateRecord[] | null, more: boolean) => void,
   ): void
-  /** The same for journal records with from < timestamp <= to. */
+  /** Like `readSnapshot`, for the change log records with from < timestamp <= to. */
   readChangeLog(
     page: { range: RangeId; from: Version; to: Version; bytesMax: number },
     done: (records: readonly JournalRecord[] | null, more: boolean) => void,
   ): void
-  /** Whether some of these journal records may have been lost. */
+  /** Whether any of these change log records may have been lost. */
   hasChangeLogGap(span: ChangeLogSpan): boolean
   /**
-   * Exactly these records, in this order: as many as amount to about `bytesMax` bytes, at least one. Null: one is
-   * damaged or missing. `isKept` is for readers that do not prevent deletions: if it returns false when a record is
-   * missing, that is no damage, and the records before it are returned, possibly none.
+   * Reads the given records in order, stopping at about `bytesMax` bytes but returning at least one. Returns null if
+   * one is corrupt or missing.
+   *
+   * Readers that do not hold back garbage collection pass `isRetained`. If it returns false, a missing record is not
+   * corruption, and the records before it are returned, possibly none.
    */
   readRecordsById(
     ids: readonly RecordId[],
-    options: { bytesMax: number; isKept?: () => boolean },
+    options: { bytesMax: number; isRetained?: () => boolean },
     done: (records: readonly StateRecord[] | null) => void,
   ): void
   /**
-   * Writes part of a snapshot where nobody reads yet: under a new storage id, which our log must have durably, or above
-   * the applied version of one in use. `done`: it is in LevelDB; it is durable after a sync that begins later. `allOf`:
-   * the batch has all records of this part of the journal, and others found there are deleted.
+   * Writes a snapshot chunk where reads cannot see it yet: under a new storage id, whose allocation must be durable in
+   * the WAL, or above the applied version of an existing one. Calls `done` once the chunk is in LevelDB; a later sync
+   * makes it durable. With `replaces`, all other records in that change log interval are deleted.
    */
   ingest(batch: StateBatch & { readonly replaces?: ChangeLogSpan }, done: () => void): void
   /**
-   * Makes the records that `ingest` wrote above the applied version the newest ones. False, and nothing changed: some
-   * earlier write to these storages is not in LevelDB yet.
+   * Makes records ingested above the applied version visible, by invalidating the caches of these storage ids. Returns
+   * false and changes nothing if earlier writes to them are still in the write buffer.
    */
   tryActivateIngested(storages: Checkpoint['storages']): boolean
   /**
-   * Deletes these keys of a storage id, which nobody uses any more, in the background. Default: all of them, and the
-   * record of their damage. Repeat this after each start until they are gone.
+   * Deletes an unused span of a storage id in the background. Without `span`, deletes the whole storage id and clears
+   * its recorded corruption. The request is not persisted, so repeat it after a restart.
    */
   dropStorage(storage: StorageId, span?: Span): void
   /**
-   * Deletes what no read at or above `floor` can see, in one pass of limited size from the span's start on. `floor` and
-   * `durable`, the clock, are from the last durable checkpoint. `keys`, in order: the pass covers all of these, and no others.
+   * Runs one bounded pass of MVCC garbage collection from the start of the span, deleting versions that no read at or
+   * above `gcThreshold` can see. Both `gcThreshold` and `checkpointVersion` must come from the last durable checkpoint.
+   * If sorted `keys` are given, the pass covers exactly those.
    */
   gc(
     work: { storage: StorageId; span: Span; keys?: readonly Key[]; gcThreshold: Version; checkpointVersion: Version },
-    done: (collected: GcResult) => void,
+    done: (result: GcResult) => void,
   ): void
-  /** Measures a span, and finds its middle if it is larger than `aboveBytes`. Null: it can't be read now. */
-  estimateSplit(work: { storage: StorageId; span: Span; aboveBytes: number }, done: (halving: SplitEstimate | null) => void): void
-  /** Ranges that may have journal records here. */
+  /**
+   * Estimates the size of a span, and finds a split key if it exceeds `aboveBytes`. Yields null if the database cannot
+   * be read.
+   */
+  estimateSplit(work: { storage: StorageId; span: Span; aboveBytes: number }, done: (estimate: SplitEstimate | null) => void): void
+  /** The ranges that may have change log records on this node. */
   readonly changeLogs: ReadonlySet<RangeId>
-  /** Adds to `journals` the ranges whose journal records were written before this start. */
+  /** Adds to `changeLogs` the ranges whose records were written before this process started. */
   discoverChangeLogs(done: () => void): void
   /**
-   * Deletes journal records of `range` with timestamp <= upTo, in one pass of limited size. `may` is called directly
-   * before the delete, as a snapshot may have restored these records. `more`: there may be more; if none were deleted,
-   * try again later. The next pass is faster if it goes on `from` the `last` one deleted.
+   * Runs one bounded pass that deletes change log records of `range` with timestamp <= `upTo`. `canDelete` is checked
+   * just before the delete, because a snapshot may have made the records necessary again. If `more` is true, call
+   * again, after a delay if nothing was deleted. Passing `last` as the next `from` makes that call faster.
    */
   gcChangeLog(
     work: { range: RangeId; from?: Version; upTo: Version; canDelete: () => boolean },
     done: (deleted: number, more: boolean, last?: Version) => void,
   ): void
   /**
-   * The sum (32 bits) of the digests of all records in the span that a read at `at` sees, read from LevelDB. Null:
-   * damaged. It is equal on all replicas, whatever each of them has collected below the floor.
+   * Computes the 32-bit sum of the digests of all records in the span that are visible at version `at`, or null on
+   * corruption. The sum is equal on all replicas, however far each has garbage-collected.
    */
   digest(slice: { storage: StorageId; span: Span; at: Version }, done: (digest: number | null) => void): void
-  /** Calls `done` when everything written before the call is durable. For that, the log batches must become durable meanwhile. */
+  /**
+   * Calls `done` once everything written before the call is durable. This waits for `onWalDurable` to release those
+   * writes.
+   */
   sync(done: () => void): void
   /**
-   * The marker of the last finished sync. It is written to our log with the checkpoints that depend on that sync, and
-   * must be found when the database is opened next.
+   * The marker of the last completed sync. It goes into the WAL with the checkpoints that depend on that sync, and the
+   * next open verifies that the database contains it.
    */
   readonly marker: number
-  /** A read or a sync waits until earlier writes are in LevelDB, and so perhaps for `logDurable`. */
+  /** Whether a read or sync is waiting for buffered writes to reach LevelDB, and so possibly for `onWalDurable`. */
   readonly hasWaiters: boolean
   /** Size of the records that are not in LevelDB yet. */
   readonly writeBufferBytes: number
-  /** The disk has no room for what was written, which stays in memory until there is. */
+  /** Whether the disk is full. Writes stay in the write buffer until space is available. */
   readonly isFull: boolean
-  /** Calls `action` once, as soon as `isFull` is false; at once if it is. */
+  /** Calls `action` once, as soon as `isFull` is false, which may be immediately. */
   whenSpaceAvailable(action: () => void): void
-  /** A snapshot has replaced the damaged journal of this range. (The damage of a storage id ends with dropStorage.) */
+  /**
+   * Clears the recorded corruption of a change log that a snapshot has replaced. For a storage id, `dropStorage` does
+   * that.
+   */
   markChangeLogRepaired(range: RangeId): void
   readonly scrub: ScrubStatus
   close(): Promise<void>

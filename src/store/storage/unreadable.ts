@@ -1,4 +1,4 @@
-/** An unreadable sector counts as damaged data, like a wrong checksum. */
+/** Whether the error indicates an unreadable sector. Callers treat that as corruption, like a checksum mismatch. */
 export function isUnreadable(error: unknown): boolean {
   return (error as NodeJS.ErrnoException).code === 'EIO'
 }

@@ -125,7 +125,7 @@ export class NodeLife {
     const files = this.#files
     const found = await readIdentity(files)
     assert(found !== null, 'nobody told the node who it is', this.#node.id)
-    const bootsSeen = await PeerIncarnations.open(files, { clock, logger, writeEveryMs: BOOTS_WRITTEN_EVERY_MS })
+    const bootsSeen = await PeerIncarnations.open(files, { clock, logger, writeIntervalMs: BOOTS_WRITTEN_EVERY_MS })
     const { log, identity } = await openMemberWal({
       dataDirectory: this.#node.place,
       identity: found,
@@ -227,7 +227,7 @@ export class NodeLife {
     const { db, files } = this.#node.disk
     if (names.includes('state')) db.wipe()
     const had = names.filter((name) => files.drop(name))
-    if (had.includes('log')) this.#options.observer.forgot(this.#node)
+    if (had.includes('wal')) this.#options.observer.forgot(this.#node)
     return had.length === 0 ? null : 'aside-1'
   }
 

@@ -336,7 +336,7 @@ export class SimNode {
     this.disk.serve(null)
     const { files, db } = this.disk
     const found = (await readIdentity(files)) ?? this.#born()
-    files.drop('log')
+    files.drop('wal')
     db.wipe()
     const { scheduler, clockOffsetMs } = this.#options
     const mark = rejoinMark(EPOCH_MS + scheduler.nowMs + clockOffsetMs, this.#random.id())

@@ -23,11 +23,11 @@ function claim(
 }
 
 const opened = (files: Files, logger: Logger = silentLogger, clock = new FakeClock()) =>
-  PeerIncarnations.open(files, { clock, logger, writeEveryMs: 1_000 })
+  PeerIncarnations.open(files, { clock, logger, writeIntervalMs: 1_000 })
 const NODE = 2 as NodeId
 const BOOT = 8 as IncarnationId
 /** The log of an old copy of the directory ends before what the node has reported. */
-const rolledBack = { code: 'PERMISSION_DENIED', message: expect.stringContaining('with a log that reached batch') }
+const rolledBack = { code: 'PERMISSION_DENIED', message: expect.stringContaining('with a WAL that reached batch') }
 const rejected = { code: 'PERMISSION_DENIED', message: expect.stringContaining('node 2 was seen here in a start that') }
 
 describe('the known boots of other nodes', () => {
@@ -177,7 +177,7 @@ describe('the known boots of other nodes', () => {
     files.put('peers.json', bytes)
     const lines: string[] = []
     const again = await opened(files, { log: (level, message) => lines.push(`${level}: ${message}`) })
-    expect(lines).toEqual([expect.stringContaining('warn: peers.json is damaged and was created anew')])
+    expect(lines).toEqual([expect.stringContaining('warn: peers.json is corrupt and was reset')])
     await again.admit(claim([9]))
   })
 
@@ -256,7 +256,7 @@ it.each([
   await new Promise<void>((resolve) => before.keep(record, resolve))
   const seen = await opened(files)
   const old = [ahead, rejoinMark(4_999, 2 ** 48 - 1)]
-  await expect(seen.admit(claim([1], old))).rejects.toThrow('was given up as lost')
+  await expect(seen.admit(claim([1], old))).rejects.toThrow('was declared lost')
   await seen.admit(claim([1, 2], [...old, mark]))
   expect(seen.isFenced(NODE)).toBe(false)
 })

@@ -81,7 +81,7 @@ test('every flipped byte and every truncation is refused', () => {
 })
 
 test('an unknown command kind, bit or required flag is refused, never skipped', () => {
-  expect(() => decodeCommands(edited([floor], (body) => body.fill(99, 8, 9)))).toThrow(/command of kind 99/)
+  expect(() => decodeCommands(edited([floor], (body) => body.fill(99, 8, 9)))).toThrow(/unknown command kind 99/)
   expect(() => decodeCommands(edited([floor], (body) => body.fill(1, 9, 10)))).toThrow(UnknownFormatError)
   expect(() => decodeCommands(edited([floor], (body) => body.fill(0x40, 5, 6)))).toThrow(/required flags 0x40/)
 })
@@ -91,7 +91,7 @@ test('a count larger than the remaining bytes is refused before memory is alloca
 })
 
 test('bytes after the last command are refused', () => {
-  expect(() => decodeCommands(edited([floor], (body) => body.fill(0, 7, 8)))).toThrow(/bytes too many/)
+  expect(() => decodeCommands(edited([floor], (body) => body.fill(0, 7, 8)))).toThrow(/trailing bytes/)
 })
 
 test('the digest is 32 bits, unsigned, and changes with every part of a record', () => {

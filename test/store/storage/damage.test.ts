@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import type { RangeId, StorageId, Version } from '../../../src/common/base/ids.js'
 import { corruptionFromGap, corruptionAfterRepair, mergeCorruption } from '../../../src/store/storage/corruption.js'
-import { maskedCrc32c, mendFlip } from '../../../src/store/storage/leveldb/crc32c.js'
+import { maskedCrc32c, correctBitFlip } from '../../../src/store/storage/leveldb/crc32c.js'
 import { changeLogKey, recordKey, startOfStorage } from '../../../src/store/storage/state/keys.js'
 import { seededRandom } from './steps.js'
 
@@ -39,10 +39,10 @@ test('a single flipped bit is found with the checksum and corrected, wherever it
     new DataView(bytes.buffer).setUint32(0, maskedCrc32c(bytes, 4, bytes.length), true)
     const right = Uint8Array.from(bytes)
     bytes[below(bytes.length)]! ^= 1 << below(8)
-    expect(mendFlip(bytes, checked)).toBe(true)
+    expect(correctBitFlip(bytes, checked)).toBe(true)
     expect(bytes).toEqual(right)
     bytes.fill(round, 6, 8)
     const wrong = Uint8Array.from(bytes)
-    if (!mendFlip(bytes, checked)) expect(bytes).toEqual(wrong)
+    if (!correctBitFlip(bytes, checked)) expect(bytes).toEqual(wrong)
   }
 })

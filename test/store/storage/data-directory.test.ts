@@ -4,6 +4,7 @@ import { mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from 
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { encodeChecksummedJson } from '../../../src/store/storage/checksummed-json.js'
 import { openDataDirectory } from '../../../src/store/storage/data-directory.js'
 import { newIdentity, writeIdentity } from '../../../src/store/storage/identity.js'
 import { canContain, contained } from '../../support/contained.js'
@@ -63,7 +64,7 @@ describe('a data directory', () => {
   it('is created if necessary, only for this user, with its format', async () => {
     const directory = await openDataDirectory(path)
     expect((await stat(path)).mode & 0o777).toBe(0o700)
-    expect(await readFile(join(path, 'FORMAT'), 'utf8')).toBe('holdfast 1\n')
+    expect(await readFile(join(path, 'FORMAT'), 'utf8')).toBe('holdfast 2\n')
     expect((await readdir(path)).sort()).toEqual(['FORMAT', 'LOCK', 'lock.db'])
     await directory.release()
     expect((await readdir(path)).sort()).toEqual(['FORMAT', 'lock.db'])
@@ -194,25 +195,39 @@ describe('a data directory', () => {
     await taken[0]!.value.release()
   })
 
+  it.each([false, true])('is rejected untouched if its format is older (repairFormat: %s)', async (repairFormat) => {
+    const contents = {
+      FORMAT: 'holdfast 1\n',
+      'node.json': Buffer.from(encodeChecksummedJson({ ...newIdentity('token'), format: 1 })).toString(),
+    }
+    await mkdir(join(path, 'log'), { recursive: true })
+    for (const [name, text] of Object.entries(contents)) await writeFile(join(path, name), text)
+    await expect(openDataDirectory(path, { repairFormat })).rejects.toEqual(
+      refusal('INVALID_ARGUMENT', path, 'has format 1', 'only format 2', 'export its data with the older version'),
+    )
+    expect((await readdir(path)).sort()).toEqual(['FORMAT', 'log', 'node.json'])
+    for (const [name, text] of Object.entries(contents)) expect(await readFile(join(path, name), 'utf8')).toBe(text)
+  })
+
   it('is refused with both numbers if its format is newer', async () => {
     await mkdir(path, { recursive: true })
-    await writeFile(join(path, 'FORMAT'), 'holdfast 2\n')
-    await expect(openDataDirectory(path)).rejects.toEqual(refusal('INVALID_ARGUMENT', path, 'format 2', 'up to 1'))
+    await writeFile(join(path, 'FORMAT'), 'holdfast 3\n')
+    await expect(openDataDirectory(path)).rejects.toEqual(refusal('INVALID_ARGUMENT', path, 'format 3', 'only format 2'))
   })
 
   it('is refused as damaged, not as newer, if node.json has a known format; a rejoin repairs it', async () => {
     const { files, release } = await openDataDirectory(path)
     await writeIdentity(files, newIdentity('token'))
     await release()
-    // One bit of the digit 1 was flipped.
+    // One bit of the digit 2 was flipped.
     await writeFile(join(path, 'FORMAT'), 'holdfast 3\n')
     await expect(openDataDirectory(path)).rejects.toEqual(
-      refusal('INVALID_ARGUMENT', 'format 3', 'FORMAT is damaged', `holdfast node rejoin --data ${path}`),
+      refusal('INVALID_ARGUMENT', 'format 3', 'FORMAT is corrupt', `holdfast node rejoin --data ${path}`),
     )
     await (await openDataDirectory(path, { repairFormat: true })).release()
-    expect(await readFile(join(path, 'FORMAT'), 'utf8')).toBe('holdfast 1\n')
+    expect(await readFile(join(path, 'FORMAT'), 'utf8')).toBe('holdfast 2\n')
     await writeFile(join(path, 'FORMAT'), 'holdfast 3\n')
-    await writeFile(join(path, 'node.json'), '{"format":2}')
+    await writeFile(join(path, 'node.json'), '{"format":3}')
     const newer = refusal('INVALID_ARGUMENT', path, 'format 3', 'start it with the newer version')
     for (const repairFormat of [false, true]) {
       await expect(openDataDirectory(path, { repairFormat })).rejects.toEqual(newer)
@@ -220,10 +235,10 @@ describe('a data directory', () => {
     expect(await readFile(join(path, 'FORMAT'), 'utf8')).toBe('holdfast 3\n')
   })
 
-  it('is refused if FORMAT is damaged or missing although there is data, and is not changed', async () => {
+  it('is refused if FORMAT is corrupt or missing although there is data, and is not changed', async () => {
     await mkdir(path, { recursive: true, mode: 0o755 })
     await writeFile(join(path, 'FORMAT'), 'holdfesT 1\n')
-    await expect(openDataDirectory(path)).rejects.toEqual(refusal('INVALID_ARGUMENT', path, 'FORMAT is damaged'))
+    await expect(openDataDirectory(path)).rejects.toEqual(refusal('INVALID_ARGUMENT', path, 'FORMAT is corrupt'))
     await rm(join(path, 'FORMAT'))
     await writeFile(join(path, 'thesis.txt'), '')
     await expect(openDataDirectory(path)).rejects.toEqual(refusal('INVALID_ARGUMENT', path, 'holds thesis.txt'))

@@ -20,13 +20,13 @@ it('a write that succeeded after one on a full disk counts only when it was repe
       throw new Error(reason)
     },
     logger: silentLogger,
-    written: () => ({ newestVersion: NO_VERSION, changeLogs: [] }),
-    onDamage: () => {},
+    extent: () => ({ newestVersion: NO_VERSION, changeLogs: [] }),
+    onCorruption: () => {},
   })
   const open: { what: string; done: Done }[] = []
   const ended: string[] = []
   const attempt = (what: string) =>
-    writer.attempt({ alone: false, write: (done) => open.push({ what, done }), done: () => ended.push(what) })
+    writer.submit({ exclusive: false, write: (done) => open.push({ what, done }), done: () => ended.push(what) })
   const answer = (error: Error | null) => open.shift()!.done(error)
   attempt('batch')
   attempt('sync')

@@ -4,7 +4,7 @@ import type { Span } from '../../../src/common/base/descriptor.js'
 import type { Key, StorageId, Version } from '../../../src/common/base/ids.js'
 import { limits } from '../../../src/common/base/limits.js'
 import { contains } from '../../../src/common/base/span.js'
-import { behind, EmptySpans, type Search } from '../../../src/store/storage/state/empty-spans.js'
+import { nextKey, EmptySpans, type TrackedScan } from '../../../src/store/storage/state/empty-spans.js'
 import { times } from '../../support/property.js'
 
 const storage = 1 as StorageId
@@ -34,7 +34,7 @@ test('hides no visible key from a scan, whatever is written before, during and a
   const run = (steps: readonly (typeof step extends fc.Arbitrary<infer T> ? T : never)[]) => {
     const empty = new EmptySpans(limits)
     const records: { key: Key; version: number; isDelete: boolean }[] = []
-    const open: { readonly search: Search; readonly asked: Span; readonly read: number | null }[] = []
+    const open: { readonly search: TrackedScan; readonly asked: Span; readonly read: number | null }[] = []
     const visible = (at: number, span: Span): Key[] =>
       KEYS.filter((key) => {
         const newest = records.findLast((each) => each.key === key && each.version <= at)
@@ -43,7 +43,7 @@ test('hides no visible key from a scan, whatever is written before, during and a
     for (const each of steps) {
       if (each.kind === 'write') {
         records.push({ key: each.key, version: records.length + 1, isDelete: each.isDelete })
-        if (!each.isDelete) empty.wrote(storage, each.key)
+        if (!each.isDelete) empty.onWrite(storage, each.key)
       } else if (each.kind === 'scan') {
         const { start, end, reverse } = each
         if (end !== null && end <= start) continue
@@ -53,7 +53,7 @@ test('hides no visible key from a scan, whatever is written before, during and a
           reverse,
           span: { start, end },
         }
-        const rest = empty.rest(search)
+        const rest = empty.trim(search)
         const shown = visible(search.at, search.span)
         expect(rest === null ? [] : visible(search.at, rest)).toEqual(shown)
         if (rest === null || rest.start !== start || rest.end !== end) hidden++
@@ -67,13 +67,13 @@ test('hides no visible key from a scan, whatever is written before, during and a
         const { at, reverse } = search
         const shown = visible(at, asked)
         const first = reverse ? shown.at(-1) : shown[0]
-        const found = first === undefined ? null : reverse ? behind(first) : first
+        const found = first === undefined ? null : reverse ? nextKey(first) : first
         const passed = reverse ? { ...asked, start: found ?? asked.start } : { ...asked, end: found ?? asked.end }
         const hasNewer = records
           .slice(0, read ?? records.length)
           .some(({ key, version }) => version > at && contains(passed, key))
         if (hasNewer) empty.end(search)
-        else empty.found(search, found)
+        else empty.markEmpty(search, found)
       }
     }
   }

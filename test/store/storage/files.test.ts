@@ -39,32 +39,32 @@ describe.each(implementations)('files in $name', ({ open }) => {
 
   beforeEach(async () => {
     ;({ files, dispose } = await open())
-    await files.makeDirectory('log')
+    await files.makeDirectory('wal')
   })
 
   afterEach(() => dispose())
 
   it('creates a log file with zeros, visible only when it is complete', async () => {
-    const file = await files.createWalFile('log/a.seg', 10_000)
+    const file = await files.createWalFile('wal/a.seg', 10_000)
     expect(file.size).toBe(10_000)
     expect(file.readSync({ at: 0, length: 10_000 })).toEqual(new Uint8Array(10_000))
-    expect(await files.list('log')).toEqual(['a.seg'])
+    expect(await files.list('wal')).toEqual(['a.seg'])
     await file.close()
   })
 
   it('reads written and synced data, through this handle and a new one', async () => {
-    const file = await files.createWalFile('log/a.seg', 8192)
+    const file = await files.createWalFile('wal/a.seg', 8192)
     expect(await write(file, new Uint8Array([1, 2, 3]), 4095)).toBeNull()
     expect(file.readSync({ at: 4094, length: 5 })).toEqual(new Uint8Array([0, 1, 2, 3, 0]))
     await file.close()
-    const again = await files.openWalFile('log/a.seg')
+    const again = await files.openWalFile('wal/a.seg')
     expect(again.size).toBe(8192)
     expect(again.readSync({ at: 4095, length: 3 })).toEqual(new Uint8Array([1, 2, 3]))
     await again.close()
   })
 
   it('writes shared memory directly', async () => {
-    const file = await files.createWalFile('log/a.seg', 4096)
+    const file = await files.createWalFile('wal/a.seg', 4096)
     const shared = new Uint8Array(new SharedArrayBuffer(4096)).fill(9)
     expect(await write(file, shared.subarray(100, 200), 50)).toBeNull()
     expect(file.readSync({ at: 49, length: 102 })).toEqual(new Uint8Array(102).fill(9, 1, 101))
@@ -72,7 +72,7 @@ describe.each(implementations)('files in $name', ({ open }) => {
   })
 
   it('writes shared and other memory in turns, as it is then', async () => {
-    const file = await files.createWalFile('log/a.seg', 4096)
+    const file = await files.createWalFile('wal/a.seg', 4096)
     const shared = new Uint8Array(new SharedArrayBuffer(8))
     const other = new Uint8Array(16).subarray(4, 12)
     for (let at = 0; at < 32; at += 8) {
@@ -86,14 +86,14 @@ describe.each(implementations)('files in $name', ({ open }) => {
   })
 
   it('returns reads in their own memory', async () => {
-    const file = await files.createWalFile('log/a.seg', 4096)
+    const file = await files.createWalFile('wal/a.seg', 4096)
     const bytes = file.readSync({ at: 0, length: 16 })
     expect(bytes.buffer.byteLength).toBe(16)
     await file.close()
   })
 
   it('returns less after the end of a file', async () => {
-    const file = await files.createWalFile('log/a.seg', 4096)
+    const file = await files.createWalFile('wal/a.seg', 4096)
     expect(file.readSync({ at: 4090, length: 100 })).toHaveLength(6)
     await file.close()
   })
@@ -107,11 +107,11 @@ describe.each(implementations)('files in $name', ({ open }) => {
 
   it('lists nothing for a missing directory, and no removed files', async () => {
     expect(await files.list('nowhere')).toEqual([])
-    const file = await files.createWalFile('log/a.seg', 4096)
+    const file = await files.createWalFile('wal/a.seg', 4096)
     await file.close()
-    await files.remove('log/a.seg')
-    await files.syncDirectory('log')
-    expect(await files.list('log')).toEqual([])
+    await files.remove('wal/a.seg')
+    await files.syncDirectory('wal')
+    expect(await files.list('wal')).toEqual([])
   })
 })
 
@@ -132,9 +132,9 @@ describe('files on a full disk', () => {
   it('report it before they use up the remaining space', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'holdfast-files-'))
     const files = await openNodeFiles(directory)
-    await files.makeDirectory('log')
-    await expect(files.createWalFile('log/a.seg', 2 ** 52)).rejects.toHaveProperty('code', 'ENOSPC')
-    expect(await files.list('log')).toEqual([])
+    await files.makeDirectory('wal')
+    await expect(files.createWalFile('wal/a.seg', 2 ** 52)).rejects.toHaveProperty('code', 'ENOSPC')
+    expect(await files.list('wal')).toEqual([])
     await files.close()
     await rm(directory, { recursive: true })
   })
@@ -145,11 +145,11 @@ describe('files in memory after a power cut', () => {
     const kept = new Set<string>()
     for (let seed = 1; seed <= 300; seed += 1) {
       const files = memoryFiles(seed)
-      const file = await files.createWalFile('log/a.seg', 2048)
+      const file = await files.createWalFile('wal/a.seg', 2048)
       await write(file, new Uint8Array(512).fill(1), 0)
       file.writeAndSync({ bytes: new Uint8Array(1536).fill(2), at: 512 }, () => expect.unreachable())
       files.crash()
-      const bytes = files.contents('log/a.seg')
+      const bytes = files.contents('wal/a.seg')
       const sectors = [0, 1, 2, 3].map((sector) => bytes.subarray(sector * 512, (sector + 1) * 512))
       for (const sector of sectors) expect(new Set(sector).size).toBe(1)
       expect(sectors[0]![0]).toBe(1)
@@ -160,19 +160,19 @@ describe('files in memory after a power cut', () => {
 
   it('have everything that was written if only the process ended, until the power fails', async () => {
     const files = memoryFiles(3)
-    const file = await files.createWalFile('log/a.seg', 1024)
+    const file = await files.createWalFile('wal/a.seg', 1024)
     file.writeAndSync({ bytes: new Uint8Array(512).fill(2), at: 0 }, () => expect.unreachable())
     files.kill()
-    expect(files.contents('log/a.seg')[0]).toBe(2)
+    expect(files.contents('wal/a.seg')[0]).toBe(2)
     expect(() => file.readSync({ at: 0, length: 1 })).toThrow('before the crash')
   })
 
   it('return if their removal was not synced', async () => {
     const files = memoryFiles()
-    await files.createWalFile('log/a.seg', 512)
-    await files.remove('log/a.seg')
-    expect(await files.list('log')).toEqual([])
+    await files.createWalFile('wal/a.seg', 512)
+    await files.remove('wal/a.seg')
+    expect(await files.list('wal')).toEqual([])
     files.crash()
-    expect(await files.list('log')).toEqual(['a.seg'])
+    expect(await files.list('wal')).toEqual(['a.seg'])
   })
 })

@@ -83,7 +83,7 @@ describe('the identity of a node', () => {
       const found = await readIdentity(files).catch((error: Error) => error)
       // A flipped bit between the members has no effect on the content.
       if (!(found instanceof Error)) expect(found, `at ${at}`).toEqual(somebody)
-      else expect(found.message, `at ${at}`).toMatch(/^node\.json in the data directory is damaged/)
+      else expect(found.message, `at ${at}`).toMatch(/^node\.json in the data directory is corrupt/)
       expect(files.contents('node.json')).toEqual(bytes)
       if (at >= good.length - 1) continue
       files.put('node.json', good.subarray(0, at))
@@ -93,7 +93,7 @@ describe('the identity of a node', () => {
 
   it('is refused with both numbers if it has a newer format', async () => {
     const files = memoryFiles()
-    await files.replace('node.json', new Uint8Array(Buffer.from('{ "format": 2 }')))
+    await files.replace('node.json', new Uint8Array(Buffer.from('{ "format": 3 }')))
     await expect(readIdentity(files)).rejects.toThrow('it is of format 2, this binary supports up to 1')
   })
 })

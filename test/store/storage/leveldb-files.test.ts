@@ -10,15 +10,15 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import type { Key, NodeId, RangeId, StorageId, Version } from '../../../src/common/base/ids.js'
 import { LAST_VERSION } from '../../../src/common/base/version.js'
 import { crc32c } from '../../../src/store/storage/leveldb/crc32c.js'
-import { openLevel, WRITE_BUFFER_BYTES, writeBufferBytesOf } from '../../../src/store/storage/leveldb/database.js'
+import { openLevel, MEMTABLE_BYTES, memtableBytesOf } from '../../../src/store/storage/leveldb/database.js'
 import { ManifestTail, readManifest } from '../../../src/store/storage/leveldb/manifest.js'
 import { openStateDb } from '../../../src/store/storage/leveldb/open.js'
 import { markerKey } from '../../../src/store/storage/leveldb/reserved-keys.js'
 import { Scrub } from '../../../src/store/storage/leveldb/scrub.js'
 import { realSyncer } from '../../../src/store/storage/leveldb/sync-files.js'
-import { onlyKey } from '../../../src/store/storage/state/bounds.js'
+import { singleKeyBounds } from '../../../src/store/storage/state/bounds.js'
 import { encodeBatch } from '../../../src/store/storage/state/encode-batch.js'
-import { Gaps } from '../../../src/store/storage/state/gaps.js'
+import { GapIndex } from '../../../src/store/storage/state/gaps.js'
 import { endOfStorage, startOfKey } from '../../../src/store/storage/state/keys.js'
 import type { DbRow, OpenedStateDb, StateBatch, StateCorruption, StateDb } from '../../../src/store/storage/types.js'
 import { seededRandom } from './steps.js'
@@ -43,7 +43,7 @@ interface Asked {
 }
 
 function opened(at = directory, { marker = 0, verifyAll = true, directoryToken = DISK }: Asked = {}): Promise<OpenedStateDb> {
-  const options = { directoryToken, marker, verifyAll, nextStorage: 4 as StorageId, writeBufferBytes: 64 * 1024 }
+  const options = { directoryToken, marker, verifyAll, nextStorage: 4 as StorageId, memtableBytes: 64 * 1024 }
   return openStateDb(at, { ...options, ...WRITTEN })
 }
 
@@ -113,7 +113,7 @@ async function missingOf(
       if (health.kind === 'intact') expect.fail(`${key} is missing silently`)
       if (health.kind === 'lost') continue
       expect(health.corruption.storages).toContain(storage)
-      expect(new Gaps(db).hide(onlyKey(bytes))).toBe(true)
+      expect(new GapIndex(db).overlaps(singleKeyBounds(bytes))).toBe(true)
     }
   }
   await db.close()
@@ -280,7 +280,7 @@ describe('the files of a state database', () => {
     await written(db, [put(3 as StorageId, 300_001)])
     for (const name of logsIn(directory)) await truncate(join(directory, name), 0)
     const error = await new Promise<Error | null>((resolve) => db.reopen(WRITTEN, resolve))
-    expect(error?.message).toMatch(/what was written last is not there/)
+    expect(error?.message).toMatch(/the last completed write is missing/)
     await db.close()
   })
 
@@ -434,7 +434,7 @@ describe('the files of a state database', () => {
     const scrub = new Scrub({
       directory,
       manifest: new ManifestTail(directory),
-      walked: [],
+      verifiedTables: [],
       onCorruptTable: (table) => told.push(table),
       sleep: async () => {},
     })
@@ -456,7 +456,7 @@ describe('the files of a state database', () => {
 
 describe('the scrub of a table of 4 MiB', () => {
   beforeEach(async () => {
-    const level = await openLevel(directory, WRITE_BUFFER_BYTES)
+    const level = await openLevel(directory, MEMTABLE_BYTES)
     for (let i = 0; i < 256; i++) await level.put(Uint8Array.of(i), randomBytes(16 * 1024))
     await level.close()
     // Opening turns the log into one table.
@@ -469,7 +469,7 @@ describe('the scrub of a table of 4 MiB', () => {
     const scrub = new Scrub({
       directory,
       manifest: new ManifestTail(directory),
-      walked: [],
+      verifiedTables: [],
       onCorruptTable: () => {},
       sleep: async (ms) => void pauses.push(ms),
     })
@@ -482,20 +482,20 @@ describe('the scrub of a table of 4 MiB', () => {
   test('pauses for longer on an overloaded node', async () => {
     const sleep = vi.fn(async () => {})
     const manifest = new ManifestTail(directory)
-    await new Scrub({ directory, manifest, walked: [], onCorruptTable: () => {}, backoff: { pauseMs: 700 }, sleep }).tick()
+    await new Scrub({ directory, manifest, verifiedTables: [], onCorruptTable: () => {}, backoff: { pauseMs: 700 }, sleep }).tick()
     expect(sleep).toHaveBeenCalledWith(700)
   })
 
   test('does not delay a stop by its pauses', async () => {
     const sleep = vi.fn((): Promise<void> => scrub.stop())
-    const scrub = new Scrub({ directory, manifest: new ManifestTail(directory), walked: [], onCorruptTable: () => {}, sleep })
+    const scrub = new Scrub({ directory, manifest: new ManifestTail(directory), verifiedTables: [], onCorruptTable: () => {}, sleep })
     await scrub.tick()
     expect(sleep).toHaveBeenCalledOnce()
   })
 })
 
 test.each([1, 4, 1_000])('five nodes from id %i on fill their write buffers at different times', (first) => {
-  const shares = [0, 1, 2, 3, 4].map((n) => writeBufferBytesOf((first + n) as NodeId) / WRITE_BUFFER_BYTES).sort()
+  const shares = [0, 1, 2, 3, 4].map((n) => memtableBytesOf((first + n) as NodeId) / MEMTABLE_BYTES).sort()
   expect(shares[0]).toBeGreaterThan(0.75)
   expect(shares[4]).toBeLessThanOrEqual(1)
   for (let at = 1; at < 5; at++) expect(shares[at]! - shares[at - 1]!).toBeGreaterThan(0.03)
@@ -601,7 +601,7 @@ describe('the log files', () => {
       },
     }
     const options = { directoryToken: DISK, marker: 0, verifyAll: false, nextStorage: 4 as StorageId, syncer }
-    const { db } = await openStateDb(directory, { ...options, writeBufferBytes: 512 * 1024 })
+    const { db } = await openStateDb(directory, { ...options, memtableBytes: 512 * 1024 })
     durable.clear()
     let count = 0
     const release = await holdTables()

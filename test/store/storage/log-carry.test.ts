@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
 import type { LogIndex, RangeId, Term, Version } from '../../../src/common/base/ids.js'
 import type { Entry } from '../../../src/store/raft/types.js'
-import { Carrier } from '../../../src/store/storage/wal/compactor.js'
-import type { LogContents } from '../../../src/store/storage/wal/contents.js'
+import { WalCompactor } from '../../../src/store/storage/wal/compactor.js'
+import type { WalContents } from '../../../src/store/storage/wal/contents.js'
 
 const RANGE = 2 as RangeId
 /** More than a call can have as arguments. */
@@ -20,9 +20,9 @@ it('all entries of a range are copied, however many there are', () => {
     }),
   )
   const log = { firstSegment: 1, damaged: [], bytes: ENTRIES, first: 1, last: ENTRIES }
-  const contents = { liveBytes: 0, ranges: new Map([[RANGE, log]]), range: () => log } as unknown as LogContents
-  const carrier = new Carrier({ contents, segmentBytes: 1_000, read: () => entries })
-  const records = carrier.take({ oldest: 1, current: 9, writtenBytes: 1_000_000 }, [])
+  const contents = { liveBytes: 0, ranges: new Map([[RANGE, log]]), range: () => log } as unknown as WalContents
+  const carrier = new WalCompactor({ contents, segmentBytes: 1_000, read: () => entries })
+  const records = carrier.nextRecords({ oldest: 1, current: 9, writtenBytes: 1_000_000 }, [])
   expect([records.length, records.at(-1)]).toMatchObject([ENTRIES, { range: RANGE, index: ENTRIES }])
 })
 
@@ -31,9 +31,9 @@ it('a batch copies few ranges, but as much as it adds', () => {
   const entry = { index: 1, term: 1, timestamp: 1, kind: 'commands', payload: new Uint8Array(1) } as Entry
   const log = { firstSegment: 1, damaged: [], bytes: 32 * KiB, first: 1, last: 1 }
   const ranges = new Map(Array.from({ length: 1_000 }, (_, at) => [at + 2, log]))
-  const contents = { liveBytes: 0, ranges, range: () => log } as unknown as LogContents
-  const carrier = new Carrier({ contents, segmentBytes, read: () => [entry] })
+  const contents = { liveBytes: 0, ranges, range: () => log } as unknown as WalContents
+  const carrier = new WalCompactor({ contents, segmentBytes, read: () => [entry] })
   const copied = (length: number) =>
-    carrier.take({ oldest: 1, current: 9, writtenBytes: 9 * segmentBytes }, [{ length }]).length
+    carrier.nextRecords({ oldest: 1, current: 9, writtenBytes: 9 * segmentBytes }, [{ length }]).length
   expect([copied(KiB), copied(1_000 * KiB), copied(segmentBytes)]).toEqual([2, 32, 128])
 })

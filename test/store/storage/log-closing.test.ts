@@ -48,7 +48,7 @@ describe('a log that cannot be opened', () => {
     await expect(openLog(files)).rejects.toThrow('cannot write')
     expect(open()).toBe(0)
     memory.failure = null
-    memory.contents('log/0000000001.seg').fill(7, 0, 8192)
+    memory.contents('wal/0000000001.seg').fill(7, 0, 8192)
     await expect(openLog(files)).rejects.toThrow(WalDataLossError)
     expect(open()).toBe(0)
   })

@@ -195,8 +195,8 @@ describe('a log that is damaged or torn', () => {
     const log = await openLog(files, SEGMENT_BYTES)
     expect(log.recovered.get(rangeId(3))).toMatchObject({ corruptIndexes: [2], lastIndex: 2, lastTerm: 1, hasLostData: false })
     expect(readAll(log, 3, 1, 2)).toHaveLength(1)
-    expect(() => readAll(log, 3, 2, 2)).toThrow('this entry is damaged')
-    await expect(append(log, [repairItem(3, entry(2, 1))])).rejects.toThrow('a repair of an entry')
+    expect(() => readAll(log, 3, 2, 2)).toThrow('must not start at a corrupt entry')
+    await expect(append(log, [repairItem(3, entry(2, 1))])).rejects.toThrow('differs in length')
     // Replaced or truncated while the repair was waiting for another batch: there is nothing to repair.
     await append(log, [repairItem(3, entry(2, 2)), repairItem(3, entry(9, 1)), repairItem(7, entry(1, 1))])
     expect(log.corruptIndexes(rangeId(3))).toEqual([2])
@@ -235,7 +235,7 @@ describe('a log that is damaged or torn', () => {
     const logger = { log: (...line: unknown[]) => void lines.push(line) }
     const again = await openLog(files, SEGMENT_BYTES, undefined, logger)
     expect(again.recovered.get(rangeId(2))).toMatchObject({ hasLostData: true, checkpoint: null })
-    expect(lines).toContainEqual(['error', expect.stringContaining('it stays silent'), { range: 2 }])
+    expect(lines).toContainEqual(['error', expect.stringContaining('it stays inactive'), { range: 2 }])
     await append(again, [tombstoneItem(2, 2)])
     await append(again, [checkpointItem(2, { index: 1, term: 1 }, 2)])
     const anew = await openLog(files, SEGMENT_BYTES)
@@ -252,9 +252,9 @@ describe('a log that is damaged or torn', () => {
   })
 
   it('reports unknown losses if it is empty although its number shows that it had data', async () => {
-    const image = new Map([['log/0000000007.seg', new Uint8Array(SEGMENT_BYTES)]])
+    const image = new Map([['wal/0000000007.seg', new Uint8Array(SEGMENT_BYTES)]])
     await expect(open(image)).rejects.toThrow(
-      /0000000007\.seg at offset 0 holds nothing, though older segments were freed/,
+      /0000000007\.seg at offset 0 is empty, although older segments were deleted/,
     )
     const first = new Map([[FIRST, new Uint8Array(SEGMENT_BYTES)]])
     expect((await open(first)).contents).toEqual(emptyContents)

@@ -6,8 +6,8 @@ import { append, contentsOf, memoryFiles, openLog } from './log-support.js'
 
 export const SEGMENT_BYTES = 24 * 1024
 export const SECTOR_BYTES = 512
-export const FIRST = 'log/0000000001.seg'
-export const SECOND = 'log/0000000002.seg'
+export const FIRST = 'wal/0000000001.seg'
+export const SECOND = 'wal/0000000002.seg'
 
 /** The files of a log at one moment. */
 export type Image = ReadonlyMap<string, Uint8Array>

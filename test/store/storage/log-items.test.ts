@@ -31,14 +31,14 @@ describe('the content of the log', () => {
       await append(log, [entriesItem(1, [entry(index, 1)]), checkpointItem(1, { index, term: 1 })])
     }
     await log.close()
-    expect(files.paths()).not.toContain('log/0000000001.seg')
+    expect(files.paths()).not.toContain('wal/0000000001.seg')
     const again = await openLog(files, SEGMENT_BYTES)
     expect([...again.tombstones]).toEqual([
       [2, 4],
       [3, 2],
     ])
     expect([...again.recovered.keys()]).toEqual([1])
-    await expect(append(again, [checkpointItem(2, { index: 7, term: 5 }, 3)])).rejects.toThrow('below its tombstone')
+    await expect(append(again, [checkpointItem(2, { index: 7, term: 5 }, 3)])).rejects.toThrow('below the tombstone')
     await append(again, [checkpointItem(2, { index: 7, term: 5 }, 4)])
     await append(again, [entriesItem(2, [entry(8, 5)])])
     const anew = await openLog(files, SEGMENT_BYTES)
@@ -63,7 +63,7 @@ describe('the content of the log', () => {
       await append(log, [entriesItem(1, [entry(index, 1)]), checkpointItem(1, { index, term: 1 })])
     }
     await log.close()
-    expect(files.paths()).not.toContain('log/0000000001.seg')
+    expect(files.paths()).not.toContain('wal/0000000001.seg')
     const { vacated } = await openLog(files, SEGMENT_BYTES)
     expect([...vacated]).toEqual([[2, at(3)]])
   })
@@ -101,7 +101,7 @@ describe('the content of the log', () => {
     await append(log, [entriesItem(1, [entry(6, 1), entry(7, 1)]), entriesItem(8, [entry(1, 1)])])
     await append(log, [checkpointItem(1, { index: 5, term: 2 }), checkpointItem(9, { index: 1, term: 1 })])
     await log.close()
-    expect(files.paths()[0]).toBe('log/0000000002.seg')
+    expect(files.paths()[0]).toBe('wal/0000000002.seg')
     const again = await openLog(files, SEGMENT_BYTES)
     expect(again.recovered.get(rangeId(1))).toMatchObject({ lastIndex: 5, lastTerm: 2, hasLostData: false })
   })

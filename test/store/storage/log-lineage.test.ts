@@ -41,7 +41,7 @@ describe('the lineage of ranges', () => {
     const items = chain(20)
     let log = await openLog(files, 64 * 1024)
     await append(log, [nodeItem({}), ...items])
-    for (let index = 1; files.paths()[0] === 'log/0000000001.seg'; index++) {
+    for (let index = 1; files.paths()[0] === 'wal/0000000001.seg'; index++) {
       await append(log, [entriesItem(99, [entry(index, 1, new Uint8Array(20_000))])])
       const { checkpoint: of } = checkpointWith(99, null) as WalItem & { kind: 'checkpoint' }
       const place = { index: index as never, term: 1 as never }

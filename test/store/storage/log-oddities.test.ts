@@ -51,7 +51,7 @@ describe('a log that only seems to be damaged', () => {
       bytes[4] = 5
       new DataView(bytes.buffer).setUint32(52, crc32(bytes.subarray(0, 52)), true)
     })
-    await expect(open(newer)).rejects.toThrow('is of log format 5, and this program knows 4')
+    await expect(open(newer)).rejects.toThrow('has WAL format 5, but only format 4 is supported')
     await expect(open(newer)).rejects.toHaveProperty('name', 'HoldfastError')
   })
 
@@ -60,7 +60,7 @@ describe('a log that only seems to be damaged', () => {
     await openLog(files, SEGMENT_BYTES)
     expect(files.paths()).toEqual([FIRST])
     files.put(SECOND, new Uint8Array(SEGMENT_BYTES))
-    files.put('log/0000000003.seg', new Uint8Array(SEGMENT_BYTES))
+    files.put('wal/0000000003.seg', new Uint8Array(SEGMENT_BYTES))
     const log = await openLog(files, SEGMENT_BYTES)
     expect(files.paths()).toEqual([FIRST, SECOND])
     expect(log.diskBytes).toBe(2 * SEGMENT_BYTES)
@@ -83,7 +83,7 @@ describe('a log that is not opened', () => {
       }
       return file
     }
-    await expect(openLog(files, SEGMENT_BYTES)).rejects.toThrow('the log is damaged')
+    await expect(openLog(files, SEGMENT_BYTES)).rejects.toThrow('the WAL is corrupt')
     expect(open).toBe(0)
   })
 })

@@ -1,13 +1,13 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { PlaceTable } from '../../../src/store/storage/wal/entry-locations.js'
+import { EntryLocationTable } from '../../../src/store/storage/wal/entry-locations.js'
 import { times } from '../../support/property.js'
 
 it('behaves like an array with a moving start', () => {
   const step = fc.record({ kind: fc.constantFrom('push', 'push', 'push', 'first', 'last'), count: fc.nat(60) })
   fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
-      const table = new PlaceTable()
+      const table = new EntryLocationTable()
       const model: { segment: number; offset: number; length: number; term: number }[] = []
       let first = 1
       let seed = 0
@@ -36,7 +36,7 @@ it('behaves like an array with a moving start', () => {
 
 it('a million entries need 20 bytes each, and truncation frees memory', () => {
   const before = process.memoryUsage().arrayBuffers
-  const table = new PlaceTable()
+  const table = new EntryLocationTable()
   for (let index = 1; index <= 1_000_000; index += 1) table.push(index, { segment: 1, offset: 2, length: 3, term: 4 })
   // The ring doubles its size, so it may be half empty, and the previous one may not have been collected yet.
   expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(100_000_000)

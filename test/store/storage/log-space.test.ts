@@ -130,7 +130,7 @@ describe('a log on a full disk', () => {
     files.failure = Object.assign(new Error('i/o error'), { code: 'EIO' })
     log.append([entriesItem(1, [entry(1, 1)])], () => {})
     await until(() => reasons.length > 1)
-    expect(reasons[1]).toContain('cannot make the log segment log/0000000002.seg: i/o error')
+    expect(reasons[1]).toContain('cannot make the log segment wal/0000000002.seg: i/o error')
   })
 })
 

@@ -182,7 +182,7 @@ describe('an unreadable block of a simulated disk', () => {
     await append(log, [entriesItem(2, [entry(1, 1), entry(2, 1)])])
     await append(log, [entriesItem(2, [entry(3, 1)])])
     await log.close()
-    const path = files.paths().find((each) => each.startsWith('log/'))!
+    const path = files.paths().find((each) => each.startsWith('wal/'))!
     files.makeUnreadable(path, 5_000)
     const read = async () => (await files.openWalFile(path)).readSync({ at: 4_096, length: 1 })
     await expect(read()).rejects.toMatchObject({ code: 'EIO' })

@@ -151,7 +151,7 @@ describe.each(places)('the log in $name', ({ open }) => {
     for (let index = 1; index <= 40; index += 1) await append(log, [entriesItem(1, [entry(index, 1)])])
     expect(readAll(log, 1, 1, 40)).toHaveLength(40)
     await log.close()
-    expect((await files.list('log')).at(-1)).toBe('0000000011.seg')
+    expect((await files.list('wal')).at(-1)).toBe('0000000011.seg')
     const again = await openLog(files, SEGMENT_BYTES)
     expect(readAll(again, 1, 1, 40).map(({ payload }) => text(payload))[39]).toBe('entry 40 of 1')
     await again.close()
@@ -162,12 +162,12 @@ describe.each(places)('the log in $name', ({ open }) => {
     await append(log, [hardStateItem(9, hardState(4, 2, 0)), nodeItem({ nextStorage: 5 })])
     await append(log, [entriesItem(2, [entry(1, 1), entry(2, 1)]), checkpointItem(7, { index: 3, term: 2 })])
     for (let index = 1; index <= 10; index += 1) await append(log, [entriesItem(1, [entry(index, 1)])])
-    expect(await files.list('log')).toContain('0000000001.seg')
+    expect(await files.list('wal')).toContain('0000000001.seg')
     await append(log, [checkpointItem(1, { index: 9, term: 1 }), entriesItem(2, [entry(1, 2)])])
     await append(log, [entriesItem(2, [entry(2, 2)])])
     const expected = { nextStorage: 5, ranges: [1, 2, 7, 9] }
     await log.close()
-    const names = await files.list('log')
+    const names = await files.list('wal')
     expect(names).not.toContain('0000000001.seg')
     const again = await openLog(files, SEGMENT_BYTES)
     const found = contentsOf(again)
@@ -192,7 +192,7 @@ describe.each(places)('the log in $name', ({ open }) => {
     }
     expect(readAll(log, 2, 1, 1)).toHaveLength(1)
     await log.close()
-    expect(await files.list('log')).toContain('0000000001.seg')
+    expect(await files.list('wal')).toContain('0000000001.seg')
   })
 
   it('accepts a batch that is larger than a segment', async () => {
@@ -241,7 +241,7 @@ describe('the log', () => {
   })
 
   it.each([
-    ['EIO', 'cannot write the log log/0000000001.seg: i/o error'],
+    ['EIO', 'cannot write the log wal/0000000001.seg: i/o error'],
     ['ENOSPC', 'no space is left on the device (ENOSPC)'],
   ])('ends the process if a write or sync fails with %s', async (code, message) => {
     const files = memoryFiles()
@@ -282,9 +282,9 @@ describe('the log', () => {
     const files = memoryFiles()
     const log = await openLog(files)
     await append(log, [entriesItem(1, [entry(1, 1, 'precious')])])
-    const bytes = files.contents('log/0000000001.seg')
+    const bytes = files.contents('wal/0000000001.seg')
     bytes[Buffer.from(bytes.buffer).indexOf('precious')]! ^= 1
-    expect(() => readAll(log, 1, 1, 1)).toThrow('the log is damaged: log/0000000001.seg at offset')
+    expect(() => readAll(log, 1, 1, 1)).toThrow('the WAL is corrupt: wal/0000000001.seg at offset')
   })
 
   it('returns entries unchanged, whatever is between them on disk', async () => {
@@ -332,7 +332,7 @@ describe('the log', () => {
   it("refuses a gap in a range's log and a decreasing truncation point", async () => {
     const log = await openLog(memoryFiles())
     await append(log, [entriesItem(1, [entry(1, 1)]), checkpointItem(2, { index: 5, term: 1 })])
-    await expect(append(log, [entriesItem(1, [entry(3, 1)])])).rejects.toThrow('a gap in the log of a range')
+    await expect(append(log, [entriesItem(1, [entry(3, 1)])])).rejects.toThrow('a gap in the Raft log')
     const other = await openLog(memoryFiles())
     await append(other, [checkpointItem(2, { index: 5, term: 1 })])
     await expect(append(other, [checkpointItem(2, { index: 4, term: 1 })])).rejects.toThrow('went back')

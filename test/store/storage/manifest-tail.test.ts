@@ -2,10 +2,10 @@ import { appendFile, cp, mkdtemp, readFile, rm, truncate, writeFile } from 'node
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
-import { openLevel, WRITE_BUFFER_BYTES } from '../../../src/store/storage/leveldb/database.js'
+import { openLevel, MEMTABLE_BYTES } from '../../../src/store/storage/leveldb/database.js'
 import { BLOCK_BYTES, writeLogFile } from '../../../src/store/storage/leveldb/log-format.js'
-import { ManifestTail, PART_BYTES, readManifest, Tag } from '../../../src/store/storage/leveldb/manifest.js'
-import { mendLogs } from '../../../src/store/storage/leveldb/repair-logs.js'
+import { ManifestTail, CHUNK_BYTES, readManifest, Tag } from '../../../src/store/storage/leveldb/manifest.js'
+import { repairLogs } from '../../../src/store/storage/leveldb/repair-logs.js'
 import { Scrub } from '../../../src/store/storage/leveldb/scrub.js'
 
 const root = await mkdtemp(join(tmpdir(), 'holdfast-manifest-'))
@@ -15,7 +15,7 @@ let path: string
 let file: Buffer
 
 beforeAll(async () => {
-  const level = await openLevel(original, WRITE_BUFFER_BYTES)
+  const level = await openLevel(original, MEMTABLE_BYTES)
   for (const byte of [1, 2, 3, 1, 2, 4]) {
     // Edits contain keys: with these they cross blocks.
     const key = Buffer.alloc(7_000, byte)
@@ -52,7 +52,7 @@ test.each([3_001, BLOCK_BYTES, BLOCK_BYTES + 1])('follows a MANIFEST that grows 
 test('changes to the MANIFEST of a reopened database', async () => {
   const tail = new ManifestTail(directory)
   const { size } = await tail.tables()
-  const level = await openLevel(directory, WRITE_BUFFER_BYTES)
+  const level = await openLevel(directory, MEMTABLE_BYTES)
   await level.put(Buffer.of(9), Buffer.of(9))
   await level.compactRange(Buffer.of(9), Buffer.of(9))
   await level.close()
@@ -63,7 +63,7 @@ test('changes to the MANIFEST of a reopened database', async () => {
 test('a flipped bit is mended in a MANIFEST whose number has seven digits', async () => {
   const late = join(directory, 'MANIFEST-1000000')
   await writeFile(late, file.with(20, file[20]! ^ 1))
-  await mendLogs(directory)
+  await repairLogs(directory)
   expect(file.equals(await readFile(late))).toBe(true)
 })
 
@@ -73,15 +73,15 @@ function filler(bytes: number): Uint8Array {
   return writeLogFile(Buffer.alloc(bytes - headers, Tag.logNumber))
 }
 
-test.each([PART_BYTES - 2 * BLOCK_BYTES, PART_BYTES, 3 * PART_BYTES])(
+test.each([CHUNK_BYTES - 2 * BLOCK_BYTES, CHUNK_BYTES, 3 * CHUNK_BYTES])(
   'edits after one of %i bytes are read, and mended',
   async (bytes) => {
     const expected = await readManifest(directory)
     const long = Buffer.concat([filler(bytes), file])
-    for (const at of [20, PART_BYTES - 1, bytes + 20]) {
+    for (const at of [20, CHUNK_BYTES - 1, bytes + 20]) {
       await writeFile(path, long.with(at, long[at]! ^ 1))
       await expect(readManifest(directory)).rejects.toThrow('a wrong checksum')
-      await mendLogs(directory)
+      await repairLogs(directory)
       expect(long.equals(await readFile(path))).toBe(true)
     }
     expect(await readManifest(directory)).toEqual(expected)
@@ -94,7 +94,7 @@ test('the scrub does not go back to the edits that it has seen', async () => {
   const scrub = new Scrub({
     directory,
     manifest: new ManifestTail(directory),
-    walked: [],
+    verifiedTables: [],
     onCorruptTable: () => {},
     sleep: async () => {},
   })

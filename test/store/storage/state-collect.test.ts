@@ -8,7 +8,7 @@ import type { Row } from '../../../src/common/protocol/rows.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { MemoryStateDb } from '../../../src/testing/simulator/world/state-db.js'
 import { decodeChunk, encodeChunk } from '../../../src/store/storage/codec/chunk.js'
-import { CollectionPace } from '../../../src/store/storage/state/gc-throttle.js'
+import { GcThrottle } from '../../../src/store/storage/state/gc-throttle.js'
 import { timestampOfChangeLogKey } from '../../../src/store/storage/state/keys.js'
 import { openStateStore } from '../../../src/store/storage/state/state-store.js'
 import { UnsyncedDeletes } from '../../../src/store/storage/state/unsynced-deletes.js'
@@ -465,25 +465,25 @@ describe('the pace of collection', () => {
       pausesMs.push(ms)
       return () => {}
     }
-    const pace = new CollectionPace({ monotonicMs: () => 0, setTimer })
-    pace.wrote(5_000)
-    for (let n = 0; n < 100_000; n++) pace.read(0)
-    for (let n = 0; n < 5_000; n++) pace.read(2)
-    pace.next(() => {})
+    const pace = new GcThrottle({ monotonicMs: () => 0, setTimer })
+    pace.onWrite(5_000)
+    for (let n = 0; n < 100_000; n++) pace.onRead(0)
+    for (let n = 0; n < 5_000; n++) pace.onRead(2)
+    pace.whenReady(() => {})
     expect(pausesMs).toHaveLength(1)
     expect(pausesMs[0]).toBeLessThan(1_000)
   })
 
   test('allows one read per pause on an overloaded node, once it has kept up with snapshots', () => {
     const setTimer = vi.fn()
-    const pace = new CollectionPace({ monotonicMs: () => 0, setTimer }, { pauseMs: 700 })
-    pace.wrote(5_000)
-    pace.ingested(50)
-    pace.read(100)
-    pace.next(() => {})
+    const pace = new GcThrottle({ monotonicMs: () => 0, setTimer }, { pauseMs: 700 })
+    pace.onWrite(5_000)
+    pace.onIngest(50)
+    pace.onRead(100)
+    pace.whenReady(() => {})
     expect(setTimer).not.toHaveBeenCalled()
-    pace.read(1)
-    pace.next(() => {})
+    pace.onRead(1)
+    pace.whenReady(() => {})
     expect(setTimer).toHaveBeenCalledWith(700, expect.anything())
   })
 })
@@ -682,12 +682,12 @@ describe('a full disk', () => {
 test('deletes are unsynced until a sync that began later is done', () => {
   const unsynced = new UnsyncedDeletes(limits)
   unsynced.add(storage, { start: 'b' as Key, end: 'd' as Key })
-  const done = unsynced.syncBegins()
+  const done = unsynced.beginSync()
   unsynced.add(storage, { start: 'x' as Key, end: 'y' as Key })
-  const before = unsynced.picture(storage)
+  const before = unsynced.snapshot(storage)
   expect(['a', 'b', 'c', 'd', 'x'].filter((key) => before(key as Key))).toEqual(['b', 'c', 'x'])
   done()
-  const after = unsynced.picture(storage)
+  const after = unsynced.snapshot(storage)
   expect(['b', 'c', 'x'].filter((key) => after(key as Key))).toEqual(['x'])
-  expect(unsynced.picture(4 as StorageId)('x' as Key)).toBe(false)
+  expect(unsynced.snapshot(4 as StorageId)('x' as Key)).toBe(false)
 })

@@ -11,7 +11,7 @@ import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { MemoryStateDb } from '../../../src/testing/simulator/world/state-db.js'
 import { openStateDb } from '../../../src/store/storage/leveldb/open.js'
 import { encodeBatch } from '../../../src/store/storage/state/encode-batch.js'
-import { halve } from '../../../src/store/storage/state/split-key.js'
+import { estimateSplit } from '../../../src/store/storage/state/split-key.js'
 import { changeLogKey } from '../../../src/store/storage/state/keys.js'
 import type { DbRow, SplitEstimate, StateDb } from '../../../src/store/storage/types.js'
 import { Steps, seededRandom } from './steps.js'
@@ -364,7 +364,7 @@ test('LevelDB knows the sizes of its tables well enough to halve a span', async 
   const db = await openLevelDb(directory)
   const work = { storage, span: { start: '' as Key, end: null }, aboveBytes: 1_000_000 }
   const { bytes, split } = (await new Promise<SplitEstimate | null>((resolve) =>
-    halve({ db, reader: { read: (_, start, done) => start(done) } }, work, resolve),
+    estimateSplit({ db, reader: { read: (_, start, done) => start(done) } }, work, resolve),
   ))!
   await db.close()
   expect(bytes / 1_800_000).toBeCloseTo(1, 1)

@@ -1,7 +1,7 @@
 import type { Key, RangeId, StorageId, Version } from '../../../src/common/base/ids.js'
 import type { JournalRecord, StateRecord, Stored } from '../../../src/store/kv/types.js'
 import type { Row } from '../../../src/common/protocol/rows.js'
-import type { Page } from '../../../src/store/storage/state/page-scan.js'
+import type { ScanPageRequest } from '../../../src/store/storage/state/page-scan.js'
 import type { StateBatch } from '../../../src/store/storage/types.js'
 
 export const RANGE = 9 as RangeId
@@ -39,7 +39,7 @@ export class StateModel {
   }
 
   /** All rows of the span, without the limits of a page. */
-  scan({ storage, span, at, reverse, keysOnly }: Omit<Page, 'limit' | 'bytesMax'>, count: number): Row[] {
+  scan({ storage, span, at, reverse, keysOnly }: Omit<ScanPageRequest, 'limit' | 'bytesMax'>, count: number): Row[] {
     const keys = new Set<Key>()
     for (const { batch } of this.batches) {
       for (const one of batch.records) if (one.storage === storage) keys.add(one.record.key)

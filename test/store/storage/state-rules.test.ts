@@ -14,7 +14,7 @@ import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { MemoryStateDb } from '../../../src/testing/simulator/world/state-db.js'
 import { openStateDb } from '../../../src/store/storage/leveldb/open.js'
 import { changeLogKey, startOfStorage } from '../../../src/store/storage/state/keys.js'
-import { Overlay } from '../../../src/store/storage/state/write-buffer.js'
+import { WriteBuffer } from '../../../src/store/storage/state/write-buffer.js'
 import { openStateStore, type StateStoreOptions } from '../../../src/store/storage/state/state-store.js'
 import type { DbRow, StateGap, ScrubStatus, StateBatch, StateCorruption, StateDb, StateStore } from '../../../src/store/storage/types.js'
 import { RANGE } from './state-model.js'
@@ -428,7 +428,7 @@ describe('the state store', () => {
     const answered: unknown[] = []
     store = openWith(db, { onCorruption: (found) => told.push(found) })
     const name = { storage, key: 'a' as Key, version: 1 as Version }
-    store.readRecordsById([name], { bytesMax: 999, isKept: () => isKept }, (found) => answered.push(found))
+    store.readRecordsById([name], { bytesMax: 999, isRetained: () => isKept }, (found) => answered.push(found))
     steps.runAll()
     expect([answered, told.length]).toEqual(isKept ? [[null], 1] : [[[]], 0])
   })
@@ -617,7 +617,7 @@ describe('the state store', () => {
 })
 
 test('a record that has left the overlay is not kept in memory by newer ones of its key', () => {
-  const overlay = new Overlay()
+  const overlay = new WriteBuffer()
   const records = [1, 2, 3].map((version) => {
     const { record } = batchOf('a', version, 'x').records[0]!
     return overlay.add(storage, record, record.value)

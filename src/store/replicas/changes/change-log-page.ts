@@ -41,15 +41,15 @@ export function readChangeLogPage(
   const { stateEpoch, machine } = replica
   let oldestChange = Number.POSITIVE_INFINITY
   const isCompacted = (): boolean => oldestChange <= machine.bookkeeping.collectionFloor
-  const isKept = (): boolean =>
+  const isRetained = (): boolean =>
     replica.stateEpoch === stateEpoch &&
     matchesDescriptor(replica, request) &&
     hasChangeLogAbove(replica, after) &&
     !isCompacted()
 
   const readRecords = (names: readonly RecordId[], { upTo, bytesMax }: { upTo: Version; bytesMax: number }): void =>
-    state.readRecordsById(names, { bytesMax, isKept }, (records) => {
-      if (!isKept()) return done('outdated')
+    state.readRecordsById(names, { bytesMax, isRetained }, (records) => {
+      if (!isRetained()) return done('outdated')
       if (records === null) return done('damaged')
       const unread = names[records.length]?.version
       if (unread === names[0]!.version) {
@@ -62,7 +62,7 @@ export function readChangeLogPage(
 
   const piece = changeLogAbove(machine.bookkeeping, after)[0]!
   state.readChangeLog({ ...piece, bytesMax: limits.changesLogReadBytes }, (changeLog, more) => {
-    if (!isKept()) return done('outdated')
+    if (!isRetained()) return done('outdated')
     if (changeLog === null) return done('damaged')
     if (more) limits.hit('changesLogReadBytes')
     const upTo = more ? changeLog.at(-1)!.timestamp : piece.to

@@ -7,15 +7,15 @@ import type { FailedCondition } from '../../../common/protocol/conditions.js'
 import { ByteReader, ByteWriter } from '../../../common/protocol/log/bytes.js'
 import { CorruptionError, UnknownFormatError } from '../../../common/protocol/log/errors.js'
 import { decodeLogResults, encodeLogResults } from '../../../common/protocol/writes.js'
-import { readHead, writeHead } from './header.js'
-import { readOrigin, SessionNames, writeOrigin } from './fields.js'
+import { readPayloadHeader, writePayloadHeader } from './header.js'
+import { readOrigin, SessionIdEncoder, writeOrigin } from './fields.js'
 
-// Journal value: head (head.ts), timestamp, outcomes, changes, then a crc32 of the physical key and everything before
-// it.
+// Layout of a change log record's value: header (see header.ts), timestamp, request outcomes, changed keys, and a
+// CRC-32 that covers the physical key and all of the above.
 
 const CHECKSUM_BYTES = 4
 
-/** Numbers as stored; they never change. */
+/** These tags are stored on disk and must never change. */
 const Kind = {
   written: 1,
   conditionFailed: 2,
@@ -32,16 +32,16 @@ const Kind = {
 } as const
 
 const writer = new ByteWriter()
-const sessions = new SessionNames()
+const sessions = new SessionIdEncoder()
 
 /**
- * The stored value of a journal record under `physicalKey`. Equal records have equal bytes. Short values share Node's 8 KiB
- * pool, so they should not be kept for long.
+ * Encodes the value to store under `physicalKey`. The encoding is deterministic. Short results share Node's 8 KiB
+ * buffer pool, so do not retain them for long.
  */
 export function encodeChangeLogRecord(physicalKey: Uint8Array, record: JournalRecord): Uint8Array {
   writer.reset()
   sessions.reset()
-  writeHead(writer, 0)
+  writePayloadHeader(writer, 0)
   writer.uint56(record.timestamp)
   writer.varint(record.outcomes.length)
   for (const { origin, outcome } of record.outcomes) {
@@ -60,25 +60,28 @@ export function encodeChangeLogRecord(physicalKey: Uint8Array, record: JournalRe
   return stored
 }
 
-/** Throws CorruptionError or UnknownFormatError. The result owns its memory. */
+/**
+ * Verifies and decodes a stored change log record. The result does not reference `stored`. Throws CorruptionError or
+ * UnknownFormatError.
+ */
 export function decodeChangeLogRecord(physicalKey: Uint8Array, stored: Uint8Array): JournalRecord {
   const end = stored.length - CHECKSUM_BYTES
-  if (end < 0) throw new CorruptionError(`a journal record of ${stored.length} bytes`)
+  if (end < 0) throw new CorruptionError(`a change log record is too short: ${stored.length} bytes`)
   const actual = crc32(stored.subarray(0, end), crc32(physicalKey))
-  if (new ByteReader(stored, end).uint32() !== actual) throw new CorruptionError('a journal record has a wrong checksum')
+  if (new ByteReader(stored, end).uint32() !== actual) throw new CorruptionError('a change log record has a wrong checksum')
   const reader = new ByteReader(stored, 0, end)
-  readHead(reader, 'a journal record', 0)
+  readPayloadHeader(reader, 'a change log record', 0)
   const timestamp = reader.uint56() as Version
-  const names: SessionId[] = []
+  const sessionIds: SessionId[] = []
   const outcomes = []
-  for (let left = reader.count(); left > 0; left--) {
-    outcomes.push({ origin: readOrigin(reader, names), outcome: readOutcome(reader) })
+  for (let remaining = reader.count(); remaining > 0; remaining--) {
+    outcomes.push({ origin: readOrigin(reader, sessionIds), outcome: readOutcome(reader) })
   }
   const changes = []
-  for (let left = reader.count(); left > 0; left--) {
+  for (let remaining = reader.count(); remaining > 0; remaining--) {
     changes.push({ key: reader.binary() as Key, version: reader.uint56() as Version })
   }
-  if (reader.remaining > 0) throw new CorruptionError(`a journal record with ${reader.remaining} bytes too many`)
+  if (reader.remaining > 0) throw new CorruptionError(`a change log record has ${reader.remaining} trailing bytes`)
   return { timestamp, outcomes, changes }
 }
 
@@ -92,7 +95,7 @@ function writeOutcome(outcome: Outcome): void {
     case 'conditionFailed':
       writer.uint56(outcome.version)
       writer.varint(outcome.failed.length)
-      for (const failed of outcome.failed) writeFailed(failed)
+      for (const failed of outcome.failed) writeFailedCondition(failed)
       return
     case 'split':
       writer.uint56(outcome.version)
@@ -120,7 +123,7 @@ function writeOutcome(outcome: Outcome): void {
   }
 }
 
-function writeFailed(failed: FailedCondition): void {
+function writeFailedCondition(failed: FailedCondition): void {
   writer.binary(failed.key)
   writer.uint56(failed.version)
   writer.uint8(codecNumber(failed.codec))
@@ -135,14 +138,14 @@ function readOutcome(reader: ByteReader): Outcome {
   if (kind === Kind.lost) return { kind: 'lost' }
   if (kind === Kind.invalid) return { kind: 'invalid', reason: reader.text() }
   if (kind === Kind.notNow) return { kind: 'notNow', reason: reader.text() }
-  if (kind < Kind.written || kind > Kind.overtaken) throw new UnknownFormatError(`an outcome of kind ${kind}`)
+  if (kind < Kind.written || kind > Kind.overtaken) throw new UnknownFormatError(`unknown outcome kind ${kind}`)
   const version = reader.uint56() as Version
   switch (kind) {
     case Kind.written:
       return { kind: 'written', version, ...decodeLogResults(reader) }
     case Kind.conditionFailed: {
       const failed: FailedCondition[] = []
-      for (let left = reader.count(); left > 0; left--) failed.push(readFailed(reader))
+      for (let remaining = reader.count(); remaining > 0; remaining--) failed.push(readFailedCondition(reader))
       return { kind: 'conditionFailed', version, failed }
     }
     case Kind.split:
@@ -158,7 +161,7 @@ function readOutcome(reader: ByteReader): Outcome {
   }
 }
 
-function readFailed(reader: ByteReader): FailedCondition {
+function readFailedCondition(reader: ByteReader): FailedCondition {
   const key = reader.binary() as Key
   const version = reader.uint56() as Version
   const codec = storedCodecOf(reader.uint8())

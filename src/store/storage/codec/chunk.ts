@@ -9,16 +9,17 @@ import type { StateChunk } from '../types.js'
 import { FORMAT, readFlags, readFormat, writeFlags } from './header.js'
 import { decodeChangeLogRecord, encodeChangeLogRecord } from './change-log.js'
 
-// A chunk of a snapshot: format (1), crc32 (4) of everything after it, flags (head.ts), records (count; then key,
-// version, codec tag, 0 or 1 for a tombstone, value), journal records (count; then range, timestamp, journal value as
-// stored).
+// Layout of a snapshot chunk:
+//   format (1 byte), CRC-32 of the rest (4 bytes), flags (see header.ts)
+//   record count, then for each: key, version, codec tag, tombstone flag, value
+//   change log record count, then for each: range id, timestamp, value as stored (see change-log.ts)
 
 const FORMAT_BYTES = 1
 const CHECKSUM_BYTES = 4
 
 const writer = new ByteWriter()
 
-/** The result owns its memory. */
+/** Encodes a snapshot chunk into a new buffer. */
 export function encodeChunk({ records, changeLogs }: StateChunk): Uint8Array {
   writer.reset()
   writer.uint8(FORMAT)
@@ -42,30 +43,30 @@ export function encodeChunk({ records, changeLogs }: StateChunk): Uint8Array {
   return writer.copy()
 }
 
-/** The values of records are views of `bytes`. Throws CorruptionError or UnknownFormatError. */
+/** Decodes a snapshot chunk. Record values are views of `bytes`. Throws CorruptionError or UnknownFormatError. */
 export function decodeChunk(bytes: Uint8Array): StateChunk {
   const reader = new ByteReader(bytes)
-  readFormat(reader, 'a piece of a snapshot')
+  readFormat(reader, 'a snapshot chunk')
   const checksum = reader.uint32()
   if (crc32(bytes.subarray(FORMAT_BYTES + CHECKSUM_BYTES)) !== checksum) {
-    throw new CorruptionError('a piece of a snapshot has a wrong checksum')
+    throw new CorruptionError('a snapshot chunk has a wrong checksum')
   }
-  readFlags(reader, 'a piece of a snapshot', 0)
+  readFlags(reader, 'a snapshot chunk', 0)
   const records: StateRecord[] = []
-  for (let left = reader.count(); left > 0; left--) {
+  for (let remaining = reader.count(); remaining > 0; remaining--) {
     const key = reader.binary() as Key
     const version = reader.uint56() as Version
     const codec = storedCodecOf(reader.uint8())
     records.push({ key, version, codec, value: reader.uint8() === 1 ? null : reader.blobView() })
   }
   const changeLogs: StateChunk['changeLogs'][number][] = []
-  for (let left = reader.count(); left > 0; left--) {
+  for (let remaining = reader.count(); remaining > 0; remaining--) {
     const range = reader.uint56() as RangeId
     const timestamp = reader.uint56() as Version
     const record = decodeChangeLogRecord(changeLogKey(range, timestamp), reader.blobView())
-    if (record.timestamp !== timestamp) throw new CorruptionError('a journal record stands under another timestamp')
+    if (record.timestamp !== timestamp) throw new CorruptionError('the timestamp of a change log record does not match its key')
     changeLogs.push({ range, record })
   }
-  if (reader.remaining > 0) throw new CorruptionError(`a piece of a snapshot with ${reader.remaining} bytes too many`)
+  if (reader.remaining > 0) throw new CorruptionError(`a snapshot chunk has ${reader.remaining} trailing bytes`)
   return { records, changeLogs }
 }

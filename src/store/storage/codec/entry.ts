@@ -19,20 +19,21 @@ import {
   readNode,
   readOrigin,
   readReplicas,
-  SessionNames,
+  SessionIdEncoder,
   writeDescriptor,
   writeNode,
   writeOrigin,
   writeReplicas,
 } from './fields.js'
 
-// Entry payload: format (1), crc32 of everything after it (4), flags and optional fields (head.ts), number of commands,
-// commands. Written by hand, as it is part of every write on every replica: see docs/internals/decisions/0003.
+// Layout of a Raft entry's payload: format (1 byte), CRC-32 of the rest (4 bytes), flags and optional fields (see
+// header.ts), command count, commands. The codec is hand-written because it runs for every write on every replica
+// (decision 0003).
 
 const CHECKSUM_AT = 1
 const BODY_AT = 5
 
-/** Numbers as stored; they never change. */
+/** These tags are stored on disk and must never change. */
 const Kind = {
   write: 1,
   split: 2,
@@ -49,9 +50,9 @@ const counters: readonly AllocateCommand['counter'][] = ['range', 'node']
 const HAS_ORIGIN = 1
 
 const writer = new ByteWriter()
-const sessions = new SessionNames()
+const sessions = new SessionIdEncoder()
 
-/** The payload of an entry; owns its memory. */
+/** Encodes commands as the payload of a Raft entry, into a new buffer. */
 export function encodeCommands(commands: readonly Command[]): Uint8Array {
   writer.reset()
   sessions.reset()
@@ -65,8 +66,8 @@ export function encodeCommands(commands: readonly Command[]): Uint8Array {
 }
 
 /**
- * The reverse of encodeCommands. Values are views of `payload`; keys and session ids are new strings. Throws
- * CorruptionError if the bytes are not as written, UnknownFormatError if a newer program wrote them.
+ * Decodes the payload of a Raft entry. Values are views of `payload`. Throws CorruptionError if the bytes are corrupt, and
+ * UnknownFormatError if a newer version wrote them.
  */
 export function decodeCommands(payload: Uint8Array): readonly Command[] {
   const reader = new ByteReader(payload)
@@ -75,56 +76,56 @@ export function decodeCommands(payload: Uint8Array): readonly Command[] {
   const actual = crc32(payload.subarray(BODY_AT))
   if (checksum !== actual) throw new CorruptionError(`an entry of ${payload.length} bytes has a wrong checksum`)
   readFlags(reader, 'an entry', 0)
-  const names: SessionId[] = []
+  const sessionIds: SessionId[] = []
   const commands: Command[] = []
-  for (let left = reader.count(); left > 0; left--) commands.push(readCommand(reader, names))
-  if (reader.remaining > 0) throw new CorruptionError(`an entry with ${reader.remaining} bytes too many`)
+  for (let remaining = reader.count(); remaining > 0; remaining--) commands.push(readCommand(reader, sessionIds))
+  if (reader.remaining > 0) throw new CorruptionError(`an entry has ${reader.remaining} trailing bytes`)
   return commands
 }
 
 function writeCommand(command: Command): void {
   switch (command.kind) {
     case 'write':
-      writeRequested(Kind.write, command)
+      writeClientCommandHeader(Kind.write, command)
       encodeLogBatch(writer, command)
       return
     case 'split':
-      writeRequested(Kind.split, command)
+      writeClientCommandHeader(Kind.split, command)
       encodeLogSplit(writer, command)
       return
     case 'sessionFloor':
-      writeStart(Kind.sessionFloor, command.version, 0)
+      writeCommandHeader(Kind.sessionFloor, command.version, 0)
       writer.uint56(command.floor)
       return
     case 'publish':
-      writeStart(Kind.publish, command.version, 0)
+      writeCommandHeader(Kind.publish, command.version, 0)
       writer.varint(command.descriptors.length)
       for (const descriptor of command.descriptors) writeDescriptor(writer, descriptor)
       writer.varint(command.nodes.length)
       for (const node of command.nodes) writeNode(writer, node)
       return
     case 'allocate':
-      writeStart(Kind.allocate, command.version, 0)
+      writeCommandHeader(Kind.allocate, command.version, 0)
       writer.uint8(counters.indexOf(command.counter))
       writer.varint(command.count)
       writer.uint8(command.token === null ? 0 : 1)
       if (command.token !== null) writer.text(command.token)
       return
     case 'replicas':
-      writeStart(Kind.replicas, command.version, 0)
+      writeCommandHeader(Kind.replicas, command.version, 0)
       writer.varint(command.epoch)
       writer.varint(command.nextReplica)
       writeReplicas(writer, command.replicas)
       return
     case 'collectionFloor':
-      writeStart(Kind.collectionFloor, command.version, 0)
+      writeCommandHeader(Kind.collectionFloor, command.version, 0)
       writer.uint56(command.floor)
       return
     case 'digest':
-      writeStart(Kind.digest, command.version, 0)
+      writeCommandHeader(Kind.digest, command.version, 0)
       return
     case 'rangeVersion':
-      writeStart(Kind.rangeVersion, command.version, 0)
+      writeCommandHeader(Kind.rangeVersion, command.version, 0)
       writer.varint(command.to)
       return
     default:
@@ -132,30 +133,30 @@ function writeCommand(command: Command): void {
   }
 }
 
-function writeStart(kind: number, version: Version, bits: number): void {
+function writeCommandHeader(kind: number, version: Version, flags: number): void {
   writer.uint8(kind)
-  writer.uint8(bits)
+  writer.uint8(flags)
   writer.uint56(version)
 }
 
-/** The start of a command that a client requested. */
-function writeRequested(kind: number, { version, origin, generation }: WriteCommand | SplitCommand): void {
-  writeStart(kind, version, origin === null ? 0 : HAS_ORIGIN)
+/** Writes the fields shared by all commands that can come from a client. */
+function writeClientCommandHeader(kind: number, { version, origin, generation }: WriteCommand | SplitCommand): void {
+  writeCommandHeader(kind, version, origin === null ? 0 : HAS_ORIGIN)
   if (origin !== null) writeOrigin(writer, sessions, origin)
   writer.varint(generation)
 }
 
-function readCommand(reader: ByteReader, names: SessionId[]): Command {
+function readCommand(reader: ByteReader, sessionIds: SessionId[]): Command {
   const kind = reader.uint8()
-  const bits = reader.uint8()
+  const flags = reader.uint8()
   const version = reader.uint56() as Version
   const known = kind === Kind.write || kind === Kind.split ? HAS_ORIGIN : 0
-  if ((bits & ~known) !== 0) throw new UnknownFormatError(`a command of kind ${kind} with bits 0x${bits.toString(16)}`)
+  if ((flags & ~known) !== 0) throw new UnknownFormatError(`a command of kind ${kind} has unknown flags 0x${flags.toString(16)}`)
   switch (kind) {
     case Kind.write:
-      return readWrite(reader, names, { version, hasOrigin: bits !== 0 })
+      return readWrite(reader, sessionIds, { version, hasOrigin: flags !== 0 })
     case Kind.split:
-      return readSplit(reader, names, { version, hasOrigin: bits !== 0 })
+      return readSplit(reader, sessionIds, { version, hasOrigin: flags !== 0 })
     case Kind.sessionFloor:
       return { kind: 'sessionFloor', version, floor: reader.uint56() as Version }
     case Kind.publish:
@@ -171,40 +172,40 @@ function readCommand(reader: ByteReader, names: SessionId[]): Command {
     case Kind.rangeVersion:
       return { kind: 'rangeVersion', version, to: reader.varint() }
     default:
-      throw new UnknownFormatError(`a command of kind ${kind}`)
+      throw new UnknownFormatError(`unknown command kind ${kind}`)
   }
 }
 
-function readWrite(reader: ByteReader, names: SessionId[], start: CommandStart): WriteCommand {
-  const origin = start.hasOrigin ? readOrigin(reader, names) : null
+function readWrite(reader: ByteReader, sessionIds: SessionId[], start: CommandHeader): WriteCommand {
+  const origin = start.hasOrigin ? readOrigin(reader, sessionIds) : null
   const generation = reader.varint() as Generation
   const { order, conditions, writes, returnCurrent } = decodeLogBatch(reader)
   return { kind: 'write', version: start.version, origin, order, generation, conditions, writes, returnCurrent }
 }
 
-function readSplit(reader: ByteReader, names: SessionId[], { version, hasOrigin }: CommandStart): SplitCommand {
-  const origin = hasOrigin ? readOrigin(reader, names) : null
+function readSplit(reader: ByteReader, sessionIds: SessionId[], { version, hasOrigin }: CommandHeader): SplitCommand {
+  const origin = hasOrigin ? readOrigin(reader, sessionIds) : null
   const generation = reader.varint() as Generation
   return { kind: 'split', version, origin, generation, ...decodeLogSplit(reader) }
 }
 
-interface CommandStart {
+interface CommandHeader {
   readonly version: Version
   readonly hasOrigin: boolean
 }
 
 function readPublish(reader: ByteReader, version: Version): PublishCommand {
   const descriptors = []
-  for (let left = reader.count(); left > 0; left--) descriptors.push(readDescriptor(reader))
+  for (let remaining = reader.count(); remaining > 0; remaining--) descriptors.push(readDescriptor(reader))
   const nodes = []
-  for (let left = reader.count(); left > 0; left--) nodes.push(readNode(reader))
+  for (let remaining = reader.count(); remaining > 0; remaining--) nodes.push(readNode(reader))
   return { kind: 'publish', version, descriptors, nodes }
 }
 
 function readAllocate(reader: ByteReader, version: Version): AllocateCommand {
   const tag = reader.uint8()
   const counter = counters[tag]
-  if (counter === undefined) throw new UnknownFormatError(`an id counter with tag ${tag}`)
+  if (counter === undefined) throw new UnknownFormatError(`unknown id counter tag ${tag}`)
   const count = reader.varint()
   return { kind: 'allocate', version, counter, count, token: reader.uint8() === 0 ? null : reader.text() }
 }

@@ -5,9 +5,12 @@ import type { ByteReader, ByteWriter } from '../../../common/protocol/log/bytes.
 import { CorruptionError, UnknownFormatError } from '../../../common/protocol/log/errors.js'
 import type { Origin } from '../../../common/protocol/origin.js'
 
-/** The session ids of one payload: written in full at their first use, and as a small number afterwards. */
-export class SessionNames {
-  /** Has number 0. Most payloads have no other, and need no map. */
+/**
+ * Dictionary-encodes the session ids in one payload: each is written in full the first time, and as a small index after
+ * that.
+ */
+export class SessionIdEncoder {
+  /** The session with index 0. Most payloads have no other, which saves allocating the map. */
   #first: SessionId | null = null
   #others: Map<SessionId, number> | null = null
 
@@ -33,31 +36,31 @@ export class SessionNames {
   }
 }
 
-function readSession(reader: ByteReader, names: SessionId[]): SessionId {
+function readSession(reader: ByteReader, sessionIds: SessionId[]): SessionId {
   const number = reader.varint()
-  if (number === names.length) names.push(reader.binary() as SessionId)
-  const name = names[number]
-  if (name === undefined) throw new CorruptionError(`session number ${number} of ${names.length}`)
+  if (number === sessionIds.length) sessionIds.push(reader.binary() as SessionId)
+  const name = sessionIds[number]
+  if (name === undefined) throw new CorruptionError(`session index ${number} is out of bounds: ${sessionIds.length} sessions are defined`)
   return name
 }
 
-export function writeOrigin(writer: ByteWriter, sessions: SessionNames, origin: Origin): void {
+export function writeOrigin(writer: ByteWriter, sessions: SessionIdEncoder, origin: Origin): void {
   sessions.write(writer, origin.session)
   writer.varint(origin.sequence)
   writer.uint56(origin.firstSent)
   writer.varint(origin.lowest)
 }
 
-export function readOrigin(reader: ByteReader, names: SessionId[]): Origin {
+export function readOrigin(reader: ByteReader, sessionIds: SessionId[]): Origin {
   return {
-    session: readSession(reader, names),
+    session: readSession(reader, sessionIds),
     sequence: reader.varint(),
     firstSent: reader.uint56() as Version,
     lowest: reader.varint(),
   }
 }
 
-/** The position is the number as stored; it never changes. */
+/** A role's index is stored on disk, so the order must never change. */
 const roles: readonly ReplicaRole[] = ['voter', 'learner', 'incoming', 'outgoing']
 
 export function writeDescriptor(writer: ByteWriter, descriptor: Descriptor): void {
@@ -95,12 +98,12 @@ export function readDescriptor(reader: ByteReader): Descriptor {
 
 export function readReplicas(reader: ByteReader): ReplicaDescriptor[] {
   const replicas: ReplicaDescriptor[] = []
-  for (let left = reader.count(); left > 0; left--) {
+  for (let remaining = reader.count(); remaining > 0; remaining--) {
     const replica = reader.varint() as ReplicaId
     const node = reader.varint() as NodeId
     const tag = reader.uint8()
     const role = roles[tag]
-    if (role === undefined) throw new UnknownFormatError(`a replica with role ${tag}`)
+    if (role === undefined) throw new UnknownFormatError(`unknown replica role ${tag}`)
     replicas.push({ replica, node, role })
   }
   return replicas

@@ -4,17 +4,17 @@ import type { Codec } from '../../../common/protocol/codecs.js'
 import { codecNumber, storedCodecOf } from '../../../common/protocol/codecs.js'
 import { ByteReader } from '../../../common/protocol/log/bytes.js'
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
-import { FORMAT, readHead } from './header.js'
+import { FORMAT, readPayloadHeader } from './header.js'
 
-// Record value: head (head.ts; required flag 1 = tombstone), codec tag (1), value, then a crc32 (4) of the physical key
-// and everything before it.
+// Layout of an MVCC record's value: header (see header.ts; required flag 1 marks a tombstone), codec tag (1 byte), user
+// value, and a CRC-32 (4 bytes) that covers the physical key and all of the above.
 
 const TOMBSTONE = 1
-const HEAD_BYTES = 4
+const HEADER_BYTES = 4
 const CHECKSUM_BYTES = 4
 
 export function recordValueLength(record: StateRecord): number {
-  return HEAD_BYTES + (record.value === null ? 0 : record.value.length) + CHECKSUM_BYTES
+  return HEADER_BYTES + (record.value === null ? 0 : record.value.length) + CHECKSUM_BYTES
 }
 
 /**
@@ -30,7 +30,7 @@ export function writeRecordValue(
   bytes[valueAt + 1] = record.value === null ? TOMBSTONE : 0
   bytes[valueAt + 2] = 0
   bytes[valueAt + 3] = codecNumber(record.codec)
-  let at = valueAt + HEAD_BYTES
+  let at = valueAt + HEADER_BYTES
   if (record.value !== null) {
     bytes.set(record.value, at)
     at += record.value.length
@@ -44,15 +44,15 @@ export interface RecordValue {
   readonly value: Uint8Array | null
 }
 
-/** Throws CorruptionError or UnknownFormatError. Nothing of a record is used before checksum and format were checked. */
+/** Verifies the checksum and format of a stored value, then decodes it. Throws CorruptionError or UnknownFormatError. */
 export function decodeRecordValue(physicalKey: Uint8Array, stored: Uint8Array): RecordValue {
   const end = stored.length - CHECKSUM_BYTES
-  if (end < 0) throw new CorruptionError(`a state record of ${stored.length} bytes`)
+  if (end < 0) throw new CorruptionError(`a state record is too short: ${stored.length} bytes`)
   const actual = crc32(stored.subarray(0, end), crc32(physicalKey))
   const checksum = ((stored[end]! << 24) | (stored[end + 1]! << 16) | (stored[end + 2]! << 8) | stored[end + 3]!) >>> 0
   if (checksum !== actual) throw new CorruptionError('a state record has a wrong checksum')
   const reader = new ByteReader(stored, 0, end)
-  const flags = readHead(reader, 'a state record', TOMBSTONE)
+  const flags = readPayloadHeader(reader, 'a state record', TOMBSTONE)
   const codec = storedCodecOf(reader.uint8())
   const value = reader.bytesView(reader.remaining)
   return { codec, value: (flags & TOMBSTONE) !== 0 ? null : value }

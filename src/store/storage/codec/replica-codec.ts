@@ -11,7 +11,7 @@ export const replicaCodec = {
   recordDigest,
   rangeVersion: RANGE_VERSION,
   encodeChunk,
-  /** Null: damaged, or not a chunk. */
+  /** Returns null if the bytes are not a valid chunk. */
   decodeChunk(bytes: Uint8Array): StateChunk | null {
     try {
       return decodeChunk(bytes)

@@ -14,9 +14,12 @@ for (let at = 256; at < tables.length; at++) {
   tables[at] = (before >>> 8) ^ tables[before & 0xff]!
 }
 
-/** Maps the first byte of an entry in the first table to the entry's index. No two entries share that byte. */
-const places = new Uint8Array(256)
-for (let byte = 0; byte < 256; byte++) places[tables[byte]! >>> 24] = byte
+/**
+ * Maps the top byte of an entry in the first table, which is unique, to the entry's index. Used to run the CRC
+ * backwards.
+ */
+const reverseTable = new Uint8Array(256)
+for (let byte = 0; byte < 256; byte++) reverseTable[tables[byte]! >>> 24] = byte
 
 /**
  * The checksum as LevelDB stores it, rotated and with a constant added: a plain CRC over data that contains CRCs proves
@@ -50,10 +53,10 @@ export function crc32c(bytes: Uint8Array, from: number, end: number): number {
 }
 
 /**
- * Finds the end of a block that begins at `from`, including its compression byte: the first position followed by the
- * correct checksum of everything before. Null: there is none up to the end.
+ * Finds the end of the table block that begins at `from`, including its compression byte: the first position that is
+ * followed by the checksum of everything before it. Returns null if there is none.
  */
-export function checkedEnd(bytes: Buffer, from: number): number | null {
+export function findBlockEnd(bytes: Buffer, from: number): number | null {
   let crc = -1
   for (let at = from; at + 4 < bytes.length; at++) {
     const byte = bytes[at]!
@@ -65,39 +68,39 @@ export function checkedEnd(bytes: Buffer, from: number): number | null {
 }
 
 /** The positions of some bytes and of their masked checksum, in one buffer. */
-export interface Checked {
+export interface ChecksummedRegion {
   readonly from: number
   readonly end: number
   readonly checksumAt: number
 }
 
 /**
- * Corrects a single flipped bit, in the bytes or in the checksum, if that explains a wrong checksum. False: more is
- * wrong, and nothing was changed.
+ * Corrects a single flipped bit, in the data or in the checksum, if that explains the mismatch. Otherwise returns false
+ * and changes nothing.
  *
- * A CRC is linear: the difference of the two checksums equals that of a message in which only the flipped bit is set.
- * It differs for every position and is found by going back from the end. For 4 KiB of random bytes, a match occurs by
- * accident once in 100,000 cases.
+ * A CRC is linear: the XOR of the stored and computed checksums is the CRC of a message in which only the flipped bit
+ * is set. That value differs for every position, and is found by running the CRC backwards from the end. For 4 KiB of
+ * random bytes, a false match occurs once in 100,000 cases.
  */
-export function mendFlip(bytes: Uint8Array, { from, end, checksumAt }: Checked): boolean {
+export function correctBitFlip(bytes: Uint8Array, { from, end, checksumAt }: ChecksummedRegion): boolean {
   const view = new DataView(bytes.buffer, bytes.byteOffset)
   const stored = view.getUint32(checksumAt, true)
-  const right = maskedCrc32c(bytes, from, end)
-  const wrong = stored ^ right
-  if ((wrong & (wrong - 1)) === 0) {
-    view.setUint32(checksumAt, right, true)
+  const computed = maskedCrc32c(bytes, from, end)
+  const difference = stored ^ computed
+  if ((difference & (difference - 1)) === 0) {
+    view.setUint32(checksumAt, computed, true)
     return true
   }
   const rotated = stored - MASK_DELTA
-  let rest = ((rotated >>> 17) | (rotated << 15)) ^ crc32c(bytes, from, end)
+  let syndrome = ((rotated >>> 17) | (rotated << 15)) ^ crc32c(bytes, from, end)
   for (let at = end - 1; at >= from; at--) {
     for (let bit = 1; bit < 256; bit *= 2) {
-      if (tables[bit] !== (rest | 0)) continue
+      if (tables[bit] !== (syndrome | 0)) continue
       bytes[at]! ^= bit
       return true
     }
-    const place = places[rest >>> 24]!
-    rest = ((rest ^ tables[place]!) << 8) | place
+    const index = reverseTable[syndrome >>> 24]!
+    syndrome = ((syndrome ^ tables[index]!) << 8) | index
   }
   return false
 }

@@ -4,48 +4,46 @@ import { ClassicLevel } from 'classic-level'
 import type { NodeId } from '../../../common/base/ids.js'
 import type { Backoff } from '../../../common/base/overload.js'
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
-import type { StateExtent } from '../corruption.js'
 import { isDiskFull } from '../disk-full.js'
 import { storageOf } from '../state/keys.js'
-import type { KeyBounds, DbRow, StateGap, CorruptionRepair, ScrubStatus, StateCorruption, StateDb } from '../types.js'
-import type { DamageFile } from './corruption-file.js'
-import { inspect } from './inspect.js'
+import type { StateExtent, KeyBounds, DbRow, StateGap, CorruptionRepair, ScrubStatus, StateCorruption, StateDb } from '../types.js'
+import type { CorruptionFile } from './corruption-file.js'
+import { inspectDatabase } from './inspect.js'
 import { ManifestTail, userKey } from './manifest.js'
-import { hasWrongRecord } from './repair-tables.js'
-import { isOwnKey, MARKERS_END, markerKey, markerOf } from './reserved-keys.js'
+import { hasCorruptRecord } from './repair-tables.js'
+import { isReservedKey, MARKERS_END, markerKey, markerOf } from './reserved-keys.js'
 import { Scrub } from './scrub.js'
 import { type LevelSyncer, syncLogFiles } from './sync-files.js'
 import { TableFile } from './table-file.js'
-import { walkTable } from './verify-table.js'
+import { verifyTable } from './verify-table.js'
 
 export type Level = ClassicLevel<Uint8Array, Uint8Array>
 
-/** For figures and reasons see docs/internals/decisions/0003-state-keys.md. */
-export const WRITE_BUFFER_BYTES = 16 * 1024 * 1024
+/** The size of LevelDB's memtable. For measurements and reasons see docs/internals/decisions/0003-state-keys.md. */
+export const MEMTABLE_BYTES = 16 * 1024 * 1024
 const GOLDEN_RATIO = (1 + Math.sqrt(5)) / 2
 const BLOCK_CACHE_BYTES = 32 * 1024 * 1024
 /**
- * Number of level-0 tables from which on LevelDB slows writes down; at 12 it stops them. With steady writes there are
- * 4, when it starts a compaction.
+ * The number of level-0 tables at which LevelDB slows writes down. It starts compacting at 4 and stops writes at 12.
  */
 const BUSY_TABLES = 8
-/** Our log refers to one of the last sync markers, at most this many back. */
-const MARKERS_NAMED = 2
+/** The sync marker in the WAL is always among this many most recent ones. */
+const MARKERS_REFERENCED = 2
 /** Number of sync markers kept. */
 const MARKERS_KEPT = 16
 /** Interval between attempts to reopen the database if the disk became full while it was closed. */
-const ROOM_RETRY_MS = 200
+const DISK_FULL_RETRY_MS = 200
 
-/** If all blocks of the tables are correct, the records of at most this many tables are checked. */
-const LOOKED_INTO_MAX = 8
+/** How many tables are checked record by record when a read hit corruption but all block checksums are valid. */
+const DEEP_CHECK_TABLES_MAX = 8
 
-/** Average size of key and value from which on saving memory matters more than microseconds of the event loop per put. */
+/** Above this average row size, freeing memory promptly matters more than a few microseconds per put. */
 const LARGE_PUT_BYTES = 1024
 
 /**
- * Even a closed iterator keeps a copy of its last rows. All these are freed at once after a full garbage collection, which
- * stops the event loop for 50 ms per 150,000 rows. Reading one more row frees them now, in a thread of the pool,
- * unless the iterator has reached its bound.
+ * Even a closed iterator keeps a native copy of its last rows. These copies are all freed after a full garbage
+ * collection, which blocks the event loop for 50 ms per 150,000 rows. After a read of this many rows, reading one more
+ * frees them early on a pool thread, unless the iterator has reached its bound.
  */
 const MANY_ROWS = 32
 
@@ -54,81 +52,86 @@ interface Batch {
 }
 
 /**
- * Between three quarters of the usual size and all of it, far apart for nearby ids. Nodes with the same replicas get the
- * same writes: with equal buffers they all compact in the same second, and no majority is fast.
+ * Picks a node's memtable size, between 75 % and 100 % of the default and far apart for consecutive ids. Nodes with the
+ * same replicas receive the same writes, so with equal sizes they would all compact simultaneously and leave no fast
+ * quorum.
  */
-export function writeBufferBytesOf(node: NodeId): number {
-  return Math.round(WRITE_BUFFER_BYTES * (1 - (((node - 1) * GOLDEN_RATIO) % 1) / 4))
+export function memtableBytesOf(node: NodeId): number {
+  return Math.round(MEMTABLE_BYTES * (1 - (((node - 1) * GOLDEN_RATIO) % 1) / 4))
 }
 
-export async function openLevel(directory: string, writeBufferBytes: number): Promise<Level> {
+export async function openLevel(directory: string, memtableBytes: number): Promise<Level> {
   const level: Level = new ClassicLevel(directory, {
     keyEncoding: 'buffer',
     valueEncoding: 'buffer',
-    writeBufferSize: writeBufferBytes,
+    writeBufferSize: memtableBytes,
     cacheSize: BLOCK_CACHE_BYTES,
   })
   await level.open()
   return level
 }
 
-export interface LevelDbParts {
+export interface LevelDbDeps {
   readonly directory: string
   readonly level: Level
-  readonly writeBufferBytes: number
+  readonly memtableBytes: number
   readonly syncer: LevelSyncer
-  readonly damageFile: DamageFile
+  readonly corruptionFile: CorruptionFile
   /** Tables that were checked before the database was opened. */
-  readonly walked: readonly number[]
+  readonly verifiedTables: readonly number[]
   /** The highest storage id in use. */
-  readonly highest: number
-  /** The number of the last sync in our log. Later numbers are higher, even in a new database. */
+  readonly highestStorage: number
+  /** The last sync marker recorded in the WAL. New markers must be higher, even in a new database. */
   readonly marker: number
   /** See `OpenStateDbOptions`. */
   readonly isBulk: boolean
   readonly backoff: Backoff
 }
 
+/**
+ * Implements `StateDb` on LevelDB, adding sync markers, the background scrub and the repair of corrupt tables. Use
+ * `openStateDb` to create one.
+ */
 export class LevelDb implements StateDb {
-  readonly #parts: LevelDbParts
+  readonly #deps: LevelDbDeps
   #level: Level
   #markers: number[]
   #marker: number
-  /** The number of the newest sync, finished or not. */
-  #markerGiven: number
-  /** A key of the last finished batch. */
-  #lastDone: Uint8Array | null = null
-  /** That key may have been deleted since, or lost to damage. */
-  #isLastGone = false
-  #highest: number
+  /** The marker of the most recently started sync. */
+  #lastStartedMarker: number
+  /** A key from the last completed batch. After reopening, its presence shows that no write was lost. */
+  #lastWrittenKey: Uint8Array | null = null
+  /** Whether `#lastWrittenKey` has since been deleted, or possibly lost to corruption. */
+  #isLastKeyDeleted = false
+  #highestStorage: number
   readonly #manifest: ManifestTail
   readonly #scrub: Scrub
-  /** Problems of tables to be repaired, by table number. */
-  readonly #flaws = new Map<number, string>()
-  /** A compaction has found a damaged table and did not report which one. */
+  /** The tables awaiting repair, by table number, with a description of each problem. */
+  readonly #knownProblems = new Map<number, string>()
+  /** A compaction hit a corrupt table without reporting which, so the next reopen must verify all of them. */
   #isCorrupt = false
   onCorruptTable: () => void = () => {}
 
-  static async of(parts: LevelDbParts): Promise<LevelDb> {
-    const keys = await parts.level.keys({ gte: markerKey(0), lt: MARKERS_END }).all()
-    return new LevelDb(parts, keys.map(markerOf))
+  static async create(deps: LevelDbDeps): Promise<LevelDb> {
+    const keys = await deps.level.keys({ gte: markerKey(0), lt: MARKERS_END }).all()
+    return new LevelDb(deps, keys.map(markerOf))
   }
 
-  private constructor(parts: LevelDbParts, markers: number[]) {
-    this.#parts = parts
-    this.#level = parts.level
+  private constructor(deps: LevelDbDeps, markers: number[]) {
+    this.#deps = deps
+    this.#level = deps.level
     this.#markers = markers
-    this.#marker = Math.max(markers.at(-1) ?? 0, parts.marker)
-    this.#markerGiven = this.#marker
-    this.#highest = parts.highest
-    this.#manifest = new ManifestTail(parts.directory)
+    this.#marker = Math.max(markers.at(-1) ?? 0, deps.marker)
+    this.#lastStartedMarker = this.#marker
+    this.#highestStorage = deps.highestStorage
+    this.#manifest = new ManifestTail(deps.directory)
     this.#scrub = new Scrub({
-      directory: parts.directory,
+      directory: deps.directory,
       manifest: this.#manifest,
-      walked: parts.walked,
-      backoff: parts.backoff,
-      onCorruptTable: (table, what) => {
-        this.#flaws.set(table, what)
+      verifiedTables: deps.verifiedTables,
+      backoff: deps.backoff,
+      onCorruptTable: (table, problem) => {
+        this.#knownProblems.set(table, problem)
         this.onCorruptTable()
       },
     })
@@ -150,11 +153,11 @@ export class LevelDb implements StateDb {
   }
 
   batch(puts: readonly DbRow[], done: (error: Error | null) => void): void {
-    settle(this.#write(puts), () => done(null), done)
+    toCallbacks(this.#write(puts), () => done(null), done)
   }
 
   remove(keys: readonly Uint8Array[], done: (error: Error | null) => void): void {
-    settle(this.#remove(keys), () => done(null), done)
+    toCallbacks(this.#remove(keys), () => done(null), done)
   }
 
   seek(
@@ -162,8 +165,8 @@ export class LevelDb implements StateDb {
     done: (error: Error | null, found: readonly (DbRow | null)[]) => void,
   ): void {
     const reads = seeks.map((bounds) => this.#read({ ...bounds, limit: 1 }))
-    settle(
-      // An error waits for the other iterators too: after `done` a delete may begin (see ReadBarrier).
+    toCallbacks(
+      // Wait for all iterators even if one fails, because a delete may begin after `done` (see ReadBarrier).
       Promise.allSettled(reads).then(() => Promise.all(reads)),
       (rows) =>
         done(
@@ -178,7 +181,7 @@ export class LevelDb implements StateDb {
     bounds: { gte: Uint8Array; lt: Uint8Array; reverse: boolean; limit: number; bytesMax: number },
     done: (error: Error | null, rows: readonly DbRow[]) => void,
   ): void {
-    settle(
+    toCallbacks(
       this.#read(bounds),
       (rows) => done(null, rows),
       (error) => done(readError(error), []),
@@ -186,7 +189,7 @@ export class LevelDb implements StateDb {
   }
 
   size({ gte, lt }: KeyBounds, done: (error: Error | null, bytes: number) => void): void {
-    settle(
+    toCallbacks(
       this.#level.approximateSize(gte, lt),
       (bytes) => done(null, bytes),
       (error) => done(error, 0),
@@ -194,11 +197,12 @@ export class LevelDb implements StateDb {
   }
 
   sync(done: (error: Error | null, marker: number) => void): void {
-    const marker = ++this.#markerGiven
-    settle(
+    const marker = ++this.#lastStartedMarker
+    toCallbacks(
       this.#sync(marker),
       () => {
-        // Only after success: the marker that our log refers to must survive any number of failed syncs.
+        // Count only successful syncs, so that any number of failures cannot push out the marker that the WAL refers
+        // to.
         this.#markers.push(marker)
         this.#marker = marker
         done(null, marker)
@@ -207,30 +211,30 @@ export class LevelDb implements StateDb {
     )
   }
 
-  reopen(written: Omit<StateExtent, 'highestStorage'>, done: (error: Error | null, damage: StateCorruption | null) => void): void {
-    settle(
-      this.#reopen(written),
-      (damage) => done(null, damage),
+  reopen(extent: Omit<StateExtent, 'highestStorage'>, done: (error: Error | null, corruption: StateCorruption | null) => void): void {
+    toCallbacks(
+      this.#reopen(extent),
+      (corruption) => done(null, corruption),
       (error) => done(error, null),
     )
   }
 
   findCorruptTable(bounds: { gte: Uint8Array; lt: Uint8Array }, done: (isFound: boolean) => void): void {
     // If this fails, as while a MANIFEST is being written, the next read or the scrub will find the table.
-    settle(this.#locate(bounds), done, () => done(false))
+    toCallbacks(this.#findCorruptTable(bounds), done, () => done(false))
   }
 
   get gaps(): readonly StateGap[] {
-    return this.#parts.damageFile.gaps
+    return this.#deps.corruptionFile.gaps
   }
 
-  markCorrupt(damage: StateCorruption, done: (error: Error | null) => void): void {
-    settle(this.#parts.damageFile.add(damage), () => done(null), done)
+  markCorrupt(corruption: StateCorruption, done: (error: Error | null) => void): void {
+    toCallbacks(this.#deps.corruptionFile.add(corruption), () => done(null), done)
   }
 
-  markRepaired(what: CorruptionRepair): void {
-    // If this can't be written, the next start fetches a new state for the replica without need.
-    this.#parts.damageFile.heal(what).catch(() => {})
+  markRepaired(repair: CorruptionRepair): void {
+    // Failure is safe: the next start would only repair the replica again unnecessarily.
+    this.#deps.corruptionFile.markRepaired(repair).catch(() => {})
   }
 
   async close(): Promise<void> {
@@ -242,32 +246,33 @@ export class LevelDb implements StateDb {
     let bytes = 0
     for (const { key, value } of puts) {
       bytes += key.length + value.length
-      if (!isOwnKey(key)) this.#highest = Math.max(this.#highest, storageOf(key))
+      if (!isReservedKey(key)) this.#highestStorage = Math.max(this.#highestStorage, storageOf(key))
     }
     const last = puts.at(-1)
-    // A copy: the original may be in reused memory, or keep much more memory alive.
-    const lastKey = last === undefined ? this.#lastDone : Uint8Array.from(last.key)
-    const savesMemory = !this.#parts.isBulk && bytes > LARGE_PUT_BYTES * puts.length
-    await this.#commit(savesMemory ? this.#array(puts) : this.#chained(puts))
-    this.#lastDone = lastKey
-    this.#isLastGone = false
+    // Copy the key, because the original may be in a reused buffer or keep a large one alive.
+    const lastKey = last === undefined ? this.#lastWrittenKey : Uint8Array.from(last.key)
+    const savesMemory = !this.#deps.isBulk && bytes > LARGE_PUT_BYTES * puts.length
+    await this.#commit(savesMemory ? this.#arrayBatch(puts) : this.#chainedBatch(puts))
+    this.#lastWrittenKey = lastKey
+    this.#isLastKeyDeleted = false
   }
 
   /**
-   * Takes about as long as an array of operations. Its copy of all keys and values is freed only at the next
-   * garbage collection, and V8 does not know its size.
+   * Builds a chained batch. It is about as fast as an array batch, but its native copy of the rows is freed only by the
+   * next garbage collection, and V8 does not know its size.
    */
-  #chained(puts: readonly DbRow[]): Batch {
+  #chainedBatch(puts: readonly DbRow[]): Batch {
     const batch = this.#level.batch()
     for (const { key, value } of puts) batch.put(key, value)
     return batch
   }
 
   /**
-   * Frees its copy as soon as the batch is written. Pass no options, not even the default `sync: false`: the library spreads
-   * them into each operation, which then takes 20 µs instead of 5 on Node 20, and leaves garbage in the old generation.
+   * Builds an array batch, which frees its native copy as soon as it is written. Pass no options, not even the default
+   * `sync: false`: the library spreads them into each operation, which then takes 20 µs instead of 5 on Node 20 and
+   * leaves garbage in the old generation.
    */
-  #array(puts: readonly DbRow[]): Batch {
+  #arrayBatch(puts: readonly DbRow[]): Batch {
     const operations = puts.map(({ key, value }) => ({ type: 'put' as const, key, value }))
     return { write: () => this.#level.batch(operations) }
   }
@@ -290,8 +295,8 @@ export class LevelDb implements StateDb {
     const markers = this.#markers.slice(0, -MARKERS_KEPT)
     for (const marker of markers) batch.del(markerKey(marker))
     await this.#commit(batch)
-    const last = this.#lastDone
-    this.#isLastGone ||= last !== null && keys.some((key) => Buffer.compare(key, last) === 0)
+    const last = this.#lastWrittenKey
+    this.#isLastKeyDeleted ||= last !== null && keys.some((key) => Buffer.compare(key, last) === 0)
     this.#markers = this.#markers.slice(markers.length)
   }
 
@@ -307,7 +312,7 @@ export class LevelDb implements StateDb {
     const iterator = this.#level.iterator({ gte, lt, reverse, highWaterMarkBytes: bytesMax - 1 })
     try {
       const rows = await iterator.nextv(limit)
-      // What is wrong with that row is for the read that wants it.
+      // Ignore errors in the extra row. A read that needs it will report them.
       if (rows.length >= MANY_ROWS) await iterator.nextv(1).catch(() => {})
       return rows.map(([key, value]) => ({ key, value }))
     } finally {
@@ -315,22 +320,23 @@ export class LevelDb implements StateDb {
     }
   }
 
-  /** Writes a marker, after which everything done before is in some file, and then syncs the files. */
+  /** Writes the marker after all earlier writes, then syncs LevelDB's log files. */
   async #sync(marker: number): Promise<void> {
-    const { directory, syncer, damageFile } = this.#parts
+    const { directory, syncer, corruptionFile } = this.#deps
     await this.#write([{ key: markerKey(marker), value: new Uint8Array() }])
-    await damageFile.written
+    await corruptionFile.flushed
     try {
       await syncLogFiles(directory, syncer)
     } catch (error) {
-      // Must not be retried: after a failed fsync the next one may succeed although the data is lost.
+      // Drop the error code so that DbWriter does not retry: after a failed fsync, the next may succeed although the
+      // data is lost.
       throw new Error(`syncing the log files of the state database failed: ${(error as Error).name}`)
     }
   }
 
-  /** Finds the first damaged table in key order: an iterator met it after those that it could read. */
-  async #locate({ gte, lt }: { gte: Uint8Array; lt: Uint8Array }): Promise<boolean> {
-    const { directory } = this.#parts
+  /** Finds the first corrupt table within the bounds in key order, which is the one that an iterator would have hit. */
+  async #findCorruptTable({ gte, lt }: { gte: Uint8Array; lt: Uint8Array }): Promise<boolean> {
+    const { directory } = this.#deps
     const tables = [...(await this.#manifest.tables()).values()]
       .filter(
         ({ smallest, largest }) =>
@@ -339,72 +345,75 @@ export class LevelDb implements StateDb {
       .sort((a, b) => Buffer.compare(a.smallest, b.smallest))
     for (const table of tables) {
       const file = await TableFile.open(directory, table)
-      const what = file === null ? null : await walkTable(table, file).finally(() => file.close())
-      if (what === null) continue
-      this.#flaws.set(table.number, what)
+      const problem = file === null ? null : await verifyTable(table, file).finally(() => file.close())
+      if (problem === null) continue
+      this.#knownProblems.set(table.number, problem)
       return true
     }
-    for (const table of tables.slice(0, LOOKED_INTO_MAX)) {
-      if (!(await hasWrongRecord(directory, table))) continue
-      this.#flaws.set(table.number, 'a record has a wrong checksum')
+    for (const table of tables.slice(0, DEEP_CHECK_TABLES_MAX)) {
+      if (!(await hasCorruptRecord(directory, table))) continue
+      this.#knownProblems.set(table.number, 'a record has a wrong checksum')
       return true
     }
     return false
   }
 
-  async #reopen(written: Omit<StateExtent, 'highestStorage'>): Promise<StateCorruption | null> {
-    const { directory, writeBufferBytes } = this.#parts
+  async #reopen(extent: Omit<StateExtent, 'highestStorage'>): Promise<StateCorruption | null> {
+    const { directory, memtableBytes } = this.#deps
     const { bavail, bsize } = await statfs(directory)
     // Opening writes both memtables to tables and starts a new log.
-    if (bavail * bsize < 3 * writeBufferBytes) throw Object.assign(new Error('no room yet'), { code: 'ENOSPC' })
+    if (bavail * bsize < 3 * memtableBytes) throw Object.assign(new Error('not enough disk space to reopen the state database'), { code: 'ENOSPC' })
     await this.#level.close()
-    const { lost, damage, repair } = await inspect(directory, {
-      witness: this.#lastDone,
-      markers: this.#markers.slice(-MARKERS_NAMED).map(markerKey),
+    const { lossReason, corruption, repair } = await inspectDatabase(directory, {
+      sentinelKey: this.#lastWrittenKey,
+      markers: this.#markers.slice(-MARKERS_REFERENCED).map(markerKey),
       bytesMax: this.#isCorrupt ? Number.POSITIVE_INFINITY : 0,
-      flaws: this.#flaws,
-      written: { ...written, highestStorage: this.#highest },
+      knownProblems: this.#knownProblems,
+      extent: { ...extent, highestStorage: this.#highestStorage },
     })
-    if (lost !== null) throw new Error(`what was written is not whole: ${lost}`)
-    if (damage !== null) await this.#parts.damageFile.add(damage)
+    if (lossReason !== null) throw new Error(`completed writes are missing: ${lossReason}`)
+    if (corruption !== null) await this.#deps.corruptionFile.add(corruption)
     await repair()
-    this.#flaws.clear()
+    this.#knownProblems.clear()
     this.#isCorrupt = false
-    this.#level = await openWithRoom(directory, writeBufferBytes)
-    this.#isLastGone ||= damage !== null
-    if (this.#lastDone !== null && !this.#isLastGone) {
-      const [found] = await this.#level.getMany([this.#lastDone])
-      if (found === undefined) throw new Error('what was written last is not there')
+    this.#level = await openWhenSpaceAvailable(directory, memtableBytes)
+    this.#isLastKeyDeleted ||= corruption !== null
+    if (this.#lastWrittenKey !== null && !this.#isLastKeyDeleted) {
+      const [found] = await this.#level.getMany([this.#lastWrittenKey])
+      if (found === undefined) throw new Error('the last completed write is missing')
     }
-    return damage
+    return corruption
   }
 }
 
 /**
- * The disk may become full again after the check. The database is closed then and can't be read, so callers wait until
- * there is room.
+ * Opens the database, retrying for as long as the disk is full. The disk may have filled up again since the check, and
+ * a closed database cannot serve reads, so callers have to wait.
  */
-async function openWithRoom(directory: string, writeBufferBytes: number): Promise<Level> {
+async function openWhenSpaceAvailable(directory: string, memtableBytes: number): Promise<Level> {
   for (;;) {
     try {
-      return await openLevel(directory, writeBufferBytes)
+      return await openLevel(directory, memtableBytes)
     } catch (error) {
       if (!isDiskFull(error as Error)) throw error
-      await setTimeout(ROOM_RETRY_MS, undefined, { ref: false })
+      await setTimeout(DISK_FULL_RETRY_MS, undefined, { ref: false })
     }
   }
 }
 
-/** Distinguishes bad blocks and unreadable sectors from other errors: their content must come from another replica. */
+/**
+ * Converts errors for bad blocks and unreadable sectors to DamagedError, so that the data is fetched from another
+ * replica.
+ */
 function readError(error: Error): Error {
   const { code } = error as NodeJS.ErrnoException
   return code === 'LEVEL_CORRUPTION' || code === 'LEVEL_IO_ERROR' ? new CorruptionError(error.message) : error
 }
 
 /**
- * An error thrown by `onDone` is not treated as a failure of the database. It becomes an unhandled rejection, which
- * ends the process.
+ * Adapts a promise to callbacks. An error thrown by `onDone` is not passed to `onError`: it becomes an unhandled
+ * rejection, which terminates the process.
  */
-function settle<T>(promise: Promise<T>, onDone: (value: T) => void, onError: (error: Error) => void): void {
+function toCallbacks<T>(promise: Promise<T>, onDone: (value: T) => void, onError: (error: Error) => void): void {
   promise.then(onDone, (error: unknown) => onError(error instanceof Error ? error : new Error(String(error))))
 }

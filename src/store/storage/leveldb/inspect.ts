@@ -1,95 +1,96 @@
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
-import type { StateExtent } from '../corruption.js'
-import type { StateCorruption } from '../types.js'
+import type { StateExtent, StateCorruption } from '../types.js'
 import { checkLogs } from './log-check.js'
-import { type LiveTable, type Manifest, numbered, readManifest } from './manifest.js'
-import { mendLogs } from './repair-logs.js'
-import { mendTables } from './repair-tables.js'
+import { type LiveTable, type Manifest, listNumberedFiles, readManifest } from './manifest.js'
+import { repairLogs } from './repair-logs.js'
+import { repairTables } from './repair-tables.js'
 import { TableFile } from './table-file.js'
-import { walkTable } from './verify-table.js'
+import { verifyTable } from './verify-table.js'
 
 export interface Inspection {
-  /** Why the state is lost; null if it is not. */
-  readonly lost: string | null
-  readonly damage: StateCorruption | null
-  /** Replaces damaged tables by repaired ones. The damage must be recorded before. */
+  /** Why the whole database must be considered lost, or null if it is usable. */
+  readonly lossReason: string | null
+  readonly corruption: StateCorruption | null
+  /** Replaces the corrupt tables with their rebuilt versions. Persist `corruption` before calling it. */
   readonly repair: () => Promise<void>
   /** Numbers of the tables that were checked. */
-  readonly walked: readonly number[]
+  readonly verifiedTables: readonly number[]
 }
 
-interface Asked {
-  readonly written: StateExtent
-  readonly witness: Uint8Array | null
+interface InspectOptions {
+  readonly extent: StateExtent
+  /** A key written after everything that must be present (see `checkLogs`). */
+  readonly sentinelKey: Uint8Array | null
+  /** Roughly how many bytes of tables to verify. */
   readonly bytesMax: number
   /** Known problems of tables, by table number. */
-  readonly flaws?: ReadonlyMap<number, string>
+  readonly knownProblems?: ReadonlyMap<number, string>
   /** Keys of the last sync markers, ascending. */
   readonly markers: readonly Uint8Array[]
 }
 
 /**
- * Checks the files of a closed database before LevelDB opens it. LevelDB would replay its log files into tables and
- * compact tables, and both give damaged data new, correct checksums.
+ * Verifies the files of a closed database. This must happen before LevelDB opens it, because replaying log files and
+ * compacting tables would both give corrupt data valid checksums.
  */
-export async function inspect(directory: string, asked: Asked): Promise<Inspection> {
-  const { written, witness, bytesMax, flaws, markers } = asked
+export async function inspectDatabase(directory: string, options: InspectOptions): Promise<Inspection> {
+  const { extent, sentinelKey, bytesMax, knownProblems, markers } = options
   try {
-    if (!(await areWhole(directory, witness))) await mendLogs(directory)
+    if (!(await areLogsIntact(directory, sentinelKey))) await repairLogs(directory)
     const manifest = await readManifest(directory)
-    if (manifest === null) return lost((await numbered(directory, '.ldb')).length > 0 ? 'CURRENT is gone' : null)
-    const { found, holes } = await checkLogs(directory, manifest, witness)
-    if (holes.length > 0) return lost(`${found ? '' : 'perhaps '}${holes.slice(0, 3).join(', ')}`)
-    const { bad, walked } = await walkTables(directory, manifest, bytesMax)
+    if (manifest === null) return emptyInspection((await listNumberedFiles(directory, '.ldb')).length > 0 ? 'CURRENT is missing' : null)
+    const { hasSentinel, holes } = await checkLogs(directory, manifest, sentinelKey)
+    if (holes.length > 0) return emptyInspection(`${hasSentinel ? '' : 'perhaps '}${holes.slice(0, 3).join(', ')}`)
+    const { corruptTables, verifiedTables } = await verifyTables(directory, manifest, bytesMax)
     for (const table of manifest.tables) {
-      const what = flaws?.get(table.number)
-      if (what !== undefined) bad.set(table, what)
+      const problem = knownProblems?.get(table.number)
+      if (problem !== undefined) corruptTables.set(table, problem)
     }
-    if (bad.size === 0) return { ...lost(null), walked }
-    const { damage, finish } = await mendTables(directory, manifest, { bad, written, markers })
-    return { lost: null, damage, walked, repair: finish }
+    if (corruptTables.size === 0) return { ...emptyInspection(null), verifiedTables }
+    const { corruption, commit } = await repairTables(directory, manifest, { corruptTables, extent, markers })
+    return { lossReason: null, corruption, verifiedTables, repair: commit }
   } catch (error) {
-    if (error instanceof CorruptionError) return lost(error.message)
+    if (error instanceof CorruptionError) return emptyInspection(error.message)
     throw error
   }
 }
 
 /**
- * Whether CURRENT, the MANIFEST and the log files are intact up to the witness. False also if that is unknown: a power
- * cut may have torn the last log file after the witness.
+ * Whether CURRENT, the MANIFEST and the log files are intact up to the sentinel key (see `checkLogs`). If the key is in
+ * no log file, any problem makes this false, even a harmless torn tail.
  */
-async function areWhole(directory: string, witness: Uint8Array | null): Promise<boolean> {
+async function areLogsIntact(directory: string, sentinelKey: Uint8Array | null): Promise<boolean> {
   try {
     const manifest = await readManifest(directory)
     if (manifest === null) return false
-    const { found, holes, isWhole } = await checkLogs(directory, manifest, witness)
-    return found ? holes.length === 0 : isWhole
+    const { hasSentinel, holes, isIntact } = await checkLogs(directory, manifest, sentinelKey)
+    return hasSentinel ? holes.length === 0 : isIntact
   } catch (error) {
     if (error instanceof CorruptionError) return false
     throw error
   }
 }
 
-function lost(what: string | null): Inspection {
-  return { lost: what, damage: null, walked: [], repair: () => Promise.resolve() }
+function emptyInspection(problem: string | null): Inspection {
+  return { lossReason: problem, corruption: null, verifiedTables: [], repair: () => Promise.resolve() }
 }
 
-/** Checks tables, newest first, until about `bytesMax` bytes were read. File sizes are checked for all tables. */
-async function walkTables(
+/** Verifies tables, newest first, until about `bytesMax` bytes have been read. */
+async function verifyTables(
   directory: string,
   manifest: Manifest,
   bytesMax: number,
-): Promise<{ bad: Map<LiveTable, string>; walked: number[] }> {
-  const bad = new Map<LiveTable, string>()
-  const walked: number[] = []
+): Promise<{ corruptTables: Map<LiveTable, string>; verifiedTables: number[] }> {
+  const corruptTables = new Map<LiveTable, string>()
+  const verifiedTables: number[] = []
   let bytes = 0
   for (const table of manifest.tables.toSorted((a, b) => b.number - a.number)) {
     if (bytes >= bytesMax) break
     const file = await TableFile.open(directory, table)
-    const what = file === null ? 'it is gone' : await walkTable(table, file).finally(() => file.close())
-    if (what !== null) bad.set(table, what)
-    walked.push(table.number)
+    const problem = file === null ? 'the file is missing' : await verifyTable(table, file).finally(() => file.close())
+    if (problem !== null) corruptTables.set(table, problem)
+    verifiedTables.push(table.number)
     bytes += table.bytes
   }
-  return { bad, walked }
+  return { corruptTables, verifiedTables }
 }

@@ -1,74 +1,78 @@
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import { readLogFile } from './log-format.js'
-import { type Manifest, numbered, readWhole } from './manifest.js'
+import { type Manifest, listNumberedFiles, readWholeFile } from './manifest.js'
 import { readBytes, readUint32 } from './varint.js'
 
 const SEQUENCE_BYTES = 8
-const HEAD_BYTES = 12
+const HEADER_BYTES = 12
 const PUT = 1
 
 export interface LogCheck {
-  /** The witness is in one of the log files. Otherwise it must be in a table, together with everything written before it. */
-  readonly found: boolean
-  /** Problems before the witness. Data after the witness may be missing, as replay writes it again. */
+  /**
+   * Whether the sentinel key is in a log file. Otherwise it must be in a table, together with everything written before
+   * it.
+   */
+  readonly hasSentinel: boolean
+  /** The problems that precede the sentinel key. Later data may safely be missing, because WAL replay rewrites it. */
   readonly holes: readonly string[]
-  /** There are no problems, not even after the witness. */
-  readonly isWhole: boolean
+  /** Whether there are no problems at all, even after the sentinel key. */
+  readonly isIntact: boolean
 }
 
 /**
- * Looks for gaps in the log files that LevelDB would replay when it is opened. Every batch begins with the sequence
- * number of its first record and the number of records, and the next batch continues from there, across all log files.
- * So a missing batch is detected, whether its block has a wrong checksum or is zero, or its file is missing. LevelDB
- * would silently skip it.
+ * Looks for missing batches in LevelDB's own log files, which LevelDB would silently skip when it replays them. Each
+ * batch starts with its first sequence number and its record count, and the next batch continues from there, across
+ * files. So a loss is detected whether a block has a wrong checksum, is zeroed, or its file is missing.
  *
- * `witness` is a key that was written after everything that must be there: the marker of the last state sync in our
- * log. Data after it may have been torn by a power cut. If the witness is in no log file it is in a table, and so is
- * everything before it, because LevelDB turns whole memtables into tables, in order. Throws CorruptionError if a log file
- * can't be read, wherever that is: we can't tell how much of it LevelDB would use.
+ * `sentinelKey` was written after everything that must be present. At startup it is the last sync marker recorded in
+ * the WAL. Data after it may have been torn by a power failure. If the key is in no log file, it is in a table and so
+ * is everything before it, because LevelDB flushes whole memtables in order.
+ *
+ * @throws CorruptionError if any part of a log file is unreadable, since it is unknown how much of the file LevelDB would
+ * use.
  */
-export async function checkLogs(directory: string, manifest: Manifest, witness: Uint8Array | null): Promise<LogCheck> {
-  const logs = (await numbered(directory, '.log')).filter(({ number }) => number >= manifest.logNumber)
+export async function checkLogs(directory: string, manifest: Manifest, sentinelKey: Uint8Array | null): Promise<LogCheck> {
+  const logs = (await listNumberedFiles(directory, '.log')).filter(({ number }) => number >= manifest.logNumber)
   const problems: string[] = []
   // LevelDB syncs the directory before it relies on a new log file.
   if (manifest.logNumber > 0 && logs[0]?.number !== manifest.logNumber) {
-    return { found: true, holes: [`log file ${manifest.logNumber} is gone`], isWhole: false }
+    return { hasSentinel: true, holes: [`log file ${manifest.logNumber} is missing`], isIntact: false }
   }
-  let next: number | null = null
-  let before: number | null = null
+  let nextSequence: number | null = null
+  let problemsBeforeSentinel: number | null = null
   for (const { path, number } of logs) {
-    for (const piece of readLogFile(await readWhole(path))) {
-      if (piece.kind === 'bad') {
-        problems.push(`log file ${number}: ${piece.what}`)
+    for (const item of readLogFile(await readWholeFile(path))) {
+      if (item.kind === 'bad') {
+        problems.push(`log file ${number}: ${item.problem}`)
         continue
       }
       try {
-        const { sequence, count, has } = readBatch(piece.bytes, witness)
+        const { sequence, count, containsSentinel } = readBatch(item.bytes, sentinelKey)
         // The first log file was started before the last entry of the MANIFEST was written, or together with it.
-        const isNext = next === null ? sequence <= manifest.lastSequence + 1 : sequence === next
-        if (!isNext) problems.push(`log file ${number}: what came before record ${sequence} is missing`)
-        next = sequence + count
-        if (has) before = problems.length
+        const isNext = nextSequence === null ? sequence <= manifest.lastSequence + 1 : sequence === nextSequence
+        if (!isNext) problems.push(`log file ${number}: records before sequence number ${sequence} are missing`)
+        nextSequence = sequence + count
+        if (containsSentinel) problemsBeforeSentinel = problems.length
       } catch (error) {
         if (!(error instanceof CorruptionError)) throw error
         problems.push(`log file ${number}: ${error.message}`)
       }
     }
   }
-  return { found: before !== null, holes: problems.slice(0, before ?? 0), isWhole: problems.length === 0 }
+  return { hasSentinel: problemsBeforeSentinel !== null, holes: problems.slice(0, problemsBeforeSentinel ?? 0), isIntact: problems.length === 0 }
 }
 
-function readBatch(bytes: Uint8Array, witness: Uint8Array | null): { sequence: number; count: number; has: boolean } {
-  if (bytes.length < HEAD_BYTES) throw new CorruptionError('a batch ends early')
+function readBatch(bytes: Uint8Array, sentinelKey: Uint8Array | null): { sequence: number; count: number; containsSentinel: boolean } {
+  if (bytes.length < HEADER_BYTES) throw new CorruptionError('a batch is truncated')
   const sequence = readUint32(bytes, 0) + readUint32(bytes, 4) * 0x1_0000_0000
   const count = readUint32(bytes, SEQUENCE_BYTES)
-  let has = false
-  let at = HEAD_BYTES
-  for (let left = count; left > 0; left--) {
+  let containsSentinel = false
+  let at = HEADER_BYTES
+  for (let remaining = count; remaining > 0; remaining--) {
     const kind = bytes[at]
     const key = readBytes(bytes, at + 1)
     at = kind === PUT ? readBytes(bytes, key.end).end : key.end
-    has ||= witness !== null && Buffer.compare(key.value, witness) === 0
+    containsSentinel ||= sentinelKey !== null && Buffer.compare(key.value, sentinelKey) === 0
   }
-  return { sequence, count, has }
+  return { sequence, count, containsSentinel }
 }

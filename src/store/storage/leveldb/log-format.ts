@@ -1,4 +1,4 @@
-import { maskedCrc32c, mendFlip } from './crc32c.js'
+import { maskedCrc32c, correctBitFlip } from './crc32c.js'
 import { readUint32 } from './varint.js'
 
 // The format of LevelDB's log files and MANIFEST (its doc/log_format.md): blocks of 32 KiB with fragments. Each
@@ -14,90 +14,96 @@ const FIRST = 2
 const MIDDLE = 3
 const LAST = 4
 
-export type LogPiece =
-  /** `end`: the position after its last fragment. */
+export type LogFileItem =
+  /** `end` is the offset after the record's last fragment. */
   | { readonly kind: 'record'; readonly bytes: Uint8Array; readonly end: number }
-  /** LevelDB silently skips to the next block, or to the end. */
-  | { readonly kind: 'bad'; readonly what: string }
+  /** Invalid data. LevelDB would silently skip to the next block, or to the end. */
+  | { readonly kind: 'bad'; readonly problem: string }
 
-/** The records in order, and the bad parts between them. `file` begins with a block; `from` is the end of a record. */
-export function* readLogFile(file: Uint8Array, from = 0): Generator<LogPiece> {
-  let begun: Uint8Array[] | null = null
+/**
+ * Yields the records of a LevelDB log file, and any invalid data between them. `file` must start at a block boundary,
+ * and `from` must be a record boundary.
+ */
+export function* readLogFile(file: Uint8Array, from = 0): Generator<LogFileItem> {
+  let fragments: Uint8Array[] | null = null
   for (let at = from; at < file.length; ) {
     const blockEnd = Math.min(file.length, at - (at % BLOCK_BYTES) + BLOCK_BYTES)
     if (BLOCK_BYTES - (at % BLOCK_BYTES) < HEADER_BYTES) {
       at = blockEnd
       continue
     }
-    const what = badPiece(file, at, blockEnd)
-    if (what !== null) {
-      yield { kind: 'bad', what: `${what} at ${at}` }
-      begun = null
+    const problem = checkFragment(file, at, blockEnd)
+    if (problem !== null) {
+      yield { kind: 'bad', problem: `${problem} at ${at}` }
+      fragments = null
       at = blockEnd
       continue
     }
     const type = file[at + TYPE_AT]!
     const length = lengthAt(file, at)
     const data = file.subarray(at + HEADER_BYTES, at + HEADER_BYTES + length)
-    if ((type === FULL || type === FIRST) !== (begun === null)) {
-      yield { kind: 'bad', what: `a piece of a record without the others at ${at}` }
-      if (type !== FULL && type !== FIRST) begun = null
+    if ((type === FULL || type === FIRST) !== (fragments === null)) {
+      yield { kind: 'bad', problem: `a fragment of an incomplete record at ${at}` }
+      if (type !== FULL && type !== FIRST) fragments = null
     }
     at += HEADER_BYTES + length
     if (type === FULL) {
-      begun = null
+      fragments = null
       yield { kind: 'record', bytes: data, end: at }
-    } else if (type === FIRST) begun = [data]
-    else if (begun !== null) {
-      begun.push(data)
+    } else if (type === FIRST) fragments = [data]
+    else if (fragments !== null) {
+      fragments.push(data)
       if (type !== LAST) continue
-      yield { kind: 'record', bytes: Buffer.concat(begun), end: at }
-      begun = null
+      yield { kind: 'record', bytes: Buffer.concat(fragments), end: at }
+      fragments = null
     }
   }
-  if (begun !== null) yield { kind: 'bad', what: 'the last record ends early' }
+  if (fragments !== null) yield { kind: 'bad', problem: 'the last record is truncated' }
 }
 
 /** Corrects, in place, every fragment whose checksum is wrong because of one flipped bit. Returns whether there was any. */
-export function mendFlips(file: Uint8Array): boolean {
-  let isMended = false
+export function correctBitFlips(file: Uint8Array): boolean {
+  let isCorrected = false
   for (let at = 0; at + HEADER_BYTES <= file.length; ) {
     const blockEnd = Math.min(file.length, at - (at % BLOCK_BYTES) + BLOCK_BYTES)
     if (at + HEADER_BYTES > blockEnd) {
       at = blockEnd
       continue
     }
-    if (badPiece(file, at, blockEnd) !== null) {
-      if (!mendPiece(file, at, blockEnd)) {
+    if (checkFragment(file, at, blockEnd) !== null) {
+      if (!correctFragment(file, at, blockEnd)) {
         at = blockEnd
         continue
       }
-      isMended = true
+      isCorrected = true
     }
     at += HEADER_BYTES + lengthAt(file, at)
   }
-  return isMended
+  return isCorrected
 }
 
-/** The checksum does not cover the length, so each bit of that is tried. */
-function mendPiece(file: Uint8Array, at: number, blockEnd: number): boolean {
+/**
+ * Corrects one flipped bit in a fragment. The checksum does not cover the length field, so each of its bits is tried
+ * separately.
+ */
+function correctFragment(file: Uint8Array, at: number, blockEnd: number): boolean {
   const end = at + HEADER_BYTES + lengthAt(file, at)
-  if (end <= blockEnd && mendFlip(file, { from: at + TYPE_AT, end, checksumAt: at })) return true
+  if (end <= blockEnd && correctBitFlip(file, { from: at + TYPE_AT, end, checksumAt: at })) return true
   for (let bit = 0; bit < 16; bit++) {
-    const place = at + LENGTH_AT + (bit >> 3)
-    file[place]! ^= 1 << (bit & 7)
-    if (badPiece(file, at, blockEnd) === null) return true
-    file[place]! ^= 1 << (bit & 7)
+    const byteAt = at + LENGTH_AT + (bit >> 3)
+    file[byteAt]! ^= 1 << (bit & 7)
+    if (checkFragment(file, at, blockEnd) === null) return true
+    file[byteAt]! ^= 1 << (bit & 7)
   }
   return false
 }
 
-function badPiece(file: Uint8Array, at: number, blockEnd: number): string | null {
-  if (at + HEADER_BYTES > blockEnd) return 'a header ends early'
+function checkFragment(file: Uint8Array, at: number, blockEnd: number): string | null {
+  if (at + HEADER_BYTES > blockEnd) return 'a truncated header'
   const end = at + HEADER_BYTES + lengthAt(file, at)
-  if (end > blockEnd) return 'a piece is longer than its block'
+  if (end > blockEnd) return 'a fragment that is longer than its block'
   const type = file[at + TYPE_AT]!
-  if (type < FULL || type > LAST) return `a piece of type ${type}`
+  if (type < FULL || type > LAST) return `a fragment of unknown type ${type}`
   return maskedCrc32c(file, at + TYPE_AT, end) === readUint32(file, at) ? null : 'a wrong checksum'
 }
 
@@ -105,19 +111,19 @@ function lengthAt(file: Uint8Array, at: number): number {
   return file[at + LENGTH_AT]! | (file[at + LENGTH_AT + 1]! << 8)
 }
 
-/** A file with a single record. */
+/** Encodes a LevelDB log file that contains a single record. */
 export function writeLogFile(record: Uint8Array): Uint8Array {
-  const pieces: Uint8Array[] = []
-  const room = BLOCK_BYTES - HEADER_BYTES
-  for (let from = 0; from === 0 || from < record.length; from += room) {
-    const data = record.subarray(from, from + room)
-    const isLast = from + room >= record.length
-    const piece = Buffer.alloc(HEADER_BYTES + data.length)
-    piece.writeUInt16LE(data.length, LENGTH_AT)
-    piece[TYPE_AT] = from === 0 ? (isLast ? FULL : FIRST) : isLast ? LAST : MIDDLE
-    piece.set(data, HEADER_BYTES)
-    piece.writeUInt32LE(maskedCrc32c(piece, TYPE_AT, piece.length), 0)
-    pieces.push(piece)
+  const fragments: Uint8Array[] = []
+  const capacity = BLOCK_BYTES - HEADER_BYTES
+  for (let from = 0; from === 0 || from < record.length; from += capacity) {
+    const data = record.subarray(from, from + capacity)
+    const isLast = from + capacity >= record.length
+    const fragment = Buffer.alloc(HEADER_BYTES + data.length)
+    fragment.writeUInt16LE(data.length, LENGTH_AT)
+    fragment[TYPE_AT] = from === 0 ? (isLast ? FULL : FIRST) : isLast ? LAST : MIDDLE
+    fragment.set(data, HEADER_BYTES)
+    fragment.writeUInt32LE(maskedCrc32c(fragment, TYPE_AT, fragment.length), 0)
+    fragments.push(fragment)
   }
-  return Buffer.concat(pieces)
+  return Buffer.concat(fragments)
 }

@@ -8,8 +8,8 @@ import { readBytes, readVarint } from './varint.js'
 
 /** LevelDB appends a sequence number and a type to each user key. */
 const INTERNAL_BYTES = 8
-/** A MANIFEST is read in parts: months without a restart make it larger than the 2 GiB that Node reads at once. */
-export const PART_BYTES = 32 * BLOCK_BYTES
+/** A MANIFEST is read in chunks, because months without a restart can grow it beyond the 2 GiB limit of `readFile`. */
+export const CHUNK_BYTES = 32 * BLOCK_BYTES
 
 /** Tags of db/version_edit.cc. */
 export const Tag = {
@@ -42,13 +42,13 @@ export interface Manifest {
   readonly tables: readonly LiveTable[]
 }
 
-/** Reads the MANIFEST that CURRENT names. Null: there is no database. Throws CorruptionError. */
+/** Reads the MANIFEST that CURRENT names. Resolves to null if there is no database. Throws CorruptionError. */
 export async function readManifest(directory: string): Promise<Manifest | null> {
   const name = await currentName(directory)
   if (name === null) return null
-  const edits = new Edits(name)
-  await edits.readOn(directory)
-  if (edits.end === 0) throw new CorruptionError(`${name} holds nothing`)
+  const edits = new ManifestReplay(name)
+  await edits.catchUp(directory)
+  if (edits.end === 0) throw new CorruptionError(`${name} has no valid record`)
   const { logNumber, nextFile, lastSequence, comparator } = edits
   return { name, logNumber, nextFile, lastSequence, comparator, tables: [...edits.tables.values()] }
 }
@@ -59,13 +59,16 @@ export async function readManifest(directory: string): Promise<Manifest | null> 
  */
 export class ManifestTail {
   readonly #directory: string
-  #edits: Edits | null = null
+  #edits: ManifestReplay | null = null
 
   constructor(directory: string) {
     this.#directory = directory
   }
 
-  /** The live tables by number. Rejects if the files can't be read now; a later call goes on from the last good edit. */
+  /**
+   * Returns the live tables by number. Rejects if the files cannot be read right now; the next call resumes after the
+   * last valid edit.
+   */
   async tables(): Promise<ReadonlyMap<number, LiveTable>> {
     const known = this.#edits
     // LevelDB deletes a MANIFEST when it has replaced it.
@@ -73,16 +76,16 @@ export class ManifestTail {
     if (known !== null && file?.size === known.end) return known.tables
     const name = await currentName(this.#directory)
     if (name === null) return new Map()
-    if (this.#edits?.name !== name) this.#edits = new Edits(name)
+    if (this.#edits?.name !== name) this.#edits = new ManifestReplay(name)
     // Calls may overlap: another one may read further meanwhile, or find a new file.
     const edits = this.#edits
-    await edits.readOn(this.#directory)
+    await edits.catchUp(this.#directory)
     return edits.tables
   }
 }
 
 async function currentName(directory: string): Promise<string | null> {
-  const current = await unlessMissing(readWhole(join(directory, 'CURRENT')))
+  const current = await unlessMissing(readWholeFile(join(directory, 'CURRENT')))
   if (current === null) return null
   const name = /^(MANIFEST-\d+)\n$/.exec(current.toString('latin1'))?.[1]
   if (name === undefined) throw new CorruptionError('CURRENT does not name a MANIFEST')
@@ -98,17 +101,17 @@ async function unlessMissing(read: Promise<Buffer>): Promise<Buffer | null> {
   }
 }
 
-/** Throws CorruptionError. */
-export function readWhole(path: string): Promise<Buffer> {
-  return orDamaged(path, readFile(path))
+/** Reads a whole file. Throws CorruptionError for an unreadable sector. */
+export function readWholeFile(path: string): Promise<Buffer> {
+  return unreadableAsCorrupt(path, readFile(path))
 }
 
-/** Fewer bytes only at the end of the file. Throws CorruptionError. */
-export async function readPart(path: string, start: number, bytes: number): Promise<Buffer> {
-  return Buffer.concat(await orDamaged(path, createReadStream(path, { start, end: start + bytes - 1 }).toArray()))
+/** Reads `bytes` bytes from `start`, or fewer at the end of the file. Throws CorruptionError for an unreadable sector. */
+export async function readChunk(path: string, start: number, bytes: number): Promise<Buffer> {
+  return Buffer.concat(await unreadableAsCorrupt(path, createReadStream(path, { start, end: start + bytes - 1 }).toArray()))
 }
 
-async function orDamaged<T>(path: string, read: Promise<T>): Promise<T> {
+async function unreadableAsCorrupt<T>(path: string, read: Promise<T>): Promise<T> {
   try {
     return await read
   } catch (error) {
@@ -117,8 +120,8 @@ async function orDamaged<T>(path: string, read: Promise<T>): Promise<T> {
   }
 }
 
-/** Files with this extension in the directory, by number. */
-export async function numbered(directory: string, extension: string): Promise<{ number: number; path: string }[]> {
+/** Lists LevelDB's numbered files with the given extension, in ascending order. */
+export async function listNumberedFiles(directory: string, extension: string): Promise<{ number: number; path: string }[]> {
   const names = await readdir(directory)
   return names
     .filter((name) => name.endsWith(extension) && /^\d+$/.test(name.slice(0, -extension.length)))
@@ -126,7 +129,8 @@ export async function numbered(directory: string, extension: string): Promise<{ 
     .sort((a, b) => a.number - b.number)
 }
 
-class Edits {
+/** Replays the version edits of a MANIFEST to find the current set of tables. */
+class ManifestReplay {
   readonly name: string
   logNumber = 0
   nextFile = 0
@@ -135,7 +139,7 @@ class Edits {
   readonly tables = new Map<number, LiveTable>()
   #bytes: Uint8Array = new Uint8Array()
   #at = 0
-  /** The position in the file after the last edit that was taken. */
+  /** The file offset after the last applied edit. */
   end = 0
 
   constructor(name: string) {
@@ -146,37 +150,38 @@ class Edits {
     return this.end - (this.end % BLOCK_BYTES)
   }
 
-  /** Takes the edits from `end` to the end of the file. Throws CorruptionError. */
-  async readOn(directory: string): Promise<void> {
-    for (let bytes = PART_BYTES; ; ) {
+  /** Applies the edits from `end` to the end of the file. Throws CorruptionError. */
+  async catchUp(directory: string): Promise<void> {
+    for (let bytes = CHUNK_BYTES; ; ) {
       const start = this.#blockStart
-      const part = await unlessMissing(readPart(join(directory, this.name), start, bytes))
-      if (part === null) throw new CorruptionError(`CURRENT names ${this.name}, which is not there`)
-      this.#read(part, start)
-      if (part.length < bytes) return
-      // The first edit lists all tables, and may be longer than a part.
+      const chunk = await unlessMissing(readChunk(join(directory, this.name), start, bytes))
+      if (chunk === null) throw new CorruptionError(`CURRENT names ${this.name}, which does not exist`)
+      this.#read(chunk, start)
+      if (chunk.length < bytes) return
+      // The first edit lists all tables, and may be longer than a chunk.
       if (this.#blockStart === start) bytes *= 2
     }
   }
 
   /**
-   * Takes a part that begins with a block. A bad record at its end is ignored: it goes on in the next part, or is
-   * being written, or was when the power failed. LevelDB syncs each edit before it acts on it, so the former files still
-   * exist. A bad record before a good one is damage.
+   * Applies the edits in a chunk that starts at a block boundary. An invalid record at the end is ignored: it continues
+   * in the next chunk, is still being written, or was torn by a power failure. That is safe because LevelDB syncs each
+   * edit before acting on it, so the previous files still exist. An invalid record followed by a valid one is
+   * corruption.
    */
-  #read(part: Uint8Array, start: number): void {
+  #read(chunk: Uint8Array, start: number): void {
     let bad: string | null = null
-    for (const piece of readLogFile(part, this.end - start)) {
-      if (piece.kind === 'bad') bad ??= piece.what
+    for (const item of readLogFile(chunk, this.end - start)) {
+      if (item.kind === 'bad') bad ??= item.problem
       else {
         if (bad !== null) throw new CorruptionError(`${this.name}, from byte ${start}: ${bad}`)
-        this.#take(piece.bytes)
-        this.end = start + piece.end
+        this.#applyEdit(item.bytes)
+        this.end = start + item.end
       }
     }
   }
 
-  #take(bytes: Uint8Array): void {
+  #applyEdit(bytes: Uint8Array): void {
     this.#bytes = bytes
     this.#at = 0
     while (this.#at < bytes.length) this.#field(this.#number())
@@ -210,7 +215,7 @@ class Edits {
       case Tag.newFile:
         return this.#newTable()
       default:
-        throw new CorruptionError(`an edit with the tag ${tag}`)
+        throw new CorruptionError(`a MANIFEST edit has the unknown tag ${tag}`)
     }
   }
 
@@ -240,7 +245,9 @@ export function tableName(number: number): string {
   return `${String(number).padStart(6, '0')}.ldb`
 }
 
-/** The physical key, without what LevelDB appends to it. */
+/**
+ * Strips the sequence number and type from an internal key. What LevelDB calls the user key is Holdfast's physical key.
+ */
 export function userKey(internal: Uint8Array): Uint8Array {
   return internal.subarray(0, Math.max(0, internal.length - INTERNAL_BYTES))
 }

@@ -5,167 +5,174 @@ import { type Backoff, noBackoff } from '../../../common/base/overload.js'
 import { type Logger, silentLogger } from '../../../common/base/ports.js'
 import { LAST_VERSION } from '../../../common/base/version.js'
 import type { OpenedStateDb } from '../types.js'
-import { DamageFile, keptIn } from './corruption-file.js'
-import { type Level, LevelDb, openLevel, WRITE_BUFFER_BYTES } from './database.js'
-import { inspect } from './inspect.js'
+import { CorruptionFile, quarantineDirectory } from './corruption-file.js'
+import { type Level, LevelDb, openLevel, MEMTABLE_BYTES } from './database.js'
+import { inspectDatabase } from './inspect.js'
 import { MARKERS_END, markerKey, tokenKey, tokenOf } from './reserved-keys.js'
 import { type LevelSyncer, realSyncer, syncDirectory, syncLogFiles } from './sync-files.js'
 
 /** This many bytes of tables are checked before the state is served; the scrub checks the rest soon afterwards. */
-const WALK_BYTES = 512 * 1024 * 1024
+const STARTUP_VERIFY_BYTES = 512 * 1024 * 1024
 
 export interface OpenStateDbOptions {
   /**
-   * Identifies this data directory; our log has the same token. A state database with another one belongs elsewhere.
-   * Empty: not known yet.
+   * The data directory's token from the WAL, or '' if there is none yet. A database with a different token belongs to
+   * another node and counts as lost.
    */
   readonly directoryToken: string
-  /** Number of the last state sync in our log; 0: none. An older state can't be used either. */
+  /** The last sync marker recorded in the WAL, or 0. A database without this marker is stale and counts as lost. */
   readonly marker: number
   /**
-   * The last process ended in a way that damaged files can cause (SIGBUS): all files are checked before anything is
-   * read, which takes a minute per 10 GB. This can't be done in the background: reading an unreadable sector that is
-   * mapped into memory kills the process, so it would die at the first such read after every start, before the scrub
-   * got there.
+   * Verify every table before serving, which takes about a minute per 10 GB. Set this after an unclean shutdown, which
+   * may have been a SIGBUS from an unreadable sector in a memory-mapped table. The background scrub is not enough then:
+   * after every start, a read could kill the process before the scrub got there.
    */
   readonly verifyAll: boolean
-  /** From our log: no storage id from here on was ever used. */
+  /** The lowest storage id that was never used, according to the WAL. */
   readonly nextStorage: StorageId
-  /** From our log: no record has a higher version. Default: unknown. */
+  /** An upper bound on the versions of all records, according to the WAL. Unbounded by default. */
   readonly newestVersion?: Version
-  /** Ranges whose journals may be needed. Default: none. */
+  /** The ranges whose change logs may be needed. None by default. */
   readonly changeLogs?: readonly RangeId[]
-  /** Every replica has an undamaged state, so databases that were moved aside are no longer needed. Default false. */
+  /**
+   * Whether every replica has an intact state, so that databases moved aside earlier can be deleted. Defaults to false.
+   */
   readonly isComplete?: boolean
   readonly logger?: Logger
-  /** The process only loads data, so its garbage is collected often, and speed matters most. Default false. */
+  /** Favour write speed over freeing memory promptly, for a process that only loads data. Defaults to false. */
   readonly isBulk?: boolean
-  /** For the scrub. Default: none. */
+  /** Slows the scrub down in favour of foreground work. Off by default. */
   readonly backoff?: Backoff
-  /** Default 16 MiB. */
-  readonly writeBufferBytes?: number
+  /** The size of LevelDB's memtable. Defaults to 16 MiB. */
+  readonly memtableBytes?: number
   /** For tests. */
   readonly syncer?: LevelSyncer
 }
 
 /**
- * Opens the state database in `directory`, and creates it if necessary. A database that has lost data made durable by a
- * sync is moved aside (`<directory>.lost`, `.lost-2`, …) and replaced by an empty one; the verdict reports that. Throws
- * LevelDB's error if the database can't be opened for another reason (lock, disk space, permissions).
+ * Verifies and opens the state database in `directory`, creating it if necessary. A database that has lost synced data
+ * is moved aside (`<directory>.lost`, `.lost-2`, …) and replaced by an empty one, which `health` reports. Throws
+ * LevelDB's error if opening fails for another reason, such as a lock, disk space or permissions.
  */
 export async function openStateDb(directory: string, options: OpenStateDbOptions): Promise<OpenedStateDb> {
-  const opening = new Opening(directory, options)
-  const found = await opening.open()
+  const opener = new StateDbOpener(directory, options)
+  const found = await opener.open()
   if (typeof found !== 'string') {
-    if (options.isComplete && found.health.kind === 'intact') await removeAsides(directory)
+    if (options.isComplete && found.health.kind === 'intact') await removeMovedDatabases(directory)
     return found
   }
   const { logger = silentLogger } = options
   const aside = await moveAside(directory)
   logger.log('error', `the state is lost, its files were moved aside to ${aside}: ${found}`)
-  const fresh = await new Opening(directory, options).open()
-  if (typeof fresh === 'string') throw new Error(`a new state database is refused: ${fresh}`)
+  const fresh = await new StateDbOpener(directory, options).open()
+  if (typeof fresh === 'string') throw new Error(`the newly created state database is unusable: ${fresh}`)
   return { db: fresh.db, health: { kind: 'lost', reason: found } }
 }
 
-class Opening {
+class StateDbOpener {
   readonly #directory: string
   readonly #options: OpenStateDbOptions
   readonly #syncer: LevelSyncer
-  readonly #writeBufferBytes: number
+  readonly #memtableBytes: number
 
   constructor(directory: string, options: OpenStateDbOptions) {
     this.#directory = directory
     this.#options = options
     this.#syncer = options.syncer ?? realSyncer
-    this.#writeBufferBytes = options.writeBufferBytes ?? WRITE_BUFFER_BYTES
+    this.#memtableBytes = options.memtableBytes ?? MEMTABLE_BYTES
   }
 
-  /** Resolves to a string, the reason, if the data was lost. */
+  /** Resolves to the open database, or to a string that explains why it is lost. */
   async open(): Promise<OpenedStateDb | string> {
     const directory = this.#directory
     const { marker, verifyAll, nextStorage, newestVersion = LAST_VERSION, changeLogs = [] } = this.#options
-    const written = { highestStorage: nextStorage - 1, newestVersion, changeLogs }
-    const made = await mkdir(directory, { recursive: true, mode: 0o700 })
+    const extent = { highestStorage: nextStorage - 1, newestVersion, changeLogs }
+    const created = await mkdir(directory, { recursive: true, mode: 0o700 })
     // Otherwise a power cut may remove the new directory with everything in it.
-    if (made !== undefined) await this.#syncer.syncDirectory(dirname(directory))
-    const damageFile = await DamageFile.open(directory)
-    const { damage } = damageFile
-    const witness = marker > 0 ? markerKey(marker) : null
-    const inspection = await inspect(directory, {
-      witness,
-      markers: witness === null ? [] : [witness],
-      bytesMax: verifyAll || damage !== null ? Number.POSITIVE_INFINITY : WALK_BYTES,
-      written,
+    if (created !== undefined) await this.#syncer.syncDirectory(dirname(directory))
+    const corruptionFile = await CorruptionFile.open(directory)
+    const { corruption } = corruptionFile
+    const sentinelKey = marker > 0 ? markerKey(marker) : null
+    const inspection = await inspectDatabase(directory, {
+      sentinelKey,
+      markers: sentinelKey === null ? [] : [sentinelKey],
+      bytesMax: verifyAll || corruption !== null ? Number.POSITIVE_INFINITY : STARTUP_VERIFY_BYTES,
+      extent,
     })
-    if (inspection.lost !== null) return inspection.lost
-    const told = await damageFile.inspected(inspection.damage, written)
+    if (inspection.lossReason !== null) return inspection.lossReason
+    const remaining = await corruptionFile.reconcile(inspection.corruption, extent)
     await inspection.repair()
     let level: Level
     try {
-      level = await openLevel(directory, this.#writeBufferBytes)
+      level = await openLevel(directory, this.#memtableBytes)
     } catch (error) {
       const { cause } = error as Error
       if ((cause as NodeJS.ErrnoException | undefined)?.code === 'LEVEL_CORRUPTION') return (cause as Error).message
       throw error
     }
-    const refusal = await this.#identify(level)
-    // An empty database has replaced a lost one. The state counts as lost until our log refers to a sync of the new
-    // one.
-    if (refusal !== null && !refusal.isEmpty) {
+    const mismatch = await this.#checkIdentity(level)
+    // An empty database has already replaced a lost one, so keep it. It is reported as lost until the WAL refers to one
+    // of its sync markers.
+    if (mismatch !== null && !mismatch.isEmpty) {
       await level.close()
-      return refusal.what
+      return mismatch.problem
     }
-    const db = await LevelDb.of({
+    const db = await LevelDb.create({
       directory,
       level,
-      writeBufferBytes: this.#writeBufferBytes,
+      memtableBytes: this.#memtableBytes,
       syncer: this.#syncer,
-      damageFile,
-      walked: inspection.walked,
-      highest: written.highestStorage,
+      corruptionFile,
+      verifiedTables: inspection.verifiedTables,
+      highestStorage: extent.highestStorage,
       isBulk: this.#options.isBulk ?? false,
       backoff: this.#options.backoff ?? noBackoff,
       marker,
     })
-    if (refusal !== null) return { db, health: { kind: 'lost', reason: refusal.what } }
-    return { db, health: told === null ? { kind: 'intact' } : { kind: 'corrupt', corruption: told } }
+    if (mismatch !== null) return { db, health: { kind: 'lost', reason: mismatch.problem } }
+    return { db, health: remaining === null ? { kind: 'intact' } : { kind: 'corrupt', corruption: remaining } }
   }
 
-  /** Null: the database belongs to this directory and has at least the last sync. */
-  async #identify(level: Level): Promise<{ what: string; isEmpty: boolean } | null> {
+  /**
+   * Returns null if the database belongs to this data directory and contains the expected sync marker, and otherwise
+   * the mismatch. Stores the directory token in a new database.
+   */
+  async #checkIdentity(level: Level): Promise<{ problem: string; isEmpty: boolean } | null> {
     const { directoryToken, marker } = this.#options
     const tokens = (await level.keys({ gte: MARKERS_END }).all()).map(tokenOf)
     if (directoryToken !== '' && tokens.length > 0 && !tokens.includes(directoryToken)) {
-      return { what: `it belongs to disk ${tokens.join()}, not to ${directoryToken}`, isEmpty: false }
+      return { problem: `it belongs to the data directory with token ${tokens.join()}, not ${directoryToken}`, isEmpty: false }
     }
     const [first] = await level.keys({ limit: 1 }).all()
-    const isOlder = marker > 0 && (await level.getMany([markerKey(marker)]))[0] === undefined
-    if (tokens.length === 0 && directoryToken !== '' && (first === undefined || !isOlder)) {
+    const isStale = marker > 0 && (await level.getMany([markerKey(marker)]))[0] === undefined
+    if (tokens.length === 0 && directoryToken !== '' && (first === undefined || !isStale)) {
       await level.batch([{ type: 'put', key: tokenKey(directoryToken), value: new Uint8Array() }])
       await syncLogFiles(this.#directory, this.#syncer)
     }
-    if (!isOlder) return null
+    if (!isStale) return null
     const isEmpty = first === undefined || Buffer.compare(first, MARKERS_END) >= 0
-    return { what: `it does not hold the state as of sync ${marker}`, isEmpty }
+    return { problem: `it does not contain sync marker ${marker}`, isEmpty }
   }
 }
 
-/** Returns the new path. Databases moved aside earlier are kept, as they may have data that this one had already lost. */
+/**
+ * Renames the database and returns its new path. Databases moved aside earlier are kept, because they may have data
+ * that this one lacks.
+ */
 async function moveAside(directory: string): Promise<string> {
-  const count = (await asidesOf(directory)).length
+  const count = (await listMovedDatabases(directory)).length
   const aside = `${directory}.lost${count === 0 ? '' : `-${count + 1}`}`
   await rename(directory, aside)
   await syncDirectory(dirname(directory))
   return aside
 }
 
-async function removeAsides(directory: string): Promise<void> {
-  for (const aside of [...(await asidesOf(directory)), keptIn(directory)])
+async function removeMovedDatabases(directory: string): Promise<void> {
+  for (const aside of [...(await listMovedDatabases(directory)), quarantineDirectory(directory)])
     await rm(aside, { recursive: true, force: true })
 }
 
-async function asidesOf(directory: string): Promise<string[]> {
+async function listMovedDatabases(directory: string): Promise<string[]> {
   const names = await readdir(dirname(directory))
   const start = `${basename(directory)}.lost`
   return names.filter((name) => name.startsWith(start)).map((name) => join(dirname(directory), name))

@@ -1,49 +1,49 @@
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
-import { onlyKey } from '../state/bounds.js'
+import { singleKeyBounds } from '../state/bounds.js'
 import type { StateGap } from '../types.js'
-import { checkedEnd, maskedCrc32c, mendFlip } from './crc32c.js'
+import { findBlockEnd, maskedCrc32c, correctBitFlip } from './crc32c.js'
 import { type LiveTable, userKey } from './manifest.js'
 import {
-  type Block,
+  type BlockHandle,
   blocksOf,
-  type Entry,
+  type BlockEntry,
   entriesOf,
   FOOTER_BYTES,
   readFooter,
   TRAILER_BYTES,
-  unpacked,
+  blockContents,
   writeFooter,
 } from './table-format.js'
 import { writeVarint } from './varint.js'
 
-export interface MendedTable {
-  /** Null: none of its blocks is intact. */
-  readonly rest: (Pick<LiveTable, 'smallest' | 'largest'> & { readonly file: Uint8Array }) | null
+export interface RebuiltTable {
+  /** The new table, or null if no block was intact. */
+  readonly replacement: (Pick<LiveTable, 'smallest' | 'largest'> & { readonly file: Uint8Array }) | null
   readonly gaps: readonly Omit<StateGap, 'upTo'>[]
 }
 
-/** A block as it is in the file, with its trailer. Keys include what LevelDB appends. */
-interface WholeBlock {
+/** A block as stored in the file, including its trailer. `first` and `last` are internal keys. */
+interface IntactBlock {
   readonly bytes: Uint8Array
   readonly first: Uint8Array
   readonly last: Uint8Array
 }
 
 /**
- * Converts a damaged table into a correct one: blocks with one flipped bit are corrected, intact ones are copied
- * unchanged, and the index is rebuilt. So only the damaged blocks are lost. Sequence numbers are preserved, so deletes
- * still hide older records in other tables.
+ * Builds a valid table from a corrupt one. Intact blocks are copied, blocks with one flipped bit are corrected, and the
+ * index is rebuilt. The other blocks are dropped and reported as gaps. Sequence numbers are preserved, so deletes still
+ * shadow older rows in other tables.
  *
- * Changes `file`, in which unreadable parts must be zero. `isWhole` checks single records, as a compaction may have
- * given damaged ones new, correct checksums.
+ * Modifies `file`, in which unreadable parts must be zero. `isIntact` verifies individual records, because a compaction
+ * may have copied corrupt ones into a block with a valid checksum.
  */
-export function mendTable(table: LiveTable, file: Buffer, isWhole: (entry: Entry) => boolean): MendedTable {
-  const blocks: WholeBlock[] = []
+export function rebuildTable(table: LiveTable, file: Buffer, isIntact: (entry: BlockEntry) => boolean): RebuiltTable {
+  const blocks: IntactBlock[] = []
   const gaps: Omit<StateGap, 'upTo'>[] = []
   const last = () => blocks.at(-1)?.last ?? table.smallest
   let isGap = false
-  for (const handle of handlesOf(file) ?? searched(file)) {
-    const block = wholeBlock(file, handle, isWhole)
+  for (const handle of handlesOf(file) ?? searchBlocks(file)) {
+    const block = intactBlock(file, handle, isIntact)
     if (block === null) {
       isGap = true
       continue
@@ -55,48 +55,51 @@ export function mendTable(table: LiveTable, file: Buffer, isWhole: (entry: Entry
     isGap = false
     blocks.push(block)
   }
-  // Includes the last key, which is missing too.
+  // A gap at the end includes the table's largest key.
   if (blocks.length === 0 || compare(last(), table.largest) !== 0)
-    gaps.push({ from: userKey(last()), to: onlyKey(userKey(table.largest)).lt })
-  if (blocks.length === 0) return { rest: null, gaps }
-  return { rest: { file: tableOf(blocks), smallest: blocks[0]!.first, largest: last() }, gaps }
+    gaps.push({ from: userKey(last()), to: singleKeyBounds(userKey(table.largest)).lt })
+  if (blocks.length === 0) return { replacement: null, gaps }
+  return { replacement: { file: buildTable(blocks), smallest: blocks[0]!.first, largest: last() }, gaps }
 }
 
 function gapOf(from: Uint8Array, to: Uint8Array): Omit<StateGap, 'upTo'> {
   return { from: userKey(from), to: userKey(to) }
 }
 
-/** LevelDB's order: of equal keys the newer one comes first. */
+/** LevelDB's order of internal keys: by user key, then newest first. */
 function compare(a: Uint8Array, b: Uint8Array): number {
-  const [ownA, ownB] = [a, b].map((key) => Buffer.from(key.subarray(userKey(key).length)).readBigUInt64LE()) as [
+  const [tagA, tagB] = [a, b].map((key) => Buffer.from(key.subarray(userKey(key).length)).readBigUInt64LE()) as [
     bigint,
     bigint,
   ]
-  return Buffer.compare(userKey(a), userKey(b)) || Number(ownB - ownA)
+  return Buffer.compare(userKey(a), userKey(b)) || Number(tagB - tagA)
 }
 
-/** Null: the index can't be read. The footer has no checksum, but the blocks that it refers to have. */
-function handlesOf(file: Buffer): readonly Block[] | null {
+/**
+ * Returns the data block handles from the index, or null if the index is unreadable. The footer has no checksum, so
+ * each single-bit correction of it is tried until it points to a valid index block.
+ */
+function handlesOf(file: Buffer): readonly BlockHandle[] | null {
   const at = file.length - FOOTER_BYTES
   if (at < 0) return null
   const footer = file.subarray(at)
   for (let bit = -1; bit < 8 * FOOTER_BYTES; bit++) {
-    const tried = Buffer.from(footer)
-    if (bit >= 0) tried[bit >> 3]! ^= 1 << (bit & 7)
-    const blocks = maybe(() => {
-      const { index } = readFooter(tried, file.length)
-      const found = checked(file, index)
-      return found === null ? null : [...blocksOf(unpacked(found))]
+    const candidate = Buffer.from(footer)
+    if (bit >= 0) candidate[bit >> 3]! ^= 1 << (bit & 7)
+    const blocks = nullIfCorrupt(() => {
+      const { index } = readFooter(candidate, file.length)
+      const found = verifiedBlock(file, index)
+      return found === null ? null : [...blocksOf(blockContents(found))]
     })
     if (blocks !== null) return blocks
   }
   return null
 }
 
-/** Finds blocks one after another by their checksums, up to the first damaged one. */
-function* searched(file: Buffer): Generator<Block> {
+/** Without an index, finds consecutive blocks by their checksums, up to the first corrupt one. */
+function* searchBlocks(file: Buffer): Generator<BlockHandle> {
   for (let offset = 0; ; ) {
-    const end = checkedEnd(file, offset)
+    const end = findBlockEnd(file, offset)
     if (end === null) return
     yield { offset, size: end - offset - 1 }
     offset = end + TRAILER_BYTES - 1
@@ -104,20 +107,20 @@ function* searched(file: Buffer): Generator<Block> {
 }
 
 /** The block with its compression byte; null if more than one bit of it is wrong. */
-function checked(file: Buffer, { offset, size }: Block): Uint8Array | null {
+function verifiedBlock(file: Buffer, { offset, size }: BlockHandle): Uint8Array | null {
   const end = offset + size + 1
   if (end + 4 > file.length) return null
-  const isRight = maskedCrc32c(file, offset, end) === file.readUInt32LE(end)
-  return isRight || mendFlip(file, { from: offset, end, checksumAt: end }) ? file.subarray(offset, end) : null
+  const isValid = maskedCrc32c(file, offset, end) === file.readUInt32LE(end)
+  return isValid || correctBitFlip(file, { from: offset, end, checksumAt: end }) ? file.subarray(offset, end) : null
 }
 
-function wholeBlock(file: Buffer, handle: Block, isWhole: (entry: Entry) => boolean): WholeBlock | null {
-  return maybe(() => {
-    const found = checked(file, handle)
+function intactBlock(file: Buffer, handle: BlockHandle, isIntact: (entry: BlockEntry) => boolean): IntactBlock | null {
+  return nullIfCorrupt(() => {
+    const found = verifiedBlock(file, handle)
     if (found === null) return null
     const keys: Uint8Array[] = []
-    for (const { key, value } of entriesOf(unpacked(found))) {
-      if (!isWhole({ key, value })) return null
+    for (const { key, value } of entriesOf(blockContents(found))) {
+      if (!isIntact({ key, value })) return null
       keys.push(key)
     }
     const [first, last] = [keys[0], keys.at(-1)]
@@ -126,8 +129,7 @@ function wholeBlock(file: Buffer, handle: Block, isWhole: (entry: Entry) => bool
   })
 }
 
-/** Null: it is damaged. */
-function maybe<T>(read: () => T | null): T | null {
+function nullIfCorrupt<T>(read: () => T | null): T | null {
   try {
     return read()
   } catch (error) {
@@ -136,46 +138,46 @@ function maybe<T>(read: () => T | null): T | null {
   }
 }
 
-/** A table with these keys, which must be ascending, and empty values. */
-export function tableOfKeys(keys: readonly Uint8Array[], sequence: number): NonNullable<MendedTable['rest']> {
+/** Builds a table with these keys, which must be ascending, and empty values. */
+export function tableOfKeys(keys: readonly Uint8Array[], sequence: number): NonNullable<RebuiltTable['replacement']> {
   const tag = Buffer.alloc(8)
   tag.writeBigUInt64LE((BigInt(sequence) << 8n) | 1n)
   const entries = keys.map((key) => ({ key: Buffer.concat([key, tag]), value: new Uint8Array() }))
   const [first, last] = [entries[0]!.key, entries.at(-1)!.key]
-  return { file: tableOf([{ bytes: blockOf(entries), first, last }]), smallest: first, largest: last }
+  return { file: buildTable([{ bytes: buildBlock(entries), first, last }]), smallest: first, largest: last }
 }
 
-/** Without a filter block, which LevelDB does not need. */
-function tableOf(blocks: readonly WholeBlock[]): Uint8Array {
-  const pieces: Uint8Array[] = []
+/** Assembles a table file from data blocks. It has no filter block, which is optional in LevelDB. */
+function buildTable(blocks: readonly IntactBlock[]): Uint8Array {
+  const chunks: Uint8Array[] = []
   let length = 0
-  const add = (piece: Uint8Array): Uint8Array => {
-    const handle = Buffer.concat([writeVarint(length), writeVarint(piece.length - TRAILER_BYTES)])
-    pieces.push(piece)
-    length += piece.length
+  const add = (chunk: Uint8Array): Uint8Array => {
+    const handle = Buffer.concat([writeVarint(length), writeVarint(chunk.length - TRAILER_BYTES)])
+    chunks.push(chunk)
+    length += chunk.length
     return handle
   }
   const index = blocks.map(({ bytes, last }) => ({ key: last, value: add(bytes) }))
-  const handles = [add(blockOf([])), add(blockOf(index))] as const
-  return Buffer.concat([...pieces, writeFooter(...handles)])
+  const handles = [add(buildBlock([])), add(buildBlock(index))] as const
+  return Buffer.concat([...chunks, writeFooter(...handles)])
 }
 
-/** Uncompressed; every entry is a restart point. */
-function blockOf(entries: readonly Entry[]): Buffer {
-  const pieces: Uint8Array[] = []
+/** Builds an uncompressed block in which every entry is a restart point. */
+function buildBlock(entries: readonly BlockEntry[]): Buffer {
+  const chunks: Uint8Array[] = []
   const restarts: number[] = entries.length === 0 ? [0] : []
   let length = 0
   for (const { key, value } of entries) {
     const head = [0, key.length, value.length].map(writeVarint)
     restarts.push(length)
-    for (const piece of [...head, key, value]) {
-      pieces.push(piece)
-      length += piece.length
+    for (const chunk of [...head, key, value]) {
+      chunks.push(chunk)
+      length += chunk.length
     }
   }
   const tail = Buffer.alloc(4 * restarts.length + 4 + TRAILER_BYTES)
   for (const [at, restart] of [...restarts, restarts.length].entries()) tail.writeUInt32LE(restart, 4 * at)
-  const block = Buffer.concat([...pieces, tail])
+  const block = Buffer.concat([...chunks, tail])
   const end = block.length - 4
   block.writeUInt32LE(maskedCrc32c(block, 0, end), end)
   return block

@@ -1,76 +1,77 @@
 import { link, mkdir, open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { UnknownFormatError } from '../../../common/protocol/log/errors.js'
-import { corruptionFromGap, mergeCorruption, type StateExtent } from '../corruption.js'
+import { corruptionFromGap, mergeCorruption } from '../corruption.js'
 import { readChangeLogRecord, readRecord } from '../state/read-record.js'
-import type { StateGap, StateCorruption } from '../types.js'
+import type { StateExtent, StateGap, StateCorruption } from '../types.js'
 import { isUnreadable } from '../unreadable.js'
-import { keptIn } from './corruption-file.js'
+import { quarantineDirectory } from './corruption-file.js'
 import { type LiveTable, type Manifest, tableName, userKey } from './manifest.js'
-import { type MendedTable, mendTable, tableOfKeys } from './rebuild-table.js'
-import { isOwnKey } from './reserved-keys.js'
+import { type RebuiltTable, rebuildTable, tableOfKeys } from './rebuild-table.js'
+import { isReservedKey } from './reserved-keys.js'
 import { syncDirectory } from './sync-files.js'
-import type { Entry } from './table-format.js'
+import type { BlockEntry } from './table-format.js'
 import { writeManifest, writeSynced } from './write-manifest.js'
 
-/** Unreadable parts of a file are tried again in pieces of this size. */
+/** After an I/O error, the file is reread in chunks of this size. */
 const SECTOR_BYTES = 4096
-const JOURNAL_PREFIX = Buffer.alloc(4)
-/** The first byte of what LevelDB appends to the key of a deletion. */
+const CHANGE_LOG_PREFIX = Buffer.alloc(4)
+/** The type byte that marks an internal key as a deletion. */
 const DELETION = 0
 
-export interface Mended {
-  /** Null: nothing is lost. */
-  readonly damage: StateCorruption | null
-  /** Makes the repaired tables part of the database. The damage must be recorded before. */
-  readonly finish: () => Promise<void>
+export interface TableRepair {
+  /** Null if no record was lost. */
+  readonly corruption: StateCorruption | null
+  /** Makes the rebuilt tables part of the database. Persist `corruption` before calling it. */
+  readonly commit: () => Promise<void>
 }
 
-export interface ToMend {
-  readonly bad: ReadonlyMap<LiveTable, string>
-  readonly written: StateExtent
+export interface RepairOptions {
+  readonly corruptTables: ReadonlyMap<LiveTable, string>
+  readonly extent: StateExtent
   /**
-   * Keys of the last sync markers, ascending. They are written again if they were lost: all data that they stand for
-   * exists or is recorded as damaged, but without them a start would take the whole state for an outdated one.
+   * The keys of the latest sync markers, ascending. Any that fall into a gap are rewritten, or the next start would
+   * discard the whole database as stale. That is safe because all the data they vouch for either exists or is recorded
+   * as corrupt.
    */
   readonly markers: readonly Uint8Array[]
 }
 
 /**
- * Writes the intact part of damaged tables into new ones. If records are lost, the damaged table is kept in
- * `<directory>.damaged`, as other data in the same blocks may have no other copy.
+ * Writes the intact blocks of corrupt tables into new tables. If records are lost, the original is preserved in
+ * `<directory>.corrupt`, because its bad blocks may hold the only copy of some data.
  */
-export async function mendTables(
+export async function repairTables(
   directory: string,
   manifest: Manifest,
-  { bad, written, markers }: ToMend,
-): Promise<Mended> {
+  { corruptTables, extent, markers }: RepairOptions,
+): Promise<TableRepair> {
   const tables = new Map(manifest.tables.map((table) => [table.number, table]))
-  const damages: StateCorruption[] = []
+  const corruptions: StateCorruption[] = []
   const missing: Omit<StateGap, 'upTo'>[] = []
   let { nextFile } = manifest
-  const add = async (level: number, { file, ...keys }: NonNullable<MendedTable['rest']>): Promise<void> => {
+  const add = async (level: number, { file, ...keys }: NonNullable<RebuiltTable['replacement']>): Promise<void> => {
     const number = nextFile++
     await writeSynced(join(directory, tableName(number)), file)
     tables.set(number, { level, number, bytes: file.length, ...keys })
   }
-  for (const [table, what] of bad) {
-    const file = await readPartly(join(directory, tableName(table.number)))
-    const { rest, gaps } = mendTable(table, file ?? Buffer.alloc(0), isWhole)
+  for (const [table, problem] of corruptTables) {
+    const file = await readBestEffort(join(directory, tableName(table.number)))
+    const { replacement, gaps } = rebuildTable(table, file ?? Buffer.alloc(0), isIntact)
     tables.delete(table.number)
-    if (rest !== null) await add(table.level, rest)
+    if (replacement !== null) await add(table.level, replacement)
     missing.push(...gaps)
-    if (gaps.length > 0 && file !== null) await keep(directory, tableName(table.number))
+    if (gaps.length > 0 && file !== null) await quarantine(directory, tableName(table.number))
     for (const gap of gaps) {
-      const damage = corruptionFromGap({ ...gap, upTo: written.newestVersion }, `table ${table.number}: ${what}`, written)
-      if (damage.gaps.length > 0) damages.push(damage)
+      const corruption = corruptionFromGap({ ...gap, upTo: extent.newestVersion }, `table ${table.number}: ${problem}`, extent)
+      if (corruption.gaps.length > 0) corruptions.push(corruption)
     }
   }
   const lost = markers.filter((key) => missing.some((gap) => isWithin(key, gap)))
   if (lost.length > 0) await add(0, tableOfKeys(lost, manifest.lastSequence))
   return {
-    damage: damages.length === 0 ? null : damages.reduce(mergeCorruption),
-    finish: () => writeManifest(directory, manifest, { tables: [...tables.values()], nextFile }),
+    corruption: corruptions.length === 0 ? null : corruptions.reduce(mergeCorruption),
+    commit: () => writeManifest(directory, manifest, { tables: [...tables.values()], nextFile }),
   }
 }
 
@@ -78,36 +79,36 @@ function isWithin(key: Uint8Array, { from, to }: Omit<StateGap, 'upTo'>): boolea
   return Buffer.compare(key, from) >= 0 && Buffer.compare(key, to) < 0
 }
 
-/** Whether a record of the table is damaged although its blocks have correct checksums. */
-export async function hasWrongRecord(directory: string, table: LiveTable): Promise<boolean> {
-  const file = await readPartly(join(directory, tableName(table.number)))
-  return file !== null && mendTable(table, file, isWhole).gaps.length > 0
+/** Whether the table has a corrupt record. This also finds one inside a block whose checksum is valid. */
+export async function hasCorruptRecord(directory: string, table: LiveTable): Promise<boolean> {
+  const file = await readBestEffort(join(directory, tableName(table.number)))
+  return file !== null && rebuildTable(table, file, isIntact).gaps.length > 0
 }
 
-async function keep(directory: string, name: string): Promise<void> {
-  const kept = keptIn(directory)
-  await mkdir(kept, { recursive: true, mode: 0o700 })
-  await link(join(directory, name), join(kept, name)).catch((error: NodeJS.ErrnoException) => {
+async function quarantine(directory: string, name: string): Promise<void> {
+  const target = quarantineDirectory(directory)
+  await mkdir(target, { recursive: true, mode: 0o700 })
+  await link(join(directory, name), join(target, name)).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'EEXIST') throw error
   })
-  await syncDirectory(kept)
+  await syncDirectory(target)
 }
 
-function isWhole({ key, value }: Entry): boolean {
+function isIntact({ key, value }: BlockEntry): boolean {
   const physical = userKey(key)
-  if (key[physical.length] === DELETION || isOwnKey(physical)) return true
+  if (key[physical.length] === DELETION || isReservedKey(physical)) return true
   try {
-    if (JOURNAL_PREFIX.equals(physical.subarray(0, JOURNAL_PREFIX.length))) readChangeLogRecord({ key: physical, value })
+    if (CHANGE_LOG_PREFIX.equals(physical.subarray(0, CHANGE_LOG_PREFIX.length))) readChangeLogRecord({ key: physical, value })
     else readRecord({ key: physical, value })
     return true
   } catch (error) {
-    // This program can't judge a newer format.
+    // A record in a newer format has passed its checksum, so it is not corrupt.
     return error instanceof UnknownFormatError
   }
 }
 
-/** Unreadable parts are zero. Null: the file does not exist. */
-async function readPartly(path: string): Promise<Buffer | null> {
+/** Reads a file, leaving zeros for unreadable sectors. Resolves to null if the file does not exist. */
+async function readBestEffort(path: string): Promise<Buffer | null> {
   try {
     return await readFile(path)
   } catch (error) {

@@ -1,13 +1,14 @@
 import { readUint56, writeUint56 } from '../../../common/protocol/log/bytes.js'
 
-// Keys that the database uses itself, after all others and with empty values: FF FF FF FF and the number of a sync (7
-// bytes, at most 53 bits); FF FF FF FF FF and the token of the disk (binary string).
+// Reserved keys sort after all records and have empty values. There are two kinds:
+//   sync marker:      FF FF FF FF, then the marker's number (7 bytes, at most 53 bits)
+//   directory token:  FF FF FF FF FF, then the token
 
 const PREFIX_BYTES = 4
 const NUMBER_BYTES = 7
 
-/** Whether the key is one of these and not that of a record. */
-export function isOwnKey(key: Uint8Array): boolean {
+/** Whether the key is a sync marker or a directory token. */
+export function isReservedKey(key: Uint8Array): boolean {
   return key.subarray(0, PREFIX_BYTES).every((byte) => byte === 0xff)
 }
 
@@ -21,7 +22,7 @@ export function markerOf(key: Uint8Array): number {
   return readUint56(key, PREFIX_BYTES)
 }
 
-/** After every sync marker, before every token. */
+/** A bound that sorts after every sync marker and before every token. */
 export const MARKERS_END = new Uint8Array(PREFIX_BYTES + 1).fill(0xff)
 
 export function tokenKey(token: string): Uint8Array {

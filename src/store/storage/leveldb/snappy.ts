@@ -5,7 +5,7 @@ import { readVarint } from './varint.js'
 export function uncompress(bytes: Uint8Array): Uint8Array {
   const head = readVarint(bytes, 0)
   if (head.value > 64 * bytes.length)
-    throw new CorruptionError('a compressed block that says it is far larger than it can be')
+    throw new CorruptionError('a compressed block declares an impossible length')
   const out = new Uint8Array(head.value)
   let at = head.end
   let end = 0
@@ -16,30 +16,30 @@ export function uncompress(bytes: Uint8Array): Uint8Array {
       let length = tag >>> 2
       if (length >= 60) {
         const count = length - 59
-        length = little(bytes, at, count)
+        length = readLittleEndian(bytes, at, count)
         at += count
       }
       length++
       if (at + length > bytes.length || end + length > out.length)
-        throw new CorruptionError('a literal runs over its block')
+        throw new CorruptionError('a Snappy literal overruns its block')
       out.set(bytes.subarray(at, at + length), end)
       at += length
       end += length
       continue
     }
     const length = kind === 1 ? ((tag >>> 2) & 7) + 4 : (tag >>> 2) + 1
-    const offset = kind === 1 ? ((tag >>> 5) << 8) | little(bytes, at, 1) : little(bytes, at, kind === 2 ? 2 : 4)
+    const offset = kind === 1 ? ((tag >>> 5) << 8) | readLittleEndian(bytes, at, 1) : readLittleEndian(bytes, at, kind === 2 ? 2 : 4)
     at += kind === 1 ? 1 : kind === 2 ? 2 : 4
     if (offset === 0 || offset > end || end + length > out.length)
-      throw new CorruptionError('a copy from outside of its block')
+      throw new CorruptionError('a Snappy copy is out of bounds')
     // Byte by byte, as source and target may overlap.
     for (let i = 0; i < length; i++, end++) out[end] = out[end - offset]!
   }
-  if (end !== out.length) throw new CorruptionError('a compressed block ends early')
+  if (end !== out.length) throw new CorruptionError('a compressed block is truncated')
   return out
 }
 
-function little(bytes: Uint8Array, at: number, count: number): number {
+function readLittleEndian(bytes: Uint8Array, at: number, count: number): number {
   let value = 0
   for (let i = 0; i < count; i++) value += (bytes[at + i] ?? 0) * 2 ** (8 * i)
   return value

@@ -4,26 +4,26 @@ import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import { isUnreadable } from '../unreadable.js'
 import { type LiveTable, tableName } from './manifest.js'
 
-/** Bytes read at once, which take about two milliseconds to check. */
-const PIECE_BYTES = 256 * 1024
+/** The size of one read, which takes about two milliseconds to verify. */
+const CHUNK_BYTES = 256 * 1024
 
-/** Awaited after each read from the file, with the number of bytes that it has brought. */
+/** A throttle that is awaited after each read, with the number of bytes read. */
 type Pause = (bytes: number) => Promise<void>
 
 /**
- * A table file, read piece by piece into one buffer: the newest tables are as large as LevelDB's write buffer, and the
- * scrub reads several per second.
+ * Reads a LevelDB table file in chunks through one reused buffer. Reading whole files would waste memory: new tables
+ * are as large as the memtable, and the scrub reads several per second.
  */
 export class TableFile {
   readonly bytes: number
   readonly #handle: FileHandle
   readonly #pause: Pause | undefined
-  #piece = Buffer.allocUnsafeSlow(PIECE_BYTES)
-  /** Position in the file of the piece in the buffer. */
+  #chunk = Buffer.allocUnsafeSlow(CHUNK_BYTES)
+  /** The file offset of the buffered chunk. */
   #at = 0
   #length = 0
 
-  /** Null: the file does not exist. */
+  /** Resolves to null if the file does not exist. */
   static async open(directory: string, { number }: LiveTable, pause?: Pause): Promise<TableFile | null> {
     let handle: FileHandle
     try {
@@ -46,10 +46,10 @@ export class TableFile {
     this.bytes = bytes
   }
 
-  /** Returns a view that the next call overwrites. Data within the last piece is not read again. */
+  /** Returns a view that the next call may overwrite. Data within the buffered chunk is not read again. */
   async read(from: number, to: number): Promise<Buffer> {
     if (from < this.#at || to > this.#at + this.#length) await this.#fill(from, to)
-    return this.#piece.subarray(from - this.#at, to - this.#at)
+    return this.#chunk.subarray(from - this.#at, to - this.#at)
   }
 
   close(): Promise<void> {
@@ -57,13 +57,13 @@ export class TableFile {
   }
 
   async #fill(from: number, to: number): Promise<void> {
-    if (to - from > this.#piece.length) this.#piece = Buffer.allocUnsafeSlow(to - from)
+    if (to - from > this.#chunk.length) this.#chunk = Buffer.allocUnsafeSlow(to - from)
     this.#at = from
     this.#length = 0
     while (this.#length < to - from) {
-      const free = this.#piece.length - this.#length
+      const free = this.#chunk.length - this.#length
       const bytesRead = await this.#readOnce(free, from + this.#length)
-      if (bytesRead === 0) throw new CorruptionError(`it ends at ${from + this.#length}`)
+      if (bytesRead === 0) throw new CorruptionError(`the file is truncated at offset ${from + this.#length}`)
       this.#length += bytesRead
     }
     await this.#pause?.(this.#length)
@@ -72,10 +72,10 @@ export class TableFile {
   /** An unreadable sector is treated like a block with a wrong checksum: its content must come from another replica. */
   async #readOnce(length: number, position: number): Promise<number> {
     try {
-      return (await this.#handle.read(this.#piece, this.#length, length, position)).bytesRead
+      return (await this.#handle.read(this.#chunk, this.#length, length, position)).bytesRead
     } catch (error) {
       if (!isUnreadable(error)) throw error
-      throw new CorruptionError(`it cannot be read at ${position}`)
+      throw new CorruptionError(`the file cannot be read at offset ${position}`)
     }
   }
 }

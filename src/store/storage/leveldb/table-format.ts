@@ -13,26 +13,26 @@ const MAGIC_AT = FOOTER_BYTES - 8
 const MAGIC = [0x8b80_fb57, 0xdb47_7524] as const
 
 /** The position of a block, without its trailer. */
-export interface Block {
+export interface BlockHandle {
   readonly offset: number
   readonly size: number
 }
 
-export interface Entry {
+export interface BlockEntry {
   readonly key: Uint8Array
   readonly value: Uint8Array
 }
 
-/** Reads the last bytes of a table of `fileBytes`. Throws CorruptionError. */
-export function readFooter(footer: Uint8Array, fileBytes: number): { metaindex: Block; index: Block } {
+/** Parses the footer of a table that is `fileBytes` long. Throws CorruptionError. */
+export function readFooter(footer: Uint8Array, fileBytes: number): { metaindex: BlockHandle; index: BlockHandle } {
   if (readUint32(footer, MAGIC_AT) !== MAGIC[0] || readUint32(footer, MAGIC_AT + 4) !== MAGIC[1]) {
-    throw new CorruptionError('its footer is not that of a table')
+    throw new CorruptionError('the footer has a wrong magic number')
   }
   const metaindex = handleAt(footer, 0)
   const index = handleAt(footer, metaindex.end)
   const { offset, size } = index.block
-  if (offset + size + TRAILER_BYTES !== fileBytes - FOOTER_BYTES) throw new CorruptionError('its footer is wrong')
-  if (footer.subarray(index.end, MAGIC_AT).some((byte) => byte !== 0)) throw new CorruptionError('its footer is wrong')
+  if (offset + size + TRAILER_BYTES !== fileBytes - FOOTER_BYTES) throw new CorruptionError('the footer has an invalid index handle')
+  if (footer.subarray(index.end, MAGIC_AT).some((byte) => byte !== 0)) throw new CorruptionError('the footer has non-zero padding')
   return { metaindex: metaindex.block, index: index.block }
 }
 
@@ -45,36 +45,36 @@ export function writeFooter(metaindex: Uint8Array, index: Uint8Array): Buffer {
   return footer
 }
 
-function handleAt(bytes: Uint8Array, at: number): { block: Block; end: number } {
+function handleAt(bytes: Uint8Array, at: number): { block: BlockHandle; end: number } {
   const { value: offset, end: sizeAt } = readVarint(bytes, at)
   const { value: size, end } = readVarint(bytes, sizeAt)
   return { block: { offset, size }, end }
 }
 
-/** `found`: a block with its compression byte. */
-export function unpacked(found: Uint8Array): Uint8Array {
-  const bytes = found.subarray(0, -1)
-  return found.at(-1) === 0 ? bytes : uncompress(bytes)
+/** Returns the contents of a stored block, which must end with its compression byte. */
+export function blockContents(stored: Uint8Array): Uint8Array {
+  const bytes = stored.subarray(0, -1)
+  return stored.at(-1) === 0 ? bytes : uncompress(bytes)
 }
 
-/** Throws CorruptionError. */
-export function* entriesOf(block: Uint8Array): Generator<Entry> {
+/** Yields the entries of an uncompressed block. Throws CorruptionError. */
+export function* entriesOf(block: Uint8Array): Generator<BlockEntry> {
   const end = block.length - 4 - 4 * readUint32(block, block.length - 4)
-  let before: Uint8Array = new Uint8Array()
+  let previousKey: Uint8Array = new Uint8Array()
   for (let at = 0; at < end; ) {
     const shared = readVarint(block, at)
     const unshared = readVarint(block, shared.end)
     const { value: length, end: keyAt } = readVarint(block, unshared.end)
     const valueAt = keyAt + unshared.value
-    if (shared.value > before.length || valueAt + length > end) throw new CorruptionError('an entry ends behind its block')
-    const key = Buffer.concat([before.subarray(0, shared.value), block.subarray(keyAt, valueAt)])
+    if (shared.value > previousKey.length || valueAt + length > end) throw new CorruptionError('an entry overruns its block')
+    const key = Buffer.concat([previousKey.subarray(0, shared.value), block.subarray(keyAt, valueAt)])
     yield { key, value: block.subarray(valueAt, valueAt + length) }
-    before = key
+    previousKey = key
     at = valueAt + length
   }
 }
 
 /** The blocks to which an index refers. */
-export function* blocksOf(index: Uint8Array): Generator<Block> {
+export function* blocksOf(index: Uint8Array): Generator<BlockHandle> {
   for (const { value } of entriesOf(index)) yield handleAt(value, 0).block
 }

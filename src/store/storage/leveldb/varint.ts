@@ -1,6 +1,6 @@
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
 
-/** LEB128. Throws CorruptionError. */
+/** Reads an unsigned LEB128 integer, and returns it with the offset after it. Throws CorruptionError. */
 export function readVarint(bytes: Uint8Array, at: number): { value: number; end: number } {
   let value = 0
   let scale = 1
@@ -10,13 +10,13 @@ export function readVarint(bytes: Uint8Array, at: number): { value: number; end:
     if (byte < 0x80) return { value, end: end + 1 }
     scale *= 128
   }
-  throw new CorruptionError('a number without an end')
+  throw new CorruptionError('a varint is truncated or too long')
 }
 
 /** Reads a length and that many bytes, as a view. Throws CorruptionError. */
 export function readBytes(bytes: Uint8Array, at: number): { value: Uint8Array; end: number } {
   const { value: length, end: from } = readVarint(bytes, at)
-  if (from + length > bytes.length) throw new CorruptionError('bytes that end early')
+  if (from + length > bytes.length) throw new CorruptionError('a length-prefixed field is truncated')
   return { value: bytes.subarray(from, from + length), end: from + length }
 }
 

@@ -2,17 +2,17 @@ import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import { maskedCrc32c } from './crc32c.js'
 import type { LiveTable } from './manifest.js'
 import type { TableFile } from './table-file.js'
-import { type Block, blocksOf, FOOTER_BYTES, readFooter, unpacked } from './table-format.js'
+import { type BlockHandle, blocksOf, FOOTER_BYTES, readFooter, blockContents } from './table-format.js'
 import { readUint32 } from './varint.js'
 
 /**
- * Checks every block of a table, including the index blocks. Returns what is wrong, or null. From a damaged block
- * LevelDB would return wrong values or hide keys, and no compaction would ever succeed.
+ * Verifies the checksum of every block of a table, including the index blocks. Returns a description of the first
+ * problem, or null. With a corrupt block, LevelDB could return wrong values, hide keys, or fail every compaction.
  */
-export async function walkTable(table: LiveTable, file: TableFile): Promise<string | null> {
-  if (file.bytes !== table.bytes) return `it has ${file.bytes} bytes instead of ${table.bytes}`
+export async function verifyTable(table: LiveTable, file: TableFile): Promise<string | null> {
+  if (file.bytes !== table.bytes) return `the file has ${file.bytes} bytes instead of ${table.bytes}`
   try {
-    if (file.bytes < FOOTER_BYTES) return 'it is too short'
+    if (file.bytes < FOOTER_BYTES) return 'the file is too short'
     const { metaindex, index } = readFooter(await file.read(file.bytes - FOOTER_BYTES, file.bytes), file.bytes)
     for (const block of await blocksIn(file, metaindex, 'metaindex')) await check(file, block, 'filter')
     for (const block of await blocksIn(file, index, 'index')) await check(file, block, 'data')
@@ -24,16 +24,16 @@ export async function walkTable(table: LiveTable, file: TableFile): Promise<stri
 }
 
 /** Returns the block with its compression byte, as a view that the next read overwrites. */
-async function check(file: TableFile, { offset, size }: Block, kind: string): Promise<Buffer> {
+async function check(file: TableFile, { offset, size }: BlockHandle, kind: string): Promise<Buffer> {
   const end = size + 1
-  if (offset + end + 4 > file.bytes) throw new CorruptionError(`its ${kind} block at ${offset} ends behind the file`)
+  if (offset + end + 4 > file.bytes) throw new CorruptionError(`the ${kind} block at ${offset} extends past the end of the file`)
   const bytes = await file.read(offset, offset + end + 4)
   if (maskedCrc32c(bytes, 0, end) !== readUint32(bytes, end)) {
-    throw new CorruptionError(`its ${kind} block at ${offset} has a wrong checksum`)
+    throw new CorruptionError(`the ${kind} block at ${offset} has a wrong checksum`)
   }
   return bytes.subarray(0, end)
 }
 
-async function blocksIn(file: TableFile, block: Block, kind: string): Promise<Block[]> {
-  return [...blocksOf(unpacked(await check(file, block, kind)))]
+async function blocksIn(file: TableFile, block: BlockHandle, kind: string): Promise<BlockHandle[]> {
+  return [...blocksOf(blockContents(await check(file, block, kind)))]
 }

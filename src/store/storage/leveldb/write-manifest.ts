@@ -6,9 +6,9 @@ import { type LiveTable, type Manifest, Tag } from './manifest.js'
 import { syncDirectory } from './sync-files.js'
 
 /**
- * Makes these tables the content of a closed database: writes a new MANIFEST, then CURRENT. Each is synced before the
- * next step, so after a power cut either the old or the new set is in effect. LevelDB removes all other files when it
- * is opened next. `nextFile`: a number that no file has yet.
+ * Sets the tables of a closed database by writing a new MANIFEST and then CURRENT. Each step is synced, so after a
+ * power failure either the old or the new set is in effect. LevelDB deletes unreferenced files when it next opens.
+ * `nextFile` must be an unused file number.
  */
 export async function writeManifest(
   directory: string,

@@ -5,28 +5,30 @@ import { endOfStorage, changeLogKey, startOfKey } from './keys.js'
 
 export type { KeyBounds }
 
+/** The physical bounds of all MVCC records in a key span. */
 export function recordBounds({ storage, span }: { storage: StorageId; span: Span }): KeyBounds {
   const lt = span.end === null ? endOfStorage(storage) : startOfKey(storage, span.end)
   return { gte: startOfKey(storage, span.start), lt }
 }
 
-/** Journal keys with from < timestamp <= to. */
+/** The physical bounds of the change log records with from < timestamp <= to. */
 export function changeLogBounds({ range, from, to }: ChangeLogSpan): KeyBounds {
   return { gte: changeLogKey(range, from + 1), lt: changeLogKey(range, to + 1) }
 }
 
-export function boundsOf(piece: StateSlice): KeyBounds {
-  return piece.kind === 'records' ? recordBounds(piece) : changeLogBounds(piece)
+export function boundsOf(slice: StateSlice): KeyBounds {
+  return slice.kind === 'records' ? recordBounds(slice) : changeLogBounds(slice)
 }
 
-export function onlyKey(key: Uint8Array): KeyBounds {
+/** Bounds that contain exactly one physical key. */
+export function singleKeyBounds(key: Uint8Array): KeyBounds {
   const lt = new Uint8Array(key.length + 1)
   lt.set(key)
   return { gte: key, lt }
 }
 
-/** From the first to the last key of all of them. */
-export function hullOf(all: readonly KeyBounds[]): KeyBounds {
+/** The smallest bounds that contain all the given ones. */
+export function enclosingBounds(all: readonly KeyBounds[]): KeyBounds {
   return all.reduce((a, b) => ({
     gte: Buffer.compare(a.gte, b.gte) < 0 ? a.gte : b.gte,
     lt: Buffer.compare(a.lt, b.lt) > 0 ? a.lt : b.lt,

@@ -4,42 +4,43 @@ import { hasSameBounds } from '../corruption.js'
 import type { StateCorruption, StateDb } from '../types.js'
 
 /**
- * Records damage permanently, because a compaction copies damaged blocks with new, correct checksums, so a later start
- * would not find it. Reports each damaged place once, however many reads find it. It is not enough to do so once per
- * storage id: ranges can share one, and some of them may go on with known damage, as they have no other copy, when
- * damage to others is found.
+ * Persists, logs and reports corruption found at runtime. It must be persisted because a compaction rewrites corrupt
+ * blocks with valid checksums, which would hide it from the next start.
+ *
+ * Each gap is reported once, however many reads hit it. Once per storage id would not be enough: ranges can share an
+ * id, and one that has no other copy may keep running with a known gap when a new gap affects another.
  */
-export class DamageReports {
+export class CorruptionReporter {
   readonly #db: StateDb
-  readonly #onDamage: (damage: StateCorruption) => void
+  readonly #onCorruption: (corruption: StateCorruption) => void
   readonly #logger: Logger
   /**
-   * Ranges whose journal was read or written since the start. This includes every range with a replica here, as its
-   * sessions are rebuilt from the journal.
+   * The ranges whose change log was read or written since startup. This includes every range with a local replica,
+   * because its session table is rebuilt from the change log.
    */
-  readonly journals = new Set<RangeId>()
+  readonly changeLogs = new Set<RangeId>()
 
-  constructor(parts: { db: StateDb; onDamage: (damage: StateCorruption) => void; logger: Logger }) {
-    this.#db = parts.db
-    this.#onDamage = parts.onDamage
-    this.#logger = parts.logger
+  constructor(deps: { db: StateDb; onCorruption: (corruption: StateCorruption) => void; logger: Logger }) {
+    this.#db = deps.db
+    this.#onCorruption = deps.onCorruption
+    this.#logger = deps.logger
   }
 
-  usesJournal(range: RangeId): void {
-    this.journals.add(range)
+  trackChangeLog(range: RangeId): void {
+    this.changeLogs.add(range)
   }
 
-  /** `isOnRecord`: the database has found the damage itself and has recorded it already. */
-  report(damage: StateCorruption, { isOnRecord = false } = {}): void {
-    const isNews = isOnRecord || damage.gaps.some((gap) => !this.#db.gaps.some((known) => hasSameBounds(gap, known)))
-    if (!isNews) return
-    if (!isOnRecord) {
-      this.#db.markCorrupt(damage, (error) => {
-        if (error !== null) this.#logger.log('error', `damage could not be put on record: ${error.message}`)
+  /** Pass `isPersisted` if the database found the corruption itself and has already recorded it. */
+  report(corruption: StateCorruption, { isPersisted = false } = {}): void {
+    const isNew = isPersisted || corruption.gaps.some((gap) => !this.#db.gaps.some((known) => hasSameBounds(gap, known)))
+    if (!isNew) return
+    if (!isPersisted) {
+      this.#db.markCorrupt(corruption, (error) => {
+        if (error !== null) this.#logger.log('error', `cannot persist the record of corruption: ${error.message}`)
       })
     }
-    const { reason, storages, changeLogs } = damage
-    this.#logger.log('error', `the state is damaged: ${reason}`, { storages, journals: changeLogs })
-    this.#onDamage(damage)
+    const { reason, storages, changeLogs } = corruption
+    this.#logger.log('error', `the state database is corrupt: ${reason}`, { storages, changeLogs })
+    this.#onCorruption(corruption)
   }
 }

@@ -1,8 +1,7 @@
 import type { Clock, Fatal, Logger } from '../../../common/base/ports.js'
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
-import type { StateExtent } from '../corruption.js'
 import { isDiskFull } from '../disk-full.js'
-import type { StateCorruption, StateDb } from '../types.js'
+import type { StateExtent, StateCorruption, StateDb } from '../types.js'
 import type { ReadBarrier } from './read-barrier.js'
 
 /** Interval between attempts on a full disk. */
@@ -12,21 +11,22 @@ type Write = (done: (error: Error | null) => void) => void
 
 interface Job {
   readonly write: Write
-  /** Needs the read barrier: no read may be open meanwhile. */
-  readonly alone: boolean
+  /** Whether the write must close the read barrier, so that no read overlaps it. */
+  readonly exclusive: boolean
   readonly done: () => void
 }
 
 /**
- * All writes to LevelDB, and the recovery from a full disk. After a failed write, LevelDB's log may end with half a
- * record, and LevelDB would ignore whatever is written after that. So nothing more is written until the database is
- * reopened; meanwhile it can be read. Once there is room it is closed, checked as at a start, and opened again. Then
- * the failed writes are repeated from memory: records are written once, so any left on disk by the failed attempt are
- * identical. If the check finds that earlier writes are missing, the process ends, and the next start replays them from
- * the log.
+ * Runs all writes to LevelDB, and recovers from a full disk or a corrupt table.
  *
- * If a table is damaged, the same is done at once to repair it: otherwise a compaction would copy the damage or never
- * succeed.
+ * A failed write may leave half a record at the end of LevelDB's log, and LevelDB would ignore anything written after
+ * it. So writes pause until the database has been reopened, while reads continue. Once space is available, the database
+ * is closed, verified as at startup, and reopened. The failed writes are then retried from memory, which is idempotent
+ * because a key's value never changes. If verification finds that earlier writes are missing, the process exits and the
+ * next start replays them from the WAL.
+ *
+ * A corrupt table triggers the same procedure immediately, because a compaction would either copy the corruption or
+ * fail forever.
  */
 export class DbWriter {
   readonly #db: StateDb
@@ -34,64 +34,71 @@ export class DbWriter {
   readonly #clock: Pick<Clock, 'setTimer'>
   readonly #fatal: Fatal
   readonly #logger: Logger
-  readonly #known: () => Omit<StateExtent, 'highestStorage'>
-  readonly #onDamage: (damage: StateCorruption) => void
+  readonly #extent: () => Omit<StateExtent, 'highestStorage'>
+  readonly #onCorruption: (corruption: StateCorruption) => void
   #inFlight = 0
-  /** Why nothing is written before the database is reopened. */
-  #stopped: 'full' | 'flawed' | null = null
+  /** Why writes are paused until the database is reopened, or null if they are not. */
+  #pauseReason: 'full' | 'corrupt' | null = null
   #waiting: Job[] = []
-  #whenMended: (() => void)[] = []
-  #whenSpaceAvailable: (() => void)[] = []
+  #repairWaiters: (() => void)[] = []
+  #spaceWaiters: (() => void)[] = []
   #cancelRetry: (() => void) | null = null
   #closed = false
   #whenIdle: (() => void) | null = null
 
-  /** `onDamage`: called if records were lost when the database was reopened. */
-  constructor(parts: {
+  /** `onCorruption` is called if reopening the database finds that records were lost. */
+  constructor(deps: {
     db: StateDb
     barrier: ReadBarrier
     clock: Pick<Clock, 'setTimer'>
     fatal: Fatal
     logger: Logger
-    written: () => Omit<StateExtent, 'highestStorage'>
-    onDamage: (damage: StateCorruption) => void
+    extent: () => Omit<StateExtent, 'highestStorage'>
+    onCorruption: (corruption: StateCorruption) => void
   }) {
-    this.#db = parts.db
-    this.#barrier = parts.barrier
-    this.#clock = parts.clock
-    this.#fatal = parts.fatal
-    this.#logger = parts.logger
-    this.#known = parts.written
-    this.#onDamage = parts.onDamage
+    this.#db = deps.db
+    this.#barrier = deps.barrier
+    this.#clock = deps.clock
+    this.#fatal = deps.fatal
+    this.#logger = deps.logger
+    this.#extent = deps.extent
+    this.#onCorruption = deps.onCorruption
   }
 
   get isFull(): boolean {
-    return this.#stopped === 'full'
+    return this.#pauseReason === 'full'
   }
 
   whenSpaceAvailable(action: () => void): void {
-    if (this.isFull) this.#whenSpaceAvailable.push(action)
+    if (this.isFull) this.#spaceWaiters.push(action)
     else action()
   }
 
-  /** Calls `done` when the write has succeeded, after any number of attempts; never after `close`. */
-  attempt(job: Job): void {
+  /**
+   * Runs the write, retrying as needed, and calls `job.done` once it has succeeded. Nothing is called after `close`.
+   */
+  submit(job: Job): void {
     if (this.#closed) return
-    if (this.#stopped !== null) this.#waiting.push(job)
-    else this.#try(job)
+    if (this.#pauseReason !== null) this.#waiting.push(job)
+    else this.#run(job)
   }
 
-  /** Repairs the tables known to be damaged. Calls `done` when the database is open again. On a full disk nothing is repaired. */
-  mend(done: () => void): void {
+  /**
+   * Repairs the tables known to be corrupt, and calls `done` once the database is open again. Repairs nothing while the
+   * disk is full.
+   */
+  repair(done: () => void): void {
     if (this.#closed) return
     if (this.isFull) return done()
-    this.#whenMended.push(done)
-    if (this.#stopped !== null) return
-    this.#stopped = 'flawed'
+    this.#repairWaiters.push(done)
+    if (this.#pauseReason !== null) return
+    this.#pauseReason = 'corrupt'
     if (this.#inFlight === 0) this.#reopen()
   }
 
-  /** Resolves when no write is in progress. Writes that wait for a full disk are dropped, as the log has their data. */
+  /**
+   * Resolves once no write is in progress. Writes waiting for disk space are dropped, because the WAL has their data.
+   */
   close(): Promise<void> {
     this.#closed = true
     this.#cancelRetry?.()
@@ -101,38 +108,37 @@ export class DbWriter {
     })
   }
 
-  #try(job: Job): void {
+  #run(job: Job): void {
     this.#inFlight++
-    if (!job.alone) return job.write((error) => this.#written(job, error))
-    this.#barrier.close((lift) =>
+    if (!job.exclusive) return job.write((error) => this.#onWritten(job, error))
+    this.#barrier.close((release) =>
       job.write((error) => {
-        lift()
-        this.#written(job, error)
+        release()
+        this.#onWritten(job, error)
       }),
     )
   }
 
-  #written(job: Job, error: Error | null): void {
+  #onWritten(job: Job, error: Error | null): void {
     this.#inFlight--
     if (this.#closed) {
       if (this.#inFlight === 0) this.#whenIdle?.()
       return
     }
-    if (error !== null) this.#failed(error)
-    // This includes a write that succeeded after a failed one: half a record in LevelDB's log may hide it, even a sync
-    // marker.
-    if (error === null && this.#stopped !== 'full') job.done()
+    if (error !== null) this.#onFailed(error)
+    // Also retry a write or sync that succeeded after a failed one: a partial record in LevelDB's log may hide it.
+    if (error === null && this.#pauseReason !== 'full') job.done()
     else this.#waiting.push(job)
-    if (this.#stopped === null || this.#inFlight > 0) return
+    if (this.#pauseReason === null || this.#inFlight > 0) return
     if (this.isFull) this.#reopenLater()
     else this.#reopen()
   }
 
-  #failed(error: Error): void {
+  #onFailed(error: Error): void {
     if (isDiskFull(error)) {
       if (!this.isFull) this.#logger.log('error', `the disk of the state database is full: ${error.message}`)
-      this.#stopped = 'full'
-    } else if (error instanceof CorruptionError) this.#stopped ??= 'flawed'
+      this.#pauseReason = 'full'
+    } else if (error instanceof CorruptionError) this.#pauseReason ??= 'corrupt'
     else this.#fatal(`writing to the state database failed: ${error.message}`, error)
   }
 
@@ -145,34 +151,34 @@ export class DbWriter {
 
   #reopen(): void {
     this.#inFlight++
-    this.#barrier.close((lift) =>
-      this.#db.reopen(this.#known(), (error, damage) => {
-        lift()
-        this.#reopened(error, damage)
+    this.#barrier.close((release) =>
+      this.#db.reopen(this.#extent(), (error, corruption) => {
+        release()
+        this.#onReopened(error, corruption)
       }),
     )
   }
 
-  #reopened(error: Error | null, damage: StateCorruption | null): void {
+  #onReopened(error: Error | null, corruption: StateCorruption | null): void {
     this.#inFlight--
     if (this.#closed) return this.#whenIdle?.()
     if (error !== null && !isDiskFull(error)) {
-      this.#fatal(`the state database cannot be opened again: ${error.message}`, error)
+      this.#fatal(`the state database cannot be reopened: ${error.message}`, error)
     }
     if (error !== null) {
-      this.#stopped = 'full'
+      this.#pauseReason = 'full'
       this.#reopenLater()
-      return this.#mended()
+      return this.#notifyRepaired()
     }
-    if (this.isFull) this.#logger.log('info', 'the state database has room again')
-    this.#stopped = null
-    if (damage !== null) this.#onDamage(damage)
-    for (const job of this.#waiting.splice(0)) this.attempt(job)
-    this.#mended()
-    for (const action of this.#whenSpaceAvailable.splice(0)) this.whenSpaceAvailable(action)
+    if (this.isFull) this.#logger.log('info', 'disk space is available for the state database again')
+    this.#pauseReason = null
+    if (corruption !== null) this.#onCorruption(corruption)
+    for (const job of this.#waiting.splice(0)) this.submit(job)
+    this.#notifyRepaired()
+    for (const action of this.#spaceWaiters.splice(0)) this.whenSpaceAvailable(action)
   }
 
-  #mended(): void {
-    for (const done of this.#whenMended.splice(0)) done()
+  #notifyRepaired(): void {
+    for (const done of this.#repairWaiters.splice(0)) done()
   }
 }

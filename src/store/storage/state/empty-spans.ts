@@ -9,8 +9,11 @@ interface EmptySpan extends Span {
   readonly since: Version
 }
 
-/** A scan that has found nothing yet. `span` is reduced when somebody writes to it, to the part before the written key. */
-export interface Search {
+/**
+ * A running scan that has found nothing yet. A concurrent write shrinks `span` to the part that the scan reaches before
+ * the written key.
+ */
+export interface TrackedScan {
   readonly storage: StorageId
   readonly at: Version
   readonly reverse: boolean
@@ -18,23 +21,24 @@ export interface Search {
 }
 
 /**
- * Remembers spans in which scans had to skip many deleted records and found nothing, until those are collected. Without
- * this, a queue that is always read from its first key would skip all items ever removed, at every read.
+ * Caches spans in which a scan skipped many tombstones and found nothing, so that later scans can jump over them.
+ * Without it, a queue that is always read from its first key would step over every removed item on each read, until
+ * garbage collection deletes them.
  *
- * A span counts as empty from the version of the scan on, if the scan found no newer record there. A later write splits
- * the span at its key. Deletes leave it empty.
+ * A span counts as empty from the scan's version onward, provided that the scan saw no newer record in it. A later put
+ * splits the span at its key; deletes leave it empty.
  */
 export class EmptySpans {
   readonly #spans = new Map<StorageId, EmptySpan[]>()
-  readonly #searches = new Set<Search>()
+  readonly #scans = new Set<TrackedScan>()
   readonly #limits: Limits
 
   constructor(limits: Limits) {
     this.#limits = limits
   }
 
-  /** The part of the span that a read at `at` still has to scan, from the side where it begins; null if there is none. */
-  rest({ storage, span, at, reverse }: Search): Span | null {
+  /** Trims known empty spans off the side of `span` where the scan begins. Returns null if nothing is left to scan. */
+  trim({ storage, span, at, reverse }: TrackedScan): Span | null {
     const spans = this.#spans.get(storage) ?? []
     let rest = span
     for (;;) {
@@ -53,22 +57,22 @@ export class EmptySpans {
   }
 
   /** Call this before the scan reads anything. */
-  begin(search: Search): void {
-    this.#searches.add(search)
+  begin(scan: TrackedScan): void {
+    this.#scans.add(scan)
   }
 
-  /** The scan has found something or was cancelled: later results are not remembered. */
-  end(search: Search): void {
-    this.#searches.delete(search)
+  /** Stops tracking a scan without caching anything. */
+  end(scan: TrackedScan): void {
+    this.#scans.delete(scan)
   }
 
-  /** The scan found nothing up to `place` (in reverse, down to it); null: in the whole span. */
-  found(search: Search, place: Key | null): void {
-    if (!this.#searches.delete(search)) return
-    const { storage, at, reverse } = search
-    let { start, end } = search.span
-    if (place !== null && reverse && place > start) start = place
-    if (place !== null && !reverse && isBefore(place, end)) end = place
+  /** Caches that the scan found nothing before reaching `boundary`, or in its whole span if `boundary` is null. */
+  markEmpty(scan: TrackedScan, boundary: Key | null): void {
+    if (!this.#scans.delete(scan)) return
+    const { storage, at, reverse } = scan
+    let { start, end } = scan.span
+    if (boundary !== null && reverse && boundary > start) start = boundary
+    if (boundary !== null && !reverse && isBefore(boundary, end)) end = boundary
     if (!isValid({ start, end })) return
     const others: EmptySpan[] = []
     let since = at
@@ -84,21 +88,21 @@ export class EmptySpans {
     this.#set(storage, [...others, { start, end, since }])
   }
 
-  /** A value was written. */
-  wrote(storage: StorageId, key: Key): void {
-    for (const search of this.#searches) {
-      const { span, reverse } = search
-      if (search.storage !== storage || !contains(span, key)) continue
-      search.span = reverse ? { start: behind(key), end: span.end } : { start: span.start, end: key }
+  /** Removes a key that was just written from cached spans and running scans. */
+  onWrite(storage: StorageId, key: Key): void {
+    for (const scan of this.#scans) {
+      const { span, reverse } = scan
+      if (scan.storage !== storage || !contains(span, key)) continue
+      scan.span = reverse ? { start: nextKey(key), end: span.end } : { start: span.start, end: key }
     }
     const spans = this.#spans.get(storage)
     const found = spans?.find((span) => contains(span, key))
     if (spans === undefined || found === undefined) return
-    const parts = [
+    const remainders = [
       { ...found, end: key },
-      { ...found, start: behind(key) },
+      { ...found, start: nextKey(key) },
     ].filter(isValid)
-    this.#set(storage, [...spans.filter((span) => span !== found), ...parts])
+    this.#set(storage, [...spans.filter((span) => span !== found), ...remainders])
   }
 
   #set(storage: StorageId, spans: EmptySpan[]): void {
@@ -106,20 +110,20 @@ export class EmptySpans {
     this.#spans.set(storage, spans)
   }
 
-  /** Anything may have been written to the storage id, or it is no longer used. */
-  forget(storage: StorageId): void {
+  /** Discards everything known about a storage id, after it was dropped or a snapshot was ingested into it. */
+  invalidate(storage: StorageId): void {
     this.#spans.delete(storage)
-    for (const search of this.#searches) if (search.storage === storage) this.#searches.delete(search)
+    for (const scan of this.#scans) if (scan.storage === storage) this.#scans.delete(scan)
   }
 }
 
-/** The next possible key. */
-export function behind(key: Key): Key {
+/** The smallest key that is greater than `key`. */
+export function nextKey(key: Key): Key {
   return `${key}\0` as Key
 }
 
-/** Where a scan found its first row. */
-export function beginOf(row: Row | undefined, reverse: boolean): Key | null {
+/** The boundary between a scan's first row and the empty span that it crossed to get there. */
+export function boundaryOf(row: Row | undefined, reverse: boolean): Key | null {
   if (row === undefined) return null
-  return reverse ? behind(row.key) : row.key
+  return reverse ? nextKey(row.key) : row.key
 }

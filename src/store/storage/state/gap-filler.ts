@@ -2,39 +2,39 @@ import type { StorageId } from '../../../common/base/ids.js'
 import { isBefore } from '../../../common/base/span.js'
 import type { GapFill, GapFiller, StateDb, StateSlice } from '../types.js'
 import { boundsOf, recordBounds } from './bounds.js'
-import type { Collector } from './garbage-collector.js'
-import type { Gaps } from './gaps.js'
-import type { Ingest } from './ingest.js'
-import { behind, recordKey, startOfStorage, versionOf } from './keys.js'
+import type { GarbageCollector } from './garbage-collector.js'
+import type { GapIndex } from './gaps.js'
+import type { SnapshotIngester } from './ingest.js'
+import { afterVersion, recordKey, startOfStorage, versionOf } from './keys.js'
 
 /**
- * Restores missing records. Some of them may have been collected here before, so they are written like journal records,
- * while no read is open (see Ingest). Until all is durable, the gaps remain on record, and a crash before that has no
- * effect but to begin anew.
+ * Fills gaps with records from other replicas. Some of those records may have been garbage-collected here earlier, so
+ * they are written with the read barrier closed (see SnapshotIngester). A gap stays recorded until its repair is
+ * durable, so a crash only restarts the repair.
  */
-export class FillGaps implements GapFiller {
+export class StateGapFiller implements GapFiller {
   readonly #db: Pick<StateDb, 'gaps' | 'markRepaired'>
-  readonly #gaps: Gaps
-  readonly #collector: Collector
-  readonly #ingest: Ingest
+  readonly #gaps: GapIndex
+  readonly #collector: GarbageCollector
+  readonly #ingester: SnapshotIngester
 
-  constructor(parts: { db: Pick<StateDb, 'gaps' | 'markRepaired'>; gaps: Gaps; collector: Collector; ingest: Ingest }) {
-    this.#db = parts.db
-    this.#gaps = parts.gaps
-    this.#collector = parts.collector
-    this.#ingest = parts.ingest
+  constructor(deps: { db: Pick<StateDb, 'gaps' | 'markRepaired'>; gaps: GapIndex; collector: GarbageCollector; ingest: SnapshotIngester }) {
+    this.#db = deps.db
+    this.#gaps = deps.gaps
+    this.#collector = deps.collector
+    this.#ingester = deps.ingest
   }
 
   get isEmpty(): boolean {
     return this.#gaps.isEmpty
   }
 
-  missing(pieces: readonly StateSlice[]): readonly StateSlice[] {
-    return this.#gaps.within(pieces)
+  missing(slices: readonly StateSlice[]): readonly StateSlice[] {
+    return this.#gaps.within(slices)
   }
 
-  readablePrefix<Piece extends StateSlice>(piece: Piece): Piece | null {
-    return this.missing([piece]).reduce<Piece | null>((rest, gap) => rest && before(rest, gap), piece)
+  readablePrefix<Slice extends StateSlice>(slice: Slice): Slice | null {
+    return this.missing([slice]).reduce<Slice | null>((rest, gap) => rest && prefixBefore(rest, gap), slice)
   }
 
   lacksAll(storage: StorageId): boolean {
@@ -43,32 +43,32 @@ export class FillGaps implements GapFiller {
   }
 
   fill({ storage, span, after, next, upTo, records }: GapFill, done: () => void): void {
-    const lt = next === null ? recordBounds({ storage, span }).lt : behind(storage, next)
-    const kept = new Set(records.map(({ key, version }) => nameOf(recordKey(storage, key, version))))
-    const isKept = (key: Uint8Array): boolean => versionOf(key) > upTo || kept.has(nameOf(key))
-    this.#collector.clear({ gte: behind(storage, after), lt }, isKept, () => {
+    const lt = next === null ? recordBounds({ storage, span }).lt : afterVersion(storage, next)
+    const kept = new Set(records.map(({ key, version }) => binaryString(recordKey(storage, key, version))))
+    const shouldKeep = (key: Uint8Array): boolean => versionOf(key) > upTo || kept.has(binaryString(key))
+    this.#collector.clear({ gte: afterVersion(storage, after), lt }, shouldKeep, () => {
       const batch = { records: records.map((record) => ({ storage, record })), changeLogs: [] }
-      this.#ingest.write(batch, done, { alone: true })
+      this.#ingester.write(batch, done, { alone: true })
     })
   }
 
-  markFilled(pieces: readonly StateSlice[], needed: readonly StateSlice[]): void {
-    this.#db.markRepaired({ filled: pieces.map(boundsOf), needed: needed.map(boundsOf) })
+  markFilled(slices: readonly StateSlice[], needed: readonly StateSlice[]): void {
+    this.#db.markRepaired({ filled: slices.map(boundsOf), needed: needed.map(boundsOf) })
   }
 }
 
-/** The part of the piece before the gap, which begins within the whole piece. */
-function before<Piece extends StateSlice>(piece: Piece, gap: StateSlice): Piece | null {
-  if (piece.kind === 'changeLog' && gap.kind === 'changeLog') {
-    if (gap.from <= piece.from) return null
-    return gap.from < piece.to ? { ...piece, to: gap.from } : piece
+/** Returns the part of the slice that precedes the gap, or null if there is none. */
+function prefixBefore<Slice extends StateSlice>(slice: Slice, gap: StateSlice): Slice | null {
+  if (slice.kind === 'changeLog' && gap.kind === 'changeLog') {
+    if (gap.from <= slice.from) return null
+    return gap.from < slice.to ? { ...slice, to: gap.from } : slice
   }
-  if (piece.kind !== 'records' || gap.kind !== 'records') return piece
-  const { start, end } = piece.span
+  if (slice.kind !== 'records' || gap.kind !== 'records') return slice
+  const { start, end } = slice.span
   if (gap.span.start <= start) return null
-  return isBefore(gap.span.start, end) ? { ...piece, span: { start, end: gap.span.start } } : piece
+  return isBefore(gap.span.start, end) ? { ...slice, span: { start, end: gap.span.start } } : slice
 }
 
-function nameOf(key: Uint8Array): string {
+function binaryString(key: Uint8Array): string {
   return Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1')
 }

@@ -15,10 +15,13 @@ interface Page {
 }
 
 /** Higher than every key. */
-const LAST = '\xff'.repeat(5) as Key
+const MAX_KEY = '\xff'.repeat(5) as Key
 
-/** The known gaps in the state database, in terms of reads. Usually there are none. */
-export class Gaps {
+/**
+ * Tells reads whether they touch a gap: a key interval in which corruption has destroyed records. Normally there are no
+ * gaps.
+ */
+export class GapIndex {
   readonly #db: Pick<StateDb, 'gaps'>
 
   constructor(db: Pick<StateDb, 'gaps'>) {
@@ -29,8 +32,11 @@ export class Gaps {
     return this.#db.gaps.length === 0
   }
 
-  /** The keys for which a newer record than the one found may be missing, and up to which version. */
-  lost(lookups: readonly KeyLookup[], found: readonly (Stored | null)[]): readonly KeyLookup[] {
+  /**
+   * Returns the lookups for which a record newer than the one found may be missing, each with the highest version that
+   * may be lost.
+   */
+  lostLookups(lookups: readonly KeyLookup[], found: readonly (Stored | null)[]): readonly KeyLookup[] {
     return lookups.flatMap((lookup, at) => {
       const { storage, key, upTo } = lookup
       const stored = found[at] ?? null
@@ -42,12 +48,12 @@ export class Gaps {
   }
 
   /** Whether a record may be missing in these bounds. */
-  hide(bounds: KeyBounds): boolean {
+  overlaps(bounds: KeyBounds): boolean {
     return this.countIn(bounds) > 0
   }
 
-  /** The same for one record, which is not missing if it was written after the damage. */
-  hideRecord(bounds: KeyBounds, version: Version): boolean {
+  /** Whether one record may be missing. It cannot be if it was written after the corruption was found. */
+  mayLackRecord(bounds: KeyBounds, version: Version): boolean {
     return this.#db.gaps.some((gap) => version <= gap.upTo && overlapsGap(bounds, gap))
   }
 
@@ -55,73 +61,73 @@ export class Gaps {
     return this.#db.gaps.filter((gap) => overlapsGap(bounds, gap)).length
   }
 
-  /** The same for journal records. Records written after the damage are at the same place, but not missing. */
-  hideJournal({ range, from, to }: { range: RangeId; from: Version; to: Version }): boolean {
-    return this.#db.gaps.some(({ upTo, ...place }) => {
+  /** Whether any of these change log records may be missing, ignoring those written after the corruption was found. */
+  mayLackChangeLog({ range, from, to }: { range: RangeId; from: Version; to: Version }): boolean {
+    return this.#db.gaps.some(({ upTo, ...interval }) => {
       const last = upTo < to ? upTo : to
-      return from < last && overlapsGap(changeLogBounds({ range, from, to: last }), place)
+      return from < last && overlapsGap(changeLogBounds({ range, from, to: last }), interval)
     })
   }
 
   /** The part of the page's span before the first gap; null if it begins with a gap. */
-  readable(page: Page): Span | null {
+  readableSpan(page: Page): Span | null {
     let { span } = page
     for (const gap of this.#db.gaps) {
       if (!overlapsGap(recordBounds(page), gap)) continue
-      const { first, behind } = keysOf(gap, page.storage)
-      if (page.reverse && behind > span.start) span = { start: behind, end: span.end ?? LAST }
-      if (!page.reverse && first < (span.end ?? LAST)) span = { start: span.start, end: first }
+      const { first, afterLast } = userKeysOf(gap, page.storage)
+      if (page.reverse && afterLast > span.start) span = { start: afterLast, end: span.end ?? MAX_KEY }
+      if (!page.reverse && first < (span.end ?? MAX_KEY)) span = { start: span.start, end: first }
       if (!isValid(span)) return null
     }
     return span
   }
 
-  /** The parts of these pieces in which records may be missing, one for each gap. */
-  within(pieces: readonly StateSlice[]): readonly StateSlice[] {
-    return pieces.flatMap((piece) => this.#db.gaps.flatMap((gap): StateSlice | readonly [] => cut(piece, gap) ?? []))
+  /** Returns the parts of the slices in which records may be missing, one for each overlapping gap. */
+  within(slices: readonly StateSlice[]): readonly StateSlice[] {
+    return slices.flatMap((slice) => this.#db.gaps.flatMap((gap): StateSlice | readonly [] => intersect(slice, gap) ?? []))
   }
 
-  /** The end of the gap at which a page begins, where reading can continue. At most the page's end. */
-  behind({ storage, span, reverse }: Page): Key {
-    const end = reverse ? span.start : (span.end ?? LAST)
-    let at = reverse ? (span.end ?? LAST) : span.start
-    const gaps = this.#db.gaps.map((gap) => keysOf(gap, storage))
-    for (let isAt = true; isAt && at !== end; ) {
-      const gap = gaps.find(({ first, behind }) => (reverse ? first < at && at <= behind : first <= at && at < behind))
-      isAt = gap !== undefined
-      if (gap !== undefined) at = reverse ? max(gap.first, end) : min(gap.behind, end)
+  /** For a page that begins in a gap, returns the key at which reading can resume, limited to the page's span. */
+  resumeKey({ storage, span, reverse }: Page): Key {
+    const end = reverse ? span.start : (span.end ?? MAX_KEY)
+    let at = reverse ? (span.end ?? MAX_KEY) : span.start
+    const gaps = this.#db.gaps.map((gap) => userKeysOf(gap, storage))
+    for (let isInGap = true; isInGap && at !== end; ) {
+      const gap = gaps.find(({ first, afterLast }) => (reverse ? first < at && at <= afterLast : first <= at && at < afterLast))
+      isInGap = gap !== undefined
+      if (gap !== undefined) at = reverse ? max(gap.first, end) : min(gap.afterLast, end)
     }
     return at
   }
 }
 
-/** The first key of a storage id for which records may be missing, and the end of the gap. */
-function keysOf({ from, to }: StateGap, storage: StorageId): { first: Key; behind: Key } {
+/** Converts a gap to user keys of one storage id: the first affected key and the exclusive end. */
+function userKeysOf({ from, to }: StateGap, storage: StorageId): { first: Key; afterLast: Key } {
   const [start, end] = [startOfStorage(storage), startOfStorage(storage + 1)]
-  const place = (bytes: Uint8Array): Key | null =>
-    Buffer.compare(bytes, start) <= 0 ? ('' as Key) : Buffer.compare(bytes, end) >= 0 ? LAST : null
-  return { first: place(from) ?? keyAt(from), behind: place(to) ?? (`${keyAt(to)}\0` as Key) }
+  const clamp = (bytes: Uint8Array): Key | null =>
+    Buffer.compare(bytes, start) <= 0 ? ('' as Key) : Buffer.compare(bytes, end) >= 0 ? MAX_KEY : null
+  return { first: clamp(from) ?? keyAt(from), afterLast: clamp(to) ?? (`${keyAt(to)}\0` as Key) }
 }
 
-/** The part of the piece in which the gap hides records; null if there is none. */
-function cut(piece: StateSlice, gap: StateGap): StateSlice | null {
-  if (piece.kind === 'changeLog') return cutJournal(piece, gap)
-  if (!overlapsGap(recordBounds(piece), gap)) return null
-  const { storage, span } = piece
-  const { first, behind } = keysOf(gap, storage)
-  const isOpen = behind === LAST || (span.end !== null && behind > span.end)
-  return { ...piece, span: { start: max(first, span.start), end: isOpen ? span.end : behind } }
+/** Returns the part of the slice that the gap covers, or null. */
+function intersect(slice: StateSlice, gap: StateGap): StateSlice | null {
+  if (slice.kind === 'changeLog') return intersectChangeLog(slice, gap)
+  if (!overlapsGap(recordBounds(slice), gap)) return null
+  const { storage, span } = slice
+  const { first, afterLast } = userKeysOf(gap, storage)
+  const reachesEnd = afterLast === MAX_KEY || (span.end !== null && afterLast > span.end)
+  return { ...slice, span: { start: max(first, span.start), end: reachesEnd ? span.end : afterLast } }
 }
 
-/** The gap need not begin or end in this journal. */
-function cutJournal(piece: StateSlice & { kind: 'changeLog' }, gap: StateGap): StateSlice | null {
-  const { range, from, to } = piece
+/** The gap may begin or end outside this change log. */
+function intersectChangeLog(slice: StateSlice & { kind: 'changeLog' }, gap: StateGap): StateSlice | null {
+  const { range, from, to } = slice
   const last = gap.upTo < to ? gap.upTo : to
   if (from >= last || !overlapsGap(changeLogBounds({ range, from, to: last }), gap)) return null
   const isWithin = (bytes: Uint8Array): boolean =>
     Buffer.compare(bytes, changeLogKey(range, from + 1)) > 0 && Buffer.compare(bytes, changeLogKey(range, last)) < 0
   return {
-    ...piece,
+    ...slice,
     from: isWithin(gap.from) ? ((timestampOfChangeLogKey(gap.from) - 1) as Version) : from,
     to: isWithin(gap.to) ? timestampOfChangeLogKey(gap.to) : last,
   }

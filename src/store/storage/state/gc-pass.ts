@@ -8,11 +8,11 @@ import { endOfKey, endOfStorage, recordKey, startOfKey } from './keys.js'
 
 /** A decoded record and its row in the database. */
 export interface StoredRow {
-  readonly put: DbRow
+  readonly row: DbRow
   readonly record: StateRecord
 }
 
-export interface CollectWork {
+export interface GcWork {
   readonly storage: StorageId
   readonly span: Span
   readonly keys?: readonly Key[]
@@ -20,131 +20,133 @@ export interface CollectWork {
   readonly checkpointVersion: Version
 }
 
-interface PassParts {
+interface GcPassDeps {
   readonly limits: Limits
-  /** Whether older records of this key may have been deleted before this pass without a sync since. */
+  /** Whether an earlier pass may have deleted versions of this key that no sync has covered yet. */
   isUnsynced(key: Key): boolean
   /** Whether records may be missing in these bounds. */
-  isDamaged(bounds: KeyBounds): boolean
+  overlapsGap(bounds: KeyBounds): boolean
 }
 
 /**
- * One pass of collection over the records of a span. For each key it deletes everything older than the newest version
- * at or below the limit, and that version too if it is a tombstone and nothing that it hides can come back. The limit
- * is the floor, but at most the clock of the last checkpoint: so replay still finds what it reads.
+ * Decides what one pass of MVCC garbage collection deletes from a span. The caller does the I/O: it reads a chunk from
+ * `bounds`, passes it to `process`, and repeats until the pass is finished.
  *
- * A tombstone is deleted in the same batch as everything that it hides, or after a sync covers those deletes. Otherwise
- * a power cut could preserve the delete of the tombstone but not that of an older value, and a deleted key would
- * return. A tombstone also stays if records after it may have been lost to damage: only the tombstone shows that the
- * key is deleted.
+ * For each key, the newest version at or below the cutoff is kept and all older ones are deleted. The cutoff is the GC
+ * threshold, capped at the last checkpoint's version so that replay still finds what it reads.
+ *
+ * If that newest version is a tombstone it is deleted too, but only in the same batch as all older versions, or after
+ * their deletes are synced. Otherwise a power failure could persist the tombstone's delete but not an older value's,
+ * and resurrect the key. A tombstone is also kept if older versions may lie in a gap, because only the tombstone proves
+ * that the key is deleted.
  */
-export class CollectPass {
-  readonly #work: CollectWork
-  readonly #limit: Version
-  readonly #parts: PassParts
+export class GcPass {
+  readonly #work: GcWork
+  readonly #cutoff: Version
+  readonly #deps: GcPassDeps
   bounds: KeyBounds
-  /** Keys whose tombstone had to be left, because what it hides may come back. */
-  readonly left: Key[] = []
+  /** Keys whose tombstone was kept because the deletes of their older versions are not synced yet. */
+  readonly deferredKeys: Key[] = []
   #rows = 0
   #key: Key | null = null
-  /** The newest version at or below the limit was reached. */
-  #found = false
+  /** Whether the current key's newest version at or below the cutoff has been seen. */
+  #hasSeenVisible = false
   #tombstone: Uint8Array | null = null
-  /** Some of the versions that the tombstone hides were deleted with an earlier piece. */
-  #isCut = false
-  /** Set when the pass is to end with this key. */
-  #last: Key | null = null
+  /** Whether some versions of the current key were deleted with an earlier chunk, and so in another batch. */
+  #hasEarlierDeletes = false
+  /** The key with which the pass ends, set once it has used up its row budget. */
+  #stopKey: Key | null = null
 
-  constructor(work: CollectWork, parts: PassParts) {
+  constructor(work: GcWork, deps: GcPassDeps) {
     const { storage, span } = work
     this.#work = work
-    this.#limit = work.gcThreshold < work.checkpointVersion ? work.gcThreshold : work.checkpointVersion
-    this.#parts = parts
+    this.#cutoff = work.gcThreshold < work.checkpointVersion ? work.gcThreshold : work.checkpointVersion
+    this.#deps = deps
     const lt = span.end === null ? endOfStorage(storage) : startOfKey(storage, span.end)
     this.bounds = { gte: startOfKey(storage, span.start), lt }
   }
 
-  /** The pass has covered the keys from the span's start to before this one. */
+  /** The exclusive end of the keys covered so far. */
   get end(): Key {
     return this.#key === null ? this.#work.span.start : (`${this.#key}\0` as Key)
   }
 
-  /** Returns the records of a piece that are to be deleted. */
-  take(found: readonly StoredRow[]): { victims: Uint8Array[]; finished: boolean } {
-    const victims: Uint8Array[] = []
-    let ofKey = 0
-    let last: Version | null = null
-    for (const { put, record } of found) {
+  /** Takes the next chunk, advances `bounds`, and returns the physical keys to delete. */
+  process(chunk: readonly StoredRow[]): { garbage: Uint8Array[]; finished: boolean } {
+    const garbage: Uint8Array[] = []
+    let deletedOfKey = 0
+    let lastVersion: Version | null = null
+    for (const { row, record } of chunk) {
       const { key, version, value } = record
-      last = version
+      lastVersion = version
       if (key !== this.#key) {
-        this.#endKey(victims)
+        this.#endKey(garbage)
         this.#key = key
-        ofKey = 0
+        deletedOfKey = 0
       }
-      if (version > this.#limit) continue
-      if (this.#found) {
-        victims.push(put.key)
-        ofKey++
+      if (version > this.#cutoff) continue
+      if (this.#hasSeenVisible) {
+        garbage.push(row.key)
+        deletedOfKey++
       } else {
-        this.#found = true
-        if (value === null) this.#tombstone = put.key
+        this.#hasSeenVisible = true
+        if (value === null) this.#tombstone = row.key
       }
     }
-    this.#rows += found.length
-    const finished = this.#goOn(found, last, ofKey, victims)
-    return { victims, finished }
+    this.#rows += chunk.length
+    const finished = this.#advance(chunk, lastVersion, deletedOfKey, garbage)
+    return { garbage, finished }
   }
 
-  /** The key where the next pass begins. */
+  /** The key at which the next pass begins, or null if the span is complete. */
   get next(): Key | null {
-    if (this.#last === null) return null
-    const next = `${this.#last}\0` as Key
+    if (this.#stopKey === null) return null
+    const next = `${this.#stopKey}\0` as Key
     const { end } = this.#work.span
     return end !== null && next >= end ? null : next
   }
 
-  #goOn(found: readonly StoredRow[], last: Version | null, ofKey: number, victims: Uint8Array[]): boolean {
+  #advance(chunk: readonly StoredRow[], lastVersion: Version | null, deletedOfKey: number, garbage: Uint8Array[]): boolean {
     if (
-      !isCut(
-        found.map(({ put }) => put),
-        this.#parts.limits,
+      !isChunkFull(
+        chunk.map(({ row }) => row),
+        this.#deps.limits,
       ) ||
-      last === null ||
+      lastVersion === null ||
       this.#key === null
     ) {
-      this.#endKey(victims)
+      this.#endKey(garbage)
       return true
     }
-    if (ofKey > 0) this.#isCut = true
+    if (deletedOfKey > 0) this.#hasEarlierDeletes = true
     const { storage } = this.#work
-    const { limits } = this.#parts
-    if (limits.exceeds('gcPassRowsMax', this.#rows + 1)) this.#last = this.#key
-    const lt = this.#last === null ? this.bounds.lt : endOfKey(storage, this.#last)
-    const version = this.#found ? last - 1 : this.#limit
+    const { limits } = this.#deps
+    if (limits.exceeds('gcPassRowsMax', this.#rows + 1)) this.#stopKey = this.#key
+    const lt = this.#stopKey === null ? this.bounds.lt : endOfKey(storage, this.#stopKey)
+    const version = this.#hasSeenVisible ? lastVersion - 1 : this.#cutoff
     this.bounds = version < 0 ? { gte: lt, lt } : { gte: recordKey(storage, this.#key, version as Version), lt }
     return false
   }
 
-  #endKey(victims: Uint8Array[]): void {
-    if (this.#tombstone !== null && this.#isInFrontOfDamage(this.#tombstone)) this.#tombstone = null
-    const isSafe = this.#tombstone !== null && !this.#isCut && !this.#parts.isUnsynced(this.#key!)
-    if (isSafe) victims.push(this.#tombstone!)
-    else if (this.#tombstone !== null) this.left.push(this.#key!)
-    this.#found = false
+  #endKey(garbage: Uint8Array[]): void {
+    if (this.#tombstone !== null && this.#precedesGap(this.#tombstone)) this.#tombstone = null
+    const isSafe = this.#tombstone !== null && !this.#hasEarlierDeletes && !this.#deps.isUnsynced(this.#key!)
+    if (isSafe) garbage.push(this.#tombstone!)
+    else if (this.#tombstone !== null) this.deferredKeys.push(this.#key!)
+    this.#hasSeenVisible = false
     this.#tombstone = null
-    this.#isCut = false
+    this.#hasEarlierDeletes = false
   }
 
-  #isInFrontOfDamage(tombstone: Uint8Array): boolean {
-    return this.#parts.isDamaged({ gte: tombstone, lt: endOfKey(this.#work.storage, this.#key!) })
+  #precedesGap(tombstone: Uint8Array): boolean {
+    return this.#deps.overlapsGap({ gte: tombstone, lt: endOfKey(this.#work.storage, this.#key!) })
   }
 }
 
-/** The piece is full, so there may be more records after it. */
-export function isCut(found: readonly DbRow[], limits: Limits): boolean {
-  if (limits.exceeds('stateReadRowsMax', found.length + 1)) return true
+/** Whether a read hit its row or byte limit, so that more rows may follow. */
+export function isChunkFull(chunk: readonly DbRow[], limits: Limits): boolean {
+  if (limits.exceeds('stateReadRowsMax', chunk.length + 1)) return true
   let bytes = 0
-  for (const { key, value } of found) bytes += key.length + value.length
+  for (const { key, value } of chunk) bytes += key.length + value.length
   return limits.exceeds('stateReadBytesMax', bytes + 1)
 }

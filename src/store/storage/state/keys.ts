@@ -3,10 +3,12 @@ import type { Key, RangeId, StorageId, Version } from '../../../common/base/ids.
 import { readUint56, writeUint56 } from '../../../common/protocol/log/bytes.js'
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
 
-// The physical key of a record: storage id (4 bytes, big endian), user key with every 00 written as 00 FF, terminator
-// 00 01, then 2^53-1 - version (7 bytes, big endian). So keys are in their order, and the versions of a key from newest
-// to oldest. Journal records: storage id 0, range id (7 bytes), timestamp (7 bytes). See
-// docs/internals/decisions/0003-state-keys.md.
+// Physical keys in LevelDB (docs/internals/decisions/0003-state-keys.md). Integers are big-endian.
+//
+// MVCC record: storage id (4 bytes), user key with each 00 escaped as 00 FF, terminator 00 01, and 2^53-1 minus the
+// version (7 bytes). Records therefore sort by user key, and then from newest to oldest.
+//
+// Change log record: storage id 0, range id (7 bytes), timestamp (7 bytes).
 
 const STORAGE_BYTES = 4
 const TERMINATOR_BYTES = 2
@@ -15,9 +17,9 @@ const ESCAPE = 0xff
 const TERMINATOR = 0x01
 export const CHANGE_LOG_STORAGE = 0
 export const CHANGE_LOG_KEY_BYTES = STORAGE_BYTES + 2 * VERSION_BYTES
-/** Storage ids from here on are not used for records: the last one is for the database's own keys (see own-keys.ts). */
+/** The exclusive upper bound of storage ids. This last prefix is used by leveldb/reserved-keys.ts. */
 export const STORAGE_LIMIT = 0xffff_ffff
-const NEWEST = Number.MAX_SAFE_INTEGER
+const VERSION_MAX = Number.MAX_SAFE_INTEGER
 
 export function recordKeyLength(key: string): number {
   let length = STORAGE_BYTES + key.length + TERMINATOR_BYTES + VERSION_BYTES
@@ -25,14 +27,14 @@ export function recordKeyLength(key: string): number {
   return length
 }
 
-/** Returns the end of the key. */
+/** Writes a record's physical key at offset `at`, and returns the offset after it. */
 export function writeRecordKey(
   bytes: Uint8Array,
   at: number,
   record: { storage: StorageId; key: string; version: Version },
 ): number {
   const end = writeKeyPart(bytes, at, record)
-  writeUint56(bytes, end, NEWEST - record.version)
+  writeUint56(bytes, end, VERSION_MAX - record.version)
   return end + VERSION_BYTES
 }
 
@@ -63,39 +65,39 @@ export function recordKey(storage: StorageId, key: string, version: Version): Ui
   return bytes
 }
 
-/** Before every version of `key`, after all lower keys. */
+/** A bound that sorts before every version of `key` and after all lower keys. */
 export function startOfKey(storage: StorageId, key: string): Uint8Array {
   const bytes = new Uint8Array(recordKeyLength(key) - VERSION_BYTES)
   writeKeyPart(bytes, 0, { storage, key })
   return bytes
 }
 
-/** After every version of `key`, before all higher keys. */
+/** A bound that sorts after every version of `key` and before all higher keys. */
 export function endOfKey(storage: StorageId, key: string): Uint8Array {
   const bytes = startOfKey(storage, key)
   bytes[bytes.length - 1] = TERMINATOR + 1
   return bytes
 }
 
-/** Before every record of `storage`. */
+/** A bound that sorts before every record of `storage`. */
 export function startOfStorage(storage: number): Uint8Array {
   const bytes = new Uint8Array(STORAGE_BYTES)
   writeStorage(bytes, 0, storage)
   return bytes
 }
 
-/** After every record of `storage`. */
+/** A bound that sorts after every record of `storage`. */
 export function endOfStorage(storage: StorageId): Uint8Array {
   assert(storage > CHANGE_LOG_STORAGE && storage < STORAGE_LIMIT, 'storage id out of range', storage)
   return startOfStorage(storage + 1)
 }
 
-/** Throws CorruptionError if the bytes are no record key. */
+/** Extracts the user key and version. Throws CorruptionError if the bytes are not a record key. */
 export function decodeRecordKey(bytes: Uint8Array): { key: Key; version: Version } {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   const end = buffer.length - VERSION_BYTES - TERMINATOR_BYTES
   if (end < STORAGE_BYTES || buffer[end] !== 0 || buffer[end + 1] !== TERMINATOR) {
-    throw new CorruptionError(`${buffer.length} bytes are no key of a state record`)
+    throw new CorruptionError(`malformed state record key of ${buffer.length} bytes`)
   }
   const escaped = buffer.toString('latin1', STORAGE_BYTES, end)
   const key = (escaped.includes('\0') ? escaped.replaceAll('\0\xff', '\0') : escaped) as Key
@@ -103,25 +105,25 @@ export function decodeRecordKey(bytes: Uint8Array): { key: Key; version: Version
 }
 
 export function versionOf(recordKey: Uint8Array): Version {
-  return (NEWEST - readUint56(recordKey, recordKey.length - VERSION_BYTES)) as Version
+  return (VERSION_MAX - readUint56(recordKey, recordKey.length - VERSION_BYTES)) as Version
 }
 
-/** The position after this version of the key. */
-export function behind(storage: StorageId, { key, version }: { key: string; version: Version }): Uint8Array {
+/** A bound that sorts just after this version of the key. */
+export function afterVersion(storage: StorageId, { key, version }: { key: string; version: Version }): Uint8Array {
   return version === 0 ? endOfKey(storage, key) : recordKey(storage, key, (version - 1) as Version)
 }
 
-/** The key to whose records this position belongs. The bytes need not be a complete record key. */
+/** Extracts the user key from a physical key or bound, which may be incomplete. */
 export function keyAt(bytes: Uint8Array): Key {
   const text = Buffer.from(bytes.subarray(STORAGE_BYTES)).toString('latin1')
   const end = text.search(/\0[^\xff]/)
   return (end < 0 ? text : text.slice(0, end)).replaceAll('\0\xff', '\0') as Key
 }
 
-/** After every journal record. */
+/** A bound that sorts after every change log record. */
 export const CHANGE_LOGS_END = Uint8Array.from([0, 0, 0, 1])
 
-/** 0 for a journal record. */
+/** The storage id of a physical key, which is 0 for a change log record. */
 export function storageOf(key: Uint8Array): number {
   return ((key[0]! << 24) | (key[1]! << 16) | (key[2]! << 8) | key[3]!) >>> 0
 }
@@ -134,7 +136,7 @@ export function timestampOfChangeLogKey(key: Uint8Array): Version {
   return readUint56(key, STORAGE_BYTES + VERSION_BYTES) as Version
 }
 
-/** `timestamp` may be one above the highest version, as the end of a half-open span. */
+/** The physical key of a change log record. As an exclusive bound, `timestamp` may be one above the highest version. */
 export function changeLogKey(range: RangeId, timestamp: number): Uint8Array {
   return writeChangeLogKey(new Uint8Array(CHANGE_LOG_KEY_BYTES), range, timestamp)
 }

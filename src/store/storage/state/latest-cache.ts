@@ -7,9 +7,9 @@ import { codecNumber, storedCodecOf } from '../../../common/protocol/codecs.js'
 const WORD = 4
 const TWO_32 = 0x1_0000_0000
 
-// A record in the ring, in words of 32 bits: its length in words (negative: unused space up to the ring's end), hash,
-// storage id, version (high, low), key length, value length, kind and codec and whether it is deleted; then key and
-// value.
+// Layout of a record in the ring: a header of 32-bit words at the offsets below, then the key and the value. LENGTH
+// counts words; a negative length marks unused space up to the end of the ring. FLAGS holds the codec and the bits
+// defined further down.
 const LENGTH = 0
 const HASH = 1
 const STORAGE = 2
@@ -17,7 +17,7 @@ const VERSION_HIGH = 3
 const VERSION_LOW = 4
 const KEY_LENGTH = 5
 const VALUE_LENGTH = 6
-const MARKS = 7
+const FLAGS = 7
 const HEADER_WORDS = 8
 
 const CODEC_MASK = 0xff
@@ -27,23 +27,24 @@ const DEAD = 0x400
 
 type CacheLimits = Pick<Limits, 'latestCacheBytes' | 'latestCacheValueBytesMax' | 'hit' | 'exceeds'>
 
-/** At most three quarters of the index are used, which keeps searches short. */
-const LOAD = 0.75
+/** The maximum load factor of the index, which keeps probe sequences short. */
+const LOAD_FACTOR = 0.75
 /** Bytes of the ring per slot of the index. */
 const RECORD_BYTES_EXPECTED = 64
 const SLOTS_MIN = 8
 
 /**
- * The newest record of each recently written or read key, including keys that do not exist. It is always correct: a
- * cached record is the one that apply would read. It uses a fixed amount of memory in two allocations: a ring of
- * records, in which new ones overwrite the oldest, and an index with open addressing. So the garbage collector has no
- * objects to visit.
+ * Caches the newest record of recently written or read keys, including the fact that a key does not exist. It is never
+ * stale: a cached record is exactly what applying the next entry would read.
+ *
+ * It uses a fixed amount of memory in two allocations: a ring buffer in which new records overwrite the oldest, and an
+ * open-addressing hash index. V8's garbage collector therefore has no objects to trace.
  */
 export class LatestCache {
   readonly #limits: CacheLimits
   readonly #ring: Uint8Array
   readonly #words: Int32Array
-  /** Position in `#words` plus one; 0: free. */
+  /** The hash index. Each slot holds a position in `#words` plus one, or 0 if it is free. */
   readonly #slots: Int32Array
   readonly #mask: number
   /** Number of records in the ring that the index refers to. */
@@ -52,9 +53,9 @@ export class LatestCache {
   #used = 0
   #head = 0
   #tail = 0
-  /** Replacements for storage ids that were forgotten as a whole: a negative number that is used only once. */
+  /** Maps each invalidated storage id to a fresh negative id, which makes its old records unreachable. */
   readonly #aliases = new Map<StorageId, StorageId>()
-  #aliasesGiven = 0
+  #aliasCount = 0
 
   constructor(limits: CacheLimits) {
     const { latestCacheBytes: bytes } = limits
@@ -69,9 +70,9 @@ export class LatestCache {
   }
 
   /**
-   * null: the key is known not to exist. undefined: unknown. The value is a copy in Buffer's pool, where small ones
-   * share a block of 8 KiB: to keep a value for long, copy it again. (Separate memory for each value would cost three
-   * times the time, and garbage collections.)
+   * Returns null if the key is known not to exist, and undefined on a cache miss. The value is copied into Node's
+   * shared 8 KiB buffer pool, so copy it again to retain it for long. A separate allocation per value would take three
+   * times as long.
    */
   get(id: StorageId, key: string): Stored | null | undefined {
     const storage = this.#aliases.get(id) ?? id
@@ -79,11 +80,11 @@ export class LatestCache {
     if (slot < 0) return undefined
     const words = this.#words
     const at = this.#slots[slot]! - 1
-    const marks = words[at + MARKS]!
-    if ((marks & ABSENT) !== 0) return null
+    const flags = words[at + FLAGS]!
+    if ((flags & ABSENT) !== 0) return null
     const version = (words[at + VERSION_HIGH]! * TWO_32 + (words[at + VERSION_LOW]! >>> 0)) as Version
-    const codec = storedCodecOf(marks & CODEC_MASK)
-    if ((marks & TOMBSTONE) !== 0) return { version, value: null, codec }
+    const codec = storedCodecOf(flags & CODEC_MASK)
+    if ((flags & TOMBSTONE) !== 0) return { version, value: null, codec }
     const from = (at + HEADER_WORDS) * WORD + words[at + KEY_LENGTH]!
     const length = words[at + VALUE_LENGTH]!
     const value = Buffer.allocUnsafe(length)
@@ -91,17 +92,17 @@ export class LatestCache {
     return { version, value, codec }
   }
 
-  /** Sets the newest record of a key; null: the key does not exist. */
+  /** Sets the newest record of a key. Null records that the key does not exist. */
   set(id: StorageId, key: string, record: Stored | null): void {
     const storage = this.#aliases.get(id) ?? id
     const hash = hashOf(storage, key)
-    const known = this.#find(storage, key, hash)
-    if (known >= 0) this.#forget(known)
+    const existing = this.#find(storage, key, hash)
+    if (existing >= 0) this.#removeSlot(existing)
     const value = record === null ? null : record.value
     const valueLength = value === null ? 0 : value.length
     if (this.#limits.exceeds('latestCacheValueBytesMax', valueLength)) return
     const length = HEADER_WORDS + Math.ceil((key.length + valueLength) / WORD)
-    if (!this.#makeRoom(length)) return
+    if (!this.#reserve(length)) return
     const at = this.#head
     this.#head += length
     this.#used += length
@@ -113,17 +114,17 @@ export class LatestCache {
     words[at + VALUE_LENGTH] = valueLength
     words[at + VERSION_HIGH] = record === null ? 0 : Math.floor(record.version / TWO_32)
     words[at + VERSION_LOW] = record === null ? 0 : record.version
-    words[at + MARKS] = record === null ? ABSENT : codecNumber(record.codec) | (value === null ? TOMBSTONE : 0)
+    words[at + FLAGS] = record === null ? ABSENT : codecNumber(record.codec) | (value === null ? TOMBSTONE : 0)
     const ring = this.#ring
     let byte = (at + HEADER_WORDS) * WORD
     for (let i = 0; i < key.length; i++) ring[byte++] = key.charCodeAt(i)
     if (value !== null) ring.set(value, byte)
-    this.#enter(hash, at)
+    this.#insertSlot(hash, at)
   }
 
-  /** Makes everything cached for this storage id invalid. Its memory is overwritten later. */
-  forget(storage: StorageId): void {
-    this.#aliases.set(storage, -++this.#aliasesGiven as StorageId)
+  /** Invalidates everything cached for the storage id, in constant time. */
+  invalidate(storage: StorageId): void {
+    this.#aliases.set(storage, -++this.#aliasCount as StorageId)
   }
 
   #find(storage: StorageId, key: string, hash: number): number {
@@ -143,7 +144,7 @@ export class LatestCache {
     return true
   }
 
-  #enter(hash: number, at: number): void {
+  #insertSlot(hash: number, at: number): void {
     let slot = hash & this.#mask
     while (this.#slots[slot] !== 0) slot = (slot + 1) & this.#mask
     this.#slots[slot] = at + 1
@@ -151,8 +152,8 @@ export class LatestCache {
   }
 
   /** Frees a slot and moves back the ones after it, so that no search ends at the gap (Knuth 6.4, algorithm R). */
-  #forget(slot: number): void {
-    this.#words[this.#slots[slot]! - 1 + MARKS]! |= DEAD
+  #removeSlot(slot: number): void {
+    this.#words[this.#slots[slot]! - 1 + FLAGS]! |= DEAD
     this.#live--
     let hole = slot
     for (let next = (hole + 1) & this.#mask; this.#slots[next] !== 0; next = (next + 1) & this.#mask) {
@@ -166,11 +167,11 @@ export class LatestCache {
     this.#slots[hole] = 0
   }
 
-  /** Frees `length` words at the head. False: the ring is smaller than that. */
-  #makeRoom(length: number): boolean {
+  /** Evicts records until `length` words are free at the head. Returns false if the whole ring is too small. */
+  #reserve(length: number): boolean {
     const size = this.#words.length
     if (length > size) return false
-    while (this.#live >= this.#slots.length * LOAD) this.#evictOldest()
+    while (this.#live >= this.#slots.length * LOAD_FACTOR) this.#evictOldest()
     for (;;) {
       if (this.#used === 0) {
         this.#head = 0
@@ -178,10 +179,10 @@ export class LatestCache {
         return true
       }
       if (this.#head > this.#tail) {
-        const left = size - this.#head
-        if (left >= length) return true
-        if (left > 0) this.#words[this.#head + LENGTH] = -left
-        this.#used += left
+        const remaining = size - this.#head
+        if (remaining >= length) return true
+        if (remaining > 0) this.#words[this.#head + LENGTH] = -remaining
+        this.#used += remaining
         this.#head = 0
       } else {
         if (this.#tail - this.#head >= length) return true
@@ -195,10 +196,10 @@ export class LatestCache {
     this.#limits.hit('latestCacheBytes')
     const at = this.#tail
     const length = this.#words[at + LENGTH]!
-    if (length > 0 && (this.#words[at + MARKS]! & DEAD) === 0) {
+    if (length > 0 && (this.#words[at + FLAGS]! & DEAD) === 0) {
       let slot = this.#words[at + HASH]! & this.#mask
       while (this.#slots[slot] !== at + 1) slot = (slot + 1) & this.#mask
-      this.#forget(slot)
+      this.#removeSlot(slot)
     }
     this.#used -= Math.abs(length)
     this.#tail += Math.abs(length)

@@ -4,8 +4,8 @@ import type { Limits } from '../../../common/base/limits.js'
 import { isBefore } from '../../../common/base/span.js'
 import type { StateRecord } from '../../kv/types.js'
 import type { Row } from '../../../common/protocol/rows.js'
-import type { DbRow, StateDb } from '../types.js'
-import { behind } from './empty-spans.js'
+import type { KeyBounds, DbRow, StateDb } from '../types.js'
+import { nextKey } from './empty-spans.js'
 import { endOfKey, endOfStorage, recordKey, startOfKey } from './keys.js'
 import { readRecord } from './read-record.js'
 
@@ -15,10 +15,10 @@ const CHUNK_ROWS_MAX = 256
 const CHUNK_BYTES = 256 * 1024
 /** The cost of reading a record, besides its size, expressed in bytes. */
 const RECORD_BYTES = 512
-/** If a scan skips more than this part of what a page may read, without finding anything, the empty span is remembered. */
-const WORTH_KNOWING = 1 / 64
+/** An empty span is cached if crossing it costs at least this fraction of a page's read budget. */
+const EMPTY_SPAN_COST_MIN = 1 / 64
 
-export interface Page {
+export interface ScanPageRequest {
   readonly storage: StorageId
   readonly span: Span
   readonly at: Version
@@ -29,21 +29,16 @@ export interface Page {
 }
 
 /**
- * `next`: the start of the remaining span (in reverse, its end); null: there is none. A page without rows can have a
- * next one.
+ * `next` is the start of the remaining span (its end, in reverse), or null if nothing remains. Even an empty page can
+ * have a `next`.
  */
-export type PageDone = (error: Error | null, rows: readonly Row[], next: Key | null) => void
+export type PageCallback = (error: Error | null, rows: readonly Row[], next: Key | null) => void
 
 export interface PageWork {
-  readonly page: Page
+  readonly page: ScanPageRequest
   readonly limits: Pick<Limits, 'scanReadBytesMax' | 'hit'>
-  /** The part of a span that must be read, from the side where the scan begins; the rest is known to be empty. Null: nothing. */
-  rest(span: Span): Span | null
-}
-
-interface Bounds {
-  readonly gte: Uint8Array
-  readonly lt: Uint8Array
+  /** Trims known empty spans off the side where the scan begins. Returns null if nothing is left to read. */
+  trim(span: Span): Span | null
 }
 
 /**
@@ -56,22 +51,25 @@ interface Bounds {
  */
 export class PageScan {
   readonly #db: StateDb
-  readonly #page: Page
+  readonly #page: ScanPageRequest
   readonly #work: PageWork
-  readonly #done: PageDone
+  readonly #done: PageCallback
   readonly #rows: Row[] = []
   #bytes = 0
   #readBytes = 0
-  #passed = 0
+  #skipped = 0
   #hasNewer = false
   #chunkRows: number
-  #bounds: Bounds
-  /** Forward: the last key that was handled. Reverse: the current key, whose versions are read from the oldest one up. */
+  #bounds: KeyBounds
+  /**
+   * In a forward scan, the last key that was resolved. In a reverse scan, the current key, whose versions arrive oldest
+   * first.
+   */
   #key: Key | null = null
-  /** Reverse: the newest record of `#key` so far that is not above `at`. */
+  /** In a reverse scan, the newest record of `#key` seen so far with version <= `at`. */
   #candidate: StateRecord | null = null
 
-  constructor(db: StateDb, work: PageWork, done: PageDone) {
+  constructor(db: StateDb, work: PageWork, done: PageCallback) {
     const { page } = work
     this.#db = db
     this.#page = page
@@ -81,25 +79,25 @@ export class PageScan {
     this.#bounds = this.#boundsOf(page.span)
   }
 
-  #boundsOf(span: Span): Bounds {
+  #boundsOf(span: Span): KeyBounds {
     const { storage } = this.#page
-    const rest = this.#work.rest(span)
+    const rest = this.#work.trim(span)
     const { start, end } = rest ?? span
     const lt = end === null ? endOfStorage(storage) : startOfKey(storage, end)
     return { gte: rest === null ? lt : startOfKey(storage, start), lt }
   }
 
   /**
-   * The scan had to read many records before it found anything, and none of them was newer than `at`: worth remembering
-   * for the next scan.
+   * Whether the scan skipped many records before its first row, none of them newer than `at`. That span is then worth
+   * adding to EmptySpans.
    */
-  get hasPassedMuch(): boolean {
-    return !this.#hasNewer && this.#passed * RECORD_BYTES >= this.#work.limits.scanReadBytesMax * WORTH_KNOWING
+  get hasSkippedMany(): boolean {
+    return !this.#hasNewer && this.#skipped * RECORD_BYTES >= this.#work.limits.scanReadBytesMax * EMPTY_SPAN_COST_MIN
   }
 
-  #pass({ version }: StateRecord): void {
+  #countSkipped({ version }: StateRecord): void {
     if (this.#rows.length > 0) return
-    this.#passed++
+    this.#skipped++
     if (version > this.#page.at) this.#hasNewer = true
   }
 
@@ -107,59 +105,59 @@ export class PageScan {
     const { reverse } = this.#page
     const limit = this.#chunkRows
     this.#chunkRows = Math.min(2 * limit, CHUNK_ROWS_MAX)
-    this.#db.range({ ...this.#bounds, reverse, limit, bytesMax: CHUNK_BYTES }, (error, found) => {
+    this.#db.range({ ...this.#bounds, reverse, limit, bytesMax: CHUNK_BYTES }, (error, rows) => {
       if (error !== null) return this.#done(error, [], null)
-      const bytes = bytesOf(found)
-      const cut = found.length >= limit || bytes >= CHUNK_BYTES
-      this.#readBytes += bytes + found.length * RECORD_BYTES
-      const records = this.#verified(found)
+      const bytes = bytesOf(rows)
+      const hasMore = rows.length >= limit || bytes >= CHUNK_BYTES
+      this.#readBytes += bytes + rows.length * RECORD_BYTES
+      const records = this.#decode(rows)
       if (records === null) return
-      if (reverse) this.#takeReverse(records, cut)
-      else this.#takeForward(records, cut)
+      if (reverse) this.#processReverse(records, hasMore)
+      else this.#processForward(records, hasMore)
     })
   }
 
-  /** Verifies every record that was read, even those that are not visible. null: one is invalid, and `done` was called. */
-  #verified(found: readonly DbRow[]): StateRecord[] | null {
+  /** Verifies and decodes every row, visible or not. If one is invalid, passes the error to `done` and returns null. */
+  #decode(rows: readonly DbRow[]): StateRecord[] | null {
     try {
-      return found.map(readRecord)
-    } catch (damage) {
-      this.#done(damage as Error, [], null)
+      return rows.map(readRecord)
+    } catch (error) {
+      this.#done(error as Error, [], null)
       return null
     }
   }
 
-  #takeForward(records: readonly StateRecord[], cut: boolean): void {
+  #processForward(records: readonly StateRecord[], hasMore: boolean): void {
     const { storage, at } = this.#page
     let last: StateRecord | null = null
     for (const record of records) {
       last = record
-      this.#pass(record)
+      this.#countSkipped(record)
       if (last.key === this.#key || last.version > at) continue
       this.#key = last.key
       if (!this.#maybeEmit(last)) return this.#finish(last.key)
     }
-    if (last === null || !cut) return this.#finish(null)
-    const isAnswered = last.key === this.#key
-    const next = isAnswered ? behind(last.key) : last.key
-    if (this.#isOver() && next > this.#page.span.start) return this.#finish(next)
-    if (isAnswered) this.#bounds = this.#boundsOf({ start: next, end: this.#page.span.end })
+    if (last === null || !hasMore) return this.#finish(null)
+    const isResolved = last.key === this.#key
+    const next = isResolved ? nextKey(last.key) : last.key
+    if (this.#shouldStop() && next > this.#page.span.start) return this.#finish(next)
+    if (isResolved) this.#bounds = this.#boundsOf({ start: next, end: this.#page.span.end })
     else this.#bounds = { ...this.#bounds, gte: recordKey(storage, last.key, at) }
     this.start()
   }
 
-  #takeReverse(records: readonly StateRecord[], cut: boolean): void {
+  #processReverse(records: readonly StateRecord[], hasMore: boolean): void {
     for (const record of records) {
       if (record.key !== this.#key) {
-        if (!this.#maybeEmit(this.#candidate)) return this.#finish(behind(this.#candidate!.key))
+        if (!this.#maybeEmit(this.#candidate)) return this.#finish(nextKey(this.#candidate!.key))
         this.#key = record.key
         this.#candidate = null
       }
-      this.#pass(record)
+      this.#countSkipped(record)
       if (record.version <= this.#page.at) this.#candidate = record
     }
-    if (cut && this.#key !== null) return this.#finishKey(this.#key)
-    this.#finish(this.#maybeEmit(this.#candidate) ? null : behind(this.#candidate!.key))
+    if (hasMore && this.#key !== null) return this.#finishKey(this.#key)
+    this.#finish(this.#maybeEmit(this.#candidate) ? null : nextKey(this.#candidate!.key))
   }
 
   /** The read ended among the versions of `key`: looks up its newest visible record and continues with the next key. */
@@ -167,14 +165,14 @@ export class PageScan {
     const { storage, at } = this.#page
     const lt = endOfKey(storage, key)
     const seeks = [startOfKey(storage, key), recordKey(storage, key, at)].map((gte) => ({ gte, lt }))
-    this.#db.seek(seeks, (error, found) => {
+    this.#db.seek(seeks, (error, rows) => {
       if (error !== null) return this.#done(error, [], null)
-      const records = this.#verified(found.filter((each) => each !== null))
+      const records = this.#decode(rows.filter((each) => each !== null))
       if (records === null) return
       const [newest] = records
-      if (newest !== undefined) this.#pass(newest)
-      if (!this.#maybeEmit(records.find(({ version }) => version <= at) ?? null)) return this.#finish(behind(key))
-      if (this.#isOver()) return this.#finish(key)
+      if (newest !== undefined) this.#countSkipped(newest)
+      if (!this.#maybeEmit(records.find(({ version }) => version <= at) ?? null)) return this.#finish(nextKey(key))
+      if (this.#shouldStop()) return this.#finish(key)
       this.#key = null
       this.#candidate = null
       this.#bounds = this.#boundsOf({ start: this.#page.span.start, end: key })
@@ -182,7 +180,7 @@ export class PageScan {
     })
   }
 
-  /** False: there is a row, but no room for it. */
+  /** Adds the record to the page unless it is absent or a tombstone. Returns false if it does not fit. */
   #maybeEmit(record: StateRecord | null): boolean {
     if (record === null || record.value === null) return true
     const { keysOnly, bytesMax } = this.#page
@@ -203,7 +201,7 @@ export class PageScan {
     return this.#rows.length >= this.#page.limit
   }
 
-  #isOver(): boolean {
+  #shouldStop(): boolean {
     const { limits } = this.#work
     if (this.#readBytes < limits.scanReadBytesMax) return this.#isFull()
     limits.hit('scanReadBytesMax')
@@ -212,13 +210,13 @@ export class PageScan {
 
   #finish(next: Key | null): void {
     const { reverse, span } = this.#page
-    const isLeft = next !== null && (reverse ? next > span.start : isBefore(next, span.end))
-    this.#done(null, this.#rows, isLeft ? next : null)
+    const hasRemainder = next !== null && (reverse ? next > span.start : isBefore(next, span.end))
+    this.#done(null, this.#rows, hasRemainder ? next : null)
   }
 }
 
-function bytesOf(found: readonly DbRow[]): number {
+function bytesOf(rows: readonly DbRow[]): number {
   let bytes = 0
-  for (const { key, value } of found) bytes += key.length + value.length
+  for (const { key, value } of rows) bytes += key.length + value.length
   return bytes
 }

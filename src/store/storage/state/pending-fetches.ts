@@ -1,55 +1,58 @@
 import type { StorageId } from '../../../common/base/ids.js'
 
-/** A key that is being read from LevelDB. `overtaken`: it was written meanwhile, so the result must not enter the cache. */
-export interface OpenFetch {
+/**
+ * A key that is being read from LevelDB. `isStale` is set if the key is written in the meantime, and the result must
+ * then not be cached.
+ */
+export interface PendingFetch {
   readonly storage: StorageId
   readonly key: string
-  overtaken: boolean
+  isStale: boolean
   readers: number
 }
 
-/** The keys that are being read from LevelDB for the cache. Usually few or none. */
-export class OpenFetches {
-  readonly #open = new Map<StorageId, Map<string, OpenFetch>>()
+/** Tracks the keys being read from LevelDB, so that a slow read cannot overwrite a newer write in the cache. */
+export class PendingFetches {
+  readonly #pending = new Map<StorageId, Map<string, PendingFetch>>()
 
-  begin(storage: StorageId, key: string): OpenFetch {
-    let keys = this.#open.get(storage)
+  begin(storage: StorageId, key: string): PendingFetch {
+    let keys = this.#pending.get(storage)
     if (keys === undefined) {
       keys = new Map()
-      this.#open.set(storage, keys)
+      this.#pending.set(storage, keys)
     }
     let fetch = keys.get(key)
     if (fetch === undefined) {
-      fetch = { storage, key, overtaken: false, readers: 0 }
+      fetch = { storage, key, isStale: false, readers: 0 }
       keys.set(key, fetch)
     }
     fetch.readers++
     return fetch
   }
 
-  /** A key was written. Fetches that begin later see the write. */
-  overtake(storage: StorageId, key: string): void {
-    if (this.#open.size === 0) return
-    const fetch = this.#open.get(storage)?.get(key)
+  /** Marks pending fetches of a key that was just written as stale. Fetches that begin later see the write. */
+  invalidate(storage: StorageId, key: string): void {
+    if (this.#pending.size === 0) return
+    const fetch = this.#pending.get(storage)?.get(key)
     if (fetch === undefined) return
-    fetch.overtaken = true
-    this.#forget(fetch)
+    fetch.isStale = true
+    this.#remove(fetch)
   }
 
-  /** Any key of the storage id may have been written. */
-  overtakeAll(storage: StorageId): void {
-    for (const fetch of this.#open.get(storage)?.values() ?? []) fetch.overtaken = true
-    this.#open.delete(storage)
+  /** Marks all pending fetches of the storage id as stale. */
+  invalidateAll(storage: StorageId): void {
+    for (const fetch of this.#pending.get(storage)?.values() ?? []) fetch.isStale = true
+    this.#pending.delete(storage)
   }
 
-  end(fetch: OpenFetch): void {
+  end(fetch: PendingFetch): void {
     fetch.readers--
-    if (fetch.readers === 0 && !fetch.overtaken) this.#forget(fetch)
+    if (fetch.readers === 0 && !fetch.isStale) this.#remove(fetch)
   }
 
-  #forget({ storage, key }: OpenFetch): void {
-    const keys = this.#open.get(storage)
+  #remove({ storage, key }: PendingFetch): void {
+    const keys = this.#pending.get(storage)
     keys?.delete(key)
-    if (keys?.size === 0) this.#open.delete(storage)
+    if (keys?.size === 0) this.#pending.delete(storage)
   }
 }

@@ -1,29 +1,31 @@
 import type { Clock } from '../../../common/base/ports.js'
 
-/** How long new reads wait for the open ones before they pass a delete. */
-const PATIENCE_MS = 100
+/** How long a pending delete may block new reads while it waits for open ones to finish. */
+const YIELD_AFTER_MS = 100
 
 /**
- * Keeps deletes and reads of LevelDB apart. Without the fix for google/leveldb#320, a compaction that must keep two
- * versions of a physical key, because an open iterator, get or getMany needs the older one, may split them over two
- * tables and later move only the newer one down a level. Then the older one reappears, or a neighbour of a deleted key
- * vanishes. Records are written once, so only a delete creates a second version. If no read is open when the delete
- * starts and none begins before it is done, no read ever needs the older one. test/store/storage/state-churn.test.ts fails
- * without this.
+ * A readers-writer lock that keeps LevelDB reads and deletes from overlapping, to work around google/leveldb#320.
  *
- * One read may take seconds: it ends only at a record that exists, and steps over all that was deleted behind its bounds.
- * Other reads don't wait for such a straggler. The delete lets them pass, and tries again when it has ended.
- * It yields only once, as it holds up the write batches meanwhile, and with them the scans that must include one.
+ * If an open iterator, get or getMany needs an older version of a physical key, a compaction keeps both versions. It
+ * may split them across two tables and later move only the newer one down a level. The older version then reappears, or
+ * a neighbour of a deleted key vanishes. Records are written once, so only a delete creates a second version, and if no
+ * read overlaps the delete, no read needs the older one. test/store/storage/state-churn.test.ts fails without this
+ * class.
+ *
+ * A single read can take seconds, because an iterator steps over deleted rows beyond its bounds until it finds a live
+ * one. So that other reads do not queue behind such a straggler, a waiting delete yields to them and retries when the
+ * straggler has finished. It yields only once, because meanwhile it blocks write batches and the scans that wait for
+ * them.
  */
 export class ReadBarrier {
   readonly #clock: Pick<Clock, 'setTimer'>
-  #open = 0
+  #openReads = 0
   #closed = false
-  readonly #reads: (() => void)[] = []
+  readonly #queuedReads: (() => void)[] = []
   readonly #closers: (() => void)[] = []
-  /** The open reads that began before the last attempt to close was given up. */
+  /** The number of open reads that began before a delete last yielded. */
   #stragglers = 0
-  #givenUp = 0
+  #yieldCount = 0
   #hasYielded = false
   #cancelTimer: (() => void) | null = null
 
@@ -34,42 +36,45 @@ export class ReadBarrier {
   /** Starts a read now, or when the barrier is opened. `start` calls `end` when its last iterator is closed. */
   read(start: (end: () => void) => void): void {
     const begin = (): void => {
-      const givenUp = this.#givenUp
-      this.#open++
+      const yieldsAtStart = this.#yieldCount
+      this.#openReads++
       start(() => {
-        this.#open--
-        if (givenUp < this.#givenUp) this.#stragglers--
+        this.#openReads--
+        if (yieldsAtStart < this.#yieldCount) this.#stragglers--
         this.#maybeClose()
       })
     }
-    if (this.#closed || (this.#closers.length > 0 && this.#stragglers === 0)) this.#reads.push(begin)
+    if (this.#closed || (this.#closers.length > 0 && this.#stragglers === 0)) this.#queuedReads.push(begin)
     else begin()
   }
 
-  /** Calls `action` when no read is open. No read begins before `action` calls `lift`. */
-  close(action: (lift: () => void) => void): void {
+  /** Calls `action` once no read is open, and blocks new reads until `action` calls `release`. */
+  close(action: (release: () => void) => void): void {
     this.#closers.push(() =>
       action(() => {
         this.#closed = false
         this.#maybeClose()
-        this.#admit()
+        this.#startQueuedReads()
       }),
     )
     this.#maybeClose()
   }
 
-  /** One of the waiting reads may cause the barrier to be closed again at once: then the others continue to wait. */
-  #admit(): void {
-    for (const begin of this.#reads.splice(0)) {
-      if (this.#closed) this.#reads.push(begin)
+  /**
+   * Starts the queued reads. One of them may close the barrier again synchronously, in which case the rest keep
+   * waiting.
+   */
+  #startQueuedReads(): void {
+    for (const begin of this.#queuedReads.splice(0)) {
+      if (this.#closed) this.#queuedReads.push(begin)
       else begin()
     }
   }
 
   #maybeClose(): void {
     if (this.#closed || this.#stragglers > 0 || this.#closers.length === 0) return
-    if (this.#open > 0) {
-      if (!this.#hasYielded) this.#cancelTimer ??= this.#clock.setTimer(PATIENCE_MS, () => this.#giveUp())
+    if (this.#openReads > 0) {
+      if (!this.#hasYielded) this.#cancelTimer ??= this.#clock.setTimer(YIELD_AFTER_MS, () => this.#yieldToReads())
       return
     }
     this.#cancelTimer?.()
@@ -79,11 +84,11 @@ export class ReadBarrier {
     this.#closers.shift()!()
   }
 
-  #giveUp(): void {
+  #yieldToReads(): void {
     this.#cancelTimer = null
     this.#hasYielded = true
-    this.#stragglers = this.#open
-    this.#givenUp++
-    this.#admit()
+    this.#stragglers = this.#openReads
+    this.#yieldCount++
+    this.#startQueuedReads()
   }
 }

@@ -6,17 +6,17 @@ import type { DbRow } from '../types.js'
 import { decodeRecordKey } from './keys.js'
 
 /** Decodes and verifies a record read from LevelDB. Throws CorruptionError, which names the record, or UnknownFormatError. */
-export function readRecord(found: DbRow): StateRecord {
-  return verified(found, () => {
-    const { key, version } = decodeRecordKey(found.key)
-    const { codec, value } = decodeRecordValue(found.key, found.value)
+export function readRecord(row: DbRow): StateRecord {
+  return withKeyInError(row, () => {
+    const { key, version } = decodeRecordKey(row.key)
+    const { codec, value } = decodeRecordValue(row.key, row.value)
     return { key, version, codec, value }
   })
 }
 
-/** Decodes rows read from LevelDB; `refused`: why one of them is invalid. */
+/** Decodes the results of seeks. If a row is invalid, returns its `decodeError` instead of throwing. */
 export function readStored(rows: readonly (DbRow | null)[]): {
-  refused: Error | null
+  decodeError: Error | null
   found: readonly (Stored | null)[]
 } {
   try {
@@ -25,18 +25,18 @@ export function readStored(rows: readonly (DbRow | null)[]): {
       const { version, value, codec } = readRecord(row)
       return { version, value, codec }
     })
-    return { refused: null, found }
-  } catch (refused) {
-    return { refused: refused as Error, found: [] }
+    return { decodeError: null, found }
+  } catch (decodeError) {
+    return { decodeError: decodeError as Error, found: [] }
   }
 }
 
-/** The same for a journal record. */
-export function readChangeLogRecord(found: DbRow): JournalRecord {
-  return verified(found, () => decodeChangeLogRecord(found.key, found.value))
+/** Like `readRecord`, for a change log record. */
+export function readChangeLogRecord(row: DbRow): JournalRecord {
+  return withKeyInError(row, () => decodeChangeLogRecord(row.key, row.value))
 }
 
-function verified<T>({ key }: DbRow, read: () => T): T {
+function withKeyInError<T>({ key }: DbRow, read: () => T): T {
   try {
     return read()
   } catch (error) {

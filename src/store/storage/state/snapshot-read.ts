@@ -4,8 +4,8 @@ import type { Limits } from '../../../common/base/limits.js'
 import type { JournalRecord, StateRecord } from '../../kv/types.js'
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import type { DbRow, RecordId, SnapshotPosition, StateDb } from '../types.js'
-import { onlyKey } from './bounds.js'
-import { behind, endOfStorage, changeLogKey, recordKey, startOfKey } from './keys.js'
+import { singleKeyBounds } from './bounds.js'
+import { afterVersion, endOfStorage, changeLogKey, recordKey, startOfKey } from './keys.js'
 import { readChangeLogRecord, readRecord } from './read-record.js'
 
 interface Source {
@@ -13,14 +13,14 @@ interface Source {
   readonly limits: Limits
 }
 
-interface Walk<T> {
+interface PageRead<T> {
   readonly bounds: { readonly gte: Uint8Array; readonly lt: Uint8Array }
   readonly bytesMax: number
-  /** null: the row is not wanted. Throws if it is damaged. */
-  readonly decode: (found: DbRow) => T | null
+  /** Returns null to skip the row. Throws if the row is corrupt. */
+  readonly decode: (row: DbRow) => T | null
 }
 
-type Done<T> = (error: Error | null, records: readonly T[], more: boolean) => void
+type PageCallback<T> = (error: Error | null, records: readonly T[], more: boolean) => void
 
 export interface SnapshotPage {
   readonly storage: StorageId
@@ -30,95 +30,89 @@ export interface SnapshotPage {
   readonly bytesMax: number
 }
 
-/** All versions up to `upTo`, in the order of the database: by key, newest first. */
-export function readRecords(source: Source, page: SnapshotPage, done: Done<StateRecord>): void {
+/** Reads a page of all versions up to `upTo`, in database order: by key, then newest first. */
+export function readRecords(source: Source, page: SnapshotPage, done: PageCallback<StateRecord>): void {
   const { storage, span, after, upTo, bytesMax } = page
-  const gte = after === null ? startOfKey(storage, span.start) : behind(storage, after)
+  const gte = after === null ? startOfKey(storage, span.start) : afterVersion(storage, after)
   const lt = span.end === null ? endOfStorage(storage) : startOfKey(storage, span.end)
-  const decode = (found: DbRow): StateRecord | null => {
-    const record = readRecord(found)
+  const decode = (row: DbRow): StateRecord | null => {
+    const record = readRecord(row)
     return record.version <= upTo ? record : null
   }
-  walk(source, { bounds: { gte, lt }, bytesMax, decode }, done)
+  readPage(source, { bounds: { gte, lt }, bytesMax, decode }, done)
 }
 
-export function readJournals(
+export function readChangeLog(
   source: Source,
   { range, from, to, bytesMax }: { range: RangeId; from: Version; to: Version; bytesMax: number },
-  done: Done<JournalRecord>,
+  done: PageCallback<JournalRecord>,
 ): void {
   const bounds = { gte: changeLogKey(range, from + 1), lt: changeLogKey(range, to + 1) }
-  walk(source, { bounds, bytesMax, decode: readChangeLogRecord }, done)
+  readPage(source, { bounds, bytesMax, decode: readChangeLogRecord }, done)
 }
 
-/** Number of records read at once: each may have a value of the largest size. */
-const NAMED_AT_ONCE = 16
+/** How many records are read concurrently. This bounds memory, since each may have a value of the maximum size. */
+const SEEK_CONCURRENCY = 16
 
 /** Reads these records in this order, until they amount to about `bytesMax` bytes. */
-export function readNamed(
+export function readRecordsById(
   db: StateDb,
-  { names, bytesMax, isKept }: { names: readonly RecordId[]; bytesMax: number; isKept?: () => boolean },
+  { ids, bytesMax, isRetained }: { ids: readonly RecordId[]; bytesMax: number; isRetained?: () => boolean },
   done: (error: Error | null, records: readonly StateRecord[], rest: null) => void,
 ): void {
   const records: StateRecord[] = []
   let bytes = 0
   const next = (): void => {
-    const asked = names.slice(records.length, records.length + NAMED_AT_ONCE)
-    const seeks = asked.map(({ storage, key, version }) => onlyKey(recordKey(storage, key, version)))
+    const batch = ids.slice(records.length, records.length + SEEK_CONCURRENCY)
+    const seeks = batch.map(({ storage, key, version }) => singleKeyBounds(recordKey(storage, key, version)))
     db.seek(seeks, (error, found) => {
       if (error !== null) return done(error, [], null)
       for (const [at, { gte }] of seeks.entries()) {
-        const put = found[at] ?? null
-        if (put === null && isKept?.() === false) return done(null, records, null)
-        if (put === null) return done(new CorruptionError('the journal names it, and it is not there', gte), [], null)
-        const size = put.key.length + put.value.length
+        const row = found[at] ?? null
+        if (row === null && isRetained?.() === false) return done(null, records, null)
+        if (row === null) return done(new CorruptionError('a record that the change log refers to is missing', gte), [], null)
+        const size = row.key.length + row.value.length
         if (records.length > 0 && bytes + size > bytesMax) return done(null, records, null)
         try {
-          records.push(readRecord(put))
-        } catch (refused) {
-          return done(refused as Error, [], null)
+          records.push(readRecord(row))
+        } catch (decodeError) {
+          return done(decodeError as Error, [], null)
         }
         bytes += size
       }
-      if (records.length === names.length) done(null, records, null)
+      if (records.length === ids.length) done(null, records, null)
       else next()
     })
   }
   next()
 }
 
-/** Reads until the page is full, in several steps with an iterator each. */
-function walk<T>({ db, limits }: Source, { bounds, bytesMax, decode }: Walk<T>, done: Done<T>): void {
+/** Reads chunks, each with its own iterator, until the page is full or the bounds are exhausted. */
+function readPage<T>({ db, limits }: Source, { bounds, bytesMax, decode }: PageRead<T>, done: PageCallback<T>): void {
   const records: T[] = []
   let bytes = 0
   const next = (gte: Uint8Array): void => {
     const limit = limits.stateReadRowsMax
-    const pieceBytes = Math.min(limits.stateReadBytesMax, bytesMax - bytes)
-    db.range({ gte, lt: bounds.lt, reverse: false, limit, bytesMax: pieceBytes }, (error, found) => {
+    const chunkBytes = Math.min(limits.stateReadBytesMax, bytesMax - bytes)
+    db.range({ gte, lt: bounds.lt, reverse: false, limit, bytesMax: chunkBytes }, (error, found) => {
       if (error !== null) return done(error, [], false)
       let read = 0
       try {
-        for (const put of found) {
-          read += put.key.length + put.value.length
-          const record = decode(put)
+        for (const row of found) {
+          read += row.key.length + row.value.length
+          const record = decode(row)
           if (record === null) continue
           records.push(record)
-          bytes += put.key.length + put.value.length
+          bytes += row.key.length + row.value.length
         }
-      } catch (damage) {
-        return done(damage as Error, [], false)
+      } catch (decodeError) {
+        return done(decodeError as Error, [], false)
       }
       const last = found.at(-1)
-      if (last === undefined || (found.length < limit && read < pieceBytes)) return done(null, records, false)
+      if (last === undefined || (found.length < limit && read < chunkBytes)) return done(null, records, false)
       if (bytes >= bytesMax) return done(null, records, true)
-      next(successor(last.key))
+      next(singleKeyBounds(last.key).lt)
     })
   }
   next(bounds.gte)
-}
-
-function successor(key: Uint8Array): Uint8Array {
-  const next = new Uint8Array(key.length + 1)
-  next.set(key)
-  return next
 }

@@ -8,56 +8,59 @@ import { readRecord } from './read-record.js'
 
 const STEPS_MAX = 40
 const TOLERANCE = 0.05
-/** Keys are averaged as numbers of this many bytes, behind their common prefix. */
+/** To average two keys, this many bytes after their common prefix are treated as a number. */
 const DIGITS = 6
 
-/** The size of a span, or its first or last key. */
-interface Question {
-  readonly asks: 'size' | 'first' | 'last'
+/** A database read that the search yields to `estimateSplit`: the size of a span, or its first or last key. */
+interface Probe {
+  readonly kind: 'size' | 'first' | 'last'
   readonly span: Span
 }
 
-type Search<T> = Generator<Question, T, unknown>
+type Search<T> = Generator<Probe, T, unknown>
 
-/** Null: the database could not be read. That is left to those who need the records. */
-export function halve(
+/**
+ * Estimates the size of a span and, if it exceeds `aboveBytes`, finds a key that splits it about evenly. Yields null if
+ * a read fails; reporting corruption is left to reads that need the records.
+ */
+export function estimateSplit(
   { db, reader }: { db: Pick<StateDb, 'size' | 'range'>; reader: Pick<DbReader, 'read'> },
   { storage, span, aboveBytes }: { storage: StorageId; span: Span; aboveBytes: number },
-  done: (halving: SplitEstimate | null) => void,
+  done: (estimate: SplitEstimate | null) => void,
 ): void {
-  const search = findCut(span, aboveBytes)
-  const goOn = (error: unknown, answer?: unknown): void => {
+  const search = findSplit(span, aboveBytes)
+  const proceed = (error: unknown, result?: unknown): void => {
     if (error !== null) return done(null)
-    const { value, done: isDone } = search.next(answer)
+    const { value, done: isDone } = search.next(result)
     if (isDone) return done(value)
     const bounds = recordBounds({ storage, span: value.span })
-    if (value.asks === 'size') return reader.read<number>(bounds, (answer) => db.size(bounds, answer), goOn)
-    const page = { ...bounds, reverse: value.asks === 'last', limit: 1, bytesMax: 1 }
+    if (value.kind === 'size') return reader.read<number>(bounds, (result) => db.size(bounds, result), proceed)
+    const page = { ...bounds, reverse: value.kind === 'last', limit: 1, bytesMax: 1 }
     reader.read<readonly DbRow[]>(
       bounds,
-      (answer) => db.range(page, answer),
+      (result) => db.range(page, result),
       (failure, [row]) => {
         let key: Key | undefined
         try {
           key = row && readRecord(row).key
-        } catch (damage) {
-          return goOn(damage)
+        } catch (decodeError) {
+          return proceed(decodeError)
         }
-        goOn(failure, key)
+        proceed(failure, key)
       },
     )
   }
-  goOn(null)
+  proceed(null)
 }
 
-/** Of the boundaries before and behind the middle key, or its group, the one that leaves the halves more alike. */
-function* findCut({ start, end }: Span, aboveBytes: number): Search<SplitEstimate> {
+/** Picks the boundary before or after the middle key (or its key group), whichever splits the span more evenly. */
+function* findSplit({ start, end }: Span, aboveBytes: number): Search<SplitEstimate> {
   const bytes = yield* sizeOf({ start, end })
   const middle = bytes > aboveBytes ? yield* findMiddle({ start, end }, bytes) : undefined
   if (middle === undefined) return { bytes, split: null }
   const group = keyGroupOf(middle)
-  const behind = group === null ? (`${middle}\0` as Key) : nextKeyGroup(group)
-  const next = end === null || behind < end ? yield* keyOf('first', { start: behind, end }) : undefined
+  const after = group === null ? (`${middle}\0` as Key) : nextKeyGroup(group)
+  const next = end === null || after < end ? yield* keyOf('first', { start: after, end }) : undefined
   let split = { key: group ?? middle, smallerBytes: 0 }
   for (const at of [split.key, next && (keyGroupOf(next) ?? next)]) {
     if (at === undefined || at <= start) continue
@@ -68,22 +71,25 @@ function* findCut({ start, end }: Span, aboveBytes: number): Search<SplitEstimat
   return { bytes, split }
 }
 
-/** Bisection. Both ends are always keys that exist, so long common prefixes and empty stretches cost no steps. */
+/**
+ * Finds the middle key by bisection on size estimates. Both ends are always existing keys, so long common prefixes and
+ * empty stretches cost no steps.
+ */
 function* findMiddle({ start, end }: Span, bytes: number): Search<Key | undefined> {
   let low = yield* keyOf('first', { start, end })
   let high = yield* keyOf('last', { start, end })
   for (let step = 0; step < STEPS_MAX && low !== undefined && high !== undefined && low < high; step++) {
-    const guess = between(low, high)
-    const share = (yield* sizeOf({ start, end: guess })) / bytes
-    if (share > 0.5 + TOLERANCE) high = yield* keyOf('last', { start, end: guess })
+    const guess = midpoint(low, high)
+    const fraction = (yield* sizeOf({ start, end: guess })) / bytes
+    if (fraction > 0.5 + TOLERANCE) high = yield* keyOf('last', { start, end: guess })
     else low = yield* keyOf('first', { start: guess, end })
-    if (Math.abs(share - 0.5) <= TOLERANCE) break
+    if (Math.abs(fraction - 0.5) <= TOLERANCE) break
   }
   return low
 }
 
-/** Above `low`, and at most `high`. */
-function between(low: Key, high: Key): Key {
+/** Returns a key about halfway between the two, with low < key <= high. */
+function midpoint(low: Key, high: Key): Key {
   let common = 0
   while (low[common] === high[common]) common++
   const numberOf = (key: Key) => Buffer.from(key.slice(common).padEnd(DIGITS, '\0'), 'latin1').readUIntBE(0, DIGITS)
@@ -94,9 +100,9 @@ function between(low: Key, high: Key): Key {
 }
 
 function* sizeOf(span: Span): Search<number> {
-  return (yield { asks: 'size', span }) as number
+  return (yield { kind: 'size', span }) as number
 }
 
-function* keyOf(asks: 'first' | 'last', span: Span): Search<Key | undefined> {
-  return (yield { asks, span }) as Key | undefined
+function* keyOf(kind: 'first' | 'last', span: Span): Search<Key | undefined> {
+  return (yield { kind, span }) as Key | undefined
 }

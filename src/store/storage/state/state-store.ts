@@ -8,8 +8,8 @@ import { LAST_VERSION, maxVersion } from '../../../common/base/version.js'
 import type { JournalRecord, StateRecord, Stored } from '../../kv/types.js'
 import { CorruptionError } from '../../../common/protocol/log/errors.js'
 import type { Row } from '../../../common/protocol/rows.js'
-import { corruptionFromGap, mergeCorruption, type StateExtent } from '../corruption.js'
-import type {
+import { corruptionFromGap, mergeCorruption } from '../corruption.js'
+import type { StateExtent,
   Checkpoint,
   GcResult,
   FetchCallback,
@@ -23,28 +23,28 @@ import type {
   StateDb,
   StateStore,
 } from '../types.js'
-import { type KeyBounds, hullOf, changeLogBounds, onlyKey, recordBounds } from './bounds.js'
-import type { CollectWork } from './gc-pass.js'
-import { CollectionPace } from './gc-throttle.js'
-import { Collector } from './garbage-collector.js'
-import { DamageReports } from './corruption-reporter.js'
+import { type KeyBounds, enclosingBounds, changeLogBounds, singleKeyBounds, recordBounds } from './bounds.js'
+import type { GcWork } from './gc-pass.js'
+import { GcThrottle } from './gc-throttle.js'
+import { GarbageCollector } from './garbage-collector.js'
+import { CorruptionReporter } from './corruption-reporter.js'
 import { DbReader } from './db-reader.js'
 import { DbWriter } from './db-writer.js'
-import { Deletions } from './deletions.js'
-import { beginOf, EmptySpans, type Search } from './empty-spans.js'
+import { DeleteScheduler } from './delete-scheduler.js'
+import { boundaryOf, EmptySpans, type TrackedScan } from './empty-spans.js'
 import { encodeBatch } from './encode-batch.js'
-import { FillGaps } from './gap-filler.js'
-import { Gaps } from './gaps.js'
-import { halve } from './split-key.js'
-import { Ingest } from './ingest.js'
+import { StateGapFiller } from './gap-filler.js'
+import { GapIndex } from './gaps.js'
+import { estimateSplit } from './split-key.js'
+import { SnapshotIngester } from './ingest.js'
 import { endOfKey, recordKey } from './keys.js'
 import { LatestCache } from './latest-cache.js'
-import { type OpenFetch, OpenFetches } from './pending-fetches.js'
-import { Overlay } from './write-buffer.js'
-import { type Page, PageScan } from './page-scan.js'
+import { type PendingFetch, PendingFetches } from './pending-fetches.js'
+import { WriteBuffer } from './write-buffer.js'
+import { type ScanPageRequest, PageScan } from './page-scan.js'
 import { ReadBarrier } from './read-barrier.js'
 import { readStored } from './read-record.js'
-import { readJournals, readNamed, readRecords, type SnapshotPage } from './snapshot-read.js'
+import { readChangeLog, readRecordsById, readRecords, type SnapshotPage } from './snapshot-read.js'
 import { digestOf } from './span-digest.js'
 import { WriteQueue } from './write-queue.js'
 
@@ -52,24 +52,28 @@ export interface StateStoreOptions {
   readonly db: StateDb
   /** The memory of the cache is allocated immediately. */
   readonly limits: Limits
-  /** The highest version that a record in the database can have. Default: there are no records. */
+  /** The highest version that a record in the database can have. The default assumes an empty database. */
   readonly newestVersion?: Version
-  /** For background work. */
   readonly clock: Pick<Clock, 'setTimer' | 'monotonicMs'>
-  /** For collection. Default: none. */
+  /** Slows garbage collection down in favour of foreground work. Off by default. */
   readonly backoff?: Backoff
-  /** Called once for each storage id and journal with data that is damaged, or may be. Such data is never returned. */
+  /** Called once for each newly found corruption. The affected data is never returned. */
   readonly onCorruption: (damage: StateCorruption) => void
   /** Called if the database fails or has an unknown format. */
   readonly fatal: Fatal
   readonly logger: Logger
 }
 
+/**
+ * Creates the node's state store on top of an open database. Writes go through the write buffer and a flush queue to
+ * LevelDB. Point reads try the cache and the write buffer first, and scans wait for earlier writes to be flushed.
+ * Closing the store closes `db`.
+ */
 export function openStateStore(options: StateStoreOptions): StateStore {
   return new LevelStateStore(options)
 }
 
-interface JournalPage {
+interface ChangeLogPage {
   readonly range: RangeId
   readonly from: Version
   readonly to: Version
@@ -82,22 +86,22 @@ class LevelStateStore implements StateStore {
   readonly #fatal: Fatal
   readonly #logger: Logger
   readonly #cache: LatestCache
-  readonly #overlay = new Overlay()
-  readonly #fetches = new OpenFetches()
-  readonly #empty: EmptySpans
+  readonly #writeBuffer = new WriteBuffer()
+  readonly #fetches = new PendingFetches()
+  readonly #emptySpans: EmptySpans
   readonly #writer: DbWriter
   readonly #reader: DbReader
-  readonly #gaps: Gaps
+  readonly #gaps: GapIndex
   readonly #queue: WriteQueue
-  readonly #ingest: Ingest
-  readonly #deletions: Deletions
-  readonly #pace: CollectionPace
-  readonly #collector: Collector
-  readonly #damage: DamageReports
-  readonly gaps: FillGaps
+  readonly #ingester: SnapshotIngester
+  readonly #deletions: DeleteScheduler
+  readonly #throttle: GcThrottle
+  readonly #collector: GarbageCollector
+  readonly #corruption: CorruptionReporter
+  readonly gaps: StateGapFiller
   #marker: number
-  /** No record has a higher version. */
-  #newest: Version
+  /** An upper bound on the versions of all records. */
+  #newestVersion: Version
 
   constructor({ db, limits, newestVersion = NO_VERSION, clock, backoff, onCorruption, fatal, logger }: StateStoreOptions) {
     this.#db = db
@@ -105,40 +109,40 @@ class LevelStateStore implements StateStore {
     this.#fatal = fatal
     this.#logger = logger
     this.#marker = db.marker
-    this.#newest = newestVersion
+    this.#newestVersion = newestVersion
     this.#cache = new LatestCache(limits)
-    this.#empty = new EmptySpans(limits)
-    this.#damage = new DamageReports({ db, onDamage: onCorruption, logger })
+    this.#emptySpans = new EmptySpans(limits)
+    this.#corruption = new CorruptionReporter({ db, onCorruption, logger })
     const barrier = new ReadBarrier(clock)
     this.#writer = new DbWriter({
       ...{ db, barrier, clock, fatal, logger },
-      written: () => this.#written,
-      onDamage: (found) => this.#damage.report(found, { isOnRecord: true }),
+      extent: () => this.#extent,
+      onCorruption: (found) => this.#corruption.report(found, { isPersisted: true }),
     })
     this.#reader = new DbReader({ db, barrier, writer: this.#writer })
-    this.#gaps = new Gaps(db)
-    db.onCorruptTable = () => this.#writer.mend(() => {})
+    this.#gaps = new GapIndex(db)
+    db.onCorruptTable = () => this.#writer.repair(() => {})
     this.#queue = new WriteQueue({
       db,
       limits,
       writer: this.#writer,
       clock,
-      flushed: (record) => this.#overlay.remove(record),
+      onFlushed: (record) => this.#writeBuffer.remove(record),
     })
-    this.#ingest = new Ingest({ db, queue: this.#queue, writer: this.#writer })
-    this.#deletions = new Deletions({ db, queue: this.#queue, writer: this.#writer, clock, limits })
-    this.#pace = new CollectionPace(clock, backoff)
-    this.#collector = new Collector({
+    this.#ingester = new SnapshotIngester({ db, queue: this.#queue, writer: this.#writer })
+    this.#deletions = new DeleteScheduler({ db, queue: this.#queue, writer: this.#writer, clock, limits })
+    this.#throttle = new GcThrottle(clock, backoff)
+    this.#collector = new GarbageCollector({
       db,
       limits,
       reader: this.#reader,
       gaps: this.#gaps,
       deletions: this.#deletions,
-      pace: this.#pace,
-      afterWritten: (passed) => this.#queue.afterWritten(passed),
-      onError: (error, bounds) => this.#refused('collecting what is old', error, [bounds]),
+      throttle: this.#throttle,
+      afterFlush: (callback) => this.#queue.afterFlush(callback),
+      onError: (error, bounds) => this.#onReadError('garbage collection', error, [bounds]),
     })
-    this.gaps = new FillGaps({ db, gaps: this.#gaps, collector: this.#collector, ingest: this.#ingest })
+    this.gaps = new StateGapFiller({ db, gaps: this.#gaps, collector: this.#collector, ingest: this.#ingester })
   }
 
   get writeBufferBytes(): number {
@@ -146,7 +150,7 @@ class LevelStateStore implements StateStore {
   }
 
   get hasWaiters(): boolean {
-    return this.#queue.isAwaited
+    return this.#queue.hasWaiters
   }
 
   get marker(): number {
@@ -167,9 +171,9 @@ class LevelStateStore implements StateStore {
 
   peek({ storage, key }: { storage: StorageId; key: string }): Stored | null | undefined {
     const cached = this.#cache.get(storage, key)
-    const found = cached !== undefined ? cached : this.#overlay.latest({ storage, key })
+    const found = cached !== undefined ? cached : this.#writeBuffer.latest({ storage, key })
     if (found === undefined || this.#gaps.isEmpty) return found
-    return this.#gaps.lost([{ storage, key, upTo: LAST_VERSION }], [found]).length === 0 ? found : undefined
+    return this.#gaps.lostLookups([{ storage, key, upTo: LAST_VERSION }], [found]).length === 0 ? found : undefined
   }
 
   fetch(lookups: readonly KeyLookup[], done: FetchCallback): void {
@@ -177,102 +181,103 @@ class LevelStateStore implements StateStore {
   }
 
   /**
-   * Records in the overlay are newer than anything in LevelDB at or below `upTo`: batches are written to it in order,
-   * and after a crash LevelDB can have newer records only above `upTo`, where replay has not arrived yet. The keys
-   * count as being read from now on, not from `start` on: otherwise a write in between could be replaced in the cache
-   * by the older record.
+   * A record in the write buffer is newer than anything in LevelDB at or below `upTo`: batches are flushed in order,
+   * and after a crash LevelDB can have newer records only above `upTo`, which replay has not reached yet.
+   *
+   * The keys are registered as pending now rather than at `start`. Otherwise the older record could replace, in the
+   * cache, a write made in between.
    */
   prepareFetch(lookups: readonly KeyLookup[]): PreparedFetch {
     const results: (Stored | null)[] = []
-    const missing: { readonly place: number; readonly open: OpenFetch; readonly bounds: KeyBounds }[] = []
-    for (const [place, lookup] of lookups.entries()) {
+    const missing: { readonly index: number; readonly pending: PendingFetch; readonly bounds: KeyBounds }[] = []
+    for (const [index, lookup] of lookups.entries()) {
       const { storage, key, upTo } = lookup
-      const found = this.#overlay.upTo(lookup)
+      const found = this.#writeBuffer.upTo(lookup)
       results.push(found ?? null)
       if (found !== undefined) continue
       const bounds = { gte: recordKey(storage, key, upTo), lt: endOfKey(storage, key) }
-      missing.push({ place, open: this.#fetches.begin(storage, key), bounds })
+      missing.push({ index, pending: this.#fetches.begin(storage, key), bounds })
     }
     const cancel = (): void => {
-      for (const { open } of missing) this.#fetches.end(open)
+      for (const { pending } of missing) this.#fetches.end(pending)
     }
-    const answer = (done: FetchCallback, isRead = true): void => {
-      const lost = this.#gaps.isEmpty ? [] : this.#gaps.lost(lookups, results)
-      done(isRead && lost.length === 0 ? results : null, lost)
+    const respond = (done: FetchCallback, succeeded = true): void => {
+      const lost = this.#gaps.isEmpty ? [] : this.#gaps.lostLookups(lookups, results)
+      done(succeeded && lost.length === 0 ? results : null, lost)
     }
     const start = (done: FetchCallback): void => {
-      if (missing.length === 0) return answer(done)
+      if (missing.length === 0) return respond(done)
       this.#seek(missing, (found) => {
-        for (const [i, { place, open }] of missing.entries()) {
+        for (const [i, { index, pending }] of missing.entries()) {
           const each = found?.[i]
           if (each === undefined) continue
-          results[place] = each
-          if (!open.overtaken) this.#cache.set(open.storage, open.key, each)
+          results[index] = each
+          if (!pending.isStale) this.#cache.set(pending.storage, pending.key, each)
         }
         cancel()
-        // If the damage could not be repaired, it is recorded by now.
-        answer(done, found !== null)
+        // Any corruption that could not be repaired has been recorded as a gap by now.
+        respond(done, found !== null)
       })
     }
     return { start, cancel }
   }
 
   write(batch: StateBatch, requiredWalBatch: number): void {
-    const encoded = encodeBatch(batch, this.#overlay)
+    const encoded = encodeBatch(batch, this.#writeBuffer)
     for (const { range, record } of batch.changeLogs) {
-      this.#damage.usesJournal(range)
-      this.#newest = maxVersion(this.#newest, record.timestamp)
+      this.#corruption.trackChangeLog(range)
+      this.#newestVersion = maxVersion(this.#newestVersion, record.timestamp)
     }
     for (const { storage, record } of batch.records) {
-      if (record.value !== null) this.#empty.wrote(storage, record.key)
-      this.#fetches.overtake(storage, record.key)
+      if (record.value !== null) this.#emptySpans.onWrite(storage, record.key)
+      this.#fetches.invalidate(storage, record.key)
       this.#cache.set(storage, record.key, record)
     }
-    this.#pace.wrote(Math.max(batch.records.length, batch.changeLogs.length))
+    this.#throttle.onWrite(Math.max(batch.records.length, batch.changeLogs.length))
     this.#queue.push(encoded, requiredWalBatch)
   }
 
-  onWalDurable(logBatch: number): void {
-    this.#queue.logDurable(logBatch)
+  onWalDurable(walBatch: number): void {
+    this.#queue.onWalDurable(walBatch)
   }
 
   markLost(lookups: readonly KeyLookup[]): void {
-    const damages = lookups.map(({ storage, key, upTo }) => {
-      // After all newer versions.
+    const corruptions = lookups.map(({ storage, key, upTo }) => {
+      // The gap begins after all newer versions.
       const from = recordKey(storage, key, (upTo + 1) as Version)
       const gap = { from, to: endOfKey(storage, key), upTo }
-      return corruptionFromGap(gap, 'what was written there depended on what is lost', this.#written)
+      return corruptionFromGap(gap, 'a write to this key depended on lost data', this.#extent)
     })
-    if (damages.length > 0) this.#damage.report(damages.reduce(mergeCorruption))
+    if (corruptions.length > 0) this.#corruption.report(corruptions.reduce(mergeCorruption))
   }
 
-  scan(page: Page, done: (rows: readonly Row[] | null, next: Key | null) => void): void {
-    const readable = this.#gaps.readable(page)
-    if (readable === null) return done(null, this.#gaps.behind(page))
+  scan(page: ScanPageRequest, done: (rows: readonly Row[] | null, next: Key | null) => void): void {
+    const readable = this.#gaps.readableSpan(page)
+    if (readable === null) return done(null, this.#gaps.resumeKey(page))
     if (readable !== page.span) {
-      const border = page.reverse ? readable.start : readable.end
+      const boundary = page.reverse ? readable.start : readable.end
       return this.#scan({ ...page, span: readable }, (rows, next) =>
-        done(rows, rows === null ? null : (next ?? border)),
+        done(rows, rows === null ? null : (next ?? boundary)),
       )
     }
     this.#scan(page, done)
   }
 
-  #scan(page: Page, done: (rows: readonly Row[] | null, next: Key | null) => void): void {
-    const search: Search = { ...page }
-    this.#empty.begin(search)
-    const rest = (span: Span): Span | null => this.#empty.rest({ ...page, span })
+  #scan(page: ScanPageRequest, done: (rows: readonly Row[] | null, next: Key | null) => void): void {
+    const tracked: TrackedScan = { ...page }
+    this.#emptySpans.begin(tracked)
+    const trim = (span: Span): Span | null => this.#emptySpans.trim({ ...page, span })
     let scan: PageScan
     this.#read<Row, Key | null>(
       `a scan of storage id ${page.storage}`,
       recordBounds(page),
-      (answer) => {
-        scan = new PageScan(this.#db, { page, rest, limits: this.#limits }, answer)
+      (respond) => {
+        scan = new PageScan(this.#db, { page, trim, limits: this.#limits }, respond)
         scan.start()
       },
       (rows, next) => {
-        if (rows !== null && scan.hasPassedMuch) this.#empty.found(search, beginOf(rows[0], page.reverse) ?? next)
-        else this.#empty.end(search)
+        if (rows !== null && scan.hasSkippedMany) this.#emptySpans.markEmpty(tracked, boundaryOf(rows[0], page.reverse) ?? next)
+        else this.#emptySpans.end(tracked)
         done(rows, rows === null ? null : next)
       },
     )
@@ -280,12 +285,12 @@ class LevelStateStore implements StateStore {
 
   forEachChangeLogRecord(
     { range, from, to }: { range: RangeId; from: Version; to: Version },
-    each: (record: JournalRecord) => void,
-    done: (whole: boolean) => void,
+    visit: (record: JournalRecord) => void,
+    done: (isIntact: boolean) => void,
   ): void {
-    const next = (behind: Version): void =>
-      this.#readJournal({ range, from: behind, to, bytesMax: this.#limits.changeLogPageBytes }, (records, more) => {
-        for (const record of records ?? []) each(record)
+    const next = (after: Version): void =>
+      this.#readChangeLog({ range, from: after, to, bytesMax: this.#limits.changeLogPageBytes }, (records, more) => {
+        for (const record of records ?? []) visit(record)
         const last = records?.at(-1)
         if (!more || last === undefined) return done(records !== null)
         this.#limits.hit('changeLogPageBytes')
@@ -296,95 +301,95 @@ class LevelStateStore implements StateStore {
 
   readSnapshot(page: SnapshotPage, done: (records: readonly StateRecord[] | null, more: boolean) => void): void {
     const bounds = recordBounds(page)
-    if (this.#gaps.hide(bounds)) return done(null, false)
+    if (this.#gaps.overlaps(bounds)) return done(null, false)
     this.#read<StateRecord, boolean>(
       `a snapshot of storage id ${page.storage}`,
       bounds,
-      (answer) => readRecords({ db: this.#db, limits: this.#limits }, page, answer),
+      (respond) => readRecords({ db: this.#db, limits: this.#limits }, page, respond),
       done,
     )
   }
 
-  readChangeLog(page: JournalPage, done: (records: readonly JournalRecord[] | null, more: boolean) => void): void {
+  readChangeLog(page: ChangeLogPage, done: (records: readonly JournalRecord[] | null, more: boolean) => void): void {
     if (this.hasChangeLogGap(page)) return done(null, false)
-    this.#readJournal(page, done)
+    this.#readChangeLog(page, done)
   }
 
   hasChangeLogGap(span: ChangeLogSpan): boolean {
-    return this.#gaps.hideJournal(span)
+    return this.#gaps.mayLackChangeLog(span)
   }
 
   /** Reads the existing records, even if others are missing. */
-  #readJournal(page: JournalPage, done: (records: readonly JournalRecord[] | null, more: boolean) => void): void {
-    this.#damage.usesJournal(page.range)
+  #readChangeLog(page: ChangeLogPage, done: (records: readonly JournalRecord[] | null, more: boolean) => void): void {
+    this.#corruption.trackChangeLog(page.range)
     this.#read<JournalRecord, boolean>(
-      `the journal of range ${page.range}`,
+      `the change log of range ${page.range}`,
       changeLogBounds(page),
-      (answer) => readJournals({ db: this.#db, limits: this.#limits }, page, answer),
+      (respond) => readChangeLog({ db: this.#db, limits: this.#limits }, page, respond),
       done,
     )
   }
 
   readRecordsById(
-    names: readonly RecordId[],
-    how: { bytesMax: number; isKept?: () => boolean },
+    ids: readonly RecordId[],
+    options: { bytesMax: number; isRetained?: () => boolean },
     done: (records: readonly StateRecord[] | null) => void,
   ): void {
-    const bounds = names.map(({ storage, key, version }) => onlyKey(recordKey(storage, key, version)))
-    if (names.some(({ version }, at) => this.#gaps.hideRecord(bounds[at]!, version))) return done(null)
+    const bounds = ids.map(({ storage, key, version }) => singleKeyBounds(recordKey(storage, key, version)))
+    if (ids.some(({ version }, at) => this.#gaps.mayLackRecord(bounds[at]!, version))) return done(null)
     this.#read<StateRecord, null>(
-      'records that a journal names',
-      hullOf(bounds),
-      (answer) => readNamed(this.#db, { names, ...how }, answer),
+      'records referenced by a change log',
+      enclosingBounds(bounds),
+      (respond) => readRecordsById(this.#db, { ids, ...options }, respond),
       done,
     )
   }
 
   ingest(batch: StateBatch & { readonly replaces?: ChangeLogSpan }, done: () => void): void {
     for (const { range, record } of batch.changeLogs) {
-      this.#damage.usesJournal(range)
-      this.#newest = maxVersion(this.#newest, record.timestamp)
+      this.#corruption.trackChangeLog(range)
+      this.#newestVersion = maxVersion(this.#newestVersion, record.timestamp)
     }
-    for (const { record } of batch.records) this.#newest = maxVersion(this.#newest, record.version)
-    this.#pace.ingested(batch.records.length + batch.changeLogs.length)
+    for (const { record } of batch.records) this.#newestVersion = maxVersion(this.#newestVersion, record.version)
+    this.#throttle.onIngest(batch.records.length + batch.changeLogs.length)
     const { replaces, changeLogs } = batch
-    if (replaces === undefined) return this.#ingest.write(batch, done)
+    if (replaces === undefined) return this.#ingester.write(batch, done)
     const kept = new Set(changeLogs.map(({ record }) => record.timestamp))
-    this.#ingest.write(batch, () => this.#collector.clearJournal(replaces, kept, done))
+    this.#ingester.write(batch, () => this.#collector.clearChangeLog(replaces, kept, done))
   }
 
   tryActivateIngested(storages: Checkpoint['storages']): boolean {
-    if (storages.some((piece) => this.#overlay.hasOf(piece))) return false
+    if (storages.some((slice) => this.#writeBuffer.overlaps(slice))) return false
     for (const { storage } of storages) {
-      this.#cache.forget(storage)
-      this.#fetches.overtakeAll(storage)
-      this.#empty.forget(storage)
+      this.#cache.invalidate(storage)
+      this.#fetches.invalidateAll(storage)
+      this.#emptySpans.invalidate(storage)
     }
     return true
   }
 
   dropStorage(storage: StorageId, span: Span = { start: '' as Key, end: null }): void {
-    this.#empty.forget(storage)
+    this.#emptySpans.invalidate(storage)
     this.#collector.drop({ storage, span })
   }
 
-  gc(work: CollectWork, done: (collected: GcResult) => void): void {
+  gc(work: GcWork, done: (result: GcResult) => void): void {
     this.#collector.collect(work, done)
   }
 
-  readonly estimateSplit: StateStore['estimateSplit'] = (work, done) => halve({ db: this.#db, reader: this.#reader }, work, done)
+  readonly estimateSplit: StateStore['estimateSplit'] = (work, done) => estimateSplit({ db: this.#db, reader: this.#reader }, work, done)
 
   get changeLogs(): ReadonlySet<RangeId> {
-    return this.#damage.journals
+    return this.#corruption.changeLogs
   }
 
   discoverChangeLogs(done: () => void): void {
-    this.#collector.findJournals((range) => this.#damage.usesJournal(range), done)
+    this.#collector.discoverChangeLogs((range) => this.#corruption.trackChangeLog(range), done)
   }
 
   gcChangeLog(...[work, done]: Parameters<StateStore['gcChangeLog']>): void {
-    this.#collector.collectJournal(work, (deleted, more, last) => {
-      if (!more && work.upTo === LAST_VERSION) this.#damage.journals.delete(work.range)
+    this.#collector.collectChangeLog(work, (deleted, more, last) => {
+      if (!more && work.upTo === LAST_VERSION) this.#corruption.changeLogs.delete(work.range)
       done(deleted, more, last)
     })
   }
@@ -398,15 +403,15 @@ class LevelStateStore implements StateStore {
   }
 
   sync(done: () => void): void {
-    this.#queue.afterWritten(() => {
-      const deletesDone = this.#collector.syncBegins()
+    this.#queue.afterFlush(() => {
+      const deletesDone = this.#collector.beginSync()
       let marker = 0
-      this.#writer.attempt({
-        alone: false,
-        write: (written) =>
+      this.#writer.submit({
+        exclusive: false,
+        write: (onWritten) =>
           this.#db.sync((error, found) => {
             marker = found
-            written(error)
+            onWritten(error)
           }),
         done: () => {
           deletesDone()
@@ -426,69 +431,72 @@ class LevelStateStore implements StateStore {
     await this.#db.close()
   }
 
-  /** The first record within each of these bounds. Null: one of them is damaged. */
+  /** Reads the first record within each of the bounds. Yields null if any of them is corrupt. */
   #seek(
     missing: readonly { readonly bounds: KeyBounds }[],
     done: (found: readonly (Stored | null)[] | null) => void,
   ): void {
     const seeks = missing.map(({ bounds }) => bounds)
     this.#reader.read<readonly (Stored | null)[]>(
-      hullOf(seeks),
-      (answer) =>
+      enclosingBounds(seeks),
+      (respond) =>
         this.#db.seek(seeks, (error, rows) => {
-          const { refused, found } = readStored(rows)
-          answer(error ?? refused, found)
+          const { decodeError, found } = readStored(rows)
+          respond(error ?? decodeError, found)
         }),
       (error, found) => {
-        if (error !== null) this.#refused('a read of the state database', error, seeks)
+        if (error !== null) this.#onReadError('a read of the state database', error, seeks)
         done(error === null ? found : null)
       },
     )
   }
 
   /**
-   * A page read by `start`, which includes everything written before the call. Null: it is damaged. `Rest`: the type
-   * that describes what follows.
+   * Runs a page read once all earlier writes are in LevelDB, and yields null on corruption. `Continuation` describes
+   * what follows the page.
    *
-   * If a damaged table was repaired, the page is read once more. Then it looks complete but may lack records, and
-   * nobody knows of that gap yet: an older value or a deleted one could be returned.
+   * A read that is retried after a table repair succeeds but may lack records, and so could return a stale or deleted
+   * value. The page is therefore also rejected if a new gap has appeared within its bounds.
    */
-  #read<T, Rest>(
-    what: string,
+  #read<T, Continuation>(
+    operation: string,
     bounds: KeyBounds,
-    start: (answer: (error: Error | null, found: readonly T[], rest: Rest) => void) => void,
-    done: (found: readonly T[] | null, rest: Rest) => void,
+    start: (respond: (error: Error | null, found: readonly T[], continuation: Continuation) => void) => void,
+    done: (found: readonly T[] | null, continuation: Continuation) => void,
   ): void {
-    const known = this.#gaps.countIn(bounds)
-    this.#queue.afterWritten(() =>
-      this.#reader.read<{ readonly rows: readonly T[]; readonly rest: Rest }>(
+    const gapsBefore = this.#gaps.countIn(bounds)
+    this.#queue.afterFlush(() =>
+      this.#reader.read<{ readonly rows: readonly T[]; readonly continuation: Continuation }>(
         bounds,
-        (answer) => start((error, rows, rest) => answer(error, { rows, rest })),
-        (error, { rows, rest }) => {
-          if (error !== null) this.#refused(what, error, [bounds])
-          const isWhole = error === null && this.#gaps.countIn(bounds) <= known
-          done(isWhole ? rows : null, rest)
+        (respond) => start((error, rows, continuation) => respond(error, { rows, continuation })),
+        (error, { rows, continuation }) => {
+          if (error !== null) this.#onReadError(operation, error, [bounds])
+          const isIntact = error === null && this.#gaps.countIn(bounds) <= gapsBefore
+          done(isIntact ? rows : null, continuation)
         },
       ),
     )
   }
 
-  /** Damaged data is fetched from other replicas. An unknown format or a failing database ends the process. */
-  #refused(what: string, error: Error, bounds: readonly KeyBounds[]): void {
-    if (!(error instanceof CorruptionError)) return this.#fail(`${what} failed`, error)
-    const places = error.key === null ? bounds : [onlyKey(error.key)]
-    const damages = places.map(({ gte, lt }) =>
-      corruptionFromGap({ from: gte, to: lt, upTo: this.#newest }, `${what}: ${error.message}`, this.#written),
+  /**
+   * Reports corruption, so that the data is fetched from other replicas. Any other error, including an unknown format,
+   * is fatal.
+   */
+  #onReadError(operation: string, error: Error, bounds: readonly KeyBounds[]): void {
+    if (!(error instanceof CorruptionError)) return this.#fail(`${operation} failed`, error)
+    const affected = error.key === null ? bounds : [singleKeyBounds(error.key)]
+    const corruptions = affected.map(({ gte, lt }) =>
+      corruptionFromGap({ from: gte, to: lt, upTo: this.#newestVersion }, `${operation}: ${error.message}`, this.#extent),
     )
-    this.#damage.report(damages.reduce(mergeCorruption))
+    this.#corruption.report(corruptions.reduce(mergeCorruption))
   }
 
-  get #written(): StateExtent {
-    return { highestStorage: Number.POSITIVE_INFINITY, newestVersion: this.#newest, changeLogs: this.#damage.journals }
+  get #extent(): StateExtent {
+    return { highestStorage: Number.POSITIVE_INFINITY, newestVersion: this.#newestVersion, changeLogs: this.#corruption.changeLogs }
   }
 
-  #fail(what: string, error: Error): never {
-    const reason = `${what}: ${error.name}: ${error.message}`
+  #fail(operation: string, error: Error): never {
+    const reason = `${operation}: ${error.name}: ${error.message}`
     this.#logger.log('error', reason)
     return this.#fatal(reason, error)
   }

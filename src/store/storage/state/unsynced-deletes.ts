@@ -1,52 +1,55 @@
 import type { Key, StorageId } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 
-interface Piece {
+interface DeletedSpan {
   readonly start: Key
-  /** After the last key that was touched. */
+  /** Exclusive. */
   readonly end: Key
 }
 
-/** Where records were deleted that a power cut could restore, until a sync that began later is done. */
+/**
+ * Tracks the key spans with deletes that a power failure could still undo. GcPass must keep the tombstones in them
+ * until a sync that started after the deletes has completed.
+ */
 export class UnsyncedDeletes {
-  #since: Map<StorageId, Piece[]> = new Map()
-  /** Each is covered by a sync in progress. */
-  readonly #covered = new Set<Map<StorageId, Piece[]>>()
+  #sinceLastSync: Map<StorageId, DeletedSpan[]> = new Map()
+  /** One map for each sync in progress, holding the deletes that it will make durable. */
+  readonly #covered = new Set<Map<StorageId, DeletedSpan[]>>()
   readonly #limits: Limits
 
   constructor(limits: Limits) {
     this.#limits = limits
   }
 
-  add(storage: StorageId, piece: Piece): void {
-    const pieces = merged(this.#since.get(storage) ?? [], piece)
-    this.#since.set(storage, this.#limits.exceeds('unsyncedSpansMax', pieces.length) ? [hull(pieces)] : pieces)
+  add(storage: StorageId, span: DeletedSpan): void {
+    const spans = appendMerging(this.#sinceLastSync.get(storage) ?? [], span)
+    this.#sinceLastSync.set(storage, this.#limits.exceeds('unsyncedSpansMax', spans.length) ? [enclosingSpan(spans)] : spans)
   }
 
-  /** Returns a function that tells whether records of a key were deleted before now and may come back. */
-  picture(storage: StorageId): (key: Key) => boolean {
-    const pieces = [this.#since, ...this.#covered].flatMap((map) => map.get(storage) ?? [])
-    return (key) => pieces.some(({ start, end }) => start <= key && key < end)
+  /** Returns a predicate that tells whether a key had unsynced deletes at the time of this call. */
+  snapshot(storage: StorageId): (key: Key) => boolean {
+    const spans = [this.#sinceLastSync, ...this.#covered].flatMap((map) => map.get(storage) ?? [])
+    return (key) => spans.some(({ start, end }) => start <= key && key < end)
   }
 
-  /** A sync begins now. Call the returned function when it is done. */
-  syncBegins(): () => void {
-    const covered = this.#since
-    this.#since = new Map()
+  /** Call this when a sync starts, and call the returned function when it has completed. */
+  beginSync(): () => void {
+    const covered = this.#sinceLastSync
+    this.#sinceLastSync = new Map()
     this.#covered.add(covered)
     return () => this.#covered.delete(covered)
   }
 }
 
-/** Passes follow each other, so a new piece usually begins where the last one ended, or is the same one. */
-function merged(pieces: readonly Piece[], piece: Piece): Piece[] {
-  const last = pieces.at(-1)
-  if (last === undefined || piece.start > last.end || piece.end < last.start) return [...pieces, piece]
-  return [...pieces.slice(0, -1), hull([last, piece])]
+/** Appends a span, merging it with the last one if they touch. They usually do, because GC passes run in key order. */
+function appendMerging(spans: readonly DeletedSpan[], span: DeletedSpan): DeletedSpan[] {
+  const last = spans.at(-1)
+  if (last === undefined || span.start > last.end || span.end < last.start) return [...spans, span]
+  return [...spans.slice(0, -1), enclosingSpan([last, span])]
 }
 
-function hull(pieces: readonly Piece[]): Piece {
-  return pieces.reduce((a, b) => ({
+function enclosingSpan(spans: readonly DeletedSpan[]): DeletedSpan {
+  return spans.reduce((a, b) => ({
     start: a.start < b.start ? a.start : b.start,
     end: a.end > b.end ? a.end : b.end,
   }))

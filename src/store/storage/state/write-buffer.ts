@@ -4,19 +4,22 @@ import { contains } from '../../../common/base/span.js'
 import type { StateRecord, Stored } from '../../kv/types.js'
 
 /** A record that is written but not yet in LevelDB. The records of one key are linked in the order written. */
-export interface OverlayRecord extends Stored {
+export interface BufferedRecord extends Stored {
   readonly storage: StorageId
   readonly key: string
-  older: OverlayRecord | null
-  newer: OverlayRecord | null
+  older: BufferedRecord | null
+  newer: BufferedRecord | null
 }
 
-/** All records that are written but not yet in LevelDB, by key. They are removed in the order in which they were added. */
-export class Overlay {
-  readonly #newest = new Map<StorageId, Map<string, OverlayRecord>>()
+/**
+ * Indexes by key the records that are applied but not yet in LevelDB, so that reads can see them. Records are removed
+ * in the order in which they were added.
+ */
+export class WriteBuffer {
+  readonly #newest = new Map<StorageId, Map<string, BufferedRecord>>()
 
-  /** `value` is the record's value, in memory that stays valid after the turn. */
-  add(storage: StorageId, record: StateRecord, value: Uint8Array | null): OverlayRecord {
+  /** `value` is a copy of the record's value that stays valid after the current loop iteration. */
+  add(storage: StorageId, record: StateRecord, value: Uint8Array | null): BufferedRecord {
     let keys = this.#newest.get(storage)
     if (keys === undefined) {
       keys = new Map()
@@ -24,14 +27,14 @@ export class Overlay {
     }
     const { key, version, codec } = record
     const older = keys.get(key) ?? null
-    const added: OverlayRecord = { storage, key, version, codec, value, older, newer: null }
+    const added: BufferedRecord = { storage, key, version, codec, value, older, newer: null }
     if (older !== null) older.newer = added
     keys.set(key, added)
     return added
   }
 
-  /** `record` must be the oldest one of its key in the overlay. */
-  remove(record: OverlayRecord): void {
+  /** `record` must be the oldest buffered record of its key. */
+  remove(record: BufferedRecord): void {
     if (record.newer !== null) {
       record.newer.older = null
       return
@@ -41,8 +44,8 @@ export class Overlay {
     if (keys.size === 0) this.#newest.delete(record.storage)
   }
 
-  /** Whether the overlay has any key of the span. */
-  hasOf({ storage, span }: { storage: StorageId; span: Span }): boolean {
+  /** Whether any key of the span is buffered. */
+  overlaps({ storage, span }: { storage: StorageId; span: Span }): boolean {
     for (const key of this.#newest.get(storage)?.keys() ?? []) if (contains(span, key as Key)) return true
     return false
   }
@@ -59,7 +62,7 @@ export class Overlay {
   }
 }
 
-/** Without the links, which would keep other records in memory. */
-function storedOf(record: OverlayRecord | undefined): Stored | undefined {
+/** Copies the record without its links, which would keep other records in memory. */
+function storedOf(record: BufferedRecord | undefined): Stored | undefined {
   return record && { version: record.version, value: record.value, codec: record.codec }
 }

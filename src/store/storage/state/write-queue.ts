@@ -3,48 +3,48 @@ import type { Limits } from '../../../common/base/limits.js'
 import type { Clock } from '../../../common/base/ports.js'
 import type { DbRow, StateDb } from '../types.js'
 import type { DbWriter } from './db-writer.js'
-import type { EncodedBatch } from './encode-batch.js'
-import type { OverlayRecord } from './write-buffer.js'
+import type { EncodedStateBatch } from './encode-batch.js'
+import type { BufferedRecord } from './write-buffer.js'
 
 /**
- * How long a batch waits for others. Passing it to LevelDB costs a node about as much as applying it, and there is no
- * hurry: until then the data is durable in the log and read from the overlay.
+ * How long a batch waits to be combined with others. A LevelDB write costs about as much CPU as applying the batch, and
+ * is not urgent: the WAL provides durability and the write buffer serves reads.
  */
-const GATHER_MS = 50
+const LINGER_MS = 50
 
-interface Waiting {
-  readonly batch: EncodedBatch
+interface QueuedBatch {
+  readonly batch: EncodedStateBatch
   readonly requiredWalBatch: number
 }
 
-interface Barrier {
-  readonly written: number
-  readonly passed: () => void
+interface FlushWaiter {
+  readonly batchCount: number
+  readonly callback: () => void
 }
 
 /**
- * Passes applied batches to LevelDB, in the order written. Each waits until its log batch is durable, as after a power
- * loss LevelDB must not have data that the log lacks. Only one database batch is written at a time: concurrent ones
- * would only block threads of the pool.
+ * Flushes applied batches to LevelDB in order. Each waits until its WAL batch is durable, because after a power failure
+ * LevelDB must not hold data that the WAL lacks. Only one database write runs at a time, since concurrent ones would
+ * just block threads of libuv's pool.
  */
 export class WriteQueue {
   readonly #db: StateDb
   readonly #limits: Limits
   readonly #writer: DbWriter
   readonly #clock: Pick<Clock, 'setTimer'>
-  readonly #flushed: (record: OverlayRecord) => void
-  #waiting: Waiting[] = []
-  #barriers: Barrier[] = []
-  #between: ((release: () => void) => void)[] = []
-  /** An action of `between` has run since the last batch. */
-  #wasBetween = false
-  #durable = 0
+  readonly #onFlushed: (record: BufferedRecord) => void
+  #queued: QueuedBatch[] = []
+  #flushWaiters: FlushWaiter[] = []
+  #actions: ((release: () => void) => void)[] = []
+  /** Whether a `runBetweenFlushes` action has run since the last flush. */
+  #hasRunAction = false
+  #durableWalBatch = 0
   #inFlight = false
-  #isGathering = false
+  #isLingering = false
   #closed = false
-  /** Number of all batches so far, and of those that are in LevelDB. */
-  #written = 0
-  #done = 0
+  /** How many batches have been pushed, and how many of them are in LevelDB. */
+  #pushedCount = 0
+  #flushedCount = 0
   #bytes = 0
 
   constructor({
@@ -52,135 +52,138 @@ export class WriteQueue {
     limits,
     writer,
     clock,
-    flushed,
+    onFlushed,
   }: {
     db: StateDb
     limits: Limits
     writer: DbWriter
     clock: Pick<Clock, 'setTimer'>
-    flushed: (record: OverlayRecord) => void
+    onFlushed: (record: BufferedRecord) => void
   }) {
     this.#db = db
     this.#limits = limits
     this.#writer = writer
     this.#clock = clock
-    this.#flushed = flushed
+    this.#onFlushed = onFlushed
   }
 
   get bytes(): number {
     return this.#bytes
   }
 
-  get isAwaited(): boolean {
-    return this.#barriers.length > 0
+  get hasWaiters(): boolean {
+    return this.#flushWaiters.length > 0
   }
 
-  push(batch: EncodedBatch, requiredWalBatch: number): void {
-    assert(!this.#closed, 'written to a closed state store')
+  push(batch: EncodedStateBatch, requiredWalBatch: number): void {
+    assert(!this.#closed, 'cannot write to a closed state store')
     if (batch.puts.length === 0) return
-    this.#waiting.push({ batch, requiredWalBatch })
-    this.#written++
+    this.#queued.push({ batch, requiredWalBatch })
+    this.#pushedCount++
     this.#bytes += batch.bytes
-    this.#gather()
+    this.#startLinger()
     this.#maybeFlush()
   }
 
-  logDurable(logBatch: number): void {
-    if (logBatch > this.#durable) this.#durable = logBatch
+  onWalDurable(walBatch: number): void {
+    if (walBatch > this.#durableWalBatch) this.#durableWalBatch = walBatch
     this.#maybeFlush()
   }
 
-  /** Calls `passed` when everything pushed before is in LevelDB; at once if it is. */
-  afterWritten(passed: () => void): void {
-    if (this.#done === this.#written) passed()
+  /** Calls `callback` once everything pushed so far is in LevelDB, which may be immediately. */
+  afterFlush(callback: () => void): void {
+    if (this.#flushedCount === this.#pushedCount) callback()
     else {
-      this.#barriers.push({ written: this.#written, passed })
+      this.#flushWaiters.push({ batchCount: this.#pushedCount, callback })
       this.#maybeFlush()
     }
   }
 
-  /** Runs `action` when no batch is being written, and starts none before it calls `release`. Batches and actions alternate. */
-  between(action: (release: () => void) => void): void {
+  /**
+   * Runs `action` when no flush is in progress, and starts none until it calls `release`. Flushes and actions
+   * alternate, so neither starves.
+   */
+  runBetweenFlushes(action: (release: () => void) => void): void {
     if (this.#closed) return
-    this.#between.push(action)
+    this.#actions.push(action)
     this.#maybeFlush()
   }
 
-  /** Batches that are not in LevelDB yet are dropped: the log has them. */
+  /** Drops the batches that are not in LevelDB yet. The next start replays them from the WAL. */
   close(): void {
     this.#closed = true
   }
 
   #maybeFlush(): void {
     if (this.#inFlight || this.#closed) return
-    if (this.#between.length > 0 && !this.#wasBetween) return this.#goBetween()
+    if (this.#actions.length > 0 && !this.#hasRunAction) return this.#runAction()
     if (this.#mayWait) return
-    const taken = this.#take()
-    if (taken.length > 0) return this.#flush(taken)
-    if (this.#between.length > 0) this.#goBetween()
+    const batches = this.#dequeue()
+    if (batches.length > 0) return this.#flush(batches)
+    if (this.#actions.length > 0) this.#runAction()
   }
 
-  /** Whether the waiting batches may wait longer: nobody needs them in LevelDB, and they are small. */
+  /** Whether the flush can be delayed further: the queued batches are small and nothing is waiting for them. */
   get #mayWait(): boolean {
-    if (!this.#isGathering || this.#barriers.length > 0 || this.#between.length > 0) return false
+    if (!this.#isLingering || this.#flushWaiters.length > 0 || this.#actions.length > 0) return false
     const { stateBatchBytesTarget, writeBufferBytesMax } = this.#limits
     return this.#bytes < Math.min(stateBatchBytesTarget, writeBufferBytesMax / 2)
   }
 
-  #gather(): void {
-    if (this.#isGathering) return
-    this.#isGathering = true
-    this.#clock.setTimer(GATHER_MS, () => {
-      this.#isGathering = false
+  #startLinger(): void {
+    if (this.#isLingering) return
+    this.#isLingering = true
+    this.#clock.setTimer(LINGER_MS, () => {
+      this.#isLingering = false
       this.#maybeFlush()
     })
   }
 
-  #flush(taken: readonly EncodedBatch[]): void {
+  #flush(batches: readonly EncodedStateBatch[]): void {
     this.#inFlight = true
-    this.#wasBetween = false
+    this.#hasRunAction = false
     const puts: DbRow[] = []
-    for (const batch of taken) for (const put of batch.puts) puts.push(put)
-    this.#writer.attempt({
-      alone: false,
+    for (const batch of batches) for (const row of batch.puts) puts.push(row)
+    this.#writer.submit({
+      exclusive: false,
       write: (done) => this.#db.batch(puts, done),
       done: () => {
         this.#inFlight = false
-        this.#finish(taken)
+        this.#finish(batches)
       },
     })
   }
 
-  #goBetween(): void {
+  #runAction(): void {
     this.#inFlight = true
-    this.#wasBetween = true
-    this.#between.shift()!(() => {
+    this.#hasRunAction = true
+    this.#actions.shift()!(() => {
       this.#inFlight = false
       this.#maybeFlush()
     })
   }
 
-  /** The oldest waiting batches whose log batches are durable. */
-  #take(): EncodedBatch[] {
-    const taken: EncodedBatch[] = []
+  /** Dequeues the oldest batches whose WAL batches are durable, up to the target size. */
+  #dequeue(): EncodedStateBatch[] {
+    const batches: EncodedStateBatch[] = []
     let bytes = 0
-    for (const { batch, requiredWalBatch } of this.#waiting) {
-      if (requiredWalBatch > this.#durable) break
+    for (const { batch, requiredWalBatch } of this.#queued) {
+      if (requiredWalBatch > this.#durableWalBatch) break
       if (bytes > 0 && this.#limits.exceeds('stateBatchBytesTarget', bytes + batch.bytes)) break
-      taken.push(batch)
+      batches.push(batch)
       bytes += batch.bytes
     }
-    this.#waiting.splice(0, taken.length)
-    return taken
+    this.#queued.splice(0, batches.length)
+    return batches
   }
 
-  #finish(taken: readonly EncodedBatch[]): void {
-    for (const batch of taken) {
-      for (const record of batch.records) this.#flushed(record)
+  #finish(batches: readonly EncodedStateBatch[]): void {
+    for (const batch of batches) {
+      for (const record of batch.records) this.#onFlushed(record)
       this.#bytes -= batch.bytes
-      this.#done++
+      this.#flushedCount++
     }
     this.#maybeFlush()
-    while (this.#barriers.length > 0 && this.#barriers[0]!.written <= this.#done) this.#barriers.shift()!.passed()
+    while (this.#flushWaiters.length > 0 && this.#flushWaiters[0]!.batchCount <= this.#flushedCount) this.#flushWaiters.shift()!.callback()
   }
 }

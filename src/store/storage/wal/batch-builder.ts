@@ -4,19 +4,19 @@ import type { Lineage } from '../../kv/types.js'
 import type { Entry } from '../../raft/types.js'
 import type { Checkpoint, WalItem } from '../types.js'
 import { packCheckpoint } from './bodies.js'
-import type { LogContents } from './contents.js'
+import type { WalContents } from './contents.js'
 import {
-  birthRecord,
+  lineageRecord,
   checkpointRecord,
   entryRecord,
   hardStateRecord,
-  type LogRecord,
+  type WalRecord,
   nodeRecord,
   tombstoneRecord,
 } from './records.js'
 
-/** The end of a range's log, including what this batch has added so far. */
-interface End {
+/** The bounds of a range's Raft log, including the items added to this batch so far. */
+interface PendingLog {
   last: number
   truncated: number
   /** The entries and truncation points in this batch, in the order added. */
@@ -24,112 +24,109 @@ interface End {
 }
 
 /**
- * Checks a batch against the content of the log before it is written, and creates its records. Entries must follow the
- * existing ones, truncation points must not decrease, and removed replicas must not return.
+ * Converts the items of a batch into WAL records, asserting that they are consistent with the WAL's contents: entries
+ * leave no gap, truncation points never decrease, and removed replicas never return.
  */
-export function admit(items: readonly WalItem[], contents: LogContents): LogRecord[] {
-  const admission = new Admission(contents)
-  for (const item of items) admission.take(item)
-  return admission.records
+export function buildRecords(items: readonly WalItem[], contents: WalContents): WalRecord[] {
+  const builder = new BatchBuilder(contents)
+  for (const item of items) builder.add(item)
+  return builder.records
 }
 
-class Admission {
-  readonly records: LogRecord[] = []
-  readonly #contents: LogContents
-  readonly #ends = new Map<RangeId, End>()
+class BatchBuilder {
+  readonly records: WalRecord[] = []
+  readonly #contents: WalContents
+  readonly #pendingLogs = new Map<RangeId, PendingLog>()
   readonly #tombstones = new Map<RangeId, ReplicaId>()
-  /** Ranges whose birth record is in this batch. */
-  readonly #told = new Set<RangeId>()
+  /** The ranges whose lineage record is already in this batch. */
+  readonly #addedLineages = new Set<RangeId>()
 
-  constructor(contents: LogContents) {
+  constructor(contents: WalContents) {
     this.#contents = contents
   }
 
-  take(item: WalItem): void {
+  add(item: WalItem): void {
     switch (item.kind) {
       case 'entries':
-        for (const entry of item.entries) this.#entry(item.range, entry)
+        for (const entry of item.entries) this.#addEntry(item.range, entry)
         return
       case 'hardState':
         this.records.push(hardStateRecord(item.range, item.hardState))
         return
       case 'checkpoint':
-        return this.#checkpoint(item.range, item.checkpoint)
+        return this.#addCheckpoint(item.range, item.checkpoint)
       case 'tombstone':
-        return this.#tombstone(item)
+        return this.#addTombstone(item)
       case 'repair':
-        return this.#repair(item.range, item.entry)
+        return this.#addRepair(item.range, item.entry)
       case 'node':
         this.records.push(nodeRecord(item))
     }
   }
 
-  #entry(range: RangeId, entry: Entry): void {
-    const end = this.#end(range)
-    assert(entry.index > end.truncated, 'an entry at or below the truncation point', range, entry.index, end.truncated)
-    assert(entry.index <= end.last + 1, 'a gap in the log of a range', range, end.last, entry.index)
-    end.last = entry.index
-    end.added.push(entry)
+  #addEntry(range: RangeId, entry: Entry): void {
+    const pending = this.#pendingLog(range)
+    assert(entry.index > pending.truncated, 'entry is at or below the truncation point', range, entry.index, pending.truncated)
+    assert(entry.index <= pending.last + 1, 'entry would leave a gap in the Raft log', range, pending.last, entry.index)
+    pending.last = entry.index
+    pending.added.push(entry)
     this.records.push(entryRecord('entry', range, entry))
   }
 
-  #checkpoint(range: RangeId, checkpoint: Checkpoint): void {
+  #addCheckpoint(range: RangeId, checkpoint: Checkpoint): void {
     const { truncated, replica } = checkpoint
-    const end = this.#end(range)
-    assert(truncated.index >= end.truncated, 'a truncation point went back', range, end.truncated, truncated.index)
-    const lowest = this.#tombstones.get(range) ?? this.#contents.tombstones.get(range) ?? 0
-    assert(replica >= lowest, 'a replica below its tombstone', range, replica, lowest)
-    const holds = truncated.index <= end.last && this.#term(range, end, truncated.index) === truncated.term
-    if (!holds) end.last = truncated.index
-    end.truncated = truncated.index
-    end.added.push(truncated)
-    this.#births(checkpoint.bookkeeping.lineage)
-    this.records.push(checkpointRecord(range, { truncated, last: end.last, body: packCheckpoint(checkpoint) }))
+    const pending = this.#pendingLog(range)
+    assert(truncated.index >= pending.truncated, 'truncation point must not decrease', range, pending.truncated, truncated.index)
+    const minReplicaId = this.#tombstones.get(range) ?? this.#contents.tombstones.get(range) ?? 0
+    assert(replica >= minReplicaId, 'replica id is below the tombstone of its range', range, replica, minReplicaId)
+    const hasEntry = truncated.index <= pending.last && this.#term(range, pending, truncated.index) === truncated.term
+    if (!hasEntry) pending.last = truncated.index
+    pending.truncated = truncated.index
+    pending.added.push(truncated)
+    this.#addLineage(checkpoint.bookkeeping.lineage)
+    this.records.push(checkpointRecord(range, { truncated, last: pending.last, body: packCheckpoint(checkpoint) }))
   }
 
   /**
-   * The first piece of the lineage is in the checkpoint itself, the others are in birth records. The log may have some
-   * of those and lack others.
+   * A checkpoint stores only the first link of its lineage (its chain of split ancestors). This adds a lineage record
+   * for each further link that the WAL does not have yet.
    */
-  #births(lineage: Lineage | null): void {
-    for (let at = lineage; at !== null && at.before !== null; at = at.before) {
-      if (this.#told.has(at.range) || this.#contents.isBirthKnown(at.range)) continue
-      this.#told.add(at.range)
-      this.records.push(birthRecord(at.range, at.before))
+  #addLineage(lineage: Lineage | null): void {
+    for (let link = lineage; link !== null && link.before !== null; link = link.before) {
+      if (this.#addedLineages.has(link.range) || this.#contents.hasLineageRecord(link.range)) continue
+      this.#addedLineages.add(link.range)
+      this.records.push(lineageRecord(link.range, link.before))
     }
   }
 
-  #tombstone({ range, minReplicaId, vacated }: Extract<WalItem, { kind: 'tombstone' }>): void {
+  #addTombstone({ range, minReplicaId, vacated }: Extract<WalItem, { kind: 'tombstone' }>): void {
     const before = this.#tombstones.get(range) ?? this.#contents.tombstones.get(range) ?? 0
-    assert(minReplicaId >= before, 'a tombstone went back', range, before, minReplicaId)
+    assert(minReplicaId >= before, 'tombstone must not decrease', range, before, minReplicaId)
     this.#tombstones.set(range, minReplicaId)
-    this.#ends.set(range, { last: 0, truncated: 0, added: [{ index: 0, term: 0 }] })
+    this.#pendingLogs.set(range, { last: 0, truncated: 0, added: [{ index: 0, term: 0 }] })
     this.records.push(tombstoneRecord(range, minReplicaId, 'drop', vacated))
   }
 
-  /**
-   * While the repair waited for another batch, the entry may have been replaced, or truncated by a snapshot: then there
-   * is nothing to repair.
-   */
-  #repair(range: RangeId, entry: Entry): void {
-    const place = this.#contents.place(range, entry.index)
-    if (place?.term !== entry.term) return
-    const isSame = place.length === entry.payload.length
-    assert(isSame, 'a repair of an entry with other bytes', range, entry.index, entry.term)
+  /** Skips the repair if the entry was overwritten or truncated while the repair was waiting to be appended. */
+  #addRepair(range: RangeId, entry: Entry): void {
+    const location = this.#contents.location(range, entry.index)
+    if (location?.term !== entry.term) return
+    const isSame = location.length === entry.payload.length
+    assert(isSame, 'repaired entry differs in length from the original', range, entry.index, entry.term)
     this.records.push(entryRecord('repair', range, entry))
   }
 
-  #term(range: RangeId, end: End, index: number): number | null {
-    return end.added.findLast((each) => each.index === index)?.term ?? this.#contents.term(range, index)
+  #term(range: RangeId, pending: PendingLog, index: number): number | null {
+    return pending.added.findLast((each) => each.index === index)?.term ?? this.#contents.term(range, index)
   }
 
-  #end(range: RangeId): End {
-    let end = this.#ends.get(range)
-    if (end === undefined) {
+  #pendingLog(range: RangeId): PendingLog {
+    let pending = this.#pendingLogs.get(range)
+    if (pending === undefined) {
       const log = this.#contents.range(range)
-      end = { last: log?.last ?? 0, truncated: log?.truncated.index ?? 0, added: [] }
-      this.#ends.set(range, end)
+      pending = { last: log?.last ?? 0, truncated: log?.truncated.index ?? 0, added: [] }
+      this.#pendingLogs.set(range, pending)
     }
-    return end
+    return pending
   }
 }

@@ -4,39 +4,39 @@ import type { Lineage } from '../../kv/types.js'
 import type { Checkpoint, VacatedSpan } from '../types.js'
 import { dataView, getU64, setU64 } from './layout.js'
 
-// No record structures, as with them a body would depend on what was packed before it.
+// msgpackr's record extension is off, because it would make a body depend on the bodies packed before it.
 const packr = new Packr({ useRecords: false })
 
-/** Each packed checkpoint starts with the range whose birth record continues its lineage, or 0. */
-const PAST_BYTES = 8
+/** A packed checkpoint starts with the id of the range whose lineage record continues its lineage, or 0. */
+const LINEAGE_REF_BYTES = 8
 
 /**
- * Returns new memory, as pack gives a view of a buffer that it reuses. Contains only the first piece of the lineage:
- * the others are in birth records, which all ranges share.
+ * Encodes a checkpoint as the body of a WAL record. Only the first link of its lineage is included; the others are in
+ * lineage records, which ranges share. The result is a copy, because msgpackr reuses its buffer.
  */
 export function packCheckpoint(checkpoint: Checkpoint): Uint8Array {
   const { bookkeeping } = checkpoint
   const lineage = bookkeeping.lineage && { ...bookkeeping.lineage, before: null }
   const packed = packr.pack({ ...checkpoint, bookkeeping: { ...bookkeeping, lineage } })
-  const body = new Uint8Array(PAST_BYTES + packed.length)
+  const body = new Uint8Array(LINEAGE_REF_BYTES + packed.length)
   setU64(dataView(body), 0, bookkeeping.lineage?.before == null ? 0 : bookkeeping.lineage.range)
-  body.set(packed, PAST_BYTES)
+  body.set(packed, LINEAGE_REF_BYTES)
   return body
 }
 
-/** From a packed checkpoint: the range whose birth record continues its lineage, or null. */
-export function pastIn(body: Uint8Array): RangeId | null {
+/** Returns the range whose lineage record continues the lineage of this packed checkpoint, or null. */
+export function lineageRefOf(body: Uint8Array): RangeId | null {
   const range = getU64(dataView(body), 0)
   return range === 0 ? null : (range as RangeId)
 }
 
-/** `born`: returns the lineage that a range had when it was created. */
-export function unpackCheckpoint(body: Uint8Array, born: (range: RangeId) => Lineage | null): Checkpoint {
-  const checkpoint = packr.unpack(body.subarray(PAST_BYTES)) as Checkpoint
+/** Decodes a checkpoint. `ancestryOf` returns the lineage that a range had when it was created. */
+export function unpackCheckpoint(body: Uint8Array, ancestryOf: (range: RangeId) => Lineage | null): Checkpoint {
+  const checkpoint = packr.unpack(body.subarray(LINEAGE_REF_BYTES)) as Checkpoint
   const { bookkeeping } = checkpoint
-  const past = pastIn(body)
-  if (past === null || bookkeeping.lineage === null) return checkpoint
-  return { ...checkpoint, bookkeeping: { ...bookkeeping, lineage: { ...bookkeeping.lineage, before: born(past) } } }
+  const lineageRef = lineageRefOf(body)
+  if (lineageRef === null || bookkeeping.lineage === null) return checkpoint
+  return { ...checkpoint, bookkeeping: { ...bookkeeping, lineage: { ...bookkeeping.lineage, before: ancestryOf(lineageRef) } } }
 }
 
 export function packVacated(vacated: VacatedSpan): Uint8Array {
@@ -47,10 +47,10 @@ export function unpackVacated(body: Uint8Array): VacatedSpan {
   return packr.unpack(body) as VacatedSpan
 }
 
-export function packDisk(disk: string): Uint8Array {
-  return new Uint8Array(Buffer.from(disk, 'utf8'))
+export function packToken(token: string): Uint8Array {
+  return new Uint8Array(Buffer.from(token, 'utf8'))
 }
 
-export function unpackDisk(body: Uint8Array): string {
+export function unpackToken(body: Uint8Array): string {
   return Buffer.from(body).toString('utf8')
 }

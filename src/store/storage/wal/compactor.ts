@@ -3,80 +3,81 @@ import type { LogIndex, RangeId } from '../../../common/base/ids.js'
 import type { Entry } from '../../raft/types.js'
 import { RECORD_HEADER_BYTES } from './layout.js'
 import type { RangeLog } from './range-log.js'
-import type { LogContents } from './contents.js'
-import { entryRecord, type LogRecord } from './records.js'
+import type { WalContents } from './contents.js'
+import { entryRecord, type WalRecord } from './records.js'
 
-/** Number of full segments allowed besides the needed data before entries are copied. */
-const SEGMENTS_KEPT = 4
-/** Besides those, the log may be this many times as large as the needed data. */
+/** Compaction starts when the WAL exceeds this many segments plus GARBAGE_FACTOR times its live data. */
+const SLACK_SEGMENTS = 4
 const GARBAGE_FACTOR = 4
 /**
- * A batch copies about this much, or as much as it adds. The event loop reads each entry from another place of the log: with
- * an eighth of a segment at once, a node stood still long enough to lose its leads, minutes after another one had died.
+ * Each batch copies about this many bytes, or as many as it appends if that is more. Steps must be small because the
+ * entries are read synchronously from scattered offsets: copying an eighth of a segment every time stalled the event
+ * loop long enough to lose leaderships.
  */
 const STEP_BYTES = 64 * 1024
 
-interface LogSize {
+interface WalSize {
   readonly oldest: number
   readonly current: number
   readonly writtenBytes: number
 }
 
-interface CarryOptions {
-  readonly contents: LogContents
+interface CompactorOptions {
+  readonly contents: WalContents
   readonly segmentBytes: number
-  /** Reads all of a range's entries from the first to the last. */
+  /** Reads a range's entries between two indexes, both inclusive. */
   readonly read: (range: RangeId, bounds: { from: LogIndex; to: LogIndex }) => readonly Entry[]
 }
 
 /**
- * Prevents ranges that are rarely written to from keeping the oldest segment for ever: copies their entries to the end
- * of the log, so that the segment can be deleted. All entries of a range are copied up to the last one, as a record
- * replaces everything from its index on.
+ * Stops rarely written ranges from pinning the oldest WAL segment forever, by copying their live entries to the end of
+ * the WAL. A range is always copied through its last entry, because an entry record replaces everything from its index
+ * onward.
  *
- * This starts when the log is four times as large as the needed data, plus four segments. A range is copied at most
- * once until everything older is deleted. So for each copied byte at least three are freed: at worst a third more is
- * written, and the size of the log is limited by what its ranges need. Ranges with a damaged entry wait for its repair.
+ * Compaction starts when the WAL is four times the size of its live data, plus four segments. A range is not copied
+ * again until all older segments are deleted. So every copied byte frees at least three: writes grow by at most a
+ * third, and the WAL's size is bounded by its live data. A range with a corrupt entry is skipped until the entry is
+ * repaired.
  */
-export class Carrier {
-  readonly #options: CarryOptions
-  /** Ranges that need the oldest segment, and the number of that segment. */
+export class WalCompactor {
+  readonly #options: CompactorOptions
+  /** The ranges that still have entries in segment `#queuedSegment`. */
   #queue: RangeId[] = []
-  #queuedFor = 0
+  #queuedSegment = 0
 
-  constructor(options: CarryOptions) {
+  constructor(options: CompactorOptions) {
     this.#options = options
   }
 
-  /** Records to be written at the start of the next batch, before those that it adds. */
-  take({ oldest, current, writtenBytes }: LogSize, added: readonly Pick<LogRecord, 'length'>[]): LogRecord[] {
+  /** Returns the copied entries to put at the start of the next batch, ahead of the `added` records. */
+  nextRecords({ oldest, current, writtenBytes }: WalSize, added: readonly Pick<WalRecord, 'length'>[]): WalRecord[] {
     const { contents, segmentBytes } = this.#options
-    const bytesMax = SEGMENTS_KEPT * segmentBytes + GARBAGE_FACTOR * contents.liveBytes
+    const bytesMax = SLACK_SEGMENTS * segmentBytes + GARBAGE_FACTOR * contents.liveBytes
     if (writtenBytes <= bytesMax || oldest === current) return []
-    if (this.#queuedFor !== oldest) {
-      this.#queuedFor = oldest
+    if (this.#queuedSegment !== oldest) {
+      this.#queuedSegment = oldest
       this.#queue = [...contents.ranges].filter(([, log]) => log.firstSegment === oldest).map(([range]) => range)
     }
-    const records: LogRecord[] = []
+    const records: WalRecord[] = []
     const addedBytes = added.reduce((sum, { length }) => sum + RECORD_HEADER_BYTES + length, 0)
     const stepBytes = Math.min(segmentBytes / 8, Math.max(STEP_BYTES, addedBytes))
     let bytes = 0
     while (this.#queue.length > 0 && bytes < stepBytes) {
       const range = this.#queue.pop()!
       const log = contents.range(range)
-      if (log === undefined || log.firstSegment !== oldest || log.damaged.length > 0) continue
+      if (log === undefined || log.firstSegment !== oldest || log.corruptIndexes.length > 0) continue
       bytes += log.bytes
-      // One by one: there may be more records than a call can have arguments.
-      for (const record of this.#tail(range, log)) records.push(record)
+      // Spreading into `push` could exceed the argument limit.
+      for (const record of this.#copyEntries(range, log)) records.push(record)
     }
     return records
   }
 
-  #tail(range: RangeId, log: RangeLog): LogRecord[] {
+  #copyEntries(range: RangeId, log: RangeLog): WalRecord[] {
     const from = log.first as LogIndex
     const to = log.last as LogIndex
     const entries = this.#options.read(range, { from, to })
-    assert(entries.length === to - from + 1, 'a tail is carried whole', range, from, to)
+    assert(entries.length === to - from + 1, 'compaction must copy all entries of a range', range, from, to)
     return entries.map((entry) => entryRecord('entry', range, entry))
   }
 }

@@ -1,36 +1,36 @@
 import type { LogIndex, RangeId, ReplicaId, StorageId, Term } from '../../../common/base/ids.js'
 import type { Lineage, LineagePiece } from '../../kv/types.js'
 import type { NodeRecord, RecoveredRange, VacatedSpan } from '../types.js'
-import { pastIn, unpackVacated } from './bodies.js'
-import type { Row } from './layout.js'
-import type { Place } from './entry-locations.js'
-import { RangeLog, type RecordPlace, type SegmentUse } from './range-log.js'
-import { birthOf, birthRecord, isDrop, type LogRecord, nodeOf, nodeRecord, tombstoneRecord } from './records.js'
+import { lineageRefOf, unpackVacated } from './bodies.js'
+import type { TocRow } from './layout.js'
+import type { EntryLocation } from './entry-locations.js'
+import { RangeLog, type RecordLocation, type SegmentRefs } from './range-log.js'
+import { lineageLinkOf, lineageRecord, isDrop, type WalRecord, nodeOf, nodeRecord, tombstoneRecord } from './records.js'
 
-/** The content of the log by range. Filled when the log is read at a start, and then with each durable batch. */
-export class LogContents {
+/** The in-memory index of everything that is live in the WAL. Recovery builds it, and each synced batch updates it. */
+export class WalContents {
   readonly #ranges = new Map<RangeId, RangeLog>()
   readonly #tombstones = new Map<RangeId, ReplicaId>()
   readonly #vacated = new Map<RangeId, VacatedSpan>()
   /**
-   * For ranges created by a split, the range that they were split from, and the version of the split. Kept for all
-   * ancestors of existing ranges.
+   * For each range created by a split, its parent and the version of the split. Kept for all ancestors of existing
+   * ranges.
    */
-  #births = new Map<RangeId, LineagePiece>()
+  #lineageLinks = new Map<RangeId, LineagePiece>()
   #node: NodeRecord = { nextStorage: 1 as StorageId, directoryToken: '', incarnationCounter: 0, stateMarker: 0 }
-  #hasLostDisk = false
+  #hasLostToken = false
   /** Per segment, the number of entries that are neither replaced nor truncated. */
   readonly #liveEntries = new Map<number, number>()
   #liveBytes = 0
-  readonly #use: SegmentUse = {
-    use: (segment, bytes) => {
+  readonly #segmentRefs: SegmentRefs = {
+    retain: (segment, bytes) => {
       this.#liveEntries.set(segment, this.liveEntries(segment) + 1)
       this.#liveBytes += bytes
     },
     release: (segment, bytes) => {
-      const left = this.liveEntries(segment) - 1
-      if (left === 0) this.#liveEntries.delete(segment)
-      else this.#liveEntries.set(segment, left)
+      const remaining = this.liveEntries(segment) - 1
+      if (remaining === 0) this.#liveEntries.delete(segment)
+      else this.#liveEntries.set(segment, remaining)
       this.#liveBytes -= bytes
     },
   }
@@ -39,9 +39,9 @@ export class LogContents {
     return this.#node
   }
 
-  /** All records that name the directory of this log are damaged. */
-  get hasLostDisk(): boolean {
-    return this.#hasLostDisk
+  /** Whether every record that holds the data directory's token is corrupt. */
+  get hasLostToken(): boolean {
+    return this.#hasLostToken
   }
 
   get tombstones(): ReadonlyMap<RangeId, ReplicaId> {
@@ -69,19 +69,22 @@ export class LogContents {
     return this.#ranges
   }
 
-  /** Applies one record; call this in the order written. `body` null: it is damaged. Bodies that are kept are copied. */
-  apply(row: Row, body: Uint8Array | null, place: RecordPlace): void {
+  /**
+   * Applies one record. Call it in WAL order, with a null `body` if the body is corrupt. Bodies are copied if they are
+   * retained.
+   */
+  apply(row: TocRow, body: Uint8Array | null, location: RecordLocation): void {
     const range = row.range as RangeId
     switch (row.type) {
       case 'entry':
-        return this.#rangeOf(range).takeEntry(row, place, body === null)
+        return this.#rangeOf(range).applyEntry(row, location, body === null)
       case 'repair':
-        if (body !== null) this.#ranges.get(range)?.takeRepair(row, place)
+        if (body !== null) this.#ranges.get(range)?.applyRepair(row, location)
         return
       case 'hardState':
-        return this.#rangeOf(range).takeHardState(row)
+        return this.#rangeOf(range).applyHardState(row)
       case 'checkpoint':
-        return this.#rangeOf(range).takeCheckpoint(row, body === null ? null : new Uint8Array(body))
+        return this.#rangeOf(range).applyCheckpoint(row, body === null ? null : new Uint8Array(body))
       case 'tombstone':
         if (isDrop(row)) {
           this.#ranges.get(range)?.drop()
@@ -91,56 +94,56 @@ export class LogContents {
         // Spans only shrink, so the first one covers the later ones.
         if (body?.length && !this.#vacated.has(range)) this.#vacated.set(range, unpackVacated(body))
         return
-      case 'birth':
-        this.#births.set(range, birthOf(row))
+      case 'lineage':
+        this.#lineageLinks.set(range, lineageLinkOf(row))
         return
       case 'node':
-        this.#hasLostDisk = body === null && this.#node.directoryToken === ''
+        this.#hasLostToken = body === null && this.#node.directoryToken === ''
         this.#node = nodeOf(row, body, this.#node)
     }
   }
 
   /**
-   * The first records of every new segment, which allow older ones to be deleted. `behind`: the records that follow in
-   * the same batch.
+   * Returns the records that start a new segment: a copy of everything live except entries, so that older segments can
+   * be deleted. `following` holds the other records of the same batch.
    */
-  head(behind: readonly LogRecord[]): LogRecord[] {
+  preamble(following: readonly WalRecord[]): WalRecord[] {
     const records = [nodeRecord(this.#node)]
-    for (const [range, lowest] of this.#tombstones)
-      records.push(tombstoneRecord(range, lowest, 'remember', this.#vacated.get(range)))
-    this.#births = this.#neededBirths(behind)
-    for (const [range, birth] of this.#births) records.push(birthRecord(range, birth))
-    for (const [range, log] of this.#ranges) records.push(...log.head(range))
+    for (const [range, minReplicaId] of this.#tombstones)
+      records.push(tombstoneRecord(range, minReplicaId, 'preamble', this.#vacated.get(range)))
+    this.#lineageLinks = this.#referencedLinks(following)
+    for (const [range, link] of this.#lineageLinks) records.push(lineageRecord(range, link))
+    for (const [range, log] of this.#ranges) records.push(...log.preamble(range))
     return records
   }
 
-  isBirthKnown(range: RangeId): boolean {
-    return this.#births.has(range)
+  hasLineageRecord(range: RangeId): boolean {
+    return this.#lineageLinks.has(range)
   }
 
-  /** The birth records needed for the lineage of any checkpoint, each once. */
-  #neededBirths(behind: readonly LogRecord[]): Map<RangeId, LineagePiece> {
-    const births = new Map(this.#births)
-    const pasts = [...this.#ranges.values()].map(({ past }) => past)
-    for (const record of behind) {
-      if (record.type === 'birth') births.set(record.range as RangeId, birthOf(record))
-      if (record.type === 'checkpoint' && record.length > 0) pasts.push(pastIn(record.body))
+  /** Returns the lineage records that some checkpoint still refers to, directly or indirectly. */
+  #referencedLinks(following: readonly WalRecord[]): Map<RangeId, LineagePiece> {
+    const links = new Map(this.#lineageLinks)
+    const lineageRefs = [...this.#ranges.values()].map(({ lineageRef }) => lineageRef)
+    for (const record of following) {
+      if (record.type === 'lineage') links.set(record.range as RangeId, lineageLinkOf(record))
+      if (record.type === 'checkpoint' && record.length > 0) lineageRefs.push(lineageRefOf(record.body))
     }
     const needed = new Map<RangeId, LineagePiece>()
-    for (let range of pasts) {
+    for (let range of lineageRefs) {
       while (range !== null && !needed.has(range)) {
-        const birth = births.get(range)
-        if (birth === undefined) break
-        needed.set(range, birth)
-        range = birth.range
+        const link = links.get(range)
+        if (link === undefined) break
+        needed.set(range, link)
+        range = link.range
       }
     }
     return needed
   }
 
-  /** null: the range has no entry at `index`. */
-  place(range: RangeId, index: number): Place | null {
-    return this.#ranges.get(range)?.place(index) ?? null
+  /** Returns null if the range has no entry at `index`. */
+  location(range: RangeId, index: number): EntryLocation | null {
+    return this.#ranges.get(range)?.location(index) ?? null
   }
 
   /** Term of an entry at or above the truncation point; null if it is unknown. */
@@ -152,33 +155,35 @@ export class LogContents {
     return this.#ranges.get(range)?.configurations ?? []
   }
 
-  damaged(range: RangeId): readonly LogIndex[] {
-    return this.#ranges.get(range)?.damaged ?? []
+  corruptIndexes(range: RangeId): readonly LogIndex[] {
+    return this.#ranges.get(range)?.corruptIndexes ?? []
   }
 
   recovered(): ReadonlyMap<RangeId, RecoveredRange> {
     const recovered = new Map<RangeId, RecoveredRange>()
-    const known = new Map<RangeId, Lineage>()
+    const cache = new Map<RangeId, Lineage>()
     for (const [range, log] of this.#ranges)
       recovered.set(
         range,
-        log.recovered((of) => this.#born(of, known)),
+        log.recovered((child) => this.#ancestryOf(child, cache)),
       )
     return recovered
   }
 
-  /** The lineage that a range had when it was created. Ranges share common parts, which are in `known`. */
-  #born(range: RangeId, known: Map<RangeId, Lineage>): Lineage | null {
-    const births: (readonly [RangeId, LineagePiece])[] = []
+  /**
+   * Returns the lineage that a range had when it was created. `cache` lets ranges share the links of common ancestors.
+   */
+  #ancestryOf(range: RangeId, cache: Map<RangeId, Lineage>): Lineage | null {
+    const links: (readonly [RangeId, LineagePiece])[] = []
     let at = range
-    for (let birth = this.#births.get(at); birth !== undefined && !known.has(at); birth = this.#births.get(at)) {
-      births.push([at, birth])
-      at = birth.range
+    for (let link = this.#lineageLinks.get(at); link !== undefined && !cache.has(at); link = this.#lineageLinks.get(at)) {
+      links.push([at, link])
+      at = link.range
     }
-    let lineage = known.get(at) ?? null
-    for (const [of, birth] of births.reverse()) {
-      lineage = { ...birth, before: lineage }
-      known.set(of, lineage)
+    let lineage = cache.get(at) ?? null
+    for (const [child, link] of links.reverse()) {
+      lineage = { ...link, before: lineage }
+      cache.set(child, lineage)
     }
     return lineage
   }
@@ -186,7 +191,7 @@ export class LogContents {
   #rangeOf(range: RangeId): RangeLog {
     let found = this.#ranges.get(range)
     if (found === undefined) {
-      found = new RangeLog(this.#use)
+      found = new RangeLog(this.#segmentRefs)
       this.#ranges.set(range, found)
     }
     return found

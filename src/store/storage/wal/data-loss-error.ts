@@ -1,21 +1,22 @@
 import { HoldfastError } from '../../../common/base/errors.js'
 
 /**
- * A table of contents in the log is missing, or the data that it listed. So it is unknown what this node has voted for
- * and acknowledged, and it must not use its replica ids any more (decision 0012). Code INTERNAL.
+ * The WAL has lost data and cannot tell which, for example because both tables of contents of a batch are corrupt. The
+ * node no longer knows what it voted for or acknowledged, so it must not reuse its replica ids (decision 0012). The
+ * code is INTERNAL.
  */
 export class WalDataLossError extends HoldfastError {
   override readonly name = 'WalDataLossError'
   /** Path of the segment in the data directory. */
   readonly path: string
-  /** In bytes. */
+  /** Byte offset in the segment. */
   readonly offset: number
 
-  constructor({ path, offset, what }: { path: string; offset: number; what: string }) {
+  constructor({ path, offset, problem }: { path: string; offset: number; problem: string }) {
     super(
       'INTERNAL',
-      `the log is damaged: ${path} at offset ${offset} ${what}. It may have held acknowledged writes, so this node does not ` +
-        'start on it.',
+      `the WAL is corrupt: ${path} at offset ${offset} ${problem}. Acknowledged writes may be lost, so this node does not ` +
+        'use it.',
     )
     this.path = path
     this.offset = offset

@@ -2,7 +2,7 @@ import { assert } from '../../../common/base/assert.js'
 import {
   BLOCK_BYTES,
   dataView,
-  FILLER,
+  PADDING,
   HEADER_BYTES,
   isSparse,
   RECORD_HEADER_BYTES,
@@ -14,12 +14,15 @@ import {
   writeHeaders,
   writeRow,
 } from './layout.js'
-import type { LogRecord } from './records.js'
+import type { WalRecord } from './records.js'
 
-/** An encoded batch in staging memory. Only its headers are missing, as they contain its position. */
-export interface EncodedBatch {
+/**
+ * A batch encoded in the staging buffer. Its headers are added later by `seal`, because they contain its position in
+ * the WAL.
+ */
+export interface EncodedWalBatch {
   readonly length: number
-  readonly records: readonly LogRecord[]
+  readonly records: readonly WalRecord[]
   /** Offset of each record's header from the start of the batch. */
   readonly offsets: readonly number[]
   readonly recordsEnd: number
@@ -27,21 +30,22 @@ export interface EncodedBatch {
   readonly sparseRuns: number
 }
 
-export interface BatchPlace {
+export interface BatchLocation {
   readonly number: number
   readonly segment: number
   readonly offset: number
   readonly segmentBytes: number
   /** See BatchHeader. */
-  readonly reach: number
+  readonly nextSizeLog2: number
 }
 
 const STAGING_BYTES = 256 * 1024
 const SMALL_BATCHES_BEFORE_SHRINK = 256
 
 /**
- * Encodes batches directly into shared memory, from which the sync thread writes them, so that a payload is copied only
- * once. The next call overwrites the previous batch. Large batches are in other memory, which can be freed (see SyncThread.write).
+ * Encodes WAL batches directly into memory shared with the sync thread, so that each payload is copied only once. Each
+ * `encode` overwrites the previous batch. Oversized batches use an ordinary buffer instead, which can be freed promptly
+ * (see SyncThread.write).
  */
 export class BatchEncoder {
   readonly #shared = new Uint8Array(new SharedArrayBuffer(STAGING_BYTES))
@@ -49,40 +53,40 @@ export class BatchEncoder {
   #view = dataView(this.#staging)
   #smallBatches = 0
 
-  encode(records: readonly LogRecord[]): EncodedBatch {
+  encode(records: readonly WalRecord[]): EncodedWalBatch {
     const recordsAt = HEADER_BYTES + records.length * ROW_BYTES
     let recordsEnd = recordsAt
     for (const record of records) recordsEnd += RECORD_HEADER_BYTES + record.length
     const backAt = Math.max(BLOCK_BYTES, roundUp(recordsEnd, BLOCK_BYTES))
     this.#reserve(backAt, recordsAt)
     const offsets = this.#writeRecords(records, recordsAt)
-    this.#staging.fill(FILLER, recordsEnd, backAt)
+    this.#staging.fill(PADDING, recordsEnd, backAt)
     this.#staging.copyWithin(backAt + HEADER_BYTES, HEADER_BYTES, recordsAt)
     const runsAt = backAt + recordsAt
     const sparseRuns = this.#writeSparseRuns({ from: recordsAt, to: backAt, at: runsAt })
     const end = runsAt + sparseRuns * SPARSE_RUN_BYTES
     const length = roundUp(end, BLOCK_BYTES)
-    this.#staging.fill(FILLER, end, length)
+    this.#staging.fill(PADDING, end, length)
     return { length, records, offsets, recordsEnd, backAt, sparseRuns }
   }
 
   /** Writes both headers. The bytes are valid until the next `encode`. */
-  seal(batch: EncodedBatch, place: BatchPlace): Uint8Array {
+  seal(batch: EncodedWalBatch, location: BatchLocation): Uint8Array {
     const { length, recordsEnd, backAt, sparseRuns } = batch
     const rows = batch.records.length
-    const { number, segment, offset, segmentBytes, reach } = place
-    const header = { number, segment, offset, segmentBytes, reach, length, rows, recordsEnd, backAt, sparseRuns }
+    const { number, segment, offset, segmentBytes, nextSizeLog2 } = location
+    const header = { number, segment, offset, segmentBytes, nextSizeLog2, length, rows, recordsEnd, backAt, sparseRuns }
     writeHeaders(this.#staging, this.#view, header)
     return this.#staging.subarray(0, length)
   }
 
-  #reserve(backAt: number, tableBytes: number): void {
+  #reserve(backAt: number, tocBytes: number): void {
     const runsMax = Math.ceil(backAt / SECTOR_BYTES)
-    const needed = roundUp(backAt + tableBytes + runsMax * SPARSE_RUN_BYTES, BLOCK_BYTES)
+    const needed = roundUp(backAt + tocBytes + runsMax * SPARSE_RUN_BYTES, BLOCK_BYTES)
     if (needed > this.#staging.length) {
       return this.#allocate(Math.max(STAGING_BYTES, 2 ** Math.ceil(Math.log2(needed))))
     }
-    // After a rare large batch, its memory is freed some time later.
+    // Release an oversized buffer after a long run of small batches.
     this.#smallBatches = needed <= STAGING_BYTES ? this.#smallBatches + 1 : 0
     if (this.#smallBatches >= SMALL_BATCHES_BEFORE_SHRINK && this.#staging.length > STAGING_BYTES) {
       this.#allocate(STAGING_BYTES)
@@ -95,12 +99,12 @@ export class BatchEncoder {
     this.#smallBatches = 0
   }
 
-  #writeRecords(records: readonly LogRecord[], recordsAt: number): number[] {
+  #writeRecords(records: readonly WalRecord[], recordsAt: number): number[] {
     const offsets: number[] = []
     let at = recordsAt
     let rowAt = HEADER_BYTES
     for (const record of records) {
-      assert(record.length === record.body.length, 'a record of another length than its body')
+      assert(record.length === record.body.length, 'record length differs from the length of its body')
       writeRow(this.#view, at, 0, record)
       this.#staging.set(record.body, at + RECORD_HEADER_BYTES)
       this.#view.setUint32(at, recordCrc(this.#staging, at, record.length), true)
@@ -112,7 +116,10 @@ export class BatchEncoder {
     return offsets
   }
 
-  /** Lists the sectors among the records that are (nearly) zero because of their content, as runs of (first sector, count). */
+  /**
+   * Lists the record sectors whose real content is (nearly) all zeros, as (first sector, count) runs. Returns the
+   * number of runs.
+   */
   #writeSparseRuns(area: { from: number; to: number; at: number }): number {
     let runs = 0
     let start = -1

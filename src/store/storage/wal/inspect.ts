@@ -7,12 +7,12 @@ import {
   BLOCK_BYTES,
   checksum,
   dataView,
-  FILLER,
+  PADDING,
   FRONT,
   HEADER_BYTES,
   isZero,
   WAL_FORMAT,
-  type PlacedRow,
+  type LocatedTocRow,
   RECORD_HEADER_BYTES,
   ROW_BYTES,
   readHeader,
@@ -30,7 +30,7 @@ export interface SegmentImage {
   /** May be shorter than the segment originally was. */
   readonly bytes: Uint8Array
   readonly view: DataView
-  /** The file was read up to here. Nothing was written after it. */
+  /** How far the file has been read. Everything beyond is treated as never written. */
   readonly end: number
   /** Offsets of blocks that could not be read; `bytes` contains a placeholder for them. */
   readonly unreadable: readonly number[]
@@ -39,49 +39,51 @@ export interface SegmentImage {
 interface Fault {
   /** Offset in the segment. */
   readonly at: number
-  readonly what: string
+  readonly problem: string
 }
 
-/** A batch with at least one intact table of contents. */
-export interface FoundBatch {
+/** A batch with at least one intact table of contents (TOC). */
+export interface InspectedBatch {
   readonly kind: 'batch'
-  /** From the intact table; both tables have the same header. */
+  /** The header of an intact TOC. Both copies describe the same batch. */
   readonly header: BatchHeader
-  readonly rows: readonly PlacedRow[]
-  /** The first problem found. null: every byte is as it was written. */
+  readonly rows: readonly LocatedTocRow[]
+  /** The first problem found, or null if the batch is fully intact. */
   readonly fault: Fault | null
-  /** Positions of the rows whose bodies are damaged. */
-  readonly damaged: ReadonlySet<number>
-  /** The second table is intact, and so is its list of sparse sectors. */
-  readonly hasBack: boolean
+  /** Indexes into `rows` of the records whose bodies are corrupt. */
+  readonly corruptRows: ReadonlySet<number>
+  /** Whether the back TOC is intact, including its list of sparse sectors. */
+  readonly hasBackToc: boolean
   /**
-   * Some sector that should have content is still zero. If this is the last batch, it was not written completely and so
-   * was never acknowledged.
+   * A sector that should have content is still zero. If this is the last batch, its write was interrupted, so it was
+   * never acknowledged.
    */
-  readonly unwritten: boolean
+  readonly isTorn: boolean
 }
 
 /**
- * There is no table of contents here: nothing was written, or the batch was not written completely, or both tables are
- * damaged.
+ * An offset without a valid TOC: nothing was written there, the write was torn, or both copies of the TOC are corrupt.
  */
-export interface Flaw extends Fault {
-  readonly kind: 'flaw'
-  /** The batch was not written completely, so it was never acknowledged, unless another batch follows. */
-  readonly unwritten: boolean
+export interface InvalidBatch extends Fault {
+  readonly kind: 'invalid'
+  /**
+   * The bytes look like an interrupted write or no write at all. Unless another batch follows, nothing here was
+   * acknowledged.
+   */
+  readonly isTorn: boolean
 }
 
-/** Checks every byte of the batch at this offset of a segment. Throws INTERNAL for a log of another format. */
-export function inspectBatch(image: SegmentImage, at: number): FoundBatch | Flaw {
+/** Verifies every byte of the batch at offset `at` of a segment. Throws INTERNAL if it has another WAL format. */
+export function inspectBatch(image: SegmentImage, at: number): InspectedBatch | InvalidBatch {
   const front = headerAt(image, at, { copy: FRONT, offset: at })
-  const back = front === null ? searchBack(image, at) : backOf(image, at, front)
-  if (front !== null && isTableGood(image, at, front)) return batchAt(image, at, front, at, back !== null)
+  const back = front === null ? findBackToc(image, at) : matchingBackToc(image, at, front)
+  if (front !== null && isFrontTocIntact(image, at, front)) return batchAt(image, at, front, at, back !== null)
   if (back !== null) return batchAt(image, at, back, at + back.backAt, true)
-  if (front === null) return withoutTables(image, at)
-  return { kind: 'flaw', at, what: BAD_TABLE, unwritten: hasUnwrittenSector(image, at, front, null) }
+  if (front === null) return classifyMissingToc(image, at)
+  return { kind: 'invalid', at, problem: CORRUPT_TOC, isTorn: hasUnwrittenSector(image, at, front, null) }
 }
 
-const BAD_TABLE = 'has a damaged table of contents'
+const CORRUPT_TOC = 'has a corrupt table of contents'
 
 /** Whether another batch begins after `at`. */
 export function hasSuccessor(image: SegmentImage, at: number): boolean {
@@ -92,53 +94,53 @@ export function hasSuccessor(image: SegmentImage, at: number): boolean {
   return false
 }
 
-function batchAt(image: SegmentImage, at: number, header: BatchHeader, tableAt: number, hasBack: boolean): FoundBatch {
-  const rows = rowsAt(image, tableAt, header)
-  const { fault, damaged } = checkRecords(image, at, rows)
-  const first = unreadableIn(image, at, header) ?? tableFault(image, at, { header, tableAt, hasBack }) ?? fault
-  if (first === null) return { kind: 'batch', header, rows, fault: null, damaged, hasBack, unwritten: false }
-  const sparse = hasBack ? sparseSectors(image, at, header) : null
-  const unwritten = hasUnwrittenSector(image, at, header, sparse)
-  return { kind: 'batch', header, rows, fault: first, damaged, hasBack, unwritten }
+function batchAt(image: SegmentImage, at: number, header: BatchHeader, tocAt: number, hasBackToc: boolean): InspectedBatch {
+  const rows = rowsAt(image, tocAt, header)
+  const { fault, corruptRows } = checkRecords(image, at, rows)
+  const first = unreadableIn(image, at, header) ?? framingFault(image, at, { header, tocAt, hasBackToc }) ?? fault
+  if (first === null) return { kind: 'batch', header, rows, fault: null, corruptRows, hasBackToc, isTorn: false }
+  const sparse = hasBackToc ? sparseSectors(image, at, header) : null
+  const isTorn = hasUnwrittenSector(image, at, header, sparse)
+  return { kind: 'batch', header, rows, fault: first, corruptRows, hasBackToc, isTorn }
 }
 
-function checkRecords(image: SegmentImage, at: number, rows: readonly PlacedRow[]) {
-  const damaged = new Set<number>()
+function checkRecords(image: SegmentImage, at: number, rows: readonly LocatedTocRow[]) {
+  const corruptRows = new Set<number>()
   let fault: Fault | null = null
   for (const [position, row] of rows.entries()) {
-    const state = stateOf(image, at, row)
-    if (state === 'good') continue
-    fault ??= { at: at + row.offset, what: `has a damaged ${describe(row)}` }
-    // Records without a body are completely in the table.
-    if (state === 'damaged' && row.length > 0) damaged.add(position)
+    const state = checkRecord(image, at, row)
+    if (state === 'intact') continue
+    fault ??= { at: at + row.offset, problem: `has a corrupt ${describe(row)}` }
+    // A record without a body can be rebuilt from the TOC.
+    if (state === 'corrupt' && row.length > 0) corruptRows.add(position)
   }
-  return { fault, damaged }
+  return { fault, corruptRows }
 }
 
 /**
- * An unreadable block counts as damaged even if the placeholder happens to equal the original content, as the batch
- * must be readable later.
+ * An unreadable block is a fault even if the placeholder happens to match the original content. The batch must be
+ * rewritten so that later reads succeed.
  */
 function unreadableIn({ unreadable }: SegmentImage, at: number, { length }: BatchHeader): Fault | null {
   const first = unreadable.find((block) => block >= at && block < at + length)
-  return first === undefined ? null : { at: first, what: 'cannot be read' }
+  return first === undefined ? null : { at: first, problem: 'cannot be read' }
 }
 
-/** Problems outside the records. */
-function tableFault(
+/** Checks everything but the records: the batch's length, both TOCs and the padding. */
+function framingFault(
   { bytes }: SegmentImage,
   at: number,
-  { header, tableAt, hasBack }: { header: BatchHeader; tableAt: number; hasBack: boolean },
+  { header, tocAt, hasBackToc }: { header: BatchHeader; tocAt: number; hasBackToc: boolean },
 ): Fault | null {
   const backAt = at + header.backAt
-  if (at + header.length > bytes.length) return { at: bytes.length, what: 'is cut short' }
-  if (tableAt !== at) return { at, what: BAD_TABLE }
-  if (!hasBack) return { at: backAt, what: 'has a damaged second table of contents' }
+  if (at + header.length > bytes.length) return { at: bytes.length, problem: 'is truncated' }
+  if (tocAt !== at) return { at, problem: CORRUPT_TOC }
+  if (!hasBackToc) return { at: backAt, problem: 'has a corrupt second table of contents' }
   const backEnd = backAt + HEADER_BYTES + header.rows * ROW_BYTES + header.sparseRuns * SPARSE_RUN_BYTES
-  if (!isFiller(bytes, at + header.recordsEnd, backAt)) {
-    return { at: at + header.recordsEnd, what: 'is damaged between the last record and the second table of contents' }
+  if (!isPadding(bytes, at + header.recordsEnd, backAt)) {
+    return { at: at + header.recordsEnd, problem: 'has corrupt padding after the last record' }
   }
-  if (!isFiller(bytes, backEnd, at + header.length)) return { at: backEnd, what: 'is damaged behind its end' }
+  if (!isPadding(bytes, backEnd, at + header.length)) return { at: backEnd, problem: 'has corrupt padding at the end of a batch' }
   return null
 }
 
@@ -146,86 +148,88 @@ function headerAt(image: SegmentImage, at: number, expected: { copy: number; off
   const header = readHeader(image.view, at)
   if (header === null || header.segment !== image.segment) return null
   if (header.format !== WAL_FORMAT) {
-    const what = `is of log format ${header.format}, and this program knows ${WAL_FORMAT}`
-    throw new HoldfastError('INTERNAL', `${image.path} at offset ${at} ${what}: it was written by another version`)
+    const problem = `has WAL format ${header.format}, but only format ${WAL_FORMAT} is supported`
+    throw new HoldfastError('INTERNAL', `${image.path} at offset ${at} ${problem}: it was written by another version`)
   }
   return header.copy === expected.copy && header.offset === expected.offset ? header : null
 }
 
-function isTableGood({ bytes }: SegmentImage, at: number, { rows, contentsCrc }: BatchHeader): boolean {
+function isFrontTocIntact({ bytes }: SegmentImage, at: number, { rows, contentsCrc }: BatchHeader): boolean {
   return checksum(bytes, at + HEADER_BYTES, at + HEADER_BYTES + rows * ROW_BYTES) === contentsCrc
 }
 
-/** The second table, if it is intact and belongs to the first one. */
-function backOf(image: SegmentImage, at: number, front: BatchHeader): BatchHeader | null {
-  const back = backAt(image, at, at + front.backAt)
+/** Returns the header of the back TOC if that copy is intact and matches the front one. */
+function matchingBackToc(image: SegmentImage, at: number, front: BatchHeader): BatchHeader | null {
+  const back = backTocAt(image, at, at + front.backAt)
   return back !== null && back.number === front.number && back.length === front.length ? back : null
 }
 
-/** Without the first table, the position of the second one is unknown. It is at the start of a block. */
-function searchBack(image: SegmentImage, at: number): BatchHeader | null {
+/** Without the front header the offset of the back TOC is unknown, so this tries the start of every block. */
+function findBackToc(image: SegmentImage, at: number): BatchHeader | null {
   for (let block = at + BLOCK_BYTES; block + HEADER_BYTES <= image.end; block += BLOCK_BYTES) {
-    const back = backAt(image, at, block)
+    const back = backTocAt(image, at, block)
     if (back !== null) return back
   }
   return null
 }
 
-/** The second table of the batch at `at`, if it is at `tableAt` and intact. */
-function backAt(image: SegmentImage, at: number, tableAt: number): BatchHeader | null {
-  const back = headerAt(image, tableAt, { copy: BACK, offset: at })
-  if (back === null || at + back.backAt !== tableAt) return null
-  const contentsAt = tableAt + HEADER_BYTES
+/** Returns the header at `tocAt` if it starts an intact back TOC of the batch at `at`. */
+function backTocAt(image: SegmentImage, at: number, tocAt: number): BatchHeader | null {
+  const back = headerAt(image, tocAt, { copy: BACK, offset: at })
+  if (back === null || at + back.backAt !== tocAt) return null
+  const contentsAt = tocAt + HEADER_BYTES
   const contentsEnd = contentsAt + back.rows * ROW_BYTES + back.sparseRuns * SPARSE_RUN_BYTES
   return checksum(image.bytes, contentsAt, contentsEnd) === back.contentsCrc ? back : null
 }
 
-function withoutTables({ bytes, end }: SegmentImage, at: number): Flaw {
-  if (at + SECTOR_BYTES > bytes.length) return { kind: 'flaw', at, what: 'is cut short', unwritten: false }
+function classifyMissingToc({ bytes, end }: SegmentImage, at: number): InvalidBatch {
+  if (at + SECTOR_BYTES > bytes.length) return { kind: 'invalid', at, problem: 'is truncated', isTorn: false }
   if (isZero(bytes, at, at + SECTOR_BYTES)) {
-    return { kind: 'flaw', at, what: 'has no table of contents', unwritten: true }
+    return { kind: 'invalid', at, problem: 'has no table of contents', isTorn: true }
   }
-  // The second table is in a later block of the same segment: if all of those are zero, it was never written.
-  const unwritten = at + BLOCK_BYTES < bytes.length && isZero(bytes, at + BLOCK_BYTES, end)
-  return { kind: 'flaw', at, what: BAD_TABLE, unwritten }
+  // The back TOC would be in a later block of this segment. If all of those are zero, it was never written.
+  const isTorn = at + BLOCK_BYTES < bytes.length && isZero(bytes, at + BLOCK_BYTES, end)
+  return { kind: 'invalid', at, problem: CORRUPT_TOC, isTorn }
 }
 
-function describe(row: PlacedRow): string {
+function describe(row: LocatedTocRow): string {
   return row.type === 'entry' ? `entry ${row.index} of range ${row.range}` : `${row.type} record of range ${row.range}`
 }
 
-function rowsAt({ view }: SegmentImage, tableAt: number, header: BatchHeader): PlacedRow[] {
-  const rows: PlacedRow[] = []
-  for (let row = 0; row < header.rows; row += 1) rows.push(readRow(view, tableAt + HEADER_BYTES + row * ROW_BYTES))
+function rowsAt({ view }: SegmentImage, tocAt: number, header: BatchHeader): LocatedTocRow[] {
+  const rows: LocatedTocRow[] = []
+  for (let row = 0; row < header.rows; row += 1) rows.push(readRow(view, tocAt + HEADER_BYTES + row * ROW_BYTES))
   return rows
 }
 
-/** 'header': only the copy of the row in front of the record is damaged. */
-function stateOf(image: SegmentImage, at: number, row: PlacedRow): 'good' | 'header' | 'damaged' {
+/**
+ * Verifies one record. 'corruptHeader' means that the body is intact, so the record can be rebuilt from its TOC row.
+ */
+function checkRecord(image: SegmentImage, at: number, row: LocatedTocRow): 'intact' | 'corruptHeader' | 'corrupt' {
   const { bytes, view } = image
   const recordAt = at + row.offset
   const bodyAt = recordAt + RECORD_HEADER_BYTES
-  if (bodyAt + row.length > bytes.length) return 'damaged'
+  if (bodyAt + row.length > bytes.length) return 'corrupt'
   const stored = view.getUint32(recordAt, true)
-  if (stored === recordCrc(bytes, recordAt, row.length) && isSameRow(readRow(view, recordAt), row)) return 'good'
+  if (stored === recordCrc(bytes, recordAt, row.length) && isSameRow(readRow(view, recordAt), row)) return 'intact'
   const expected = new Uint8Array(RECORD_HEADER_BYTES)
   writeRow(dataView(expected), 0, stored, row)
   const crc = crc32(bytes.subarray(bodyAt, bodyAt + row.length), crc32(expected.subarray(4)))
-  return stored === crc ? 'header' : 'damaged'
+  return stored === crc ? 'corruptHeader' : 'corrupt'
 }
 
-function isSameRow(a: PlacedRow, b: PlacedRow): boolean {
+function isSameRow(a: LocatedTocRow, b: LocatedTocRow): boolean {
   return a.type === b.type && a.range === b.range && a.index === b.index && a.term === b.term && a.length === b.length
 }
 
-function isFiller(bytes: Uint8Array, from: number, to: number): boolean {
-  for (let at = from; at < to; at += 1) if (bytes[at] !== FILLER) return false
+function isPadding(bytes: Uint8Array, from: number, to: number): boolean {
+  for (let at = from; at < to; at += 1) if (bytes[at] !== PADDING) return false
   return true
 }
 
 /**
- * Every sector of a batch has content, except those listed in its second table. Without that list, only the sectors of
- * the tables can be checked, not those of the records.
+ * Detects a torn write. Every sector of a batch is non-zero, except the sparse ones listed in the back TOC. If that
+ * list is unavailable (`sparse` is null), sectors that hold records cannot be checked.
  */
 function hasUnwrittenSector(
   image: SegmentImage,

@@ -3,21 +3,21 @@ import { assert } from '../../../common/base/assert.js'
 import type { EntryKind } from '../../raft/types.js'
 
 /**
- * Byte layout of the log (docs/internals/decisions/0001-disk-layout.md). All integers are little endian.
+ * Byte layout of the WAL (docs/internals/decisions/0001-disk-layout.md). All integers are little-endian.
  *
- * A batch is a multiple of BLOCK_BYTES: a table of contents, the records, filler, and a copy of the table at the start
- * of a later block. No 512-byte sector of a batch is zero unless the second table lists it. This distinguishes a sector
- * that was never written from a damaged one.
+ * A batch is a multiple of BLOCK_BYTES long. It consists of a table of contents (TOC: a header and one row per record),
+ * the records, padding, and a second copy of the TOC at the start of a later block. No 512-byte sector of a batch is
+ * all zeros unless the back TOC lists it as sparse. This lets recovery tell a torn write from corruption.
  */
 export const BLOCK_BYTES = 4096
 export const SECTOR_BYTES = 512
 export const HEADER_BYTES = 56
 export const ROW_BYTES = 44
-/** A record has a header, which is its row with a checksum in place of the offset, and a body. */
+/** A record is a header followed by a body. The header repeats the TOC row, with a checksum in place of the offset. */
 export const RECORD_HEADER_BYTES = ROW_BYTES
 export const SPARSE_RUN_BYTES = 8
 export const BATCH_BYTES_MIN = 2 * BLOCK_BYTES
-export const FILLER = 0xff
+export const PADDING = 0xff
 
 const MAGIC = 0x424c4648 // 'HFLB'
 export const WAL_FORMAT = 4
@@ -25,28 +25,29 @@ export const WAL_FORMAT = 4
 export const FRONT = 1
 export const BACK = 2
 
-/** Value of `BatchHeader.reach` for "unknown". */
-export const ANY_REACH = 32
+/** The value of `BatchHeader.nextSizeLog2` that sets no limit. */
+export const UNLIMITED_SIZE_LOG2 = 32
 
 export interface BatchHeader {
+  /** Which table of contents this header starts: FRONT or BACK. */
   readonly copy: number
   /**
-   * The next batch, in this segment or the following one, has at most 2^reach bytes. So this is how far after the last
-   * batch there may be parts of an incomplete one.
+   * The next batch, in this segment or the following one, is at most 2^nextSizeLog2 bytes long. This bounds how far
+   * past the last batch recovery must look for the remains of a torn write.
    */
-  readonly reach: number
-  /** From 1, without gaps. */
+  readonly nextSizeLog2: number
+  /** Batches are numbered consecutively from 1. */
   readonly number: number
   readonly segment: number
   /** Offset of the batch in its segment. */
   readonly offset: number
   readonly length: number
   readonly rows: number
-  /** End of the last record, from the start of the batch. From here to `backAt` there is filler. */
+  /** End of the last record, relative to the batch. Padding follows up to `backAt`. */
   readonly recordsEnd: number
-  /** Position of the second table, from the start of the batch. */
+  /** Offset of the back TOC, relative to the batch. */
   readonly backAt: number
-  /** Number of runs of sectors listed in the second table as sparse (see `isSparse`). */
+  /** The number of runs of sparse sectors listed in the back TOC (see `isSparse`). */
   readonly sparseRuns: number
   /** Size of the segment file. */
   readonly segmentBytes: number
@@ -54,15 +55,15 @@ export interface BatchHeader {
   readonly contentsCrc: number
 }
 
-export type RecordType = 'entry' | 'hardState' | 'checkpoint' | 'node' | 'tombstone' | 'repair' | 'birth'
-const recordTypes: readonly RecordType[] = ['entry', 'hardState', 'checkpoint', 'node', 'tombstone', 'repair', 'birth']
+export type RecordType = 'entry' | 'hardState' | 'checkpoint' | 'node' | 'tombstone' | 'repair' | 'lineage'
+const recordTypes: readonly RecordType[] = ['entry', 'hardState', 'checkpoint', 'node', 'tombstone', 'repair', 'lineage']
 const entryKinds: readonly EntryKind[] = ['noop', 'commands', 'configuration']
 
 /**
- * A record's entry in the table of contents. The fields are named as for log entries; records.ts describes what they
- * mean for other types. Unused fields are 0, `kind` is null.
+ * A record's row in the table of contents. The fields are named after those of a Raft entry; records.ts describes how
+ * other record types reuse them. Unused fields are 0, or null for `kind`.
  */
-export interface Row {
+export interface TocRow {
   readonly type: RecordType
   readonly kind: EntryKind | null
   readonly range: number
@@ -73,7 +74,7 @@ export interface Row {
   readonly length: number
 }
 
-export interface PlacedRow extends Row {
+export interface LocatedTocRow extends TocRow {
   /** Offset of the record's header from the start of the batch. */
   readonly offset: number
 }
@@ -87,13 +88,13 @@ export function roundUp(value: number, step: number): number {
 }
 
 /** The fields in which the two headers of a batch differ. */
-type OfCopy = Pick<BatchHeader, 'copy' | 'contentsCrc'>
+type PerCopyFields = Pick<BatchHeader, 'copy' | 'contentsCrc'>
 
-function writeHeader(view: DataView, at: number, header: Omit<BatchHeader, keyof OfCopy>, own: OfCopy): void {
+function writeHeader(view: DataView, at: number, header: Omit<BatchHeader, keyof PerCopyFields>, perCopy: PerCopyFields): void {
   view.setUint32(at, MAGIC, true)
   view.setUint16(at + 4, WAL_FORMAT, true)
-  view.setUint8(at + 6, own.copy)
-  view.setUint8(at + 7, header.reach)
+  view.setUint8(at + 6, perCopy.copy)
+  view.setUint8(at + 7, header.nextSizeLog2)
   setU64(view, at + 8, header.number)
   view.setUint32(at + 16, header.segment, true)
   view.setUint32(at + 20, header.offset, true)
@@ -103,11 +104,11 @@ function writeHeader(view: DataView, at: number, header: Omit<BatchHeader, keyof
   view.setUint32(at + 36, header.backAt, true)
   view.setUint32(at + 40, header.sparseRuns, true)
   view.setUint32(at + 44, header.segmentBytes, true)
-  view.setUint32(at + 48, own.contentsCrc, true)
+  view.setUint32(at + 48, perCopy.contentsCrc, true)
   view.setUint32(at + 52, headerCrc(view, at), true)
 }
 
-/** null: there is no complete header here. Headers of other formats are returned too: the caller checks `format`. */
+/** Returns null if there is no valid header at `at`. The caller must check `format`. */
 export function readHeader(view: DataView, at: number): (BatchHeader & { readonly format: number }) | null {
   if (at + HEADER_BYTES > view.byteLength) return null
   if (view.getUint32(at, true) !== MAGIC) return null
@@ -115,7 +116,7 @@ export function readHeader(view: DataView, at: number): (BatchHeader & { readonl
   return {
     format: view.getUint16(at + 4, true),
     copy: view.getUint8(at + 6),
-    reach: view.getUint8(at + 7),
+    nextSizeLog2: view.getUint8(at + 7),
     number: getU64(view, at + 8),
     segment: view.getUint32(at + 16, true),
     offset: view.getUint32(at + 20, true),
@@ -129,9 +130,9 @@ export function readHeader(view: DataView, at: number): (BatchHeader & { readonl
   }
 }
 
-/** `first` is the record's offset in the table of contents, and its checksum in front of the body. */
-export function writeRow(view: DataView, at: number, first: number, row: Row): void {
-  view.setUint32(at, first, true)
+/** Writes a TOC row, whose first word is the record's offset, or a record header, whose first word is its checksum. */
+export function writeRow(view: DataView, at: number, firstWord: number, row: TocRow): void {
+  view.setUint32(at, firstWord, true)
   view.setUint32(at + 4, row.length, true)
   setU64(view, at + 8, row.range)
   setU64(view, at + 16, row.index)
@@ -143,11 +144,11 @@ export function writeRow(view: DataView, at: number, first: number, row: Row): v
 }
 
 /** Call this only for bytes whose checksum is correct. */
-export function readRow(view: DataView, at: number): PlacedRow {
+export function readRow(view: DataView, at: number): LocatedTocRow {
   const type = recordTypes[view.getUint8(at + 40) - 1]
   const kindCode = view.getUint8(at + 41)
   const kind = kindCode === 0 ? null : entryKinds[kindCode - 1]
-  assert(type !== undefined && kind !== undefined, 'a log record of an unknown type', view.getUint16(at + 40, true))
+  assert(type !== undefined && kind !== undefined, 'unknown WAL record type', view.getUint16(at + 40, true))
   return {
     type,
     kind,
@@ -160,8 +161,11 @@ export function readRow(view: DataView, at: number): PlacedRow {
   }
 }
 
-/** Writes both headers of a batch at the start of `bytes`, which already has the tables. */
-export function writeHeaders(bytes: Uint8Array, view: DataView, header: Omit<BatchHeader, keyof OfCopy>): void {
+/**
+ * Writes both headers of the batch in `bytes`. The TOC rows must already be in place, because the headers contain their
+ * checksums.
+ */
+export function writeHeaders(bytes: Uint8Array, view: DataView, header: Omit<BatchHeader, keyof PerCopyFields>): void {
   const { rows, backAt, sparseRuns } = header
   const frontEnd = HEADER_BYTES + rows * ROW_BYTES
   const frontCrc = checksum(bytes, HEADER_BYTES, frontEnd)
@@ -180,8 +184,8 @@ export function checksum(bytes: Uint8Array, from: number, to: number): number {
 }
 
 /**
- * Whether the sector has so little content that it can't be distinguished from one that was never written: at most one
- * byte that is not zero, so that one damaged byte can't make a written sector look unwritten.
+ * Whether the sector has at most one non-zero byte. Such a sector looks unwritten, or would after a single corrupt
+ * byte.
  */
 export function isSparse(bytes: Uint8Array, at: number): boolean {
   let written = 0
@@ -196,8 +200,8 @@ const zeros = new Uint8Array(64 * 1024)
 
 export function isZero(bytes: Uint8Array, from: number, to: number): boolean {
   for (let at = from; at < to; at += zeros.length) {
-    const piece = bytes.subarray(at, Math.min(to, at + zeros.length))
-    if (Buffer.compare(piece, zeros.subarray(0, piece.length)) !== 0) return false
+    const chunk = bytes.subarray(at, Math.min(to, at + zeros.length))
+    if (Buffer.compare(chunk, zeros.subarray(0, chunk.length)) !== 0) return false
   }
   return true
 }

@@ -3,210 +3,218 @@ import type { LogIndex, RangeId, Term, Version } from '../../../common/base/ids.
 import type { Lineage } from '../../kv/types.js'
 import type { HardState } from '../../raft/types.js'
 import type { Checkpoint, RecoveredRange } from '../types.js'
-import { pastIn, unpackCheckpoint } from './bodies.js'
-import { RECORD_HEADER_BYTES, type Row } from './layout.js'
-import { PlaceTable } from './entry-locations.js'
-import { checkpointRecord, FORGOTTEN_CHECKPOINT, hardStateOf, hardStateRecord, type LogRecord } from './records.js'
+import { lineageRefOf, unpackCheckpoint } from './bodies.js'
+import { RECORD_HEADER_BYTES, type TocRow } from './layout.js'
+import { EntryLocationTable } from './entry-locations.js'
+import { checkpointRecord, LOST_CHECKPOINT, hardStateOf, hardStateRecord, type WalRecord } from './records.js'
 
-/** The position of a written record. */
-export interface RecordPlace {
+/** Where a record is stored in the WAL. */
+export interface RecordLocation {
   readonly segment: number
   /** Offset of the record's header in the segment. */
   readonly offset: number
 }
 
-/** Is informed which segments have data that is still needed. */
-export interface SegmentUse {
-  use(segment: number, bytes: number): void
+/** Counts references from live entries to segments. A segment without references can be deleted. */
+export interface SegmentRefs {
+  retain(segment: number, bytes: number): void
   release(segment: number, bytes: number): void
 }
 
 const initialHardState: HardState = { term: 0 as Term, vote: null, commit: 0 as LogIndex }
 
-/** The log content of one range. */
+/**
+ * The in-memory index of one range's data in the WAL: its hard state, its checkpoint and the locations of its Raft
+ * entries.
+ */
 export class RangeLog {
-  readonly #use: SegmentUse
-  readonly #places = new PlaceTable()
+  readonly #segmentRefs: SegmentRefs
+  readonly #locations = new EntryLocationTable()
   #hardState: HardState | null = null
-  /** The latest checkpoint as stored, for the head of the next segment. */
+  /** The latest checkpoint in packed form, kept for the preamble of the next segment. */
   #checkpoint: Uint8Array | null = null
-  #forgot = false
+  #isCheckpointLost = false
   #truncated = { index: 0, term: 0 }
   #lastTimestamp = 0
-  /** According to a checkpoint the log had entries up to here, and no record read since has replaced or truncated them. */
-  #promised = 0
-  /** This and `#repaired` are null until there is damage. */
-  #damaged: Set<number> | null = null
+  /**
+   * A checkpoint said that the Raft log reached this index, and no later record has replaced or truncated those
+   * entries. If the log ends earlier, entries were lost.
+   */
+  #expectedLast = 0
+  /** This and `#originalSegments` are allocated only once there is corruption. */
+  #corruptIndexes: Set<number> | null = null
   #configurations: number[] = []
   /**
-   * For repaired entries, the original segment. It is kept as long as the entry: when the log is read at a start,
-   * entries may be missing only at the beginning (see firstSegment).
+   * For each repaired entry, the segment of its original record. That segment must live as long as the entry, because
+   * recovery tolerates missing entries only at the start of a Raft log (see `firstSegment`).
    */
-  #repaired: Map<number, number> | null = null
+  #originalSegments: Map<number, number> | null = null
 
-  constructor(use: SegmentUse) {
-    this.#use = use
+  constructor(segmentRefs: SegmentRefs) {
+    this.#segmentRefs = segmentRefs
   }
 
   get truncated(): { readonly index: number; readonly term: number } {
     return this.#truncated
   }
 
-  /** Index of the first entry; undefined if there are no entries. */
+  /** The index of the first entry. Meaningless if there are no entries. */
   get first(): number {
-    return this.#places.first
+    return this.#locations.first
   }
 
   get last(): number {
-    return this.#places.size === 0 ? this.#truncated.index : this.#places.last
+    return this.#locations.size === 0 ? this.#truncated.index : this.#locations.last
   }
 
   get configurations(): readonly LogIndex[] {
     return this.#configurations as LogIndex[]
   }
 
-  get damaged(): readonly LogIndex[] {
-    return [...(this.#damaged ?? [])].sort((a, b) => a - b) as LogIndex[]
+  get corruptIndexes(): readonly LogIndex[] {
+    return [...(this.#corruptIndexes ?? [])].sort((a, b) => a - b) as LogIndex[]
   }
 
-  isDamaged(index: number): boolean {
-    return this.#damaged?.has(index) ?? false
+  isCorrupt(index: number): boolean {
+    return this.#corruptIndexes?.has(index) ?? false
   }
 
   /**
-   * The oldest segment with an entry of the range, as segment numbers never decrease with the index. null: there are no
-   * entries.
+   * The oldest segment that holds an entry of this range, or null if it has none. That is the first entry's segment,
+   * because segment numbers never decrease with the index.
    */
   get firstSegment(): number | null {
-    if (this.#places.size === 0) return null
-    const { first } = this.#places
-    return this.#repaired?.get(first) ?? this.#places.get(first).segment
+    if (this.#locations.size === 0) return null
+    const { first } = this.#locations
+    return this.#originalSegments?.get(first) ?? this.#locations.get(first).segment
   }
 
-  /** Size of the range's entries in the log. */
+  /** The total size of the range's entry records. */
   get bytes(): number {
     let bytes = 0
-    for (let index = this.#places.first; index <= this.#places.last; index += 1) {
-      bytes += RECORD_HEADER_BYTES + this.#places.get(index).length
+    for (let index = this.#locations.first; index <= this.#locations.last; index += 1) {
+      bytes += RECORD_HEADER_BYTES + this.#locations.get(index).length
     }
     return bytes
   }
 
-  /** null: the range has no entry at `index`. */
-  place(index: number) {
-    const places = this.#places
-    return places.size === 0 || index < places.first || index > places.last ? null : places.get(index)
+  /** Returns null if the range has no entry at `index`. */
+  location(index: number) {
+    const locations = this.#locations
+    return locations.size === 0 || index < locations.first || index > locations.last ? null : locations.get(index)
   }
 
   /** Term of an entry at or above the truncation point; null if it is unknown. */
   term(index: number): number | null {
-    return index === this.#truncated.index ? this.#truncated.term : (this.place(index)?.term ?? null)
+    return index === this.#truncated.index ? this.#truncated.term : (this.location(index)?.term ?? null)
   }
 
-  takeHardState(row: Row): void {
+  applyHardState(row: TocRow): void {
     this.#hardState = hardStateOf(row)
   }
 
-  /** A gap before the entry is accepted: when the log is read at a start, the truncation that explains it may still follow. */
-  takeEntry(row: Row, place: RecordPlace, isDamaged: boolean): void {
-    this.#cutFrom(row.index)
-    if (row.index > this.last + 1) this.#cutFrom(0)
-    this.#places.push(row.index, { segment: place.segment, offset: place.offset, length: row.length, term: row.term })
-    this.#use.use(place.segment, RECORD_HEADER_BYTES + row.length)
-    if (isDamaged) this.#damaged = (this.#damaged ?? new Set<number>()).add(row.index)
+  /**
+   * Accepts a gap before the entry: during recovery, the checkpoint whose truncation explains the gap may come later.
+   */
+  applyEntry(row: TocRow, location: RecordLocation, isCorrupt: boolean): void {
+    this.#removeFrom(row.index)
+    if (row.index > this.last + 1) this.#removeFrom(0)
+    this.#locations.push(row.index, { segment: location.segment, offset: location.offset, length: row.length, term: row.term })
+    this.#segmentRefs.retain(location.segment, RECORD_HEADER_BYTES + row.length)
+    if (isCorrupt) this.#corruptIndexes = (this.#corruptIndexes ?? new Set<number>()).add(row.index)
     if (row.kind === 'configuration') this.#configurations.push(row.index)
     this.#lastTimestamp = row.timestamp
-    this.#promised = Math.min(this.#promised, row.index - 1)
+    this.#expectedLast = Math.min(this.#expectedLast, row.index - 1)
   }
 
-  /** The repaired entry may be gone meanwhile, together with the segment that showed this. */
-  takeRepair(row: Row, place: RecordPlace): void {
-    const damaged = this.place(row.index)
-    if (damaged === null || damaged.term !== row.term) return
-    this.#repaired ??= new Map()
-    if (!this.#repaired.has(row.index)) this.#repaired.set(row.index, damaged.segment)
-    else this.#use.release(damaged.segment, 0)
-    this.#use.use(place.segment, 0)
-    this.#places.set(row.index, { ...place, length: row.length, term: row.term })
-    this.#damaged?.delete(row.index)
+  /** Ignores the repair if the entry no longer exists. During recovery, its segment may already have been deleted. */
+  applyRepair(row: TocRow, location: RecordLocation): void {
+    const current = this.location(row.index)
+    if (current === null || current.term !== row.term) return
+    this.#originalSegments ??= new Map()
+    if (!this.#originalSegments.has(row.index)) this.#originalSegments.set(row.index, current.segment)
+    else this.#segmentRefs.release(current.segment, 0)
+    this.#segmentRefs.retain(location.segment, 0)
+    this.#locations.set(row.index, { ...location, length: row.length, term: row.term })
+    this.#corruptIndexes?.delete(row.index)
   }
 
-  /** `body` null: it is damaged. */
-  takeCheckpoint(row: Row, body: Uint8Array | null): void {
+  /** `body` is null if it is corrupt. */
+  applyCheckpoint(row: TocRow, body: Uint8Array | null): void {
     const truncated = { index: row.index, term: row.term }
     const isForward = truncated.index >= this.#truncated.index
-    assert(isForward, 'a truncation point went back', row.range, this.#truncated, truncated)
+    assert(isForward, 'truncation point must not decrease', row.range, this.#truncated, truncated)
     const last = row.timestamp
-    this.#cutFrom(last + 1)
-    while (this.#places.size > 0 && this.#places.first <= truncated.index) this.#popFirst()
+    this.#removeFrom(last + 1)
+    while (this.#locations.size > 0 && this.#locations.first <= truncated.index) this.#popFirst()
     this.#configurations = this.#configurations.filter((index) => index > truncated.index)
     this.#truncated = truncated
-    this.#promised = last > this.last ? last : 0
-    this.#forgot = body === null || body.length === 0
-    this.#checkpoint = this.#forgot ? null : body
+    this.#expectedLast = last > this.last ? last : 0
+    this.#isCheckpointLost = body === null || body.length === 0
+    this.#checkpoint = this.#isCheckpointLost ? null : body
   }
 
-  /** The replica was removed: nothing of it is needed any more. */
+  /** Releases all entries, after the replica was removed. */
   drop(): void {
-    this.#cutFrom(0)
+    this.#removeFrom(0)
   }
 
-  /** Records for the head of a new segment. */
-  head(range: number): LogRecord[] {
-    const records: LogRecord[] = []
+  /** This range's records for the preamble of a new segment. */
+  preamble(range: number): WalRecord[] {
+    const records: WalRecord[] = []
     if (this.#hardState !== null) records.push(hardStateRecord(range, this.#hardState))
-    const body = this.#forgot ? FORGOTTEN_CHECKPOINT : this.#checkpoint
+    const body = this.#isCheckpointLost ? LOST_CHECKPOINT : this.#checkpoint
     if (body === null) return records
-    const last = Math.max(this.last, this.#promised)
+    const last = Math.max(this.last, this.#expectedLast)
     records.push(checkpointRecord(range, { truncated: this.#truncated, last, body }))
     return records
   }
 
-  /** The range whose birth record is part of this range's lineage, or null. */
-  get past(): RangeId | null {
-    return this.#checkpoint === null ? null : pastIn(this.#checkpoint)
+  /** The range whose lineage record this range's checkpoint refers to, or null. */
+  get lineageRef(): RangeId | null {
+    return this.#checkpoint === null ? null : lineageRefOf(this.#checkpoint)
   }
 
-  /** `born`: returns the lineage that a range had when it was created. */
-  recovered(born: (range: RangeId) => Lineage | null): RecoveredRange {
-    const isEmpty = this.#places.size === 0
-    const checkpoint: Checkpoint | null = this.#checkpoint === null ? null : unpackCheckpoint(this.#checkpoint, born)
+  /** Summarizes the range for startup. `ancestryOf` returns the lineage that a range had when it was created. */
+  recovered(ancestryOf: (range: RangeId) => Lineage | null): RecoveredRange {
+    const isEmpty = this.#locations.size === 0
+    const checkpoint: Checkpoint | null = this.#checkpoint === null ? null : unpackCheckpoint(this.#checkpoint, ancestryOf)
     return {
       hardState: this.#hardState ?? initialHardState,
       checkpoint,
       lastIndex: this.last as LogIndex,
-      lastTerm: (isEmpty ? this.#truncated.term : this.#places.term(this.#places.last)) as Term,
+      lastTerm: (isEmpty ? this.#truncated.term : this.#locations.term(this.#locations.last)) as Term,
       // If the log has no entries, everything up to the applied index was truncated, and the range's clock is that of
       // the checkpoint.
       lastTimestamp: (isEmpty ? (checkpoint?.bookkeeping.clock ?? 0) : this.#lastTimestamp) as Version,
       configurations: [...this.configurations],
-      corruptIndexes: this.damaged,
-      hasLostData: this.#forgot || this.#isMissing,
+      corruptIndexes: this.corruptIndexes,
+      hasLostData: this.#isCheckpointLost || this.#hasMissingEntries,
     }
   }
 
-  /** Needed entries are missing: the existing ones do not follow the truncation point, or end too early. */
-  get #isMissing(): boolean {
-    const { size, first } = this.#places
-    return (size > 0 && first !== this.#truncated.index + 1) || this.last < this.#promised
+  /** Whether the entries fail to start right after the truncation point, or end before `#expectedLast`. */
+  get #hasMissingEntries(): boolean {
+    const { size, first } = this.#locations
+    return (size > 0 && first !== this.#truncated.index + 1) || this.last < this.#expectedLast
   }
 
-  #cutFrom(index: number): void {
-    const places = this.#places
-    while (places.size > 0 && places.last >= index) this.#release(places.last, places.popLast())
+  #removeFrom(index: number): void {
+    const locations = this.#locations
+    while (locations.size > 0 && locations.last >= index) this.#release(locations.last, locations.popLast())
     while ((this.#configurations.at(-1) ?? -1) >= index) this.#configurations.pop()
   }
 
   #popFirst(): void {
-    this.#release(this.#places.first, this.#places.popFirst())
+    this.#release(this.#locations.first, this.#locations.popFirst())
   }
 
   #release(index: number, { segment, length }: { segment: number; length: number }): void {
     const bytes = RECORD_HEADER_BYTES + length
-    const first = this.#repaired?.get(index)
-    this.#repaired?.delete(index)
-    this.#damaged?.delete(index)
-    this.#use.release(segment, first === undefined ? bytes : 0)
-    if (first !== undefined) this.#use.release(first, bytes)
+    const originalSegment = this.#originalSegments?.get(index)
+    this.#originalSegments?.delete(index)
+    this.#corruptIndexes?.delete(index)
+    this.#segmentRefs.release(segment, originalSegment === undefined ? bytes : 0)
+    if (originalSegment !== undefined) this.#segmentRefs.release(originalSegment, bytes)
   }
 }

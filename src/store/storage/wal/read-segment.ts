@@ -4,14 +4,14 @@ import type { SegmentImage } from './inspect.js'
 import { BLOCK_BYTES, dataView, roundUp } from './layout.js'
 
 /**
- * Placeholder byte for unreadable data. It is neither zero nor filler nor a header, so such data always counts as
- * damaged, never as the end of the log.
+ * Stands in for unreadable bytes. It cannot pass for zeros, padding or a header, so such data always counts as corrupt
+ * and never as the end of the WAL.
  */
-const STAND_IN = 0xa5
+const PLACEHOLDER = 0xa5
 
 /**
- * A segment file, read as far as it was requested. The rest counts as never written: the caller knows how far there may
- * be data.
+ * Loads a segment file into memory incrementally during recovery. The unread remainder appears as zeros, so the caller
+ * must read as far as data may exist.
  */
 export class SegmentReader implements SegmentImage {
   readonly segment: number
@@ -20,21 +20,21 @@ export class SegmentReader implements SegmentImage {
   readonly bytes: Uint8Array
   readonly view: DataView
   readonly #file: WalFile
-  readonly #pieceBytes: number
+  readonly #chunkBytes: number
   #end = 0
   #unreadable: readonly number[] = []
 
-  /** `pieceBytes`: the amount read at once. */
+  /** `chunkBytes` is the granularity of reads. */
   constructor({
     segment,
     path,
     file,
-    pieceBytes,
-  }: { segment: number; path: string; file: WalFile; pieceBytes: number }) {
+    chunkBytes,
+  }: { segment: number; path: string; file: WalFile; chunkBytes: number }) {
     this.segment = segment
     this.path = path
     this.#file = file
-    this.#pieceBytes = pieceBytes
+    this.#chunkBytes = chunkBytes
     this.bytes = new Uint8Array(file.size)
     this.view = dataView(this.bytes)
   }
@@ -48,11 +48,11 @@ export class SegmentReader implements SegmentImage {
   }
 
   /**
-   * Reads at least up to `end`. If that fails, all of it is read block by block. Throws if no block can be read: then
-   * the whole disk has failed, not a sector.
+   * Reads at least up to `end`. After an I/O error it rereads the whole file block by block to find the bad sectors.
+   * Throws if no block is readable, because then the whole disk has failed.
    */
   readTo(end: number): void {
-    const to = Math.min(this.bytes.length, roundUp(end, this.#pieceBytes))
+    const to = Math.min(this.bytes.length, roundUp(end, this.#chunkBytes))
     if (to <= this.#end) return
     try {
       this.bytes.set(this.#file.readSync({ at: this.#end, length: to - this.#end }), this.#end)
@@ -71,13 +71,13 @@ export class SegmentReader implements SegmentImage {
     for (let at = 0; at < this.bytes.length; at += BLOCK_BYTES) {
       const block = readBlock(this.#file, at)
       if (block === null) unreadable.push(at)
-      this.bytes.set(block ?? new Uint8Array(Math.min(BLOCK_BYTES, this.bytes.length - at)).fill(STAND_IN), at)
+      this.bytes.set(block ?? new Uint8Array(Math.min(BLOCK_BYTES, this.bytes.length - at)).fill(PLACEHOLDER), at)
     }
     return unreadable
   }
 }
 
-/** Null: it can't be read. */
+/** Returns null if the block is unreadable. */
 function readBlock(file: WalFile, at: number): Uint8Array | null {
   try {
     return file.readSync({ at, length: Math.min(BLOCK_BYTES, file.size - at) })

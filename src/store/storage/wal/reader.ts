@@ -2,9 +2,9 @@ import { assert } from '../../../common/base/assert.js'
 import type { LogIndex, RangeId, Term, Version } from '../../../common/base/ids.js'
 import type { Entry, LogReader } from '../../raft/types.js'
 import { dataView, RECORD_HEADER_BYTES, readRow, recordCrc } from './layout.js'
-import type { Place } from './entry-locations.js'
-import type { LogContents } from './contents.js'
-import type { WalOptions, Segments } from './segments.js'
+import type { EntryLocation } from './entry-locations.js'
+import type { WalContents } from './contents.js'
+import type { WalOptions, WalSegments } from './segments.js'
 
 /**
  * Records with at most this distance are read with one call, as discarding the bytes between them costs less than a
@@ -12,20 +12,20 @@ import type { WalOptions, Segments } from './segments.js'
  */
 const GAP_BYTES_MAX = 4 * 1024
 
-interface PlacedEntry {
+interface LocatedEntry {
   readonly index: LogIndex
-  readonly place: Place
+  readonly location: EntryLocation
 }
 
 /** Reads a range's entries from the segment files and verifies each checksum. */
 export class RangeReader implements LogReader {
   readonly #range: RangeId
-  readonly #contents: LogContents
-  readonly #segments: Segments
+  readonly #contents: WalContents
+  readonly #segments: WalSegments
   readonly #fatal: WalOptions['fatal']
   readonly #limits: WalOptions['limits']
 
-  constructor(range: RangeId, contents: LogContents, segments: Segments, { fatal, limits }: WalOptions) {
+  constructor(range: RangeId, contents: WalContents, segments: WalSegments, { fatal, limits }: WalOptions) {
     this.#range = range
     this.#contents = contents
     this.#segments = segments
@@ -34,11 +34,11 @@ export class RangeReader implements LogReader {
   }
 
   entries(bounds: { from: LogIndex; to: LogIndex; bytesMax: number }): readonly Entry[] {
-    const placed = this.#find(bounds)
+    const located = this.#find(bounds)
     const entries: Entry[] = []
-    for (let at = 0; at < placed.length; ) {
-      const end = this.#endOfNeighbours(placed, at)
-      this.#read(placed.slice(at, end), entries)
+    for (let at = 0; at < located.length; ) {
+      const end = this.#endOfRun(located, at)
+      this.#read(located.slice(at, end), entries)
       at = end
     }
     return entries
@@ -46,70 +46,70 @@ export class RangeReader implements LogReader {
 
   term(index: LogIndex): Term {
     const term = this.#contents.term(this.#range, index)
-    assert(term !== null, 'the log does not know the term of this entry', this.#range, index)
+    assert(term !== null, 'the WAL does not know the term of this entry', this.#range, index)
     return term
   }
 
-  #find({ from, to, bytesMax }: { from: LogIndex; to: LogIndex; bytesMax: number }): PlacedEntry[] {
-    const placed: PlacedEntry[] = []
+  #find({ from, to, bytesMax }: { from: LogIndex; to: LogIndex; bytesMax: number }): LocatedEntry[] {
+    const located: LocatedEntry[] = []
     let bytes = 0
     for (let index = from; index <= to; index = (index + 1) as LogIndex) {
-      const place = this.#contents.place(this.#range, index)
-      assert(place !== null, 'the log does not hold this entry', this.#range, index)
-      bytes += place.length
-      if (placed.length > 0 && bytes > bytesMax) break
-      if (this.#contents.range(this.#range)!.isDamaged(index)) {
-        assert(placed.length > 0, 'this entry is damaged, and nothing of it is known but its place', this.#range, index)
+      const location = this.#contents.location(this.#range, index)
+      assert(location !== null, 'the WAL does not hold this entry', this.#range, index)
+      bytes += location.length
+      if (located.length > 0 && bytes > bytesMax) break
+      if (this.#contents.range(this.#range)!.isCorrupt(index)) {
+        assert(located.length > 0, 'a read must not start at a corrupt entry', this.#range, index)
         break
       }
-      placed.push({ index, place })
+      located.push({ index, location })
     }
-    return placed
+    return located
   }
 
-  /** Index after the last record that is read together with the one at `at`. */
-  #endOfNeighbours(placed: readonly PlacedEntry[], at: number): number {
-    const first = placed[at]!.place
+  /** Returns the exclusive end of the run of entries, starting at `at`, that lie close enough together for one read. */
+  #endOfRun(located: readonly LocatedEntry[], at: number): number {
+    const first = located[at]!.location
     let last = first
     let end = at + 1
-    for (; end < placed.length; end += 1) {
-      const { place } = placed[end]!
-      const gap = place.offset - endOf(last)
-      if (place.segment !== first.segment || gap < 0 || gap > GAP_BYTES_MAX) break
-      if (this.#limits.exceeds('walReadBytesMax', endOf(place) - first.offset)) break
-      last = place
+    for (; end < located.length; end += 1) {
+      const { location } = located[end]!
+      const gap = location.offset - endOf(last)
+      if (location.segment !== first.segment || gap < 0 || gap > GAP_BYTES_MAX) break
+      if (this.#limits.exceeds('walReadBytesMax', endOf(location) - first.offset)) break
+      last = location
     }
     return end
   }
 
-  /** Reads records of one segment, in the order of their positions. */
-  #read(placed: readonly PlacedEntry[], entries: Entry[]): void {
-    const { segment, offset: start } = placed[0]!.place
+  /** Reads a run of entries from one segment with a single call, and appends them to `entries`. */
+  #read(located: readonly LocatedEntry[], entries: Entry[]): void {
+    const { segment, offset: start } = located[0]!.location
     const { file, path } = this.#segments.get(segment)
     let bytes: Uint8Array
     try {
-      bytes = file.readSync({ at: start, length: endOf(placed.at(-1)!.place) - start })
+      bytes = file.readSync({ at: start, length: endOf(located.at(-1)!.location) - start })
     } catch (error) {
-      return this.#fatal(`cannot read the log ${path} at offset ${start}`, error)
+      return this.#fatal(`cannot read the WAL segment ${path} at offset ${start}`, error)
     }
     const view = dataView(bytes)
-    for (const { index, place } of placed) {
-      const at = place.offset - start
-      const bodyEnd = at + RECORD_HEADER_BYTES + place.length
-      if (bodyEnd > bytes.length || view.getUint32(at, true) !== recordCrc(bytes, at, place.length)) {
-        const what = `entry ${index} of range ${this.#range}`
-        return this.#fatal(`the log is damaged: ${path} at offset ${place.offset} (${what})`)
+    for (const { index, location } of located) {
+      const at = location.offset - start
+      const bodyEnd = at + RECORD_HEADER_BYTES + location.length
+      if (bodyEnd > bytes.length || view.getUint32(at, true) !== recordCrc(bytes, at, location.length)) {
+        const entryName = `entry ${index} of range ${this.#range}`
+        return this.#fatal(`the WAL is corrupt: ${path} at offset ${location.offset} (${entryName})`)
       }
       const row = readRow(view, at)
-      const isSame = row.range === this.#range && row.index === index && row.term === place.term
-      assert(isSame && row.kind !== null, 'another entry stands here', row)
-      // A copy: a view would keep everything in memory that was read with it.
+      const isSame = row.range === this.#range && row.index === index && row.term === location.term
+      assert(isSame && row.kind !== null, 'found a different entry at the indexed location', row)
+      // Copy the payload, because a view would keep the whole read buffer alive.
       const payload = bytes.slice(at + RECORD_HEADER_BYTES, bodyEnd)
       entries.push({ index, term: row.term as Term, timestamp: row.timestamp as Version, kind: row.kind, payload })
     }
   }
 }
 
-function endOf({ offset, length }: Place): number {
+function endOf({ offset, length }: EntryLocation): number {
   return offset + RECORD_HEADER_BYTES + length
 }

@@ -2,35 +2,35 @@ import type { LogIndex, RangeId, ReplicaId, StorageId, Term, Version } from '../
 import type { LineagePiece } from '../../kv/types.js'
 import type { Entry, HardState } from '../../raft/types.js'
 import type { NodeRecord, VacatedSpan } from '../types.js'
-import { packDisk, packVacated, unpackDisk } from './bodies.js'
-import type { Row } from './layout.js'
+import { packToken, packVacated, unpackToken } from './bodies.js'
+import type { TocRow } from './layout.js'
 
-/** A row with its body. */
-export interface LogRecord extends Row {
+/** A WAL record: its row in the table of contents, and its body. */
+export interface WalRecord extends TocRow {
   readonly body: Uint8Array
 }
 
 /**
- * For records that are completely in the table of contents. The log has two copies of that, so a single damaged byte
- * does no harm.
+ * The body of records that fit entirely in their row. Each batch stores its table of contents twice, so these records
+ * survive corruption of either copy.
  */
 const NO_BODY = new Uint8Array(0)
 
 /**
- * The records that every entry causes. As object literals they got a hidden class that V8 had already replaced, and each was
- * migrated at its first use, which took longer than encoding it.
+ * Entry and hard state records, which every write creates. This is a class for speed: as object literals they got a
+ * deprecated V8 hidden class, and migrating each object took longer than encoding it.
  */
-class FrequentRecord implements LogRecord {
-  readonly type: Row['type']
+class HotPathRecord implements WalRecord {
+  readonly type: TocRow['type']
   readonly range: number
   readonly body: Uint8Array
   readonly length: number
-  readonly kind: Row['kind']
+  readonly kind: TocRow['kind']
   readonly index: number
   readonly term: number
   readonly timestamp: number
 
-  constructor(type: Row['type'], range: number, row: Omit<Row, 'type' | 'range' | 'length'>, body: Uint8Array) {
+  constructor(type: TocRow['type'], range: number, row: Omit<TocRow, 'type' | 'range' | 'length'>, body: Uint8Array) {
     this.type = type
     this.range = range
     this.body = body
@@ -42,74 +42,74 @@ class FrequentRecord implements LogRecord {
   }
 }
 
-export function entryRecord(type: 'entry' | 'repair', range: RangeId, entry: Entry): LogRecord {
-  return new FrequentRecord(type, range, entry, entry.payload)
+export function entryRecord(type: 'entry' | 'repair', range: RangeId, entry: Entry): WalRecord {
+  return new HotPathRecord(type, range, entry, entry.payload)
 }
 
-/** `index` is the commit index, `timestamp` the vote. */
-export function hardStateRecord(range: number, { term, vote, commit }: HardState): LogRecord {
-  return new FrequentRecord('hardState', range, { kind: null, index: commit, term, timestamp: vote ?? 0 }, NO_BODY)
+/** Stores the commit index in `index` and the vote in `timestamp`. */
+export function hardStateRecord(range: number, { term, vote, commit }: HardState): WalRecord {
+  return new HotPathRecord('hardState', range, { kind: null, index: commit, term, timestamp: vote ?? 0 }, NO_BODY)
 }
 
-export function hardStateOf({ index, term, timestamp }: Row): HardState {
+export function hardStateOf({ index, term, timestamp }: TocRow): HardState {
   const vote = timestamp === 0 ? null : (timestamp as ReplicaId)
   return { term: term as Term, vote, commit: index as LogIndex }
 }
 
 /**
- * `index` and `term` are the truncation point, `timestamp` is the last index of the range's log after it. An empty body
- * means that the checkpoint was damaged.
+ * Stores the truncation point in `index` and `term`, and the Raft log's last index in `timestamp`. An empty body
+ * records that the checkpoint was lost to corruption.
  */
 export function checkpointRecord(
   range: number,
   { truncated, last, body }: { truncated: { index: number; term: number }; last: number; body: Uint8Array },
-): LogRecord {
+): WalRecord {
   const { index, term } = truncated
   return { type: 'checkpoint', kind: null, range, index, term, timestamp: last, length: body.length, body }
 }
 
-export const FORGOTTEN_CHECKPOINT = NO_BODY
+export const LOST_CHECKPOINT = NO_BODY
 
-/** The range was split from range `index`, whose journal up to `timestamp` is part of its history. */
-export function birthRecord(range: RangeId, { range: index, to: timestamp }: LineagePiece): LogRecord {
-  return { type: 'birth', kind: null, range, index, term: 0, timestamp, length: 0, body: NO_BODY }
+/** Records that `range` was split from range `index`, whose change log up to `timestamp` is part of its history. */
+export function lineageRecord(range: RangeId, { range: index, to: timestamp }: LineagePiece): WalRecord {
+  return { type: 'lineage', kind: null, range, index, term: 0, timestamp, length: 0, body: NO_BODY }
 }
 
-export function birthOf({ index, timestamp }: Row): LineagePiece {
+export function lineageLinkOf({ index, timestamp }: TocRow): LineagePiece {
   return { range: index as RangeId, to: timestamp as Version }
 }
 
 /**
- * `index` is the next storage id, `term` the number of the boot, `timestamp` the marker of the state store; the body
- * identifies the disk.
+ * Stores the next storage id in `index`, the incarnation counter in `term`, the state store's sync marker in
+ * `timestamp`, and the directory token in the body.
  */
-export function nodeRecord({ nextStorage, directoryToken, incarnationCounter, stateMarker }: NodeRecord): LogRecord {
-  const body = packDisk(directoryToken)
+export function nodeRecord({ nextStorage, directoryToken, incarnationCounter, stateMarker }: NodeRecord): WalRecord {
+  const body = packToken(directoryToken)
   const row = { index: nextStorage, term: incarnationCounter, timestamp: stateMarker, length: body.length, body }
   return { type: 'node', kind: null, range: 0, ...row }
 }
 
-/** `body` null: it is damaged. */
-export function nodeOf({ index, term, timestamp }: Row, body: Uint8Array | null, before: NodeRecord): NodeRecord {
-  const directoryToken = body === null ? before.directoryToken : unpackDisk(body)
+/** Decodes a node record. If its body is corrupt (null), the previous directory token is kept. */
+export function nodeOf({ index, term, timestamp }: TocRow, body: Uint8Array | null, previous: NodeRecord): NodeRecord {
+  const directoryToken = body === null ? previous.directoryToken : unpackToken(body)
   return { nextStorage: index as StorageId, directoryToken, incarnationCounter: term, stateMarker: timestamp }
 }
 
 /**
- * `index` is the lowest replica id allowed from now on. `term` is 1 if the record only repeats that at the start of a
- * segment: then it does not drop the data of a newer replica. The body, if any, is what was vacated.
+ * Stores the lowest allowed replica id in `index`, and the vacated span, if any, in the body. `term` is 1 for a copy in
+ * a segment's preamble, which must not drop the data of a newer replica.
  */
 export function tombstoneRecord(
   range: number,
-  lowest: ReplicaId,
-  how: 'drop' | 'remember',
+  minReplicaId: ReplicaId,
+  mode: 'drop' | 'preamble',
   vacated?: VacatedSpan,
-): LogRecord {
-  const term = how === 'drop' ? 0 : 1
+): WalRecord {
+  const term = mode === 'drop' ? 0 : 1
   const body = vacated === undefined ? NO_BODY : packVacated(vacated)
-  return { type: 'tombstone', kind: null, range, index: lowest, term, timestamp: 0, length: body.length, body }
+  return { type: 'tombstone', kind: null, range, index: minReplicaId, term, timestamp: 0, length: body.length, body }
 }
 
-export function isDrop({ term }: Row): boolean {
+export function isDrop({ term }: TocRow): boolean {
   return term === 0
 }

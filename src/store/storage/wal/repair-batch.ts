@@ -1,7 +1,7 @@
-import type { FoundBatch, SegmentImage } from './inspect.js'
+import type { InspectedBatch, SegmentImage } from './inspect.js'
 import {
   dataView,
-  FILLER,
+  PADDING,
   HEADER_BYTES,
   RECORD_HEADER_BYTES,
   ROW_BYTES,
@@ -13,38 +13,38 @@ import {
 } from './layout.js'
 
 /**
- * Reconstructs a damaged batch from its intact table of contents. Writing the result in its place repairs the batch.
+ * Rebuilds a corrupt batch from its intact table of contents, and returns the bytes to write over it.
  *
- * The body of a damaged record is replaced by filler, with a checksum that is certainly wrong. So the record stays
- * marked as damaged, and none of its sectors looks unwritten. Otherwise the batch would be taken for an incomplete one,
- * and dropped, if it were the last.
+ * A corrupt record body is replaced by padding with a deliberately wrong checksum. The record therefore stays marked as
+ * corrupt, but none of its sectors looks unwritten. Otherwise, if the batch were the last one, a later recovery would
+ * mistake it for a torn write and drop it.
  */
-export function mend(image: SegmentImage, at: number, batch: FoundBatch): Uint8Array {
-  const { header, rows, damaged, hasBack } = batch
+export function repairBatch(image: SegmentImage, at: number, batch: InspectedBatch): Uint8Array {
+  const { header, rows, corruptRows, hasBackToc } = batch
   const bytes = new Uint8Array(header.length)
   const view = dataView(bytes)
   bytes.set(image.bytes.subarray(at, at + header.length))
   for (const [position, row] of rows.entries()) {
     const bodyAt = row.offset + RECORD_HEADER_BYTES
-    const isDamaged = damaged.has(position)
-    if (isDamaged) bytes.fill(FILLER, bodyAt, bodyAt + row.length)
+    const isCorrupt = corruptRows.has(position)
+    if (isCorrupt) bytes.fill(PADDING, bodyAt, bodyAt + row.length)
     writeRow(view, HEADER_BYTES + position * ROW_BYTES, row.offset, row)
     writeRow(view, row.offset, 0, row)
     const crc = recordCrc(bytes, row.offset, row.length)
-    view.setUint32(row.offset, isDamaged ? ~crc >>> 0 : crc, true)
+    view.setUint32(row.offset, isCorrupt ? ~crc >>> 0 : crc, true)
   }
-  const tableEnd = HEADER_BYTES + rows.length * ROW_BYTES
-  const runsAt = header.backAt + tableEnd
-  bytes.fill(FILLER, header.recordsEnd, header.backAt)
-  bytes.copyWithin(header.backAt + HEADER_BYTES, HEADER_BYTES, tableEnd)
-  if (!hasBack) allSparse(view, { at: runsAt, runs: header.sparseRuns, from: tableEnd, to: header.backAt })
-  bytes.fill(FILLER, runsAt + header.sparseRuns * SPARSE_RUN_BYTES, header.length)
+  const tocEnd = HEADER_BYTES + rows.length * ROW_BYTES
+  const runsAt = header.backAt + tocEnd
+  bytes.fill(PADDING, header.recordsEnd, header.backAt)
+  bytes.copyWithin(header.backAt + HEADER_BYTES, HEADER_BYTES, tocEnd)
+  if (!hasBackToc) markAllSparse(view, { at: runsAt, runs: header.sparseRuns, from: tocEnd, to: header.backAt })
+  bytes.fill(PADDING, runsAt + header.sparseRuns * SPARSE_RUN_BYTES, header.length)
   writeHeaders(bytes, view, header)
   return bytes
 }
 
-/** Without the list, every sector among the records may be sparse. */
-function allSparse(
+/** Rebuilds a lost list of sparse sectors conservatively, by listing every sector that holds records. */
+function markAllSparse(
   view: DataView,
   { at, runs, from, to }: { at: number; runs: number; from: number; to: number },
 ): void {

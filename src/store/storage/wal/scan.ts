@@ -2,24 +2,24 @@ import type { Logger } from '../../../common/base/ports.js'
 import type { WalFile } from '../files.js'
 import { WalDataLossError } from './data-loss-error.js'
 import {
-  type Flaw,
-  type FoundBatch,
+  type InvalidBatch,
+  type InspectedBatch,
   fitsAnotherBatch,
   hasSuccessor,
   inspectBatch,
   type SegmentImage,
 } from './inspect.js'
-import { ANY_REACH, BLOCK_BYTES, isZero, RECORD_HEADER_BYTES, readHeader } from './layout.js'
-import { mend } from './repair-batch.js'
-import { LogContents } from './contents.js'
+import { UNLIMITED_SIZE_LOG2, BLOCK_BYTES, isZero, RECORD_HEADER_BYTES, readHeader } from './layout.js'
+import { repairBatch } from './repair-batch.js'
+import { WalContents } from './contents.js'
 import { SegmentReader } from './read-segment.js'
 import type { Segment } from './segments.js'
 
-interface Found {
+interface LocatedBatch {
   readonly image: SegmentImage
   readonly segment: Segment
   readonly at: number
-  readonly batch: FoundBatch
+  readonly batch: InspectedBatch
 }
 
 export interface LastBatch {
@@ -28,71 +28,74 @@ export interface LastBatch {
   readonly length: number
   readonly number: number
   /** See BatchHeader. */
-  readonly reach: number
+  readonly nextSizeLog2: number
 }
 
-/** Bytes that repair a damaged batch when written in its place. */
-export interface Mending {
+/** The bytes to write over a corrupt batch. */
+export interface BatchRepair {
   readonly segment: Segment
   readonly at: number
   readonly bytes: Uint8Array
 }
 
-/** Reads segments in order and collects what is needed to judge the end of the log. */
-export class LogScan {
-  readonly contents = new LogContents()
+/**
+ * The read phase of WAL recovery. Takes the segments in order, indexes their batches, and determines whether the WAL
+ * ends normally or has lost data.
+ */
+export class WalScanner {
+  readonly contents = new WalContents()
   readonly segments: Segment[] = []
-  readonly mendings: Mending[] = []
+  readonly repairs: BatchRepair[] = []
   last: LastBatch | null = null
   /** Spare segments, which contain only zeros. */
   readonly #empty = new Set<number>()
   /**
-   * A batch that was not written completely. If nothing follows, its write was interrupted. If another batch follows,
-   * it had been synced before that one was written, so it is damaged.
+   * A batch that looks torn. If nothing follows, its write was interrupted and it is dropped. If another batch follows,
+   * this one must have been synced first, so it is corrupt instead.
    */
-  #suspect: Found | null = null
-  /** Positions after the last batch without a valid batch. */
-  #flaws: { readonly path: string; readonly flaw: Flaw }[] = []
-  /** From the last batch found, whether intact or not. */
-  #reach = ANY_REACH
+  #tornBatch: LocatedBatch | null = null
+  /** The offsets after the last accepted batch at which no valid batch was found. */
+  #invalidBatches: { readonly path: string; readonly invalid: InvalidBatch }[] = []
+  /** The size limit declared by the last batch found, whether or not that batch was intact. */
+  #nextSizeLog2 = UNLIMITED_SIZE_LOG2
   readonly #logger: Logger
-  readonly #pieceBytes: number
+  readonly #chunkBytes: number
 
-  /** `pieceBytes`: the amount read at once. */
-  constructor(logger: Logger, pieceBytes: number) {
+  /** `chunkBytes` is the granularity of reads. */
+  constructor(logger: Logger, chunkBytes: number) {
     this.#logger = logger
-    this.#pieceBytes = pieceBytes
+    this.#chunkBytes = chunkBytes
   }
 
-  segment(sequence: number, path: string, file: WalFile): void {
-    const image = new SegmentReader({ segment: sequence, path, file, pieceBytes: this.#pieceBytes })
+  scanSegment(sequence: number, path: string, file: WalFile): void {
+    const image = new SegmentReader({ segment: sequence, path, file, chunkBytes: this.#chunkBytes })
     let segment: Segment = { sequence, path, file, bytes: file.size }
     this.segments.push(segment)
     for (let at = 0; at === 0 || fitsAnotherBatch(segment.bytes, at); ) {
       this.#read(image, at)
       const batch = inspectBatch(image, at)
-      if (batch.kind === 'flaw') return this.#takeFlaw(image, batch)
-      this.#reach = batch.header.reach
-      // A file that was truncated gets its original length back.
+      if (batch.kind === 'invalid') return this.#onInvalidBatch(image, batch)
+      this.#nextSizeLog2 = batch.header.nextSizeLog2
+      // The file may have been truncated. The header has its original size.
       segment = { ...segment, bytes: Math.max(segment.bytes, batch.header.segmentBytes) }
       this.segments[this.segments.length - 1] = segment
-      this.#found({ image, segment, at, batch })
+      this.#onBatch({ image, segment, at, batch })
       at += batch.header.length
     }
   }
 
   /**
-   * Reads everything that a batch at `at` may take up, and the start of the next one. If there is no header with its
-   * length, the previous batch gives the maximum.
+   * Reads the batch at `at` and one more block. If no valid header gives its length, the limit declared by the previous
+   * batch is used.
    */
   #read(image: SegmentReader, at: number): void {
     const { length } = image.unreadable
     image.readTo(at + BLOCK_BYTES)
-    const bytes = readHeader(image.view, at)?.length ?? 2 ** this.#reach
+    const bytes = readHeader(image.view, at)?.length ?? 2 ** this.#nextSizeLog2
     image.readTo(at + bytes + BLOCK_BYTES)
     if (image.unreadable.length === length) return
     const blocks = { path: image.path, at: image.unreadable[0], blocks: image.unreadable.length }
-    this.#logger.log('warn', 'a part of the log cannot be read', blocks)
+    this.#logger.log('warn', 'part of the WAL cannot be read', blocks)
   }
 
   isEmpty(segment: Segment): boolean {
@@ -100,66 +103,67 @@ export class LogScan {
   }
 
   /**
-   * Throws if an acknowledged batch may be missing at the end of the log. Returns the position of an incomplete batch
-   * to be dropped; null if there is none.
+   * Throws WalDataLossError if an acknowledged batch may be missing at the end of the WAL. Otherwise describes, for
+   * logging, where torn or unwritten data begins, or returns null if there is none.
    */
   checkEnd(): string | null {
     const oldest = this.segments[0]
-    for (const { path, flaw } of this.#flaws) if (!flaw.unwritten) throw forgot(path, flaw.at, flaw.what)
+    for (const { path, invalid } of this.#invalidBatches) if (!invalid.isTorn) throw dataLoss(path, invalid.at, invalid.problem)
     // An older segment is deleted only when a later one has a batch.
     if (this.last === null && oldest !== undefined && oldest.sequence > 1) {
-      throw forgot(oldest.path, 0, 'holds nothing, though older segments were freed')
+      throw dataLoss(oldest.path, 0, 'is empty, although older segments were deleted')
     }
-    if (this.#suspect !== null) return `${this.#suspect.segment.path} at offset ${this.#suspect.at}`
-    const first = this.#flaws[0]
-    return first === undefined ? null : `${first.path} at offset ${first.flaw.at}`
+    if (this.#tornBatch !== null) return `${this.#tornBatch.segment.path} at offset ${this.#tornBatch.at}`
+    const first = this.#invalidBatches[0]
+    return first === undefined ? null : `${first.path} at offset ${first.invalid.at}`
   }
 
-  #found(found: Found): void {
-    const suspect = this.#suspect
-    this.#suspect = null
-    if (suspect !== null) this.#takeBatch(suspect)
+  #onBatch(found: LocatedBatch): void {
+    const torn = this.#tornBatch
+    this.#tornBatch = null
+    if (torn !== null) this.#acceptBatch(torn)
     this.#checkNumber(found)
-    if (found.batch.unwritten) this.#suspect = found
-    else this.#takeBatch(found)
+    if (found.batch.isTorn) this.#tornBatch = found
+    else this.#acceptBatch(found)
   }
 
-  #checkNumber({ segment, at, batch }: Found): void {
+  #checkNumber({ segment, at, batch }: LocatedBatch): void {
     const { number } = batch.header
-    const flaw = this.#flaws[0]
-    // The log may begin with any number, as older segments are deleted; but not after a position without a valid batch.
-    const due = this.last !== null ? this.last.number + 1 : flaw !== undefined ? 1 : number
-    if (number === due) return
-    if (flaw !== undefined) throw forgot(flaw.path, flaw.flaw.at, flaw.flaw.what)
-    throw forgot(segment.path, at, `holds batch ${number} where batch ${due} is due`)
+    const invalid = this.#invalidBatches[0]
+    // The first batch may have any number, because old segments are deleted. If an invalid batch precedes it, it must
+    // be batch 1.
+    const expected = this.last !== null ? this.last.number + 1 : invalid !== undefined ? 1 : number
+    if (number === expected) return
+    if (invalid !== undefined) throw dataLoss(invalid.path, invalid.invalid.at, invalid.invalid.problem)
+    throw dataLoss(segment.path, at, `holds batch ${number}, expected batch ${expected}`)
   }
 
-  #takeBatch({ image, segment, at, batch }: Found): void {
-    const { number, length, reach } = batch.header
+  #acceptBatch({ image, segment, at, batch }: LocatedBatch): void {
+    const { number, length, nextSizeLog2 } = batch.header
     for (const [position, row] of batch.rows.entries()) {
       const from = at + row.offset + RECORD_HEADER_BYTES
-      const body = batch.damaged.has(position) ? null : image.bytes.subarray(from, from + row.length)
+      const body = batch.corruptRows.has(position) ? null : image.bytes.subarray(from, from + row.length)
       this.contents.apply(row, body, { segment: segment.sequence, offset: at + row.offset })
     }
-    this.last = { segment, at, length, number, reach }
-    this.#flaws = []
+    this.last = { segment, at, length, number, nextSizeLog2 }
+    this.#invalidBatches = []
     if (batch.fault === null) return
-    const { what } = batch.fault
-    const lost = batch.damaged.size
-    this.#logger.log('warn', 'the log was damaged', { path: segment.path, at: batch.fault.at, what, recordsLost: lost })
-    this.mendings.push({ segment, at, bytes: mend(image, at, batch) })
+    const { problem } = batch.fault
+    const lost = batch.corruptRows.size
+    this.#logger.log('warn', 'found corruption in the WAL', { path: segment.path, at: batch.fault.at, problem, recordsLost: lost })
+    this.repairs.push({ segment, at, bytes: repairBatch(image, at, batch) })
   }
 
-  #takeFlaw(image: SegmentReader, flaw: Flaw): void {
+  #onInvalidBatch(image: SegmentReader, invalid: InvalidBatch): void {
     const { path, bytes } = image
-    image.readTo(flaw.at + 2 ** this.#reach + BLOCK_BYTES)
-    if (hasSuccessor(image, flaw.at)) throw forgot(path, flaw.at, flaw.what)
-    if (flaw.at === 0 && bytes.length > 0 && isZero(bytes, 0, image.end)) this.#empty.add(image.segment)
-    this.#flaws.push({ path, flaw })
-    this.#logger.log('debug', 'a log segment ends', { path, at: flaw.at, because: flaw.what })
+    image.readTo(invalid.at + 2 ** this.#nextSizeLog2 + BLOCK_BYTES)
+    if (hasSuccessor(image, invalid.at)) throw dataLoss(path, invalid.at, invalid.problem)
+    if (invalid.at === 0 && bytes.length > 0 && isZero(bytes, 0, image.end)) this.#empty.add(image.segment)
+    this.#invalidBatches.push({ path, invalid })
+    this.#logger.log('debug', 'found the end of a WAL segment', { path, at: invalid.at, reason: invalid.problem })
   }
 }
 
-function forgot(path: string, offset: number, what: string): WalDataLossError {
-  return new WalDataLossError({ path, offset, what })
+function dataLoss(path: string, offset: number, problem: string): WalDataLossError {
+  return new WalDataLossError({ path, offset, problem })
 }

@@ -3,7 +3,7 @@ import type { Buggify, Clock, Fatal, Logger } from '../../../common/base/ports.j
 import { isDiskFull } from '../disk-full.js'
 import type { Files, WalFile } from '../files.js'
 
-export const WAL_DIRECTORY = 'log'
+export const WAL_DIRECTORY = 'wal'
 
 export interface Segment {
   readonly sequence: number
@@ -19,7 +19,7 @@ export interface WalOptions {
   readonly clock: Pick<Clock, 'monotonicMs' | 'setTimer'>
   readonly fatal: Fatal
   readonly logger: Logger
-  /** Default: never. */
+  /** Lets the simulator force rare code paths. Off by default. */
   readonly buggify?: Buggify
 }
 
@@ -27,45 +27,45 @@ export function segmentPath(sequence: number): string {
   return `${WAL_DIRECTORY}/${String(sequence).padStart(10, '0')}.seg`
 }
 
-/** null: not the name of a segment. */
+/** Parses the sequence number from a segment's file name. Returns null for other files. */
 export function segmentSequence(name: string): number | null {
   const digits = /^(\d{10,})\.seg$/.exec(name)?.[1]
   return digits === undefined ? null : Number(digits)
 }
 
 /** An error message for the operator, with the reason in plain words if it is a known one. */
-export function failure(what: string, error: unknown): string {
+export function failureMessage(problem: string, error: unknown): string {
   const code = (error as { code?: unknown } | null)?.code
-  const why =
+  const reason =
     code === 'ENOSPC' || code === 'EDQUOT'
       ? `no space is left on the device (${code})`
       : String((error as Error)?.message ?? error)
-  return `${what}: ${why}`
+  return `${problem}: ${reason}`
 }
 
 const RETRY_MS = 1_000
 
 /**
- * The segment files: writes go to the newest, one spare segment is always created in advance, and the oldest are
- * deleted.
+ * Manages the WAL's segment files. Writes go to the newest segment, one spare is preallocated, and the oldest are
+ * deleted once they hold nothing live.
  *
- * Only creating a segment needs disk space. Batches are written into blocks that were filled with zeros and synced
- * before, so this can't fail for lack of space on file systems that write in place, like ext4 and xfs. On a
- * copy-on-write file system it can, and ENOSPC is then as fatal as EIO.
+ * Only creating a segment needs free space. Batches overwrite blocks that were already zero-filled and synced, which
+ * cannot run out of space on file systems that write in place, such as ext4 and XFS. On a copy-on-write file system it
+ * can, and ENOSPC is then as fatal as EIO.
  */
-export class Segments {
+export class WalSegments {
   readonly #options: WalOptions
   /** Oldest first; at least one. */
   readonly #segments: Segment[]
   readonly #bySequence = new Map<number, Segment>()
   #spare: Segment | null
-  #making: Promise<void> | null = null
+  #creating: Promise<void> | null = null
   #cancelRetry: (() => void) | null = null
   #waiting: { readonly bytes: number; readonly done: (segment: Segment) => void } | null = null
   #isFull = false
-  #spaceActions: (() => void)[] = []
-  /** Deletions run one after another: after a crash only the oldest segments may be missing. */
-  #freeing: Promise<void> = Promise.resolve()
+  #spaceWaiters: (() => void)[] = []
+  /** Deletions are serialized, so that a crash never leaves a hole in the sequence of segments. */
+  #deleting: Promise<void> = Promise.resolve()
 
   constructor(options: WalOptions, segments: readonly Segment[], spare: Segment | null) {
     this.#options = options
@@ -86,7 +86,7 @@ export class Segments {
     return this.writtenBytes + (this.#spare?.bytes ?? 0)
   }
 
-  /** Without the spare segment. */
+  /** The size of all segments except the spare. */
   get writtenBytes(): number {
     return this.#segments.reduce((sum, segment) => sum + segment.bytes, 0)
   }
@@ -96,7 +96,7 @@ export class Segments {
   }
 
   whenSpaceAvailable(action: () => void): void {
-    if (this.#isFull) this.#spaceActions.push(action)
+    if (this.#isFull) this.#spaceWaiters.push(action)
     else action()
   }
 
@@ -106,10 +106,10 @@ export class Segments {
 
   /** Starts to create the spare segment, unless there is one. */
   prepareNext(bytes: number): void {
-    if (this.#spare === null && this.#making === null && this.#cancelRetry === null) this.#make(bytes)
+    if (this.#spare === null && this.#creating === null && this.#cancelRetry === null) this.#createSpare(bytes)
   }
 
-  /** Switches to the next segment, with room for `bytes`, as soon as it exists. */
+  /** Switches to a new segment of at least `bytes`, waiting for it to be created if necessary. */
   advance(bytes: number, done: (segment: Segment) => void): void {
     this.#options.limits.hit('walSegmentBytes')
     const spare = this.#spare
@@ -122,58 +122,61 @@ export class Segments {
     this.#waiting = { bytes, done }
     if (spare === null) return this.prepareNext(Math.max(bytes, this.#options.limits.walSegmentBytes))
     this.#spare = null
-    this.#making = this.#remove(spare).then(() => this.#make(bytes))
+    this.#creating = this.#remove(spare).then(() => this.#createSpare(bytes))
   }
 
-  /** Deletes, in the background and oldest first, the segments before the current one from which nothing is needed. */
-  maybeFree(isNeeded: (sequence: number) => boolean): boolean {
+  /**
+   * Deletes old segments in the background, stopping at the first one that is needed or current. Returns whether there
+   * were any.
+   */
+  deleteUnused(isNeeded: (sequence: number) => boolean): boolean {
     let freed = false
     while (this.#segments.length > 1 && !isNeeded(this.oldest.sequence)) {
       const segment = this.#segments.shift()!
       this.#bySequence.delete(segment.sequence)
-      this.#freeing = this.#freeing.then(() => this.#remove(segment))
+      this.#deleting = this.#deleting.then(() => this.#remove(segment))
       freed = true
     }
     return freed
   }
 
   async close(): Promise<void> {
-    await this.#freeing
+    await this.#deleting
     this.#cancelRetry?.()
-    while (this.#making !== null) await this.#making
+    while (this.#creating !== null) await this.#creating
     this.#cancelRetry?.()
     const spare = this.#spare === null ? [] : [this.#spare]
     for (const segment of [...this.#segments, ...spare]) await segment.file.close()
   }
 
-  #make(bytes: number): void {
+  #createSpare(bytes: number): void {
     const sequence = this.current.sequence + 1
     const path = segmentPath(sequence)
     this.#cancelRetry = null
-    this.#making = this.#options.files.createWalFile(path, bytes).then(
-      (file) => this.#made({ sequence, path, bytes, file }),
-      (error: unknown) => this.#failed({ path, bytes, error }),
+    this.#creating = this.#options.files.createWalFile(path, bytes).then(
+      (file) => this.#onCreated({ sequence, path, bytes, file }),
+      (error: unknown) => this.#onCreateFailed({ path, bytes, error }),
     )
   }
 
-  #made(segment: Segment): void {
-    this.#making = null
+  #onCreated(segment: Segment): void {
+    this.#creating = null
     this.#spare = segment
-    if (this.#isFull) this.#options.logger.log('info', 'there is room for the log again')
+    if (this.#isFull) this.#options.logger.log('info', 'disk space is available for the WAL again')
     this.#isFull = false
-    for (const action of this.#spaceActions.splice(0)) action()
+    for (const action of this.#spaceWaiters.splice(0)) action()
     const waiting = this.#waiting
     this.#waiting = null
     if (waiting !== null) this.advance(waiting.bytes, waiting.done)
   }
 
-  #failed({ path, bytes, error }: { path: string; bytes: number; error: unknown }): void {
-    this.#making = null
-    const reason = failure(`cannot make the log segment ${path}`, error)
+  #onCreateFailed({ path, bytes, error }: { path: string; bytes: number; error: unknown }): void {
+    this.#creating = null
+    const reason = failureMessage(`cannot create the WAL segment ${path}`, error)
     if (!(error instanceof Error && isDiskFull(error))) this.#options.fatal(reason, error)
     if (!this.#isFull) this.#options.logger.log('warn', reason)
     this.#isFull = true
-    this.#cancelRetry = this.#options.clock.setTimer(RETRY_MS, () => this.#make(bytes))
+    this.#cancelRetry = this.#options.clock.setTimer(RETRY_MS, () => this.#createSpare(bytes))
   }
 
   async #remove(segment: Segment): Promise<void> {
@@ -182,9 +185,9 @@ export class Segments {
       await segment.file.close()
       await files.remove(segment.path)
       await files.syncDirectory(WAL_DIRECTORY)
-      logger.log('debug', 'freed a log segment', { path: segment.path })
+      logger.log('debug', 'deleted a WAL segment', { path: segment.path })
     } catch (error) {
-      fatal(failure(`cannot free the log segment ${segment.path}`, error), error)
+      fatal(failureMessage(`cannot delete the WAL segment ${segment.path}`, error), error)
     }
   }
 }

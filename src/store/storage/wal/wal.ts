@@ -2,67 +2,67 @@ import { assert } from '../../../common/base/assert.js'
 import type { LogIndex, RangeId, ReplicaId } from '../../../common/base/ids.js'
 import type { LogReader } from '../../raft/types.js'
 import type { WalItem, Wal, NodeRecord, RecoveredRange } from '../types.js'
-import { admit } from './batch-builder.js'
-import { Carrier } from './compactor.js'
-import { BatchEncoder, type EncodedBatch } from './encode.js'
-import { ANY_REACH, BATCH_BYTES_MIN, BLOCK_BYTES, RECORD_HEADER_BYTES, ROW_BYTES, roundUp } from './layout.js'
-import type { LogContents } from './contents.js'
+import { buildRecords } from './batch-builder.js'
+import { WalCompactor } from './compactor.js'
+import { BatchEncoder, type EncodedWalBatch } from './encode.js'
+import { UNLIMITED_SIZE_LOG2, BATCH_BYTES_MIN, BLOCK_BYTES, RECORD_HEADER_BYTES, ROW_BYTES, roundUp } from './layout.js'
+import type { WalContents } from './contents.js'
 import { RangeReader } from './reader.js'
-import type { LogRecord } from './records.js'
-import { type Recovery, recover } from './recover.js'
-import { failure, type WalOptions, type Segment, type Segments } from './segments.js'
+import type { WalRecord } from './records.js'
+import { type WalRecovery, recoverWal } from './recover.js'
+import { failureMessage, type WalOptions, type Segment, type WalSegments } from './segments.js'
 
 /**
- * Opens the node's log in the directory `log/`, and creates an empty one if there is none. When this resolves, the
- * whole log was read, checked and made durable.
+ * Opens the node's write-ahead log in `wal/`, creating an empty one if necessary. By the time this resolves, the whole
+ * WAL has been read, verified and made durable. From then on, any failed write, sync or read calls `fatal`.
  *
- * Throws WalDataLossError, with file and offset, if data was lost and it is unknown which; HoldfastError INTERNAL if the log
- * can't be written. Afterwards every failure to write, sync or read is `fatal`.
+ * @throws WalDataLossError if data was lost and the affected ranges cannot be identified.
+ * @throws INTERNAL if the WAL cannot be written.
  */
 export async function openWal(options: WalOptions): Promise<Wal> {
-  return new SegmentedLog(options, await recover(options))
+  return new SegmentedWal(options, await recoverWal(options))
 }
 
-/** A segment is at least this many times as large as its head. */
-const HEAD_SHARE = 4
+/** A segment is at least this many times the size of its preamble (see `#roll`). */
+const SEGMENT_TO_PREAMBLE_RATIO = 4
 
-class SegmentedLog implements Wal {
+class SegmentedWal implements Wal {
   readonly recovered: ReadonlyMap<RangeId, RecoveredRange>
   readonly #options: WalOptions
-  readonly #contents: LogContents
-  readonly #segments: Segments
+  readonly #contents: WalContents
+  readonly #segments: WalSegments
   readonly #encoder = new BatchEncoder()
-  readonly #carrier: Carrier
-  #number: number
-  #at: number
-  /** Size limit of the next batch, as stored in the last one. */
-  #bytesMax: number
+  readonly #compactor: WalCompactor
+  #nextBatchNumber: number
+  #offset: number
+  /** The size limit for the next batch, as declared in the header of the previous one. */
+  #nextBatchBytesMax: number
   #appendedBytes = 0
-  /** Size of the head of the newest segment. */
-  #headBytes = 0
+  /** The size of the newest segment's preamble. */
+  #preambleBytes = 0
   #isOpen = true
-  /** Null: no append is in progress. */
+  /** Null if no append is in progress. */
   #appendingSinceMs: number | null = null
 
-  constructor(options: WalOptions, { contents, segments, nextNumber, nextAt, reach }: Recovery) {
+  constructor(options: WalOptions, { contents, segments, nextNumber, nextAt, nextSizeLog2 }: WalRecovery) {
     this.#options = options
     this.#contents = contents
     this.#segments = segments
-    this.#number = nextNumber
-    this.#at = nextAt
-    this.#bytesMax = 2 ** reach
+    this.#nextBatchNumber = nextNumber
+    this.#offset = nextAt
+    this.#nextBatchBytesMax = 2 ** nextSizeLog2
     this.recovered = contents.recovered()
     for (const [range, { hasLostData }] of this.recovered) {
-      const what =
-        'the log may have lost votes or acknowledged writes of this replica: it stays silent until its range replaces it'
-      if (hasLostData) options.logger.log('error', what, { range })
+      const problem =
+        'the WAL may have lost votes or acknowledged writes of this replica: it stays inactive until its range replaces it'
+      if (hasLostData) options.logger.log('error', problem, { range })
     }
-    this.#carrier = new Carrier({
+    this.#compactor = new WalCompactor({
       contents,
       segmentBytes: options.limits.walSegmentBytes,
       read: (range, bounds) => this.reader(range).entries({ ...bounds, bytesMax: Number.MAX_SAFE_INTEGER }),
     })
-    this.#free()
+    this.#deleteUnusedSegments()
   }
 
   get tombstones(): ReadonlyMap<RangeId, ReplicaId> {
@@ -91,7 +91,7 @@ class SegmentedLog implements Wal {
   }
 
   get lastBatch(): number {
-    return this.#number - 1
+    return this.#nextBatchNumber - 1
   }
 
   get appendedBytes(): number {
@@ -105,31 +105,31 @@ class SegmentedLog implements Wal {
   append(items: readonly WalItem[], done: () => void): void {
     assert(
       this.#isOpen && this.#appendingSinceMs === null,
-      'an append to a log that is closed or still busy with another',
+      'cannot append: the WAL is closed or another append is in progress',
     )
-    const admitted = admit(items, this.#contents)
+    const records = buildRecords(items, this.#contents)
     this.#appendingSinceMs = this.#options.clock.monotonicMs()
-    this.#put([...this.#carried(admitted), ...admitted], () => {
+    this.#appendRecords([...this.#compactedRecords(records), ...records], () => {
       this.#appendingSinceMs = null
       done()
     })
   }
 
-  #put(records: readonly LogRecord[], done: () => void): void {
+  #appendRecords(records: readonly WalRecord[], done: () => void): void {
     const batch = this.#encoder.encode(records)
     const { current } = this.#segments
-    if (this.#at + batch.length > current.bytes) return this.#roll(records, done)
-    if (batch.length > this.#bytesMax) return this.#announce(batch.length, () => this.#put(records, done))
+    if (this.#offset + batch.length > current.bytes) return this.#roll(records, done)
+    if (batch.length > this.#nextBatchBytesMax) return this.#raiseSizeLimit(batch.length, () => this.#appendRecords(records, done))
     this.#write(current, batch, { done })
   }
 
   /**
-   * Writes an empty batch which allows the next one to be larger. There is always room for it: a batch that leaves no
-   * room for another one sets no limit.
+   * Writes an empty batch whose header raises the size limit for the next one. It always fits, because a batch that
+   * fills its segment sets no limit.
    */
-  #announce(bytes: number, done: () => void): void {
+  #raiseSizeLimit(bytes: number, done: () => void): void {
     this.#options.limits.hit('walLookaheadBytes')
-    this.#write(this.#segments.current, this.#encoder.encode([]), { next: bytes, done })
+    this.#write(this.#segments.current, this.#encoder.encode([]), { nextBytes: bytes, done })
   }
 
   reader(range: RangeId): LogReader {
@@ -141,75 +141,80 @@ class SegmentedLog implements Wal {
   }
 
   corruptIndexes(range: RangeId): readonly LogIndex[] {
-    return this.#contents.damaged(range)
+    return this.#contents.corruptIndexes(range)
   }
 
   async close(): Promise<void> {
-    assert(this.#appendingSinceMs === null, 'a log is closed while it appends')
+    assert(this.#appendingSinceMs === null, 'the WAL was closed during an append')
     this.#isOpen = false
     await this.#segments.close()
   }
 
-  /** Nothing is copied when the disk is full. */
-  #carried(added: readonly LogRecord[]): LogRecord[] {
+  /** Returns the entries that compaction adds to this batch. Compaction pauses while the disk is full. */
+  #compactedRecords(added: readonly WalRecord[]): WalRecord[] {
     const { isFull, oldest, current, writtenBytes } = this.#segments
     if (isFull) return []
-    return this.#carrier.take({ oldest: oldest.sequence, current: current.sequence, writtenBytes }, added)
+    return this.#compactor.nextRecords({ oldest: oldest.sequence, current: current.sequence, writtenBytes }, added)
   }
 
   /**
-   * Starts a new segment. Its first batch repeats everything that older segments must not be kept for, and is synced
-   * together with the new records.
+   * Starts a new segment. Its first batch begins with a preamble that repeats all live records except entries, so that
+   * only entries can keep an older segment alive. The preamble is synced together with the new records.
    */
-  #roll(records: readonly LogRecord[], done: () => void): void {
-    const head = this.#contents.head(records)
-    this.#headBytes = head.reduce((sum, record) => sum + ROW_BYTES * 2 + RECORD_HEADER_BYTES + record.length, 0)
-    const batch = this.#encoder.encode([...head, ...records])
-    if (batch.length > this.#bytesMax) return this.#announce(batch.length, () => this.#roll(records, done))
+  #roll(records: readonly WalRecord[], done: () => void): void {
+    const preamble = this.#contents.preamble(records)
+    this.#preambleBytes = preamble.reduce((sum, record) => sum + ROW_BYTES * 2 + RECORD_HEADER_BYTES + record.length, 0)
+    const batch = this.#encoder.encode([...preamble, ...records])
+    if (batch.length > this.#nextBatchBytesMax) return this.#raiseSizeLimit(batch.length, () => this.#roll(records, done))
     this.#segments.advance(batch.length, (segment) => {
-      this.#at = 0
+      this.#offset = 0
       this.#write(segment, batch, { done })
     })
   }
 
-  /** `next`: size of the following batch, as far as it is known. */
-  #write(segment: Segment, batch: EncodedBatch, { next = 0, done }: { next?: number; done: () => void }): void {
-    const at = this.#at
-    const reach = this.#reachBehind(batch, segment, next)
-    const place = { number: this.#number, segment: segment.sequence, offset: at, segmentBytes: segment.bytes, reach }
-    segment.file.writeAndSync({ bytes: this.#encoder.seal(batch, place), at }, (error) => {
-      if (error !== null) this.#options.fatal(failure(`cannot write the log ${segment.path}`, error), error)
-      this.#bytesMax = 2 ** reach
-      this.#written(segment, batch, at)
+  /** `nextBytes` is the size of the following batch, if known. */
+  #write(segment: Segment, batch: EncodedWalBatch, { nextBytes = 0, done }: { nextBytes?: number; done: () => void }): void {
+    const at = this.#offset
+    const nextSizeLog2 = this.#sizeLimitAfter(batch, segment, nextBytes)
+    const location = { number: this.#nextBatchNumber, segment: segment.sequence, offset: at, segmentBytes: segment.bytes, nextSizeLog2 }
+    segment.file.writeAndSync({ bytes: this.#encoder.seal(batch, location), at }, (error) => {
+      if (error !== null) this.#options.fatal(failureMessage(`cannot write the WAL segment ${segment.path}`, error), error)
+      this.#nextBatchBytesMax = 2 ** nextSizeLog2
+      this.#onSynced(segment, batch, at)
       done()
     })
   }
 
-  /** Allows the next batch to be twice as large as this one, so that a series of large batches needs no announcements. */
-  #reachBehind({ length }: EncodedBatch, segment: Segment, next: number): number {
-    if (this.#at + length + BATCH_BYTES_MIN > segment.bytes) return ANY_REACH
-    return Math.ceil(Math.log2(Math.max(this.#options.limits.walLookaheadBytes, 2 * length, next)))
+  /**
+   * Allows the next batch to be twice as large as this one, so that a run of large batches needs no `#raiseSizeLimit`.
+   */
+  #sizeLimitAfter({ length }: EncodedWalBatch, segment: Segment, nextBytes: number): number {
+    if (this.#offset + length + BATCH_BYTES_MIN > segment.bytes) return UNLIMITED_SIZE_LOG2
+    return Math.ceil(Math.log2(Math.max(this.#options.limits.walLookaheadBytes, 2 * length, nextBytes)))
   }
 
-  /** The effects of a batch become visible only now: until it is synced, the log on disk may still be the old one. */
-  #written(segment: Segment, { records, offsets, length }: EncodedBatch, at: number): void {
+  /**
+   * Applies a batch to the in-memory index. This must wait for the sync, because until then the batch may not be on
+   * disk.
+   */
+  #onSynced(segment: Segment, { records, offsets, length }: EncodedWalBatch, at: number): void {
     for (const [position, record] of records.entries()) {
-      const place = { segment: segment.sequence, offset: at + offsets[position]! }
-      this.#contents.apply(record, record.body, place)
+      const location = { segment: segment.sequence, offset: at + offsets[position]! }
+      this.#contents.apply(record, record.body, location)
     }
-    this.#number += 1
-    this.#at = at + length
+    this.#nextBatchNumber += 1
+    this.#offset = at + length
     this.#appendedBytes += length
-    this.#free()
+    this.#deleteUnusedSegments()
     this.#segments.prepareNext(this.#nextSegmentBytes)
   }
 
-  /** With very many ranges the head is large. This limits its share of what is written. */
+  /** With many ranges the preamble is large, so segments grow to keep its overhead bounded. */
   get #nextSegmentBytes(): number {
-    return Math.max(this.#options.limits.walSegmentBytes, roundUp(this.#headBytes * HEAD_SHARE, BLOCK_BYTES))
+    return Math.max(this.#options.limits.walSegmentBytes, roundUp(this.#preambleBytes * SEGMENT_TO_PREAMBLE_RATIO, BLOCK_BYTES))
   }
 
-  #free(): void {
-    this.#segments.maybeFree((sequence) => this.#contents.liveEntries(sequence) > 0)
+  #deleteUnusedSegments(): void {
+    this.#segments.deleteUnused((sequence) => this.#contents.liveEntries(sequence) > 0)
   }
 }

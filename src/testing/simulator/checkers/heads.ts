@@ -10,7 +10,7 @@ const TIMES_MAX = 2
  * repeats too often, or null.
  */
 export function repeatedAtHead(files: MemoryFiles): string | null {
-  const segments = files.paths().filter((path) => path.startsWith('log/'))
+  const segments = files.paths().filter((path) => path.startsWith('wal/'))
   for (const path of segments.reverse()) {
     const bytes = files.contents(path)
     const view = dataView(bytes)
@@ -22,7 +22,7 @@ export function repeatedAtHead(files: MemoryFiles): string | null {
     const births = new Map<number, number>()
     for (let at = HEADER_BYTES; at < end; at += ROW_BYTES) {
       const { type, range } = readRow(view, at)
-      if (type !== 'birth') continue
+      if (type !== 'lineage') continue
       const times = (births.get(range) ?? 0) + 1
       births.set(range, times)
       if (times > TIMES_MAX) return `${path} begins with the birth of range ${range} ${times} times`

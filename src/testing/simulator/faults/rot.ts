@@ -1,4 +1,4 @@
-import { type FoundBatch, inspectBatch, type SegmentImage } from '../../../store/storage/wal/inspect.js'
+import { type InspectedBatch, inspectBatch, type SegmentImage } from '../../../store/storage/wal/inspect.js'
 import { dataView, RECORD_HEADER_BYTES } from '../../../store/storage/wal/layout.js'
 import { WAL_DIRECTORY, segmentSequence } from '../../../store/storage/wal/segments.js'
 import type { MemoryFiles } from '../world/files.js'
@@ -7,7 +7,7 @@ import type { SeededRandom } from '../world/random.js'
 interface Placed {
   readonly image: SegmentImage
   readonly at: number
-  readonly batch: FoundBatch
+  readonly batch: InspectedBatch
 }
 
 interface Payload {
@@ -65,7 +65,7 @@ function batchesOf(files: MemoryFiles): Placed[] {
     const image = { segment, path, bytes, view: dataView(bytes), end: bytes.length, unreadable: [] }
     for (let at = 0; at < bytes.length; ) {
       const batch = inspectBatch(image, at)
-      if (batch.kind === 'flaw') break
+      if (batch.kind === 'invalid') break
       batches.push({ image, at, batch })
       at += batch.header.length
     }

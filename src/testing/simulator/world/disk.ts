@@ -158,7 +158,7 @@ export class SimDisk {
 
   /** Exchanges the logs of two disks. */
   swapLogs(other: SimDisk): void {
-    this.#files.swap(other.#files, 'log')
+    this.#files.swap(other.#files, 'wal')
   }
 
   #newFiles(): MemoryFiles {

@@ -1,8 +1,7 @@
 import { assert } from '../../../common/base/assert.js'
 import { bytesEqual } from '../../../common/base/bytes.js'
 import type { Random } from '../../../common/base/ports.js'
-import type { StateExtent } from '../../../store/storage/corruption.js'
-import type { DbRow, StateGap, CorruptionRepair, ScrubStatus, StateCorruption, StateDb, StateDbHealth } from '../../../store/storage/types.js'
+import type { StateExtent, DbRow, StateGap, CorruptionRepair, ScrubStatus, StateCorruption, StateDb, StateDbHealth } from '../../../store/storage/types.js'
 import { isOf } from '../faults/state-damage.js'
 import { isDamaged, StateRot } from '../faults/state-rot.js'
 import type { SeededRandom } from './random.js'
@@ -137,7 +136,7 @@ export class MemoryStateDb implements StateDb {
       this.#disk !== null && this.#disk !== disk
         ? `it belongs to disk ${this.#disk}, not to ${disk}`
         : this.#marker < marker
-          ? `it does not hold the state as of sync ${marker}`
+          ? `it does not contain sync marker ${marker}`
           : null
     if (reason !== null) this.wipe()
     this.#disk = disk
