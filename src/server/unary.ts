@@ -23,13 +23,14 @@ import type { AddAsked, AddResult, BatchAsked, BatchResult, DeleteAsked, PutAske
 import { refuseUnreadable } from './readable.js'
 import { realClock, realRandom } from './real-ports.js'
 
-/** Smaller than in the SDK: this node holds the batches of all its callers. */
+/** Watch batches are smaller than the SDK's default, because this node buffers one for each of its callers. */
 const CHANGES_BATCH = { changesMax: 1_000, bytesMax: 64 * 1024, lingerMs: 0 }
 
 /**
- * Implements the unary services. A call may go to any node, which forwards it to the leader using the SDK's core: so
- * routing, retries and at-most-once semantics are the same. All unary writes of a node belong to one session. The
- * node has all rights, so those of the caller are checked here.
+ * Implements the KeyValue and Admin services for clients without the SDK. Any node accepts a call and forwards it to
+ * the range's leader through the SDK's `ClientCore`, so routing, retries and at-most-once semantics are the same. All
+ * unary writes of a node share one session. Forwarded requests carry the node's unlimited permissions, so the caller's
+ * are checked here.
  */
 export class UnaryService implements UnaryHandler {
   /** Address at which this process reaches its own node; the advertised address may not work from here. */
@@ -113,12 +114,12 @@ export class UnaryService implements UnaryHandler {
     const start = stored(namespace, request.start)
     const end = request.end === null ? keyspaceSpan(KEYSPACES[namespace]).end! : stored(namespace, request.end)
     principal.requireSpan({ start, end })
-    // The usual deadline: if this node is cut off, the caller should soon continue at another one.
+    // Use the default timeout, so that the caller soon moves to another node if this one is partitioned.
     const call = { signal, timeout: limits.defaultTimeoutMs }
     for await (const batch of this.client.changes({ start, end, from, keysOnly, ...CHANGES_BATCH }, call)) {
       await principal.identity.renew?.()
       principal.requireSpan({ start, end })
-      // The token comes from the caller, and names keys too.
+      // The cursor comes from the caller and contains keys of its own, so checking the span is not enough.
       principal.requireKeys(
         'read',
         batch.changes.map(({ key }) => key),
@@ -148,7 +149,7 @@ export class UnaryService implements UnaryHandler {
     this.#isClosed = true
   }
 
-  /** Async, so that errors of the checks are rejections, too. */
+  /** This method is async so that a failed check rejects instead of throwing synchronously. */
   async #write(conditions: readonly Condition[], writes: readonly Write[], call: CallContext) {
     const { principal } = call
     principal.requireBatch({ conditions, writes })
@@ -166,7 +167,10 @@ export class UnaryService implements UnaryHandler {
     throw new HoldfastError('UNAVAILABLE', 'this node belongs to no cluster yet: run `holdfast init`')
   }
 
-  /** Created at the first call, because most nodes have neither users nor unary callers. */
+  /**
+   * The client that forwards calls. It is created on first use, because most nodes have neither users nor unary
+   * callers.
+   */
   get client(): ClientCore {
     if (this.#isClosed) throw new HoldfastError('UNAVAILABLE', 'the node is stopping')
     if (this.#core !== null) return this.#core

@@ -32,7 +32,7 @@ export function foreign(address: string, bench: Bench) {
   }
 }
 
-/** A call of Changes by such a client, which ends with the test. */
+/** Calls KeyValue.Watch with a client built from the .proto files. The call is cancelled when the test ends. */
 export function foreignChanges(address: string, request: object): grpc.ClientReadableStream<Answer['reply']> {
   const client = new (services().KeyValue!)(address, grpc.credentials.createInsecure())
   const stream = client.Changes!(request) as grpc.ClientReadableStream<Answer['reply']>

@@ -40,7 +40,7 @@ describe('a client that knows one node and the .proto', () => {
     expect(status.ranges.every(({ leader }) => leader !== null)).toBe(true)
   })
 
-  test('follows changes from a snapshot, and continues from a token at another node', async () => {
+  test('watches from a snapshot, and resumes from a cursor on another node', async () => {
     const span = { start: bytes('w/'), end: bytes('w0') }
     const follow = (node: TestNode, from: object) => {
       const results = foreignChanges(node.client, { ...span, ...from })[Symbol.asyncIterator]()
@@ -159,7 +159,7 @@ describe('a client that knows one node and the .proto', () => {
     expect(unknown.error?.details).toContain('there is no range 999')
   })
 
-  test('is refused a batch over several ranges, which is certainly not applied', async () => {
+  test('gets CROSSES_RANGES for a batch that spans ranges, and nothing is applied', async () => {
     const operations = [
       { put: { key: bytes('a'), value: bytes('x') } },
       { put: { key: bytes('p'), value: bytes('x') } },

@@ -1,14 +1,17 @@
 import { limits } from '../base/limits.js'
 
-/** The load of all clients of a node together. Each client has its own limits, and these apply to their sum. */
+/**
+ * Tracks the combined load of all client streams of a node, for the node-wide limits. Each stream also has limits of
+ * its own.
+ */
 export class ClientLoad {
-  /** Number of unanswered requests, and their size. */
+  /** The number and total size of the requests in flight. */
   requests = 0
   requestBytes = 0
   /** Size of the replies that clients have not read yet. */
   replyBytes = 0
 
-  /** Why another request of this size is refused; null if it may be accepted. */
+  /** Returns why another request of this size must be rejected, or null if there is capacity for it. */
   refusalOf(bytes: number): string | null {
     if (this.requests >= limits.nodeRequestsInFlightMax) {
       return `${this.requests} requests of all clients are open, expected at most ${limits.nodeRequestsInFlightMax}`

@@ -3,9 +3,9 @@ import type { Reply, Request, ServerHello } from '../protocol/requests.js'
 
 /** One long-lived stream to one node. */
 export interface ClientConnection {
-  /** Sends all requests of one tick in one message (split into frames if too large). Only after onOpen. */
+  /** Sends the requests in as few frames as possible. Must not be called before `onOpen`. */
   send(requests: readonly Request[]): void
-  /** Cancels gets and scans: the node answers them with CANCELLED. Only after onOpen. */
+  /** Cancels reads, which the node then answers with CANCELLED. Must not be called before `onOpen`. */
   cancel(ids: readonly number[]): void
   close(): void
 }
@@ -13,19 +13,24 @@ export interface ClientConnection {
 export interface ConnectionEvents {
   onOpen(hello: ServerHello): void
   onReplies(replies: readonly Reply[]): void
-  /** Called for anything received, even the answer to a ping: the node is alive, though replies may be outstanding. */
+  /**
+   * Called whenever anything arrives, even a pong. It shows that the node is alive although replies may be outstanding.
+   */
   onAlive?(): void
-  /** Called at most once, and last. Requests that were sent and not answered may have been executed. */
+  /** Called at most once, as the last event. Requests that were sent but not answered may have been executed. */
   onClose(error: Error): void
 }
 
-/** Implemented over gRPC by src/common/grpc, and over a simulated network by src/testing/simulator. */
+/**
+ * The port through which the SDK reaches nodes. src/client/grpc implements it over gRPC, and the simulator over a
+ * simulated network.
+ */
 export interface Connector {
-  /** Starts connecting at once. `address` is host:port. */
+  /** Starts connecting immediately. `address` is host:port. */
   connect(address: string, events: ConnectionEvents): ClientConnection
 }
 
-/** The service Access of any node. */
+/** The port through which the SDK calls the Auth service of any node. */
 export interface AuthPort {
   call<Name extends AuthMethod>(name: Name, asked: AuthRequest<Name>, deadlineMs: number): Promise<AuthResponse<Name>>
   close(): void

@@ -6,12 +6,18 @@ import { isOneOf, VERBS, type Verb } from '../access/permissions.js'
 /** The folder of the .proto files in the package. */
 export const protoFolder = join(dirname(createRequire(import.meta.url).resolve('holdfast/package.json')), 'proto')
 
-/** One of these verbs; none: any user. 'node': the certificate of a node, which the handshake checks. */
+/**
+ * What a call requires: one of the listed verbs, or any authenticated user if the list is empty. 'node' requires a node
+ * certificate, which the TLS handshake checks.
+ */
 export type Declared = readonly Verb[] | 'node'
 
 let all: ReadonlyMap<string, Declared> | undefined
 
-/** The right of each call by its path, and of each kind of request of the SDK's stream by its name. The build runs this. */
+/**
+ * Returns the permission that proto/ declares for each RPC (by path) and for each kind of stream request (by name). The
+ * build calls this to detect a missing declaration.
+ */
 export function declaredRights(): ReadonlyMap<string, Declared> {
   all ??= new Map(
     readdirSync(protoFolder, { recursive: true, encoding: 'utf8' })
@@ -22,7 +28,10 @@ export function declaredRights(): ReadonlyMap<string, Declared> {
   return all
 }
 
-/** They are comments, not options, so that the files compile without descriptor.proto. Throws if a call has none. */
+/**
+ * Parses the `// permission:` annotations of one .proto file, and throws if a call lacks one. They are comments instead
+ * of options so that the files compile without descriptor.proto.
+ */
 export function rightsIn(proto: string): [string, Declared][] {
   const text = proto.replace(/\/\/(?! right: ).*/g, '')
   const [, name] = /^package (.+);/m.exec(text) ?? []
@@ -47,7 +56,10 @@ function declared(call: string, rest: string): [string, Declared] {
   )
 }
 
-/** For the client port. What is not in proto/, health and reflection, is for any user. */
+/**
+ * Returns the verbs of which a caller on the client port needs one. Any user may call health and reflection; any other
+ * undeclared call requires admin.
+ */
 export function verbsFor(call: string): readonly Verb[] {
   const right = declaredRights().get(call) ?? (call.startsWith('/grpc.') ? [] : 'node')
   return right === 'node' ? ['admin'] : right

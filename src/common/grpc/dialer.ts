@@ -10,20 +10,28 @@ export const BY_HAND_KEY = 'holdfast-by-hand'
 const PLAIN_ADDRESSES_MAX = 1_024
 
 export interface DialerOptions {
-  /** Default: no TLS. */
+  /** The certificates for TLS. Without them, connections are plaintext. */
   readonly certificates?: Certificates | null
-  /** Whose certificate the other end must show. Default: a node's. */
+  /** The kinds of certificate that the server may present. By default it must be a node's. */
   readonly expects?: readonly CertificateSubject['kind'][]
-  /** Dials without TLS where it has failed with it, and back: for the time in which a cluster turns TLS on. */
+  /**
+   * Alternates between TLS and plaintext when connecting to an address fails. This is needed while a cluster migrates
+   * to TLS.
+   */
   readonly mayBePlain?: boolean
-  /** The header of each call. It is sent only over TLS. */
+  /** Returns the `authorization` header for each call. It is sent only over TLS. */
   readonly authorization?: (() => Promise<string>) | null
   readonly wantsAudit?: boolean
-  /** Whether this is the process's own listener, which its certificate need not name. */
+  /**
+   * Whether the address is this process's own listener, in which case the host name in the certificate is not checked.
+   */
   isOwn?(address: string): boolean
 }
 
-/** Opens connections, each with the certificates of its time. */
+/**
+ * Creates gRPC clients with the configured TLS settings and credentials. Each new connection uses the latest
+ * certificates.
+ */
 export class Dialer {
   readonly #options: DialerOptions
   readonly #plain = new Set<string>()
@@ -46,7 +54,7 @@ export class Dialer {
       return why === null ? undefined : new Error(why)
     }
     const tls = new RenewedCredentials(certificates, { checkServerIdentity, rejectUnauthorized: true })
-    // The server name of a handshake must not be an address (RFC 6066, 3).
+    // The TLS server name must not be an IP address (RFC 6066, section 3).
     const named = isIP(host) === 0 ? {} : { 'grpc.ssl_target_name_override': 'holdfast' }
     return new grpc.Client(targetOf(address), authorization ? tls.compose(headerFrom(authorization)) : tls, {
       ...options,
@@ -78,7 +86,10 @@ export class Dialer {
 
 export const plainDialer = new Dialer()
 
-/** Each connection is made with the certificates of its time, also if grpc dials again, and lasts no longer than they allow. */
+/**
+ * Channel credentials that support certificate rotation. Every connection, including one that grpc-js reopens by
+ * itself, uses the latest certificates, and is registered so that it is closed when they no longer permit it.
+ */
 class RenewedCredentials extends grpc.ChannelCredentials {
   readonly #certificates: Certificates
   readonly #checks: grpc.VerifyOptions

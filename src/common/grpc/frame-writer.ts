@@ -1,4 +1,4 @@
-/** Larger frames are not worth a copy. */
+/** Merging copies the frames, which does not pay off above this size. */
 const MERGED_BYTES_MAX = 64 * 1024
 
 interface Stream {
@@ -13,9 +13,11 @@ interface Waiting {
 }
 
 /**
- * Writes frames to a gRPC stream in order, and merges those that wait: two messages of protobuf, one after the other, are
- * one with the lists of both. A stream sends one message per round of the event loop. A busy process makes one per round
- * too, and pings besides, so that without merging its frames would fall behind for as long as it stays busy.
+ * Writes frames to a gRPC stream in order, and merges those that are queued. Concatenating two protobuf messages yields
+ * one message with the repeated fields of both.
+ *
+ * A stream sends only one message per event loop iteration. A busy process produces one frame per iteration plus pings,
+ * so without merging the queue would grow for as long as the process stays busy.
  */
 export class FrameWriter {
   readonly #stream: Stream
@@ -23,7 +25,10 @@ export class FrameWriter {
   readonly #waiting: Waiting[] = []
   #isWriting = false
 
-  /** The caller bounds what waits, by the bytes that `onSent` has not reported yet. */
+  /**
+   * The queue is unbounded. The caller must apply backpressure by counting the bytes that `onSent` has not reported
+   * yet.
+   */
   constructor(stream: Stream, onSent: (bytes: number) => void) {
     this.#stream = stream
     this.#onSent = onSent
@@ -38,12 +43,12 @@ export class FrameWriter {
     last.bytes += frame.length
   }
 
-  /** For a frame that is no list, such as a hello or a ping. */
+  /** Writes a frame that must not be merged, such as a hello or a ping. */
   writeAlone(frame: Buffer, sent?: () => void): void {
     this.#add({ frames: [frame], bytes: frame.length, isAlone: true, sent })
   }
 
-  /** Passes all that waits to the stream. Call this before ending it. */
+  /** Passes all queued frames to the stream. Call this before ending the stream. */
   flush(): void {
     while (this.#waiting.length > 0) this.#writeNext()
   }

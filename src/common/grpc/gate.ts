@@ -8,7 +8,7 @@ import type { Credentials } from '../security/credentials.js'
 import { BY_HAND_KEY } from './dialer.js'
 import { holdfastErrorOf, statusOf } from './statuses.js'
 
-/** Calls without a certificate whose caller is not known yet. */
+/** While this many calls await authentication, further calls without a client certificate are rejected. */
 const WAITING_MAX = 4_096
 
 export type Admit = (credentials: Credentials, path: string) => Promise<Principal>
@@ -16,15 +16,16 @@ export type Admit = (credentials: Credentials, path: string) => Promise<Principa
 const principals = new WeakMap<grpc.Metadata, Principal>()
 
 /**
- * Holds every call of a server until its caller is admitted. No message is read before, so strangers can't fill the
- * memory. The call is changed, not wrapped, which would cost time for each of its messages.
+ * Returns an interceptor that holds every call until `admit` has accepted its caller. No message is read before that,
+ * so unauthenticated callers cannot exhaust memory. The call object is patched instead of wrapped, because a wrapper
+ * would slow down every message.
  */
 export function gate(admit: Admit): grpc.ServerInterceptor {
   let waiting = 0
   const admitBounded: Admit = async (credentials, path) => {
     try {
       if (++waiting <= WAITING_MAX || credentials.subject !== null) return await admit(credentials, path)
-      throw new HoldfastError('OVERLOADED', 'too many callers wait to be checked')
+      throw new HoldfastError('OVERLOADED', 'too many calls are waiting for authentication; retry later')
     } finally {
       waiting--
     }
@@ -54,15 +55,19 @@ export function gate(admit: Admit): grpc.ServerInterceptor {
   }
 }
 
-/** grpc-js would keep the stream, which is not in its types, until the caller ends it: 1,024 on each connection. */
+/**
+ * Fails the call and closes its HTTP/2 stream, a private property. grpc-js would keep the stream until the caller ends
+ * it, and a caller could hold 1,024 on each connection.
+ */
 function refuse(call: grpc.ServerInterceptingCallInterface, error: unknown): void {
   call.sendStatus(statusOf(holdfastErrorOf(error)))
   setImmediate(() => (call as { stream?: Http2Stream }).stream?.close())
 }
 
+/** Returns the authenticated caller of a call that has passed the interceptor. */
 export function principalOf({ metadata }: { readonly metadata: grpc.Metadata }): Principal {
   const principal = principals.get(metadata)
-  assert(principal !== undefined, 'a call has passed the gate')
+  assert(principal !== undefined, 'the call has passed the auth interceptor')
   return principal
 }
 

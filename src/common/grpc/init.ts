@@ -8,7 +8,10 @@ import { type CreatedCluster, decodeInitResult, encodeInit } from './unary/init.
 
 const INIT_DEADLINE_MS = 30_000
 
-/** Asks the nodes in turn to create a cluster, until one of them can be reached. */
+/**
+ * Calls Admin.Init on the first node that can be reached. If that call fails, no other node is tried, because the first
+ * may have created a cluster.
+ */
 export async function init(
   address: string | readonly string[],
   options: { readonly replicas?: number; readonly splitAt?: readonly Key[]; readonly deadlineMs?: number } = {},
@@ -36,6 +39,6 @@ export async function init(
 }
 
 function unknownOutcome(cause: HoldfastError): HoldfastError {
-  const what = `${cause.message}: the cluster may have been made, or may still be`
-  return new HoldfastError('OUTCOME_UNKNOWN', `${what}. Say init again, to the same node`, { cause })
+  const what = `${cause.message}: the cluster may have been created, or may still be`
+  return new HoldfastError('OUTCOME_UNKNOWN', `${what}. Run init again against the same node`, { cause })
 }

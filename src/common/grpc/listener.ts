@@ -13,33 +13,34 @@ export interface Listener {
   readonly port: number
   /** Number of open connections. */
   readonly connections: number
-  /** Ends the connection of `peer` (host:port, as grpc names it) and drops what still waits for it. */
+  /** Closes the connection of `peer` (host:port, as grpc-js reports it) and discards its unsent data. */
   cut(peer: string): void
-  /** Accepts no more connections, asks the present ones to end, and cuts the remaining ones after `graceMs`. */
+  /** Stops accepting connections, asks the open ones to end, and closes the rest after `graceMs`. */
   close(graceMs: number): Promise<void>
 }
 
 /**
- * Listens with its own socket and passes connections to grpc. So a connection can be cut when the client never reads,
- * which grpc-js does not offer, and "port in use" is reported as such. Rejects with the error of `listen`.
+ * Starts a gRPC server on a socket of our own, and injects the accepted connections into grpc-js. This lets us
+ * disconnect a client that never reads, which grpc-js cannot do. Rejects with the socket's error, such as EADDRINUSE.
  */
 export async function listen(options: {
   host: string
   port: number
   logger: Logger
   addServices: (server: grpc.Server) => void
-  /** Default: no TLS. */
+  /** Without this, the listener is plaintext. */
   tls?: ListenerTls | null | undefined
-  /** Default: every call of a connection is served. */
+  /** Authenticates each call. Without this, every call is served. */
   admit?: Admit
   /** Limit for open connections. Default 4,096. */
   connectionsMax?: number
 }): Promise<Listener> {
   const { connectionsMax = CONNECTIONS_MAX, logger, tls, admit } = options
-  // grpc-js prints each header that it can't read: strangers could write what they like, and as much, into the log.
+  // grpc-js logs every header that it cannot parse, which would let unauthenticated callers flood the log with
+  // arbitrary text.
   if (tls && !(process.env.GRPC_NODE_VERBOSITY ?? process.env.GRPC_VERBOSITY))
     grpc.setLogVerbosity(grpc.logVerbosity.NONE)
-  /** With TLS: the connections of which no call was admitted yet, the oldest first. */
+  /** The TLS connections on which no call has been authenticated yet, oldest first. */
   const strangers = new Set<string>()
   const admitted: Admit = async (credentials, path) => {
     const principal = await admit!(credentials, path)
@@ -107,8 +108,8 @@ export async function listen(options: {
 }
 
 /**
- * A connection that has sent nothing yet. It is closed first, so that port scanners, health probes and hanging programs
- * can't lock out others.
+ * Finds a connection that has sent nothing yet. Such connections are evicted first, so that port scanners, health
+ * probes and hung programs cannot lock out real clients.
  */
 export function firstSilent(sockets: Iterable<net.Socket>): net.Socket | undefined {
   for (const socket of sockets) if (socket.bytesRead === 0) return socket

@@ -4,8 +4,8 @@ import { accessShapes } from '../protocol/access.js'
 import { adminCalls, keyValueCalls } from './unary/calls.js'
 
 /**
- * Messages are encoded before they are passed to grpc, and decoded afterwards. So their size is known when they are
- * queued, and a malformed message can be answered with a proper error instead of ending the call.
+ * The identity serializer. We encode messages before passing them to grpc-js and decode them afterwards, so that their
+ * size is known while they are queued, and a malformed one gets a proper error instead of ending the call.
  */
 const asIs = (bytes: Buffer): Buffer => bytes
 
@@ -64,7 +64,7 @@ const sizes = {
 export const serverOptions: grpc.ServerOptions = {
   ...sizes,
   'grpc.max_concurrent_streams': 1_024,
-  // A connection that never speaks HTTP/2, or stays after it was asked to end, answers no ping and is closed.
+  // Keepalive pings close connections that never speak HTTP/2, or that linger after being asked to end.
   'grpc.keepalive_time_ms': 30_000,
   'grpc.keepalive_timeout_ms': 20_000,
 }
@@ -74,7 +74,8 @@ export const channelOptions: grpc.ChannelOptions = {
   // Otherwise channels to the same address share one connection.
   'grpc.use_local_subchannel_pool': 1,
   'grpc.enable_retries': 0,
-  // The callback of a write then comes when the bytes were sent, not at once. Counting and merging what is unsent depend on it.
+  // Without a retry buffer, a write's callback fires only when the bytes have been sent. Backpressure and `FrameWriter`
+  // depend on that.
   'grpc.per_rpc_retry_buffer_size': 0,
   // Nodes are dialled by address: proxy settings in the environment and gRPC service configurations in DNS do not
   // apply.

@@ -6,14 +6,17 @@ import grpc from '@grpc/grpc-js'
 const { registerResolver, splitHostPort, statusOrFromError, statusOrFromValue } = grpc.experimental
 
 const SCHEME = 'holdfast'
-/** A channel that can't connect asks again at once. */
+/**
+ * The minimum time between two lookups for a channel. A channel that cannot connect requests a new lookup immediately.
+ */
 const PAUSE_MS = 1_000
 
 const underWay = new Map<string, Promise<LookupAddress[]>>()
 
 /**
- * At most one lookup of a name at a time. A lookup can't be cancelled, occupies a thread of Node's pool, and keeps the
- * process from ending. With one for each attempt to connect, they would pile up as long as the name server is silent.
+ * Resolves a host name, sharing any lookup that is already in flight. A lookup cannot be cancelled, occupies a thread
+ * of Node's pool, and keeps the process alive. With one per connection attempt, they would pile up while the DNS server
+ * is unresponsive.
  */
 function lookUp(host: string): Promise<LookupAddress[]> {
   const lookup = underWay.get(host) ?? dns.lookup(host, { all: true }).finally(() => underWay.delete(host))
@@ -21,10 +24,11 @@ function lookUp(host: string): Promise<LookupAddress[]> {
   return lookup
 }
 
+/** A DNS resolver for grpc-js that, unlike the built-in one, shares lookups between channels. */
 class NameResolver implements grpc.experimental.Resolver {
   readonly #address: string
   readonly #listener: grpc.experimental.ResolverListener
-  /** Null: it is idle. An object for each lookup, so that one from before `destroy` is ignored. */
+  /** The current lookup, or null if idle. Its identity is compared to ignore a lookup that began before `destroy`. */
   #round: { isWantedAgain: boolean } | null = null
 
   constructor({ path }: grpc.experimental.GrpcUri, listener: grpc.experimental.ResolverListener) {
@@ -69,7 +73,7 @@ class NameResolver implements grpc.experimental.Resolver {
 
 registerResolver(SCHEME, NameResolver)
 
-/** What grpc-js is to dial for host:port. */
+/** Converts host:port to a grpc-js target. Host names are routed to our resolver. */
 export function targetOf(address: string): string {
   const { host, port } = splitHostPort(address) ?? {}
   return host === undefined || port === undefined || isIP(host) !== 0 ? address : `${SCHEME}:${address}`

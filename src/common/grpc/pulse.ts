@@ -1,8 +1,9 @@
 /**
- * Distinguishes a dead peer from a busy one by counting heartbeat intervals instead of time: if this process itself was
- * stalled, the peer is not to blame. An interval without anything received counts as silent. But while the last ping
- * still waits behind other bytes, progress in sending these counts as a sign of life, as the peer can't answer what it
- * has not received.
+ * Detects a dead connection by counting keepalive intervals in which nothing was received. Counting intervals instead
+ * of measuring time means that a stall of this process is not blamed on the peer.
+ *
+ * While the last ping is still queued behind other data, progress in sending that data also counts as a sign of life,
+ * because the peer cannot answer a ping that it has not received.
  */
 export class Pulse {
   #heard = false
@@ -10,12 +11,10 @@ export class Pulse {
   #pingWaits = false
   #silentBeats = 0
 
-  /** Something was received from the peer. */
   hear(): void {
     this.#heard = true
   }
 
-  /** Some bytes were sent. */
   progress(): void {
     this.#progressed = true
   }
@@ -29,12 +28,12 @@ export class Pulse {
     }
   }
 
-  /** False while a ping is unsent: another one behind it would be useless. */
+  /** False while the previous ping is unsent, because queueing another one would be useless. */
   get wantsPing(): boolean {
     return !this.#pingWaits
   }
 
-  /** An interval has ended. Returns the number of consecutive silent intervals, including this one. */
+  /** Ends an interval, and returns the number of consecutive silent intervals up to and including it. */
   beat(): number {
     const isAlive = this.#heard || (this.#pingWaits && this.#progressed)
     this.#silentBeats = isAlive ? 0 : this.#silentBeats + 1

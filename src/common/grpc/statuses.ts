@@ -2,7 +2,7 @@ import grpc from '@grpc/grpc-js'
 import { type ErrorCode, errorCatalogue, HoldfastError, isErrorCode } from '../base/errors.js'
 import { WireError } from '../protocol/wire/reader.js'
 
-/** Names of the trailing metadata that failed calls have. */
+/** The keys of the trailing metadata of a failed call. */
 export const CODE_KEY = 'holdfast-code'
 export const APPLIED_KEY = 'holdfast-may-have-been-applied'
 export const RETRY_KEY = 'holdfast-retry-after-ms'
@@ -29,10 +29,7 @@ function wellFormed(text: string): string {
   return Buffer.from(text.slice(0, DETAILS_CHARACTERS_MAX)).toString()
 }
 
-/**
- * Converts anything thrown while a call was served into an error that may be sent. Not for failed assertions: those
- * stop the node.
- */
+/** Converts anything thrown while serving a call into a HoldfastError that can be sent to the caller. */
 export function holdfastErrorOf(error: unknown): HoldfastError {
   if (error instanceof HoldfastError) return error
   if (error instanceof WireError)
@@ -40,7 +37,7 @@ export function holdfastErrorOf(error: unknown): HoldfastError {
   return new HoldfastError('INTERNAL', error instanceof Error ? error.message : String(error), { cause: error })
 }
 
-/** The error in the other side's status, with the address that it came from. */
+/** Converts the gRPC status of a failed call into a HoldfastError whose message begins with the server's address. */
 export function errorFromStatus(address: string, error: grpc.StatusObject | grpc.ServiceError): HoldfastError {
   const named = error.metadata?.get(CODE_KEY)[0]
   const retry = Number(error.metadata?.get(RETRY_KEY)[0])
@@ -50,8 +47,8 @@ export function errorFromStatus(address: string, error: grpc.StatusObject | grpc
 }
 
 /**
- * Who has caused the failure: the node answered with an error; or there was no connection, so nothing was sent; or the
- * call failed with an unknown outcome.
+ * Classifies an error from `errorFromStatus`. 'node' means that the node replied with an error. 'connection' means that
+ * no connection was established, so nothing was sent. 'call' means that the call broke off, so its outcome is unknown.
  */
 export function whoFailed({ cause }: HoldfastError): 'node' | 'connection' | 'call' {
   const { metadata, details = '' } = (cause ?? {}) as Partial<grpc.ServiceError>
@@ -68,8 +65,8 @@ function codeOf(status: grpc.status): ErrorCode {
 }
 
 /**
- * grpc-js wraps socket errors in its own phrases, some with the time of day. This reduces them, so that the same
- * failure always has the same message.
+ * Rewrites the error details of grpc-js for people. It also removes timestamps, so that the same failure always has the
+ * same message.
  */
 export function plain(details: string): string {
   return details
@@ -78,13 +75,13 @@ export function plain(details: string): string {
     .replace(/^.*SSL routines.*(wrong version number|packet length too long).*/s, 'it does not speak TLS')
     .replace(
       /^(self-signed certificate in|unable to verify the first|unable to get local issuer) .*/,
-      'its certificate is signed by no authority in ca.crt',
+      'its certificate is not signed by any CA in ca.crt',
     )
     .replace(
       /^The server does not implement the method .holdfast.v1.Access.*/,
       'this node runs a release without users',
     )
-    .replace(/^The server does not implement the method .*/, 'a node answers here, but this is its port for others')
+    .replace(/^The server does not implement the method .*/, 'a node answers here, but this is the wrong port: check the client and peer addresses')
     .replace(/\. Resolution note: $/, '')
     .replace(/ \(\d{4}-\d\d-\d\dT[\d:.]+Z\)/g, '')
 }

@@ -11,29 +11,33 @@ export interface ChangesBody {
   readonly start: Key
   readonly end: Key | null
   readonly after: Version
-  /** Size of the page, by `bytesOfChange`. One larger command is still returned. */
+  /** The size limit of the page, as counted by `bytesOfChange`. A single larger command is still returned whole. */
   readonly bytesMax: number
   /** How long the replica may wait for a change before it returns an empty page. */
   readonly waitMs: number
-  /** Return empty values. */
+  /** Whether to return the changes with empty values. */
   readonly keysOnly: boolean
 }
 
+/** One put or delete, as delivered to watchers. */
 export interface StoredChange {
   readonly key: Key
   readonly version: Version
   readonly codec: Codec
-  /** Null: the key was deleted. */
+  /** The new value, or null if the key was deleted. */
   readonly value: Uint8Array | null
 }
 
-/** All changes above `after` and up to the version of the reply, which is never below `after`, by ascending version. */
+/**
+ * All changes with versions above `after` and up to the version of the reply, in ascending order. The version of the
+ * reply is never below `after`.
+ */
 export interface ChangesReplyBody {
   readonly kind: 'changed'
   readonly changes: readonly StoredChange[]
   /**
-   * Commands up to this version may also have written keys below `start`: it is the version of the split at that key.
-   * LAST_VERSION if the replica knows of no such split.
+   * The version of the range split at `start`, or LAST_VERSION if the replica knows of no such split. Commands up to
+   * this version may also have written keys below `start`.
    */
   readonly splitVersion: Version
 }
@@ -118,7 +122,7 @@ export const changes: Operation<ChangesBody, ChangesReplyBody> = {
   },
 }
 
-/** Message Change of holdfast/v1/holdfast.proto. */
+/** Encodes the protobuf message Change. */
 export function writeChange(writer: Writer, tag: number, { key, version, codec, value }: StoredChange): void {
   writer.open(tag, key.length + (value?.length ?? 0) + 16)
   writer.latin1(CHANGE.key, key)

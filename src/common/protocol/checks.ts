@@ -21,7 +21,7 @@ export function checkKey(key: Key): void {
   if (key.length > limits.keyBytesMax) {
     tooLarge(`a key has ${key.length} bytes, expected at most ${limits.keyBytesMax} with its keyspace`)
   }
-  if (key.length === KEYSPACE_BYTES) invalid('a key is empty, expected at least one byte behind its keyspace')
+  if (key.length === KEYSPACE_BYTES) invalid('a key is empty, expected at least one byte after its keyspace')
   if (key.length < KEYSPACE_BYTES) {
     invalid(`a key has ${key.length} bytes, expected ${KEYSPACE_BYTES} of keyspace and at least one more`)
   }
@@ -42,7 +42,7 @@ export function checkSpan({ start, end }: Span, show: CheckContext['show']): voi
   }
 }
 
-/** Checks a key that is to be written: internal keyspaces are refused. */
+/** Checks a key that is about to be written. Keys in internal keyspaces are rejected. */
 export function checkWritable(key: Key): void {
   checkKey(key)
   if (key.charCodeAt(0) !== 0 || key.charCodeAt(1) !== 0 || key.charCodeAt(2) !== 0) return
@@ -57,13 +57,13 @@ export function checkValue(what: string, key: Key, value: Uint8Array, { limits: 
   tooLarge(`${what} ${show(key)} has ${value.length} bytes, expected at most ${own.valueBytesMax}`)
 }
 
-/** An integer from 1 to `max`. */
+/** Checks that `count` is an integer from 1 to `max`. */
 export function checkCount(what: string, count: number, max: number): void {
   if (Number.isSafeInteger(count) && count >= 1 && count <= max) return
   invalid(`${what} is ${count}, expected an integer from 1 to ${max}`)
 }
 
-/** A key in error messages of a node: bytes in hex, truncated. */
+/** Formats a key for a node's error messages: the first 32 bytes, in hex. */
 export function inHex(key: Key): string {
   const hex = Buffer.from(key.slice(0, 32), 'latin1').toString('hex')
   return `0x${hex}${key.length > 32 ? '…' : ''}`

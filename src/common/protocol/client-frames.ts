@@ -9,18 +9,22 @@ import { encode, encodeFrames } from './wire/frames.js'
 import { Reader, WireError } from './wire/reader.js'
 import { bytes, fixed64, varint, type Writer } from './wire/writer.js'
 
-/** Frames that clients send: messages ClientFrame and Request of holdfast/v1/holdfast.proto. */
+/** Codecs of the frames that the SDK sends to a node: the protobuf messages ClientFrame and Request. */
 
 const FRAME = { requests: bytes(1), ping: varint(2), cancelled: varint(3) }
 const REQUEST = { id: varint(1), range: varint(2), generation: varint(3), deadlineMs: varint(4), seen: fixed64(5) }
 
-/** Each costs a reply. The smallest request that a client can have so often, for changes, takes more than 32 bytes. */
+/**
+ * Limits the requests per frame, because even a malformed one costs a reply. The SDK stays below it: only requests for
+ * changes can be this numerous, and each of those takes more than 32 bytes.
+ */
 const REQUESTS_MAX = limits.frameBytesMax / 32
 
 const byTag = new Map(
   Object.values(operations).map((each) => [each.tags.request, each as unknown as Operation<RequestBody, ReplyBody>]),
 )
 
+/** Encodes requests into as few frames as the frame size limit allows. */
 export function encodeRequests(requests: readonly Request[]): Buffer[] {
   return encodeFrames(requests, writeRequest)
 }
@@ -29,7 +33,9 @@ export function encodePing(ping: number): Buffer {
   return encode((writer) => writer.optionalUint(FRAME.ping, ping))
 }
 
-/** At most limits.clientRequestsInFlightMax ids, so they fit into one frame. */
+/**
+ * Encodes the ids of cancelled reads. A client has at most limits.clientRequestsInFlightMax, which fit into one frame.
+ */
 export function encodeCancelled(ids: readonly number[]): Buffer {
   return encode((writer) => {
     for (const id of ids) writer.optionalUint(FRAME.cancelled, id)
@@ -53,7 +59,7 @@ function writeRequest(writer: Writer, request: Request): void {
   writer.close()
 }
 
-/** A request that could not be decoded except for its id, so an error can be returned. */
+/** A request of which only the id could be decoded. That is enough to reply with an error. */
 export interface MalformedRequest {
   readonly id: number
   readonly reason: string
@@ -69,7 +75,11 @@ export interface ClientFrame {
   readonly cancelled: readonly number[]
 }
 
-/** Throws WireError if a request's id can't be decoded either. */
+/**
+ * Decodes a frame from a client. A malformed request does not affect the others in its frame.
+ *
+ * @throws WireError if the frame itself, or the id of a request, cannot be decoded.
+ */
 export function decodeClientFrame(frame: Uint8Array): ClientFrame {
   const reader = new Reader(frame)
   const requests: Request[] = []
@@ -136,8 +146,7 @@ function readBody(reader: Reader, head: Filled<RangeRequestHeader>): RequestBody
 }
 
 /**
- * Checks the sizes and shape of a client's request. Returns null if it is valid, else an error with the value and what
- * was expected.
+ * Checks the sizes and shape of a client's request. Returns null if it is valid, and otherwise the error to reply with.
  */
 export function validateRequest(request: Request): HoldfastError | null {
   try {

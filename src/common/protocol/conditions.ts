@@ -13,13 +13,13 @@ export type Condition =
   | { readonly kind: 'absent'; readonly key: Key }
   | { readonly kind: 'value'; readonly key: Key; readonly codec: Codec; readonly value: Uint8Array }
 
-/** A condition that did not hold, with the key's present state (version 0: absent). */
+/** A condition that did not hold, with the key's current state. Version 0 means that the key does not exist. */
 export interface FailedCondition {
   readonly key: Key
   readonly version: Version
   /**
-   * Null: absent, not requested, over the size limit of replies, or the outcome of a retried request, which is kept
-   * without values.
+   * The current value. It is null if the key does not exist, the value was not requested or would make the reply too
+   * large, or the request was a retry: the session table stores outcomes without values.
    */
   readonly value: Uint8Array | null
   readonly codec: Codec
@@ -107,7 +107,7 @@ export function receiveFailed(reader: Reader): FailedCondition {
   return { key, version, value, codec: codecOf(codec) }
 }
 
-/** Kinds in the log's encoding; never renumbered. */
+/** The numbers of the condition kinds in the Raft log. They must never change. */
 const LogTag = { version: 0, absent: 1, value: 2 } as const
 
 export function encodeLogCondition(writer: ByteWriter, condition: Condition): void {

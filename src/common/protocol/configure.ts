@@ -10,7 +10,7 @@ interface MembershipChange {
   readonly intent: NodeMembership
 }
 
-/** Asks the leader of the meta range to change settings of the cluster. Null: this one stays. */
+/** Asks the leader of the meta range to change cluster settings. A field that is null keeps its current value. */
 export interface ConfigureBody {
   readonly kind: 'configure'
   readonly replicas: number | null

@@ -5,18 +5,19 @@ import { bytesOfRows, type Row, readRow, writeRow } from './rows.js'
 import { readWeak, type WeakRead, writeWeak } from './weak-read.js'
 import { bytes } from './wire/writer.js'
 
+/** Requests the current values of keys that all lie in one range. */
 export interface GetBody {
   readonly kind: 'get'
   readonly keys: readonly Key[]
-  /** Undefined: linearizable. */
+  /** The consistency of the read. It is linearizable if this is undefined. */
   readonly weak?: WeakRead | undefined
 }
 
 export interface GetReplyBody {
   readonly kind: 'rows'
   /**
-   * One per key, null: absent. If the values exceed the limit of a reply, only the first keys are answered, at least
-   * one.
+   * One row per requested key, or null if the key does not exist. If the values exceed the size limit of a reply, only
+   * the rows of the first keys are returned (at least one).
    */
   readonly rows: readonly (Row | null)[]
 }

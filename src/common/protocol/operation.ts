@@ -12,25 +12,25 @@ export interface CheckContext {
 type Kind<Body> = Body extends { readonly kind: infer Name } ? Name : never
 
 /**
- * Describes an operation, apart from its execution. Code that handles all operations alike goes by this description, so
- * a new operation is one file and one entry in `operations`. `Asked` and `Answer` are the bodies of its request and its
- * reply.
+ * Describes one operation of the SDK's stream protocol: how it is routed, validated and encoded, but not how it is
+ * executed. Generic code relies on this description, so a new operation needs only one file and one entry in
+ * `operations`. `Req` and `Res` are the bodies of its request and its reply.
  */
 export interface Operation<Req, Res> {
-  /** Fields of the messages Request and Reply in holdfast/v1/holdfast.proto. */
+  /** The tags of the operation's fields in the protobuf messages Request and Reply. */
   readonly tags: { readonly request: number; readonly reply: number }
   /**
-   * 'read': of data. 'mutation': has effects, which a retry must not repeat. 'inquiry': to one node, safe to repeat.
+   * A 'read' has no effects and can be cancelled. A 'mutation' has effects that a retry must not repeat. An 'inquiry'
+   * goes to one particular node instead of a range, and is safe to repeat.
    */
   readonly type: 'read' | 'mutation' | 'inquiry'
-  /** The kind of its reply. */
   readonly replyKind: Kind<Res>
   /**
-   * Keys that must lie in the range that the request is sent to; the first one determines the range. Empty: the request
-   * is not routed by key.
+   * Returns the keys that must lie in the target range. The first one selects the range. The list is empty if the
+   * request is not routed by key.
    */
   keysOf(asked: Req): readonly Key[]
-  /** Size of its keys and values. */
+  /** Returns the total size of the request's keys and values. */
   bytesOf(asked: Req): number
   /**
    * Throws a HoldfastError that names the value and what was expected: INVALID_ARGUMENT, TOO_LARGE or PERMISSION_DENIED.

@@ -28,7 +28,7 @@ export function operationOf({ kind }: { readonly kind: OperationKind }): Operati
   return operations[kind] as Operation<RequestBody, ReplyBody>
 }
 
-/** Counted for a request in addition to its keys and values, in the bounds of queues. */
+/** The bytes that bounded queues charge for a request in addition to its keys and values. */
 const OVERHEAD_BYTES = 64
 
 export function requestBytes(asked: RequestBody): number {

@@ -4,12 +4,12 @@ import type { Reader } from './wire/reader.js'
 import { bytes, fixed64, varint, type Writer } from './wire/writer.js'
 
 /**
- * Identifies a request within a client session, so that it is applied at most once. Where an origin is null, no outcome
- * is remembered.
+ * Identifies a write within a client session, so that it is applied at most once however often it is retried. A write
+ * without an origin is not deduplicated.
  */
 export interface Origin {
   readonly session: SessionId
-  /** From 1, unique within the session. */
+  /** The number of the write within its session, starting at 1. */
   readonly sequence: number
   /** Highest version the client had seen when it first sent this request. */
   readonly firstSent: Version
@@ -29,7 +29,7 @@ export function writeOrigin(writer: Writer, tag: number, origin: Origin | null):
   writer.close()
 }
 
-/** Consecutive requests mostly belong to one session: they share one string for its id. */
+/** Consecutive requests usually belong to the same session, so the decoder reuses the previous id string. */
 let lastSession = ''
 
 export function readOrigin(reader: Reader): Origin {

@@ -4,62 +4,75 @@ import type { Operation } from './operation.js'
 import { flag, oneOf, optional, repeated, shape, text, uint } from './wire/shape.js'
 import { bytes } from './wire/writer.js'
 
-/** A node, as placement sees it. */
+/** The state of one node, as seen by the allocator. */
 export interface NodePlacement {
+  /** The id of the node. */
   readonly id: number
+  /** Whether the node responds to the allocator. */
   readonly health: NodeHealth
   readonly membership: NodeMembership
-  /** Its failure domains, the widest first; none if no arranger has heard it. */
+  /**
+   * The node's locality, from the widest tier to the narrowest. It is empty until the node has reported to an
+   * allocator.
+   */
   readonly locality: readonly string[]
-  /** Number of ranges with a voter on it. */
+  /** The number of ranges that have a voting replica on this node. */
   readonly replicas: number
-  /** Their size on their leaders' disks. */
+  /** The total size of those ranges in bytes, as measured by their leaders. */
   readonly bytes: number
-  /** Number of ranges that it leads. */
+  /** The number of ranges that this node leads. */
   readonly leaders: number
-  /** Their requests per second; 4 KiB count as one more. */
+  /** Requests per second to the ranges that this node leads. Every 4 KiB of data counts as one more request. */
   readonly load: number
-  /** How much of its time its main loop works. */
+  /** The utilization of the node's main loop, from 0 to 100. */
   readonly busyPercent: number
 }
 
-/** Something that the leader of a range is told to do. */
+/** A replica move, leadership transfer or split that the allocator asks a range's leader to perform. */
 export interface PlacementOperation {
+  /** The id of the range. */
   readonly range: number
+  /** What the operation does. */
   readonly kind: PlacementOperationKind
-  /** The node that gives up a replica or the lead; null: none does. */
+  /** The node that loses a replica or the leadership, or null if none does. */
   readonly from: number | null
-  /** The node that gets it; null: none does. */
+  /** The node that gains a replica or the leadership, or null if none does. */
   readonly to: number | null
-  /** Size of the range. */
+  /** The size of the range in bytes. */
   readonly bytes: number
+  /** The placement rule that caused the operation. */
   readonly rule: PlacementRule
-  /** For people: the numbers by which the rule applies. */
+  /** A human-readable explanation of why the rule applies. */
   readonly reason: string
 }
 
-/** Where replicas and leads are, and where they go. Sizes and loads are some seconds old. */
+/**
+ * The distribution of replicas and leaderships, and the allocator's operations to improve it. Sizes and loads are a few
+ * seconds old.
+ */
 export interface PlacementReport {
-  /** The node that decides: the leader of the meta range. */
+  /** The id of the node that runs the allocator, which is the leader of the meta range. */
   readonly allocator: number
+  /** The cluster's placement settings. */
   readonly settings: PlacementSettings
-  /** All ranges are measured, no order is open, and none is due. There may still be `problems`. */
+  /** Whether all ranges have reported stats and no operation is running or needed. There may still be `problems`. */
   readonly balanced: boolean
+  /** The state of each node. */
   readonly nodes: readonly NodePlacement[]
   readonly running: readonly PlacementOperation[]
-  /** The last 50 that this arranger saw done, the latest first. */
+  /** The last 50 operations that this allocator saw complete, newest first. */
   readonly completed: readonly PlacementOperation[]
-  /** Only in a dry run: the first 1,000 orders that would follow if nothing else changed. */
+  /** In a dry run, the first 1,000 operations that would follow if nothing else changed. Otherwise empty. */
   readonly planned: readonly PlacementOperation[]
-  /** The first 1,000 ranges that lack live voters, or can't leave a node that they should. */
+  /** The first 1,000 ranges that have too few live voters, or cannot move off a node that they should leave. */
   readonly problems: readonly { readonly range: number; readonly reason: string }[]
 }
 
-/** Asks the leader of the meta range what it knows and plans. */
+/** Asks the allocator for a placement report. */
 export interface PlacementBody {
   readonly kind: 'placement'
   readonly dryRun: boolean
-  /** The range to be explained. */
+  /** The id of a range whose placement should be explained, or null. */
   readonly explain: number | null
 }
 

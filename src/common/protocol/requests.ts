@@ -15,13 +15,16 @@ import type { StatusBody } from './status.js'
 import type { TransferBody } from './transfer.js'
 import type { WriteBody } from './write.js'
 
-/** Requests of a client to a node, and their replies. The SDK, the wire codec and the store use the same types. */
+/**
+ * The requests that a client sends to a node, and their replies. The SDK, the wire codec and the store share these
+ * types.
+ */
 
 /** Fields of every request. */
 export interface RequestHeader {
-  /** Unique among the open requests of a connection; the reply carries it. */
+  /** Matches the reply to the request. It is unique among the in-flight requests of a connection. */
   readonly id: number
-  /** Milliseconds left until the deadline when this was sent. */
+  /** The time that remained until the caller's deadline when the request was sent. */
   readonly deadlineMs: number
 }
 
@@ -45,7 +48,7 @@ export interface RoutesRequest extends RequestHeader, RoutesBody {}
 export interface StatusRequest extends RequestHeader, StatusBody {}
 export interface RecoverRequest extends RequestHeader, RecoverBody {}
 
-/** Bodies of requests to a range: all except those that a node answers from its own knowledge. */
+/** The bodies of requests that are addressed to a range, as opposed to a node. */
 export type RangeBody = Exclude<RequestBody, RoutesBody | StatusBody | RecoverBody>
 type ToRange<Body> = Body extends unknown ? RangeRequestHeader & Body : never
 export type RangeRequest = ToRange<RangeBody>
@@ -92,10 +95,10 @@ export interface ReplyHeader {
 type WithHead<Body> = Body extends unknown ? ReplyHeader & Body : never
 export type Reply = WithHead<ReplyBody | ErrorBody>
 
-/** Takes the replies to one client connection; called at most once per turn with all of them. */
+/** Receives the replies for one client connection. The store calls `replies` at most once per loop iteration. */
 export interface ReplySink {
   replies(replies: readonly Reply[]): void
-  /** False: the client cancelled this request; a read can be dropped. */
+  /** Returns false if the client has cancelled the request, in which case a read can be dropped. */
   isAwaited(id: number): boolean
 }
 
@@ -104,6 +107,8 @@ export interface ServerHello {
   readonly cluster: ClusterId
   readonly node: NodeId
   readonly nodes: readonly NodeInfo[]
-  /** The node's clock. Not a bound: writes acknowledged before the connection may have higher versions. */
+  /**
+   * The node's clock. It is not an upper bound: writes acknowledged earlier by other nodes may have higher versions.
+   */
   readonly version: Version
 }

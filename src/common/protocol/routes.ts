@@ -7,12 +7,13 @@ import { type Reader, WireError } from './wire/reader.js'
 import { bytes, varint, type Writer } from './wire/writer.js'
 
 /**
- * Requests the ranges from the one that covers `from` on, as far as the node knows them: a hint, corrected by errors.
+ * Requests the routes that a node knows, starting with the range that contains `from`. They may be stale; NOT_LEADER
+ * and RANGE_MOVED errors correct them.
  */
 export interface RoutesBody {
   readonly kind: 'routes'
   readonly from: Key
-  /** 0: only the nodes. */
+  /** The maximum number of routes. Pass 0 to get only the list of nodes. */
   readonly limit: number
 }
 
@@ -22,9 +23,10 @@ export interface RoutesReplyBody {
   readonly nodes: readonly NodeInfo[]
 }
 
+/** Tells a client where to send the requests for a range. */
 export interface Route {
   readonly descriptor: Descriptor
-  /** The node believed to lead the range; null: unknown. */
+  /** The node believed to lead the range, or null if it is unknown. */
   readonly leader: NodeId | null
 }
 

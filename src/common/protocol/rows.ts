@@ -3,6 +3,7 @@ import { type Codec, codecNumber, codecOf } from './codecs.js'
 import type { Reader } from './wire/reader.js'
 import { bytes, fixed64, varint, type Writer } from './wire/writer.js'
 
+/** A key with its value and the version that wrote it. */
 export interface Row {
   readonly key: Key
   readonly version: Version
@@ -14,7 +15,7 @@ export interface Row {
 const ROW = { key: bytes(1), version: fixed64(2), codec: varint(3), value: bytes(4) }
 const EMPTY = new Uint8Array(0)
 
-/** Null, a missing key, is encoded as a row of version 0. */
+/** Encodes the protobuf message Row. A missing key (null) is encoded as a row with version 0. */
 export function writeRow(writer: Writer, tag: number, row: Row | null): void {
   writer.open(tag, row === null ? 0 : row.key.length + row.value.length + 16)
   if (row !== null) {

@@ -14,18 +14,24 @@ export interface ScanBody {
   readonly reverse: boolean
   readonly limit: number
   readonly bytesMax: number
-  /** Null: the leader picks the present version and returns it, for the next page. */
+  /**
+   * The version to read at. If it is null, the leader picks the current version and returns it for use with the next
+   * page.
+   */
   readonly at: Version | null
   /** Return rows without values. */
   readonly keysOnly: boolean
-  /** Undefined: linearizable. */
+  /** The consistency of the read. It is linearizable if this is undefined. */
   readonly weak?: WeakRead | undefined
 }
 
 export interface ScanReplyBody {
   readonly kind: 'page'
   readonly rows: readonly Row[]
-  /** Where the rest of the span begins (reverse: ends), even if the page has no rows; null: the span is done. */
+  /**
+   * The start of the next page (its end in a reverse scan), or null after the last page. A page without rows need not
+   * be the last.
+   */
   readonly next: Key | null
 }
 

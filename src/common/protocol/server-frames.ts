@@ -12,7 +12,7 @@ import { encode, encodeFrames } from './wire/frames.js'
 import { Reader, WireError } from './wire/reader.js'
 import { bytes, fixed64, varint, type Writer } from './wire/writer.js'
 
-/** Frames that nodes send to clients: messages ServerFrame, ServerHello and Reply of holdfast/v1/holdfast.proto. */
+/** Codecs of the frames that a node sends to the SDK: the protobuf messages ServerFrame and Reply. */
 
 const SERVER_FRAME = { hello: bytes(1), replies: bytes(2), pong: varint(3) }
 const HELLO = { cluster: bytes(1), node: varint(2), nodes: bytes(3), version: fixed64(4) }
@@ -41,8 +41,8 @@ export function encodePong(pong: number): Buffer {
 }
 
 /**
- * Encodes replies into frames. `refuseRead` is called with the size of each read's result; it returns an error to send
- * instead, or null. A reply too large for any message becomes TOO_LARGE.
+ * Encodes replies into frames. `rejectRead` is called with the encoded size of each read's result, and may return an
+ * error to send in its place. A reply that is too large for any message becomes TOO_LARGE.
  */
 export function encodeReplies(
   replies: readonly Reply[],
@@ -108,7 +108,7 @@ export interface ServerFrame {
   readonly replies: readonly Reply[]
 }
 
-/** Throws WireError. */
+/** Decodes a frame from a node. Throws WireError if it is malformed. */
 export function decodeServerFrame(frame: Uint8Array): ServerFrame {
   const reader = new Reader(frame)
   let hello: ServerHello | null = null

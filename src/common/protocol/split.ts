@@ -58,7 +58,10 @@ export const split: Operation<SplitBody, SplitReplyBody> = {
   },
 }
 
-/** What the log keeps of a split. Origin, version and generation are kept for every command. */
+/**
+ * The part of a split that is specific to it in the Raft log. Origin, version and generation are stored for every
+ * command.
+ */
 interface LoggedSplit {
   readonly at: Key
   readonly child: RangeId

@@ -32,23 +32,27 @@ export interface ReplicaStatus {
   readonly commit: LogIndex
   readonly lastIndex: LogIndex
   /**
-   * False: the replica is new or lost its state, and waits for a snapshot; `applied` and `digest` are meaningless until
-   * then.
+   * False while the replica waits for a snapshot because it is new or has lost its state. `applied` and `digest` are
+   * meaningless until then.
    */
   readonly hasState: boolean
-  /** Digest of all records up to `applied`: equal on all replicas at equal index. */
+  /** A digest of all records up to `applied`. Replicas that have applied the same index have the same digest. */
   readonly digest: number
-  /** On the leader: how much longer than usual history is kept because of reads in progress. */
+  /** On the leader, how far reads in progress hold back MVCC garbage collection. */
   readonly historyHeldMs: number
 }
 
 const securities = ['loopback', 'tls', 'insecure'] as const
 
-/** 'loopback': no TLS, and no listener for other machines. 'insecure': anybody who reaches the node may do anything. */
+/**
+ * How a node is protected. 'loopback' means no TLS, but only local connections. 'tls' means that callers are
+ * authenticated. 'insecure' means that anyone who can reach the node may do anything.
+ */
 export type NodeSecurity = 'loopback' | 'tls' | 'insecure'
 
+/** What one node reports about itself and its replicas. */
 export interface NodeStatus {
-  /** Release 0.1.0 does not tell. */
+  /** Set by the server. It is undefined for simulated nodes. */
   readonly security?: NodeSecurity | undefined
   readonly cluster: ClusterId
   readonly node: NodeInfo

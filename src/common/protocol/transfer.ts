@@ -4,8 +4,8 @@ import type { Operation } from './operation.js'
 import { bytes, varint } from './wire/writer.js'
 
 /**
- * Makes the range's voter on node `to` its leader; succeeds at once if it is. The range's generation is not checked,
- * since the span does not matter.
+ * Transfers the leadership of a range to its voter on node `to`, and succeeds immediately if that voter is already the
+ * leader. The range's generation is not checked, because the span does not matter.
  */
 export interface TransferBody {
   readonly kind: 'transfer'

@@ -2,9 +2,11 @@ import { type Reader, WireError } from './wire/reader.js'
 import { varint, type Writer } from './wire/writer.js'
 
 /**
- * A read with weaker consistency than linearizable. leaderLease: the leader answers without a round to the followers
- * while its lease holds. follower: any replica answers once it has applied everything that the client has seen. stale:
- * any replica answers whose applied state is at most `maxStaleMs` of log time old.
+ * A read that skips the round trip to the followers which a linearizable read needs.
+ *
+ * - 'leaderLease': the leader answers on its own while its lease is valid.
+ * - 'follower': any replica answers once it has applied everything that the client has seen.
+ * - 'stale': any replica answers if its last applied entry is at most `maxStaleMs` old.
  */
 export type WeakRead =
   | { readonly kind: 'leaderLease' }

@@ -32,22 +32,28 @@ import {
 export interface WriteBody {
   readonly kind: 'write'
   readonly origin: Origin | null
-  /** Undefined: no earlier write of the session matters. */
+  /** Ordering constraints, or undefined if no earlier write of the session affects this one. */
   readonly order?: WriteOrder | undefined
   readonly conditions: readonly Condition[]
   readonly writes: readonly Write[]
-  /** Return the present value with a failed condition, not only the version. */
+  /** Whether a failed condition reports the current value as well as the version. */
   readonly returnCurrent: boolean
 }
 
-/** Earlier writes of the same session to the same keys whose outcome the client does not know. */
+/**
+ * Orders a write after earlier writes of its session that touch the same keys and whose outcome the client does not
+ * know yet.
+ */
 export interface WriteOrder {
   /**
-   * Sequences that must have been executed before this write; else it is refused as OUT_OF_ORDER, and the client sends
-   * it again.
+   * The sequences that must be executed first. Until they are, this write is rejected with OUT_OF_ORDER and the client
+   * retries it.
    */
   readonly after: readonly number[]
-  /** Sequences that the client gave up: any that have not been executed before this write never will be. */
+  /**
+   * The sequences that the client has stopped waiting for. Any of them not executed before this write will never be
+   * executed.
+   */
   readonly overtakes: readonly number[]
 }
 
@@ -64,7 +70,7 @@ const WRITE = {
   overtakes: varint(6),
 }
 
-/** The writes that one client may have in flight, and as many that it gave up. */
+/** Allows for all writes that one client may have in flight, and as many abandoned ones. */
 const SEQUENCES_MAX = 2 * constants.clientRequestsInFlightMax
 
 export const write: Operation<WriteBody, WriteReplyBody> = {
@@ -124,7 +130,10 @@ export const write: Operation<WriteBody, WriteReplyBody> = {
 const WANT_VALUE = 1
 const HAS_ORDER = 2
 
-/** What the log keeps of a batch. Origin, version and generation are kept for every command. */
+/**
+ * The part of a batch that is specific to it in the Raft log. Origin, version and generation are stored for every
+ * command.
+ */
 type LoggedBatch = Omit<WriteBody, 'kind' | 'origin'>
 
 export function encodeLogBatch(log: ByteWriter, { order, conditions, writes, returnCurrent }: LoggedBatch): void {
@@ -163,10 +172,10 @@ function loggedSequences(log: ByteReader): number[] {
 
 function checkOrder({ order, origin }: WriteBody): void {
   if (order === undefined) return
-  if (origin === null) invalid('a write names others of its session, but has no origin')
+  if (origin === null) invalid('a write has ordering constraints, but no origin')
   const count = order.after.length + order.overtakes.length
   if (count > SEQUENCES_MAX) {
-    tooLarge(`a write names ${count} others of its session, expected at most ${SEQUENCES_MAX}`)
+    tooLarge(`a write has ${count} ordering constraints, expected at most ${SEQUENCES_MAX}`)
   }
 }
 
@@ -189,7 +198,8 @@ export function checkOperations(asked: Pick<WriteBody, 'conditions' | 'writes'>,
     if (each.key !== POLICY_KEY) checkWritable(each.key)
     writeKind(each).check(each, how)
   }
-  // Without `order`, which the SDK does not know yet: so whatever passes here in the SDK passes in the node.
+  // The size excludes `order`, which the SDK adds later. So a batch that passes this check in the SDK also passes it on
+  // the node.
   const size = write.bytesOf({ kind: 'write', origin: null, conditions, writes, returnCurrent: false })
   if (limits.exceeds('batchBytesMax', size)) {
     tooLarge(`a batch has ${size} bytes, expected at most ${limits.batchBytesMax}`)

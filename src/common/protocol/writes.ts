@@ -28,24 +28,24 @@ export interface Increment {
   readonly key: Key
   /** A safe integer. */
   readonly by: number
-  /** Codec of the sum if the key is missing; else the stored value keeps its codec. */
+  /** The codec of the new value if the key does not exist. An existing value keeps its codec. */
   readonly codec: Codec
 }
 
-/** Describes a kind of write, apart from its execution (kv/writes.ts). */
+/** Describes how a kind of write is validated and encoded. store/kv/writes.ts executes it. */
 interface WriteKind<Kind extends Write> {
-  /** Its number in the log's encoding; never renumbered. */
+  /** The number of this kind in the Raft log. It must never change. */
   readonly logTag: number
-  /** Whether executing it reads the stored value. */
+  /** Whether executing the write reads the stored value. */
   readonly readsCurrentValue: boolean
-  /** Whether it is accepted even if the disk is full. */
+  /** Whether the write is accepted even if the disk is full. */
   readonly freesSpace: boolean
   /** Size without the key. */
   bytesOf(write: Kind): number
   check(write: Kind, how: CheckContext): void
-  /** Encodes the fields of message Mutation in holdfast/v1/holdfast.proto, except the key. */
+  /** Encodes the fields of the protobuf message Mutation, except the key. */
   send(writer: Writer, write: Kind): void
-  /** The same for the log. */
+  /** Encodes the write for the Raft log, except its tag and key. */
   log(writer: ByteWriter, write: Kind): void
   fromLog(reader: ByteReader, key: Key): Kind
 }
@@ -130,7 +130,7 @@ export function receiveWrite(reader: Reader): Write {
   reader.leave(outer)
   if (isDelete) return { kind: 'delete', key }
   if (by !== null) return { kind: 'add', key, codec: codecOf(codec), by }
-  // A kind that only newer clients know: read as a put, it would store an empty value.
+  // This may be a kind of write that only newer clients know. Treating it as a put would store an empty value.
   if (value === null) throw new WireError('the kind of a write is missing or not known')
   return { kind: 'put', key, codec: codecOf(codec), value }
 }
@@ -149,15 +149,15 @@ export function decodeLogWrite(reader: ByteReader): Write {
   return kind.fromLog(reader, reader.binary() as Key)
 }
 
-/** For a delete, whether the key existed; for an addition, the sum. */
+/** For a delete, whether the key existed. For an increment, the new value. */
 export type WriteResult = boolean | number
 
-/** Precedes a sum in the log's encoding; 0 and 1 are the results of deletes. */
+/** The tag that precedes the result of an increment in the stored encoding. Tags 0 and 1 are the results of deletes. */
 const SUM = 2
 
 /** The results of a write request. */
 export interface WriteResults {
-  /** One per delete or addition, in order; puts have none. */
+  /** One result per delete or increment, in order. Puts have none. */
   readonly results: readonly WriteResult[]
 }
 

@@ -19,15 +19,18 @@ import { UnaryService } from './unary/service.js'
 
 export type { CreatedCluster, InitRequest }
 
-/** A client that has been silent for this many ticks, one minute, is disconnected. */
+/** A client that sends nothing for 12 ticks of 5 seconds is disconnected. */
 const WATCH_EVERY_MS = 5_000
 const SILENT_TICKS_MAX = 12
 
-/** What the client port needs from the node. The size and shape of everything passed to it was checked. */
+/** The node's side of the client API. Requests are validated before they reach it. */
 export interface ClientHandler {
-  /** null: this node belongs to no cluster yet. Until there is a hello, streams are refused with UNAVAILABLE. */
+  /**
+   * Returns the hello for a new stream, or null if the node belongs to no cluster yet. Streams are rejected with
+   * UNAVAILABLE until there is a hello.
+   */
   hello(): ServerHello | 'starting' | null
-  /** The requests of one message. The sink is the same object for the whole stream. */
+  /** Submits the requests of one frame. The sink is the same object for the lifetime of the stream. */
   submit(requests: readonly Request[], sink: ReplySink): void
   /** The stream has ended, so replies to this sink are no longer read. */
   closed(sink: ReplySink): void
@@ -41,8 +44,8 @@ export interface ClientServer {
   /** The port that is bound, useful if 0 was requested. */
   readonly port: number
   /**
-   * Refuses new requests with UNAVAILABLE, which means that they were not applied. Ends each stream once its open
-   * requests are answered, and cuts the remaining ones after `graceMs`.
+   * Shuts down gracefully. New requests are rejected with UNAVAILABLE, which guarantees that they were not applied.
+   * Each stream ends once its in-flight requests are answered, or after `graceMs`.
    */
   close(graceMs: number): Promise<void>
   figures(): ClientFigures
@@ -129,7 +132,7 @@ export async function startClientServer(options: {
 const STARTING = 'the node is starting'
 const NOT_INITIALISED = 'this node belongs to no cluster yet: run `holdfast init` once, when all its nodes are up'
 
-/** The session that uses the most memory. */
+/** Returns the session with the most unsent reply bytes. */
 function largest(sessions: Iterable<ClientSession>): ClientSession | undefined {
   let found: ClientSession | undefined
   for (const session of sessions) {

@@ -16,11 +16,11 @@ import { statusOf } from '../../common/grpc/statuses.js'
 import { StreamGuard } from './stream-guard.js'
 
 /**
- * Limit for replies that wait for a slow client. Above it, results of reads are replaced by OVERLOADED, as a read can
- * safely be repeated.
+ * When a slow client has this many unsent reply bytes, the results of its reads are replaced by OVERLOADED. Reads are
+ * safe to retry.
  */
 export const REPLY_BYTES_SOFT = 16 * 1024 * 1024
-/** Above this limit the client counts as one that never reads: its connection is cut, and the waiting replies are dropped. */
+/** When a client has this many unsent reply bytes, it is assumed to have stopped reading and is disconnected. */
 export const REPLY_BYTES_MAX = 24 * 1024 * 1024
 /** A result up to this size is always sent, as an error in its place would be no smaller. */
 const SMALL_RESULT_BYTES = 1_024
@@ -33,7 +33,10 @@ export interface SessionHandler {
   closed(sink: ReplySink): void
 }
 
-/** The server side of one client's stream. Checks requests, and limits both requests and waiting replies. */
+/**
+ * The server side of one SDK stream. It decodes, validates and authorizes requests, submits them to the store, and
+ * sends the replies. It bounds the memory of both in-flight requests and unsent replies.
+ */
 export class ClientSession implements ReplySink {
   readonly peer: string
   readonly #call: grpc.ServerDuplexStream<Buffer, Buffer>
@@ -48,15 +51,18 @@ export class ClientSession implements ReplySink {
   readonly #metrics: Metrics
   /** Requests without a reply yet, by id. */
   readonly #open = new Map<number, { readonly bytes: number; readonly kind: Request['kind'] }>()
-  /** How many of them are for changes. These wait for long, so they are limited apart from the others. */
+  /** The number of in-flight requests for changes. These are long polls, so they have a separate limit. */
   #openPolls = 0
   #openBytes = 0
   #waitingBytes = 0
-  /** The highest id of a cancelled read. The store may still answer it, which must not count for another request. */
+  /**
+   * The highest id of a cancelled read. The store may still reply to that read, so its id must not be reused by another
+   * request.
+   */
   #cancelledId = -1
   #silentTicks = 0
   #isClosed = false
-  /** Why the stream ends; null: it does not. */
+  /** The error with which the stream will end once it has drained, or null if it is not stopping. */
   #ending: HoldfastError | null = null
 
   constructor(options: {
@@ -65,10 +71,10 @@ export class ClientSession implements ReplySink {
     handler: SessionHandler
     logger: Logger
     cut: (peer: string) => void
-    /** The stream is closed, and nothing waits for it any more. */
+    /** Called when the stream is closed and holds no unsent replies. */
     onGone: (session: ClientSession) => void
     load: ClientLoad
-    /** The replies waiting for all clients together exceed the limit. */
+    /** Called when the unsent replies of all clients together exceed the node's limit. */
     onOverfull: () => void
     metrics: Metrics
   }) {
@@ -117,15 +123,18 @@ export class ClientSession implements ReplySink {
     return this.#open.has(id)
   }
 
-  /** Call this regularly. Ends the session after `ticksMax` calls without any message; clients ping far more often. */
+  /**
+   * Must be called periodically. Ends the session after `ticksMax` ticks without a frame; a live client pings far more
+   * often.
+   */
   watch(ticksMax: number): void {
     this.#silentTicks++
     if (this.#silentTicks <= ticksMax) return
-    this.#fail('DEADLINE_EXCEEDED', 'nothing was heard from this client for a minute, expected pings')
+    this.#fail('DEADLINE_EXCEEDED', 'the client sent nothing for a minute, expected pings')
     this.#cut(this.peer)
   }
 
-  /** Refuses new requests, and ends the stream once all open ones are answered. */
+  /** Rejects new requests, and ends the stream once all in-flight requests are answered. */
   stop(why = 'the node is stopping'): void {
     this.#ending ??= new HoldfastError('UNAVAILABLE', why)
     if (this.#open.size === 0) this.#leave()
@@ -136,8 +145,8 @@ export class ClientSession implements ReplySink {
   }
 
   #take(bytes: Buffer): void {
-    // The client dials again, and is told more then.
-    if (!this.#guard.principal.isValid()) this.stop('the credentials of this connection no longer hold')
+    // The client will reconnect, and then gets the specific authentication error.
+    if (!this.#guard.principal.isValid()) this.stop('the credentials of this connection are no longer valid')
     if (this.#isClosed) return
     this.#silentTicks = 0
     let frame: ClientFrame
@@ -170,14 +179,17 @@ export class ClientSession implements ReplySink {
     if (frame.cancelled.length > 0) this.#cancel(frame.cancelled)
   }
 
-  /** Writes are not cancelled: here it is not known whether a write can still be stopped. */
+  /**
+   * Cancels the reads among `ids`. Writes are ignored, because the session cannot know whether they have already been
+   * proposed.
+   */
   #cancel(ids: readonly number[]): void {
     const reads = ids.filter((id) => {
       const open = this.#open.get(id)
       return open !== undefined && operationOf(open).type === 'read'
     })
     for (const id of reads) this.#cancelledId = Math.max(this.#cancelledId, id)
-    this.replies(reads.map((id) => errorReply(id, 'CANCELLED', 'the client gave the read up')))
+    this.replies(reads.map((id) => errorReply(id, 'CANCELLED', 'the client cancelled the read')))
   }
 
   #admit(request: Request, bytes: number): { readonly code: ErrorCode; readonly message: string } | Request {
@@ -251,7 +263,7 @@ export class ClientSession implements ReplySink {
     if (this.#isClosed && this.#waitingBytes === 0) this.#onGone(this)
   }
 
-  /** For a client that does not read: cuts its connection and drops what waits for it. */
+  /** Disconnects a client that does not read, and discards its unsent replies. */
   cutOff(): void {
     const message = `${this.#waitingBytes} bytes of replies wait, expected at most ${REPLY_BYTES_MAX}, and of all clients ${limits.nodeReplyBytesMax}`
     this.#fail('OVERLOADED', `the client does not read: ${message}`)

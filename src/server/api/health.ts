@@ -15,8 +15,8 @@ interface Loaded {
 }
 
 /**
- * The standard gRPC health service. Its package is loaded at the first call: it parses its .proto file on load, which takes an eighth of
- * the processor time of a start.
+ * The standard gRPC health service. Its package is loaded on the first call, because it parses a .proto file when
+ * loaded, which would account for an eighth of a node's startup CPU time.
  */
 export class Health {
   #status: ServingStatus = 'SERVING'

@@ -9,10 +9,13 @@ import type { Question } from './reflection.js'
 assert(parentPort !== null, 'this file runs as a worker thread')
 const port = parentPort
 
-/** By method path. */
+/** The request handlers, by method path. */
 const answerers = new Map<string, (question: Buffer) => void>()
 
-/** A stand-in for the server that the reflection package expects; each question is a call of its own. */
+/**
+ * A fake gRPC server that captures the handlers of the reflection package. Each request is passed to them as a separate
+ * call.
+ */
 const server: Pick<grpc.Server, 'addService'> = {
   addService(service, handlers) {
     for (const [name, method] of Object.entries(service)) {

@@ -4,20 +4,20 @@ import { HoldfastError } from '../../common/base/errors.js'
 import { reflectionMethods } from '../../common/grpc/methods.js'
 import { statusOf } from '../../common/grpc/statuses.js'
 
-/** A message to the worker thread, which returns the encoded answers in order. */
+/** A reflection request for the worker thread, which posts the encoded responses back in order. */
 export interface Question {
   /** Path of the method that was called. */
   readonly path: string
   readonly bytes: Uint8Array
 }
 
-/** null: there is no answer, as the thread has failed. */
+/** Receives the encoded response, or null if the worker thread has failed. */
 type Answered = (answer: Uint8Array | null) => void
 
 /**
- * The gRPC reflection service, by which tools like grpcurl learn the services and their messages. Loading its packages
- * takes 0.1 s of processor time, too long for a start and for an event loop that sends heartbeats. So they are loaded
- * in a worker thread, which runs only while there are calls.
+ * The gRPC reflection service, which tools like grpcurl use to discover the API. Loading its packages takes 0.1 s of
+ * CPU time, too long for startup or for an event loop that sends heartbeats. They are therefore loaded in a worker
+ * thread that runs only while there are calls.
  */
 export class Reflection {
   #thread: Worker | null = null
@@ -41,7 +41,7 @@ export class Reflection {
       if (this.#callers === 0) this.#end()
     }
     call.on('data', (bytes: Buffer) => {
-      // One question at a time; the others wait at the caller.
+      // Handle one request at a time, so that backpressure reaches the caller.
       call.pause()
       this.#ask({ path, bytes }, (answer) => {
         if (isOver) return

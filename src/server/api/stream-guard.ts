@@ -7,7 +7,7 @@ import type { Origin } from '../../common/protocol/origin.js'
 import type { Reply, Request } from '../../common/protocol/requests.js'
 import { verbsFor } from '../../common/grpc/declared-rights.js'
 
-/** Checks the requests of one stream against the rights of its user, and audits them. */
+/** Authorizes the requests of one SDK stream against its user's permissions, and writes them to the audit log. */
 export class StreamGuard {
   readonly principal: Principal
   /** Open requests whose outcome is audited, by id. */
@@ -19,7 +19,7 @@ export class StreamGuard {
     this.principal = principal
   }
 
-  /** Returns the request as it is to be executed, or why it is not. */
+  /** Returns the request to execute, with its session id scoped to the user, or the error to reject it with. */
   admit(request: Request): Request | HoldfastError {
     try {
       this.#check(request)
@@ -34,7 +34,10 @@ export class StreamGuard {
     return { ...request, origin: this.#own(request.origin) }
   }
 
-  /** A read that has waited may return what was written after its right was taken. */
+  /**
+   * Checks the permission again before replying to a watch poll or weak read. Such a read may have waited, and could
+   * return data written after the permission was revoked.
+   */
   refusalOf({ id }: Reply): HoldfastError | null {
     const request = this.#waiting.get(id)
     if (request === undefined) return null
@@ -80,12 +83,15 @@ export class StreamGuard {
     if (outcome === 'OK' || errorCatalogue[outcome].retry !== 'sdk') audit(outcome)
   }
 
-  /** Hanging up before the answer does not keep a change out of the audit. */
+  /** Audits all unanswered requests, so that disconnecting early cannot hide a change from the audit log. */
   closed(): void {
     for (const id of this.#audited.keys()) this.answered(id, 'OUTCOME_UNKNOWN')
   }
 
-  /** A session belongs to its user: under the same id another one can neither see its outcomes nor displace its writes. */
+  /**
+   * Derives the session id from the user name and the client's id. Another user who sends the same id can then neither
+   * see this user's outcomes nor suppress their writes.
+   */
   #own({ session: given, sequence, firstSent, lowest }: Origin): Origin {
     if (given !== this.#session.given) {
       const digest = createHash('sha256').update(`${this.principal.user} ${given}`).digest()

@@ -3,7 +3,7 @@ import type { IncarnationId, NodeId } from '../../common/base/ids.js'
 import type { BootHistory, PeerIdentity } from './peer-types.js'
 import type { PeerChannelKind, PeerHello } from './wire/handshake.js'
 
-/** The versions of the peer protocol that this program supports. */
+/** The versions of the peer protocol that this binary supports. */
 export const PROTOCOL = { lowest: 1, highest: 1 } as const
 
 const NO_HISTORY: BootHistory = { boots: [], batches: [], rejoins: [] }
@@ -12,12 +12,13 @@ interface HelloParts {
   readonly node: NodeId
   readonly channel: PeerChannelKind
   readonly wallMs: number
-  /** Only the node that opens the session sends its boot history. */
+  /** Whether this node opens the session. Only that side sends its incarnation history. */
   readonly isDialled: boolean
-  /** The other node's last known boot. Default: none. */
+  /** The latest incarnation of the other node that this node has seen, if any. */
   readonly known?: IncarnationId | null
 }
 
+/** Builds the first message that this node sends in a peer session. */
 export function helloOf(identity: PeerIdentity, to: HelloParts): PeerHello {
   return {
     cluster: identity.cluster,
@@ -35,17 +36,21 @@ export function helloOf(identity: PeerIdentity, to: HelloParts): PeerHello {
 }
 
 /**
- * The error sent to a node that is refused because its history is older than what is known of it here. PERMISSION_DENIED
- * makes that node give up, so it is used only if that node's last known boot of this one is in this node's own history.
- * If not, the two nodes come from different copies of a cluster, and neither can know which copy is the right one.
+ * Returns the error to send to a peer whose history is older than what this node has seen of it. PERMISSION_DENIED
+ * makes the peer shut down, so it is sent only if the incarnation that the peer last saw of this node is in this node's
+ * own history. Otherwise the two come from different copies of a cluster, and neither can know which copy is the right
+ * one.
  */
 export function wordOf(refusal: HoldfastError, { known }: PeerHello, { node, history }: PeerIdentity): HoldfastError {
   if (refusal.code !== 'PERMISSION_DENIED' || known === null || history.boots.includes(known)) return refusal
-  const both = `${refusal.message}. Nor does this node know of its own start that was seen there`
-  return new HoldfastError('UNAVAILABLE', `${both}: of node ${node}, or of that one, a copy runs`)
+  const both = `${refusal.message}. That node has also seen an incarnation of this node that is unknown here`
+  return new HoldfastError('UNAVAILABLE', `${both}: either node ${node} or that node is running from a copied data directory`)
 }
 
-/** Why the two nodes must not communicate, or null. Both ends check this themselves. `expected`: the node that was dialled. */
+/**
+ * Returns why the two nodes must not communicate, or null if the hello is acceptable. Both sides run this check.
+ * `expected` is the node that was dialled, or null on the accepting side.
+ */
 export function refusalOf(hello: PeerHello, own: PeerIdentity, expected: NodeId | null): HoldfastError | null {
   const them = `node ${hello.info.node} at ${hello.info.peerAddress}`
   if (hello.cluster !== own.cluster) {
@@ -53,7 +58,7 @@ export function refusalOf(hello: PeerHello, own: PeerIdentity, expected: NodeId 
     return new HoldfastError('WRONG_CLUSTER', message)
   }
   if (hello.to !== own.node) {
-    return new HoldfastError('INVALID_ARGUMENT', `${them} means node ${hello.to}, this is node ${own.node}`)
+    return new HoldfastError('INVALID_ARGUMENT', `${them} expected node ${hello.to}, but this is node ${own.node}`)
   }
   if (hello.info.node === own.node) {
     return new HoldfastError('INVALID_ARGUMENT', `${them} has this node's own id: two nodes with one identity`)

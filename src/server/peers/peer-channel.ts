@@ -14,30 +14,31 @@ import { errorFromStatus } from '../../common/grpc/statuses.js'
 import { decodePeerHello, encodePeerHello, type PeerChannelKind } from './wire/handshake.js'
 import { encodePeerHeartbeat, type FrameHeader } from './wire/peer-encoder.js'
 
-/** Interval between heartbeats, on every session. */
+/** The interval between keepalive pings while a session is not idle. */
 export const HEARTBEAT_EVERY_MS = 250
-/** After this many heartbeats without an answer, 2 s, a session counts as dead. The same holds for an attempt to connect. */
+/** A session or connection attempt is considered dead after this many silent intervals (2 s). */
 const SILENT_BEATS_MAX = 8
 /**
- * While all were answered, as heartbeats are much of what an idle node does. A session for large data must also have
- * nothing under way. Elections don't wait for this: they go by the beats of the nodes (decision 0033).
+ * The longer ping intervals of an idle session, since pings are much of an idle node's work. A session is idle if all
+ * its pings were answered and, on the channels for large data, nothing is in flight. Elections are not delayed by this,
+ * because they rely on node heartbeats (decision 0033).
  */
 const IDLE_HEARTBEAT_EVERY_MS = { control: 1_000, large: 2_000 }
-/** Delay before dialling again: doubles from the first value to the second, and half of it is random. */
+/** The delay before reconnecting doubles from the first value to the second. Half of it is random jitter. */
 const BACKOFF_MIN_MS = 50
 const BACKOFF_MAX_MS = 1_000
-/** Lower than any number of answers: no frame was sent yet. */
+/** Means that no frame has been sent yet. It is lower than any pong count. */
 const NO_FRAME = -1
 
 export interface ChannelEvents {
   onUp(): void
   /** An open session was lost. */
   onDown(): void
-  /** Why there is no session; called at every failed attempt. */
+  /** Called with the reason whenever a session or connection attempt fails. */
   onProblem(problem: string): void
   /**
-   * The peer knows of a newer state of this node than its own data directory has (PERMISSION_DENIED): this node must not
-   * continue.
+   * The peer rejected this node with PERMISSION_DENIED, because it has seen a newer state of it than its data directory
+   * holds. This node must stop.
    */
   onRejected(error: HoldfastError): void
 }
@@ -49,9 +50,9 @@ interface Line {
 }
 
 /**
- * One connection to a peer for one class of traffic. It is dialled again whenever it fails. Stuck attempts and dead
- * sessions are detected only by missing answers, and replaced by a new client, as grpc-js can stay in state CONNECTING
- * after a peer's restart.
+ * An outgoing connection to a peer for one class of traffic. It performs the handshake, sends keepalive pings, and
+ * reconnects with backoff. Stuck attempts and dead sessions are detected by missing responses, and get a new gRPC
+ * client, because grpc-js can stay in state CONNECTING after a peer restarts.
  */
 export class PeerChannel {
   readonly #kind: PeerChannelKind
@@ -71,7 +72,7 @@ export class PeerChannel {
   #unsentBytes = 0
   #backoffMs = BACKOFF_MIN_MS
   #pulse = new Pulse()
-  /** Heartbeats sent, heartbeats answered, and how many had been sent when the last frame was. */
+  /** The numbers of pings sent, of pongs received, and of pings sent before the last frame. */
   #beats = 0
   #answers = 0
   #beatsAtLastFrame = NO_FRAME
@@ -81,7 +82,7 @@ export class PeerChannel {
     kind: PeerChannelKind
     identity: PeerIdentity
     peer: NodeInfo
-    /** The peer's last known boot. */
+    /** Returns the latest incarnation of the peer that this node has seen. */
     known: () => IncarnationId | null
     header: () => FrameHeader
     dialer: Dialer
@@ -89,7 +90,7 @@ export class PeerChannel {
     random: Random
     unsentBytesMax: number
     events: ChannelEvents
-    /** False: the channel does not dial before `wake`. */
+    /** Checked before each connection attempt. After it returns false, the channel waits for `wake`. */
     mayDial: () => boolean
   }) {
     this.#kind = options.kind
@@ -115,12 +116,12 @@ export class PeerChannel {
     return this.#unsentBytes
   }
 
-  /** Whether the peer has received all frames: a heartbeat sent after the last frame was answered. */
+  /** Whether the peer has received all frames, which is known once it has answered a ping sent after the last frame. */
   get isDrained(): boolean {
     return this.#answers > this.#beatsAtLastFrame
   }
 
-  /** False: there is no session, or too many bytes are unsent. Then the frames are dropped. */
+  /** Sends the frames. If there is no session or too many bytes are unsent, drops them and returns false. */
   maybeSend(frames: readonly Buffer[]): boolean {
     const line = this.#line
     if (line === null || !this.#isUp || this.#unsentBytes >= this.#unsentBytesMax) return false
@@ -133,7 +134,9 @@ export class PeerChannel {
     return true
   }
 
-  /** The peer can probably be reached: dials at once, or soon after the attempt in progress has failed. */
+  /**
+   * Signals that the peer is probably reachable. Dials immediately, or soon after the attempt in progress has failed.
+   */
   wake(): void {
     this.#backoffMs = BACKOFF_MIN_MS
     if (this.#line !== null) return
@@ -224,7 +227,7 @@ export class PeerChannel {
     const silentBeats = this.#pulse.beat()
     if (silentBeats >= SILENT_BEATS_MAX) {
       const waited = `within ${silentBeats * HEARTBEAT_EVERY_MS} ms`
-      const what = this.#isUp ? `no heartbeat was answered ${waited}` : `no answer to the connection attempt ${waited}`
+      const what = this.#isUp ? `no ping was answered ${waited}` : `no answer to the connection attempt ${waited}`
       return this.#fail(line, `${this.#peer.peerAddress}: ${what}`)
     }
     if (this.#isUp && this.#pulse.wantsPing) {

@@ -11,20 +11,23 @@ import { holdfastErrorOf, statusOf } from '../../common/grpc/statuses.js'
 import { decodeAccept, decodePromise, encodeAcceptorState } from './wire/founding.js'
 import { decodeBirth, decodeJoin, encodeIdentification, encodeJoinAnswer } from './wire/peer-calls.js'
 
-/** A session is ended after this many ticks without a message from the other node: 10 s. */
+/** A session ends if the other node sends nothing for 10 ticks of one second. */
 const WATCH_EVERY_MS = 1_000
 const SILENT_TICKS_MAX = 10
 
 export interface PeerServer {
   /** The port that is bound, useful if 0 was requested. */
   readonly port: number
-  /** Ends all sessions, and cuts the remaining connections after `graceMs`. */
+  /** Ends all sessions, and closes the remaining connections after `graceMs`. */
   close(graceMs: number): Promise<void>
   /** Number of connections from other nodes. */
   readonly connections: number
 }
 
-/** Listens for other nodes: sessions, joining, creating a cluster, identification. Rejects if the port can't be bound. */
+/**
+ * Starts the gRPC server for other nodes: message sessions, joining, bootstrap and identification. Rejects if the port
+ * cannot be bound.
+ */
 export async function startPeerServer(options: {
   host: string
   port: number

@@ -9,18 +9,21 @@ import { holdfastErrorOf, statusOf } from '../../common/grpc/statuses.js'
 import { decodePeerHello, encodePeerAnswer, type PeerHello } from './wire/handshake.js'
 import { decodePeerFrame } from './wire/peer-decoder.js'
 
-/** A peer that sends heartbeats but reads no answers is disconnected at this number. */
+/** A peer that sends pings but does not read is disconnected when this many pongs are unsent. */
 const ANSWERS_WAITING_MAX = 1_000
 /** How much a node may send ahead of what this one has read: several frames, or one large entry. */
 const RECEIVE_WINDOW_BYTES = 4 * 1024 * 1024
 
-/** The node and boot that opened a session. */
+/** The node and incarnation that opened a session. */
 export interface PeerBoot {
   readonly node: NodeId
   readonly boot: IncarnationId
 }
 
-/** The accepting side of a session: receives what one node sends on one channel. */
+/**
+ * The accepting side of a `PeerChannel`. It checks the handshake, then passes the peer's frames to the node and answers
+ * its pings.
+ */
 export class PeerSession {
   readonly #call: grpc.ServerDuplexStream<Buffer, Buffer>
   readonly #handler: PeerHandler
@@ -28,9 +31,9 @@ export class PeerSession {
   readonly #rivalOf: (who: PeerBoot) => IncarnationId | null
   readonly #onBegun: (who: PeerBoot) => void
   readonly #onClosed: (session: PeerSession) => void
-  /** Set once the hello was accepted; from then on frames are. */
+  /** The peer's hello, once it has been accepted. Frames are processed only after that. */
   #from: PeerHello | null = null
-  /** Taken from the hello, set also before that is accepted. */
+  /** Who sent the hello. Unlike `#hello`, this is already set while admission is pending. */
   #caller: PeerBoot | null = null
   #isGreeting = false
   #answersWaiting = 0
@@ -40,9 +43,9 @@ export class PeerSession {
   constructor(options: {
     call: grpc.ServerDuplexStream<Buffer, Buffer>
     handler: PeerHandler
-    /** Called with each refusal, and with null when a session begins. */
+    /** Called with the reason for each rejection, and with null when a session is established. */
     report: (from: string, problem: string | null) => void
-    /** Another boot of the same node with an open session; null if there is none. */
+    /** Returns another incarnation of the same node that has an open session, or null. */
     rivalOf: (who: PeerBoot) => IncarnationId | null
     /** The hello was accepted. */
     onBegun: (who: PeerBoot) => void
@@ -62,18 +65,18 @@ export class PeerSession {
 
   watch(ticksMax: number): void {
     this.#silentTicks++
-    if (this.#silentTicks > ticksMax) this.#refuse(new HoldfastError('DEADLINE_EXCEEDED', 'no heartbeat came for long'))
+    if (this.#silentTicks > ticksMax) this.#refuse(new HoldfastError('DEADLINE_EXCEEDED', 'the peer has stopped sending pings'))
   }
 
-  /** The boot of this session, if it is another boot of that node. */
+  /** Returns this session's incarnation if it is a different incarnation of the given node, and otherwise null. */
   rivalOf({ node, boot }: PeerBoot): IncarnationId | null {
     return this.#caller === null || this.#caller.node !== node || this.#caller.boot === boot ? null : this.#caller.boot
   }
 
-  /** Another boot of the same node has opened a session: ends this one, which had been silent. */
+  /** Ends this session if `who`, which has just established a session, is another incarnation of the same node. */
   maybeYield(who: PeerBoot): void {
     if (this.#from !== null && this.rivalOf(who) !== null)
-      this.#refuse(new HoldfastError('UNAVAILABLE', 'the node was started again'))
+      this.#refuse(new HoldfastError('UNAVAILABLE', 'the node was restarted'))
   }
 
   stop(): void {
@@ -84,7 +87,7 @@ export class PeerSession {
     if (this.#isClosed) return
     this.#silentTicks = 0
     try {
-      if (this.#isGreeting) throw new WireError('a frame came before the hello was answered')
+      if (this.#isGreeting) throw new WireError('a frame arrived before the handshake was complete')
       if (this.#from === null) this.#greet(bytes)
       else this.#frame(bytes, this.#from)
     } catch (error) {
@@ -99,7 +102,7 @@ export class PeerSession {
     if (own === null) return this.#refuse(new HoldfastError('UNAVAILABLE', 'this node belongs to no cluster yet'))
     const hello = decodePeerHello(bytes)
     if (hello === null) throw new WireError('the first frame has no hello')
-    if (hello.history.boots.at(-1) !== hello.boot) throw new WireError("a node's history does not end with its boot")
+    if (hello.history.boots.at(-1) !== hello.boot) throw new WireError("a node's history does not end with its current incarnation")
     const refusal = refusalOf(hello, own, null)
     if (refusal !== null) return this.#refuse(refusal, hello)
     this.#isGreeting = true
@@ -112,8 +115,9 @@ export class PeerSession {
   }
 
   /**
-   * Frames of a new boot are accepted only when the boot is on disk here. Otherwise this node might later fail to
-   * notice that the other one has lost a vote or acknowledgement that was counted (decision 0009).
+   * Completes the handshake after the peer's incarnation has been recorded on disk. If frames were accepted earlier,
+   * this node might later fail to notice that the peer has lost a vote or acknowledgement that was counted (decision
+   * 0009).
    */
   #begin(own: PeerIdentity, hello: PeerHello): void {
     if (this.#isClosed) return
@@ -140,7 +144,7 @@ export class PeerSession {
         ? null
         : helloOf(own, { node: to.info.node, channel: to.channel, wallMs: Date.now(), isDialled: false })
     if (this.#answersWaiting >= ANSWERS_WAITING_MAX) {
-      return this.#refuse(new HoldfastError('OVERLOADED', `${this.#answersWaiting} answers wait to be read`))
+      return this.#refuse(new HoldfastError('OVERLOADED', `the peer has not read ${this.#answersWaiting} pongs`))
     }
     this.#answersWaiting++
     this.#call.write(encodePeerAnswer(hello), () => {

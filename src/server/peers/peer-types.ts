@@ -3,16 +3,19 @@ import type { NodeInfo } from '../../common/base/descriptor.js'
 import type { IncarnationId, ClusterId, NodeId } from '../../common/base/ids.js'
 import type { PeerFrame } from '../../store/replicas/ports.js'
 
-/** The starts of a node, as recorded in its data directory. Never shortened. */
+/**
+ * All starts of a node, as recorded in its data directory. Peers use it to detect a node that runs on an outdated copy
+ * of its disk. It is never truncated.
+ */
 export interface BootHistory {
-  /** All boots, oldest first; the last one is the current boot. */
+  /** All incarnations, oldest first. The last is the current one. */
   readonly boots: readonly IncarnationId[]
   /**
-   * For each boot, the number of the log batch that recorded it. Everything that the node sent in earlier boots is in
-   * earlier batches.
+   * For each incarnation, the number of the WAL batch that recorded it. Everything that the node promised in earlier
+   * incarnations is in earlier batches.
    */
   readonly batches: readonly number[]
-  /** A random mark for each time the node came back without its former replicas, oldest first. */
+  /** A random marker for each time the node rejoined without its former replicas, oldest first. */
   readonly rejoins: readonly IncarnationId[]
 }
 
@@ -23,7 +26,7 @@ export interface PeerIdentity {
   readonly boot: IncarnationId
   readonly info: NodeInfo
   readonly history: BootHistory
-  /** The newest range version that this program supports. */
+  /** The newest range version that this binary supports. */
   readonly rangeVersion: number
 }
 
@@ -70,32 +73,39 @@ export interface NodeIdentification {
   readonly founders: readonly string[]
 }
 
-/** What a node reports of itself when it opens a session. */
+/** What a node says about itself when it opens a session. */
 export interface BootClaim {
   readonly info: NodeInfo
   readonly boot: IncarnationId
   readonly history: BootHistory
-  /** Another boot of the same node that has an open session here; null if there is none. */
+  /** Returns another incarnation of the same node that has an open session here, or null. */
   rival(): IncarnationId | null
 }
 
-/** What the peer port needs from the node. The size and shape of everything passed to it was checked. */
+/** The node's side of the peer API. Messages are validated before they reach it. */
 export interface PeerHandler {
-  /** null: the node belongs to no cluster yet, and sessions are refused. */
+  /** Returns null while the node belongs to no cluster. Sessions are rejected until then. */
   identity(): PeerIdentity | null
   /**
-   * A node opens a session: resolves once its boot is durably recorded here, before any of its frames is accepted.
-   * Rejects with a HoldfastError, PERMISSION_DENIED if the node's history lacks a boot that was seen before.
+   * Called when a node opens a session, before any of its frames is accepted. Resolves once its incarnation is durably
+   * recorded here. Rejects with a HoldfastError, which is PERMISSION_DENIED if the node's history lacks an incarnation
+   * that was seen before.
    */
   admit(claim: BootClaim): Promise<void>
-  /** A frame without messages is a heartbeat: it still carries the sender's clock. */
+  /** Delivers a frame. A frame without messages is a keepalive ping, which still carries the sender's clock. */
   frame(frame: PeerFrame): void
-  /** Called before each frame: the last log batch that the sender had synced when it sent the frame. PERMISSION_DENIED ends the session. */
+  /**
+   * Called before each frame with the last WAL batch that the sender had synced. Throwing PERMISSION_DENIED ends the
+   * session.
+   */
   logReaches(reached: { readonly node: NodeId; readonly boot: IncarnationId; readonly batch: number }): void
-  /** In the handshake a node announced its id, its addresses and the newest range version that its program supports. */
+  /** Called after a handshake with the peer's id, its addresses and the newest range version that it supports. */
   nodeSeen(info: NodeInfo, rangeVersion: number): void
   join(request: JoinRequest): Promise<JoinAnswer>
-  /** Both resolve with the acceptor state of this node, and reject with WRONG_CLUSTER once it belongs to a cluster. */
+  /**
+   * The two Paxos phases of bootstrap. Both resolve with this node's acceptor state, and reject with WRONG_CLUSTER once
+   * it belongs to a cluster.
+   */
   promise(request: PromiseRequest): Promise<AcceptorState>
   accept(request: AcceptRequest): Promise<AcceptorState>
   birth(document: BootstrapConfig): Promise<void>

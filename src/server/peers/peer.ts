@@ -11,21 +11,24 @@ import type { ProblemLog } from './problem-log.js'
 import type { PeerChannelKind } from './wire/handshake.js'
 import { encodePeerMessages, type FrameHeader } from './wire/peer-encoder.js'
 
-/** The messages of a turn with less payload than this are sent as one frame on the control connection. */
+/** A batch of messages smaller than this is sent as one frame on the control channel. */
 const SMALL_TURN_BYTES = 64 * 1024
-/** If a connection has more unsent bytes than this, the messages of a turn are dropped. */
+/** New messages are dropped while a channel has this many unsent bytes. */
 const CONTROL_UNSENT_BYTES_MAX = 4 * 1024 * 1024
 const APPENDS_UNSENT_BYTES_MAX = 16 * 1024 * 1024
-/** A chunk is requested only when the last one has arrived, so at most one per snapshot waits here. */
+/** A chunk is requested only after the previous one has arrived, so at most one per snapshot is queued. */
 const SNAPSHOTS_UNSENT_BYTES_MAX = 8 * 1024 * 1024
 
 /**
- * The connections for large data are opened this long after the control connection, as nodes that have just started
- * have more urgent work. Until then appends use the control connection, and snapshots are requested again.
+ * The append and snapshot channels are opened this long after the control channel, because a node that has just started
+ * has more urgent work. Until then, appends use the control channel, and snapshot messages are dropped and retried.
  */
 const OTHERS_AFTER_MS = 1_000
 
-/** Another node: the three connections to it, and the choice between them for each message. */
+/**
+ * The sending side of the link to one other node. It owns the control, append and snapshot channels, and picks one for
+ * each message so that large data does not delay elections and acknowledgements.
+ */
 export class Peer {
   readonly info: NodeInfo
   readonly #identity: PeerIdentity
@@ -38,7 +41,7 @@ export class Peer {
   constructor(options: {
     info: NodeInfo
     identity: PeerIdentity
-    /** The node's last known boot. */
+    /** Returns the latest incarnation of the peer that this node has seen. */
     known: () => IncarnationId | null
     lastBatch: () => number
     dialer: Dialer
@@ -52,7 +55,7 @@ export class Peer {
     this.info = options.info
     this.#identity = options.identity
     const { info, identity, known, lastBatch, clock, random, problems } = options
-    // Evaluated when a frame is created, so that the batch it names is synced.
+    // The header is evaluated for each frame, so that it names the latest synced WAL batch.
     this.#header = () => ({ wallMs: clock.wallMs(), batch: lastBatch() })
     const isControlUp = (): boolean => this.#control.isUp
     const channel = (
@@ -84,7 +87,7 @@ export class Peer {
         mayDial,
       })
     }
-    // The other connections are useless without this one, so they are dialled after it: a node that is down costs one
+    // The other channels are dialled only once the control channel is up, so a node that is down costs one connection
     // attempt at a time.
     const onUp = (): void => {
       this.#cancelTimer()
@@ -96,8 +99,7 @@ export class Peer {
     }
     const { onDown } = options
     this.#control = channel('control', CONTROL_UNSENT_BYTES_MAX, { onUp, onDown, mayDial: () => true })
-    // If this connection is lost, Raft repeats the lost appends after the next rejection. The node itself is still
-    // connected.
+    // Losing the append channel does not mark the node as down. Raft resends the lost appends after the next rejection.
     this.#appends = channel('appends', APPENDS_UNSENT_BYTES_MAX, {})
     this.#snapshots = channel('snapshots', SNAPSHOTS_UNSENT_BYTES_MAX, {})
   }
@@ -124,8 +126,8 @@ export class Peer {
     const messages = this.#sendSnapshots(all, header)
     if (messages.length === 0) return
     const { bytes, appends } = this.#weigh(messages)
-    // Appends stay on one connection until the peer has received all of them: one that overtakes another looks like a
-    // gap.
+    // Appends stay on the append channel until the peer has received all of them, because an append that overtakes
+    // another looks like a gap in the log.
     const takesBoth = appends > 0 && this.#appends.isUp && (bytes >= SMALL_TURN_BYTES || !this.#appends.isDrained)
     if (!takesBoth) {
       this.#control.maybeSend(encodePeerMessages(messages, header))
@@ -138,7 +140,10 @@ export class Peer {
     this.#control.maybeSend(encodePeerMessages(rest, header))
   }
 
-  /** Returns the other messages. Snapshots never use another connection: what is dropped is requested again. */
+  /**
+   * Sends the snapshot messages and returns the rest. Snapshots never fall back to another channel; a dropped message
+   * is requested again.
+   */
   #sendSnapshots(messages: readonly PeerMessage[], header: FrameHeader): readonly PeerMessage[] {
     const snapshots = messages.filter(isOfSnapshot)
     if (snapshots.length === 0) return messages
@@ -146,7 +151,7 @@ export class Peer {
     return messages.filter((message) => !isOfSnapshot(message))
   }
 
-  /** There was a sign of the node: dials at once. */
+  /** Signals that the node is probably reachable, so that it is dialled without waiting for the backoff. */
   wake(): void {
     this.#control.wake()
   }
@@ -162,7 +167,7 @@ export class Peer {
     for (const message of messages) {
       if ('boot' in message) {
         const own = message.boot === this.#identity.boot
-        assert(own, 'a message of another boot', message.boot, this.#identity.boot)
+        assert(own, 'a message belongs to another incarnation', message.boot, this.#identity.boot)
       }
       bytes += 40
       if (!hasEntries(message)) continue

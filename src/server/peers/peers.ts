@@ -9,8 +9,8 @@ import type { PeerIdentity } from './peer-types.js'
 import { ProblemLog } from './problem-log.js'
 
 /**
- * Sends messages to other nodes, over three connections to each: control, appends and snapshots. They are monitored by
- * heartbeats and dialled again whenever they fail.
+ * The gRPC transport that sends messages to other nodes. It keeps one `Peer` per node, whose connections are monitored
+ * by keepalive pings and reopened when they fail. `startPeerServer` is the receiving side.
  */
 export class GrpcPeers implements PeerTransport {
   readonly identity: PeerIdentity
@@ -19,13 +19,13 @@ export class GrpcPeers implements PeerTransport {
   /** Called when the session with a node has ended: the last messages may be lost. */
   onDown: (node: NodeId) => void
   /**
-   * A peer refuses this node because it knows a boot of it that is not in its history: the data directory is outdated
-   * and may lack votes or acknowledgements.
+   * Called when a peer rejects this node because it has seen an incarnation that is missing from this node's history.
+   * The data directory is then outdated, and may lack votes or acknowledgements.
    */
   readonly #onRejected: (error: HoldfastError) => void
-  /** The last synced batch of our log. */
+  /** Returns the last synced batch of this node's WAL. */
   readonly #lastBatch: () => number
-  /** A node's last known boot. */
+  /** Returns the latest incarnation that this node has seen of another node. */
   readonly #bootOf: (node: NodeId) => IncarnationId | null
   readonly #dialer: Dialer
   readonly #clock: Clock
@@ -57,8 +57,8 @@ export class GrpcPeers implements PeerTransport {
   }
 
   /**
-   * Sets a node's addresses and dials it at once. A new address replaces the old one. Ignored for this node itself, and
-   * after `close`.
+   * Adds a node, or replaces its address, and dials it immediately. Does nothing for this node itself, or after
+   * `close`.
    */
   setPeer(info: NodeInfo): void {
     if (this.#isClosed || info.node === this.identity.node) return
@@ -80,7 +80,10 @@ export class GrpcPeers implements PeerTransport {
     this.#peers.set(info.node, peer)
   }
 
-  /** The node has just connected to this one, so it is up: dials it at once if there is no session. */
+  /**
+   * Dials a node immediately if there is no session. Call this when the node has connected to this one, which shows
+   * that it is up.
+   */
   wake(node: NodeId): void {
     this.#peers.get(node)?.wake()
   }
@@ -91,8 +94,8 @@ export class GrpcPeers implements PeerTransport {
   }
 
   /**
-   * Drops messages that can't be sent at once, because the node is unknown, there is no session, or too many bytes are
-   * unsent. Raft repeats what matters.
+   * Sends messages on a best-effort basis. They are dropped if the node is unknown, there is no session, or too many
+   * bytes are unsent. Raft resends what it needs.
    */
   send(to: NodeId, messages: readonly PeerMessage[]): void {
     if (messages.length > 0) this.#peers.get(to)?.send(messages)
@@ -102,7 +105,7 @@ export class GrpcPeers implements PeerTransport {
     return this.#peers.get(node)?.isConnected ?? false
   }
 
-  /** The number of open connections to other nodes, and the unsent bytes of all. */
+  /** Returns the number of open connections to other nodes, and their total unsent bytes. */
   figures(): { readonly connections: number; readonly unsentBytes: number } {
     let connections = 0
     let unsentBytes = 0

@@ -2,7 +2,7 @@ import type { Logger } from '../../common/base/ports.js'
 
 const SUBJECTS_MAX = 256
 
-/** Logs a lasting problem once when it changes, not at every retry. */
+/** Logs a persistent problem only when it appears, changes or goes away, instead of at every retry. */
 export class ProblemLog {
   readonly #logger: Logger
   readonly #last = new Map<string, string>()
@@ -11,7 +11,7 @@ export class ProblemLog {
     this.#logger = logger
   }
 
-  /** `problem` null: the subject has no problem. Returns whether anything was logged. */
+  /** Reports the subject's current problem, or null if it has none. Returns whether anything was logged. */
   maybeLog(subject: string, problem: string | null): boolean {
     const last = this.#last.get(subject)
     if (last === (problem ?? undefined)) return false

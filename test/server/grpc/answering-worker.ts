@@ -6,8 +6,8 @@ import type { Route } from '../../../src/common/protocol/routes.js'
 import { HELLO, handlerOf, serve, written } from './support.js'
 
 /**
- * A node in a separate thread. `workerData` has the number of writes received, whether they may be answered, and
- * whether all answers were sent.
+ * A fake node that runs in a worker thread. `workerData` is shared memory with three integers: the number of writes
+ * received, whether they may be answered, and whether all replies have been sent.
  */
 const [CAME, MAY_ANSWER, ANSWERED] = [0, 1, 2]
 const shared = new Int32Array(workerData as SharedArrayBuffer)

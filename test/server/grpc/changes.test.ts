@@ -6,7 +6,7 @@ import { eventually } from '../../support/eventually.js'
 import { foreignChanges } from '../foreign.js'
 import { handlerOf, serve } from './support.js'
 
-test('a caller of Changes that does not read stops its source, misses nothing later, and is told when the node stops', async () => {
+test('a Watch caller that stops reading pauses the source, misses nothing later, and gets an error when the node stops', async () => {
   const change = { key: 'k' as Key, version: 1 as Version, codec: 'bytes', value: new Uint8Array(64 * 1024) } as const
   let produced = 0
   let closed = 0

@@ -56,7 +56,7 @@ const one = (frames: Buffer[]): Buffer => {
   return frames[0]!
 }
 
-describe('the hand-written encoder agrees with the .proto', () => {
+describe('our codecs agree with protobufjs', () => {
   test('requests', () => {
     fc.assert(
       fc.property(fc.array(request, { minLength: 1, maxLength: 5 }), (requests) => {
@@ -95,7 +95,7 @@ describe('the hand-written encoder agrees with the .proto', () => {
     )
   })
 
-  test('hellos, pings and heartbeats', () => {
+  test('hellos, pings and cancellations', () => {
     const ping = through('holdfast.v1.Stream', 'Connect', 'request', encodePing(0))
     expect(decodeClientFrame(ping).ping).toBe(0)
     const cancelled = through('holdfast.v1.Stream', 'Connect', 'request', encodeCancelled([1, 300, 2 ** 32 - 1]))
@@ -138,7 +138,7 @@ describe('the hand-written encoder agrees with the .proto', () => {
     )
   })
 
-  test('init, join, birth and identification', () => {
+  test('init, join, bootstrap and identify', () => {
     fc.assert(
       fc.property(cluster, node, descriptor, fc.boolean(), (id, info, range, isBorn) => {
         const { clientAddress, peerAddress, pid } = info
@@ -183,7 +183,7 @@ describe('the hand-written encoder agrees with the .proto', () => {
   })
 })
 
-describe('bytes that do not follow the .proto', () => {
+describe('malformed input', () => {
   const get = (id: number) => ({
     kind: 'get' as const,
     id,
@@ -194,7 +194,7 @@ describe('bytes that do not follow the .proto', () => {
     keys: [],
   })
 
-  test('random bytes and damaged frames result in a WireError or in values of the right shape', () => {
+  test('random bytes and corrupt frames either decode or throw WireError', () => {
     const frames = fc.oneof(
       fc.uint8Array({ maxLength: 300 }),
       fc
@@ -266,7 +266,7 @@ describe('bytes that do not follow the .proto', () => {
     })
   })
 
-  test('a message between nodes of an unknown kind is skipped, and the others of its frame are not', () => {
+  test('a peer message of an unknown kind is skipped, and the rest of its frame is delivered', () => {
     const known = { type: 'timeoutNow', range: 1, from: 1, to: 2, boot: BOOT, term: 1 } as never
     const [frame] = encodePeerMessages([known], { wallMs: 1, batch: 1 })
     const unknown = Buffer.from('1a03a20600', 'hex')
@@ -407,7 +407,7 @@ describe('a hello', () => {
   const history = { boots: [1], batches: [1], rejoins: [] }
   const whole = { cluster: 'a'.repeat(32), info, ...numbers, channel: 'control', history }
 
-  // Data that is written to disk but would be refused when it is read again.
+  // These values are written to disk, where a 0 would be rejected at the next start.
   test.each([
     ['node id', { info: { ...info, node: 0 } }],
     ['node id', { to: 0 }],

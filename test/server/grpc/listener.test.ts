@@ -26,12 +26,12 @@ async function silent(port: number): Promise<net.Socket> {
 }
 
 /** Resolves when the other side has answered or closed the connection. */
-async function speaking(port: number): Promise<'served' | 'sent away'> {
+async function speaking(port: number): Promise<'served' | 'rejected'> {
   const session = http2.connect(`http://127.0.0.1:${port}`).on('error', () => {})
   ends.push(() => session.destroy())
   return Promise.race([
     once(session, 'remoteSettings').then(() => 'served' as const),
-    once(session, 'close').then(() => 'sent away' as const),
+    once(session, 'close').then(() => 'rejected' as const),
   ])
 }
 
@@ -52,7 +52,7 @@ describe('a listener at its limit of connections', () => {
     expect([await speaking(port), await speaking(port), await speaking(port)]).toEqual([
       'served',
       'served',
-      'sent away',
+      'rejected',
     ])
   })
 })

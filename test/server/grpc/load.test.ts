@@ -19,7 +19,7 @@ async function start(options: Parameters<typeof handlerOf>[0]) {
   return { ...parts, ...server, lines }
 }
 
-/** Without heartbeats, as this process may be stalled for some time under its own load. */
+/** Connects without keepalive pings, because the test's own load may stall this process. */
 function client(address: string) {
   const connected = connectTo(address, new GrpcConnector({ clock: { setTimer: () => () => {} } }))
   ends.push(() => connected.connection.close())
@@ -28,8 +28,8 @@ function client(address: string) {
 
 const wait = () => new Promise<void>((resolve) => setImmediate(resolve))
 
-describe('the calls of all clients of a node together', () => {
-  test('are limited in number: one more gets OVERLOADED with a hint, and is accepted after others are answered', async () => {
+describe('node-wide limits on client load', () => {
+  test('a request above the in-flight limit gets OVERLOADED with a retry hint, and is accepted once others are answered', async () => {
     const { address, sinks, batches, figures } = await start({ answer: () => null })
     const each = limits.clientRequestsInFlightMax
     const clients = Array.from({ length: limits.nodeRequestsInFlightMax / each }, () => client(address))
@@ -58,7 +58,7 @@ describe('the calls of all clients of a node together', () => {
     expect(figures()).toMatchObject({ requestBytes: 0, replyBytes: 0 })
   })
 
-  test('are limited in bytes of unread answers: the client with the most is disconnected, others are served', async () => {
+  test('when unread replies exceed the limit, the client with the most is disconnected and others are served', async () => {
     const value = Buffer.alloc(900_000, 'x')
     const row = { key: key('k'), version: 3 as never, codec: 'utf8' as const, value }
     const rows = ({ id }: Request): Reply => ({ id, version: 3 as never, kind: 'rows', rows: [row] })
@@ -92,7 +92,7 @@ describe('the calls of all clients of a node together', () => {
     while (figures().replyBytes > 0) await wait()
   })
 
-  test('are limited in bytes of unary calls, which count until the caller has the result', async () => {
+  test('a unary call counts towards the byte limit until its caller has the result', async () => {
     const answers: (() => void)[] = []
     const unary = { get: () => new Promise<null>((resolve) => answers.push(() => resolve(null))) }
     const { address, figures } = await start({ unary })

@@ -14,7 +14,7 @@ afterEach(async () => {
 
 const identify = (address: string, deadlineMs = 60_000) => callIdentify(address, { deadlineMs, dialer: plainDialer })
 
-it('attempts to connect share one lookup while the name server is silent, and do not keep its answer', async () => {
+it('connection attempts share one pending DNS lookup, and do not cache its result', async () => {
   const node = await (await bench.node()).start()
   const address = node.peer.replace('127.0.0.1', 'node.test')
   let answer = (_: LookupAddress[]) => {}

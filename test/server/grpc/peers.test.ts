@@ -18,7 +18,10 @@ afterEach(async () => {
   for (const end of ends.splice(0).reverse()) await end()
 })
 
-/** Heartbeats are sent when the test requests it. All other timers, which are for dialling again, fire at once. */
+/**
+ * A clock on which pings are sent only when the test fires them. All other timers, such as reconnect delays, fire
+ * immediately.
+ */
 class PeerClock extends HandClock {
   override setTimer(delayMs: number, action: () => void): () => void {
     if (delayMs === HEARTBEAT_EVERY_MS) return super.setTimer(delayMs, action)
@@ -43,7 +46,7 @@ function identity(node: number, port: number, over: Partial<PeerIdentity> = {}):
 interface Node {
   readonly frames: Mailbox<PeerFrame>
   readonly seen: Mailbox<number>
-  /** Node, boot and batch of each frame. */
+  /** The node, incarnation and WAL batch of each frame. */
   readonly reached: Mailbox<readonly number[]>
   readonly lines: Mailbox<string>
   readonly port: number
@@ -137,7 +140,7 @@ async function connected(node: Node, peers: GrpcPeers): Promise<void> {
   while (peers.figures().connections < 3) await new Promise((resolve) => setImmediate(resolve))
 }
 
-/** Resolves when each connection has also transferred a heartbeat. */
+/** Resolves when all connections are up and each has delivered a ping. */
 async function beaten(node: Node, { peers, clock }: { peers: GrpcPeers; clock: HandClock }): Promise<void> {
   await connected(node, peers)
   clock.fire()
@@ -146,8 +149,8 @@ async function beaten(node: Node, { peers, clock }: { peers: GrpcPeers; clock: H
 
 const withMessages = (frame: PeerFrame): boolean => frame.messages.length > 0
 
-describe('two nodes', () => {
-  test('identify themselves, then messages carry the boot id of the hello', async () => {
+describe('peer transport', () => {
+  test('messages carry the incarnation that the sender named in the handshake', async () => {
     const node = await listen(2)
     const { peers, clock } = dialler(identity(1, 9))
     peers.setPeer(identity(2, node.port).info)
@@ -159,7 +162,7 @@ describe('two nodes', () => {
     expect(frame).toEqual({ from: 1, incarnation: 1_000, wallMs: clock.wallMs(), messages })
   })
 
-  test('frames that wait for the stream travel as one, in order', async () => {
+  test('queued frames are merged and keep their order', async () => {
     const node = await listen(2)
     const { peers } = dialler(identity(1, 9))
     peers.setPeer(identity(2, node.port).info)
@@ -175,7 +178,7 @@ describe('two nodes', () => {
     expect(node.frames.items.filter(withMessages)).toHaveLength(2)
   })
 
-  test('heartbeats carry the clock of the sender', async () => {
+  test('pings carry the clock of the sender', async () => {
     const node = await listen(2)
     const { peers, clock } = dialler(identity(1, 9))
     peers.setPeer(identity(2, node.port).info)
@@ -184,7 +187,7 @@ describe('two nodes', () => {
     expect(node.frames.items).toEqual(new Array(6).fill(beat))
   })
 
-  test('heartbeats for control are a second apart once they are answered, whatever else is sent', async () => {
+  test('pings on the control channel slow down to one per second once answered, regardless of other traffic', async () => {
     const node = await listen(2)
     const { peers, clock } = dialler(identity(1, 9))
     const setTimer = vi.spyOn(clock, 'setTimer')
@@ -200,7 +203,7 @@ describe('two nodes', () => {
     )
   })
 
-  test('all messages of a small turn are sent together; of a large one, appends use another connection', async () => {
+  test('a small batch is sent as one frame, while the appends of a large batch use another connection', async () => {
     const node = await listen(2)
     const { peers, clock } = dialler(identity(1, 9))
     peers.setPeer(identity(2, node.port).info)
@@ -257,7 +260,7 @@ describe('two nodes', () => {
     expect(order).toEqual(Array.from({ length: 60 }, (_, i) => i))
   })
 
-  test('payloads have their own memory', async () => {
+  test('decoded payloads do not retain their frame', async () => {
     const node = await listen(2)
     const { peers } = dialler(identity(1, 9))
     peers.setPeer(identity(2, node.port).info)
@@ -299,7 +302,7 @@ describe('two nodes', () => {
     expect(places.length).toBeLessThan(sent)
   })
 
-  test('reconnect after a restart, and the loss is reported once', async () => {
+  test('reconnects after the peer restarts, and reports the disconnection once', async () => {
     const first = await listen(2)
     const downs: number[] = []
     const { peers, lines } = dialler(identity(1, 9), { onDown: (node) => downs.push(node) })
@@ -349,7 +352,7 @@ describe('two nodes', () => {
     expect(lines.items.filter((line) => line.startsWith('warn'))).toHaveLength(1)
   })
 
-  test('no node is dialled after the close, even if one connects and sends its address', async () => {
+  test('no node is dialled after close', async () => {
     const node = await listen(2)
     const armed: number[] = []
     const setTimer = (delayMs: number): (() => void) => {
@@ -376,7 +379,7 @@ describe('two nodes', () => {
   })
 })
 
-describe('a peer that does not belong here is refused with the reason, on both sides, and logged once', () => {
+describe('an invalid peer is rejected, and both sides log the reason once', () => {
   const other = 'f'.repeat(32) as ClusterId
 
   test('a peer of another cluster', async () => {
@@ -403,8 +406,8 @@ describe('a peer that does not belong here is refused with the reason, on both s
     const node = await listen(3)
     const { peers, lines } = dialler(identity(1, 9))
     peers.setPeer(identity(2, node.port).info)
-    await node.lines.find((line) => line.includes('node 1 at 127.0.0.1:9 means node 2, this is node 3'))
-    await lines.find((line) => line.includes('means node 2, this is node 3'))
+    await node.lines.find((line) => line.includes('node 1 at 127.0.0.1:9 expected node 2, but this is node 3'))
+    await lines.find((line) => line.includes('expected node 2, but this is node 3'))
     expect(node.frames.items).toEqual([])
   })
 
@@ -453,7 +456,7 @@ describe('a peer that does not belong here is refused with the reason, on both s
 })
 
 describe('calls between nodes without a session', () => {
-  test('identify, join and birth reach the node, and errors name the address', async () => {
+  test('identify, join and bootstrap reach the node, and errors name the address', async () => {
     const info = identity(1, 9).info
     const found = {
       token: 't',
@@ -510,7 +513,7 @@ describe('calls between nodes without a session', () => {
   })
 })
 
-describe('the boot ids of a node', () => {
+describe('incarnations', () => {
   test('are reported when it opens a session, and nothing else is accepted before they are checked', async () => {
     const claims: unknown[] = []
     let admit: () => void = () => {}
@@ -534,7 +537,7 @@ describe('the boot ids of a node', () => {
     await node.frames.count(1)
   })
 
-  test("each frame and each heartbeat contains the last synced batch of its sender's log", async () => {
+  test('every frame and ping carries the last synced WAL batch of its sender', async () => {
     const node = await listen(2)
     let batch = 41
     const { peers, clock } = dialler(identity(1, 9), { lastBatch: () => batch })
@@ -547,18 +550,18 @@ describe('the boot ids of a node', () => {
     expect((await node.reached.count(4)).slice(1)).toEqual([1, 2, 3].map(() => [1, 1_000, 42]))
   })
 
-  test('a later start of a node ends its earlier sessions', async () => {
+  test('a new incarnation of a node ends the sessions of the previous one', async () => {
     const node = await listen(2)
     const [before, after] = [dialler(identity(1, 9)), dialler(identity(1, 9, later))]
     before.peers.setPeer(identity(2, node.port).info)
     await connected(node, before.peers)
     after.peers.setPeer(identity(2, node.port).info)
     await node.seen.count(6)
-    await before.lines.find((line) => line.includes('the node was started again'))
+    await before.lines.find((line) => line.includes('the node was restarted'))
     while (before.peers.figures().connections > 0) await new Promise((resolve) => setImmediate(resolve))
   })
 
-  test('a node that is shut out is informed, and both sides log the reason', async () => {
+  test('a permanently rejected node is notified, and both sides log the reason', async () => {
     const why = new HoldfastError('PERMISSION_DENIED', 'node 1 was seen here before')
     const node = await listen(2, 0, { admit: () => Promise.reject(why) })
     const told = new Mailbox<HoldfastError>()
@@ -574,7 +577,7 @@ describe('the boot ids of a node', () => {
     expect([node.seen.items, node.frames.items]).toEqual([[], []])
   })
 
-  test('other refusals do not shut a node out', async () => {
+  test('other errors do not reject a node permanently', async () => {
     const busy = new HoldfastError('UNAVAILABLE', 'the disk is full')
     const node = await listen(2, 0, { admit: () => Promise.reject(busy) })
     const told: HoldfastError[] = []
@@ -584,10 +587,10 @@ describe('the boot ids of a node', () => {
     expect(told).toEqual([])
   })
 
-  test('a history that does not end with the current boot id is malformed', async () => {
+  test('a history that does not end with the current incarnation is malformed', async () => {
     const node = await listen(2)
     const { peers, lines } = dialler(identity(1, 9, { history: { boots: [5 as IncarnationId], batches: [1], rejoins: [] } }))
     peers.setPeer(identity(2, node.port).info)
-    await lines.find((line) => line.includes("a node's history does not end with its boot"))
+    await lines.find((line) => line.includes("a node's history does not end with its current incarnation"))
   })
 })

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { Pulse } from '../../../src/common/grpc/pulse.js'
 
-test('beats without received data are counted, received data resets the count', () => {
+test('silent intervals are counted, and received data resets the count', () => {
   const pulse = new Pulse()
   expect([pulse.beat(), pulse.beat()]).toEqual([1, 2])
   pulse.hear()

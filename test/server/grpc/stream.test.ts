@@ -60,7 +60,7 @@ describe('a stream', () => {
     expect(await client.open()).toEqual([HELLO])
   })
 
-  test('delivers the requests of one send as one batch, and sends the replies of one turn together', async () => {
+  test('delivers the requests of one send as one batch, and their replies in one frame', async () => {
     const { address, batches } = await start()
     const client = open(address)
     await client.open()
@@ -130,7 +130,7 @@ describe('a stream', () => {
     expect((await client.replies.count(3)).map(({ id }) => id)).toEqual([1, 2, 3])
   })
 
-  test('to a node that accepts but never answers closes after ten beats', async () => {
+  test('to a node that accepts but never answers closes after ten keepalive intervals', async () => {
     const sockets = new Mailbox<net.Socket>()
     const silent = net.createServer((socket) => sockets.put(socket)).listen(0, '127.0.0.1')
     ends.push(() => silent.close())
@@ -143,7 +143,7 @@ describe('a stream', () => {
     expect(error?.message).toContain('no answer to the connection attempt within 2500 ms')
   })
 
-  test('to a node that becomes silent closes after six beats; one whose node answers pings stays open', async () => {
+  test('stays open while pings are answered, and closes after six silent intervals', async () => {
     const { address } = await start()
     const clock = new HandClock()
     const relay = await relayTo(address)

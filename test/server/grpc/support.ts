@@ -151,7 +151,7 @@ export function rawStream(address: string) {
   return { call, errors, close }
 }
 
-/** A stream without the grpc library, which would read ahead by itself: it never reads any answer. */
+/** Opens a stream that never reads. It uses HTTP/2 directly, because grpc-js would read ahead. */
 export function deafStream(address: string) {
   const session = http2.connect(`http://${address}`).on('error', () => {})
   const { path } = streamMethods.connect
@@ -181,7 +181,7 @@ export function unaryCall(address: string, path: string, request: Buffer): Promi
 
 const SESSION = 'AAAAAAAAAAAAAAAAAAAAAA' as never
 
-/** A stored key of the raw namespace. */
+/** Returns the stored form of a raw key. */
 export function key(text: string): never {
   return `\x00\x00\x00\x10${text}` as never
 }

@@ -202,7 +202,7 @@ describe('an error', () => {
     [new HoldfastError('OVERLOADED', 'full', { retryAfterMs: 12.5 }), grpc.status.RESOURCE_EXHAUSTED, 'false', '13'],
     [new Error('100% wrong \ud800 half a character'), grpc.status.INTERNAL, 'true', undefined],
   ])(
-    'reaches the caller by its code, and whether the write may have been applied: %s',
+    'reaches the caller with its code and whether the write may have been applied: %s',
     async (thrown, code, applied, retry) => {
       const { address } = await start({ get: async () => Promise.reject(thrown) })
       const { error } = await foreign(address, 'KeyValue')('Get', { key: Buffer.from('k') })
@@ -263,7 +263,7 @@ describe('an error', () => {
     expect(error?.details).toContain(message)
   })
 
-  test('is the answer to bytes that are no message', async () => {
+  test('is returned for bytes that are not a valid message', async () => {
     const { address } = await start({})
     const answer = unaryCall(address, '/holdfast.v1.KeyValue/Get', Buffer.from([0x12, 99]))
     await expect(answer).rejects.toMatchObject({
@@ -310,7 +310,7 @@ describe('init', () => {
     ])
   })
 
-  test('refuses too many keys for splits', async () => {
+  test('rejects split keys that are too large in total', async () => {
     const { address } = await start({}, async () => ({ cluster: CLUSTER, nodes: [NODE], made: true }))
     const cuts = (count: number) => Array.from({ length: count }, () => '\x00'.repeat(limits.keyBytesMax) as never)
     await init(address, { splitAt: cuts(512) })
@@ -339,7 +339,7 @@ describe('init', () => {
     const { address } = await start({}, () => never)
     await expect(init(address, { deadlineMs: 20 })).rejects.toMatchObject({
       code: 'OUTCOME_UNKNOWN',
-      message: expect.stringMatching(/may have been made.*Say init again, to the same node/),
+      message: expect.stringMatching(/may have been created.*Run init again against the same node/),
       mayHaveBeenApplied: true,
     })
     const asked = new Mailbox<string>()
@@ -354,7 +354,7 @@ describe('init', () => {
   })
 })
 
-describe('tools of other languages', () => {
+describe('standard gRPC services', () => {
   test('health returns SERVING for each service', async () => {
     const { address } = await start({})
     const loaded = grpc.loadPackageDefinition(loader.loadSync(healthPackage.protoPath))

@@ -32,9 +32,12 @@ export interface ChangesHandler {
 type Call = grpc.ServerWritableStream<Buffer, Buffer>
 
 const STREAMS_MAX = limits.clientRequestsInFlightMax
-/** If a caller takes no message for this long, what was read ahead for it is dropped. */
+/**
+ * If a caller reads no message for this long, its read-ahead is discarded. The watch resumes from the cursor once the
+ * caller catches up.
+ */
 const STALLED_MS = 1_000
-/** A message up to this size is sent even if others have used up the room. */
+/** A message up to this size is sent even if the limit on unsent bytes has been reached. */
 const SMALL_MESSAGE_BYTES = 4 * 1024
 
 const CALL = {
@@ -47,7 +50,7 @@ const CALL = {
 }
 const RESULT = { changes: bytes(1), token: bytes(2), snapshot: varint(3) }
 
-/** Serves the streaming call KeyValue.Changes. A caller that does not read costs one message. */
+/** Serves the server-streaming call KeyValue.Watch. A caller that stops reading holds only one message in memory. */
 export class ChangeStreams {
   readonly #logger: Logger
   readonly #open = new Set<AbortController>()
@@ -62,7 +65,7 @@ export class ChangeStreams {
     for (const event of ['cancelled', 'close']) call.on(event, () => abort.abort())
     this.#open.add(abort)
     try {
-      if (this.#open.size > STREAMS_MAX) throw overloaded(`${STREAMS_MAX} calls of Changes are open, the maximum`)
+      if (this.#open.size > STREAMS_MAX) throw overloaded(`${STREAMS_MAX} Watch calls are open, which is the maximum`)
       let asked = decode(call.request)
       while (!call.cancelled) {
         const results = handler.changes(asked, abort.signal, principalOf(call))
@@ -96,7 +99,7 @@ export class ChangeStreams {
       const sent = this.#send(call, encodeResult(result), signal)
       if (!(await endsWithin(STALLED_MS, sent))) return { token: result.token, sent }
     }
-    throw new HoldfastError('INTERNAL', 'the changes have ended')
+    throw new HoldfastError('INTERNAL', 'the watch ended unexpectedly')
   }
 
   async #send(call: Call, message: Buffer, signal: AbortSignal): Promise<void> {

@@ -4,14 +4,14 @@ import { HoldfastError } from '../../base/errors.js'
 import { limits } from '../../base/limits.js'
 
 /**
- * A result up to this size is sent even if there is no room left. An error in its place would be no smaller, and the
+ * A result up to this size is sent even if the byte limit has been reached. An error would be no smaller, and the
  * result may be the outcome of a write.
  */
 const SMALL_RESULT_BYTES = 1_024
 const RETRY_AFTER_MS = 100
 const RESULT_BYTES_MAX = limits.messageBytesMax - 64 * 1024
 
-/** The stream behind every server call. It is not in the types of grpc-js, so each step is optional. */
+/** The private properties of grpc-js that lead to a call's HTTP/2 stream. Each may be missing in another version. */
 interface Inside {
   readonly call?: { readonly stream?: Http2Stream }
 }
@@ -30,10 +30,10 @@ export class UnaryLoad {
   }
 
   /**
-   * Runs `serve` within the limits. The parts of a result count when `serve` reports them. The result itself counts
-   * until the stream of the call has ended, as it stays in memory while a caller does not read it.
+   * Runs `serve` within the limits. Partial results are counted as `serve` reports them through `hold`. The encoded
+   * result is counted until the call's stream closes, because it stays in memory until the caller reads it.
    *
-   * @throws HoldfastError OVERLOADED if there is no room, either before `serve` is called or for a large result of a
+   * @throws HoldfastError OVERLOADED if a limit is reached, either before `serve` is called or by the large result of a
    * read.
    */
   async run(
@@ -78,7 +78,7 @@ export class UnaryLoad {
   }
 }
 
-/** @throws HoldfastError TOO_LARGE for a result that fits into no message. */
+/** @throws HoldfastError TOO_LARGE if a result of this size exceeds the message size limit. */
 export function refuseLarge(bytes: number): void {
   if (bytes <= RESULT_BYTES_MAX) return
   const message = `the result has ${bytes} bytes or more, and a message holds ${RESULT_BYTES_MAX}: ask for less`
@@ -90,8 +90,8 @@ export function overloaded(message: string): HoldfastError {
 }
 
 /**
- * If this version of grpc-js hides the stream, `then` is called at once, and the result counts only until it is passed
- * to grpc-js.
+ * Calls `then` when the call's HTTP/2 stream has closed. If this version of grpc-js hides the stream, `then` is called
+ * immediately.
  */
 function whenGone(call: grpc.ServerUnaryCall<Buffer, Buffer>, then: () => void): void {
   const stream = (call as unknown as Inside).call?.stream

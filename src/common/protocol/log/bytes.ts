@@ -27,7 +27,8 @@ export function readUint56(bytes: Uint8Array, at: number): number {
 }
 
 /**
- * Appends to one growing buffer. Reuse a writer for many encodings: a hot path then allocates only the result.
+ * Encodes the binary formats of the Raft log and the disk, by appending to one growing buffer. Reuse a writer for many
+ * encodings, so that a hot path allocates only the result.
  */
 export class ByteWriter {
   #bytes = Buffer.allocUnsafeSlow(4096)
@@ -83,7 +84,7 @@ export class ByteWriter {
     this.#length += 7
   }
 
-  /** LEB128 of an integer below 2^53. */
+  /** Writes an integer below 2^53 as LEB128. */
   varint(value: number): void {
     assert(Number.isSafeInteger(value) && value >= 0, 'not an integer of 53 bits', value)
     this.reserve(8)
@@ -95,7 +96,7 @@ export class ByteWriter {
     this.#bytes[this.#length++] = rest
   }
 
-  /** Length, then bytes. */
+  /** Writes bytes with a length prefix. */
   blob(value: Uint8Array): void {
     this.varint(value.length)
     this.reserve(value.length)
@@ -103,7 +104,7 @@ export class ByteWriter {
     this.#length += value.length
   }
 
-  /** A binary string (characters up to U+00FF): length, then one byte per character. */
+  /** Writes a binary string (characters up to U+00FF) with a length prefix, one byte per character. */
   binary(value: string): void {
     this.varint(value.length)
     this.reserve(value.length)
@@ -116,7 +117,7 @@ export class ByteWriter {
     }
   }
 
-  /** Any string, as UTF-8: length in bytes, then bytes. */
+  /** Writes a string as UTF-8 with a length prefix. */
   text(value: string): void {
     this.blob(Buffer.from(value, 'utf8'))
   }
@@ -167,12 +168,12 @@ export class ByteReader {
     throw new CorruptionError('an integer is over 53 bits')
   }
 
-  /** Length, then bytes: a view into the source. */
+  /** Reads length-prefixed bytes, and returns a view into the source. */
   blobView(): Uint8Array {
     return this.bytesView(this.varint())
   }
 
-  /** Length, then bytes: a copy. */
+  /** Reads length-prefixed bytes, and returns a copy. */
   blobCopy(): Uint8Array {
     return new Uint8Array(this.blobView())
   }
@@ -196,8 +197,8 @@ export class ByteReader {
   }
 
   /**
-   * The number of items that follow, each at least one byte long. Checked against the bytes left, before anything is
-   * allocated for them.
+   * Reads the length of a list. Every item takes at least one byte, so a corrupt length can be rejected before anything
+   * is allocated.
    */
   count(): number {
     const count = this.varint()

@@ -1,7 +1,7 @@
 import { limits } from '../../base/limits.js'
 import { Writer } from './writer.js'
 
-/** Shared by all encodings: they are synchronous, so they never overlap. */
+/** All encoders share this writer. They are synchronous, so they never overlap. */
 const scratch = new Writer()
 
 /** Encodes one message. */

@@ -1,4 +1,6 @@
-/** Received bytes violate the protocol. Ends the connection or fails the request, never the node. */
+/**
+ * Received bytes violate the protocol. This error fails the request or closes the connection, but never stops the node.
+ */
 export class WireError extends Error {
   override readonly name = 'WireError'
 }
@@ -6,9 +8,9 @@ export class WireError extends Error {
 const SAFE = Number.MAX_SAFE_INTEGER
 
 /**
- * A protobuf decoder over a buffer that it does not own. `copy` and the string readers return copies; only `view`
- * returns a part of the buffer. Every step is checked against the end of the innermost message; integers from 2^53 on
- * are refused.
+ * A protobuf decoder, used by both generated and hand-written codecs. It is safe on hostile input: every read is
+ * checked against the end of the innermost message, and integers of 2^53 or more are rejected. Decoded values never
+ * reference the input buffer.
  */
 export class Reader {
   readonly #buffer: Buffer
@@ -22,12 +24,12 @@ export class Reader {
     this.#end = buffer.length
   }
 
-  /** The next field's tag, 0 at the end of the innermost message. */
+  /** Returns the next field's tag, or 0 at the end of the innermost message. */
   next(): number {
     if (this.#at >= this.#end) return 0
     this.#tag = 0
     const tag = this.#varint()
-    if (tag < 8 || tag > 0xffff_ffff) throw new WireError(`field number ${Math.floor(tag / 8)} is not one`)
+    if (tag < 8 || tag > 0xffff_ffff) throw new WireError(`field number ${Math.floor(tag / 8)} is invalid`)
     this.#tag = tag
     return tag
   }
@@ -36,7 +38,7 @@ export class Reader {
     return this.#varint()
   }
 
-  /** `sint64`. */
+  /** Reads a `sint64`. */
   signed(): number {
     const first = this.#buffer[this.#take(1)]!
     const rest = first < 0x80 ? 0 : this.#varint()
@@ -79,7 +81,10 @@ export class Reader {
     return this.#buffer.toString('utf8', at, at + length)
   }
 
-  /** Returns `previous` if the bytes equal it: avoids a new string per message for a value that repeats. */
+  /**
+   * Like `latin1`, but returns `previous` if the bytes equal it. This avoids allocating a string for a value that
+   * repeats.
+   */
   latin1Like(previous: string): string {
     const length = this.#varint()
     const at = this.#take(length)
@@ -92,8 +97,8 @@ export class Reader {
   }
 
   /**
-   * A copy of the bytes: a view would keep the whole frame in memory. Short copies share Node's 8 KiB pool, so one that
-   * is kept for long retains up to 8 KiB.
+   * Reads `bytes` into a copy, because a view would keep the whole frame in memory. Short copies share Node's 8 KiB
+   * pool, so a long-lived one retains up to 8 KiB.
    */
   copy(): Uint8Array {
     const length = this.#varint()
@@ -165,7 +170,10 @@ export class Reader {
     throw new WireError(`field ${Math.floor(this.#tag / 8)} has an integer of more than 10 bytes`)
   }
 
-  /** Up to 28 bits with integer arithmetic: V8 then stores ids and indexes in their objects, not as boxed doubles. */
+  /**
+   * Decodes up to 28 bits with integer arithmetic, so that V8 stores ids and indexes as small integers instead of boxed
+   * doubles.
+   */
   #varint(): number {
     let value = 0
     for (let at = this.#at, shift = 0; at < this.#end && shift < 28; shift += 7) {

@@ -9,13 +9,13 @@ const CAPACITY_KEPT = 2 * 1024 * 1024
 const SHORT_STRING = 32
 
 /**
- * A protobuf encoder for hot paths: one pass, no intermediate objects. `uint`, `fixed` and `flag` omit zero values, as
- * proto3 does; the other methods always write.
+ * A single-pass protobuf encoder, used by both generated and hand-written codecs. `uint`, `fixed` and `flag` omit zero
+ * values, as proto3 does; the other methods always write their field.
  */
 export class Writer {
   #buffer = Buffer.allocUnsafeSlow(64 * 1024)
   #at = 0
-  /** Bytes reserved for the length of each open message, and where its content begins. */
+  /** For each open message, the number of bytes reserved for its length prefix, and the offset of its content. */
   readonly #reserved: number[] = []
   readonly #begins: number[] = []
 
@@ -33,7 +33,7 @@ export class Writer {
     this.#varint(value)
   }
 
-  /** `sint64`: a safe integer. */
+  /** Writes a safe integer as a `sint64`. */
   signed(tag: number, value: number): void {
     assert(Number.isSafeInteger(value), 'not a safe integer', value)
     this.#room(20)
@@ -72,7 +72,7 @@ export class Writer {
     this.#at += length
   }
 
-  /** A binary string: one byte per character. */
+  /** Writes a binary string as `bytes`, one byte per character. */
   latin1(tag: number, value: string): void {
     const length = value.length
     this.#room(20 + length)
