@@ -1,5 +1,5 @@
 import { tuneForBatchRun } from '../../src/testing/simulator/batch-run.js'
-import { drawFaultPlan } from '../../src/testing/simulator/plans/draw-plan.js'
+import { randomFaultPlan } from '../../src/testing/simulator/plans/draw-plan.js'
 import type { FaultPlan } from '../../src/testing/simulator/plans/fault-plan.js'
 import { type SimulationResult, simulateSeed } from '../../src/testing/simulator/simulation.js'
 import { SeededRandom } from '../../src/testing/simulator/world/random.js'
@@ -24,7 +24,7 @@ interface Measured {
 /** Only random faults: with those that are meant for a phase there would be three times as many. */
 function planOf(seed: number): FaultPlan {
   const bounds = { nodes: 3, clients: 4, thinkMsMax: THINK_MS_MAX, fromMs: 2_000, untilMs: 50_000 }
-  return drawFaultPlan(new SeededRandom(seed).fork('plan'), bounds)
+  return randomFaultPlan(new SeededRandom(seed).fork('plan'), bounds)
 }
 
 async function measure(seed: number): Promise<Measured> {

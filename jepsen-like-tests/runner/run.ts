@@ -1,6 +1,6 @@
 import { mkdir } from 'node:fs/promises'
 import { type Holdfast, HoldfastError } from '../../src/client/index.js'
-import { lackOfHistory } from '../../src/testing/index.js'
+import { validateHistory } from '../../src/testing/index.js'
 import { messageOf, Scope } from './command.js'
 import { HistoryLog } from '../clients/history.js'
 import type { Nemesis, NemesisContext } from '../nemeses/types.js'
@@ -203,13 +203,13 @@ class Run {
     const { ok, keys, okPerKey, readShare, unknownShare } = this.#options.bars
     const operations = this.#history.operations.filter(({ key }) => key.startsWith(`${register.name}/`))
     if (operations.length === 0) return
-    const lack = lackOfHistory(operations, {
-      okMin: ok,
-      busyKeysMin: { keys, ok: okPerKey },
-      readShareMin: readShare,
-      unknownShareMin: unknownShare,
+    const rejection = validateHistory(operations, {
+      minSuccessful: ok,
+      minBusyKeys: { keys, ok: okPerKey },
+      minReadRatio: readShare,
+      minUnknownRatio: unknownShare,
     })
-    if (lack !== null) this.#undecided.push(`${lack.lack}: ${lack.why}`)
+    if (rejection !== null) this.#undecided.push(`${rejection.reason}: ${rejection.message}`)
   }
 
   #misses(storm: Storm): string[] {

@@ -17,14 +17,14 @@ export function judge(history: readonly Operation[]): Judgement {
   const findings: Finding[] = []
   const undecided: string[] = []
   for (const [key, operations] of byKey(history)) {
-    const verdict = checkLinearizability(operations, { stepsMax: STEPS_MAX })
+    const verdict = checkLinearizability(operations, { maxSteps: STEPS_MAX })
     if (verdict.kind === 'undecided') undecided.push(key)
     if (verdict.kind !== 'illegal') continue
     const shown =
-      findings.length < KEYS_SHOWN_MAX ? `; no valid order exists for:\n${describeOperations(verdict.piece)}` : ''
+      findings.length < KEYS_SHOWN_MAX ? `; no valid order exists for:\n${describeOperations(verdict.counterexample)}` : ''
     findings.push({
       what: `${key} is not linearizable${shown}`,
-      operations: verdict.piece.map((operation) => places.get(nameOf(operation))!),
+      operations: verdict.counterexample.map((operation) => places.get(nameOf(operation))!),
     })
   }
   return { findings, undecided }

@@ -16,44 +16,37 @@
  * time passes only while `run` is executing, and nothing really waits.
  */
 
-export { SimCluster, type SimClusterOptions } from './simulator/cluster.js'
+export type { Duration } from '../common/base/duration.js'
+export type { InjectedFault, ScheduledFault } from './faults.js'
 export {
   checkHistory,
-  type HistoryDemands,
-  type HistoryLack,
+  type HistoryRequirements,
+  type HistoryRejectionReason,
   type HistoryVerdict,
-  lackOfHistory,
+  validateHistory,
 } from './simulator/histories/check-history.js'
 export { formatOperation, HistoryFileError, parseHistory, parseOperation } from './simulator/histories/history-file.js'
 export {
   type CasOperation,
-  type CheckOptions,
+  type LinearizabilityOptions,
   checkLinearizability,
   type DeleteOperation,
   describeOperations,
   type GetOperation,
   type Operation,
   type PutOperation,
-  type Verdict,
+  type LinearizabilityVerdict,
 } from './simulator/histories/linearizability.js'
 export type { PartitionedFrom, SimulatedAppOptions, SimulatedHost } from './simulator/hosts/types.js'
-export { drawFaultPlan, type PlanBounds } from './simulator/plans/draw-plan.js'
-export { describePlan, type Fault, type FaultPlan, type Harm, type Target } from './simulator/plans/fault-plan.js'
-export {
-  describeFailure,
-  type SimulationOptions,
-  type SimulationResult,
-  simulateSeed,
-} from './simulator/simulation.js'
-export { calmLink, type LinkQuality } from './simulator/world/network.js'
+export type { PartitionShape, FaultTarget } from './simulator/plans/fault-plan.js'
 export { SeededRandom } from './simulator/world/random.js'
 export { RealTimeError } from './simulator/world/timer-guard.js'
 export type { VirtualClock } from './simulator/world/virtual-clock.js'
 export { type LocalCluster, type LocalClusterOptions, startLocalCluster } from './local-cluster.js'
 export {
-  type Injected,
+  type SimulatedRunOptions,
   type SimulatedCluster,
   type SimulateOptions,
   simulate,
 } from './simulate.js'
-export { type TestCalls, type TestEntity, testEntity } from './test-entity.js'
+export { type TestCommands, type TestEntity, testEntity } from './test-entity.js'

@@ -3,9 +3,11 @@ import type { LocalCluster, LocalClusterOptions } from '../server/local-cluster.
 export type { LocalCluster, LocalClusterOptions } from '../server/local-cluster.js'
 
 /**
- * Starts a real cluster in this process, for unit tests: nodes with real disks, sockets and elections, on free ports of
- * the loopback interface, with data in a temporary directory. `stop` removes everything: files, ports and timers.
+ * Starts a real cluster in this process, for unit tests. Its nodes listen on free loopback ports and store their data
+ * in a temporary directory. `stop` shuts them down and deletes the directory.
  *
+ * @throws HoldfastError `INVALID_ARGUMENT` if an option is invalid.
+ * @example
  * ```ts
  * await using cluster = await startLocalCluster()
  * await cluster.db.put('greeting', 'hello')

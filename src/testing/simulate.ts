@@ -1,4 +1,6 @@
 import { type ExpectedType, expectArgument, expectOptions, invalidArgument } from '../common/base/arguments.js'
+import { type Duration, durationMs } from '../common/base/duration.js'
+import { type LimitValues, limits } from '../common/base/limits.js'
 import { assert } from '../common/base/assert.js'
 import { HoldfastClient } from '../client/holdfast.js'
 import type { Holdfast } from '../client/types.js'
@@ -9,90 +11,129 @@ import type { SimHost } from './simulator/hosts/host.js'
 import { afflict, HOST_FAULTS } from './simulator/hosts/host-faults.js'
 import { SimHosts } from './simulator/hosts/hosts.js'
 import type { SimulatedAppOptions, SimulatedHost } from './simulator/hosts/types.js'
-import { drawFaultPlan } from './simulator/plans/draw-plan.js'
-import type { FaultAction, FaultPlan, Target } from './simulator/plans/fault-plan.js'
-import { expectAction, expectPlan, targetsOf } from './simulator/plans/plan-file.js'
+import { randomFaultPlan } from './simulator/plans/draw-plan.js'
+import type { FaultPlan, PartitionShape, FaultTarget } from './simulator/plans/fault-plan.js'
+import { expectNodeId, type InjectedFault, type ScheduledFault, toFaultAction, toPlannedFault } from './faults.js'
 import { Acknowledged } from './simulator/workload/acknowledged.js'
-import { calmLink } from './simulator/world/network.js'
+import { healthyLink } from './simulator/world/network.js'
 import { SeededRandom } from './simulator/world/random.js'
 import { inVirtualTime, isInVirtualTime, withoutRealTimers } from './simulator/world/timer-guard.js'
 import { type VirtualClock, virtualClockOf } from './simulator/world/virtual-clock.js'
 
+/** The options of {@link simulate}. */
 export interface SimulateOptions {
-  /** Seed of all random choices: the same seed and the same calls give the same run. */
+  /** The seed of all random choices. The same seed and the same calls reproduce the same run. */
   readonly seed: number | string
-  /** Default: 3, or the number of nodes in the plan. */
+  /**
+   * The number of nodes. As in production, each range has three replicas if there are enough nodes.
+   * @defaultValue 3
+   */
   readonly nodes?: number
   /**
-   * Faults in addition to those that you inject: 'none' (the default); 'drawn': random crashes, partitions, pauses and
-   * so on, of nodes and hosts, determined by the seed; or a plan of your own. Its times count from the first `run`.
+   * Faults that occur in addition to those that you inject. `'random'` adds crashes, partitions, pauses, disk faults
+   * and clock faults of nodes and hosts, chosen by the seed. An array schedules faults of your choice.
+   * @defaultValue `'none'`
    */
-  readonly faults?: 'none' | 'drawn' | FaultPlan
-  /** For 'drawn': when the last fault ends, in virtual milliseconds. Default 30,000. */
-  readonly faultyMs?: number
-  /** How many events `lastEvents` keeps. Default 200. */
+  readonly faults?: 'none' | 'random' | readonly ScheduledFault[]
+  /**
+   * With `faults: 'random'`, the virtual time after which all faults have ended.
+   * @defaultValue `'30s'`
+   */
+  readonly faultDuration?: Duration
+  /**
+   * The minimum number of recent events that {@link SimulatedCluster.lastEvents} retains.
+   * @defaultValue 200
+   */
   readonly keepEvents?: number
 }
 
-/** A fault that can be injected: like a fault of a plan, without its time. */
-export type Injected = Exclude<FaultAction, { readonly kind: 'split' | 'crash after' }>
+/** The options of {@link SimulatedCluster.run} and {@link SimulatedCluster.verify}. */
+export interface SimulatedRunOptions {
+  /**
+   * How much virtual time may pass before the call fails.
+   * @defaultValue `'60s'` for `run`, `'30s'` for `verify`
+   */
+  readonly timeout?: Duration
+}
 
+/** A cluster that runs in this process on virtual time. Create one with {@link simulate}. */
 export interface SimulatedCluster {
-  /** A client with the interface of the SDK. Its calls make progress only inside `run`. */
+  /** A client connected to the cluster. Its calls make progress only inside `run`. */
   readonly db: Holdfast
+  /** The virtual clock. Code under test must use it instead of `Date.now` and `setTimeout`. */
   readonly clock: VirtualClock
-  /** Ids of the nodes, from 1. */
+  /** The node ids, starting at 1. */
   readonly nodes: readonly number[]
-  /** Creates another client, as in another process: with its own session, connections and place in the network. */
+  /** Creates another client in a simulated process of its own, with its own session and connections. */
   client(): Holdfast
   /**
-   * Inside `run`: starts a process that hosts the entities in `runs`. Waits while the store can't be reached.
-   * @throws HoldfastError INVALID_ARGUMENT, as `open` does.
+   * Starts an app host in a simulated process of its own. Call it inside `run`. It retries while the store is
+   * unreachable.
+   * @throws HoldfastError `INVALID_ARGUMENT` if `createApp` rejects the options.
    */
   host(options: SimulatedAppOptions): Promise<SimulatedHost>
-  /** Inside `run`: opens an app in a process that only calls, and that is never crashed or paused. */
+  /** Creates an app that only makes calls, in a process that is never crashed or paused. Call it inside `run`. */
   app(options: Omit<SimulatedAppOptions, 'runs'>): Promise<App>
   /**
-   * Runs `body` and lets virtual time pass until it settles; returns its result. `body` may wait only for the cluster
-   * and its clock: starting a real timer throws a RealTimeError, and waiting for anything else from outside fails after
-   * `limitMs` of virtual time (default 60,000). Also throws if the cluster violated one of its guarantees, or if a
-   * callback of `clock.setTimer` threw.
+   * Calls `body`, advances virtual time until its promise settles, and returns its result. `body` may wait only for the
+   * cluster and for `cluster.clock`.
+   *
+   * @throws RealTimeError if `body` starts a real timer.
+   * @throws Error if the timeout expires, the cluster violates a guarantee, or a callback of `clock.setTimer` throws.
+   * @example
+   * ```ts
+   * const value = await cluster.run(() => cluster.db.get('greeting'), { timeout: '5m' })
+   * ```
    */
-  run<T>(body: () => Promise<T>, options?: { readonly limitMs?: number }): Promise<T>
-  /**
-   * Simulates a power failure of a node: unsynced data is lost. 'leader': the node that leads most ranges. Returns its
-   * id; null if it was down.
-   */
-  crash(target: Target): number | null
+  run<T>(body: () => Promise<T>, options?: SimulatedRunOptions): Promise<T>
+  /** Crashes a node, which loses its unsynced writes. Returns the node's id, or null if it was already down. */
+  crash(target: FaultTarget): number | null
+  /** Starts a node that is down. Does nothing if the node is running. */
   restart(node: number): void
-  /** Suspends a process until `resume`. Returns the id of the node; null if it was down or paused already. */
-  pause(target: Target): number | null
+  /** Suspends a node until `resume`, like SIGSTOP. Returns the node's id, or null if it was already down or paused. */
+  pause(target: FaultTarget): number | null
+  /** Resumes a paused node, like SIGCONT. */
   resume(node: number): void
   /**
-   * Partitions a node from all others and the clients ('isolate', the default), from the other nodes, in one direction,
-   * ... Also affects a node that is down, once it starts. Returns a function that ends the partition.
+   * Partitions a node, by default from all other nodes and all clients. If the node is down, the partition applies once
+   * it starts. Returns a function that ends the partition.
    */
-  partition(target: Target, shape?: (Injected & { readonly kind: 'partition' })['shape']): () => void
-  /** Injects any other fault. Returns a function that ends it; null if it can't take effect now. */
-  inject(fault: Injected): (() => void) | null
-  /** Ends all faults: the network works, disks respond, all nodes run, and all hosts that were not closed. */
+  partition(target: FaultTarget, shape?: PartitionShape): () => void
+  /**
+   * Injects a fault now. Returns a function that ends it, or null if the fault cannot take effect, for example because
+   * its target is down.
+   *
+   * @throws HoldfastError `INVALID_ARGUMENT` if the fault is malformed or its target does not exist.
+   * @example
+   * ```ts
+   * const endFault = cluster.inject({ kind: 'disk full', target: 'leader' })
+   * ```
+   */
+  inject(fault: InjectedFault): (() => void) | null
+  /**
+   * Ends all current faults: restores the network and the disks, and restarts or resumes nodes and hosts. Hosts that
+   * were closed stay closed.
+   */
   heal(): void
   /**
-   * Ends all faults, waits until every range has a leader and every replica is up to date, and checks the final state:
-   * replicas are equal, and contain everything acknowledged to `db` and every `client()`; the rows of every app pass
-   * `check`. Throws if a check fails, or after `limitMs` of virtual time (default 30,000).
+   * Ends all faults, waits until every range has a leader and every replica has caught up, and checks the final state.
+   * The replicas must agree and contain every acknowledged write, and the rows of every app must be consistent.
+   * @throws Error if a check fails or the cluster does not recover within the timeout.
    */
-  verify(limitMs?: number): Promise<void>
-  /** Hash of all events: equal for the same seed and the same calls. */
+  verify(options?: SimulatedRunOptions): Promise<void>
+  /** A hash of all events so far. The same seed and the same calls give the same hash. */
   readonly hash: string
-  /** Descriptions of the last events, for error messages. */
+  /** The most recent events, one line each, for diagnosing a failed test. */
   readonly lastEvents: readonly string[]
 }
 
 /**
- * A cluster on virtual time in this process, to test a service with crashes and partitions, reproducible from one seed.
- * Pass `cluster.db` to the service, and `cluster.clock` if it uses time:
+ * Creates a simulated cluster, which runs in this process on virtual time. Use it to test a service under crashes and
+ * partitions, reproducibly from a seed. It enforces the same limits and timeouts as a production cluster. Pass
+ * `cluster.db` to the service, and `cluster.clock` if the service uses time.
  *
+ * @throws HoldfastError `INVALID_ARGUMENT` if an option is invalid.
+ * @example
  * ```ts
  * const cluster = simulate({ seed: 1, nodes: 3 })
  * await cluster.run(async () => {
@@ -104,10 +145,9 @@ export interface SimulatedCluster {
  * ```
  */
 export function simulate(options: SimulateOptions): SimulatedCluster {
-  expectOptions(options, expected)
-  const { faults = 'none' } = options
-  if (typeof faults !== 'string') expectPlan(faults)
-  else if (faults !== 'none' && faults !== 'drawn') throw invalidArgument('faults', faults, "'none', 'drawn' or a plan")
+  expectArgument('the options', options, 'an object')
+  // The faults are validated when the plan is built.
+  expectOptions({ ...options, faults: undefined }, expected)
   return new Simulated(options)
 }
 
@@ -115,18 +155,28 @@ const expected = {
   seed: 'a string or a number',
   nodes: 'a whole number from 1 or nothing',
   faults: 'a string or an object or nothing',
-  faultyMs: 'a number or nothing',
+  faultDuration: 'a duration or nothing',
   keepEvents: 'a number or nothing',
 } satisfies Readonly<Record<keyof SimulateOptions, ExpectedType>>
 
+/**
+ * Users' tests run with the limits of production, not with the small ones that Holdfast's own simulations use to reach
+ * rare code paths. Only the WAL's files are smaller: they are held in memory here, and clients cannot observe their size.
+ */
+const USER_LIMITS: LimitValues = { ...limits, walSegmentBytes: 256 * 1024, walLookaheadBytes: 16 * 1024 }
+const REPLICAS = 3
 const CHECK_EVERY_MS = 100
-/** Reading all rows of an app takes a round trip per group, also on slow links. */
+/**
+ * The timeout for checking all apps. It is generous because the check needs a round trip per shard, possibly on slow
+ * links.
+ */
 const CHECK_APPS_MS = 600_000
 const FROM_MS = 1_000
 const HOST_FAULTS_GAP_MS = 4_000
-/** Far enough in the future that no fault is ended by itself. */
+/** A time that is never reached, for plans that must not heal the faults that the user injects. */
 const NEVER_MS = Number.MAX_SAFE_INTEGER
 
+/** Implements the public interface on top of the internal `SimCluster`. */
 class Simulated implements SimulatedCluster {
   readonly db: Holdfast
   readonly clock: VirtualClock
@@ -135,7 +185,7 @@ class Simulated implements SimulatedCluster {
   readonly #acknowledged: Acknowledged
   readonly #injector: FaultInjector
   readonly #hosts: SimHosts
-  /** For how long after the start hosts get random faults. */
+  /** How long hosts get random faults, counted from the start of the cluster. */
   #hostsFaultyMs: number
   #startedMs = 0
   #started = false
@@ -146,9 +196,8 @@ class Simulated implements SimulatedCluster {
   constructor(options: SimulateOptions) {
     const plan = planOf(options)
     const { seed, keepEvents = 200 } = options
-    const { nodes, replicas = nodes, quality, syncMsMax, clockOffsetsMs, limits = {}, rare = {} } = plan
-    const parts = { replicas, quality, syncMsMax, clockOffsetsMs, limits, rare }
-    this.#cluster = new SimCluster({ seed, nodes, keepEvents, ...parts })
+    const { nodes, replicas, quality, syncMsMax, clockOffsetsMs } = plan
+    this.#cluster = new SimCluster({ seed, nodes, replicas, quality, syncMsMax, clockOffsetsMs, keepEvents, limits: USER_LIMITS })
     this.#acknowledged = new Acknowledged(this.#cluster.records, (violation) => this.#cluster.report(violation))
     const { core, process } = this.#clientCore()
     this.db = new HoldfastClient(core, 'msgpack')
@@ -156,7 +205,7 @@ class Simulated implements SimulatedCluster {
     this.nodes = this.#cluster.nodes.map(({ id }) => id)
     this.#injector = new FaultInjector(this.#cluster, plan, new SeededRandom(seed).fork('harm'))
     this.#hosts = new SimHosts(this.#cluster, (writes, result) => this.#acknowledged.wrote(writes, result))
-    this.#hostsFaultyMs = options.faults === 'drawn' ? plan.healedMs : 0
+    this.#hostsFaultyMs = options.faults === 'random' ? plan.healedMs : 0
   }
 
   get hash(): string {
@@ -183,10 +232,9 @@ class Simulated implements SimulatedCluster {
     return this.#open('caller', options)
   }
 
-  async run<T>(body: () => Promise<T>, options: { readonly limitMs?: number } = {}): Promise<T> {
+  async run<T>(body: () => Promise<T>, options: SimulatedRunOptions = {}): Promise<T> {
     expectArgument('body', body, 'a function')
-    expectOptions(options, { limitMs: 'a number or nothing' })
-    const { limitMs = 60_000 } = options
+    const limitMs = timeoutOf(options, '60s')
     return this.#letTimePass('run', async () => {
       const result = inVirtualTime(async () => body())
       result.catch(() => {})
@@ -195,7 +243,7 @@ class Simulated implements SimulatedCluster {
     })
   }
 
-  crash(target: Target): number | null {
+  crash(target: FaultTarget): number | null {
     const id = this.#resolve(target)
     if (!this.#cluster.node(id).isUp) return null
     this.#cluster.crash(id)
@@ -203,10 +251,10 @@ class Simulated implements SimulatedCluster {
   }
 
   restart(node: number): void {
-    this.#cluster.restart(this.#known(node))
+    this.#cluster.restart(expectNodeId(node, this.nodes.length))
   }
 
-  pause(target: Target): number | null {
+  pause(target: FaultTarget): number | null {
     const id = this.#resolve(target)
     const node = this.#cluster.node(id)
     if (!node.isUp || node.isPaused) return null
@@ -215,17 +263,15 @@ class Simulated implements SimulatedCluster {
   }
 
   resume(node: number): void {
-    this.#cluster.resume(this.#known(node))
+    this.#cluster.resume(expectNodeId(node, this.nodes.length))
   }
 
-  partition(target: Target, shape: (Injected & { readonly kind: 'partition' })['shape'] = 'isolate'): () => void {
-    return this.inject({ kind: 'partition', shape, targets: [target] }) ?? (() => {})
+  partition(target: FaultTarget, shape: PartitionShape = 'isolate'): () => void {
+    return this.inject({ kind: 'partition', shape, target }) ?? (() => {})
   }
 
-  inject(fault: Injected): (() => void) | null {
-    expectAction(fault)
-    for (const target of targetsOf(fault)) if (target !== 'leader') this.#known(target)
-    const undo = this.#injector.inject(fault)
+  inject(fault: InjectedFault): (() => void) | null {
+    const undo = this.#injector.inject(toFaultAction(fault, this.nodes.length))
     if (undo === null) return null
     let isOver = false
     return () => {
@@ -240,8 +286,8 @@ class Simulated implements SimulatedCluster {
     this.#hosts.heal()
   }
 
-  async verify(limitMs = 30_000): Promise<void> {
-    expectArgument('limitMs', limitMs, 'a number')
+  async verify(options: SimulatedRunOptions = {}): Promise<void> {
+    const limitMs = timeoutOf(options, '30s')
     return this.#letTimePass('verify', async () => {
       this.#hostsFaultyMs = 0
       this.heal()
@@ -251,15 +297,15 @@ class Simulated implements SimulatedCluster {
 
   async #open(role: 'host' | 'caller', options: SimulatedAppOptions): Promise<SimHost> {
     expectArgument('the options', options, 'an object')
-    assert(this.#underWay === 'run', 'opening an app takes virtual time: do it inside run')
+    assert(this.#underWay === 'run', 'cluster.host and cluster.app need virtual time to pass: call them inside cluster.run')
     return this.#hosts.add(role, options)
   }
 
   async #check(limitMs: number): Promise<void> {
     const cluster = this.#cluster
-    const whole = await this.#runWhile(() => (cluster.unrest ?? cluster.lack) !== null, cluster.nowMs + limitMs)
-    if (!whole) throw new Error(`${limitMs} ms after all faults ended ${cluster.unrest ?? cluster.lack}`)
-    cluster.checkQuiet()
+    const whole = await this.#runWhile(() => (cluster.whyNotCaughtUp ?? cluster.whyNotRecovered) !== null, cluster.nowMs + limitMs)
+    if (!whole) throw new Error(`the cluster has not recovered ${limitMs} ms after all faults ended: ${cluster.whyNotCaughtUp ?? cluster.whyNotRecovered}`)
+    cluster.checkConverged()
     this.#acknowledged.checkHeld(cluster.nodes)
     await cluster.checkStored()
     this.#throwFound()
@@ -331,13 +377,8 @@ class Simulated implements SimulatedCluster {
     return ended
   }
 
-  #resolve(target: Target): number {
-    return target === 'leader' ? (this.#cluster.busiestNode() ?? 1) : this.#known(target)
-  }
-
-  #known(node: number): number {
-    if (this.nodes.includes(node)) return node
-    throw invalidArgument('the node', node, `one of ${this.nodes.join(', ')}, or 'leader' for a fault`)
+  #resolve(target: FaultTarget): number {
+    return target === 'leader' ? (this.#cluster.busiestNode() ?? 1) : expectNodeId(target, this.nodes.length)
   }
 
   #throwFound(): void {
@@ -349,19 +390,21 @@ class Simulated implements SimulatedCluster {
   }
 }
 
-function planOf({ seed, nodes, faults = 'none', faultyMs = 30_000 }: SimulateOptions): FaultPlan {
-  if (typeof faults !== 'string') {
-    if (nodes === undefined || nodes === faults.nodes) return faults
-    throw invalidArgument('nodes', nodes, `${faults.nodes}, as in the plan`)
+function timeoutOf(options: SimulatedRunOptions, defaultTimeout: Duration): number {
+  expectOptions(options, { timeout: 'a duration or nothing' })
+  return durationMs('timeout', options.timeout ?? defaultTimeout)
+}
+
+/** Builds the fault plan for the user's options. The plan's workload, limits and rare paths are not used. */
+function planOf({ seed, nodes = 3, faults = 'none', faultDuration = '30s' }: SimulateOptions): FaultPlan & { replicas: number } {
+  const untilMs = Math.max(durationMs('faultDuration', faultDuration), FROM_MS)
+  const plan = {
+    ...randomFaultPlan(new SeededRandom(seed).fork('plan'), { nodes, ranges: 1, fromMs: FROM_MS, untilMs }),
+    replicas: Math.min(nodes, REPLICAS),
   }
-  const bounds = {
-    fromMs: FROM_MS,
-    untilMs: Math.max(faultyMs, FROM_MS),
-    ranges: 1,
-    ...(nodes === undefined ? {} : { nodes }),
-  }
-  const drawn = drawFaultPlan(new SeededRandom(seed).fork('plan'), bounds)
-  if (faults === 'drawn') return { ...drawn, faults: drawn.faults.filter(({ kind }) => kind !== 'split') }
-  const clockOffsetsMs = drawn.clockOffsetsMs.map(() => 0)
-  return { ...drawn, faults: [], healedMs: NEVER_MS, clockOffsetsMs, quality: calmLink, syncMsMax: 1 }
+  // A plan's splits name keys of the built-in workload, which does not run here.
+  if (faults === 'random') return { ...plan, faults: plan.faults.filter(({ kind }) => kind !== 'split') }
+  if (faults !== 'none' && !Array.isArray(faults)) throw invalidArgument('faults', faults, "'none', 'random' or an array of faults")
+  const scheduled = faults === 'none' ? [] : faults.map((fault) => toPlannedFault(fault, nodes))
+  return { ...plan, faults: scheduled, healedMs: NEVER_MS, clockOffsetsMs: [], quality: healthyLink, syncMsMax: 1 }
 }

@@ -1,4 +1,4 @@
-import { expectArgument } from '../common/base/arguments.js'
+import { type Duration, durationMs } from '../common/base/duration.js'
 import { type EntityDefinition, definitionOf, expectId } from '../app/entity/definition.js'
 import { appLimits } from '../app/entity/limits.js'
 import { EntityMachine, type Step } from '../app/entity/machine.js'
@@ -10,30 +10,45 @@ import { decode, encode, encodeChecked } from '../app/entity/values.js'
 import { EPOCH_MS } from './simulator/world/process.js'
 
 /** The commands of an entity as synchronous functions. */
-export type TestCalls<C> = { readonly [Name in keyof C]: (...args: Arguments<C[Name]>) => Result<C[Name]> }
+export type TestCommands<C> = { readonly [Name in keyof C]: (...args: Arguments<C[Name]>) => Result<C[Name]> }
 
+/** An entity that runs synchronously in memory. Create one with {@link testEntity}. */
 export interface TestEntity<S, E, C, V> {
-  /** Calls without a caller. They throw what a real caller would get. */
-  readonly call: TestCalls<C>
-  /** Calls of this caller; `kind/id` stands for a message of that entity. */
-  as(caller: string): TestCalls<C>
+  /** The entity's commands, called anonymously. They throw the errors that a real caller would get. */
+  readonly call: TestCommands<C>
+  /** Returns the commands as called by `caller`. Pass `type/id` to simulate a message from that entity. */
+  as(caller: string): TestCommands<C>
+  /** Evaluates one of the entity's views on the current state. */
   query<Name extends keyof V & string>(view: Name, ...args: Arguments<V[Name]>): Result<V[Name]>
+  /** A copy of the current state. */
   readonly state: S
-  /** All events so far. */
+  /** All events that the entity has emitted, oldest first. */
   readonly events: readonly EventOf<E>[]
-  /** The messages that it has sent, unless they were refused. Nobody receives them. */
+  /** The messages that the entity has sent, except rejected ones. They are not delivered. */
   readonly messages: readonly Message[]
-  /** Lets this many milliseconds pass, and fires the timers that come due. */
-  advance(ms: number): void
-  /** Lets the receiver of the last message refuse it. */
-  refuseLast(code: string, details?: unknown): void
+  /** Advances the entity's clock and fires the timers that become due. */
+  advance(duration: Duration): void
+  /**
+   * Simulates that the receiver rejects the most recent message with this code.
+   * @throws Error if there is no pending message.
+   */
+  rejectLastMessage(code: string, details?: unknown): void
 }
 
 const TIMERS_AT_ONCE_MAX = 10_000
 
 /**
- * One entity for a unit test, without a cluster. After every step it is loaded anew from its rows, and an error is thrown
- * if that gives another state, or if the state can't be stored or holds one object twice.
+ * Creates a single entity for a unit test, without a cluster. After every call the entity is reloaded from its stored
+ * form, as after a restart. The call throws if the reloaded state differs, cannot be stored, or references one object
+ * twice.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if the entity type or the id is invalid.
+ * @example
+ * ```ts
+ * const counter = testEntity(Counter)
+ * counter.call.add(2)
+ * expect(counter.state).toEqual({ count: 2 })
+ * ```
  */
 export function testEntity<S, E, C, V>(of: Entity<S, E, C, V>, id = 'test'): TestEntity<S, E, C, V> {
   expectId('the id', id)
@@ -45,7 +60,7 @@ class LoneEntity {
   readonly #definition: EntityDefinition
   readonly #key: EntityKey
   #machine: EntityMachine
-  /** The snapshot after the last step. */
+  /** The encoded snapshot of the latest revision. */
   #stored: Uint8Array
   #nowMs = EPOCH_MS
 
@@ -85,9 +100,8 @@ class LoneEntity {
     return unwrapOutcome(decode<Outcome>(outcome))
   }
 
-  advance(ms: number): void {
-    expectArgument('ms', ms, 'a whole number')
-    const endMs = this.#nowMs + ms
+  advance(duration: Duration): void {
+    const endMs = this.#nowMs + durationMs('duration', duration)
     for (let atOnce = 0; this.#machine.pending.firstTimerMs <= endMs; atOnce++) {
       const [name, dueMs] = [...this.#machine.pending.timers].sort(([, a], [, b]) => a - b)[0]!
       if (dueMs > this.#nowMs) atOnce = 0
@@ -98,9 +112,9 @@ class LoneEntity {
     this.#nowMs = endMs
   }
 
-  refuseLast(code: string, details?: unknown): void {
+  rejectLastMessage(code: string, details?: unknown): void {
     const message = [...this.#machine.pending.messages.values()].at(-1)
-    if (message === undefined) throw new Error('the entity owes no message')
+    if (message === undefined) throw new Error('the entity has no pending message to reject')
     this.#take(() => this.#machine.settleMessage(message, rejectionOutcome(new RejectedError(code, details)), this.#nowMs))
   }
 
@@ -129,7 +143,10 @@ class LoneEntity {
   }
 }
 
-/** In a host's memory a change of a shared object shows in both places, but after a snapshot was loaded in one. */
+/**
+ * Throws if `value` references one object twice. In memory, a change to that object is visible through both references,
+ * but loading a snapshot turns it into two independent copies.
+ */
 function expectTree(value: unknown, path = '', seen = new Map<object, string>()): void {
   if (typeof value !== 'object' || value === null || value instanceof Date || value instanceof Uint8Array) return
   if (seen.has(value)) {

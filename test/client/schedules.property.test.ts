@@ -107,7 +107,7 @@ it('calls of one client take effect in order, however they are executed and answ
       await finish(s, cluster, Promise.all(taken))
       await finish(s, cluster, Promise.all(calls))
       const verdict = checkLinearizability(history)
-      if (verdict.kind === 'illegal') throw new Error(describeOperations(verdict.piece))
+      if (verdict.kind === 'illegal') throw new Error(describeOperations(verdict.counterexample))
       expect(verdict.kind).toBe('legal')
       // Also delivers late copies of abandoned requests.
       while (s.count() > 0) await s.waitOne()

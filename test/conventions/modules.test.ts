@@ -215,7 +215,7 @@ const packageHomes: readonly {
   },
   {
     pattern: /^zod/,
-    homes: ['cli/', 'src/store/storage/', 'src/testing/simulator/plans/plan-file.ts'],
+    homes: ['cli/', 'src/store/storage/'],
     instead: 'check by hand where every request passes',
   },
   { pattern: /^@aws-sdk/, homes: ['src/server/backup/stores/s3.ts'], instead: 'go through the BackupStore port' },

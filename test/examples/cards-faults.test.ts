@@ -25,7 +25,7 @@ it('bots lose no chip and no bet while nodes and hosts fail', async () => {
   const shuffle = new SeededRandom(seed)
   const random = vi.spyOn(Math, 'random').mockImplementation(() => shuffle.next())
   onTestFinished(() => random.mockRestore())
-  const cluster = simulate({ seed, faults: 'drawn' })
+  const cluster = simulate({ seed, faults: 'random' })
   const referee = new Referee()
   const stop = new AbortController()
   const botAt = (table: string, name: string): Bot => {
@@ -44,7 +44,7 @@ it('bots lose no chip and no bet while nodes and hosts fail', async () => {
     expect((await ledgerOf(cluster.db)).violation).toBeNull()
     expect(await referee.violations(cluster.db)).toEqual([])
   }
-  await cluster.run(game, { limitMs: 300_000 })
+  await cluster.run(game, { timeout: 300_000 })
   expect(referee.bets).toBeGreaterThan(10)
   await cluster.verify()
 })

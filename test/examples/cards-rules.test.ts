@@ -60,7 +60,7 @@ describe('the rules of the card game', () => {
     const wallet = testEntity(Wallet, 'ann')
     wallet.as('ann').buyIn('t-1', 100)
     expect(wallet.query('chips', 'ann')).toBe(FIRST_CHIPS - 100)
-    wallet.refuseLast('NO_SEAT')
+    wallet.rejectLastMessage('NO_SEAT')
     expect(wallet.query('chips', 'ann')).toBe(FIRST_CHIPS)
   })
 

@@ -26,8 +26,6 @@ interface Row {
 const NOWHERE = '/dev/null/nowhere'
 /** No process listens there. */
 const NOBODY = '127.0.0.1:1'
-/** Arguments that are not modified and are refused after all others were checked, so that nothing is started. */
-const REFUSED = Symbol('refused')
 /** Values that callers without a compiler may pass. None is a possible file name. */
 const ODD: readonly unknown[] = [
   undefined,
@@ -49,7 +47,11 @@ const ODD: readonly unknown[] = [
 
 const operation = { client: 1, key: 'a', op: 'put', value: 'x', status: 'ok', invoke: 1, complete: 2 }
 const calls = { timeout: 1_000, signal: new AbortController().signal }
-const plan = testing.drawFaultPlan(new testing.SeededRandom(1), { fromMs: 0, untilMs: 10_000 })
+const faults = [
+  { kind: 'partition', target: 1, shape: 'peers', at: 1, duration: '1s' },
+  { kind: 'clock skew', target: 'leader', offset: '-1s', at: 1, duration: 1 },
+  { kind: 'slow network', delay: 1, jitter: 1, loss: 0.1, at: 1, duration: 1 },
+]
 const simulated = testing.simulate({ seed: 1 })
 
 const functions: Record<string, Row> = {
@@ -89,25 +91,12 @@ const functions: Record<string, Row> = {
   startLocalCluster: { call: startLocalCluster, args: [{ nodes: 99 }] },
   simulate: {
     call: testing.simulate,
-    args: [{ seed: 1, nodes: plan.nodes, faults: plan, faultyMs: 1, keepEvents: 1 }],
+    args: [{ seed: 1, nodes: 3, faults, faultDuration: 1, keepEvents: 1 }],
   },
   testEntity: { call: testing.testEntity, args: [Object.assign(Object.create(null), List), 'a'] },
-  simulateSeed: {
-    call: testing.simulateSeed,
-    args: [{ seed: 1, faultyMs: 1, thinkMsMax: 1, keepEvents: 1, prepare: REFUSED }],
-  },
-  describeFailure: {
-    call: testing.describeFailure,
-    args: [{ seed: 1, virtualMs: 1, violations: ['x'], plan, lastEvents: [] }, 'again'],
-  },
-  describePlan: { call: testing.describePlan, args: [plan] },
-  drawFaultPlan: {
-    call: testing.drawFaultPlan,
-    args: [new testing.SeededRandom(1), { nodes: 3, fromMs: 0, untilMs: 10_000 }],
-  },
-  checkHistory: { call: testing.checkHistory, args: [[operation], { okMin: 1, busyKeysMin: { keys: 1, ok: 1 } }] },
-  lackOfHistory: { call: testing.lackOfHistory, args: [[operation], { okMin: 1, busyKeysMin: { keys: 1, ok: 1 } }] },
-  checkLinearizability: { call: testing.checkLinearizability, args: [[operation], { stepsMax: 10 }] },
+  checkHistory: { call: testing.checkHistory, args: [[operation], { minSuccessful: 1, minBusyKeys: { keys: 1, ok: 1 } }] },
+  validateHistory: { call: testing.validateHistory, args: [[operation], { minSuccessful: 1, minBusyKeys: { keys: 1, ok: 1 } }] },
+  checkLinearizability: { call: testing.checkLinearizability, args: [[operation], { maxSteps: 10 }] },
   describeOperations: { call: testing.describeOperations, args: [[operation]] },
   formatOperation: { call: testing.formatOperation, args: [operation] },
   parseHistory: { call: testing.parseHistory, args: [testing.formatOperation(operation as testing.Operation)] },
@@ -177,14 +166,14 @@ const methods: Record<string, () => Row> = {
 }
 
 const inSimulation: Record<string, Row> = {
-  run: { call: simulated.run.bind(simulated), args: [async () => 1, { limitMs: 10_000 }] },
-  verify: { call: simulated.verify.bind(simulated), args: [10_000] },
+  run: { call: simulated.run.bind(simulated), args: [async () => 1, { timeout: 10_000 }] },
+  verify: { call: simulated.verify.bind(simulated), args: [{ timeout: 10_000 }] },
   crash: { call: simulated.crash.bind(simulated), args: [1] },
   restart: { call: simulated.restart.bind(simulated), args: [1] },
   pause: { call: simulated.pause.bind(simulated), args: [1] },
   resume: { call: simulated.resume.bind(simulated), args: [1] },
   partition: { call: simulated.partition.bind(simulated), args: ['leader', 'isolate'] },
-  inject: { call: simulated.inject.bind(simulated), args: [{ kind: 'full', target: 1 }] },
+  inject: { call: simulated.inject.bind(simulated), args: [{ kind: 'disk full', target: 1 }] },
   // Time does not pass here, so a valid call would wait for ever.
   'clock.sleep': { call: simulated.clock.sleep, args: [1], end: (result) => Promise.race([result, setImmediate()]) },
   'clock.setTimer': { call: simulated.clock.setTimer, args: [1, () => {}] },
@@ -192,7 +181,6 @@ const inSimulation: Record<string, Row> = {
 
 /** The same value with one part of it, at any depth, replaced by something else. */
 function* wrong(whole: unknown, depth = 0): Generator<unknown> {
-  if (whole === REFUSED) return
   if (depth > 0) yield* ODD
   if (typeof whole !== 'object' || whole === null || (whole.constructor !== Object && !Array.isArray(whole))) return
   for (const [name, part] of Object.entries(whole)) {
@@ -252,8 +240,8 @@ describe('invalid arguments always cause a HoldfastError, even without a compile
       /^there is no option "dataDir"; expected dataDir/,
     )
     expect(() => checkDomains(['zone=a', 'zone=b'])).toThrow('expected each name once')
-    expect(await told(testing.simulate, { seed: 1, faults: { ...plan, nodes: 'x' } })).toMatch(
-      /^this is no plan: nodes: .*expected number.*, found "x"/,
+    expect(await told(testing.simulate, { seed: 1, faults: [{ kind: 'flood' }] })).toMatch(
+      /^kind is "flood"; expected one of crash, /,
     )
   })
 

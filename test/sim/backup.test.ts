@@ -261,10 +261,10 @@ describe('a restored cluster', () => {
     second.wipe(2)
     await second.run(() => there.cluster.split('a5', { timeout: 20_000 }))
     await second.run(() => second.rejoin(2))
-    expect(await second.runWhile(() => second.lack !== null || !second.isQuiet, 60_000)).toBe(true)
-    await second.runWhile(() => second.remains !== null, 60_000)
+    expect(await second.runWhile(() => second.whyNotRecovered !== null || !second.isCaughtUp, 60_000)).toBe(true)
+    await second.runWhile(() => second.uncollectedGarbage !== null, 60_000)
     await second.checkStored()
-    expect(second.remains).toBeNull()
+    expect(second.uncollectedGarbage).toBeNull()
     const again = new Backups(second, new SeededRandom(3))
     const { ranges } = (await second.run(() => again.backup().picture())).manifest
     expect(ranges.map(({ rows }) => rows)).toEqual([3, 5, 1])

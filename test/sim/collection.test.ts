@@ -84,7 +84,7 @@ describe('collection of old versions', () => {
     await cluster.runFor(2 * COLLECTED_MS)
     const visited = collect.mock.calls.flatMap<string>(([work]) => work.keys ?? 'all')
     expect(new Set(visited)).toEqual(new Set(keys.slice(0, 12).map((key) => rawKey(key))))
-    expect(cluster.remains).toBeNull()
+    expect(cluster.uncollectedGarbage).toBeNull()
   })
 
   it.each([1, 2, 3, 4])('restores no deleted key when the power fails directly afterwards (seed %i)', async (seed) => {
@@ -103,7 +103,7 @@ describe('collection of old versions', () => {
     await cluster.runFor(5_500)
     for (const { id } of cluster.nodes) cluster.crash(id)
     for (const { id } of cluster.nodes) cluster.restart(id)
-    await cluster.runWhile(() => !cluster.isQuiet, 20_000)
+    await cluster.runWhile(() => !cluster.isCaughtUp, 20_000)
     for (const { store } of cluster.nodes) {
       const client = new Client()
       const asked = { ...get(['a00']), weak: { kind: 'follower' } } as const

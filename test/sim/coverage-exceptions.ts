@@ -6,7 +6,7 @@ interface Exception extends Cell {
 
 /** Faults that can't take effect in a phase, with the reasons. */
 const exceptions: readonly Exception[] = [
-  { name: 'snapshot rotten', phase: 'idle', reason: 'it damages a snapshot in transfer, so the cluster is not idle' },
+  { name: 'snapshot corrupt', phase: 'idle', reason: 'it damages a snapshot in transfer, so the cluster is not idle' },
 ]
 
 /** All combinations of fault and phase without the exceptions. */

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import type { RangeId, Version } from '../../src/common/base/ids.js'
 import type { LimitValues } from '../../src/common/base/limits.js'
 import { SimCluster } from '../../src/testing/simulator/cluster.js'
-import { putUnwritten } from '../../src/testing/simulator/faults/put-unwritten.js'
+import { injectDivergentRecord } from '../../src/testing/simulator/faults/put-unwritten.js'
 import { rawKey } from '../../src/testing/simulator/workload/registers.js'
 
 const DATA = 2 as RangeId
@@ -37,7 +37,7 @@ async function stop(cluster: SimCluster, id: number): Promise<void> {
 
 function isWhole(cluster: SimCluster): boolean {
   const replicas = cluster.nodes.map(({ store }) => store?.replica(DATA))
-  return cluster.isQuiet && replicas.every((replica) => replica?.hasState === true)
+  return cluster.isCaughtUp && replicas.every((replica) => replica?.hasState === true)
 }
 
 /** One follower has the old value of `k`, the others have a new one, and nobody has noticed the difference. */
@@ -50,7 +50,7 @@ async function diverged(
 ) {
   const { version } = await cluster.run(() => db.put('k', 'old'))
   await cluster.run(() => db.put('z', 'behind'))
-  await cluster.runWhile(() => !cluster.isQuiet, 5_000)
+  await cluster.runWhile(() => !cluster.isCaughtUp, 5_000)
   const leader = cluster.leaderOf(DATA)!
   const victim = [1, 2, 3].find((id) => id !== leader)!
   const { storage } = cluster.node(victim).store!.replica(DATA)!.storages[0]!
@@ -61,14 +61,14 @@ async function diverged(
     codec: 'utf8',
     value: Buffer.from(value),
   } as const
-  putUnwritten(cluster, { node: victim, range: DATA, storage }, other)
+  injectDivergentRecord(cluster, { node: victim, range: DATA, storage }, other)
   await cluster.runFor(100)
   cluster.restart(victim)
-  await cluster.runWhile(() => !cluster.isQuiet, 10_000)
+  await cluster.runWhile(() => !cluster.isCaughtUp, 10_000)
 
   // The write succeeds on two replicas and fails on the third.
   await cluster.run(write)
-  await cluster.runWhile(() => !cluster.isQuiet, 5_000)
+  await cluster.runWhile(() => !cluster.isCaughtUp, 5_000)
   const replicas = cluster.nodes.map(({ store }) => store!.replica(DATA)!)
   expect(new Set(replicas.map(({ machine }) => machine.bookkeeping.digest)).size).toBe(2)
   expect(givenUp()).toEqual([])
@@ -129,7 +129,7 @@ describe('a damaged entry that no other replica has any more', () => {
     const { cluster, db, givenUp } = await started('nobody')
     await cluster.run(() => db.put('b', 'DAMAGE ME'))
     await cluster.run(() => db.put('c', 'behind'))
-    await cluster.runWhile(() => !cluster.isQuiet, 5_000)
+    await cluster.runWhile(() => !cluster.isCaughtUp, 5_000)
     await cluster.runFor(1_000)
     // Two nodes write checkpoints and truncate their logs; the third one must replay its own log.
     await stop(cluster, 1)

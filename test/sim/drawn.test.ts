@@ -3,7 +3,7 @@ import { checkLimits, limits } from '../../src/common/base/limits.js'
 import { RARE_PATHS } from '../../src/common/base/ports.js'
 import { SimCluster } from '../../src/testing/simulator/cluster.js'
 import { simulatedLimits } from '../../src/testing/simulator/plans/draw-limits.js'
-import { drawFaultPlan } from '../../src/testing/simulator/plans/draw-plan.js'
+import { randomFaultPlan } from '../../src/testing/simulator/plans/draw-plan.js'
 import type { FaultPlan } from '../../src/testing/simulator/plans/fault-plan.js'
 import { KINDS, kindOf } from '../../src/testing/simulator/plans/kinds.js'
 import type { RareChances } from '../../src/testing/simulator/plans/rare-paths.js'
@@ -26,7 +26,7 @@ const often: RareChances = {
 
 function run(rare: RareChances) {
   const bounds = { nodes: 3, fromMs: 1_000, untilMs: 8_000 }
-  const { faults, ...plan } = drawFaultPlan(new SeededRandom('rare paths'), bounds)
+  const { faults, ...plan } = randomFaultPlan(new SeededRandom('rare paths'), bounds)
   const split = { atMs: 3_000, forMs: 0, kind: 'split' as const, key: '06' }
   // One node is down while the log is truncated.
   const away = { atMs: 3_500, forMs: 2_500, kind: 'crash' as const, targets: [2] }

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { Fault, FaultAction } from '../../src/testing/simulator/plans/fault-plan.js'
-import { type FaultPlan, nameOf } from '../../src/testing/simulator/plans/fault-plan.js'
+import { type FaultPlan, faultName } from '../../src/testing/simulator/plans/fault-plan.js'
 import { type SimulationResult, simulateSeed } from '../../src/testing/simulator/simulation.js'
-import { calmLink } from '../../src/testing/simulator/world/network.js'
+import { healthyLink } from '../../src/testing/simulator/world/network.js'
 
 const KiB = 1024
 const STRIKE_MS = 1_000
@@ -17,7 +17,7 @@ function planOf(faults: readonly Fault[], nodes: number): FaultPlan {
     healedMs: 6_000,
     clockOffsetsMs: [],
     syncMsMax: 1,
-    quality: calmLink,
+    quality: healthyLink,
     limits: { logRetainedForFollowersBytes: 16 * KiB, stateSyncEveryBytes: 64 * KiB },
   }
 }
@@ -27,7 +27,7 @@ function run(action: FaultAction, { nodes = 3, seed = 1 } = {}): Promise<Simulat
   return simulateSeed({ seed, plan: planOf([{ atMs: STRIKE_MS, forMs: 2_000, ...action }], nodes) })
 }
 
-const slow = { ...calmLink, delayMs: 40, jitterMs: 60, loss: 0.3, duplicate: 0.3 }
+const slow = { ...healthyLink, delayMs: 40, jitterMs: 60, loss: 0.3, duplicate: 0.3 }
 const target = 'leader'
 const targets = [target] as const
 
@@ -52,12 +52,12 @@ const actions: readonly FaultAction[] = [
   { kind: 'logs swapped', target },
   { kind: 'slow', target, factor: 100 },
   { kind: 'drift', target, rate: -0.09 },
-  { kind: 'harm', harm: 'record hidden', target },
-  { kind: 'harm', harm: 'rolled back', target },
+  { kind: 'disk fault', mode: 'record hidden', target },
+  { kind: 'disk fault', mode: 'rolled back', target },
 ]
 
 describe('after each fault the cluster recovers completely', () => {
-  it.each(actions.map((action) => [nameOf(action), action] as const))('%s', async (name, action) => {
+  it.each(actions.map((action) => [faultName(action), action] as const))('%s', async (name, action) => {
     const { violations, faultsByKind, acknowledged } = await run(action)
     expect(violations).toEqual([])
     expect(faultsByKind[name]).toBe(1)
@@ -71,12 +71,12 @@ describe('after each fault the cluster recovers completely', () => {
   })
 
   it('a bit flipped in a snapshot that is being received', async () => {
-    const lost: Fault = { atMs: STRIKE_MS, forMs: 50, kind: 'harm', harm: 'state lost', target: 2 }
-    const rotten: FaultAction = { kind: 'harm', harm: 'snapshot rotten', target: 2 }
+    const lost: Fault = { atMs: STRIKE_MS, forMs: 50, kind: 'disk fault', mode: 'state lost', target: 2 }
+    const rotten: FaultAction = { kind: 'disk fault', mode: 'snapshot corrupt', target: 2 }
     const then: Fault = { atMs: STRIKE_MS, forMs: 0, during: 'snapshot', ...rotten }
     const { violations, faultsByKind } = await simulateSeed({ seed: 1, plan: planOf([lost, then], 3) })
     expect(violations).toEqual([])
-    expect(faultsByKind).toEqual({ 'state lost': 1, 'snapshot rotten': 1 })
+    expect(faultsByKind).toEqual({ 'state lost': 1, 'snapshot corrupt': 1 })
   })
 })
 

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
-import { parsePlanFile } from '../../src/testing/simulator/plans/plan-file.js'
+import { parsePlanFile } from './runner/plan-file.js'
 import { describeFailure, simulateSeed } from '../../src/testing/simulator/simulation.js'
 
 const folder = new URL('../../../test/sim/seeds/', import.meta.url)

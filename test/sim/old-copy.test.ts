@@ -36,8 +36,8 @@ async function meetsOldCopy(cluster: SimCluster, makeCopy: (old: number) => Prom
   cluster.restart(leader)
   await cluster.run(() => cluster.rejoin(old))
   expect(await cluster.run(() => db.get('a', { timeout: 20_000 }))).toBe('after')
-  expect(await cluster.runWhile(() => cluster.lack !== null || !cluster.isQuiet, 30_000)).toBe(true)
-  cluster.checkQuiet()
+  expect(await cluster.runWhile(() => cluster.whyNotRecovered !== null || !cluster.isCaughtUp, 30_000)).toBe(true)
+  cluster.checkConverged()
   expect(cluster.violations).toEqual([])
 }
 
@@ -48,7 +48,7 @@ describe('a node with an older copy of its disk does not help to elect a leader 
       cluster.crash(old)
       const copy = cluster.node(old).disk.copy()
       cluster.restart(old)
-      const isBack = () => cluster.node(old).isLetInByAll && cluster.isQuiet
+      const isBack = () => cluster.node(old).isLetInByAll && cluster.isCaughtUp
       expect(await cluster.runWhile(() => !isBack(), 10_000)).toBe(true)
       return copy
     })

@@ -13,7 +13,7 @@ async function filled(seed: string) {
   await cluster.start()
   const db = cluster.client()
   for (const name of NAMES) await cluster.run(() => db.put(name, `of ${name}`))
-  expect(await cluster.runWhile(() => !cluster.isQuiet, 5_000)).toBe(true)
+  expect(await cluster.runWhile(() => !cluster.isCaughtUp, 5_000)).toBe(true)
   return { cluster, db }
 }
 
@@ -85,7 +85,7 @@ describe('the only node with a range', () => {
     await cluster.run(() => Promise.all([db.batch([check, { put: 'x', value: 1 }]), db.put('y', 1)]))
     // Replay writes another journal record than the original execution.
     cluster.node(1).disk.db.isAltered = true
-    cluster.alters(1, DATA)
+    cluster.markTampered(1, DATA)
     await lose(cluster, NAMES[7]!)
     expect(await cluster.run(codeOf(() => firstChanged(db, from)))).toBe('DATA_LOSS')
     expect(cluster.violations).toEqual([])
@@ -114,7 +114,7 @@ describe('the only node with a range', () => {
       ]),
     )
     // Replay will have another result than the original execution.
-    cluster.alters(1, DATA)
+    cluster.markTampered(1, DATA)
     await lose(cluster, NAMES[7]!)
     expect(await read(cluster, db)).toEqual([NAMES[7], NAMES[8], NAMES[15]])
     // A refused write must change nothing, neither now nor in a replay.

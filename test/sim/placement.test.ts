@@ -105,7 +105,7 @@ it('a lost replica is replaced though its node falls again, and the range rests 
     await sleep(2_000)
     cluster.restart(3)
     await sleep(4_000)
-    expect(cluster.lack).toBeNull()
+    expect(cluster.whyNotRecovered).toBeNull()
   }))
 
 describe('decommission', () => {

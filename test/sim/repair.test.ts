@@ -20,7 +20,7 @@ async function filled(seed: string, limits: SimClusterOptions['limits'] = {}, sy
   await cluster.start()
   const db = cluster.client()
   for (const name of NAMES) await cluster.run(() => db.put(name, `of ${name}`))
-  expect(await cluster.runWhile(() => !cluster.isQuiet, 5_000)).toBe(true)
+  expect(await cluster.runWhile(() => !cluster.isCaughtUp, 5_000)).toBe(true)
   return { cluster, db, lines }
 }
 
@@ -44,7 +44,7 @@ function whileDown(cluster: SimCluster, ids: readonly number[], harm: (id: numbe
 
 async function expectAll(cluster: SimCluster, db: Holdfast): Promise<void> {
   for (const name of NAMES) expect(await cluster.run(() => db.get(name, { timeout: 20_000 }))).toBe(`of ${name}`)
-  expect(await cluster.runWhile(() => cluster.lack !== null || !cluster.isQuiet, 20_000)).toBe(true)
+  expect(await cluster.runWhile(() => cluster.whyNotRecovered !== null || !cluster.isCaughtUp, 20_000)).toBe(true)
   expect(cluster.violations).toEqual([])
 }
 
@@ -124,7 +124,7 @@ describe('records that a damaged state lacks are fetched from other replicas, wi
   it('if one that sends them dies: the others send the rest', async () => {
     const { cluster, db, lines } = await filled('dies', { snapshotChunkBytes: 1 })
     for (let at = 0; at < 10; at++) await cluster.run(() => db.put(NAMES[8]!, `of ${NAMES[8]}`))
-    expect(await cluster.runWhile(() => !cluster.isQuiet, 5_000)).toBe(true)
+    expect(await cluster.runWhile(() => !cluster.isCaughtUp, 5_000)).toBe(true)
     whileDown(cluster, [3], () => lose(cluster, 3, NAMES[7]!))
     const isBack = () =>
       cluster
@@ -216,7 +216,7 @@ describe('records that a damaged state lacks are fetched from other replicas, wi
     const { cluster, db } = await filled('split', limits)
     for (const name of NAMES) await cluster.run(() => cluster.client().put(name, `of ${name}`))
     const child = (await cluster.run(() => db.cluster.split(NAMES[10]!))).range as RangeId
-    expect(await cluster.runWhile(() => cluster.lack !== null || !cluster.isQuiet, 5_000)).toBe(true)
+    expect(await cluster.runWhile(() => cluster.whyNotRecovered !== null || !cluster.isCaughtUp, 5_000)).toBe(true)
     const replica = (id: number, range: RangeId) => cluster.node(id).store?.replica(range)
     replica(cluster.leaderOf(DATA)!, DATA)!.raft.transferLead(replica(1, DATA)!.id)
     replica(cluster.leaderOf(child)!, child)!.raft.transferLead(replica(2, child)!.id)
@@ -263,7 +263,7 @@ describe('records that a damaged state lacks are fetched from other replicas, wi
     while ([1, 4, 5].some((id) => versions(id).length > 1)) await write(100)
     for (const id of [2, 3]) lose(cluster, id, 'visits')
     for (const id of [2, 3]) cluster.restart(id)
-    expect(await cluster.runWhile(() => cluster.lack !== null || !cluster.isQuiet, 30_000)).toBe(true)
+    expect(await cluster.runWhile(() => cluster.whyNotRecovered !== null || !cluster.isCaughtUp, 30_000)).toBe(true)
     expect(cluster.violations).toEqual([])
     expect(versions(3).map(versionOf)).toEqual(versions(1).map(versionOf))
   })

@@ -31,7 +31,7 @@ describe('a node with an empty disk', () => {
     const seen = new Set<string>()
     const back = await cluster.runWhile(() => {
       for (const each of replicasOf(cluster, DATA)) seen.add(each)
-      return !(isReplaced(cluster, 1, 3) && isReplaced(cluster, DATA, 3) && cluster.isQuiet)
+      return !(isReplaced(cluster, 1, 3) && isReplaced(cluster, DATA, 3) && cluster.isCaughtUp)
     }, 20_000)
     expect(cluster.violations).toEqual([])
     expect(replicasOf(cluster, DATA)).toEqual(['1@1 voter', '2@2 voter', '4@3 voter'])
@@ -52,7 +52,7 @@ describe('a node that was down for too long', () => {
     const written = await fill(cluster, 'b', 600, 500)
     cluster.restart(3)
     const more = await fill(cluster, 'c', 300, 500)
-    expect(await cluster.runWhile(() => !cluster.isQuiet, 30_000)).toBe(true)
+    expect(await cluster.runWhile(() => !cluster.isCaughtUp, 30_000)).toBe(true)
     const replica = cluster.node(3).store!.replica(DATA as RangeId)!
     expect(replica.stateEpoch).toBeGreaterThan(0)
     expect(replicasOf(cluster, DATA)).toEqual(['1@1 voter', '2@2 voter', '3@3 voter'])
@@ -88,7 +88,7 @@ describe('a node that was down for too long', () => {
       else for (const [from, to] of ways) cluster.network.unblock(from, to)
       const second = how === 'crashed' ? 1 : 2
       const taking = () => cluster.node(away).store?.snapshots.in ?? 1
-      const isDone = () => cluster.isQuiet && incarnation() >= second && taking() === 0
+      const isDone = () => cluster.isCaughtUp && incarnation() >= second && taking() === 0
       expect(await cluster.runWhile(() => !isDone(), 30_000)).toBe(true)
       // Without the other replica it must answer for all data.
       cluster.crash(others[0]!)
@@ -102,7 +102,7 @@ describe('a node that was down for too long', () => {
     cluster.crash(3)
     await fill(cluster, 'b', 300, 500)
     cluster.restart(3)
-    expect(await cluster.runWhile(() => !cluster.isQuiet, 10_000)).toBe(true)
+    expect(await cluster.runWhile(() => !cluster.isCaughtUp, 10_000)).toBe(true)
     expect(cluster.node(3).store!.replica(DATA as RangeId)!.stateEpoch).toBe(0)
   })
 })
@@ -125,7 +125,7 @@ describe('crashes while replicas are replaced', () => {
         cluster.restart(struck)
       }
       const back = await cluster.runWhile(
-        () => !(isReplaced(cluster, 1, 3) && isReplaced(cluster, DATA, 3) && cluster.isQuiet),
+        () => !(isReplaced(cluster, 1, 3) && isReplaced(cluster, DATA, 3) && cluster.isCaughtUp),
         60_000,
       )
       expect(cluster.violations).toEqual([])
@@ -135,7 +135,7 @@ describe('crashes while replicas are replaced', () => {
         true,
       ])
       await expectAll(cluster, written)
-      cluster.checkQuiet()
+      cluster.checkConverged()
       expect(cluster.violations).toEqual([])
     },
   )
@@ -168,7 +168,7 @@ describe('crashes while replicas are replaced', () => {
       expect(crashes).toBeGreaterThan(2)
       expect(
         await cluster.runWhile(
-          () => !(isReplaced(cluster, 1, 2) && isReplaced(cluster, DATA, 2) && cluster.isQuiet),
+          () => !(isReplaced(cluster, 1, 2) && isReplaced(cluster, DATA, 2) && cluster.isCaughtUp),
           30_000,
         ),
       ).toBe(true)
@@ -190,7 +190,7 @@ describe('a replica that has lost its state', () => {
     const replica = cluster.node(3).store!.replica(DATA as RangeId)!
     expect(replica.hasState).toBe(false)
     expect(replica.raft.term).toBeGreaterThanOrEqual(term)
-    expect(await cluster.runWhile(() => !(replica.hasState && cluster.isQuiet), 20_000)).toBe(true)
+    expect(await cluster.runWhile(() => !(replica.hasState && cluster.isCaughtUp), 20_000)).toBe(true)
     expect(replicasOf(cluster, DATA)).toEqual(['1@1 voter', '2@2 voter', '3@3 voter'])
     cluster.crash(cluster.leaderOf(DATA)!)
     await expectAll(cluster, written)
@@ -215,7 +215,7 @@ describe('a replica that has lost its state', () => {
     for (const id of [1, 2, 3]) cluster.restart(id)
     expect(
       await cluster.runWhile(
-        () => !cluster.isQuiet || !cluster.node(3).store!.replica(DATA as RangeId)!.hasState,
+        () => !cluster.isCaughtUp || !cluster.node(3).store!.replica(DATA as RangeId)!.hasState,
         20_000,
       ),
     ).toBe(true)

@@ -60,7 +60,7 @@ describe('ranges at rest', () => {
       expect(awake(2, 3)).toBe(0)
       cluster[cure](1)
       await cluster.runFor(2_000)
-      expect([awake(1, 2, 3), terms(), cluster.unrest, cluster.violations]).toEqual([0, expected, null, []])
+      expect([awake(1, 2, 3), terms(), cluster.whyNotCaughtUp, cluster.violations]).toEqual([0, expected, null, []])
     },
   )
 

@@ -12,12 +12,12 @@ describe('a simulated minute with faults', () => {
     expect(result.restarts).toBeGreaterThanOrEqual(1)
     expect(result.leaderChanges).toBeGreaterThanOrEqual(2)
     expect(result.met['sent again']).toBeGreaterThan(0)
-    expect(result.met['given up']).toBeGreaterThan(0)
+    expect(result.met['aborted']).toBeGreaterThan(0)
   })
 
   it.each(twice.slice(0, 1))('seed %i: two runs are the same, event by event', async (seed) => {
-    const first = await simulateSeed({ seed, faultyMs: 8_000 })
-    const second = await simulateSeed({ seed, faultyMs: 8_000 })
+    const first = await simulateSeed({ seed, faultDurationMs: 8_000 })
+    const second = await simulateSeed({ seed, faultDurationMs: 8_000 })
     expect(second.hash).toBe(first.hash)
     expect(second.events).toBe(first.events)
     expect(second).toEqual(first)
@@ -25,15 +25,15 @@ describe('a simulated minute with faults', () => {
 
   it('two seeds give different runs', async () => {
     const [first, second] = [
-      await simulateSeed({ seed: 1, faultyMs: 5_000 }),
-      await simulateSeed({ seed: 2, faultyMs: 5_000 }),
+      await simulateSeed({ seed: 1, faultDurationMs: 5_000 }),
+      await simulateSeed({ seed: 2, faultDurationMs: 5_000 }),
     ]
     expect(first.hash).not.toBe(second.hash)
   })
 
   it('nobody changes sent messages: the run is the same with frozen frames', async () => {
-    const free = await simulateSeed({ seed: 3, faultyMs: 8_000 })
-    const frozen = await simulateSeed({ seed: 3, faultyMs: 8_000, freeze: true })
+    const free = await simulateSeed({ seed: 3, faultDurationMs: 8_000 })
+    const frozen = await simulateSeed({ seed: 3, faultDurationMs: 8_000, freeze: true })
     expect(frozen.violations).toEqual([])
     expect(frozen.hash).toBe(free.hash)
   })

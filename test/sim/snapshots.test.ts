@@ -43,7 +43,7 @@ describe('a replica whose snapshot takes longer than old versions are kept', () 
     }
     expect(isThere()).toBe(true)
     expect(cluster.nowMs - begunMs).toBeGreaterThan(12_000)
-    expect(await cluster.runWhile(() => !cluster.isQuiet, 30_000)).toBe(true)
+    expect(await cluster.runWhile(() => !cluster.isCaughtUp, 30_000)).toBe(true)
     cluster.crash(cluster.leaderOf(DATA)!)
     await expectAll(cluster, written)
     expect(cluster.violations).toEqual([])
@@ -61,7 +61,7 @@ describe('a replica that was down for some time', () => {
     for (const [key, value] of await fill(cluster, 'a', 60, 400)) written.set(key, value)
     for (const [key, value] of await fill(cluster, 'b', 60, 100)) written.set(key, value)
     cluster.restart(away)
-    expect(await cluster.runWhile(() => !cluster.isQuiet, 6_000)).toBe(true)
+    expect(await cluster.runWhile(() => !cluster.isCaughtUp, 6_000)).toBe(true)
     expect([stateOn(cluster, away)!.stateEpoch > 0, storageOn(cluster, away)]).toEqual([true, storage])
     cluster.crash(other)
     await expectAll(cluster, written)
@@ -98,7 +98,7 @@ describe('a node with an empty disk', () => {
         if (range > 10) await cluster.run(() => db.cluster.split(`${range}`))
         await fill(cluster, `${range}/`, EACH, 10)
       }
-      const isWhole = () => cluster.isQuiet && cluster.lack === null && remembered(cluster, 3).size === ranges + 1
+      const isWhole = () => cluster.isCaughtUp && cluster.whyNotRecovered === null && remembered(cluster, 3).size === ranges + 1
       expect(await cluster.runWhile(() => !isWhole(), 10_000)).toBe(true)
       cluster.wipe(3)
       const writes = countWrites(cluster, 3)
@@ -130,10 +130,10 @@ describe('a node with an empty disk', () => {
       await cluster.run(() => cluster.client().cluster.split(at))
       await cluster.runFor(3_000)
     }
-    expect(await cluster.runWhile(() => !cluster.isQuiet || cluster.lack !== null, 60_000)).toBe(true)
+    expect(await cluster.runWhile(() => !cluster.isCaughtUp || cluster.whyNotRecovered !== null, 60_000)).toBe(true)
     expect(writes.values).toBeLessThan(1.4 * written.size)
     await cluster.runFor(2_000)
-    expect(cluster.leftover).toBeNull()
+    expect(cluster.orphanedData).toBeNull()
     cluster.crash(other)
     await expectAll(cluster, written)
     expect(cluster.violations).toEqual([])

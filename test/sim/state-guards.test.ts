@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import type { Fault, FaultPlan } from '../../src/testing/simulator/plans/fault-plan.js'
 import { simulateSeed } from '../../src/testing/simulator/simulation.js'
-import { calmLink } from '../../src/testing/simulator/world/network.js'
-import type { StateGuard } from '../../src/testing/simulator/world/state-db.js'
+import { healthyLink } from '../../src/testing/simulator/world/network.js'
+import type { StateSafeguard } from '../../src/testing/simulator/world/state-db.js'
 
 interface Case {
   readonly faults: readonly Fault[]
@@ -24,7 +24,7 @@ function planOf({ faults, limits = {} }: Case): FaultPlan {
     healedMs: 5_500,
     clockOffsetsMs: [],
     syncMsMax: 1,
-    quality: calmLink,
+    quality: healthyLink,
     limits: { logRetainedForFollowersBytes: 0, stateSyncEveryBytes: 4 * KiB, ...limits },
   }
 }
@@ -34,22 +34,22 @@ const timesMs = [1_000, 1_800, 2_600, 3_400, 4_200, 5_000]
 const everywhere = timesMs.map((atMs): Fault => ({ atMs, forMs: 100, kind: 'crash', targets: [1, 2, 3] }))
 
 const hidden = timesMs.map(
-  (atMs): Fault => ({ atMs, forMs: 50, kind: 'harm', harm: 'record hidden', target: 'leader' }),
+  (atMs): Fault => ({ atMs, forMs: 50, kind: 'disk fault', mode: 'record hidden', target: 'leader' }),
 )
 
 /** Replaced records are deleted soon, while others are being read. */
 const deletes = { historyRetentionMs: 200, sessionRetentionMs: 1_000, latestCacheBytes: 0 }
 
-const cases: readonly (readonly [StateGuard, Case])[] = [
+const cases: readonly (readonly [StateSafeguard, Case])[] = [
   ['sync of all files', { faults: everywhere }],
   ['wait for the sync', { faults: everywhere }],
   ['read barrier', { faults: everywhere, limits: deletes }],
   ['walk over the files', { faults: hidden }],
 ]
 
-async function firstViolation(of: Case, without: readonly StateGuard[]): Promise<string | null> {
+async function firstViolation(of: Case, without: readonly StateSafeguard[]): Promise<string | null> {
   for (let seed = 1; seed <= RUNS; seed++) {
-    const { violations } = await simulateSeed({ seed, plan: planOf(of), stateWithout: without })
+    const { violations } = await simulateSeed({ seed, plan: planOf(of), disabledSafeguards: without })
     if (violations[0] !== undefined) return violations[0]
   }
   return null

@@ -4,8 +4,8 @@
  */
 export const clientsMeet: readonly string[] = [
   'sent again',
-  'given up',
-  'given up, may have been applied',
+  'aborted',
+  'aborted, may have been applied',
   'slept',
   'watched changes',
   'watched a snapshot',

@@ -44,7 +44,7 @@ it.each(Array.from({ length: 20 }, (_, at) => at + 1))(
     await cluster.runFor(seed % 8)
     cluster.crash(late.id)
     cluster.restart(late.id)
-    expect(await cluster.runWhile(() => cluster.lack !== null || !cluster.isQuiet, 30_000)).toBe(true)
+    expect(await cluster.runWhile(() => cluster.whyNotRecovered !== null || !cluster.isCaughtUp, 30_000)).toBe(true)
     if (had !== undefined) expect(late.store!.replica(child)!.id).toBe(had)
     expect(cluster.violations).toEqual([])
   },
@@ -67,9 +67,9 @@ it.each(['its state', 'its disk'])(
     if (lost === 'its state') other.loseState()
     else cluster.wipe(other.id)
     for (const { id } of [one, other]) cluster.restart(id)
-    expect(await cluster.runWhile(() => cluster.lack !== null || !cluster.isQuiet, 60_000)).toBe(true)
+    expect(await cluster.runWhile(() => cluster.whyNotRecovered !== null || !cluster.isCaughtUp, 60_000)).toBe(true)
     await expectAll(cluster, written)
-    cluster.checkQuiet()
+    cluster.checkConverged()
     expect(cluster.violations).toEqual([])
   },
 )

@@ -19,7 +19,7 @@ const Counter = entity(
 )
 const options = { name: 'test', entities: [Counter] }
 
-/** Each returns what ends it. */
+/** Each function starts a fault and returns a function that ends it. */
 const faults: Record<string, (host: SimulatedHost) => Promise<() => unknown>> = {
   async crashed(host) {
     host.crash()
@@ -33,13 +33,13 @@ const faults: Record<string, (host: SimulatedHost) => Promise<() => unknown>> = 
     await host.close()
     return () => host.restart()
   },
-  'cut off': async (host) => host.partition(),
-  'cut from nodes': async (host) => host.partition('nodes'),
-  'cut from callers': async (host) => host.partition('callers'),
+  'isolated': async (host) => host.partition(),
+  'partitioned from nodes': async (host) => host.partition('nodes'),
+  'partitioned from callers': async (host) => host.partition('callers'),
 }
 
 describe('a simulated host', () => {
-  it.each(Object.keys(faults))('does not answer while it is %s, and again afterwards', async (name) => {
+  it.each(Object.keys(faults))('does not answer while it is %s, and answers again afterwards', async (name) => {
     const cluster = simulate({ seed: 1, nodes: 1 })
     await cluster.run(async () => {
       const host = await cluster.host(options)
@@ -71,9 +71,9 @@ describe('a simulated host', () => {
     await expect(cluster.verify()).rejects.toThrow(/in the app test, .*counter\/a/)
   })
 
-  it('is among the drawn faults, the same for the same seed', async () => {
+  it('gets random faults that are reproducible from the seed', async () => {
     const run = async () => {
-      const cluster = simulate({ seed: 2, faults: 'drawn', faultyMs: 10_000, keepEvents: 100_000 })
+      const cluster = simulate({ seed: 2, faults: 'random', faultDuration: 10_000, keepEvents: 100_000 })
       await cluster.run(async () => {
         await Promise.all([cluster.host(options), cluster.host(options)])
         const counter = (await cluster.app({ name: 'test', timeout: 30_000 })).entity(Counter, 'a')

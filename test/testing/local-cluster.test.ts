@@ -11,7 +11,7 @@ function openHandles(): string[] {
   return process.getActiveResourcesInfo().filter((kind) => /TCP|Pipe|Server/.test(kind))
 }
 
-/** Files of earlier tests may be closed meanwhile. */
+/** Returns the handles opened since `before`. Handles of earlier tests may have closed meanwhile. */
 function openedSince(before: readonly string[]): string[] {
   const left = [...before]
   return openHandles().filter((kind) => {
@@ -22,8 +22,7 @@ function openedSince(before: readonly string[]): string[] {
 }
 
 describe('a real cluster in a unit test', () => {
-  // Other tests create directories of this kind at the same time. In a separate folder, all of them belong to this
-  // test.
+  // Other tests create temporary directories concurrently, so this test uses a parent directory of its own.
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-test-'))
   const { TMPDIR } = process.env
 
@@ -39,7 +38,7 @@ describe('a real cluster in a unit test', () => {
     expect(left).toEqual([])
   })
 
-  it('takes one line, and leaves no file and no open port', async () => {
+  it('starts without options, and leaves no files or open ports', async () => {
     const handlesBefore = openHandles()
     let endpoints: readonly string[] = []
     {
@@ -74,7 +73,7 @@ describe('a real cluster in a unit test', () => {
     await expect.poll(() => readdirSync(folder), { timeout: 30_000 }).toEqual([])
   })
 
-  it.each([0, 8, 1.5])('refuses %s nodes by name', async (nodes) => {
+  it.each([0, 8, 1.5])('rejects a node count of %s', async (nodes) => {
     await expect(startLocalCluster({ nodes })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
   })
 })

@@ -1,8 +1,10 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import { afterEach, describe, expect, it, vi } from 'vitest'
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { Version } from '../../src/common/base/ids.js'
+import { LIMIT_NAMES, limits } from '../../src/common/base/limits.js'
+import type { InjectedFault } from '../../src/testing/faults.js'
 import { ClientCore } from '../../src/client/core.js'
 import { HoldfastClient } from '../../src/client/holdfast.js'
 import type { Holdfast } from '../../src/client/types.js'
@@ -26,7 +28,7 @@ describe('a simulated cluster for users', () => {
 
   it('runs identically for the same seed and calls, and differently for another seed', async () => {
     const hashOf = async (seed: number) => {
-      const cluster = simulate({ seed, faults: 'drawn', faultyMs: 4_000 })
+      const cluster = simulate({ seed, faults: 'random', faultDuration: 4_000 })
       await cluster.run(async () => {
         for (let at = 0; at < 20; at++) {
           await cluster.db.put(`key ${at}`, at, { timeout: 30_000 }).catch(() => {})
@@ -52,7 +54,7 @@ describe('a simulated cluster for users', () => {
       expect(paused).toBe(2)
       expect(cluster.pause(2)).toBe(null)
       cluster.resume(2)
-      const free = cluster.inject({ kind: 'full', target: 3 })
+      const free = cluster.inject({ kind: 'disk full', target: 3 })
       expect(free).not.toBe(null)
       free?.()
       expect(cluster.crash(1)).toBe(1)
@@ -61,19 +63,57 @@ describe('a simulated cluster for users', () => {
     await cluster.verify()
   })
 
-  it('executes a given plan', async () => {
-    const plan = {
-      nodes: 5,
-      ranges: 1,
-      clients: 0,
-      thinkMsMax: 0,
-      faults: [{ kind: 'crash' as const, atMs: 500, forMs: 1_000, targets: [1, 2] }],
-      healedMs: 2_000,
-      clockOffsetsMs: [0, 0, 0, 0, 0],
-      syncMsMax: 1,
-      quality: { delayMs: 1, jitterMs: 0, loss: 0, duplicate: 0, straggle: 0, straggleMs: 0 },
+  it.each([1, 2, 3])('uses production limits, so a scan may pause for 80 s every 100 rows (seed %i)', async (seed) => {
+    const cluster = simulate({ seed, nodes: 1 })
+    const keys = Array.from({ length: 300 }, (_, at) => `key ${at}`)
+    // The values are large enough that the scan needs several pages.
+    const putAll = (letter: string) => Promise.all(keys.map((key) => cluster.db.put(key, letter.repeat(10_000))))
+    const scanSlowly = async () => {
+      await putAll('a')
+      let letters = ''
+      for await (const { value } of cluster.db.scan<string>({ prefix: 'key' })) {
+        letters += value[0]
+        if (letters.length % 100 !== 1) continue
+        await putAll('b')
+        await cluster.clock.sleep('80s')
+      }
+      return letters
     }
-    const cluster = simulate({ seed: 3, faults: plan, keepEvents: 2_000 })
+    expect(await cluster.run(scanSlowly, { timeout: '10m' })).toBe('a'.repeat(keys.length))
+  })
+
+  it.each(['none', 'random'] as const)('has three nodes and production limits for any seed, with faults: %s', async (faults) => {
+    const start = vi.spyOn(SimCluster.prototype, 'start').mockResolvedValue()
+    onTestFinished(() => start.mockRestore())
+    for (let seed = 0; seed < 30; seed++) {
+      await simulate({ seed, faults }).run(async () => {})
+      const cluster = start.mock.contexts[seed] as SimCluster
+      expect(cluster.nodes).toHaveLength(3)
+      expect(LIMIT_NAMES.filter((name) => cluster.limits[name] !== limits[name])).toEqual(['walSegmentBytes', 'walLookaheadBytes'])
+    }
+  })
+
+  it.each<InjectedFault>([
+    ...(['crash', 'power off', 'kill', 'pause', 'drain', 'connection reset'] as const).map((kind) => ({ kind, target: 1 })),
+    ...(['disk full', 'disk hang', 'fsync failure', 'disk wipe', 'disk corruption'] as const).map((kind) => ({ kind, target: 2 })),
+    { kind: 'clock skew', target: 'leader', offset: '-5s' },
+    { kind: 'slow network', delay: '20ms', loss: 0.1 },
+  ])('recovers from an injected $kind', async (fault) => {
+    const cluster = simulate({ seed: 1 })
+    await cluster.run(async () => {
+      await cluster.db.put('a', 1)
+      await cluster.clock.sleep('1s')
+      const endFault = cluster.inject(fault)
+      expect(endFault).not.toBe(null)
+      cluster.clock.setTimer('1s', endFault!)
+      await cluster.db.put('a', 2)
+    })
+    await cluster.verify({ timeout: '20s' })
+  })
+
+  it('injects scheduled faults', async () => {
+    const faults = [1, 2].map((target) => ({ kind: 'crash', target, at: 500, duration: '1s' }) as const)
+    const cluster = simulate({ seed: 3, nodes: 5, faults, keepEvents: 2_000 })
     expect(cluster.nodes).toEqual([1, 2, 3, 4, 5])
     await cluster.run(() => cluster.clock.sleep(3_000))
     expect(cluster.lastEvents.join('\n')).toContain('crash')
@@ -92,7 +132,7 @@ describe('a simulated cluster for users', () => {
         cancel()
         await cluster.clock.sleep(60_000)
       },
-      { limitMs: 120_000 },
+      { timeout: 120_000 },
     )
     expect(fired).toEqual(['early', 'late'])
     expect(cluster.clock.now() - before).toBeGreaterThanOrEqual(60_000)
@@ -170,7 +210,7 @@ describe('an acknowledged write', () => {
     const acknowledged = new Acknowledged(cluster.records, (violation) => cluster.report(violation))
     const { core } = cluster.clientCore((...written) => acknowledged.wrote(...written))
     await cluster.run(() => new HoldfastClient(core, 'msgpack').put('a', 1))
-    await cluster.runWhile(() => cluster.unrest !== null, 5_000)
+    await cluster.runWhile(() => cluster.whyNotCaughtUp !== null, 5_000)
     acknowledged.checkHeld(cluster.nodes)
     expect(cluster.violations).toEqual([])
     const { place, store } = cluster.node(2)
@@ -252,7 +292,7 @@ describe('real time inside run', () => {
 
   it('waiting for anything else ends with an error that names cluster.clock', async () => {
     const cluster = simulate({ seed: 1, nodes: 1 })
-    await expect(cluster.run(() => new Promise(() => {}), { limitMs: 500 })).rejects.toThrow(
+    await expect(cluster.run(() => new Promise(() => {}), { timeout: 500 })).rejects.toThrow(
       /has not ended within 500 ms of virtual time.*cluster\.clock/,
     )
     await expect(cluster.run(() => cluster.db.put('a', 1))).resolves.toBeDefined()

@@ -6,13 +6,13 @@ import type { BootstrapConfig } from '../../store/replicas/factory.js'
 
 interface Initial {
   readonly nodes: number
-  /** Of each range, on the first nodes. Default: one per node. */
+  /** The number of replicas per range, placed on the first nodes. Default: one per node. */
   readonly replicas?: number
-  /** Where the data ranges begin, besides the first one. Default: there is one. */
+  /** The initial split keys. Default: none, so there is one data range. */
   readonly splitAt?: readonly Key[]
 }
 
-/** The initial state of a simulated cluster: its nodes, the meta range and the data ranges. */
+/** Returns the bootstrap config of a simulated cluster: its nodes, the meta range and the data ranges. */
 export function birthOf({ nodes, replicas = nodes, splitAt = [] }: Initial): BootstrapConfig {
   const infos = Array.from({ length: nodes }, (_, at) => infoOf(at + 1))
   return { nodes: infos, ranges: birthRanges(infos.slice(0, replicas), splitAt) }

@@ -3,14 +3,14 @@ import type { LimitValues } from '../../common/base/limits.js'
 import type { Logger } from '../../common/base/ports.js'
 import type { RareChances } from './plans/rare-paths.js'
 import type { LinkQuality } from './world/network.js'
-import type { StateGuard } from './world/state-db.js'
+import type { StateSafeguard } from './world/state-db.js'
 
 export interface SimClusterOptions {
   /** Seeds everything that is random. */
   readonly seed: number | string
-  /** Default 3. */
+  /** The number of nodes. Default 3. */
   readonly nodes?: number
-  /** Of each range, on the first nodes. Default: one per node. */
+  /** The number of replicas per range, placed on the first nodes. Default: one per node. */
   readonly replicas?: number
   /** Stored keys at which the data is split into ranges, in order. Default: one data range. */
   readonly splitAt?: readonly Key[]
@@ -22,10 +22,10 @@ export interface SimClusterOptions {
   readonly clockOffsetsMs?: readonly number[]
   /** Limits of nodes and clients that differ from `simulatedLimits`. */
   readonly limits?: Partial<LimitValues>
-  /** The probability of taking each rare code path without need. Default: 0. */
+  /** The probability of forcing each rare code path, like FoundationDB's BUGGIFY. Default 0. */
   readonly rare?: RareChances
-  /** Protections against LevelDB's weaknesses to be switched off, to test that they are necessary. Default: none. */
-  readonly stateWithout?: readonly StateGuard[]
+  /** Safeguards against LevelDB's weaknesses to disable, in order to test that they are necessary. Default: none. */
+  readonly disabledSafeguards?: readonly StateSafeguard[]
   /** Freeze all messages, so that changing one throws. Default false, as it costs time. */
   readonly freeze?: boolean
   /** Number of events kept as text. Default 0. */

@@ -23,7 +23,7 @@ import type { ClientTally } from './workload/client-tally.js'
 import { SimClients } from './workload/clients.js'
 import type { SimListener } from './world/connector.js'
 import type { DiskCopy } from './world/disk.js'
-import { calmLink, SimNetwork } from './world/network.js'
+import { healthyLink, SimNetwork } from './world/network.js'
 import { PeerWires } from './world/peer-wires.js'
 import type { SimProcess } from './world/process.js'
 import { SeededRandom } from './world/random.js'
@@ -45,7 +45,7 @@ export class SimCluster {
   readonly scheduler = new Scheduler()
   readonly trace: Trace
   readonly network: SimNetwork
-  /** What the cluster is busy with. */
+  /** Reports what the cluster is doing, such as an election or a split, so that faults can be aimed at it. */
   readonly phases: Phases
   readonly random: SeededRandom
   readonly #options: SimClusterOptions
@@ -55,11 +55,14 @@ export class SimCluster {
   readonly #wires: PeerWires
   readonly #clients: SimClients
   readonly #checkers: ClusterCheckers
-  /** Whether rare code paths are taken without need, as often as `rare` says. */
+  /** Whether rare code paths are currently forced, with the probabilities of the `rare` option. */
   mayBuggify = true
   readonly #rarePaths: Partial<Record<RarePath, number>> = {}
-  readonly #limitsMet: Partial<Record<LimitName, number>> = {}
-  /** Called when a node was refused, by others or at its start, because its disk may have lost votes. Default: a violation. */
+  readonly #limitsHit: Partial<Record<LimitName, number>> = {}
+  /**
+   * Called when a node must not run because it or a peer found that its disk may have lost votes. By default this is a
+   * violation.
+   */
   onRejected: (node: SimNode, why: string) => void = (node, why) => this.report(`${node.place} was kept out: ${why}`)
 
   constructor(options: SimClusterOptions) {
@@ -67,9 +70,9 @@ export class SimCluster {
     this.random = new SeededRandom(options.seed)
     this.trace = new Trace({ keep: options.keepEvents ?? 0 })
     this.network = new SimNetwork({ scheduler: this.scheduler, random: this.random.fork('network'), trace: this.trace })
-    this.network.quality = options.quality ?? calmLink
+    this.network.quality = options.quality ?? healthyLink
     const hit = (limit: LimitName): void => {
-      this.#limitsMet[limit] = (this.#limitsMet[limit] ?? 0) + 1
+      this.#limitsHit[limit] = (this.#limitsHit[limit] ?? 0) + 1
     }
     this.#limits = { ...limits, ...simulatedLimits, ...options.limits, hit }
     checkLimits(this.#limits)
@@ -105,24 +108,24 @@ export class SimCluster {
     return this.#nodes
   }
 
-  /** The places of the clients in the network. */
+  /** The network endpoints of all clients. */
   get clientPlaces(): readonly string[] {
     return this.#clients.places
   }
 
   /** Counts of what the clients have encountered. */
-  get tally(): ClientTally {
+  get clientCounters(): ClientTally {
     return this.#clients.tally
   }
 
-  /** How often each rare code path was taken without need. */
+  /** How often each rare code path was forced. */
   get rarePaths(): Readonly<Partial<Record<RarePath, number>>> {
     return this.#rarePaths
   }
 
   /** How often nodes and clients reached each limit. */
-  get limitsMet(): Readonly<Partial<Record<LimitName, number>>> {
-    return this.#limitsMet
+  get limitsHit(): Readonly<Partial<Record<LimitName, number>>> {
+    return this.#limitsHit
   }
 
   #buggify(path: RarePath, random: SeededRandom): boolean {
@@ -147,7 +150,10 @@ export class SimCluster {
     return this.#checkers.applied.count
   }
 
-  /** Creates a checker that compares replies with what was written. `keyOf`: the stored key for a name in the history. */
+  /**
+   * Creates a checker that compares replies with what was written. `keyOf` maps a key name in the history to its stored
+   * key.
+   */
   callChecker(keyOf: (name: string) => Key): CallChecker {
     return new CallChecker(this.#checkers.violations, this.#checkers.records, keyOf)
   }
@@ -157,7 +163,7 @@ export class SimCluster {
     return this.#checkers.records
   }
 
-  get bornCuts(): readonly Key[] {
+  get initialSplitKeys(): readonly Key[] {
     return this.#options.splitAt ?? []
   }
 
@@ -172,7 +178,7 @@ export class SimCluster {
     return node
   }
 
-  // ---- life of the nodes ----
+  // ---- node lifecycle ----
 
   /** Starts all nodes and runs until each range has a leader. Throws after 30 seconds of virtual time. */
   async start(restore?: Restore): Promise<void> {
@@ -182,7 +188,10 @@ export class SimCluster {
     if (!led && this.violations.length === 0) throw new Error('the cluster did not come up')
   }
 
-  /** Asks the leader of the meta range to admit one more node, which starts if it does. Ask again until `nodes` has it. */
+  /**
+   * Asks the meta range's leader to admit one more node, and starts that node on success. Repeat the call until `nodes`
+   * has grown.
+   */
   join(): void {
     const leader = this.leaderOf(1)
     if (leader === null) return
@@ -193,6 +202,7 @@ export class SimCluster {
     })
   }
 
+  /** Crashes the node: its unsynced writes are lost, and its connections are closed. */
   crash(id: number): void {
     const node = this.node(id)
     const { listener } = node
@@ -202,7 +212,7 @@ export class SimCluster {
     this.#connectionsEnd(node, listener)
   }
 
-  /** Ends the process as kill -9 does. The operating system continues and writes what it was given. */
+  /** Kills the process, like `kill -9`. Unsynced writes survive in the operating system's cache. */
   kill(id: number): void {
     const node = this.node(id)
     const { listener } = node
@@ -212,7 +222,7 @@ export class SimCluster {
     this.#connectionsEnd(node, listener)
   }
 
-  /** Like a crash, but the whole machine is off: its connections are not closed, and the other ends notice only its silence. */
+  /** Like `crash`, but the node's connections are not closed, so the other ends notice only through timeouts. */
   switchOff(id: number): void {
     const node = this.node(id)
     const { listener } = node
@@ -231,8 +241,11 @@ export class SimCluster {
     this.#checkers.wiped(node.id)
   }
 
-  /** Call this before altering the state of a replica of a node that is down: see `putUnwritten`. */
-  alters(id: number, range: RangeId): void {
+  /**
+   * Excludes a replica from the checkers' comparisons, before a test tampers with its state. See
+   * `injectDivergentRecord`.
+   */
+  markTampered(id: number, range: RangeId): void {
     this.#checkers.applied.altered(this.node(id).id, range)
   }
 
@@ -254,7 +267,7 @@ export class SimCluster {
     this.restart(id)
   }
 
-  /** Closes all connections of a node; both ends notice at once. */
+  /** Closes all connections of a node. Both ends notice immediately. */
   resetConnections(id: number): void {
     const node = this.node(id)
     const { listener } = node
@@ -269,7 +282,7 @@ export class SimCluster {
     }
   }
 
-  /** A node forgets all connections that others have opened to it; the other ends are not notified. */
+  /** Makes the node's inbound connections half-open: the node drops them without notifying the other ends. */
   forgetConnections(id: number): void {
     const node = this.node(id)
     const { listener } = node
@@ -291,7 +304,7 @@ export class SimCluster {
     node.start()
   }
 
-  /** `suspended`: the monotonic clock stops too. */
+  /** Pauses the node's process. With `suspended`, its monotonic clock stops too. */
   pause(id: number, how: { readonly suspended?: boolean } = {}): void {
     const node = this.node(id)
     const { listener } = node
@@ -338,7 +351,7 @@ export class SimCluster {
     return new HoldfastClient(this.clientCore().core, 'msgpack')
   }
 
-  /** The core of the SDK in a new process, by default at a new place. `onAcknowledged` gets each acknowledged write. */
+  /** Creates the SDK's core in a new simulated process. See `SimClients.create` for the arguments. */
   clientCore(...options: Parameters<SimClients['make']>): { core: ClientCore; process: SimProcess } {
     return this.#clients.make(...options)
   }
@@ -372,22 +385,22 @@ export class SimCluster {
   }
 
   /** Whether every range has a leader and all its replicas have applied everything committed. */
-  get isQuiet(): boolean {
-    return this.unrest === null
+  get isCaughtUp(): boolean {
+    return this.whyNotCaughtUp === null
   }
 
-  /** Why `isQuiet` is false; null if it is true. */
-  get unrest(): string | null {
+  /** The reason why `isCaughtUp` is false, or null if it is true. */
+  get whyNotCaughtUp(): string | null {
     return unrestOf(this.#nodes)
   }
 
-  /** Why the cluster has not fully recovered: a replica is missing, is no voter, or lacks data. Null: it has. */
-  get lack(): string | null {
+  /** The reason why the cluster has not fully recovered, such as a missing or corrupt replica. Null if it has. */
+  get whyNotRecovered(): string | null {
     return lackOf(this.#nodes)
   }
 
-  /** Data that a node has stored but no longer needs; null if there is none. Reads every record. */
-  get leftover(): string | null {
+  /** Describes a stored record that belongs to no replica, or is null if there is none. Reads every record. */
+  get orphanedData(): string | null {
     for (const node of this.#nodes) {
       const found = leftoverOn(node)
       if (found !== null) return found
@@ -395,8 +408,10 @@ export class SimCluster {
     return null
   }
 
-  /** Data older than `ms` that is stored although nobody may request it any more; null if there is none. Reads every record. */
-  oldOf(ms: number): string | null {
+  /**
+   * Describes garbage that is older than `ms` and still stored, or returns null if there is none. Reads every record.
+   */
+  findExpiredData(ms: number): string | null {
     const old = (range: RangeId) => this.#checkers.floors.appliedBefore(range, ms)
     for (const node of this.#nodes) {
       const found = keptTooLongOn(node, old)
@@ -405,13 +420,13 @@ export class SimCluster {
     return null
   }
 
-  /** Size of the largest state database, in keys and values. */
+  /** The size of the largest state database, as the total bytes of its keys and values. */
   get stateBytes(): number {
     return stateBytesOf(this.#nodes)
   }
 
-  /** Data that nodes should have deleted, if nobody has written for a long time. Null: nothing. */
-  get remains(): string | null {
+  /** Describes data that nodes should have released long after the last write, or is null if there is none. */
+  get uncollectedGarbage(): string | null {
     return remainsOf(this.#nodes, this.#limits)
   }
 
@@ -419,17 +434,19 @@ export class SimCluster {
     return this.#limits
   }
 
-  /** Runs the checks that hold at any time and compare all nodes. */
+  /** Checks the invariants that must hold at any time, even during faults. */
   checkNow(): void {
     checkMoment(this.#checkers, this.#nodes)
   }
 
   /** Runs the checks for a cluster without faults and calls in progress: replicas are equal, and ranges partition the keys. */
-  checkQuiet(): void {
+  checkConverged(): void {
     checkRest(this.#checkers, this.#nodes)
   }
 
-  /** At such a time, checks everything that each replica has stored. Reading all of it takes some virtual time. */
+  /**
+   * Compares the stored records of every replica with the model. The cluster must be idle. Reading takes virtual time.
+   */
   async checkStored(): Promise<void> {
     const unread = checkAllStored(this.#checkers, this.#nodes)
     const ended = await this.runWhile(() => unread() > 0, 10_000)
@@ -465,7 +482,7 @@ export class SimCluster {
           syncMsMax,
           clockOffsetMs: clockOffsetsMs[at] ?? 0,
           limits: this.#limits,
-          stateWithout: this.#options.stateWithout ?? [],
+          disabledSafeguards: this.#options.disabledSafeguards ?? [],
           buggify: (path, random) => this.#buggify(path, random),
           ...(logger === undefined ? {} : { logger }),
         }),

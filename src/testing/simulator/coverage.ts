@@ -24,7 +24,7 @@ export class Coverage {
     return this.#counts.get(name)?.get(phase) ?? 0
   }
 
-  /** As plain data with a fixed order. */
+  /** The counts as plain data, sorted by fault name. */
   get table(): CoverageTable {
     const rows = [...this.#counts].sort(([a], [b]) => (a < b ? -1 : 1))
     return Object.fromEntries(rows.map(([name, counts]) => [name, Object.fromEntries(counts)]))

@@ -21,17 +21,26 @@ import { PeerSessions } from './world/peer-sessions.js'
 import { describeBug, ProcessEnded, SimProcess } from './world/process.js'
 import type { SeededRandom } from './world/random.js'
 
-/** Delay between the first input for a turn and its start: inputs that arrive until then are part of the same turn. */
+/**
+ * The delay between a node's first input and the loop iteration that handles it. Inputs that arrive meanwhile join that
+ * iteration.
+ */
 const TURN_MS = 0.2
 /**
- * Much shorter than in production: an old copy of a disk is used in a run only when the other nodes can recognise it
- * from what is on their own disks.
+ * How often a node persists what it knows about its peers' incarnations. This is much more often than in production,
+ * because a disk rollback is injected only after all peers have persisted enough to detect it.
  */
 const BOOTS_WRITTEN_EVERY_MS = 1_000
-/** Computing takes no virtual time. A node counts as half busy at a hundred requests a second. */
+/**
+ * The CPU time that a node reports per request, since computing takes no virtual time. 100 requests per second count as
+ * 50 % load.
+ */
 const BUSY_MS_PER_REQUEST = 5
 
-/** One process of a node, until it stops or crashes. Composed like the real one, but with simulated clock, disk and network. */
+/**
+ * One process of a node, from its start until it stops or crashes. It wires up the same components as a real node, but
+ * with a simulated clock, disk and network.
+ */
 export class NodeLife {
   readonly process: SimProcess
   readonly listener: SimListener
@@ -50,7 +59,6 @@ export class NodeLife {
   #requests = 0
   #isOver = false
 
-  /** `random`: the node's generator. */
   constructor(node: SimNode, options: SimNodeOptions, random: SeededRandom) {
     this.#node = node
     this.#options = options
@@ -80,17 +88,16 @@ export class NodeLife {
     return this.#log
   }
 
-  /** null: the process is still opening its files. */
+  /** The store, or null while the process is still opening its files. */
   get store(): Store | null {
     return this.#store
   }
 
-  /** The state store of that store. */
   get state(): StateStore | null {
     return this.#state
   }
 
-  /** null: the process does not listen to other nodes yet. */
+  /** The sessions with other nodes, or null until the process listens to peers. */
   get peers(): PeerSessions | null {
     return this.#peers
   }
@@ -104,7 +111,7 @@ export class NodeLife {
     return this.#serves
   }
 
-  /** Ends the process: it does nothing more. */
+  /** Ends the process immediately. None of its code runs afterwards. */
   end(): void {
     this.#isOver = true
     this.process.end()
@@ -124,7 +131,7 @@ export class NodeLife {
     const { clock, fatal } = this.process
     const files = this.#files
     const found = await readIdentity(files)
-    assert(found !== null, 'nobody told the node who it is', this.#node.id)
+    assert(found !== null, 'the node has no identity file: format its disk before starting it', this.#node.id)
     const bootsSeen = await PeerIncarnations.open(files, { clock, logger, writeIntervalMs: BOOTS_WRITTEN_EVERY_MS })
     const { log, identity } = await openMemberWal({
       dataDirectory: this.#node.place,
@@ -222,7 +229,7 @@ export class NodeLife {
     return (path) => this.#options.buggify(path, random)
   }
 
-  /** The real one moves files aside for the operator; here they are deleted. */
+  /** A real node moves these files aside for the operator. The simulator deletes them. */
   async #moveAside(names: readonly string[]): Promise<string | null> {
     const { db, files } = this.#node.disk
     if (names.includes('state')) db.wipe()

@@ -27,18 +27,18 @@ import type { Packet, PeerWire } from './world/peer-sessions.js'
 import { EPOCH_MS, SimProcess } from './world/process.js'
 import type { SeededRandom } from './world/random.js'
 import type { Scheduler } from './world/scheduler.js'
-import type { StateGuard } from './world/state-db.js'
+import type { StateSafeguard } from './world/state-db.js'
 
-/** Applies when most clocks are right. */
+/** How far a recovered node's hybrid clock may lag behind virtual time, provided that most wall clocks are correct. */
 const LOG_TIME_BEHIND_MS_MAX = 3_000
 
 export type Restore = (target: RestoreTarget) => Promise<unknown>
 
-/** Is informed of what a node does. All calls are made during the node's turn. */
+/** Observes what a node does. The node calls these methods synchronously. */
 export interface NodeObserver {
-  /** The log is open, and nothing in it was used yet. */
+  /** The node has opened its WAL and has not used its contents yet. */
   opened(node: SimNode, log: Wal): void
-  /** Returns a function to be called when the items are durable. */
+  /** The node starts writing these items to its WAL. Returns a function to call once they are durable. */
   logs(node: SimNode, items: readonly WalItem[]): () => void
   sends(node: SimNode, messages: readonly PeerMessage[]): void
   applied(node: SimNode, replica: Replica, applied: AppliedEntry): void
@@ -48,16 +48,13 @@ export interface NodeObserver {
   deletes(node: SimNode, keys: readonly Uint8Array[]): void
   serves(node: SimNode): void
   /**
-   * The node has noticed that its log may lack votes or acknowledgements: it moves the log aside and starts with an
+   * The node has found that its WAL may lack votes or acknowledged entries. It moves the WAL aside and starts with an
    * empty one.
    */
   forgot(node: SimNode): void
-  /** The process has ended itself (`fatal`), or its code has thrown. */
+  /** The process has exited through `fatal`, or its code has thrown. */
   failed(node: SimNode, reason: string): void
-  /**
-   * The node must not continue: it has noticed itself, or was told by another node, that its disk may lack votes or
-   * acknowledgements.
-   */
+  /** The node must stop, because it or a peer has found that its disk may lack votes or acknowledged entries. */
   rejected(node: SimNode, why: string): void
 }
 
@@ -73,21 +70,24 @@ export interface SimNodeOptions {
   readonly syncMsMax: number
   readonly clockOffsetMs: number
   readonly limits: Limits
-  /** Protections of the simulated state database that are switched off. */
-  readonly stateWithout: readonly StateGuard[]
-  /** Whether to take a rare code path without need. Uses the random numbers of the process. */
+  /** The safeguards of the simulated state database that are disabled. */
+  readonly disabledSafeguards: readonly StateSafeguard[]
+  /** Decides whether to force a rare code path, using the process's random generator. */
   buggify(path: RarePath, random: SeededRandom): boolean
   readonly logger?: Logger
 }
 
-/** A node: its disk, which persists, and its process, which can stop and start. The code that runs in it is the real one. */
+/**
+ * A simulated node: a disk that persists, and a process that can be stopped and started. The process runs the real
+ * store.
+ */
 export class SimNode {
   readonly id: NodeId
   readonly place: Place
   readonly #options: SimNodeOptions
   readonly #random: SeededRandom
   readonly disk: SimDisk
-  /** The newest range version that the program supports which the next process runs. */
+  /** The highest range version that the node's binary supports. A change takes effect at the next start. */
   rangeVersion = RANGE_VERSION
   #life: NodeLife | null = null
   /** The whole machine is off: not even its operating system responds. */
@@ -100,8 +100,8 @@ export class SimNode {
     this.id = options.info.node
     this.place = `node ${this.id}`
     this.#random = options.random.fork(this.place)
-    const { scheduler, syncMsMax, stateWithout } = options
-    this.disk = new SimDisk({ scheduler, random: this.#random, syncMsMax, stateWithout })
+    const { scheduler, syncMsMax, disabledSafeguards } = options
+    this.disk = new SimDisk({ scheduler, random: this.#random, syncMsMax, disabledSafeguards })
   }
 
   /** Creates a second node with the same id on a copy of the disk, as when a data directory is copied and started. */
@@ -111,26 +111,28 @@ export class SimNode {
     return node
   }
 
-  /** Does what a node does for `start --join` of another. `joined` gets the new node, if this one could give it its id. */
+  /**
+   * Handles the join request of a new node, as for `holdfast start --join`. On success, `joined` receives the new node.
+   */
   admit(id: number, joined: (node: SimNode) => void): void {
     const info = infoOf(id)
     const { store } = this
     this.#life?.process.enter(() =>
       store?.join({ ...info, token: `node ${id}` }, (result) => {
         if (result.kind !== 'joined') return
-        assert(result.node === id, 'a token gets another node id', result.node, id)
+        assert(result.node === id, 'the joining node was assigned an unexpected id', result.node, id)
         const birth = { nodes: store.hello().nodes, ranges: [] }
         joined(new SimNode({ ...this.#options, info, birth, clockOffsetMs: 0 }))
       }),
     )
   }
 
-  /** Like `format`, in a cluster that runs: the node can't be started meanwhile. */
+  /** Formats the disk of a node that joins a running cluster. `start` is ignored until this is done. */
   enrol(): Promise<void> {
     return this.#prepare(() => this.format())
   }
 
-  /** Sends a message that its store has not made. */
+  /** Sends a forged message to a peer, bypassing the node's store. */
   send(to: NodeId, message: PeerMessage): void {
     const life = this.#life
     life?.process.enter(() => life.peers?.send(to, [message]))
@@ -158,37 +160,36 @@ export class SimNode {
     return this.#life?.peers?.isLetInByAll === true
   }
 
-  /** The last synced batch of the log; null: the log is not open. */
+  /** The number of the last synced WAL batch, or null if the WAL is not open. */
   get lastBatch(): number | null {
     return this.#life?.log?.lastBatch ?? null
   }
 
   /**
-   * What the node lacks to be fully functional: that it serves, a responsive disk, the time, a state in each replica,
-   * the repair of damaged entries. Null: nothing.
+   * The reason why the node is not fully functional, or null if it is. A healthy node serves clients, has a responsive
+   * disk and a current clock, has a state for every replica, and has no unrepaired corruption.
    */
   get lack(): string | null {
     const life = this.#life
-    if (life === null || !life.serves || this.isPaused) return 'does not serve'
-    if (this.disk.hangs) return 'waits for its disk'
-    if (this.disk.db.isRotten) return 'has a damaged record'
+    if (life === null || !life.serves || this.isPaused) return 'is not serving'
+    if (this.disk.hangs) return 'has a hanging disk'
+    if (this.disk.db.isRotten) return 'has a corrupt record'
     const behindMs = EPOCH_MS + this.#options.scheduler.nowMs - versionMs(life.store!.now)
-    if (behindMs > LOG_TIME_BEHIND_MS_MAX) return `is ${Math.round(behindMs)} ms behind in log time`
+    if (behindMs > LOG_TIME_BEHIND_MS_MAX) return `has a hybrid clock that is ${Math.round(behindMs)} ms behind`
     for (const { range, applied, hasState } of life.store!.replicas) {
       if (!hasState) return `has no state of range ${range}`
-      // If the entry was applied before it was damaged, the state includes it.
+      // A corrupt entry does not matter if it is already applied, because the state includes it.
       const damaged = life.log!.corruptIndexes(range).find((index) => index > applied)
       if (damaged !== undefined) return `has damaged entry ${damaged} of range ${range}`
     }
     return null
   }
 
-  /** null: there is no process, or it is still opening its files. */
+  /** The store, or null if the node is down or still opening its files. */
   get store(): Store | null {
     return this.#life?.store ?? null
   }
 
-  /** The state store of that store. */
   get state(): StateStore | null {
     return this.#life?.state ?? null
   }
@@ -202,7 +203,10 @@ export class SimNode {
     return this.#life?.listener ?? null
   }
 
-  /** Writes the node's identity and the initial state of the cluster to its empty disk; `restore` fills its replicas. */
+  /**
+   * Writes the node's identity and the bootstrap config to its empty disk. If `restore` is given, it fills the replicas
+   * from a backup.
+   */
   async format(restore?: Restore): Promise<void> {
     const { files, db } = this.disk
     const identity = { ...this.#born(), hasWal: restore !== undefined }
@@ -224,7 +228,7 @@ export class SimNode {
     await writeIdentity(files, identity)
   }
 
-  /** Starts a process with the current content of the disk. It serves when `observer.serves` was called. */
+  /** Starts a process on the disk's current contents. `observer.onServing` is called once it serves clients. */
   start(): void {
     if (this.#life !== null || this.#rejoining !== null) return
     this.#isOff = false
@@ -249,7 +253,7 @@ export class SimNode {
     }
   }
 
-  /** Delays the node's turns by this factor. A process started later is not affected. Returns a function that ends the delay. */
+  /** Delays the current process's loop iterations by this factor. Returns a function that ends the slowdown. */
   slowDown(factor: number): () => void {
     const process = this.#life?.process
     if (process === undefined) return () => {}
@@ -260,8 +264,8 @@ export class SimNode {
   }
 
   /**
-   * Makes both clocks run faster by this part. Returns a function that ends this and corrects the wall clock; the
-   * monotonic clock keeps its lead.
+   * Makes both clocks run faster by the fraction `rate`. Returns a function that ends the drift and corrects the wall
+   * clock. The monotonic clock keeps what it has gained.
    */
   drift(rate: number): () => void {
     const process = this.#life?.process
@@ -273,17 +277,17 @@ export class SimNode {
     }
   }
 
-  /** The process ends together with the power: unsynced writes are lost, completely or in part. */
+  /** Simulates a power failure: the process ends, and unsynced writes are partly or completely lost. */
   crash(): void {
     if (this.#end()) this.disk.crash()
   }
 
-  /** Only the process ends: the operating system writes what it was given, and refuses connections. */
+  /** Kills only the process. The operating system keeps unsynced writes and refuses new connections. */
   kill(): void {
     if (this.#end()) this.disk.kill()
   }
 
-  /** Nothing responds until the next start: other ends of connections are not notified. */
+  /** Like `crash`, but the machine does not respond until the next start, so peers get no connection resets. */
   switchOff(): void {
     this.crash()
     this.#isOff = true
@@ -308,12 +312,12 @@ export class SimNode {
     this.#isBlank = true
   }
 
-  /** The disk has no identity of a node. */
+  /** Whether the disk was wiped and has no node identity. */
   get isBlank(): boolean {
     return this.#isBlank
   }
 
-  /** Deletes the state database of a node that is down; its log stays intact. */
+  /** Deletes the state database of a stopped node. Its WAL stays intact. */
   loseState(): void {
     this.#mustBeDown()
     this.disk.loseState()
@@ -345,7 +349,7 @@ export class SimNode {
   }
 
   #mustBeDown(): void {
-    assert(this.#life === null, 'a disk is changed under a running node', this.id)
+    assert(this.#life === null, 'stop the node before changing its disk', this.id)
   }
 
   #newToken(): string {
@@ -360,7 +364,10 @@ export class SimNode {
     this.#life?.process.resume()
   }
 
-  /** A packet arrives from another node. False: nothing listens, and the operating system reports that. */
+  /**
+   * Delivers a packet from a peer. Returns false if no process is listening and the operating system answers with a
+   * reset.
+   */
   receive(from: NodeId, packet: Packet): boolean {
     const life = this.#life
     if (life === null || life.peers === null) return this.#isOff || life?.process.isPaused === true

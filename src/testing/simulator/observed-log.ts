@@ -2,7 +2,10 @@ import type { LogIndex, RangeId, ReplicaId } from '../../common/base/ids.js'
 import type { LogReader } from '../../store/raft/types.js'
 import type { WalItem, Wal, NodeRecord, RecoveredRange } from '../../store/storage/types.js'
 
-/** A node's log that reports its writes: `onAppend` gets the items and returns a function to be called when they are durable. */
+/**
+ * Wraps a WAL to observe its writes. `onAppend` receives the items, and returns a function that is called once they are
+ * durable.
+ */
 export class ObservedLog implements Wal {
   readonly #log: Wal
   readonly #onAppend: (items: readonly WalItem[]) => () => void

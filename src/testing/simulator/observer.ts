@@ -11,7 +11,7 @@ interface ObserverParts {
   readonly checkers: ClusterCheckers
   /** Freeze messages, so that changing them throws. */
   readonly freeze: boolean
-  /** Called late, as it is created after the nodes. */
+  /** A function, because the phase detector is created after the nodes. */
   phases(): Phases
   report(violation: string): void
   kill(id: number): void
@@ -49,14 +49,14 @@ export function observerOf(parts: ObserverParts): NodeObserver {
       saw(node, 'forgot')
       checkers.wiped(node.id)
     },
-    /** After a failed sync the process must end itself. Ending for any other reason is a bug. */
+    /** A process must exit after a failed fsync. Exiting for any other reason is a bug. */
     failed: (node, reason) => {
       if (!node.disk.hasFailed) return parts.report(`${node.place} failed: ${reason}`)
-      saw(node, 'ended itself')
+      saw(node, 'exited')
       afterwards(() => parts.kill(node.id))
     },
     rejected: (node, why) => {
-      saw(node, 'kept out')
+      saw(node, 'rejected')
       afterwards(() => {
         parts.crash(node.id)
         parts.onRejected(node, why)

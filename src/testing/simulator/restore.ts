@@ -8,7 +8,10 @@ import type { SimClusterOptions } from './cluster-options.js'
 import type { Backups } from './workload/backups.js'
 import type { SeededRandom } from './world/random.js'
 
-/** Starts a new cluster from a backup of `original`, at the time at which that is now. It has a time of its own from then on. */
+/**
+ * Starts a new cluster from a backup of `original`. Its virtual time starts at the original's current time, and
+ * advances independently.
+ */
 export async function restoredCluster(
   original: SimCluster,
   { store }: Backups,
@@ -18,7 +21,7 @@ export async function restoredCluster(
   const plan = await planRestore(repository, version === null ? null : { version })
   const cluster = new SimCluster({ ...options, splitAt: plan.picture.ranges.slice(1).map(({ start }) => start) })
   await cluster.runFor(original.nowMs)
-  // The simulated state database does not expect that promises wait for it.
+  // Restore awaits the simulated state database, whose events do not normally flush microtasks.
   const settling =
     <Args extends unknown[]>(done: (...args: Args) => void) =>
     (...args: Args) => {
@@ -41,12 +44,15 @@ export async function restoredCluster(
   return cluster
 }
 
-/** Checks the backups of a run. Then one moment becomes a cluster, whose replicas must have what the original had. */
+/**
+ * Checks the backups of a run. Then restores a random point in time into a new cluster, which must contain what the
+ * original contained at that time.
+ */
 export async function checkRestores(original: SimCluster, backups: Backups, random: SeededRandom): Promise<void> {
   const report = (violation: string) => original.report(violation)
   const version = random.pick(await checkBackups(backups.store.frozen(), original.records, { random, report }))
   const restored = await restoredCluster(original, backups, { version, seed: random.id() })
-  await restored.runWhile(() => !restored.isQuiet, 10_000)
+  await restored.runWhile(() => !restored.isCaughtUp, 10_000)
   await restored.checkStored()
   const difference = differenceOf(
     restored.records.visible(DATA_SPAN, version),

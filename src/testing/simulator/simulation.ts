@@ -1,4 +1,3 @@
-import { type ExpectedType, expectArgument, expectOptions } from '../../common/base/arguments.js'
 import { type LimitName, limits } from '../../common/base/limits.js'
 import type { CallChecker } from './checkers/calls.js'
 import { checkOneFault } from './checkers/one-fault.js'
@@ -10,7 +9,6 @@ import { checkLinearizability, describeOperations } from './histories/linearizab
 import { LogTally } from './log-tally.js'
 import { describePlan, type FaultPlan } from './plans/fault-plan.js'
 import { drawPlanOf, kindOf } from './plans/kinds.js'
-import { expectPlan } from './plans/plan-file.js'
 import { checkRestores } from './restore.js'
 import { descriptorsOf } from './wholeness.js'
 import { Backups } from './workload/backups.js'
@@ -24,16 +22,16 @@ import { RESEND_MS } from './world/stream.js'
 export interface SimulationOptions {
   readonly seed: number
   /**
-   * Length of the faulty part in milliseconds of virtual time; the run is then of kind 'minute'. Default: depends on
-   * the seed's kind (src/testing/simulator/plans/kinds.ts).
+   * How long faults are injected, in milliseconds of virtual time. Setting it makes this a 'minute' run. By default it
+   * depends on the seed (see plans/run-kinds.ts).
    */
-  readonly faultyMs?: number
+  readonly faultDurationMs?: number
   /** Maximum pause of a client between two calls, in milliseconds. Default: random. */
   readonly thinkMsMax?: number
   /** Used instead of a plan generated from the seed. Everything random that is not in the plan still depends on the seed. */
   readonly plan?: FaultPlan
   /** See SimClusterOptions. */
-  readonly stateWithout?: SimClusterOptions['stateWithout']
+  readonly disabledSafeguards?: SimClusterOptions['disabledSafeguards']
   /** Freeze all messages, so that changing one throws. Default false. */
   readonly freeze?: boolean
   /** Number of last events to return as text. Default 0. */
@@ -42,40 +40,30 @@ export interface SimulationOptions {
   readonly prepare?: (cluster: SimCluster) => void
 }
 
-const expected = {
-  seed: 'a number',
-  faultyMs: 'a number or nothing',
-  thinkMsMax: 'a number or nothing',
-  plan: 'an object or nothing',
-  stateWithout: 'an array of strings or nothing',
-  freeze: 'true or false or nothing',
-  keepEvents: 'a number or nothing',
-  prepare: 'a function or nothing',
-} satisfies Readonly<Record<keyof SimulationOptions, ExpectedType>>
-
 /** The results of a run. */
 export interface SimulationResult {
   readonly seed: number
   readonly plan: FaultPlan
-  /** Empty if there were none. */
+  /** The violated guarantees. Empty if the run passed. */
   readonly violations: readonly string[]
-  /** Equal for the same seed, options and code. */
+  /** A hash of all events, which is equal for the same seed, options and code. */
   readonly hash: string
   readonly events: number
   readonly virtualMs: number
-  /** Number of successful calls, and of writes whose outcome stayed unknown. */
+  /** The number of successful calls. */
   readonly acknowledged: number
+  /** The number of writes whose outcome stayed unknown. */
   readonly unknown: number
   readonly faults: number
   /** Number of faults that took effect, by name. */
   readonly faultsByKind: Readonly<Record<string, number>>
-  /** The same by the phases that the cluster was in. */
+  /** The number of faults that took effect, by name and by the phase that the cluster was in. */
   readonly coverage: CoverageTable
-  /** How often each rare code path was taken without need. */
+  /** How often each rare code path was forced. */
   readonly rarePaths: Readonly<Record<string, number>>
   /** How often nodes and clients reached each limit. */
-  readonly limitsMet: Readonly<Partial<Record<LimitName, number>>>
-  /** Number of the nodes' log messages by text, such as snapshots installed, entries repaired, replicas placed. */
+  readonly limitsHit: Readonly<Partial<Record<LimitName, number>>>
+  /** How often the nodes logged each message, such as for installed snapshots or repaired entries. */
   readonly happened: Readonly<Record<string, number>>
   /** How often clients encountered each event: error codes from nodes, repeated requests, abandoned calls. */
   readonly met: Readonly<Record<string, number>>
@@ -88,43 +76,43 @@ export interface SimulationResult {
 }
 
 /**
- * Additional time if transfers of snapshots are limited to a short time: a range may need two of them before it has a
- * majority.
+ * Extra recovery time for runs that limit the duration of a snapshot transfer. A range may then need two transfers to
+ * regain its quorum.
  */
 const BEGUN_ANEW_MS = 10_000
-/** Then a large state takes several snapshots, each of which continues the one before after at most this pause. */
+/** In such runs a large state takes several transfers. This is the longest pause between two of them. */
 const PAUSED_MS = 2_000
 /** The workload continues for this long after the last fault. */
 const CALM_MS = 3_000
-/** After that, everything must be readable within this time. */
+/** All keys must be readable within this time after the last fault. */
 const RECOVERY_MS = 10_000
-/** Watchers may take this many times as long, as their pages may have room for one command only. */
+/** Watchers get this multiple of the recovery time, because their pages may hold only one command each. */
 const CATCH_UP = 3
 /** All replicas must be complete within this time: ten of them may have to be replaced, two at a time. */
 const WHOLE_MS = 30_000
-/** Placement must end within this time: an order may be given up first, and its target shunned. */
+/**
+ * The cluster must be balanced within this time. It allows for a placement operation to be aborted and its target to be
+ * avoided for a while.
+ */
 const SETTLED_MS = 120_000
-/** Data that is no longer needed must be deleted within this time. */
+/** Orphaned data must be deleted within this time. */
 const CLEANED_MS = 20_000
-/** Collection runs every 250 ticks and deletes after a state sync. */
+/** The time allowed for garbage collection, which runs every 250 ticks and deletes only after a state sync. */
 const REST_TICKS = 1_000
-/** If data is kept for longer than this, the run does not wait for its deletion, unless the run itself was longer. */
+/** A run does not wait for garbage collection if that would take longer than both this and its fault phase. */
 const REST_MS_MAX = 100_000
-/** Up to this time for keeping data, a run also checks the deletion under constant writes. */
+/** Runs whose retention is at most this long also check garbage collection under constant writes. */
 const RESTLESS_KEPT_MS_MAX = 3_000
 /**
- * Allowed age of data besides the time for which it is kept: floors rise in steps, the state must be synced, and
- * collection runs at intervals.
+ * How long garbage may outlive its retention. Thresholds advance in steps, the state must be synced first, and garbage
+ * collection runs periodically.
  */
 const COLLECTED_MS = 15_000
 const CHECK_EVERY_MS = 100
 /** How often every key is written while a disk is full. This is more than the node may keep in memory. */
 const FULL_ROUNDS = 4
 const WRITE_EVERY_MS = 40
-/**
- * Part of the runs with stalls of the state database, which cost time; then the number and length of the stalls, and
- * the number of clients that write meanwhile.
- */
+/** The fraction of runs that stall the state database, which is expensive to simulate. */
 const STALLED = 0.25
 const STALLS = 6
 const STALL_MS = 250
@@ -133,8 +121,8 @@ const MESSAGES_PER_READ = 4
 /** Links with at most this delay do not slow down a run. */
 const SWIFT_MS = 20
 /**
- * Clients pause longer if more calls than this have succeeded so far, and shorter otherwise, so that a run is
- * meaningful but not too expensive. For long runs the total number of calls is limited instead.
+ * The target rate of successful calls. Clients slow down above it and speed up below it, so that a run is meaningful
+ * but not too expensive. Long runs aim at a total of `TARGET_CALLS` instead.
  */
 const ENOUGH_CALLS_PER_MS = 0.028
 const ENOUGH_CALLS = 6_000
@@ -144,12 +132,11 @@ const HASTE = 0.1
 const READERS_FROM = 1_000
 
 /**
- * One run: a cluster with a workload, the planned faults, and splits. Afterwards all faults are healed, everything is
- * read, and the whole history is checked. Never throws because of what it finds: that is in `violations`.
+ * Runs one of Holdfast's own simulations: a cluster under a random workload and the plan's faults. Afterwards it heals
+ * all faults, and checks recovery, garbage collection, the stored data, linearizability and failover. Failures are
+ * returned in `violations` rather than thrown.
  */
 export async function simulateSeed(options: SimulationOptions): Promise<SimulationResult> {
-  expectOptions(options, expected)
-  if (options.plan !== undefined) expectPlan(options.plan)
   const run = new Simulation(options)
   await run.run()
   return run.result()
@@ -187,7 +174,7 @@ class Simulation {
       clockOffsetsMs: this.#plan.clockOffsetsMs,
       limits: own,
       logger: this.#logTally,
-      stateWithout: options.stateWithout ?? [],
+      disabledSafeguards: options.disabledSafeguards ?? [],
       rare,
       freeze: options.freeze ?? false,
       keepEvents: options.keepEvents ?? 0,
@@ -252,7 +239,7 @@ class Simulation {
     await this.#writeBesideFullDisk(last!)
     await this.#writeWithoutPause(last!)
     await this.#becomeWhole()
-    cluster.checkQuiet()
+    cluster.checkConverged()
     await this.#awaitCleaned()
     await cluster.checkStored()
     await this.#checkRemains()
@@ -264,7 +251,7 @@ class Simulation {
   #startWatcher(at: number): Watcher {
     const cluster = this.#cluster
     const parts = { random: this.#random.fork(`watcher ${at}`), keys: this.#keys, calls: this.#calls }
-    const watcher = new Watcher({ ...cluster.clientCore(), ...parts, tally: cluster.tally })
+    const watcher = new Watcher({ ...cluster.clientCore(), ...parts, tally: cluster.clientCounters })
     watcher.run().catch((error: Error) => cluster.report(`a watcher failed: ${error.stack}`))
     return watcher
   }
@@ -280,11 +267,14 @@ class Simulation {
   async #becomeWhole(): Promise<void> {
     const cluster = this.#cluster
     const wholeMs = WHOLE_MS * this.#slowness + this.#sendingMs
-    const whole = await cluster.runWhile(() => (cluster.unrest ?? cluster.lack) !== null, wholeMs)
-    if (!whole) cluster.report(`${wholeMs} ms after the last call ${cluster.unrest ?? cluster.lack}`)
+    const whole = await cluster.runWhile(() => (cluster.whyNotCaughtUp ?? cluster.whyNotRecovered) !== null, wholeMs)
+    if (!whole) cluster.report(`${wholeMs} ms after the last call ${cluster.whyNotCaughtUp ?? cluster.whyNotRecovered}`)
   }
 
-  /** Repeatedly stops the state database of the node that leads the most ranges, while more is written than fits into memory. */
+  /**
+   * Repeatedly stalls the state database of the node that leads the most ranges, while clients write more than its
+   * write buffer holds.
+   */
   async #writeBesideStalls(clients: readonly WorkloadClient[]): Promise<void> {
     const cluster = this.#cluster
     const { disk } = cluster.node(cluster.busiestNode() ?? 1)
@@ -300,8 +290,8 @@ class Simulation {
   }
 
   /**
-   * Writes while the disk of the node that leads the most ranges is full. As the other nodes have room, all writes must
-   * succeed.
+   * Writes while the disk of the node that leads the most ranges is full. The other nodes have free space, so all
+   * writes must succeed.
    */
   async #writeBesideFullDisk(client: WorkloadClient): Promise<void> {
     const cluster = this.#cluster
@@ -317,7 +307,7 @@ class Simulation {
     disk.isFull = false
   }
 
-  /** Old data must be deleted even while one client writes without a pause. */
+  /** Checks that garbage is collected even while a client writes continuously. */
   async #writeWithoutPause(client: WorkloadClient): Promise<void> {
     const cluster = this.#cluster
     const { historyRetentionMs, sessionRetentionMs } = cluster.limits
@@ -329,23 +319,23 @@ class Simulation {
     while (cluster.nowMs < untilMs && cluster.violations.length === 0) {
       await cluster.run(() => client.writeAll(recoveryMs, WRITE_EVERY_MS), this.#keys.registers.length * recoveryMs)
     }
-    const old = cluster.oldOf(oldMs)
+    const old = cluster.findExpiredData(oldMs)
     if (old !== null) cluster.report(`though nothing is kept for longer than ${keptMs} ms, ${old}`)
   }
 
-  /** Data that is no longer needed must be deleted in the background. */
+  /** Checks that orphaned data is deleted in the background. */
   async #awaitCleaned(): Promise<void> {
     const cluster = this.#cluster
     const cleanedMs = CLEANED_MS * this.#slowness
     const untilMs = cluster.nowMs + cleanedMs
     // After a violation time stands still.
     const goesOn = () => cluster.nowMs < untilMs && cluster.violations.length === 0
-    while (cluster.leftover !== null && goesOn()) await cluster.runFor(cleanedMs / 10)
-    const { leftover } = cluster
-    if (leftover !== null) cluster.report(`${cleanedMs} ms after all was whole ${leftover}`)
+    while (cluster.orphanedData !== null && goesOn()) await cluster.runFor(cleanedMs / 10)
+    const { orphanedData } = cluster
+    if (orphanedData !== null) cluster.report(`${cleanedMs} ms after all was whole ${orphanedData}`)
   }
 
-  /** On slow links, and on those that lose messages, consecutive reads take longer. */
+  /** Returns the time allowed for reading all keys one by one, which is longer on slow or lossy links. */
   #recoveryMs(): number {
     const { delayMs, jitterMs, loss } = this.#plan.quality
     const readMs = 10 * Math.max(0, delayMs + jitterMs - SWIFT_MS) + MESSAGES_PER_READ * loss * RESEND_MS
@@ -353,8 +343,8 @@ class Simulation {
   }
 
   /**
-   * Time for sending states to replicas without one: in the worst case the whole state to one node after another. Each
-   * chunk is requested when the one before it has arrived.
+   * The time allowed for snapshots. In the worst case the whole state is sent to one node after another, with a round
+   * trip per chunk.
    */
   get #sendingMs(): number {
     const { limits = {}, nodes, quality } = this.#plan
@@ -397,7 +387,7 @@ class Simulation {
         keys: this.#keys,
         thinkMsMax: this.#plan.thinkMsMax,
         fillBytesMax: this.#plan.fillBytesMax ?? 0,
-        tally: this.#cluster.tally,
+        tally: this.#cluster.clientCounters,
         writtenAt: (name, version) => this.#calls.textAt(name, version),
         pace,
         report: (violation) => this.#cluster.report(violation),
@@ -405,7 +395,7 @@ class Simulation {
     })
   }
 
-  /** After the last write, waits until everything kept for a limited time has expired, and checks that nothing else remains. */
+  /** Waits until all retention times have expired after the last write, and checks that no garbage remains. */
   async #checkRemains(): Promise<void> {
     const cluster = this.#cluster
     const { historyRetentionMs, sessionRetentionMs, readPinMs, tickMs } = cluster.limits
@@ -415,17 +405,17 @@ class Simulation {
     while (cluster.nowMs < untilMs && cluster.violations.length === 0) {
       const ranges = descriptorsOf(cluster.nodes).size
       await cluster.runFor(restMs / 20)
-      // A range that has split off by itself counts these times from its start.
+      // A range created by a size-based split counts retention from its creation, so the wait starts over.
       if (descriptorsOf(cluster.nodes).size !== ranges) untilMs = cluster.nowMs + restMs
-      if (cluster.remains === null) return
+      if (cluster.uncollectedGarbage === null) return
     }
-    cluster.report(`${restMs} ms after the last call ${cluster.remains}`)
+    cluster.report(`${restMs} ms after the last call ${cluster.uncollectedGarbage}`)
   }
 
   #checkHistory(): void {
     const verdict = checkLinearizability(this.#history.operations)
     if (verdict.kind === 'illegal') {
-      this.#cluster.report(`key ${verdict.key} was not linearizable:\n${describeOperations(verdict.piece)}`)
+      this.#cluster.report(`key ${verdict.key} was not linearizable:\n${describeOperations(verdict.counterexample)}`)
     }
     if (verdict.kind === 'undecided') this.#cluster.report(`undecided: keys ${verdict.keys.join(', ')}`)
   }
@@ -445,9 +435,9 @@ class Simulation {
       faultsByKind: this.#injector.byKind,
       coverage: this.#injector.coverage,
       rarePaths: this.#cluster.rarePaths,
-      limitsMet: this.#cluster.limitsMet,
+      limitsHit: this.#cluster.limitsHit,
       happened: this.#logTally.counts,
-      met: this.#cluster.tally.counts,
+      met: this.#cluster.clientCounters.counts,
       restarts: this.#injector.restarts,
       leaderChanges,
       ranges: descriptorsOf(this.#cluster.nodes).size - 1,
@@ -457,14 +447,8 @@ class Simulation {
   }
 }
 
-/** For people: what was found, the plan, and the command that replays the run. */
+/** Formats a failed run for people: the violations, the plan, and the command that replays it. */
 export function describeFailure(result: SimulationResult, replay?: string): string {
-  expectArgument('the result', result, 'an object')
-  expectArgument('seed', result.seed, 'a number')
-  expectArgument('virtualMs', result.virtualMs, 'a number')
-  expectArgument('violations', result.violations, 'an array of strings')
-  expectArgument('lastEvents', result.lastEvents, 'an array of strings')
-  expectArgument('replay', replay, 'a string or nothing')
   return [
     `seed ${result.seed} at ${result.virtualMs.toFixed(3)} ms:`,
     ...result.violations.slice(0, 3),
@@ -475,9 +459,9 @@ export function describeFailure(result: SimulationResult, replay?: string): stri
   ].join('\n')
 }
 
-/** The plan that belongs to a seed. */
-export function planOf({ seed, faultyMs, thinkMsMax }: SimulationOptions): FaultPlan {
+/** Generates the plan for a seed. */
+export function planOf({ seed, faultDurationMs, thinkMsMax }: SimulationOptions): FaultPlan {
   const bounds = thinkMsMax === undefined ? {} : { thinkMsMax }
-  if (faultyMs === undefined) return drawPlanOf(kindOf(seed), seed, bounds)
-  return drawPlanOf('minute', seed, { ...bounds, untilMs: faultyMs })
+  if (faultDurationMs === undefined) return drawPlanOf(kindOf(seed), seed, bounds)
+  return drawPlanOf('minute', seed, { ...bounds, untilMs: faultDurationMs })
 }

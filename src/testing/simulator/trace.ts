@@ -10,10 +10,10 @@ export class Trace {
   #events = 0
   readonly #keep: number
   readonly #kept: string[] = []
-  /** Hashes of places and kinds, which are few and often repeated. */
+  /** Caches the hashes of endpoint names and event kinds, which are few and repeat often. */
   readonly #texts = new Map<string, number>()
 
-  /** `keep`: number of the last events to keep as text; default 0. */
+  /** `keep` is the number of recent events to keep as text. Default 0. */
   constructor(options: { keep?: number } = {}) {
     this.#keep = options.keep ?? 0
   }
@@ -31,10 +31,10 @@ export class Trace {
     return this.#kept
   }
 
-  /** `place`: where it happened ('node 1', 'client 2', 'network'). */
+  /** Adds an event. `endpoint` names where it happened, such as 'node 1' or 'client 2'. */
   event(atMs: number, place: string, kind: string, ...fields: readonly (number | string | boolean | null)[]): void {
     this.#events++
-    // Microseconds are precise enough, and safe integers have the same text everywhere.
+    // Times are hashed as whole microseconds, which is precise enough and the same on every platform.
     this.#number(Math.round(atMs * 1000))
     this.#text(place)
     this.#text(kind)

@@ -18,13 +18,19 @@ function isNewer(a: Descriptor, b: Descriptor): boolean {
   return a.generation > b.generation || (a.generation === b.generation && a.epoch > b.epoch)
 }
 
-/** Whether the replica has its role only during a change. The meta range keeps learners on the nodes without a voter. */
+/**
+ * Whether the replica's role exists only during a membership change. The meta range has permanent learners on the nodes
+ * that have no voter of it.
+ */
 export function isPassing({ node, role }: Omit<ReplicaDescriptor, 'replica'>, of: Descriptor): boolean {
   if (role !== 'learner') return role !== 'voter'
   return of.range !== META_RANGE || voterNodes(of).includes(node)
 }
 
-/** Why the cluster has not fully recovered: a replica is missing, is no voter, or lacks data. Null: it has. */
+/**
+ * Returns why the cluster has not fully recovered, or null if it has: a node is unhealthy, or a replica is missing,
+ * orphaned or part of a membership change.
+ */
 export function lackOf(nodes: readonly SimNode[]): string | null {
   for (const { place, lack } of nodes) if (lack !== null) return `${place} ${lack}`
   for (const [range, descriptor] of descriptorsOf(nodes)) {
@@ -42,7 +48,10 @@ export function lackOf(nodes: readonly SimNode[]): string | null {
   return null
 }
 
-/** Why the cluster is not idle: a range has no leader, or a replica has not applied all entries. Null: it is. */
+/**
+ * Returns why the cluster is not idle, or null if it is: a range has no leader, or a replica has not applied and
+ * released all entries.
+ */
 export function unrestOf(nodes: readonly SimNode[]): string | null {
   const last = new Map<RangeId, LogIndex>()
   for (const { place, serves, store } of nodes) {

@@ -45,7 +45,7 @@ describe('an entity alone', () => {
     list.advance(10_000)
     expect(list.events).toEqual([['added', expect.any(Number)]])
     expect(list.messages).toEqual([{ type: 'list', to: 'b', name: 'add', args: [1] }])
-    list.refuseLast('NO')
+    list.rejectLastMessage('NO')
     expect(list.messages).toEqual([])
   })
 

@@ -80,7 +80,7 @@ export async function scenario(
     while (hosts.length < count) hosts.push(await cluster.host({ name: 'test', modules, limits }))
     await body({ cluster, hosts, app: await cluster.app({ name: 'test', limits }) })
   }
-  await cluster.run(run, { limitMs: 600_000 })
+  await cluster.run(run, { timeout: 600_000 })
   await cluster.verify()
 }
 

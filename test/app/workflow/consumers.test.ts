@@ -143,7 +143,7 @@ describe('a consumer', () => {
       expect(batches.flat()).toEqual(upTo(6))
       expect(await app.consumer(notes).status()).toMatchObject({ lag: 0, gaps: 0 })
     }
-    await cluster.run(run, { limitMs: 1_000_000 })
+    await cluster.run(run, { timeout: 1_000_000 })
   })
 
   it('requires enough partitions for each offset to fit into a row', () => {

@@ -86,7 +86,7 @@ export class Callers {
     yield* this.#auditOrder(commits)
     yield* this.#auditLooks(ledger)
     const verdict = checkLinearizability([...this.#operations(commits)])
-    if (verdict.kind === 'illegal') yield `the register was not linearizable:\n${describeOperations(verdict.piece)}`
+    if (verdict.kind === 'illegal') yield `the register was not linearizable:\n${describeOperations(verdict.counterexample)}`
     if (verdict.kind === 'undecided') yield 'the history of the register is undecided'
   }
 

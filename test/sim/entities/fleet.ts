@@ -24,7 +24,7 @@ export interface Model {
 
 /** The hosts of a run, and what an operator does to them and to the ranges. */
 export class Fleet {
-  readonly limitsMet: Partial<Record<AppLimitName, number>> = {}
+  readonly limitsHit: Partial<Record<AppLimitName, number>> = {}
   /** The highest amount that any process has compared with each limit. */
   readonly peaks = new Map<AppLimitName, number>()
   readonly #world: World
@@ -41,7 +41,7 @@ export class Fleet {
     this.#random = world.cluster.random.fork('fleet')
     this.#runs = this.#definitions(1)
     const onHit = (limit: AppLimitName) => {
-      this.limitsMet[limit] = (this.limitsMet[limit] ?? 0) + 1
+      this.limitsHit[limit] = (this.limitsHit[limit] ?? 0) + 1
     }
     const drawn: AppLimits = { ...appLimits, ...world.plan.limits, onHit }
     const exceeds = (limit: AppLimitName, amount: number) => {

@@ -1,9 +1,9 @@
 import type { AppLimitName } from '../../../src/app/entity/limits.js'
 import { HOST_FAULTS, type HostFault } from '../../../src/testing/simulator/hosts/host-faults.js'
-import { drawFaultPlan } from '../../../src/testing/simulator/plans/draw-plan.js'
+import { randomFaultPlan } from '../../../src/testing/simulator/plans/draw-plan.js'
 import type { FaultPlan } from '../../../src/testing/simulator/plans/fault-plan.js'
 import { withMoves } from '../../../src/testing/simulator/plans/moving.js'
-import { calmLink } from '../../../src/testing/simulator/world/network.js'
+import { healthyLink } from '../../../src/testing/simulator/world/network.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 
 /** What a seed decides before its run. Times are in milliseconds. */
@@ -72,7 +72,7 @@ const ROOMY = {
 export function drawEntityPlan(seed: number): EntityPlan {
   const random = new SeededRandom(seed).fork('entity plan')
   const isLong = seed % LONG_EVERY === 0
-  const faultyMs = isLong ? 70_000 : random.pick([6_000, 9_000])
+  const faultDurationMs = isLong ? 70_000 : random.pick([6_000, 9_000])
   const limits = Object.fromEntries(
     Object.entries(smallLimits)
       .filter(([name]) => random.chance(MOSTLY_SMALL.includes(name) ? 0.75 : 0.25))
@@ -80,30 +80,30 @@ export function drawEntityPlan(seed: number): EntityPlan {
   )
   const hosts = random.pick(isLong ? [2] : [1, 2, 2, 3, 3])
   // A single host keeps its groups while it repeats their commits; several fight for them if they disagree.
-  const favored = hosts === 1 ? 'deaf to nodes' : random.pick(['cut from hosts', 'zombie'] as const)
+  const favored = hosts === 1 ? 'deaf to nodes' : random.pick(['partitioned from hosts', 'zombie'] as const)
   return {
-    store: drawStore(random.fork('store'), faultyMs),
+    store: drawStore(random.fork('store'), faultDurationMs),
     hosts,
     hostFaults: [favored, favored, ...HOST_FAULTS.filter(() => random.chance(0.4))],
-    faultGapMs: faultyMs / random.pick([4, 8, 16]),
+    faultGapMs: faultDurationMs / random.pick([4, 8, 16]),
     isLong,
     deploys: random.chance(0.3),
     drains: 'idleMs' in limits && 'timerIndexPeriodMs' in limits && random.chance(0.2),
     groups: random.pick([1, 2, 3]),
     historyMs: random.pick([1_000, 3_000, 3_600_000]),
-    thinkMs: faultyMs / ACTIONS / (isLong ? 2 : 1),
+    thinkMs: faultDurationMs / ACTIONS / (isLong ? 2 : 1),
     limits,
   }
 }
 
 function drawStore(random: SeededRandom, untilMs: number): FaultPlan {
   const nodes = random.chance(0.2) ? 3 : 1
-  const drawn = drawFaultPlan(random, { nodes, ranges: 1, fromMs: 0, untilMs, tempo: 0.7 })
+  const drawn = randomFaultPlan(random, { nodes, ranges: 1, fromMs: 0, untilMs, tempo: 0.7 })
   const moves = random.fork('moves')
   const plan = moves.chance(MOVING) ? withMoves(drawn, moves) : drawn
   // The clock of a single node is the cluster's time, which timers have to follow wherever it goes.
   const faults = plan.faults.filter(({ kind }) => kind !== 'split' && (nodes > 1 || kind !== 'clock'))
-  const quality = random.chance(0.3) ? plan.quality : { ...calmLink, jitterMs: random.pick([0.2, 5, 15]) }
+  const quality = random.chance(0.3) ? plan.quality : { ...healthyLink, jitterMs: random.pick([0.2, 5, 15]) }
   // The checks at the end scan all rows, for longer than a second.
   const { historyPinMsMax: _, ...limits } = plan.limits ?? {}
   return { ...plan, faults, quality, limits, ...(random.chance(0.8) ? { limits: ROOMY, rare: {} } : {}) }

@@ -26,7 +26,7 @@ export interface EntityOutcome {
   readonly violation: string | null
   readonly virtualMs: number
   readonly counts: Readonly<Record<string, number>>
-  readonly limitsMet: Readonly<Partial<Record<AppLimitName, number>>>
+  readonly limitsHit: Readonly<Partial<Record<AppLimitName, number>>>
   readonly lastEvents: readonly string[]
 }
 
@@ -61,7 +61,7 @@ export async function simulateApp(
   await cluster.start()
   await cluster.run(() => model.run(fleet), RUN_MS_MAX).catch((error) => cluster.report(error.stack))
   const { trace, violations, nowMs } = cluster
-  const figures = { virtualMs: nowMs, counts: world.counts, limitsMet: fleet.limitsMet }
+  const figures = { virtualMs: nowMs, counts: world.counts, limitsHit: fleet.limitsHit }
   return { seed, hash: trace.hash, violation: violations[0] ?? null, ...figures, lastEvents: trace.last }
 }
 

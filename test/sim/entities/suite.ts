@@ -69,7 +69,7 @@ async function main(suite: Suite): Promise<number> {
     },
   })
   const counts = totals(outcomes.map((outcome) => outcome.counts))
-  const met = totals(outcomes.map(({ limitsMet }) => limitsMet))
+  const met = totals(outcomes.map(({ limitsHit }) => limitsHit))
   const row = (name: string, times: unknown) => `${name.padEnd(20)}${String(times).padStart(9)}`
   console.log(totalsText(counts))
   if (seeds.length > 1) {

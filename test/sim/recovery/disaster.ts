@@ -75,9 +75,9 @@ export class Disaster {
     assert.deepEqual(await this.#read(db), kept, 'a power cut after the recovery changes nothing')
     await this.#bringBack(lost)
     const isGrown = () =>
-      cluster.lack === null && [...descriptorsOf(cluster.nodes).values()].every((each) => voterNodes(each).length >= 3)
+      cluster.whyNotRecovered === null && [...descriptorsOf(cluster.nodes).values()].every((each) => voterNodes(each).length >= 3)
     for (let seconds = 0; !isGrown(); seconds++) {
-      assert(seconds < 120, `the ranges do not get three copies again: ${cluster.lack}`)
+      assert(seconds < 120, `the ranges do not get three copies again: ${cluster.whyNotRecovered}`)
       await cluster.runFor(1_000)
     }
     cluster.crash(this.#survivors[0]!)

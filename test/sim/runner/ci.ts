@@ -46,8 +46,8 @@ export async function runCi({ processes, shrinkTo }: CiOptions): Promise<number>
   console.log(summaryOf(outcomes, wallMs))
   const coverage = coverageOf(outcomes)
   console.log(coverageText(coverage))
-  const limitsMet = limitsMetBy(outcomes)
-  console.log(limitsText(limitsMet))
+  const limitsHit = limitsMetBy(outcomes)
+  console.log(limitsText(limitsHit))
   const low = cellsToMeet.filter((cell) => countOf(coverage, cell) < HITS_GOAL)
   for (const cell of low) console.log(`${describeCell(cell)} ${countOf(coverage, cell)} times, not ${HITS_GOAL}`)
   const rare = low.filter((cell) => countOf(coverage, cell) < HITS_MIN)
@@ -62,7 +62,7 @@ export async function runCi({ processes, shrinkTo }: CiOptions): Promise<number>
   const uncounted = minutes.flatMap(countLack)
   for (const lack of uncounted) console.log(lack)
   const counted = minutes.length - uncounted.length
-  const unmet = [...limitsMet].filter(([name, count]) => count === 0 && limitExceptions[name] === undefined)
+  const unmet = [...limitsHit].filter(([name, count]) => count === 0 && limitExceptions[name] === undefined)
   const lacks = [
     ...metTooSeldom(outcomes),
     ...unmet.map(([name]) => `the limit ${name} was never met, and test/sim/limit-exceptions.ts has no reason`),
@@ -72,7 +72,7 @@ export async function runCi({ processes, shrinkTo }: CiOptions): Promise<number>
       .map((cell) => `${describeCell(cell)} ${hits(cell)} times, also with scenarios, not ${HITS_MIN}`),
   ]
   for (const lack of lacks) console.log(`FAILED ${lack}`)
-  const same = await run(twice.map((seed) => ({ seed, twice: true, faultyMs: 12_000 })))
+  const same = await run(twice.map((seed) => ({ seed, twice: true, faultDurationMs: 12_000 })))
   console.log(`run twice: ${same.outcomes.length} seeds, ${failures(same.outcomes)} differed; ${seconds(same.wallMs)}`)
   await runFresh(run, shrinkTo)
   const failed = failures([...outcomes, ...same.outcomes, ...met])

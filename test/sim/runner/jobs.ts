@@ -11,7 +11,7 @@ export interface Job {
   /** Used instead of a plan generated from the seed. */
   readonly plan?: FaultPlan
   /** Length of the faulty part, in milliseconds. Default: depends on the seed. */
-  readonly faultyMs?: number
+  readonly faultDurationMs?: number
   /** Run the seed twice, and compare the two runs event by event. Default false. */
   readonly twice?: boolean
   /** Directory for reduced plans of failed runs. Default: plans are not reduced. */
@@ -40,7 +40,7 @@ export interface Outcome {
   readonly tookMs: number
   readonly faultsByKind: Readonly<Record<string, number>>
   readonly coverage: CoverageTable
-  readonly limitsMet: Readonly<Partial<Record<LimitName, number>>>
+  readonly limitsHit: Readonly<Partial<Record<LimitName, number>>>
   readonly happened: Readonly<Record<string, number>>
   readonly met: Readonly<Record<string, number>>
 }

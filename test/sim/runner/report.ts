@@ -72,7 +72,7 @@ export function coverageText(coverage: Coverage): string {
 
 /** How often each limit was reached in all runs. */
 export function limitsMetBy(outcomes: readonly Outcome[]): ReadonlyMap<LimitName, number> {
-  const sums = totals(outcomes.map(({ limitsMet }) => limitsMet))
+  const sums = totals(outcomes.map(({ limitsHit }) => limitsHit))
   return new Map(LIMIT_NAMES.map((name) => [name, sums.get(name) ?? 0]))
 }
 

@@ -2,7 +2,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Cell, scenarioOf } from '../../../src/testing/simulator/plans/directed.js'
 import { describePlan } from '../../../src/testing/simulator/plans/fault-plan.js'
-import { formatPlanFile } from '../../../src/testing/simulator/plans/plan-file.js'
+import { formatPlanFile } from './plan-file.js'
 import { kindOfViolation, shrinkPlan } from '../../../src/testing/simulator/plans/shrink.js'
 import {
   describeFailure,
@@ -43,7 +43,7 @@ async function runSeed(job: Job): Promise<Outcome> {
   const tookMs = performance.now() - began
   const { seed, hash, acknowledged, unknown, faults, restarts, leaderChanges, ranges, entries } = result
   const counts = { acknowledged, unknown, faults, restarts, leaderChanges, ranges, entries }
-  const { virtualMs, faultsByKind, coverage, limitsMet, happened, met } = result
+  const { virtualMs, faultsByKind, coverage, limitsHit, happened, met } = result
   const report = violation === null ? '' : await reportOf(job, result)
   return {
     seed,
@@ -56,14 +56,14 @@ async function runSeed(job: Job): Promise<Outcome> {
     tookMs,
     faultsByKind,
     coverage,
-    limitsMet,
+    limitsHit,
     happened,
     met,
   }
 }
 
-function optionsOf({ seed, faultyMs, plan }: Job): SimulationOptions {
-  return { seed, ...(faultyMs === undefined ? {} : { faultyMs }), ...(plan === undefined ? {} : { plan }) }
+function optionsOf({ seed, faultDurationMs, plan }: Job): SimulationOptions {
+  return { seed, ...(faultDurationMs === undefined ? {} : { faultDurationMs }), ...(plan === undefined ? {} : { plan }) }
 }
 
 /** Runs the seed again and compares: only the seed may determine what happens. */

@@ -25,8 +25,8 @@ describe('a node whose disk hangs', () => {
       await cluster.runFor(5_000)
       expect(replica.isLeader).toBe(false)
       hung.disk.release()
-      expect(await cluster.runWhile(() => !cluster.isQuiet, 5_000)).toBe(true)
-      cluster.checkQuiet()
+      expect(await cluster.runWhile(() => !cluster.isCaughtUp, 5_000)).toBe(true)
+      cluster.checkConverged()
       expect(cluster.violations).toEqual([])
     },
   )

@@ -238,7 +238,7 @@ describe('a split', () => {
       for (const [at, span] of spans.entries()) expect(span.end).toBe(spans[at + 1]?.start ?? null)
       expect(spans).toHaveLength(9)
     }
-    cluster.checkQuiet()
+    cluster.checkConverged()
     expect(cluster.violations).toEqual([])
   })
 })

@@ -282,7 +282,7 @@ describe('power loss in the simulated database', () => {
     const db = new MemoryStateDb({ schedule: steps.schedule, random: seededRandom(1) })
     db.batch([put('a', 'x')], () => {})
     db.batch([put('a', 'y')], () => {})
-    expect(() => steps.runAll()).toThrow(/two contents/)
+    expect(() => steps.runAll()).toThrow(/different contents/)
   })
 
   test('a hidden record is reported at every opening; a damaged one perhaps only by the scrub', () => {
@@ -340,7 +340,7 @@ describe('power loss in the simulated database', () => {
     db.batch([record], () => {})
     steps.runAll()
     db.batch([{ ...record, value: Buffer.from('y') }], () => {})
-    expect(() => steps.runAll()).toThrow(/two contents/)
+    expect(() => steps.runAll()).toThrow(/different contents/)
   })
 })
 

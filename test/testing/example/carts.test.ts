@@ -48,7 +48,7 @@ test('carts hold what was added, whatever happens to the nodes', async () => {
           }
           expect(expected).toEqual(new Map())
         },
-        { limitMs: 120_000 },
+        { timeout: 120_000 },
       )
       await cluster.verify()
     }),

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { checkHistory, type HistoryDemands } from '../../../src/testing/simulator/histories/check-history.js'
+import { checkHistory, type HistoryRequirements } from '../../../src/testing/simulator/histories/check-history.js'
 import type { Operation } from '../../../src/testing/simulator/histories/linearizability.js'
 import { corpus } from './corpus.js'
 
@@ -18,31 +18,31 @@ function get(
 
 const small = [put(1, 'a', [1, 2]), get(2, 'a', [3, 4])]
 
-function lack(operations: readonly Operation[], demands?: HistoryDemands): string {
+function lack(operations: readonly Operation[], demands?: HistoryRequirements): string {
   const verdict = checkHistory(operations, demands)
-  return verdict.kind === 'refused' ? verdict.lack : verdict.kind
+  return verdict.kind === 'rejected' ? verdict.reason : verdict.kind
 }
 
-describe('a history that proves too little is refused, with the reason', () => {
+describe('a history that proves too little is rejected with a reason', () => {
   it('no operations', () => {
     expect(lack([])).toBe('TOO_FEW_OK')
   })
 
   it('too few successful operations', () => {
-    expect(lack(small, { okMin: 2 })).toBe('legal')
-    expect(lack([...small, put(3, 'b', [5, 6], 'info'), put(4, 'c', [5, 6], 'fail')], { okMin: 3 })).toBe('TOO_FEW_OK')
+    expect(lack(small, { minSuccessful: 2 })).toBe('legal')
+    expect(lack([...small, put(3, 'b', [5, 6], 'info'), put(4, 'c', [5, 6], 'fail')], { minSuccessful: 3 })).toBe('TOO_FEW_OK')
   })
 
   it('too few keys with enough operations', () => {
-    expect(lack(small, { busyKeysMin: { keys: 1, ok: 2 } })).toBe('legal')
-    expect(lack([...small, get(2, null, [5, 6], 'other')], { busyKeysMin: { keys: 2, ok: 2 } })).toBe(
+    expect(lack(small, { minBusyKeys: { keys: 1, ok: 2 } })).toBe('legal')
+    expect(lack([...small, get(2, null, [5, 6], 'other')], { minBusyKeys: { keys: 2, ok: 2 } })).toBe(
       'TOO_FEW_BUSY_KEYS',
     )
   })
 
   it('too few reads', () => {
     expect(lack([put(1, 'a', [1, 2])])).toBe('TOO_FEW_READS')
-    expect(lack(small, { readShareMin: 0.6 })).toBe('TOO_FEW_READS')
+    expect(lack(small, { minReadRatio: 0.6 })).toBe('TOO_FEW_READS')
   })
 
   it('reads that found no value', () => {
@@ -50,8 +50,8 @@ describe('a history that proves too little is refused, with the reason', () => {
   })
 
   it('too few writes of unknown outcome, if they are required', () => {
-    expect(lack([...small, put(3, 'b', [1, 9], 'info')], { unknownShareMin: 0.5 })).toBe('legal')
-    expect(lack(small, { unknownShareMin: 0.05 })).toBe('TOO_FEW_UNKNOWN')
+    expect(lack([...small, put(3, 'b', [1, 9], 'info')], { minUnknownRatio: 0.5 })).toBe('legal')
+    expect(lack(small, { minUnknownRatio: 0.05 })).toBe('TOO_FEW_UNKNOWN')
   })
 
   it('a client with two operations at the same time', () => {
@@ -64,7 +64,7 @@ describe('a history that proves too little is refused, with the reason', () => {
     expect(lack([put(1, 'a', [1, 2], 'info'), get(2, 'a', [3, 5])])).toBe('legal')
   })
 
-  it('except for one call with several keys', () => {
+  it('but not one call with several keys', () => {
     expect(lack([put(1, 'a', [1, 2]), get(1, 'a', [3, 5]), get(1, null, [3, 6], 'other')])).toBe('legal')
     expect(lack([put(1, 'a', [1, 2]), get(1, 'a', [3, 5]), get(1, null, [3, 6], 'other'), get(1, 'a', [5, 7])])).toBe(
       'CLIENT_OVERLAPS',
@@ -77,8 +77,8 @@ describe('a history that proves too little is refused, with the reason', () => {
   })
 })
 
-it('a history that is not refused gets the right verdict', () => {
-  const open = { readShareMin: 0, foundShareMin: 0 }
+it('a history that is not rejected gets the right verdict', () => {
+  const open = { minReadRatio: 0, minFoundRatio: 0 }
   const verdicts = corpus().map(({ verdict, history }) => [lack(history, open), verdict] as const)
   const looked = verdicts.filter(([found]) => found === 'legal' || found === 'illegal')
   expect(looked.length).toBeGreaterThan(25)

@@ -20,7 +20,7 @@ function setUp() {
   return { found: violations.found, apply, send }
 }
 
-it('reports a key that is written by the range which has given it away', () => {
+it('reports a range that writes a key which it has split off', () => {
   const { found, apply } = setUp()
   const write = (range: number, generation: number) =>
     apply(descriptorOf(['voter'], { range, generation }), { records: [{ key: 'k' }] })
@@ -34,7 +34,7 @@ it('reports a key that is written by the range which has given it away', () => {
 it.each([
   [5, 4, 'replica 4 of range 2 is on nodes 4 and 5'],
   [5, 5, 'node 5 uses id 5 of range 2 before the entry that assigns it is applied'],
-])('reports node %i speaking as replica %i', (node, id, violation) => {
+])('reports node %i sending as replica %i', (node, id, violation) => {
   const { found, send } = setUp()
   send(4, 4)
   send(node, id)

@@ -62,7 +62,7 @@ describe('no majority lacks an acknowledged entry', () => {
     }) as unknown as Descriptor
   const three = descriptor('voter', 'voter', 'voter')
 
-  /** `holders`: nodes that have all data. */
+  /** `holders` are the nodes that have every entry durably. */
   function checkerOver(holders: Set<number>, forgotten: readonly number[] = []) {
     const found = violations()
     const holds = (node: number) => holders.has(node)
@@ -155,7 +155,7 @@ describe("a session's requests are executed once", () => {
     expect(found.found).toEqual(['request 2 of session s was executed by entry 1 of range 2 and by entry 2 of range 3'])
   })
 
-  it('reports a request that is executed after it was refused as overtaken, in any range', () => {
+  it('reports a request that is executed, in any range, after it was rejected as overtaken', () => {
     const found = violations()
     const checker = new SessionChecker(found)
     checker.applied({ range: 2, index: 1 } as never, journal('s', 1))
@@ -332,7 +332,7 @@ describe('the results of client calls compared to the written records', () => {
     { seen: 2, version: 1, holds: false },
     { seen: 3, version: 0, holds: true },
     { seen: 3, version: 2, holds: false },
-  ])('asks of a follower what the client has seen: $seen, read at $version', ({ seen, version, holds }) => {
+  ])('requires a follower read to include what the client has seen: seen $seen, read at $version', ({ seen, version, holds }) => {
     const { found, checker } = checked(record('a', 1, 'o'), record('a', 2, 'x'), record('a', 3, null))
     const result = version === 0 ? null : version === 1 ? 'o' : 'x'
     checker.followed([{ client: 1, key: 'a', result, version: version as never }], seen as never)
@@ -342,7 +342,7 @@ describe('the results of client calls compared to the written records', () => {
   it.each([
     ['a write', (version: number) => [put('a', 'x', version)]],
     ['a read', (version: number) => [get('a', 'x', version)]],
-  ])('reports a client that asks any replica for less than %s told it of', (_, calls) => {
+  ])('reports a follower read that requests an older version than %s returned', (_, calls) => {
     const { found, checker } = checked(record('a', 2, 'x'))
     checker.ended(calls(2), false)
     const follow = (seen: number | null) =>
@@ -354,7 +354,7 @@ describe('the results of client calls compared to the written records', () => {
     expect(found.found).toEqual(['client 1 has seen version 2 and asks for version 1 only'])
   })
 
-  it('the version returned by one read of any replica is required by the next call, not by other keys of the same one', () => {
+  it('a version returned by a follower read constrains the next call, but not other keys of the same call', () => {
     const { found, checker } = checked(record('a', 2, 'x'), record('b', 1, 'y'))
     const reads = [
       { client: 1, key: 'a', result: 'x', version: 2 as never },
@@ -366,14 +366,14 @@ describe('the results of client calls compared to the written records', () => {
     expect(found.found).toContain('client 1 has seen version 2 and asks for version 1 only')
   })
 
-  it('of a batch of puts and deletes, only the puts are expected at its version', () => {
+  it('expects only the puts of a mixed batch at the version of the batch', () => {
     const { found, checker } = checked(record('a', 2, 'x'), record('c', 1, 'o'))
     checker.ended([put('a', 'x', 2), call({ op: 'delete', key: 'b', result: false, version: 2 })], false)
     checker.ended([get('a', 'x', 2), get('b', null, 0)], true)
     expect(found.found.filter((text) => text.includes('half'))).toEqual([])
   })
 
-  it('at the end: reports a written key that no call named', () => {
+  it('at the end: reports a stored key that no client wrote', () => {
     const { found, checker } = checked(record('a', 1, 'x'), record('a!', 1, 'x'))
     checker.ended([put('a', 'x', 1)], false)
     checker.finish(['a'])
@@ -396,7 +396,7 @@ describe('the results of client calls compared to the written records', () => {
     const early = get('a', 'x', 1)
     const save = put('a', 'y', 2)
     checker.ended([save], false)
-    // During the save.
+    // This read starts while the put is in progress.
     const late = { ...get('a', 'x', 1), invoke: save.invoke + 0.5 }
     checker.ended([early, { ...late, client: 2 }], false)
     expect(found.found).toEqual([])
@@ -404,7 +404,7 @@ describe('the results of client calls compared to the written records', () => {
     expect(found.found).toEqual(['client 1 read a of version 1; before that it had asked for version 2'])
   })
 
-  it('at the end: reports an older save that was written after a newer one, also with an unknown outcome', () => {
+  it('at the end: reports an earlier put that was applied after a later one, even if its outcome is unknown', () => {
     const { found, checker } = checked(record('a', 1, 'new'), record('a', 2, 'old|xx'))
     const [old, newer] = [put('a', 'old', undefined, 'info'), put('a', 'new', 1)]
     checker.ended([newer], false)
@@ -489,8 +489,11 @@ describe('the stored records of a replica', () => {
   })
 })
 
-describe('what a range deletes of its history and of its outcomes', () => {
-  /** Minute 100 of a range that was written to every minute, and whose clock counts minutes. */
+describe('retention of MVCC history and request outcomes', () => {
+  /**
+   * Advances the thresholds at minute 100 of a range that is written every minute and whose clock counts minutes.
+   * Returns the violations.
+   */
   const lets = (history: number, sessions: number, sessionsMs: number | null = 50) => {
     const found = violations()
     let minute = 0
@@ -502,13 +505,13 @@ describe('what a range deletes of its history and of its outcomes', () => {
     return found.found.map((text) => text.replace(/ below.*/, ''))
   }
 
-  it('is at least as old as configured', () => {
+  it('reports data that is discarded before its retention has expired', () => {
     expect(lets(83, 56)).toEqual([])
     expect(lets(0, 0)).toEqual([])
     expect(lets(84, 57)).toEqual(['range 2 lets go of history', 'range 2 lets go of outcomes'])
   })
 
-  it('may be an outcome of any age if there may be too many', () => {
+  it('allows outcomes of any age to be discarded if the session table may overflow', () => {
     expect(lets(80, 101, null)).toEqual([])
     expect(lets(80, 102, null)).toEqual(['range 2 lets go of outcomes'])
   })

@@ -35,7 +35,7 @@ function modelOf(...written: readonly (readonly [range: number, ...records: Stat
   return model
 }
 
-describe('the requests that a replica remembers', () => {
+describe('the outcomes in a session table', () => {
   const request = (sequence: number, lowest: number, version: number): { origin: Origin; outcome: Outcome } => ({
     origin: { session: 's', sequence, lowest, firstSent: 0 } as unknown as Origin,
     outcome: { kind: 'written', version, results: [] } as unknown as Outcome,
@@ -60,7 +60,7 @@ describe('the requests that a replica remembers', () => {
     return table
   }
 
-  it('are all executed ones, except those that the client no longer waits for or that are below the floor', () => {
+  it('cover all executed requests, except those that the client has finished or that have expired', () => {
     const { found, look } = scene()
     look(tableOf(...requests))
     look(tableOf(...requests.slice(0, 2)), { applied: 2 })
@@ -80,7 +80,7 @@ describe('the requests that a replica remembers', () => {
     ])
   })
 
-  it('are also known by the child range of a split', () => {
+  it('are inherited by the child range of a split', () => {
     const { found, checker, look } = scene()
     const split = { bookkeeping: { descriptor: { range: 5 } } } as never
     checker.applied({ range: 2, index: 4 } as never, entryOf({ split }))
@@ -184,7 +184,7 @@ describe('a replica whose log is deleted', () => {
     expect(found.found).toEqual([])
   })
 
-  it('counts only if its log names a state of its own: otherwise it could not be created if its parent is lost', () => {
+  it('is reported only if it has a checkpointed state, because a child without one depends on its parent', () => {
     const { found, checker } = scene()
     const log = new LogChecker(found, undefined, (...tombstoned) => checker.tombstoned(...tombstoned))
     const wrote = (item: object) => log.wrote(3 as NodeId, [{ range: 2, ...item }] as unknown as WalItem[])()
@@ -206,7 +206,7 @@ describe('a replica whose log is deleted', () => {
   })
 })
 
-describe('a state compared to its own log', () => {
+describe('the write-ahead rule', () => {
   const keyOf = (key: string, version: number, storage = 1) => recordKey(storage as never, key, version as Version)
   const replica = (range: number, start: string, end: string | null, applied: number) =>
     ({
@@ -230,14 +230,14 @@ describe('a state compared to its own log', () => {
     }
   }
 
-  it('accepts records that are durable in the log, and those in a storage that no replica uses', () => {
+  it('accepts records whose entry is durable in the WAL, and records under a storage id that no replica uses', () => {
     const { found, stored } = scene({ durable: 3 })
     stored(keyOf('a', 1), keyOf('a', 7))
     stored(keyOf('a', 9, 8))
     expect(found.found).toEqual([])
   })
 
-  it('reports others, also of the entry that is being applied', () => {
+  it('reports records whose entry is not durable, including the entry being applied', () => {
     const { found, stored } = scene({ durable: 2 })
     stored(keyOf('a', 1), keyOf('a', 7))
     stored(keyOf('b', 8))

@@ -106,7 +106,7 @@ describe('log matching', () => {
     expect(found.found).toEqual(['node 1 replaced entry 2 of term 1 of range 2, which is committed'])
   })
 
-  it('knows which entries are durable: those that are synced, or below a durable start of the log', () => {
+  it('treats entries as durable if they are synced or below a durable truncation point', () => {
     const checker = new LogChecker(violations())
     const holds = (index: number, term: number) => checker.holds(1 as never, 2 as never, { index, term } as never)
     const synced = checker.wrote(1 as never, entries(entry(1, 1), entry(2, 1)))

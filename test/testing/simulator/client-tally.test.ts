@@ -7,8 +7,8 @@ const write = (session: string, sequence: number) =>
 const get = { kind: 'get' } as Request
 const refusal = (code: string) => ({ kind: 'error', error: { code } }) as never as Reply
 
-describe('the tally of client calls', () => {
-  it('counts writes that are sent again with the same session and sequence', () => {
+describe('the client counters', () => {
+  it('count a write with a repeated session and sequence number as a retry', () => {
     const tally = new ClientTally()
     tally.sends([write('a', 1), get, write('b', 1)])
     expect(tally.counts).toEqual({})
@@ -17,7 +17,7 @@ describe('the tally of client calls', () => {
     expect(tally.counts).toEqual({ 'sent again': 2 })
   })
 
-  it('counts refusals by their code', () => {
+  it('count error replies by code', () => {
     const tally = new ClientTally()
     tally.hears([refusal('NOT_LEADER'), { kind: 'rows' } as Reply, refusal('NOT_LEADER'), refusal('SESSION_EXPIRED')])
     expect(tally.counts).toEqual({ 'refused NOT_LEADER': 2, 'refused SESSION_EXPIRED': 1 })

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
-import { drawFaultPlan } from '../../../src/testing/simulator/plans/draw-plan.js'
+import { randomFaultPlan } from '../../../src/testing/simulator/plans/draw-plan.js'
 import { FAULT_NAMES } from '../../../src/testing/simulator/plans/fault-groups.js'
-import { describePlan, type FaultPlan, nameOf } from '../../../src/testing/simulator/plans/fault-plan.js'
+import { describePlan, type FaultPlan, faultName } from '../../../src/testing/simulator/plans/fault-plan.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 
 const bounds = { nodes: 3, fromMs: 3_000, untilMs: 50_000 }
-const plan = (seed: number): FaultPlan => drawFaultPlan(new SeededRandom(seed), bounds)
+const plan = (seed: number): FaultPlan => randomFaultPlan(new SeededRandom(seed), bounds)
 
 describe('a fault plan', () => {
   it('is the same for the same seed', () => {
@@ -26,9 +26,9 @@ describe('a fault plan', () => {
     }
   })
 
-  it('two hundred seeds include every kind of fault, by its name', () => {
+  it('includes every fault within 200 seeds', () => {
     const seen = new Set<string>()
-    for (let seed = 0; seed < 200; seed++) for (const fault of plan(seed).faults) seen.add(nameOf(fault))
+    for (let seed = 0; seed < 200; seed++) for (const fault of plan(seed).faults) seen.add(faultName(fault))
     expect([...seen].sort()).toEqual([...FAULT_NAMES].sort())
   })
 

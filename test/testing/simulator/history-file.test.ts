@@ -55,11 +55,11 @@ describe('a history file', () => {
     ['an unknown status', line.replace('"ok"', '"okay"'), 'status: expected ok, fail, info, found "okay"'],
     ['no client', line.replace('"client":1,', ''), 'client: expected a string or a number, found nothing'],
     ['no value', line.replace('"value":"b",', ''), 'value: expected a string, found nothing'],
-    ['a result that is none', line.replace('"result":true', '"result":"b"'), 'result: expected true or false'],
+    ['a result of the wrong type', line.replace('"result":true', '"result":"b"'), 'result: expected true or false'],
     ['a broken time', line.replace('"start_ns":10', '"start_ns":1.5'), 'start_ns: expected a whole number'],
     ['a time beyond 2^53', line.replace('"end_ns":20', '"end_ns":9007199254740993'), 'end_ns: expected a whole number'],
     ['an end before the start', line.replace('"end_ns":20', '"end_ns":9'), 'it ends before it starts'],
-  ])('refuses %s and names the line', (_name, broken, message) => {
+  ])('rejects %s and reports the line number', (_name, broken, message) => {
     const read = () => parseHistory(`${line}\n\n${broken}\n`)
     expect(read).toThrow(HistoryFileError)
     expect(read).toThrow(`line 3: ${message}`)

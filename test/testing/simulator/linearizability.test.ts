@@ -38,14 +38,14 @@ describe('compared to a search over all orders', () => {
       fc.property(arbitraryHistory(), (history) => {
         const verdict = checkLinearizability(history)
         if (verdict.kind !== 'illegal') return
-        expect(verdict.piece.length).toBeLessThanOrEqual(history.length)
-        expect(isExplainable(verdict.piece)).toBe(false)
+        expect(verdict.counterexample.length).toBeLessThanOrEqual(history.length)
+        expect(isExplainable(verdict.counterexample)).toBe(false)
       }),
       { numRuns: 2_000, seed: 21 },
     )
   })
 
-  it('condensed histories have the same verdict as the whole ones', () => {
+  it('gives condensed histories the same verdict as the originals', () => {
     const counts = { explainable: 0, not: 0 }
     fc.assert(
       fc.property(fc.oneof(arbitraryHistory(), changedRun()), (history) => {
@@ -83,7 +83,7 @@ describe('histories generated from a sequential run', () => {
         )
         const verdict = checkLinearizability(mutated)
         expect(verdict.kind).toBe('illegal')
-        const piece = verdict.kind === 'illegal' ? verdict.piece : []
+        const piece = verdict.kind === 'illegal' ? verdict.counterexample : []
         expect(piece.some((operation) => operation.op === 'get' && operation.result === 'never written')).toBe(true)
       }),
       { numRuns: 300, seed: 23 },
@@ -136,14 +136,14 @@ describe('histories generated from a sequential run', () => {
   })
 })
 
-describe('limited work', () => {
-  it('is undecided, with the key, if the limit is reached', () => {
+describe('the step limit', () => {
+  it('makes the verdict undecided for the key that reaches it', () => {
     const history: Operation[] = []
     for (let i = 0; i < 12; i++) {
       history.push({ client: i, key: 'k', op: 'put', value: `v${i}`, invoke: i, complete: 100 + i, status: 'ok' })
     }
     history.push({ client: 99, key: 'k', op: 'get', result: 'v3', invoke: 200, complete: 201, status: 'ok' })
-    expect(checkLinearizability(history, { stepsMax: 10 })).toEqual({ kind: 'undecided', keys: ['k'] })
+    expect(checkLinearizability(history, { maxSteps: 10 })).toEqual({ kind: 'undecided', keys: ['k'] })
   })
 
   it('is enough for many open writes and deletes of unknown outcome, where deletes return what they found', () => {
@@ -157,7 +157,7 @@ describe('limited work', () => {
       const done = { client: 'c', key: 'k', invoke: 100 + 2 * at, complete: 101 + 2 * at, status: 'ok' } as const
       history.push(at % 2 === 0 ? { ...done, op: 'delete', result: true } : { ...done, op: 'get', result: null })
     }
-    expect(checkLinearizability(history, { stepsMax: 10_000 }).kind).toBe('legal')
+    expect(checkLinearizability(history, { maxSteps: 10_000 }).kind).toBe('legal')
     const more: Operation = {
       client: 'c',
       key: 'k',
@@ -167,10 +167,10 @@ describe('limited work', () => {
       complete: 301,
       status: 'ok',
     }
-    expect(checkLinearizability([...history, more], { stepsMax: 10_000 }).kind).toBe('illegal')
+    expect(checkLinearizability([...history, more], { maxSteps: 10_000 }).kind).toBe('illegal')
   })
 
-  it('is enough for fifty calls that are pending at once', () => {
+  it('is enough for fifty concurrent calls', () => {
     const history = Array.from({ length: 50 }, (_, at): Operation => {
       const timed = { client: at, key: 'k', invoke: at, complete: 100 + at, status: 'ok' } as const
       const first = `v${at - (at % 5)}`
@@ -184,9 +184,9 @@ describe('limited work', () => {
       return { client: 'reader', key: 'k', op: 'get', result, invoke, complete: invoke + 1, status: 'ok' }
     }
     const legal = [...history, readAt(200, null), readAt(300, null)]
-    expect(checkLinearizability(legal, { stepsMax: 20_000 }).kind).toBe('legal')
+    expect(checkLinearizability(legal, { maxSteps: 20_000 }).kind).toBe('legal')
     const illegal = [...history, readAt(200, null), readAt(300, 'v0+')]
-    expect(checkLinearizability(illegal, { stepsMax: 20_000 }).kind).toBe('illegal')
+    expect(checkLinearizability(illegal, { maxSteps: 20_000 }).kind).toBe('illegal')
   })
 
   it('is enough for many thousand operations of five clients on one key, some of unknown outcome', () => {
@@ -198,7 +198,7 @@ describe('limited work', () => {
     )
     const verdict = checkLinearizability(mutated)
     expect(verdict.kind).toBe('illegal')
-    expect(verdict.kind === 'illegal' && verdict.piece.length).toBeLessThanOrEqual(4)
+    expect(verdict.kind === 'illegal' && verdict.counterexample.length).toBeLessThanOrEqual(4)
   })
 })
 
@@ -266,7 +266,7 @@ function sequentialRun(maxLength: number, overlap = 40): fc.Arbitrary<Operation[
   })
 }
 
-/** A short sequential run in which one result may be another one. */
+/** A short sequential run in which one result may have been changed. */
 function changedRun(): fc.Arbitrary<Operation[]> {
   const result = fc.constantFrom('0', '1', '2', '3', null)
   return fc.tuple(sequentialRun(6, 15), fc.nat(5), result).map(([history, pick, result]) =>

@@ -4,7 +4,7 @@ import type { Reply, ReplySink, Request } from '../../../src/common/protocol/req
 import { Trace } from '../../../src/testing/simulator/trace.js'
 import { ClientTally } from '../../../src/testing/simulator/workload/client-tally.js'
 import { SimConnector, type SimListener } from '../../../src/testing/simulator/world/connector.js'
-import { calmLink, type LinkQuality, SimNetwork } from '../../../src/testing/simulator/world/network.js'
+import { healthyLink, type LinkQuality, SimNetwork } from '../../../src/testing/simulator/world/network.js'
 import { SimProcess } from '../../../src/testing/simulator/world/process.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { Scheduler } from '../../../src/testing/simulator/world/scheduler.js'
@@ -12,7 +12,7 @@ import { Scheduler } from '../../../src/testing/simulator/world/scheduler.js'
 function network(quality: Partial<LinkQuality> = {}) {
   const scheduler = new Scheduler()
   const net = new SimNetwork({ scheduler, random: new SeededRandom('net'), trace: new Trace() })
-  net.quality = { ...calmLink, ...quality }
+  net.quality = { ...healthyLink, ...quality }
   return { scheduler, net }
 }
 

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { CELLS } from '../../../src/testing/simulator/plans/directed.js'
 import { FAULT_NAMES } from '../../../src/testing/simulator/plans/fault-groups.js'
-import { type FaultPlan, nameOf } from '../../../src/testing/simulator/plans/fault-plan.js'
+import { type FaultPlan, faultName } from '../../../src/testing/simulator/plans/fault-plan.js'
 import { PLACEMENT_ACTS } from '../../../src/testing/simulator/plans/placement-acts.js'
-import { formatPlanFile, parsePlanFile } from '../../../src/testing/simulator/plans/plan-file.js'
+import { formatPlanFile, parsePlanFile } from '../../sim/runner/plan-file.js'
 import { planOf } from '../../../src/testing/simulator/simulation.js'
 
 const some = planOf({ seed: 5 })
@@ -19,12 +19,12 @@ describe('a plan file', () => {
         plan,
         reason: 'a test',
       })
-      for (const fault of plan.faults) seen.add(nameOf(fault))
+      for (const fault of plan.faults) seen.add(faultName(fault))
     }
     expect([...seen].sort()).toEqual([...FAULT_NAMES, ...PLACEMENT_ACTS.map((act) => `placement ${act}`)].sort())
   })
 
-  it('is refused with the position, the value found and the expected one', () => {
+  it('is rejected with the path, the actual value and the expected one', () => {
     expect(parse({ ...some, nodes: 'three' })).toThrow(
       /^this is no plan file:\n {2}plan\.nodes: .*expected number.*, found "three"$/,
     )

@@ -67,7 +67,7 @@ describe('the scheduler', () => {
     expect(seen).toEqual(['promise', 'event'])
   })
 
-  it('runs them during the event if it asks for that', async () => {
+  it('also runs them before the next event if the event requests a flush', async () => {
     const scheduler = new Scheduler()
     const seen: string[] = []
     const work = async () => {
@@ -104,7 +104,7 @@ describe('a simulated process', () => {
     expect(ran).toBe(0)
   })
 
-  it('gets the events of its pause when it resumes, in order, without cancelled ones', async () => {
+  it('runs the events queued during a pause in order on resume, except cancelled ones', async () => {
     const scheduler = new Scheduler()
     const process = processOn(scheduler)
     const seen: string[] = []

@@ -7,14 +7,14 @@ import { planOf, type SimulationResult, simulateSeed } from '../../../src/testin
 const plan = planOf({ seed: 5 })
 const failedAtMs = plan.healedMs
 
-/** Tries several seeds, as it depends on everything random which one fails. */
+/** Returns the first run that triggers the planted bug. Which seed does so changes with the code. */
 async function firstFailure(): Promise<SimulationResult> {
   for (let seed = 1; seed <= 100; seed++) {
-    const quiet = { ...planOf({ seed, faultyMs: 4_000 }), clients: 1, thinkMsMax: 100 }
+    const quiet = { ...planOf({ seed, faultDurationMs: 4_000 }), clients: 1, thinkMsMax: 100 }
     const result = await simulateSeed({ seed, plan: quiet, prepare: plantBug })
     if (result.violations.length > 0) return result
   }
-  throw new Error('no seed meets the planted bug')
+  throw new Error('no seed triggers the planted bug')
 }
 
 describe('shrinking a plan', () => {

@@ -49,7 +49,7 @@ describe('a fault that waits for a phase', () => {
     expect(struck).toEqual(['1 at 54'])
   })
 
-  it('does not start after its last possible time', async () => {
+  it('is dropped after its deadline', async () => {
     const { scheduler, waiting, struck, enter } = setUp(() => true)
     waiting.add(fault(1, 'split'), 10)
     enter('split', { atMs: 11, forMs: 5 })

@@ -7,8 +7,8 @@ import { isSameRecord, type RecordsModel } from './records.js'
 import type { Violations } from './violations.js'
 
 /**
- * Checks each reply to a read when the node sends it, whatever the read's consistency: it must show exactly what was
- * written up to the version that the reply names. Whether that version is new enough is checked by the clients.
+ * Checks every read reply at the moment that a node sends it. At any consistency level, the reply must show exactly
+ * what was written up to the version that it reports. `CallChecker` checks that this version is recent enough.
  */
 export class AnswerChecker {
   readonly #violations: Violations
@@ -23,7 +23,7 @@ export class AnswerChecker {
     const how = `${place} answered a ${request.weak?.kind ?? 'linearizable'} ${request.kind} of range ${request.range}`
     const { version } = reply
     if (request.kind === 'get' && reply.kind === 'rows') {
-      // The client asks for the rest again.
+      // A reply may cover only the first keys. The client then requests the others again.
       request.keys.slice(0, reply.rows.length).forEach((key, at) => {
         const written = this.#records.newest(key, version)
         const expected = written === undefined || written.value === null ? undefined : written

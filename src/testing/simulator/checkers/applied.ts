@@ -10,7 +10,7 @@ export interface AppliedState {
   /** Digest of everything that the range has ever written. */
   readonly digest: number
   readonly generation: number
-  /** Incremented with each new state of the replica: with a snapshot its applied index jumps. */
+  /** Incremented whenever the replica's state is replaced, as by a snapshot, after which its applied index may jump. */
   readonly incarnation: number
 }
 
@@ -23,19 +23,19 @@ export class AppliedChecker {
   readonly #violations: Violations
   readonly #states = new Map<RangeId, AppliedState[]>()
   readonly #applied = new Map<string, LogIndex>()
-  /** Replicas whose state was altered by a test, so it can't be compared. */
+  /** The replicas whose state a test has tampered with. They are excluded from comparisons. */
   readonly #altered = new Set<string>()
 
   constructor(violations: Violations) {
     this.#violations = violations
   }
 
-  /** Number of different entries applied. */
+  /** The number of distinct entries applied across the cluster. */
   get count(): number {
     return [...this.#states.values()].reduce((sum, states) => sum + Object.keys(states).length, 0)
   }
 
-  /** The highest index of a range that any replica has applied; 0: none. */
+  /** Returns the highest index of the range that any replica has applied, or 0. */
   highest(range: RangeId): LogIndex {
     return Math.max(0, (this.#states.get(range)?.length ?? 0) - 1) as LogIndex
   }
@@ -78,12 +78,12 @@ export class AppliedChecker {
     )
   }
 
-  /** Term of the applied entry at this index; null: none was applied. */
+  /** Returns the term of the entry applied at this index, or null if none was applied. */
   termAt(range: RangeId, index: LogIndex): Term | null {
     return this.#states.get(range)?.[index]?.term ?? null
   }
 
-  /** A test alters the replica's state before the node starts again: the product must detect that. */
+  /** Records that a test tampers with the replica's state while its node is down. The store itself must detect that. */
   altered(node: NodeId, range: RangeId): void {
     this.#altered.add(placeOf(node, { range, incarnation: 0 }))
   }
@@ -92,7 +92,10 @@ export class AppliedChecker {
     return this.#altered.has(placeOf(node, state))
   }
 
-  /** The node starts again. The entries that it replays are compared, but it may begin at any index. */
+  /**
+   * Records a restart of the node, or of only one of its replicas. Replayed entries are still compared, but replay may
+   * start at any index.
+   */
   restarted(node: NodeId, only?: RangeId): void {
     const prefix = only === undefined ? `${node}/` : `${node}/${only}/`
     for (const place of [...this.#applied.keys()]) if (place.startsWith(prefix)) this.#applied.delete(place)

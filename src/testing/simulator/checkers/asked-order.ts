@@ -4,25 +4,28 @@ import type { EndedCall } from '../workload/history.js'
 import type { RecordsModel } from './records.js'
 import type { Violations } from './violations.js'
 
-/** More than the number of writes that a client has in flight for one key. */
+/** How many writes are remembered per client and key. It exceeds the number that a client can have in flight. */
 const WRITES_KEPT = 32
 
 interface Asked {
   readonly client: number | string
-  /** Position on the real-time axis. */
+  /** When the call started, on the history's logical clock. */
   readonly invoke: number
 }
 
 /**
- * The calls of one client for one key take effect in the order in which they are made, whether the client waits for the
- * answers or not: the versions of its writes increase, including those of unknown outcome, and a read sees every write
- * that it had requested before.
+ * Checks that one client's calls on one key take effect in the order in which they were made, even if the client does
+ * not await them. The versions of its writes must increase, including writes of unknown outcome, and a read must see
+ * every write that the client issued before it.
  */
 export class AskedOrderChecker {
   readonly #violations: Violations
   readonly #records: RecordsModel
   readonly #keyOf: (name: string) => Key
-  /** Writes by key and value, as each value is written only once; deletes by key and version. */
+  /**
+   * Who issued each write. Puts are identified by key and value, because values are unique, and deletes by key and
+   * version.
+   */
   readonly #asked = new Map<string, Asked>()
   /** The last acknowledged writes per client and key. */
   readonly #written = new Map<string, { readonly invoke: number; readonly version: Version }[]>()
@@ -61,7 +64,7 @@ export class AskedOrderChecker {
     )
   }
 
-  /** Call this when all calls have ended. */
+  /** Checks the order of the stored writes. Call it after all calls have ended. */
   finish(names: readonly string[]): void {
     for (const name of names) {
       const newest = new Map<number | string, { readonly invoke: number; readonly what: string }>()

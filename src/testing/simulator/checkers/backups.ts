@@ -8,7 +8,10 @@ import { isSameRecord, type RecordsModel } from './records.js'
 
 const MOMENTS_CHECKED = 12
 
-/** Every layer is whole, and moments that are covered show what the cluster held. Returns those that were checked. */
+/**
+ * Verifies that all backups are intact, and that a sample of the points in time that they cover match the cluster's
+ * data at those times. Returns the sampled versions.
+ */
 export async function checkBackups(
   repository: Repository,
   model: RecordsModel,
@@ -34,7 +37,10 @@ export async function checkBackups(
   return moments
 }
 
-/** Null: they show the same. */
+/**
+ * Describes the first difference between two sets of records, or returns null if they are equal. A tombstone counts as
+ * absent.
+ */
 export function differenceOf(
   found: ReadonlyMap<Key, StateRecord>,
   expected: ReadonlyMap<Key, StateRecord>,

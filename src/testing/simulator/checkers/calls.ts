@@ -20,13 +20,13 @@ export class CallChecker implements HistoryObserver {
   readonly #keyOf: (name: string) => Key
   /** For each value, the keys to which one batch wrote it. */
   readonly #batches = new Map<string, readonly string[]>()
-  /** Writes that may have taken effect, by key and value; 'fail': it did not. */
+  /** The status of every put, by key and value. 'fail' means that it certainly had no effect. */
   readonly #writes = new Map<string, EndedCall['status']>()
-  /** For each client, what its last read saw; the next call can continue at the same version. */
+  /** The results of each client's latest snapshot read. The next page of a scan continues the same snapshot. */
   readonly #views = new Map<number | string, readonly EndedCall[]>()
   /** For each client, the highest version in any reply. */
   readonly #highestSeen = new Map<number | string, Version>()
-  /** For each key, the number of deletes with unknown outcome, and the versions of the others. */
+  /** For each key, the number of deletes of unknown outcome and the versions of acknowledged deletes. */
   readonly #deletes = new Map<string, { unknown: number; readonly known: Set<Version> }>()
 
   constructor(violations: Violations, records: RecordsModel, keyOf: (name: string) => Key) {
@@ -113,7 +113,7 @@ export class CallChecker implements HistoryObserver {
     if (version > (this.#highestSeen.get(client) ?? 0)) this.#highestSeen.set(client, version)
   }
 
-  /** When a client reads from any replica, it must ask for at least the highest version that it knows. */
+  /** Checks monotonic reads: a follower read must request at least the highest version that its client has seen. */
   #remembers(client: number | string, seen: Version): void {
     const known = this.#highestSeen.get(client) ?? 0
     this.#violations.require(
@@ -235,7 +235,9 @@ export class CallChecker implements HistoryObserver {
     }
   }
 
-  /** The value written to the key at this version, null for a delete; undefined: there is no such record. */
+  /**
+   * Returns the value written to the key at this version, null for a delete, or undefined if there is no such record.
+   */
   textAt(name: string, version: Version): string | null | undefined {
     const record = this.#records.at(this.#keyOf(name), version)
     if (record === undefined) return undefined

@@ -29,11 +29,14 @@ interface Parts {
   nowMs(): number
   /** Called at the first violation. */
   onFirst(): void
-  /** Term of an entry in a node's log, even if it is not on disk yet; null if the log does not have it. */
+  /** Returns the term of an entry in a node's Raft log, durable or not, or null if the log does not contain it. */
   termAt(node: NodeId, range: RangeId, index: LogIndex): Term | null
 }
 
-/** All checkers that observe a cluster's nodes while they run. */
+/**
+ * Owns all invariant checkers of a simulated cluster, and forwards to them what the nodes send, write and apply. Each
+ * checker's class documents the guarantee that it checks.
+ */
 export class ClusterCheckers {
   readonly violations: Violations
   readonly leaders: LeaderChecker
@@ -62,7 +65,7 @@ export class ClusterCheckers {
       (range, index) => this.applied.termAt(range, index),
       (node, range, lowest) => {
         this.durability.tombstoned(node, range, lowest)
-        // The range may come back to this node.
+        // The node may get a new replica of this range later.
         this.applied.restarted(node, range)
         this.#tables.restarted(node, range)
       },
@@ -87,7 +90,7 @@ export class ClusterCheckers {
     this.#tables.restarted(node)
   }
 
-  /** A node starts to write `items` to its log. Returns a function to be called when they are durable. */
+  /** Records that a node starts writing `items` to its WAL. Returns a function to call once they are durable. */
   wrote(node: NodeId, items: readonly WalItem[]): () => void {
     checkEntrySizes(this.violations, items, this.#parts.entryBytesMax)
     return this.logs.wrote(node, items)
@@ -100,7 +103,7 @@ export class ClusterCheckers {
   }
 
   sent(node: NodeId, messages: readonly PeerMessage[]): void {
-    // The checkers' models have every committed entry, and a recovery drops some and applies others.
+    // Recovery from a lost quorum may discard committed entries, which invalidates the checkers' models.
     if (messages.some(({ type }) => type === 'recovered')) this.violations.waive()
     this.leaders.sent(node, messages)
     this.#terms.sent(messages)

@@ -26,10 +26,14 @@ export class DurabilityChecker {
     this.#logs = logs
   }
 
-  /** The entry was applied for the first time; `descriptor` is the one at that time. */
+  /**
+   * Checks an entry that has just been applied for the first time. `descriptor` is the range's descriptor after that
+   * entry.
+   */
   committed({ index, term, descriptor }: Committed): void {
     const { range } = descriptor
-    // Once the joint entry is applied, the one that leaves it may be appended, and from then on only the new voters count.
+    // Once the entry that enters a joint configuration is applied, the leader may append the entry that leaves it. From
+    // then on only the new voters count.
     const last = this.#newest.get(range)
     const mayBeLeft = last !== undefined && last.descriptor.epoch === descriptor.epoch
     for (const voters of voterSets(descriptor).slice(0, mayBeLeft ? 1 : 2)) {
@@ -43,7 +47,7 @@ export class DurabilityChecker {
     this.#newest.set(range, { index, term, descriptor })
   }
 
-  /** A range was split: a node that has lost its data of the parent has also lost that of the child. */
+  /** Records a split. A node that has lost the parent range's data has also lost the child's. */
   split(parent: Descriptor, child: Descriptor): void {
     if (this.#newest.has(child.range)) return
     for (const { node, replica } of child.replicas) {
@@ -53,7 +57,7 @@ export class DurabilityChecker {
     this.#newest.set(child.range, { index: 0 as LogIndex, term: 0 as Term, descriptor: child })
   }
 
-  /** The node has lost all its data, or that of one range. */
+  /** Records that the node has lost all its data, or only that of one range. */
   forgot(node: NodeId, only?: RangeId): void {
     for (const [range, { descriptor }] of this.#newest) {
       if (only !== undefined && only !== range) continue
@@ -62,8 +66,8 @@ export class DurabilityChecker {
   }
 
   /**
-   * A node drops its data of the range, as replica ids below `lowest` were removed. None of them may still be a voter,
-   * unless it had lost its data.
+   * Called when a node deletes its data of a range because the replica ids below `lowest` were removed. Such a replica
+   * must not still be a voter, unless it had already lost its data.
    */
   tombstoned(node: NodeId, range: RangeId, lowest: ReplicaId): void {
     const replicas = this.#newest.get(range)?.descriptor.replicas ?? []
@@ -95,7 +99,9 @@ export class DurabilityChecker {
   }
 }
 
-/** The sets of voters; in a joint configuration the new and the old one. */
+/**
+ * Returns the voter sets that each need a majority: one normally, and the new and the old set in a joint configuration.
+ */
 function voterSets({ replicas }: Descriptor): ReplicaDescriptor[][] {
   const now = replicas.filter(({ role }) => role === 'voter' || role === 'incoming')
   const before = replicas.filter(({ role }) => role === 'voter' || role === 'outgoing')

@@ -3,13 +3,13 @@ import { NO_VERSION } from '../../../common/base/ids.js'
 import { nextVersion } from '../../../common/base/version.js'
 import type { Violations } from './violations.js'
 
-/** Clocks of processes may be this much faster than real time. */
+/** The fraction by which a process's clock may run faster than virtual time. */
 const DRIFT = 0.1
 
-/** How long the cluster is configured to keep data, in milliseconds. */
+/** The cluster's configured retention times, in milliseconds. */
 export interface KeptFor {
   readonly historyMs: number
-  /** Null: outcomes may be dropped earlier, if a range has too many. */
+  /** The retention of request outcomes. Null if the session table is so small that it may evict them earlier. */
   readonly sessionsMs: number | null
 }
 
@@ -24,8 +24,8 @@ interface Known {
 }
 
 /**
- * No range drops history or outcomes of requests too early, whatever the clocks show: everything below a floor must
- * have existed for the configured time.
+ * Checks that no range discards MVCC history or request outcomes too early, even if clocks are wrong. Everything below
+ * the GC threshold or the session expiry threshold must have existed for the configured retention time.
  */
 export class FloorChecker {
   readonly #violations: Violations
@@ -51,10 +51,11 @@ export class FloorChecker {
       ['outcomes', 'sessions', sessionsMs ?? 0],
     ] as const) {
       const floor = floors[name]
-      // A range created by a split starts with the floors of its parent.
+      // Only increases are checked, because a range created by a split inherits its parent's thresholds.
       if (floor <= known.floors[name]) continue
       const old = known.moments.findLast((moment) => moment.ms <= ms - keptMs * (1 - DRIFT))
-      // Data that a range has from before the split is older than its first entry, by an unknown time.
+      // Data inherited from before a split is older than the range's first entry by an unknown time, so it may be
+      // discarded.
       this.#violations.require(
         floor <= (old === undefined ? known.moments[0]!.clock : nextVersion(old.clock)),
         () => `range ${range} lets go of ${what} below ${floor} at entry ${index}, younger than ${keptMs} ms`,

@@ -1,13 +1,15 @@
 import { checksum, dataView, HEADER_BYTES, ROW_BYTES, readHeader, readRow } from '../../../store/storage/wal/layout.js'
 import type { MemoryFiles } from '../world/files.js'
 
-/** Once at the start of the segment, and once in the records written with it. */
+/**
+ * A record may appear once in the segment's preamble, and once among the records that are written in the same batch.
+ */
 const TIMES_MAX = 2
 
 /**
- * Each segment of a log begins with everything that must outlive the previous one. This includes the ancestors of
- * ranges, each of which must be written only once, however many ranges descend from it. Returns what the newest segment
- * repeats too often, or null.
+ * Checks that the preamble of the newest WAL segment does not grow through duplicates. A segment starts with everything
+ * that must outlive the previous one, including a record for each ancestor of a range. An ancestor must be written only
+ * once, however many ranges descend from it. Returns a description of a duplicate, or null.
  */
 export function repeatedAtHead(files: MemoryFiles): string | null {
   const segments = files.paths().filter((path) => path.startsWith('wal/'))
@@ -15,7 +17,7 @@ export function repeatedAtHead(files: MemoryFiles): string | null {
     const bytes = files.contents(path)
     const view = dataView(bytes)
     const header = readHeader(view, 0)
-    // The spare segment, or one whose first batch is being written.
+    // This is the preallocated spare segment, or a segment whose first batch is still being written.
     if (header === null) continue
     const end = HEADER_BYTES + header.rows * ROW_BYTES
     if (checksum(bytes, HEADER_BYTES, end) !== header.contentsCrc) continue

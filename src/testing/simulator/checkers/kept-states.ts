@@ -7,8 +7,8 @@ import type { RecordsModel } from './records.js'
 import type { Violations } from './violations.js'
 
 /**
- * The state that a node's log refers to is used by the next start, and may be the last copy of some data. So none of
- * its visible records may be deleted as long as the log refers to it, even if it is damaged.
+ * Checks that a node never deletes a live record of a state that its latest durable checkpoint refers to, even if that
+ * state is corrupt. The next start uses that state, and it may be the last copy of some data.
  */
 export class KeptStateChecker {
   readonly #violations: Violations

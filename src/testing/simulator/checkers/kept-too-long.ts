@@ -5,9 +5,9 @@ import { JOURNAL, storageOf } from '../faults/state-damage.js'
 import type { SimNode } from '../node.js'
 
 /**
- * Data in a node's store that is older than the configured time to keep it: outcomes of requests, and replaced
- * versions. Must be null even under constant writes. `old`: returns the range's clock at the time before which
- * everything should be gone.
+ * Looks for request outcomes and overwritten versions that a node still stores after their retention has expired. There
+ * must be none, even under constant writes. `expiredUpTo` returns the version up to which a range's garbage should be
+ * gone. Returns a description of the first such record, or null.
  */
 export function keptTooLongOn({ disk, store, place }: SimNode, old: (range: RangeId) => Version): string | null {
   const replicas = [...(store?.replicas ?? [])]

@@ -5,8 +5,8 @@ import { JOURNAL, storageOf } from '../faults/state-damage.js'
 import type { SimNode } from '../node.js'
 
 /**
- * A record in a node's state database that does not belong to the state of any of its replicas, or to a journal that
- * they may need; null if there is none.
+ * Looks for a record in a node's state database that belongs neither to one of its replicas nor to a change log that
+ * they may need. Returns a description of the first one, or null.
  */
 export function leftoverOn({ disk, store, place }: SimNode): string | null {
   const replicas = [...(store?.replicas ?? [])]

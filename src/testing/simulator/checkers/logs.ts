@@ -4,13 +4,13 @@ import type { Entry } from '../../../store/raft/types.js'
 import type { Checkpoint, WalItem, Wal, RecoveredRange } from '../../../store/storage/types.js'
 import type { Violations } from './violations.js'
 
-/** What one node has written to its log for one range. */
+/** A model of one node's Raft log for one range. */
 interface Copy {
   /** Term by index; terms of truncated entries remain. */
   readonly terms: Term[]
   /** The last synced index. */
   syncedLast: LogIndex
-  /** The log durably begins after this index: earlier entries are part of a state that was durable before. */
+  /** The durable truncation point. The entries up to this index are covered by a durable state. */
   base: LogIndex
   /** The newest durable checkpoint. */
   checkpoint: Checkpoint | null
@@ -32,21 +32,21 @@ export class LogChecker {
   readonly #entries = new Map<RangeId, Map<number, number>>()
   readonly #copies = new Map<NodeId, Map<RangeId, Copy>>()
   /**
-   * What nodes had durably before they lost it. There may be several states per node, as when its disk is first
-   * replaced by an old copy and then given up.
+   * The logs that nodes had made durable and then lost. A node can lose several, for example if its disk is first
+   * rolled back and then wiped.
    */
   readonly #forgotten = new Map<NodeId, Map<RangeId, Copy[]>>()
   readonly #lowest = new Map<NodeId, Map<RangeId, ReplicaId>>()
-  /** The durable part of these. */
+  /** The minimum replica ids whose tombstones are already durable. */
   readonly #buriedFor = new Map<NodeId, Map<RangeId, ReplicaId>>()
   readonly #committed: (range: RangeId, index: LogIndex) => Term | null
   readonly #onTombstone: (node: NodeId, range: RangeId, lowest: ReplicaId) => void
 
   /**
-   * `committed`: returns the term of the committed entry at this position, if known, else null. `onTombstone`: a node
-   * drops its data of a range of which it has a state. Before there is a state, the log does not count: a child's state
-   * is created by replaying the split on its parent's state, and if that is lost the child's log is useless
-   * (seeds/child-of-lost-parent.json).
+   * @param committed Returns the term of the committed entry at an index, or null if none is known.
+   * @param onTombstone Called when a node deletes a replica that has a state. A replica with only a log is not
+   * reported: a child range gets its state when the split is replayed on its parent's state, so if that state is lost,
+   * the child's log is useless (see test/sim/seeds/child-of-lost-parent.json).
    */
   constructor(
     violations: Violations,
@@ -63,7 +63,7 @@ export class LogChecker {
     return isHeld(this.#copies.get(node)?.get(range), place)
   }
 
-  /** Like `holds`, but also true if the node has lost it since. */
+  /** Like `isDurable`, but also true if the node has since lost the entry. */
   held(node: NodeId, range: RangeId, place: Place): boolean {
     const forgotten = this.#forgotten.get(node)?.get(range) ?? []
     return this.holds(node, range, place) || forgotten.some((copy) => isHeld(copy, place))
@@ -79,7 +79,7 @@ export class LogChecker {
     return this.#lowest.get(node)?.get(range) ?? (0 as ReplicaId)
   }
 
-  /** The log starts to write `items`. Returns a function to be called when they are durable. */
+  /** Records that a node starts writing `items` to its WAL. Returns a function to call once they are durable. */
   wrote(node: NodeId, items: readonly WalItem[]): () => void {
     const written: { copy: Copy; last: LogIndex }[] = []
     const checkpoints: { copy: Copy; checkpoint: Checkpoint }[] = []
@@ -116,7 +116,9 @@ export class LogChecker {
     ofNode(this.#lowest, node).set(range, minReplicaId)
   }
 
-  /** A snapshot was installed, and the log does not have its last entry: the log continues after it. */
+  /**
+   * Handles an installed snapshot. If the log does not contain the snapshot's last entry, it restarts after that entry.
+   */
   #truncated(copy: Copy, { index, term }: { index: LogIndex; term: Term }): void {
     if (index === 0 || copy.terms[index] === term) return
     copy.terms.length = index
@@ -137,7 +139,7 @@ export class LogChecker {
     ranges.set(range, [...(ranges.get(range) ?? []), copy])
   }
 
-  /** The node has opened its log again, after a crash or a clean stop. */
+  /** Checks that everything that was synced is still there when a node reopens its WAL. */
   reopened(node: NodeId, log: Wal): void {
     const before = this.#copies.get(node)
     this.#copies.delete(node)
@@ -203,7 +205,7 @@ export class LogChecker {
       copy.base = truncated.index
     }
     copy.checkpoint = recovered.checkpoint
-    // Entries may be missing in the middle of the log.
+    // After data loss the log may have gaps, so it is not read.
     if (recovered.hasLostData) return
     const reader = log.reader(range)
     for (let index = (truncated?.index ?? 0) + 1; index <= recovered.lastIndex; index++) {
@@ -233,7 +235,7 @@ export class LogChecker {
     }
   }
 
-  /** Writing an entry replaces this one and all later ones: none of them may be committed. */
+  /** Writing an entry overwrites the log from its index on. Checks that no overwritten entry is committed. */
   #drops({ node, range, copy, index, term }: { node: NodeId; range: RangeId; copy: Copy } & Place): void {
     const { terms } = copy
     for (let at = index as number; at < terms.length; at++) {

@@ -4,7 +4,7 @@ import type { ClusterCheckers } from './cluster.js'
 import { repeatedAtHead } from './heads.js'
 import { checkStored } from './stored.js'
 
-/** Checks that hold at any time and compare all nodes. */
+/** Checks the invariants that must hold at any time, even during faults. */
 export function checkMoment(checkers: ClusterCheckers, nodes: readonly SimNode[]): void {
   for (const { id, place, store, serves, disk } of nodes) {
     if (store === null || !serves) continue
@@ -34,8 +34,8 @@ export function checkRest(checkers: ClusterCheckers, nodes: readonly SimNode[]):
 }
 
 /**
- * At such a time, compares what each replica has stored with the model. Returns a function that gives the number of
- * replicas not fully read yet.
+ * Starts comparing each replica's stored records with the model. The cluster must be idle. Returns a function that
+ * reports how many replicas are still being read.
  */
 export function checkAllStored({ violations, records }: ClusterCheckers, nodes: readonly SimNode[]): () => number {
   let open = 0

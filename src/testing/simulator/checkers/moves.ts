@@ -6,15 +6,18 @@ import type { PeerMessage } from '../../../store/replicas/ports.js'
 import type { Violations } from './violations.js'
 
 /**
- * What moves must keep true. A key is written by one range at a time. A replica id is used only once it is assigned,
- * and on one node. No change takes a range below the fewest voters that were ever asked for, where a new voter counts
- * only if it has acknowledged entries.
+ * Checks the invariants of splits and replica moves:
+ *
+ * - A key is written by only one range at a time.
+ * - A replica id is used only after it has been assigned, and only on one node.
+ * - No membership change reduces a range's voters below the lowest replication factor that was ever configured. An
+ *   incoming voter counts only if it has acknowledged entries.
  */
 export class MoveChecker {
   readonly #violations: Violations
   readonly #descriptors = new Map<RangeId, Descriptor>()
   readonly #writers = new Map<Key, { readonly range: RangeId; readonly generation: number }>()
-  /** By range and replica id. */
+  /** The replicas that have sent messages, indexed by range id and replica id. */
   readonly #senders: { node: NodeId; hasAcknowledged: boolean }[][] = []
   #replicasMin = Number.POSITIVE_INFINITY
 
@@ -45,7 +48,10 @@ export class MoveChecker {
     )
   }
 
-  /** An entry was applied for the first time, and has led to this descriptor. */
+  /**
+   * Checks an entry that has just been applied for the first time. `descriptor` is the range's descriptor after that
+   * entry.
+   */
   applied(descriptor: Descriptor, { records, replicas, split }: AppliedEntry): void {
     const { range } = descriptor
     // The writes of an entry come before its split.

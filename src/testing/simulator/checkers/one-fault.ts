@@ -1,17 +1,17 @@
 import { voterNodes } from '../../../common/base/descriptor.js'
 import type { RangeId, Term } from '../../../common/base/ids.js'
 import type { SimCluster } from '../cluster.js'
-import { calmLink } from '../world/network.js'
+import { healthyLink } from '../world/network.js'
 import type { SeededRandom } from '../world/random.js'
 
 const TERMS_MAX = 2
-/** Orders outlive the pause of placement. */
+/** How long to wait for the placement operations that were already running when placement was paused. */
 const ORDERS_END_TICKS = 200
 const FAULT_TICKS = 200
 const REST_TICKS = 1_500
 const LOOK_EVERY_TICKS = 10
 
-/** Each returns what ends it. */
+/** The ways in which the node can fail. Each function starts a fault and returns a function that ends it. */
 const FAULTS: Readonly<Record<string, (cluster: SimCluster, id: number) => () => void>> = {
   killed(cluster, id) {
     cluster.kill(id)
@@ -25,7 +25,7 @@ const FAULTS: Readonly<Record<string, (cluster: SimCluster, id: number) => () =>
     cluster.pause(id)
     return () => cluster.resume(id)
   },
-  'cut off'(cluster, id) {
+  'isolated'(cluster, id) {
     const { place } = cluster.node(id)
     const others = cluster.nodes.map((node) => node.place).filter((other) => other !== place)
     const links = others.flatMap((other) => [[place, other] as const, [other, place] as const])
@@ -37,15 +37,16 @@ const FAULTS: Readonly<Record<string, (cluster: SimCluster, id: number) => () =>
 }
 
 /**
- * Whatever a cluster has been through, it must come to rest when it is idle. Then one node fails. Its leads must go
- * elsewhere, the fault and its end may raise no term by more than two, and all must rest again. Leads and terms are
- * not checked for ranges that lose their majority: their elections go by random timeouts, which have no bound.
+ * Checks quiescence and failover at the end of a run. The idle cluster must quiesce, whatever happened to it before.
+ * Then one node fails and comes back. Its ranges must elect other leaders, no term may rise by more than two, and all
+ * ranges must quiesce again. Leaders and terms are not checked for ranges that lose their quorum, because their
+ * elections depend on random timeouts and have no bound.
  */
 export async function checkOneFault(cluster: SimCluster, random: SeededRandom): Promise<void> {
   const { tickMs } = cluster.limits
-  cluster.network.quality = calmLink
+  cluster.network.quality = healthyLink
   const db = cluster.client()
-  // Each transfer of a lead is a term, too.
+  // Pause placement, because leadership transfers would also raise terms.
   await cluster.run(
     () => db.cluster.configure({ paused: true }, { timeout: REST_TICKS * tickMs }),
     2 * REST_TICKS * tickMs,
@@ -75,7 +76,7 @@ async function comeToRest(cluster: SimCluster, after: string): Promise<void> {
   const { tickMs } = cluster.limits
   for (let ticks = 0; cluster.violations.length === 0; ticks += LOOK_EVERY_TICKS) {
     await cluster.runFor(LOOK_EVERY_TICKS * tickMs)
-    const unrest = cluster.unrest ?? awakeOf(cluster)
+    const unrest = cluster.whyNotCaughtUp ?? awakeOf(cluster)
     if (unrest === null) return
     if (ticks >= REST_TICKS) cluster.report(`${ticks * tickMs} ms after ${after} ${unrest}`)
   }
@@ -89,7 +90,7 @@ function awakeOf({ nodes }: SimCluster): string | null {
   return null
 }
 
-/** Of the ranges that have a majority without any one node. */
+/** Returns the current term of every range that keeps its quorum if any one node fails. */
 function termsOf({ nodes }: SimCluster): Map<RangeId, Term> {
   const replicas = nodes.flatMap(({ store }) => [...(store?.replicas ?? [])])
   const led = replicas.filter(({ isLeader, descriptor }) => isLeader && voterNodes(descriptor).length >= 3)

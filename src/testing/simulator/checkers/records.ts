@@ -23,7 +23,10 @@ export class RecordsModel {
     this.#violations = violations
   }
 
-  /** An entry was applied for the first time. `digest`: the replica's digest of everything that the range has written. */
+  /**
+   * Adds the records of an entry that was applied for the first time, and checks the replica's running `digest` against
+   * the model's.
+   */
   applied(range: RangeId, { records, split }: AppliedEntry, digest: number): void {
     let sum = 0
     for (const record of records) {
@@ -48,7 +51,7 @@ export class RecordsModel {
     if (!this.#digests.has(child)) this.#digests.set(child, expected)
   }
 
-  /** Records that the cluster is born with. */
+  /** Adds the records that a cluster starts with when it is restored from a backup. */
   restored(records: readonly StateRecord[]): void {
     for (const record of records) this.#add(0 as RangeId, record)
   }
@@ -112,8 +115,8 @@ function isSameValue(a: Uint8Array | null, b: Uint8Array | null): boolean {
 }
 
 /**
- * Written from the description of the format, not from the product's code: seven bytes of version, one of codec, length
- * (LEB128) and bytes of the key, the value.
+ * An independent implementation of the record digest, written from the format's description: a CRC-32 over the version
+ * (7 bytes), the codec (1 byte), the key length (LEB128), the key and the value.
  */
 function digestOf({ key, version, codec, value }: StateRecord): number {
   const head = [value === null ? TOMBSTONE : codecs.indexOf(codec)]

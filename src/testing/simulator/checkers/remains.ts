@@ -3,14 +3,20 @@ import { readRecord } from '../../../store/storage/state/read-record.js'
 import { JOURNAL, storageOf } from '../faults/state-damage.js'
 import type { SimNode } from '../node.js'
 
-/** Limit for an idle log: the current segment, the spare one, and some whose remaining entries are yet to be copied. */
+/**
+ * The most segments that an idle WAL may have: the current one, the spare one, and a few whose live entries have not
+ * been copied forward yet.
+ */
 const SEGMENTS_MAX = 8
-/** A segment is four times as large as its first records, which take up to half a KiB per range. */
+/**
+ * The segment size per range. A segment is at least four times as large as its preamble, which takes up to 512 bytes
+ * per range.
+ */
 const RANGE_BYTES = 2 * 1024
 
 /**
- * Data that a node should have deleted, some time after the last write: replaced versions, journals, outcomes of
- * requests, log entries that all replicas have, and anything that still waits. Null: nothing.
+ * Looks for anything that nodes should have released long after the last write: overwritten versions, tombstones,
+ * change logs, request outcomes, WAL segments and queued work. Returns a description of the first finding, or null.
  */
 export function remainsOf(nodes: readonly SimNode[], limits: { readonly walSegmentBytes: number }): string | null {
   for (const node of nodes) {
@@ -48,7 +54,7 @@ function ofMemory({ store }: SimNode): string | null {
   return waits === undefined ? null : `${waits.length} ${waits.name}`
 }
 
-/** Size of the largest state database, in keys and values. */
+/** Returns the size of the largest state database, as the total bytes of its keys and values. */
 export function stateBytesOf(nodes: readonly SimNode[]): number {
   const held = nodes.map(({ disk }) => {
     let bytes = 0

@@ -22,9 +22,9 @@ interface Remembering {
 }
 
 /**
- * A replica remembers the outcome of every request that its range has executed and that may still be repeated: all from
- * the session's lowest open sequence on, except those below the floor. This must hold whether the replica got there by
- * applying entries, replay, a snapshot or a split.
+ * Checks that a replica's session table has the outcome of every executed request that a client may still retry: those
+ * from the session's lowest unfinished sequence number on, unless they are below the expiry threshold. This must hold
+ * whether the table was built by applying entries, by replay, from a snapshot or by a split.
  */
 export class SessionTableChecker {
   readonly #violations: Violations
@@ -36,13 +36,13 @@ export class SessionTableChecker {
     this.#violations = violations
   }
 
-  /** The entry was applied for the first time. */
+  /** Records the requests of an entry that was applied for the first time. */
   applied({ range, index }: { range: RangeId; index: LogIndex }, { journal, split }: AppliedEntry): void {
     const executed = this.#executed.get(range) ?? []
     this.#executed.set(range, executed)
     for (const { origin, outcome } of journal?.outcomes ?? []) {
       const { session, sequence, lowest } = origin
-      // Refused requests are not in the journal.
+      // Only requests that were executed have a version.
       if ('version' in outcome) executed.push({ index, session, sequence, lowest, version: outcome.version })
     }
     if (split === null) return
@@ -57,7 +57,7 @@ export class SessionTableChecker {
     for (const table of [...this.#looked]) if (table.startsWith(prefix)) this.#looked.delete(table)
   }
 
-  /** Checks the session table when the replica has applied the first entry after it was created. */
+  /** Checks the replica's session table, unless it has already been checked since it was created. */
   maybeLook(node: NodeId, replica: Remembering): void {
     const table = `${node}/${replica.range}/${replica.stateEpoch}`
     if (this.#looked.has(table)) return

@@ -2,16 +2,16 @@ import type { LogIndex, RangeId, SessionId } from '../../../common/base/ids.js'
 import type { JournalRecord } from '../../../store/kv/types.js'
 import type { Violations } from './violations.js'
 
-/** For a request that was overtaken by a later one: it was not executed, and must never be. */
+/** Marks a request that was overtaken by a later one. It was not executed, and must never be. */
 const NEVER = 'no entry, since it was overtaken'
 
 /**
- * A request is executed at most once: (session, sequence) belongs to one entry of one log, whatever copies of the
- * request arrive.
+ * Checks that every request is executed at most once, however often it is retried: a pair of session and sequence
+ * number belongs to one entry of one range.
  */
 export class SessionChecker {
   readonly #violations: Violations
-  /** For each session and sequence, the range and index. */
+  /** Where each request was executed, by session and sequence number. */
   readonly #executed = new Map<SessionId, Map<number, string>>()
 
   constructor(violations: Violations) {
@@ -19,8 +19,8 @@ export class SessionChecker {
   }
 
   /**
-   * The entry was applied for the first time. The requests in its journal record were executed by it, not answered from
-   * the session table.
+   * Checks an entry that was applied for the first time. Its change log record lists the requests that it executed,
+   * without retries that were answered from the session table.
    */
   applied({ range, index }: { range: RangeId; index: LogIndex }, journal: JournalRecord | null): void {
     if (journal === null) return
@@ -32,7 +32,7 @@ export class SessionChecker {
       }
       const known = sequences.get(origin.sequence)
       if (outcome.kind === 'overtaken') {
-        // Or it was executed so long ago that its range no longer remembers the outcome.
+        // A request is also reported as overtaken if it was executed so long ago that its outcome has expired.
         if (known === undefined) sequences.set(origin.sequence, NEVER)
         continue
       }

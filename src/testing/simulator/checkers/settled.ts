@@ -4,10 +4,10 @@ import type { SimCluster } from '../cluster.js'
 import { descriptorsOf } from '../wholeness.js'
 
 const ASK_EVERY_TICKS = 50
-/** All ranges are measured and told of in this time. */
+/** How long a balanced cluster is watched for further moves. All ranges report their size within this time. */
 const WATCHED_TICKS = 750
 
-/** Without faults, placement must come to an end with all its work done, and then move nothing. */
+/** Checks that, without faults, the allocator finishes all its work and then stops moving replicas. */
 export async function checkSettles(cluster: SimCluster, withinMs: number): Promise<void> {
   const db = cluster.client()
   const { tickMs } = cluster.limits
@@ -16,16 +16,16 @@ export async function checkSettles(cluster: SimCluster, withinMs: number): Promi
   const ask = () => cluster.run(() => db.cluster.placement().catch(String))
   while (cluster.violations.length === 0) {
     const report = await ask()
-    const work = (typeof report === 'string' ? report : workOf(report)) ?? cluster.lack
+    const work = (typeof report === 'string' ? report : workOf(report)) ?? cluster.whyNotRecovered
     if (work !== null && cluster.nowMs > untilMs) cluster.report(`${withinMs} ms after the last fault ${work}`)
-    // The meta range's learners follow the settings with the next survey.
+    // The meta range's learners are adjusted to the settings only after the allocator's next poll.
     await cluster.runFor(2 * ASK_EVERY_TICKS * tickMs)
     if (work !== null) continue
     const before = layout()
     await cluster.runFor(WATCHED_TICKS * tickMs)
     const after = layout()
     if (after.join() === before.join()) break
-    // A split by size is a reason for moves. So is a new size, when history has been collected.
+    // A size-based split justifies further moves. So does a change of range sizes through garbage collection.
     if (after.length > before.length || (cluster.nowMs < untilMs && bytesOf(await ask()) !== bytesOf(report))) continue
     cluster.report(`a settled cluster has moved: epochs ${before} became ${after}`)
   }
@@ -36,7 +36,7 @@ function workOf({ balanced, running, nodes, problems }: PlacementReport): string
   if (!balanced) return `placement goes on: ${running.map((order) => `range ${order.range}: ${describeOperation(order)}`)}`
   const silent = nodes.find(({ health, membership }) => membership !== 'decommissioned' && (health === 'suspect' || health === 'dead'))
   if (silent !== undefined) return `node ${silent.id} is ${silent.health}`
-  // A drain that could not be cancelled may take away the place that was counted on.
+  // A drain that could not be cancelled may leave the allocator without an eligible node, so its problems are expected.
   if (nodes.some(({ membership }) => membership === 'draining') && problems.length > 0) return null
   const leaving = nodes.find(({ membership }) => membership === 'decommissioning')
   return problems[0]?.reason ?? (leaving === undefined ? null : `node ${leaving.id} is still leaving`)

@@ -1,6 +1,6 @@
 import type { Descriptor } from '../../../common/base/descriptor.js'
 
-/** What is wrong if the descriptors' spans do not partition the key space; null if they do. */
+/** Describes a gap or an overlap between the spans, or returns null if they partition the key space. */
 export function partitionFault(descriptors: readonly Descriptor[]): string | null {
   const sorted = [...descriptors].sort((a, b) => (a.span.start < b.span.start ? -1 : 1))
   const [first] = sorted
@@ -14,7 +14,7 @@ export function partitionFault(descriptors: readonly Descriptor[]): string | nul
   return null
 }
 
-/** What is wrong if two spans overlap; null if none do. */
+/** Describes an overlap between two spans, or returns null if there is none. */
 export function overlapFault(descriptors: readonly Descriptor[]): string | null {
   const sorted = [...descriptors].sort((a, b) => (a.span.start < b.span.start ? -1 : 1))
   for (const [at, { range, span }] of sorted.entries()) {

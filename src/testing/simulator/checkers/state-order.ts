@@ -17,8 +17,8 @@ interface Place {
 type Storing = Pick<Replica, 'range' | 'applied' | 'appliedTerm' | 'clock' | 'descriptor' | 'storages'>
 
 /**
- * A record may be written to the state database only when the entry is durable in the node's own log. So after a power
- * cut the state has nothing that is missing in the log from which it is replayed.
+ * Checks the write-ahead rule: a record may be written to the state database only after its entry is durable in the
+ * node's own WAL. Otherwise a power failure could leave the state with data that the WAL lacks.
  */
 export class StateOrderChecker {
   readonly #violations: Violations
@@ -30,7 +30,7 @@ export class StateOrderChecker {
     this.#logs = logs
   }
 
-  /** The entry was applied for the first time. */
+  /** Remembers which entry wrote these records. */
   applied(place: Place, records: readonly StateRecord[]): void {
     for (const { key, version } of records) {
       const versions = this.#writers.get(key) ?? new Map<Version, Place>()
@@ -38,7 +38,7 @@ export class StateOrderChecker {
     }
   }
 
-  /** A node with these replicas writes records with these physical keys to its state database. */
+  /** Checks the physical keys that a node is about to write to its state database. */
   stored(node: NodeId, replicas: readonly Storing[], keys: readonly Uint8Array[]): void {
     for (const physical of keys) {
       const storage = storageOf(physical) as StorageId

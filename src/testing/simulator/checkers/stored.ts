@@ -41,7 +41,7 @@ export function checkStored(
   })
 }
 
-/** Rows null: damaged. */
+/** Reads all rows of a replica page by page. Passes null to `done` if the state is corrupt. */
 function readAll(
   state: StateStore,
   { storages, at }: Pick<Replica, 'storages'> & { at: Replica['clock'] },

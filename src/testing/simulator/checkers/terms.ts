@@ -4,7 +4,7 @@ import type { Violations } from './violations.js'
 
 interface Known {
   term: Term
-  /** The replica that got its vote in that term, possibly itself. */
+  /** The replica that this one voted for in that term, possibly itself. */
   vote: ReplicaId | null
 }
 

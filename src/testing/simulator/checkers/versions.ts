@@ -1,15 +1,15 @@
 import type { Violations } from './violations.js'
 
-/** The highest version of a key that any client had seen, at increasing positions on the real-time axis. */
+/** How the highest observed version of a key has grown: `versions[i]` was seen by a call that ended at `ends[i]`. */
 interface Seen {
   readonly ends: number[]
   readonly versions: number[]
 }
 
 /**
- * Versions of a key never go back in real time: a call that begins after another one has ended sees no older version of
- * a key than that one read or wrote, whichever client makes it. The linearizability check at the end of a run would
- * find most of these errors too; this finds them at once.
+ * Checks that the versions of a key never go back in real time. A call that starts after another one has ended must not
+ * see an older version than that call read or wrote, whichever client makes it. The linearizability check at the end of
+ * a run would also find most of these errors, but this check finds them immediately.
  */
 export class VersionChecker {
   readonly #violations: Violations
@@ -19,7 +19,7 @@ export class VersionChecker {
     this.#violations = violations
   }
 
-  /** A call has ended that read or wrote the key at this version. Must be called in the order in which calls end. */
+  /** Checks a call that read or wrote the key at this version. Calls must be passed in the order in which they end. */
   saw(call: {
     readonly client: string | number
     readonly key: string
@@ -46,7 +46,7 @@ export class VersionChecker {
   }
 }
 
-/** The highest version of any call that ended before `invoke`; -1: none. */
+/** Returns the highest version seen by any call that ended before `invoke`, or -1 if there is none. */
 function leastFor({ ends, versions }: Seen, invoke: number): number {
   let low = 0
   let high = ends.length

@@ -18,7 +18,7 @@ export class Violations {
     return holds
   }
 
-  /** From now on only `report` counts: nodes that fail, and what a test checks itself. */
+  /** Disables `require`. Direct calls to `report` still count, such as node failures and a test's own checks. */
   waive(): void {
     this.#isWaived = true
   }

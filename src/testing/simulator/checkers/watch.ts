@@ -8,22 +8,26 @@ import { isSameRecord, type RecordsModel } from './records.js'
 import type { Violations } from './violations.js'
 
 /**
- * Compares what one watcher gets, over all its calls, with what was applied. These are the guarantees of etcd's watch,
- * with one history for each range. Ordered, unique, reliable: each change is the next one of its range. Atomic: no batch
- * ends within a command. Bookmarkable: nothing at or below a token comes after it. Resumable: all this also holds across
- * calls that continue from a token. Create it before the first call.
+ * Compares what one watcher receives with what was applied. It checks the guarantees of etcd's watch API, per range:
+ *
+ * - Ordered, unique and reliable: each change is the next one of its range.
+ * - Atomic: no batch ends in the middle of a command.
+ * - Bookmarkable: no change that a cursor covers is delivered after that cursor.
+ * - Resumable: all of this also holds across calls that resume from a cursor.
+ *
+ * Create the checker before the watcher's first call.
  */
 export class WatchChecker {
   readonly #violations: Violations
   readonly #records: RecordsModel
   readonly #span: Span
-  /** Length of the history before the first call, and how much of it was looked at. */
+  /** The length of the model's history when the checker was created. */
   readonly #before: number
   #known = 0
   #first: Position | null = null
-  /** Rows of the snapshot; null: it has ended, or there is none. */
+  /** The rows of the initial snapshot so far. Null once the snapshot has ended, or if none was requested. */
   #rows: StoredChange[] | null
-  /** Applied and not yet delivered, by the range that wrote them. */
+  /** The changes that are applied but not yet delivered, by the range that wrote them. */
   readonly #owed = new Map<RangeId, StoredChange[]>()
   readonly #delivered = new Map<Key, Version>()
 
@@ -35,9 +39,9 @@ export class WatchChecker {
     this.#rows = asked.snapshot ? [] : null
   }
 
-  /** What the watcher has still to get; null: nothing. */
+  /** Describes something that the watcher has yet to receive. Null if it has caught up. */
   get lack(): string | null {
-    if (this.#first === null || this.#rows !== null) return 'its beginning'
+    if (this.#first === null || this.#rows !== null) return 'its first batch or the rest of its snapshot'
     this.#learn(this.#first)
     const owed = [...this.#owed.values()].find((changes) => changes.length > 0)
     return owed === undefined ? null : nameOf(owed[0]!)
@@ -57,10 +61,10 @@ export class WatchChecker {
     const rests = changes.map((change) => this.#deliver(change))
     for (const [at, change] of changes.entries()) {
       this.#require(rests[at]![0]?.version !== change.version, 'got only a part of the command with', change)
-      this.#require(isBehind(position, change), 'got a token that would repeat', change)
+      this.#require(isBehind(position, change), 'got a cursor that would repeat', change)
     }
     const skipped = [...this.#owed.values()].flat().find((change) => isBehind(position, change))
-    this.#require(skipped === undefined, 'got a token that skips', skipped)
+    this.#require(skipped === undefined, 'got a cursor that skips', skipped)
   }
 
   #learn(first: Position): void {
@@ -69,16 +73,16 @@ export class WatchChecker {
       const { range, record } = history[this.#known]!
       if (!contains(this.#span, record.key)) continue
       if (isBehind(first, record)) continue
-      this.#require(this.#known >= this.#before, 'began in the past, before', record)
+      this.#require(this.#known >= this.#before, 'started in the past, before', record)
       if (!this.#owed.has(range)) this.#owed.set(range, [])
       this.#owed.get(range)!.push(record)
     }
   }
 
-  /** Returns what the change's range still owes. */
+  /** Marks the change as delivered, and returns the changes of its range that are still undelivered. */
   #deliver(change: StoredChange): readonly StoredChange[] {
     const { key, version } = change
-    this.#require(version > (this.#delivered.get(key) ?? 0), 'got twice or too late', change)
+    this.#require(version > (this.#delivered.get(key) ?? 0), 'got a duplicate or out-of-order change:', change)
     this.#delivered.set(key, version)
     for (const owed of this.#owed.values()) {
       const at = owed[0]?.version === version ? owed.findIndex((each) => isSame(each, change)) : -1
@@ -86,7 +90,7 @@ export class WatchChecker {
       owed.splice(at, 1)
       return owed
     }
-    this.#require(false, 'got what is not the next change of any range:', change)
+    this.#require(false, 'got a change that is not the next one of any range:', change)
     return []
   }
 

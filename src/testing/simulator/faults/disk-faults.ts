@@ -2,42 +2,51 @@ import { assertNever } from '../../../common/base/assert.js'
 import type { Key } from '../../../common/base/ids.js'
 import { keyAt } from '../../../store/storage/state/keys.js'
 import type { SimNode } from '../node.js'
-import type { Fault, FaultAction, Harm, Target } from '../plans/fault-plan.js'
+import type { Fault, FaultAction, DiskFaultMode, FaultTarget } from '../plans/fault-plan.js'
 import type { DiskCopy, DiskPart, SimDisk } from '../world/disk.js'
 import { holdsEntries, rotEntry, rotLog } from './rot.js'
 import { JOURNAL, storageIdsOf, storageOf } from './state-damage.js'
 import type { FaultTools, Undo } from './tools.js'
 
-export type DiskFault = Fault & { kind: 'harm' | 'full' | 'hang' | 'fsync' | 'torn tail' | 'logs swapped' }
+export type DiskFault = Fault & { kind: 'disk fault' | 'full' | 'hang' | 'fsync' | 'torn tail' | 'logs swapped' }
 
 /** A cluster counts as recovered when all replicas are complete in two checks at this interval. */
 const WHOLE_EVERY_MS = 200
-/** Damage also affects the keys beside it, so damage on other nodes must be this many keys away. */
+/**
+ * The minimum distance between the keys that different nodes lose, because corruption also affects neighbouring keys.
+ */
 const KEYS_BETWEEN = 4
-/** Delay before a node is tried again that had nothing to damage. */
+/** The retry delay for a fault whose precondition is not met yet. */
 const LOOK_AGAIN_MS = 20
 const AGAIN_MS = 1_000
-/** Maximum time until an operator makes a refused node rejoin. */
+/** The longest time that the simulated operator takes to make a rejected node rejoin. */
 const REJOIN_MS_MAX = 1_000
 
-/** Carries out the disk faults of a plan. */
+/**
+ * Injects the disk faults of a plan. It tracks which nodes have lost data, so that a majority never loses the same
+ * data.
+ */
 export class DiskFaults {
   readonly #tools: FaultTools
   /** Nodes that may have lost votes or data, as long as the cluster has not recovered from that. */
   readonly #harmed = new Set<number>()
-  /** Nodes that run on an old copy of their disk, were refused with it, or are about to get one. */
+  /**
+   * Nodes that are about to be rolled back to an old copy of their disk, run on such a copy, or were rejected because
+   * of it.
+   */
   readonly #old = new Set<number>()
-  /** Those of them that still run on their own disk. */
+  /** The nodes of `#rolledBack` whose disk has not been replaced yet. */
   readonly #waitForOld = new Set<number>()
   /**
-   * Nodes that came back without their replicas, which some other node may not know yet. Such a node must not rejoin
-   * again: a delayed connection attempt from before the second time would count as newer than what it sends afterwards.
+   * Nodes that have rejoined without their replicas, but that not all peers have accepted yet. Such a node must not
+   * rejoin again, because a delayed connection attempt from before the second rejoin would count as newer than later
+   * ones.
    */
   readonly #unheard = new Set<number>()
-  /** Nodes that have the log of another one. */
+  /** Nodes that currently have another node's WAL. */
   readonly #swapped = new Set<number>()
   readonly #notBeforeMs = new Map<number, number>()
-  /** All nodes have lost a record, and have not been repaired yet. */
+  /** Whether every node has lost a record and the repair is not finished. */
   #isEverywhere = false
 
   constructor(tools: FaultTools) {
@@ -47,7 +56,7 @@ export class DiskFaults {
 
   do(fault: DiskFault): Undo {
     switch (fault.kind) {
-      case 'harm':
+      case 'disk fault':
         return this.#harm(fault)
       case 'full':
         return this.#onServing(fault.target, ({ disk }) => fill(disk))
@@ -73,16 +82,18 @@ export class DiskFaults {
     this.#waitForOld.clear()
   }
 
-  #one(target: Target): number {
+  #one(target: FaultTarget): number {
     return this.#tools.resolve([target])[0]!
   }
 
-  #onServing(target: Target, act: (node: SimNode) => Undo): Undo {
+  #onServing(target: FaultTarget, act: (node: SimNode) => Undo): Undo {
     const node = this.#tools.cluster.node(this.#one(target))
     return node.serves && !node.isPaused ? act(node) : null
   }
 
-  /** The process must end itself at the next sync. It starts again with what the operating system believes to be on disk. */
+  /**
+   * Makes fsync fail, upon which the process must exit. It restarts with whatever the operating system's cache shows.
+   */
   #failSyncs({ id, disk }: SimNode): Undo {
     disk.failSyncs()
     return () => {
@@ -91,8 +102,8 @@ export class DiskFaults {
     }
   }
 
-  /** A power cut while the log is being written: only the first part of the write is preserved. */
-  #tear(target: Target): Undo {
+  /** Cuts the power during a WAL write, so that only the first part of the write survives. */
+  #tear(target: FaultTarget): Undo {
     const { cluster } = this.#tools
     const id = this.#one(target)
     const { disk, isUp } = cluster.node(id)
@@ -102,8 +113,8 @@ export class DiskFaults {
     return () => this.#tools.restart(id)
   }
 
-  /** Exchanges the logs of two nodes. Both must refuse to start until each has its own log again. */
-  #swapLogs(target: Target): Undo {
+  /** Swaps the WALs of two nodes. Both must refuse to start until they have their own WAL back. */
+  #swapLogs(target: FaultTarget): Undo {
     const { cluster, restart } = this.#tools
     const pair = this.#toSwap(this.#one(target))
     if (pair === null || pair[0] === pair[1] || this.#swapped.size > 0) return null
@@ -124,7 +135,7 @@ export class DiskFaults {
     }
   }
 
-  /** The node and its successor, or else the next two that are serving. */
+  /** Picks the node and the one with the next id, or else the next such pair in which both are serving. */
   #toSwap(id: number): readonly [SimNode, SimNode] | null {
     const { nodes } = this.#tools.cluster
     const serves = (node: SimNode) => node.serves && !this.#old.has(node.id)
@@ -135,21 +146,24 @@ export class DiskFaults {
     return null
   }
 
-  /** Only a minority of a range's voters may lose votes or data. If that many have already, one of them is damaged again. */
-  #harm({ harm, target, isEverywhere }: FaultAction & { kind: 'harm' }): Undo {
+  /**
+   * Destroys or corrupts data on a node. Only a minority of a range's voters may lose votes or data at a time. If that
+   * many already have, one of them is hit again.
+   */
+  #harm({ mode, target, isEverywhere }: FaultAction & { kind: 'disk fault' }): Undo {
     const { cluster } = this.#tools
     if (this.#isEverywhere) return null
     const all = isEverywhere === true ? this.#hideEverywhere() : null
     if (all !== null) return all
-    const id = harm === 'snapshot rotten' ? this.#takesSnapshot() : this.#toHarm(target)
+    const id = mode === 'snapshot corrupt' ? this.#takesSnapshot() : this.#toHarm(target)
     if (id === null || !cluster.node(id).isUp || this.#old.has(id) || this.#swapped.size > 0) return null
     if (cluster.nowMs < (this.#notBeforeMs.get(id) ?? 0)) return null
-    if (!hasToHarm(harm, cluster.node(id).disk)) {
+    if (!hasToHarm(mode, cluster.node(id).disk)) {
       this.#notBeforeMs.set(id, cluster.nowMs + LOOK_AGAIN_MS)
       return null
     }
-    const undo = this.#harmDisk(harm, id)
-    cluster.trace.event(cluster.nowMs, 'plan', harm, id, undo !== null)
+    const undo = this.#harmDisk(mode, id)
+    cluster.trace.event(cluster.nowMs, 'plan', mode, id, undo !== null)
     if (undo === null) return null
     if (this.#harmed.size === 0) cluster.scheduler.schedule(WHOLE_EVERY_MS, () => this.#awaitWhole(false))
     this.#harmed.add(id)
@@ -157,13 +171,13 @@ export class DiskFaults {
   }
 
   /**
-   * Every node loses a record, each another one, so the others have it. Until all are repaired, nothing else may be
-   * damaged. Null: not possible now, or there are too few keys.
+   * Makes every node lose a different record, so that each record survives on the other nodes. No other data loss is
+   * injected until all are repaired. Returns null if the cluster is not healthy or has too few keys.
    */
   #hideEverywhere(): Undo {
     const { cluster, restart, random, plan } = this.#tools
     const { nodes } = cluster
-    const isWhole = cluster.lack === null && this.#harmed.size + this.#old.size + this.#unheard.size === 0
+    const isWhole = cluster.whyNotRecovered === null && this.#harmed.size + this.#old.size + this.#unheard.size === 0
     if (!isWhole || this.#swapped.size > 0 || (plan.replicas ?? plan.nodes) < 3) return null
     const keys = nodes
       .map(({ disk }) => userKeysOf(disk))
@@ -189,25 +203,28 @@ export class DiskFaults {
     return this.#harmed.size < (replicas - 1) >> 1
   }
 
-  /** Prefers a node that is just starting. */
-  #toHarm(target: Target): number | null {
+  /** Picks the node that loses data, preferring one that is starting up. */
+  #toHarm(target: FaultTarget): number | null {
     const { nodes } = this.#tools.cluster
     if (!this.#mayHarmMore) return this.#harmed.size === 0 ? null : this.#tools.random.pick([...this.#harmed])
     return nodes.find((node) => node.isUp && !node.serves)?.id ?? this.#one(target)
   }
 
-  /** A node that is receiving a snapshot and may be damaged, preferably one that has lost data before. */
+  /** Picks a node that is receiving a snapshot and may lose data, preferring one that already has. */
   #takesSnapshot(): number | null {
     const taking = this.#tools.cluster.nodes.filter(({ store }) => (store?.snapshots.in ?? 0) > 0)
     const again = taking.find(({ id }) => this.#harmed.has(id))
     return (again ?? (this.#mayHarmMore ? taking[0] : undefined))?.id ?? null
   }
 
-  /** Two checks are necessary: if a damage was not noticed yet, the replica does not count as missing. */
+  /**
+   * Polls until the cluster has recovered, and then allows data loss on any node again. It requires two consecutive
+   * healthy checks, because a replica looks intact until its corruption is noticed.
+   */
   #awaitWhole(wasWhole: boolean): void {
     const { cluster } = this.#tools
     for (const id of this.#unheard) if (cluster.node(id).isLetInByAll) this.#unheard.delete(id)
-    const isWhole = cluster.lack === null && this.#old.size === 0 && this.#unheard.size === 0
+    const isWhole = cluster.whyNotRecovered === null && this.#old.size === 0 && this.#unheard.size === 0
     if (isWhole && wasWhole) {
       this.#isEverywhere = false
       return this.#harmed.clear()
@@ -215,10 +232,10 @@ export class DiskFaults {
     cluster.scheduler.schedule(WHOLE_EVERY_MS, () => this.#awaitWhole(isWhole))
   }
 
-  #harmDisk(harm: Harm, id: number): Undo {
+  #harmDisk(mode: DiskFaultMode, id: number): Undo {
     const { cluster, random } = this.#tools
     const node = cluster.node(id)
-    switch (harm) {
+    switch (mode) {
       case 'wiped':
         if (this.#unheard.has(id)) return null
         return this.#whileDown(id, () => {
@@ -231,26 +248,29 @@ export class DiskFaults {
           node.loseState()
           return true
         })
-      case 'entry rotten':
+      case 'entry corrupt':
         return this.#whileDown(id, ({ files }) => rotEntry(files, random))
-      case 'log rotten':
+      case 'log corrupt':
         return this.#whileDown(id, ({ files }) => rotLog(files, random))
-      case 'record rotten':
+      case 'record corrupt':
         return this.#whileDown(id, ({ db }) => db.rot(random))
       case 'record hidden':
         return this.#whileDown(id, ({ db }) => db.hide(random))
-      case 'snapshot rotten':
+      case 'snapshot corrupt':
         return node.store !== null && rotStaged(node, (storages) => node.disk.db.rot(random, storages))
           ? () => {}
           : null
       case 'rolled back':
         return this.#rollBack(id)
       default:
-        return assertNever(harm)
+        return assertNever(mode)
     }
   }
 
-  /** Restarts the node. If there was nothing to damage, that happens at once, and the node is left alone for some time. */
+  /**
+   * Crashes the node and applies `act` to its disk. If there was nothing to corrupt, the node restarts immediately and
+   * is spared for a while.
+   */
   #whileDown(id: number, act: (disk: SimDisk) => boolean): Undo {
     const { cluster, restart } = this.#tools
     cluster.crash(id)
@@ -261,8 +281,8 @@ export class DiskFaults {
   }
 
   /**
-   * Copies the node's disk, while it runs or between two starts. Later, when the node has continued, the disk is
-   * replaced by the copy.
+   * Copies the node's disk, either while the node runs or between two starts. The returned function rolls the disk back
+   * to that copy.
    */
   #rollBack(id: number): Undo {
     const { cluster, restart, random } = this.#tools
@@ -279,9 +299,9 @@ export class DiskFaults {
   }
 
   /**
-   * Waits until all other nodes durably know of a boot or batch that the copy lacks. Nodes without that knowledge could
-   * otherwise be alone with the old copy while the others are down, and could not detect it. That case is not covered
-   * by what Holdfast promises (decision 0009, drawback).
+   * Replaces the disk with the copy, once every other node has durably recorded an incarnation or a WAL batch that the
+   * copy lacks. A peer without that knowledge could not detect the rollback if it were alone with the node, and
+   * Holdfast makes no promise for that case (see the drawback in decision 0009).
    */
   #putBack(id: number, copy: DiskCopy, knowsBetter: (other: SimNode) => boolean): void {
     const { cluster, restart } = this.#tools
@@ -313,13 +333,16 @@ export class DiskFaults {
   }
 }
 
-/** A node that just got a new disk may have no data yet. */
-function hasToHarm(harm: Harm, { files, db }: SimDisk): boolean {
-  if (harm === 'entry rotten') return holdsEntries(files)
-  return (harm !== 'record rotten' && harm !== 'record hidden') || storageIdsOf(db.keys()).length > 0
+/** Whether the disk has data of the kind that `mode` corrupts. A newly replaced disk may have none. */
+function hasToHarm(mode: DiskFaultMode, { files, db }: SimDisk): boolean {
+  if (mode === 'entry corrupt') return holdsEntries(files)
+  return (mode !== 'record corrupt' && mode !== 'record hidden') || storageIdsOf(db.keys()).length > 0
 }
 
-/** Damages the snapshot that a node is receiving: the newest storage id with records that belongs to no replica. */
+/**
+ * Corrupts the snapshot that a node is receiving. Its records are under the highest storage id that belongs to no
+ * replica.
+ */
 function rotStaged({ store, disk }: SimNode, rot: (storage: number) => boolean): boolean {
   if (store!.snapshots.in === 0) return false
   const owned = new Set(
@@ -339,7 +362,7 @@ function bootsIn({ files }: DiskCopy): number[] {
   return incarnations.map((boot) => boot.id)
 }
 
-/** Whether another node's disk shows that node `id` has started again since the copy was made, or that its log has continued. */
+/** Whether a peer's disk shows that node `id` has restarted, or has appended to its WAL, since the copy was made. */
 function hasSeenBehind(
   { files }: SimDisk,
   id: number,
@@ -350,7 +373,7 @@ function hasSeenBehind(
   const seen = peers.find(({ node }) => node === id)
   if (seen === undefined) return false
   if (!copy.boots.includes(seen.boot)) return true
-  // The copy of a running disk may have one more batch, which was not synced, and the start on it writes another one.
+  // A copy of a running node's disk may contain one more, unsynced batch, and starting from the copy writes another.
   return copy.lastBatch !== null && seen.boot === copy.boots.at(-1) && seen.batch >= copy.lastBatch + 2
 }
 

@@ -9,8 +9,8 @@ import {
   type Fault,
   type FaultAction,
   type FaultPlan,
-  nameOf,
-  type Target,
+  faultName,
+  type FaultTarget,
 } from '../plans/fault-plan.js'
 import { rawKey } from '../workload/registers.js'
 import type { SeededRandom } from '../world/random.js'
@@ -27,8 +27,8 @@ const ADMIN_DEADLINE_MS = 5_000
 const ILL: ReadonlySet<ErrorCode> = new Set(['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'OVERLOADED', 'OUTCOME_UNKNOWN'])
 
 /**
- * Carries out a plan on a cluster and counts which faults took effect. A fault on a node that is already down does not
- * count, but network faults are still applied unless they may wait, as the node may start meanwhile.
+ * Executes a fault plan on a cluster and counts the faults that took effect. A fault does not count if its node is
+ * already down. A network fault that cannot wait is applied anyway, because the node may start while it lasts.
  */
 export class FaultInjector {
   readonly #cluster: SimCluster
@@ -57,7 +57,7 @@ export class FaultInjector {
       cluster,
       plan,
       random,
-      resolve: (targets: readonly Target[]) => this.#resolve(targets),
+      resolve: (targets: readonly FaultTarget[]) => this.#resolve(targets),
       restart: (id: number) => this.#restart(id),
     }
     this.#waiting = new WaitingFaults({
@@ -80,7 +80,7 @@ export class FaultInjector {
     return this.#byKind
   }
 
-  /** The same by the phases that the cluster was in just before. */
+  /** The number of faults that took effect, by name and by the phases that the cluster was in just before. */
   get coverage(): CoverageTable {
     return this.#coverage.table
   }
@@ -97,7 +97,7 @@ export class FaultInjector {
     scheduler.schedule(this.#plan.healedMs, () => this.heal())
   }
 
-  /** Carries out a fault that is not in the plan, now. Returns a function that ends it; null: it had no effect. */
+  /** Injects a fault that is not in the plan. Returns a function that ends it, or null if it had no effect. */
   inject(action: Exclude<FaultAction, { kind: 'split' | 'crash after' }>): (() => void) | null {
     return this.#do({ ...action, atMs: this.#cluster.scheduler.nowMs, forMs: 0 })
   }
@@ -107,13 +107,13 @@ export class FaultInjector {
     trace.event(scheduler.nowMs, 'plan', describeFault(fault))
     const waitMs = waitMsOf(fault)
     if (waitMs === 0) return void this.#strike(fault)
-    // A fault that would last longer than the faulty part of the run is omitted.
+    // The fault stops waiting once it could no longer end before the cluster is healed.
     this.#waiting.add(fault, Math.min(scheduler.nowMs + waitMs, this.#healedAtMs - fault.forMs))
   }
 
   /**
-   * Returns whether the fault need not be tried again. A split counts as done when it was requested, a later crash when
-   * it is scheduled.
+   * Tries to inject the fault, and returns false if it cannot take effect now. A split counts as injected once it is
+   * requested, and a 'crash after' once it is armed.
    */
   #strike(fault: Fault): boolean {
     const { scheduler, phases } = this.#cluster
@@ -134,7 +134,7 @@ export class FaultInjector {
 
   #took(fault: Fault, phases: readonly Phase[]): void {
     const { scheduler, trace } = this.#cluster
-    const name = nameOf(fault)
+    const name = faultName(fault)
     trace.event(scheduler.nowMs, 'plan', name, 'took effect during', ...phases)
     this.#byKind[name] = (this.#byKind[name] ?? 0) + 1
     this.#coverage.took(name, phases)
@@ -152,7 +152,7 @@ export class FaultInjector {
       case 'transfer':
       case 'drain':
         return this.#processes.do(fault)
-      case 'harm':
+      case 'disk fault':
       case 'full':
       case 'hang':
       case 'fsync':
@@ -188,18 +188,19 @@ export class FaultInjector {
   }
 
   /**
-   * Transfers the new range's leadership at once, by the same client: so the client must find the range while the news
-   * of the split is still spreading.
+   * Splits a range, and then immediately transfers the new range's leadership through the same client. This forces the
+   * client to find the range before all nodes know of the split.
    */
   #split(key: string, done: () => void): void {
     const at = rawKey(key)
-    const { bornCuts, nodes, scheduler } = this.#cluster
+    const { initialSplitKeys, nodes, scheduler } = this.#cluster
     this.#asked.push(at)
-    // Of two splits at the same key, either may be executed first; one may be the range's own.
+    // The key may already be a range boundary: from the start, through another requested split, or through a size-based
+    // split.
     const mayBeCut = () =>
-      bornCuts.includes(at) ||
+      initialSplitKeys.includes(at) ||
       this.#asked.filter((key) => key === at).length > 1 ||
-      'splitBytes' in this.#cluster.limitsMet
+      'splitBytes' in this.#cluster.limitsHit
     const to = this.#random.pick(nodes).id as NodeId
     const transfer = (range: RangeId): void => {
       done()
@@ -216,11 +217,14 @@ export class FaultInjector {
     scheduler.schedule(0, ask, true)
   }
 
-  /** Failures are acceptable while the cluster has faults, and if the error correctly says that the request is impossible. */
+  /**
+   * Reports a failed admin call as a violation, unless the error is transient or the request may really have been
+   * invalid.
+   */
   #judge(error: unknown, isRefusable: boolean): void {
     const code = error instanceof HoldfastError ? error.code : null
     if (code !== null && (ILL.has(code) || (code === 'INVALID_ARGUMENT' && isRefusable))) return
-    this.#cluster.report(`a split, or the hand-over after it, was refused for no reason: ${error}`)
+    this.#cluster.report(`a split, or the leadership transfer after it, failed unexpectedly: ${error}`)
   }
 
   #restart(id: number): void {
@@ -237,17 +241,17 @@ export class FaultInjector {
     this.#cluster.mayBuggify = false
   }
 
-  #resolve(targets: readonly Target[]): number[] {
+  #resolve(targets: readonly FaultTarget[]): number[] {
     const ids = targets.map((target) => (target === 'leader' ? (this.#cluster.busiestNode() ?? 1) : target))
     return [...new Set<number>(ids)]
   }
 }
 
 /**
- * How long a fault may wait to take effect. Disk damage and torn writes are rare, so they wait even if the plan does
- * not say so.
+ * Returns how long a fault may wait for a chance to take effect. Data loss and torn writes are rarely possible, so they
+ * wait even if the plan does not say so.
  */
 function waitMsOf({ during, waitMs, forMs, kind }: Fault): number {
   if (during !== undefined || waitMs !== undefined) return waitMs ?? WAIT_MS
-  return kind === 'harm' || kind === 'torn tail' ? forMs : 0
+  return kind === 'disk fault' || kind === 'torn tail' ? forMs : 0
 }

@@ -1,5 +1,5 @@
 import { assertNever } from '../../../common/base/assert.js'
-import type { Fault, FaultAction, PartitionShape, Target } from '../plans/fault-plan.js'
+import type { Fault, FaultAction, PartitionShape, FaultTarget } from '../plans/fault-plan.js'
 import type { Place } from '../world/network.js'
 import type { FaultTools, Undo } from './tools.js'
 
@@ -8,7 +8,7 @@ export type NetworkFault = Fault & { kind: 'partition' | 'links' | 'link' | 'clo
 type Way = readonly [from: Place, to: Place]
 type Partition = FaultAction & { kind: 'partition' }
 
-/** Carries out the network faults of a plan. */
+/** Injects the network faults of a plan. */
 export class NetworkFaults {
   readonly #tools: FaultTools
 
@@ -35,7 +35,9 @@ export class NetworkFaults {
     }
   }
 
-  /** False: one of the nodes concerned is down, so the fault has no effect until it starts. */
+  /**
+   * Returns false if the fault affects only links of nodes that are down, so that it has no effect until they start.
+   */
   hasEffect(fault: Fault): boolean {
     switch (fault.kind) {
       case 'partition':
@@ -51,7 +53,7 @@ export class NetworkFaults {
     }
   }
 
-  /** Clients always run. */
+  /** Whether all of these endpoints are running. Clients always are. */
   #run(places: readonly Place[]): boolean {
     return this.#tools.cluster.nodes.every(({ place, isUp }) => isUp || !places.includes(place))
   }
@@ -150,7 +152,7 @@ export class NetworkFaults {
     const { network } = cluster
     network.quality = quality
     return () => {
-      // If a later fault has changed the quality, that one ends it.
+      // If a later fault has changed the quality again, that fault restores it.
       if (network.quality === quality) network.quality = plan.quality
     }
   }
@@ -206,7 +208,7 @@ export class NetworkFaults {
     return target === 'clients' ? cluster.clientPlaces : [cluster.node(this.#one(target)).place]
   }
 
-  #one(target: Target): number {
+  #one(target: FaultTarget): number {
     return this.#tools.resolve([target])[0]!
   }
 }
@@ -215,7 +217,7 @@ function placeOf({ place }: { readonly place: Place }): Place {
   return place
 }
 
-/** Both directions between each node of `some` and each of `others`. */
+/** Returns the links in both directions between every endpoint of `some` and every endpoint of `others`. */
 function cutBetween(some: readonly Place[], others: readonly Place[]): readonly Way[] {
   return some.flatMap((a) =>
     others.flatMap((b): Way[] => [

@@ -43,7 +43,10 @@ export class Phases {
     this.#nodes = nodes
   }
 
-  /** A node has started to serve. `appliedAnywhere`: the highest index of a range that any replica has applied. */
+  /**
+   * Called when a node starts serving. `appliedAnywhere` returns the highest index of a range that any replica has
+   * applied.
+   */
   served(node: SimNode, appliedAnywhere: (range: RangeId) => LogIndex): void {
     const replicas = [...(node.store?.replicas ?? [])]
     this.#toApply.set(node.id, new Map(replicas.map(({ range }) => [range, appliedAnywhere(range)])))
@@ -132,7 +135,7 @@ function isSplitting(nodes: readonly SimNode[]): boolean {
   return false
 }
 
-/** Whether the log has a split that this node proposed as the leader. */
+/** Whether the replica is the leader and has proposed a split that it has not applied yet. */
 function hasSplitInLog({ isLeader, applied, raft, proposals }: Replica): boolean {
   if (!isLeader) return false
   for (let at = applied + 1; at <= raft.lastIndex; at++) {

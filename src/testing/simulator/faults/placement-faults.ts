@@ -10,7 +10,10 @@ import type { FaultTools, Undo } from './tools.js'
 const AGAIN_MS = 500
 const EXPECTED: readonly string[] = ['PERMISSION_DENIED', 'UNAVAILABLE', 'DEADLINE_EXCEEDED', 'OVERLOADED', 'OUTCOME_UNKNOWN']
 
-/** Does what operators do to a cluster's nodes, and gives orders as an arranger with a wrong picture would. */
+/**
+ * Acts as an operator who adds, drains and decommissions nodes, and as a faulty allocator that sends arbitrary
+ * placement operations.
+ */
 export class PlacementFaults {
   readonly #tools: FaultTools
   readonly #client: ClientCore
@@ -52,7 +55,7 @@ export class PlacementFaults {
     const ask = (changes: typeof change) => {
       if (changes === undefined) return
       this.#client.configure(changes).catch((error) => {
-        if (!EXPECTED.includes(error.code)) cluster.report(`a change of settings was refused for no reason: ${error}`)
+        if (!EXPECTED.includes(error.code)) cluster.report(`a settings change failed unexpectedly: ${error}`)
       })
     }
     ask(change)
@@ -72,7 +75,7 @@ export class PlacementFaults {
     }
   }
 
-  /** Any node may be the target, even one that is down. */
+  /** Sends random placement operations for some ranges. Any node may be the target, even one that is down. */
   #order(): void {
     const { cluster, random } = this.#tools
     for (const descriptor of descriptorsOf(cluster.nodes).values()) {

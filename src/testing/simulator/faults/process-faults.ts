@@ -1,13 +1,13 @@
 import { assertNever } from '../../../common/base/assert.js'
 import type { SimNode } from '../node.js'
-import type { Fault, FaultAction, Target } from '../plans/fault-plan.js'
+import type { Fault, FaultAction, FaultTarget } from '../plans/fault-plan.js'
 import type { FaultTools, Undo } from './tools.js'
 
 export type ProcessFault = Fault & {
   kind: 'crash' | 'kill' | 'off' | 'pause' | 'slow' | 'clock' | 'drift' | 'transfer' | 'drain'
 }
 
-/** Carries out the process faults of a plan. */
+/** Injects the process and clock faults of a plan. */
 export class ProcessFaults {
   readonly #tools: FaultTools
 
@@ -47,7 +47,7 @@ export class ProcessFaults {
     }
   }
 
-  #end(targets: readonly Target[], end: (id: number) => void): Undo {
+  #end(targets: readonly FaultTarget[], end: (id: number) => void): Undo {
     const { cluster } = this.#tools
     const struck = this.#tools.resolve(targets).filter((id) => cluster.node(id).isUp)
     for (const id of struck) end(id)
@@ -67,12 +67,12 @@ export class ProcessFaults {
     }
   }
 
-  #onServing(target: Target, act: (node: SimNode) => Undo): Undo {
+  #onServing(target: FaultTarget, act: (node: SimNode) => Undo): Undo {
     const node = this.#tools.cluster.node(this.#tools.resolve([target])[0]!)
     return node.serves && !node.isPaused ? act(node) : null
   }
 
-  /** The target can be any other node, even one that is down. */
+  /** Transfers each leadership of the node to a random other voter, even one that is down. */
   #transfer(node: SimNode): Undo {
     const led = [...node.store!.replicas].filter(({ isLeader }) => isLeader)
     let begun = 0
@@ -93,7 +93,7 @@ export class ProcessFaults {
     const end = (): void => {
       if (node.listener === listener) cluster.crash(node.id)
     }
-    // The process ends after the turn in which it has reported to be done.
+    // End the process only after the loop iteration in which the store reports that it has stopped.
     const ended = () => void cluster.scheduler.schedule(0, end)
     listener!.process.enter(() => store!.drain(() => store!.stop(ended)))
     return () => {

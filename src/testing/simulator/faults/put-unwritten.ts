@@ -5,18 +5,17 @@ import { encodeBatch } from '../../../store/storage/state/encode-batch.js'
 import type { SimCluster } from '../cluster.js'
 
 /**
- * Adds a record that no entry has written to the state of a replica, with correct checksums. The node must be down, and
- * its last checkpoint must cover the record that is hidden by this: otherwise replay would bring that one into the
- * cache.
+ * Makes a replica diverge by storing a record, with valid checksums, that no Raft entry wrote. The node must be down.
+ * Its last checkpoint must cover the record that the new one shadows, or replay would load the original into the cache.
  */
-export function putUnwritten(
+export function injectDivergentRecord(
   cluster: SimCluster,
   at: { readonly node: number; readonly range: RangeId; readonly storage: StorageId },
   record: StateRecord,
 ): void {
   const node = cluster.node(at.node)
-  assert(!node.isUp, 'the state of a node that runs is altered', at.node)
-  cluster.alters(at.node, at.range)
+  assert(!node.isUp, 'stop the node before tampering with its state', at.node)
+  cluster.markTampered(at.node, at.range)
   const { db } = node.disk
   db.isAltered = true
   db.batch(encodeBatch({ records: [{ storage: at.storage, record }], changeLogs: [] }, null).puts, () => {})

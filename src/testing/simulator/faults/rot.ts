@@ -16,15 +16,15 @@ interface Payload {
   readonly length: number
 }
 
-/** Whether there is an entry that can be damaged. */
+/** Whether the WAL has an entry whose payload can be corrupted. */
 export function holdsEntries(files: MemoryFiles): boolean {
   return payloadsOf(files).length > 0
 }
 
-/** Part of the damage that is an unreadable block; the rest are flipped bits. */
+/** The probability that a corruption is an unreadable block rather than a flipped bit. */
 const UNREADABLE = 1 / 4
 
-/** Damages the payload of an entry in the log of a node that is down. False: there is none. */
+/** Corrupts the payload of a random entry in the WAL of a stopped node. Returns false if there is no entry. */
 export function rotEntry(files: MemoryFiles, random: SeededRandom): boolean {
   const payloads = payloadsOf(files)
   if (payloads.length === 0) return false
@@ -33,7 +33,7 @@ export function rotEntry(files: MemoryFiles, random: SeededRandom): boolean {
   return true
 }
 
-/** Damages any written part of the log of a node that is down. False: there is none. */
+/** Corrupts a random written byte in the WAL of a stopped node. Returns false if the WAL is empty. */
 export function rotLog(files: MemoryFiles, random: SeededRandom): boolean {
   const batches = batchesOf(files)
   if (batches.length === 0) return false

@@ -1,11 +1,12 @@
-/** Storage id of journal records. */
+/** The storage id under which change log records are stored. */
 export const JOURNAL = 0
 
+/** Returns the storage id of a physical key, which is its first four bytes. */
 export function storageOf(key: Uint8Array): number {
   return ((key[0]! << 24) | (key[1]! << 16) | (key[2]! << 8) | key[3]!) >>> 0
 }
 
-/** In ascending order, without that of the journal. */
+/** Returns the distinct storage ids of these sorted keys in ascending order, except that of the change log. */
 export function storageIdsOf(keys: readonly Uint8Array[]): number[] {
   return [...new Set(keys.map(storageOf))].filter((id) => id !== JOURNAL)
 }

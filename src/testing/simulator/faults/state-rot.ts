@@ -6,16 +6,16 @@ import type { SeededRandom } from '../world/random.js'
 import type { SortedRecords } from '../world/sorted-records.js'
 import { JOURNAL, storageOf } from './state-damage.js'
 
-/** Part of the damage that is a single flipped bit, which can be corrected. */
+/** The probability that a corruption counts as a single flipped bit, which can be corrected locally. */
 const ONE_BIT = 0.3
 
 /**
- * A damaged record. It may be written again even after its journal counts as repaired. That only means that the range
- * itself no longer needs the damaged records; a snapshot of a range split from it may still bring an older one, below
- * the session floor.
+ * A corrupt record. It may be overwritten even after its change log is marked as repaired. That mark only means that
+ * the range itself no longer needs the record. A snapshot of a range that was split from it may still contain the
+ * record, even though it is below the session expiry threshold.
  */
 interface Damaged extends DbRow {
-  /** The original record, if a single flipped bit is the only damage; null: it can't be restored. */
+  /** The original record if the corruption is correctable, otherwise null. */
   readonly right: DbRow | null
 }
 
@@ -23,13 +23,16 @@ export function isDamaged(put: DbRow): boolean {
   return 'right' in put
 }
 
-/** Tracks the damage in a simulated state database, and what the product knows of it. Keys are binary strings. */
+/**
+ * Tracks the corruption injected into a simulated state database, and how much of it the store has detected. Keys are
+ * binary strings.
+ */
 export class StateRot {
-  /** Damaged or hidden records that were not replaced yet and must be detected. */
+  /** The keys of corrupt or hidden records that have not been replaced yet. The store must detect them. */
   readonly keys = new Set<string>()
-  /** Those of them that were detected. */
+  /** The subset of `keys` that has been detected. */
   readonly #found = new Set<string>()
-  /** The damage that is recorded in the database. */
+  /** The corruption that the database has durably recorded. */
   #damage: StateCorruption | null = null
 
   get damage(): StateCorruption | null {
@@ -40,7 +43,7 @@ export class StateRot {
     return this.#damage?.gaps ?? NONE
   }
 
-  /** Damages the value of one of these records. */
+  /** Flips a bit in the value of `original`, and returns its key. */
   rot(records: SortedRecords, right: DbRow, random: SeededRandom): string {
     const value = new Uint8Array(right.value)
     value[random.below(value.length)]! ^= 1 << random.below(8)
@@ -61,14 +64,17 @@ export class StateRot {
     if (this.keys.has(key)) this.#found.add(key)
   }
 
-  /** Detects the damage in these keys. False: there is none. */
+  /** Marks the corrupt records between the two keys as detected. Returns false if there are none. */
   locate(gte: string, lt: string): boolean {
     const found = [...this.keys].filter((key) => key >= gte && key < lt)
     for (const key of found) this.#found.add(key)
     return found.length > 0
   }
 
-  /** Corrects records with a single flipped bit. The other detected ones are lost; returns them as damage. */
+  /**
+   * Repairs the detected records that are correctable and drops the other detected ones. Returns the resulting gaps, or
+   * null if nothing was lost.
+   */
   mend(records: SortedRecords, written: Omit<StateExtent, 'highestStorage'>): StateCorruption | null {
     const lost: string[] = []
     for (const key of this.#found) {
@@ -82,13 +88,12 @@ export class StateRot {
     const last = records.range({ gte: '', lt: '\xff', reverse: true, limit: 1, bytesMax: 1 }).map(({ key }) => key)
     const highestStorage = Math.max(...[...last, ...lost.map(bytesOf)].map(storageOf))
     const damage = lost
-      .map((key) => corruptionFromGap(gapAt(records, key, written.newestVersion), 'a block is damaged', { ...written, highestStorage }))
+      .map((key) => corruptionFromGap(gapAt(records, key, written.newestVersion), 'a block is corrupt', { ...written, highestStorage }))
       .reduce(mergeCorruption)
     this.note(damage)
     return damage
   }
 
-  /** Records the damage. */
   note(damage: StateCorruption): void {
     this.#damage = this.#damage === null ? damage : mergeCorruption(this.#damage, damage)
   }
@@ -104,7 +109,7 @@ export class StateRot {
     this.#damage = null
   }
 
-  /** As it is on disk. */
+  /** Copies the durable part, which excludes what has only been detected in memory. */
   copy(): StateRot {
     const copy = new StateRot()
     for (const key of this.keys) copy.keys.add(key)
@@ -121,7 +126,7 @@ function isHealed(key: Uint8Array, what: CorruptionRepair): boolean {
   return what.filled.some(({ gte, lt }) => Buffer.compare(key, gte) >= 0 && Buffer.compare(key, lt) < 0)
 }
 
-/** From the previous record to the next one. */
+/** Returns the gap that a lost record leaves, from the previous record to the next one. */
 function gapAt(records: SortedRecords, key: string, upTo: Version): StateGap {
   const beside = { gte: '', lt: '\xff', limit: 1, bytesMax: 1 }
   const [before] = records.range({ ...beside, lt: key, reverse: true })

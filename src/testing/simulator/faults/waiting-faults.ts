@@ -13,16 +13,19 @@ interface Waiting {
 export interface WaitingFaultsOptions {
   readonly scheduler: Scheduler
   isIn(phase: Phase): boolean
-  /** Returns whether the fault took effect. */
+  /** Tries to inject the fault, and returns whether it took effect. */
   strike(fault: Fault): boolean
 }
 
-/** Faults that wait for a phase, or until another node may be damaged. */
+/**
+ * Retries faults that cannot take effect yet, because they wait for a phase or for the cluster to recover from earlier
+ * data loss.
+ */
 export class WaitingFaults {
   readonly #options: WaitingFaultsOptions
   #waiting: Waiting[] = []
   #willLook = false
-  /** The phases checked at the present time; cleared as soon as a fault takes effect. */
+  /** Caches `isIn` during one poll. It is cleared after every injection attempt, which may change the phase. */
   readonly #known = new Map<Phase, boolean>()
 
   constructor(options: WaitingFaultsOptions) {

@@ -1,84 +1,111 @@
 import { type ExpectedType, expectOptions } from '../../../common/base/arguments.js'
 import {
-  type CheckOptions,
+  type LinearizabilityOptions,
   checkLinearizability,
   expectOperations,
   type Operation,
-  type Verdict,
+  type LinearizabilityVerdict,
 } from './linearizability.js'
 
 /** Minimum requirements for a history, so that the result "legal" is meaningful. */
-export interface HistoryDemands extends CheckOptions {
-  /** Number of successful operations. Default 1. */
-  readonly okMin?: number
-  /** At least `keys` keys must have at least `ok` successful operations each. Default: one key, one operation. */
-  readonly busyKeysMin?: { readonly keys: number; readonly ok: number }
-  /** Proportion of reads among the successful operations, 0 to 1. Default 0.1. */
-  readonly readShareMin?: number
-  /** Proportion of reads that found a value, 0 to 1. Default 0.1. */
-  readonly foundShareMin?: number
-  /** Proportion of writes with unknown outcome, 0 to 1. Default 0. */
-  readonly unknownShareMin?: number
+export interface HistoryRequirements extends LinearizabilityOptions {
+  /**
+   * The minimum number of successful operations.
+   * @defaultValue 1
+   */
+  readonly minSuccessful?: number
+  /**
+   * At least `keys` keys must have at least `ok` successful operations each.
+   * @defaultValue `{ keys: 1, ok: 1 }`
+   */
+  readonly minBusyKeys?: { readonly keys: number; readonly ok: number }
+  /**
+   * The minimum fraction of successful operations that are reads, from 0 to 1.
+   * @defaultValue 0.1
+   */
+  readonly minReadRatio?: number
+  /**
+   * The minimum fraction of successful reads that found a value, from 0 to 1.
+   * @defaultValue 0.1
+   */
+  readonly minFoundRatio?: number
+  /**
+   * The minimum fraction of writes whose outcome is unknown, from 0 to 1. Failed writes are not counted.
+   * @defaultValue 0
+   */
+  readonly minUnknownRatio?: number
 }
 
 const expected = {
-  okMin: 'a number or nothing',
-  busyKeysMin: 'an object or nothing',
-  readShareMin: 'a number or nothing',
-  foundShareMin: 'a number or nothing',
-  unknownShareMin: 'a number or nothing',
-  stepsMax: 'a number or nothing',
-} satisfies Readonly<Record<keyof HistoryDemands, ExpectedType>>
+  minSuccessful: 'a number or nothing',
+  minBusyKeys: 'an object or nothing',
+  minReadRatio: 'a number or nothing',
+  minFoundRatio: 'a number or nothing',
+  minUnknownRatio: 'a number or nothing',
+  maxSteps: 'a number or nothing',
+} satisfies Readonly<Record<keyof HistoryRequirements, ExpectedType>>
 
-/** Why a history proves too little, or nothing. */
-export type HistoryLack =
+/** Why {@link checkHistory} rejected a history as malformed or too weak to prove anything. */
+export type HistoryRejectionReason =
   | 'TOO_FEW_OK'
   | 'TOO_FEW_BUSY_KEYS'
   | 'TOO_FEW_READS'
   | 'READS_SAW_NOTHING'
   | 'TOO_FEW_UNKNOWN'
-  /** One client made two calls at once, or continued under the same name after an operation of unknown outcome. */
+  /** A client made two concurrent calls, or kept its id after a write of unknown outcome. */
   | 'CLIENT_OVERLAPS'
   /** Two writes of the same value to the same key: a read of it would not show which one it saw. */
   | 'VALUES_NOT_UNIQUE'
 
+/** The result of {@link checkHistory}. */
 export type HistoryVerdict =
-  | Verdict
-  /** The history was not checked; `why` explains what is missing, for people. */
-  | { readonly kind: 'refused'; readonly lack: HistoryLack; readonly why: string }
+  | LinearizabilityVerdict
+  /** The history was not checked. `message` explains the `reason` in words. */
+  | { readonly kind: 'rejected'; readonly reason: HistoryRejectionReason; readonly message: string }
 
 /**
- * Like `checkLinearizability`, but refuses histories that prove too little: a run in which nothing succeeded would be
- * legal too. Operations of one client that begin at the same time count as one call with several keys.
+ * Like {@link checkLinearizability}, but first rejects histories that prove too little. For example, a run in which
+ * nothing succeeded is trivially linearizable. Operations of one client that start at the same time count as one
+ * multi-key call.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if an operation or a requirement is malformed.
+ * @example
+ * ```ts
+ * expect(checkHistory(operations, { minSuccessful: 1000 })).toEqual({ kind: 'legal' })
+ * ```
  */
-export function checkHistory(operations: readonly Operation[], demands: HistoryDemands = {}): HistoryVerdict {
-  return lackOfHistory(operations, demands) ?? checkLinearizability(operations, demands)
+export function checkHistory(operations: readonly Operation[], requirements: HistoryRequirements = {}): HistoryVerdict {
+  return validateHistory(operations, requirements) ?? checkLinearizability(operations, requirements)
 }
 
-/** Why `checkHistory` would refuse this history; null if it would not. */
-export function lackOfHistory(
+/**
+ * Returns the rejection that {@link checkHistory} would return for this history, or null. It does not check
+ * linearizability.
+ * @throws HoldfastError `INVALID_ARGUMENT` if an operation or a requirement is malformed.
+ */
+export function validateHistory(
   operations: readonly Operation[],
-  demands: HistoryDemands = {},
-): (HistoryVerdict & { readonly kind: 'refused' }) | null {
+  requirements: HistoryRequirements = {},
+): (HistoryVerdict & { readonly kind: 'rejected' }) | null {
   expectOperations(operations)
-  expectOptions(demands, expected)
-  if (demands.busyKeysMin !== undefined) expectOptions(demands.busyKeysMin, { keys: 'a number', ok: 'a number' })
-  return malformed(operations) ?? tooLittle(operations, demands)
+  expectOptions(requirements, expected)
+  if (requirements.minBusyKeys !== undefined) expectOptions(requirements.minBusyKeys, { keys: 'a number', ok: 'a number' })
+  return malformed(operations) ?? tooLittle(operations, requirements)
 }
 
-function refused(lack: HistoryLack, why: string): HistoryVerdict & { readonly kind: 'refused' } {
-  return { kind: 'refused', lack, why }
+function rejection(reason: HistoryRejectionReason, message: string): HistoryVerdict & { readonly kind: 'rejected' } {
+  return { kind: 'rejected', reason, message }
 }
 
-function malformed(operations: readonly Operation[]): ReturnType<typeof lackOfHistory> {
+function malformed(operations: readonly Operation[]): ReturnType<typeof validateHistory> {
   const overlap = overlapOf(operations)
-  if (overlap !== null) return refused('CLIENT_OVERLAPS', overlap)
+  if (overlap !== null) return rejection('CLIENT_OVERLAPS', overlap)
   const written = new Set<string>()
   for (const operation of operations) {
     if (operation.op !== 'put' && operation.op !== 'cas') continue
     const name = JSON.stringify([operation.key, operation.value])
     if (written.has(name)) {
-      return refused('VALUES_NOT_UNIQUE', `'${operation.value}' was written to ${operation.key} more than once`)
+      return rejection('VALUES_NOT_UNIQUE', `'${operation.value}' was written to ${operation.key} more than once`)
     }
     written.add(name)
   }
@@ -93,35 +120,35 @@ function overlapOf(operations: readonly Operation[]): string | null {
     if (before === undefined || (invoke >= before.end && invoke !== before.invoke)) latest.set(client, { invoke, end })
     else if (invoke === before.invoke) before.end = Math.max(before.end, end)
     else
-      return `client ${client} began its ${op} of ${key} at ${invoke}, when its operation of ${before.invoke} had not ended`
+      return `client ${client} started its ${op} of ${key} at ${invoke}, before the operation that it started at ${before.invoke} had ended`
   }
   return null
 }
 
-function tooLittle(operations: readonly Operation[], demands: HistoryDemands): ReturnType<typeof lackOfHistory> {
-  const { okMin = 1, busyKeysMin = { keys: 1, ok: 1 } } = demands
-  const { readShareMin = 0.1, foundShareMin = 0.1, unknownShareMin = 0 } = demands
+function tooLittle(operations: readonly Operation[], requirements: HistoryRequirements): ReturnType<typeof validateHistory> {
+  const { minSuccessful = 1, minBusyKeys = { keys: 1, ok: 1 } } = requirements
+  const { minReadRatio = 0.1, minFoundRatio = 0.1, minUnknownRatio = 0 } = requirements
   const ok = operations.filter(({ status }) => status === 'ok')
-  if (ok.length < okMin) return refused('TOO_FEW_OK', `${ok.length} operations succeeded, of ${okMin}`)
+  if (ok.length < minSuccessful) return rejection('TOO_FEW_OK', `only ${ok.length} operations succeeded; expected at least ${minSuccessful}`)
   const perKey = new Map<string, number>()
   for (const { key } of ok) perKey.set(key, (perKey.get(key) ?? 0) + 1)
-  const busy = [...perKey.values()].filter((count) => count >= busyKeysMin.ok).length
-  if (busy < busyKeysMin.keys) {
-    const wanted = `of ${busyKeysMin.keys} keys with ${busyKeysMin.ok} operations that succeeded`
-    return refused('TOO_FEW_BUSY_KEYS', `${busy} ${wanted}`)
+  const busy = [...perKey.values()].filter((count) => count >= minBusyKeys.ok).length
+  if (busy < minBusyKeys.keys) {
+    const wanted = `keys have ${minBusyKeys.ok} successful operations; expected at least ${minBusyKeys.keys} such keys`
+    return rejection('TOO_FEW_BUSY_KEYS', `${busy} ${wanted}`)
   }
   const reads = ok.filter(({ op }) => op === 'get')
-  if (reads.length === 0 || reads.length < readShareMin * ok.length) {
-    return refused('TOO_FEW_READS', `${reads.length} reads among ${ok.length} operations`)
+  if (reads.length === 0 || reads.length < minReadRatio * ok.length) {
+    return rejection('TOO_FEW_READS', `${reads.length} reads among ${ok.length} operations`)
   }
   const found = reads.filter((read) => read.op === 'get' && read.result !== null)
-  if (found.length < Math.max(1, foundShareMin * reads.length)) {
-    return refused('READS_SAW_NOTHING', `${found.length} of ${reads.length} reads found a value`)
+  if (found.length < Math.max(1, minFoundRatio * reads.length)) {
+    return rejection('READS_SAW_NOTHING', `${found.length} of ${reads.length} reads found a value`)
   }
   const writes = operations.filter(({ op, status }) => op !== 'get' && status !== 'fail')
   const unknown = writes.filter(({ status }) => status === 'info')
-  if (unknown.length < unknownShareMin * writes.length) {
-    return refused('TOO_FEW_UNKNOWN', `${unknown.length} of ${writes.length} writes of unknown outcome`)
+  if (unknown.length < minUnknownRatio * writes.length) {
+    return rejection('TOO_FEW_UNKNOWN', `${unknown.length} of ${writes.length} writes of unknown outcome`)
   }
   return null
 }

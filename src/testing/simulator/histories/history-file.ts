@@ -1,9 +1,11 @@
 import { expectArgument } from '../../../common/base/arguments.js'
 import { expectOperations, type Operation } from './linearizability.js'
 
-/** A line of a history file is not a valid operation. `line` counts from 1. */
+/** Thrown if a line of a history file is not a valid operation. */
 export class HistoryFileError extends Error {
+  /** The name of the error class. */
   override readonly name = 'HistoryFileError'
+  /** The number of the invalid line, starting at 1. */
   readonly line: number
 
   constructor(line: number, what: string) {
@@ -13,10 +15,11 @@ export class HistoryFileError extends Error {
 }
 
 /**
- * One operation as a line of `history.jsonl`, without the line's end: `{client, op: put|get|delete|cas, key, value,
- * expect, result, found, status: ok|fail|info, start_ns, end_ns}`. Fields that an operation does not have are omitted.
- * `invoke` and `complete` are nanoseconds of one monotonic clock, whole and below 2^53: count them from the start of
- * the run.
+ * Formats an operation as one line of a JSON Lines history file, without the newline. The fields are `client`, `op`,
+ * `key`, `value`, `expect`, `result`, `found`, `status`, `start_ns` and `end_ns`; those that do not apply are omitted.
+ * `invoke` and `complete` must be integer nanoseconds of one monotonic clock and below 2^53, so count them from the
+ * start of the run.
+ * @throws HoldfastError `INVALID_ARGUMENT` if the operation is malformed.
  */
 export function formatOperation(operation: Operation): string {
   expectOperations([operation])
@@ -35,7 +38,10 @@ export function formatOperation(operation: Operation): string {
   })
 }
 
-/** @throws HistoryFileError with the line and what was expected there. Empty lines are ignored. */
+/**
+ * Parses a history file whose lines were written by {@link formatOperation}. Empty lines are ignored.
+ * @throws HistoryFileError if a line is not a valid operation.
+ */
 export function parseHistory(text: string): Operation[] {
   expectArgument('text', text, 'a string')
   const operations: Operation[] = []
@@ -45,7 +51,10 @@ export function parseHistory(text: string): Operation[] {
   return operations
 }
 
-/** Parses one line of a history file. @throws HistoryFileError */
+/**
+ * Parses one line of a history file. `line` is the line number for error messages.
+ * @throws HistoryFileError if the line is not a valid operation.
+ */
 export function parseOperation(text: string, line = 1): Operation {
   expectArgument('text', text, 'a string')
   expectArgument('line', line, 'a number')
@@ -134,7 +143,7 @@ class Fields {
       if (typeof parsed === 'object' && parsed !== null && !Array.isArray(parsed))
         return parsed as Record<string, unknown>
     } catch {
-      // Reported below, like any other line that is no object.
+      // Invalid JSON is reported below, like any other line that is not an object.
     }
     throw new HistoryFileError(this.#line, 'expected a JSON object')
   }

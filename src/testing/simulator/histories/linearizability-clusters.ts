@@ -10,7 +10,7 @@ interface Cluster {
   readonly readers: Operation[]
   /** Conditional writes that replaced it or may have replaced it. */
   readonly successors: CasOperation[]
-  /** Some operation tells that the key had another value, but not which one. */
+  /** Whether a failed compare-and-swap expected this value and did not report which value it found instead. */
   isDenied: boolean
 }
 
@@ -38,7 +38,7 @@ export function condenseClusters(history: readonly Operation[]): Operation[] {
 class Clusters {
   readonly #history: readonly Operation[]
   readonly #clusters = new Map<string, Cluster>()
-  /** Operations that tell which value the key did not have, but not which one it had. */
+  /** Failed compare-and-swaps that reveal which value the key did not have, but not which one it had. */
   readonly #vague: Operation[] = []
   /** Values that the key must have had, provided that each has only one possible writer. */
   readonly #needed = new Set<string>()
@@ -94,12 +94,15 @@ class Clusters {
     return cluster
   }
 
-  /** Valid only if its value has no other possible writer. */
+  /** Whether the write certainly took effect. The answer is valid only if its value has no other possible writer. */
   #isApplied({ status, value }: Write): boolean {
     return status === 'ok' || this.#needed.has(value)
   }
 
-  /** A conditional write of unknown outcome whose value is not needed: every order that contains it is valid without it. */
+  /**
+   * Whether this is a conditional write of unknown outcome whose value is never observed. Any valid order stays valid
+   * without it.
+   */
   #isIdle(operation: Operation): boolean {
     if (operation.op !== 'cas' || operation.status === 'ok' || operation.expect === null) return false
     return !this.#needed.has(operation.value) && !this.#of(operation.expect).isDenied
@@ -125,7 +128,8 @@ class Clusters {
       if (next.length > 1) return
       writer = next[0]
     }
-    // Nobody needs its value: nothing to gain, and a write of unknown outcome may not have been applied.
+    // The value is never observed, so there is nothing to condense. Also, a lone write of unknown outcome may not have
+    // been applied.
     if (members.length === 1) return
     if (this.#vague.some(({ invoke, complete }) => invoke <= begin && complete >= head.invoke)) return
     for (const member of members) this.#condensed.add(member)

@@ -4,7 +4,10 @@ import { condenseClusters } from './linearizability-clusters.js'
 /** The operations of one key. */
 export type History = readonly Operation[]
 
-/** Values by number. 0: absent; 1: any value that is in no condition and was never read, as it does not matter which one. */
+/**
+ * The register's value as a number. 0 means absent. 1 stands for all values that are never read or used in a condition,
+ * because they are indistinguishable.
+ */
 type State = number
 
 const ANY = -1
@@ -12,7 +15,7 @@ const PRESENT = -2
 const KEEP = -3
 const UNSEEN = 1
 
-/** Instead of the event up to which an operation is needed: it was dropped. */
+/** Marks an operation in `#neededUntil` that has been dropped from the search. */
 const FORGOTTEN = -2
 
 /**
@@ -27,7 +30,7 @@ interface Effect {
 
 /** Operations with the same effect. */
 interface Kind extends Effect {
-  /** In the order of their returns. Operations of unknown outcome come last. */
+  /** The pending operations, ordered by return time. Operations of unknown outcome come last. */
   readonly pending: number[]
 }
 
@@ -42,15 +45,18 @@ interface Event {
   readonly returns: boolean
 }
 
-/** Which pending operations were applied in a configuration, as sorted operation numbers. */
+/**
+ * One possibility in the search: the register's state, and the sorted numbers of the pending operations that are
+ * already applied.
+ */
 interface Configuration {
   readonly state: State
   readonly applied: readonly number[]
 }
 
 /** Checks the operations of one key. */
-export function checkKey(history: History, stepsMax: number): 'legal' | 'illegal' | 'undecided' {
-  return new JitSearch(condenseClusters(history), stepsMax).run()
+export function checkKey(history: History, maxSteps: number): 'legal' | 'illegal' | 'undecided' {
+  return new JitSearch(condenseClusters(history), maxSteps).run()
 }
 
 /**
@@ -71,13 +77,13 @@ export class JitSearch {
   readonly #neededUntil: number[] = []
   readonly #expiring: number[] = []
   readonly #kinds = new Map<string, Kind>()
-  /** The kinds with pending operations. */
+  /** The effect groups that have pending operations. */
   readonly #pending = new Set<Kind>()
   #configurations: Configuration[] = [{ state: 0, applied: [] }]
   #stepsLeft: number
 
-  constructor(history: History, stepsMax: number) {
-    this.#stepsLeft = stepsMax
+  constructor(history: History, maxSteps: number) {
+    this.#stepsLeft = maxSteps
     const values = new Values(history)
     for (const operation of history) {
       const effect = effectOf(operation, values)
@@ -175,7 +181,7 @@ export class JitSearch {
     if (hasForgotten) this.#dropFromApplied((slot) => this.#neededUntil[slot] === FORGOTTEN)
   }
 
-  /** All configurations in which `target` has been applied; null: the limit of steps was reached. */
+  /** Returns all reachable configurations in which `target` has been applied, or null if the step limit is reached. */
   #afterReturn(target: number): Configuration[] | null {
     const results = new Frontier(this.#steps)
     const seen = new Frontier(this.#steps)
@@ -233,8 +239,8 @@ export class JitSearch {
 class Frontier {
   readonly #steps: readonly Step[]
   /**
-   * By state and applied operations that must return: the sets of other applied operations, none of them a superset of
-   * another.
+   * The configurations, grouped by state and by the applied operations of known outcome. Each group lists its sets of
+   * applied operations of unknown outcome, none of which is a superset of another.
    */
   readonly #groups = new Map<
     string,
@@ -272,6 +278,7 @@ class Frontier {
   }
 }
 
+/** Assigns a `State` number to each value that the history observes. */
 class Values {
   readonly #numbers = new Map<string, State>()
 
@@ -294,12 +301,12 @@ class Values {
   }
 }
 
-/** A refused write that tells which value it found is equivalent to a read of this value. */
+/** A failed compare-and-swap that reports the value it found is equivalent to a read of that value. */
 function isRead({ status, result, expect, found }: CasOperation): boolean {
   return status === 'ok' && !result && found !== undefined && found !== expect
 }
 
-/** null: the operation tells nothing and changes nothing. */
+/** Returns the operation's effect on the register, or null if it neither observes nor changes anything. */
 function effectOf(operation: Operation, values: Values): Effect | null {
   if (operation.status === 'fail') return null
   const isKnown = operation.status === 'ok'
@@ -321,7 +328,7 @@ function effectOf(operation: Operation, values: Values): Effect | null {
   }
 }
 
-/** The state after it; null: it is impossible in this state. */
+/** Returns the state after the effect, or null if the effect is impossible in this state. */
 function apply({ from, not, to }: Effect, state: State): State | null {
   if (from >= 0 && from !== state) return null
   if (from === PRESENT && state === 0) return null

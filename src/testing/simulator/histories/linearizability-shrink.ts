@@ -3,37 +3,37 @@ import { checkKey, type History } from './linearizability-search.js'
 
 const CHECKS_MAX = 3_000
 
-/** A small part of an illegal history of one key that is illegal by itself. */
-export function smallestIllegalPiece(history: History, stepsMax: number): readonly Operation[] {
+/** Shrinks a non-linearizable history of one key to a small subset that is still not linearizable. */
+export function smallestIllegalPiece(history: History, maxSteps: number): readonly Operation[] {
   let checksLeft = CHECKS_MAX
-  const isIllegal = (piece: History) => checksLeft-- > 0 && checkKey(piece, stepsMax) === 'illegal'
-  let piece = weaken(shortestIllegalPrefix(history, isIllegal), isIllegal)
-  for (let size = piece.length >> 1; size >= 1; ) {
-    const before = piece.length
-    piece = dropPieces(piece, size, isIllegal)
-    // Repeated with single operations: removing one, such as a read, can make it possible to remove another.
-    if (size > 1 || piece.length === before) size >>= 1
+  const isIllegal = (counterexample: History) => checksLeft-- > 0 && checkKey(counterexample, maxSteps) === 'illegal'
+  let counterexample = weaken(shortestIllegalPrefix(history, isIllegal), isIllegal)
+  for (let size = counterexample.length >> 1; size >= 1; ) {
+    const before = counterexample.length
+    counterexample = dropPieces(counterexample, size, isIllegal)
+    // Repeat size 1 until nothing changes, because removing one operation, such as a read, can make another removable.
+    if (size > 1 || counterexample.length === before) size >>= 1
   }
-  // In their original form, whose additional information can only exclude more orders.
-  return piece.map((operation) => originals.get(operation) ?? operation)
+  // Report the operations in their original form. Their additional information can only rule out more orders.
+  return counterexample.map((operation) => originals.get(operation) ?? operation)
 }
 
 const originals = new WeakMap<Operation, Operation>()
 
 /**
- * Removes what deletes and conditional writes tell about the previous value, if the history remains illegal: this
- * information makes operations depend on each other.
+ * Removes what deletes and conditional writes reveal about the previous value, as long as the history stays illegal.
+ * That information makes operations depend on each other, which prevents dropping them.
  */
-function weaken(history: History, isIllegal: (piece: History) => boolean): History {
+function weaken(history: History, isIllegal: (counterexample: History) => boolean): History {
   const all = history.map(weakened)
   if (isIllegal(all)) return all
-  let piece = history
+  let counterexample = history
   for (let at = 0; at < history.length; at++) {
     if (all[at] === history[at]) continue
-    const weaker = piece.with(at, all[at]!)
-    if (isIllegal(weaker)) piece = weaker
+    const weaker = counterexample.with(at, all[at]!)
+    if (isIllegal(weaker)) counterexample = weaker
   }
-  return piece
+  return counterexample
 }
 
 function weakened(operation: Operation): Operation {
@@ -51,18 +51,18 @@ function withoutBefore(operation: Operation): Operation {
   return operation
 }
 
-function dropPieces(history: History, size: number, isIllegal: (piece: History) => boolean): History {
-  let piece = history
-  for (let from = piece.length - size; from > -size; from -= size) {
-    const rest = piece.filter((_, at) => at < from || at >= from + size)
-    const dropped = piece.slice(Math.max(from, 0), from + size)
-    if (mayDrop(dropped, rest) && isIllegal(rest)) piece = rest
+function dropPieces(history: History, size: number, isIllegal: (counterexample: History) => boolean): History {
+  let counterexample = history
+  for (let from = counterexample.length - size; from > -size; from -= size) {
+    const rest = counterexample.filter((_, at) => at < from || at >= from + size)
+    const dropped = counterexample.slice(Math.max(from, 0), from + size)
+    if (mayDrop(dropped, rest) && isIllegal(rest)) counterexample = rest
   }
-  return piece
+  return counterexample
 }
 
 /** The history up to the first event that can't be explained, without later returns. */
-function shortestIllegalPrefix(history: History, isIllegal: (piece: History) => boolean): History {
+function shortestIllegalPrefix(history: History, isIllegal: (counterexample: History) => boolean): History {
   const ends = history.filter((operation) => operation.status === 'ok').map((operation) => operation.complete)
   ends.sort((a, b) => a - b)
   let low = 0
@@ -95,7 +95,7 @@ function mayDrop(dropped: History, rest: History): boolean {
   })
 }
 
-/** undefined: it writes nothing. */
+/** Returns the value that the operation writes, null for a delete, or undefined if it writes nothing. */
 function writtenBy(operation: Operation): string | null | undefined {
   if (operation.op === 'get') return undefined
   const changedNothing = operation.op !== 'put' && operation.status === 'ok' && operation.result === false
@@ -103,7 +103,10 @@ function writtenBy(operation: Operation): string | null | undefined {
   return operation.op === 'delete' ? null : operation.value
 }
 
-/** undefined: it saw nothing. 'anything': it saw that a certain value was not there. */
+/**
+ * Returns the value that the operation observed, undefined if it observed nothing, or 'anything' if it only ruled out
+ * one value.
+ */
 function seenBy(operation: Operation): string | null | undefined | 'anything' {
   switch (operation.op) {
     case 'put':

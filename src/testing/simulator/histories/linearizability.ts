@@ -6,73 +6,105 @@ import { smallestIllegalPiece } from './linearizability-shrink.js'
  * One client's operation on one key. `invoke` and `complete` are positions on a common real-time axis; if the end of
  * one operation equals the start of another, they overlap.
  */
-interface Timed {
+interface OperationBase {
+  /** The id of the client that made the call. */
   readonly client: string | number
+  /** The key that was read or written. */
   readonly key: string
+  /** When the operation was called. */
   readonly invoke: number
-  /** Ignored for 'info': such an operation may take effect at any later time, or never. */
+  /**
+   * When the operation returned. Ignored for the status 'info', because such an operation may take effect at any later
+   * time, or never.
+   */
   readonly complete: number
-  /** 'fail': certainly not applied, which gives no other information. 'info': outcome unknown. */
+  /**
+   * The outcome, as in Jepsen: 'ok' if the operation completed, 'fail' if it certainly had no effect, and 'info' if
+   * that is unknown.
+   */
   readonly status: 'ok' | 'fail' | 'info'
 }
 
-export interface PutOperation extends Timed {
+/** An unconditional write. */
+export interface PutOperation extends OperationBase {
+  /** The type of the operation. */
   readonly op: 'put'
+  /** The value to write. */
   readonly value: string
 }
 
-export interface GetOperation extends Timed {
+/** A read. */
+export interface GetOperation extends OperationBase {
+  /** The type of the operation. */
   readonly op: 'get'
-  /** The value returned; null: absent. Used only if the status is 'ok'. */
+  /** The value that was read, or null if the key was absent. Used only if the status is 'ok'. */
   readonly result: string | null
 }
 
-export interface DeleteOperation extends Timed {
+/** An unconditional delete. */
+export interface DeleteOperation extends OperationBase {
+  /** The type of the operation. */
   readonly op: 'delete'
-  /** Whether the key had a value; undefined: unknown. Used only if the status is 'ok'. */
+  /** Whether the key had a value, if that is known. Used only if the status is 'ok'. */
   readonly result?: boolean
 }
 
-/** Writes `value` if the key has the value `expect` (null: absent). */
-export interface CasOperation extends Timed {
+/** A compare-and-swap, which writes `value` if the key's current value is `expect`. */
+export interface CasOperation extends OperationBase {
+  /** The type of the operation. */
   readonly op: 'cas'
+  /** The expected value, or null if the key must be absent. */
   readonly expect: string | null
+  /** The value to write. */
   readonly value: string
-  /** false: the condition was not met. Used only if the status is 'ok'. */
+  /** Whether the condition was met. Used only if the status is 'ok'. */
   readonly result: boolean
-  /** The actual value in that case, if the reply contained it. */
+  /** The actual value, if the condition was not met and the reply included it. */
   readonly found?: string | null
 }
 
+/** One operation of a history: a client's call on one key, with its times and its outcome. */
 export type Operation = PutOperation | GetOperation | DeleteOperation | CasOperation
 
-export type Verdict =
+/** The result of {@link checkLinearizability}. `'legal'` means that the history is linearizable. */
+export type LinearizabilityVerdict =
   | { readonly kind: 'legal' }
-  /** `piece`: the smallest part of the key's history found for which no order exists. */
-  | { readonly kind: 'illegal'; readonly key: string; readonly piece: readonly Operation[] }
+  /** `counterexample` is a small subset of the key's operations for which no valid order exists. */
+  | { readonly kind: 'illegal'; readonly key: string; readonly counterexample: readonly Operation[] }
   /** The step limit was reached for these keys, and no other key is illegal. */
   | { readonly kind: 'undecided'; readonly keys: readonly string[] }
 
-export interface CheckOptions {
-  /** Limit for the search steps per key. Default 20 million. */
-  readonly stepsMax?: number
+/** The options of {@link checkLinearizability}. */
+export interface LinearizabilityOptions {
+  /**
+   * The maximum number of search steps per key, after which the key is reported as undecided.
+   * @defaultValue 20,000,000
+   */
+  readonly maxSteps?: number
 }
 
 /**
- * Checks whether there is an order of all operations that is consistent with what every client saw (Herlihy and Wing
- * 1990). Keys are independent (locality), so each is checked separately, by Wing and Gong's search in Lowe's
- * just-in-time form (2017) with memoisation. All keys are absent at first.
+ * Checks whether a history is linearizable: whether some order of its operations is consistent with real time and with
+ * what every client saw (Herlihy and Wing 1990). All keys start out absent. Keys are independent, so each is checked
+ * separately, using Wing and Gong's search in Lowe's just-in-time form (2017) with memoisation.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if an operation is malformed.
+ * @example
+ * ```ts
+ * const verdict = checkLinearizability(operations)
+ * if (verdict.kind === 'illegal') console.log(describeOperations(verdict.counterexample))
+ * ```
  */
-export function checkLinearizability(operations: readonly Operation[], options: CheckOptions = {}): Verdict {
+export function checkLinearizability(operations: readonly Operation[], options: LinearizabilityOptions = {}): LinearizabilityVerdict {
   expectOperations(operations)
   expectArgument('the options', options, 'an object')
-  expectArgument('stepsMax', options.stepsMax, 'a number or nothing')
-  const stepsMax = options.stepsMax ?? 20_000_000
+  expectArgument('maxSteps', options.maxSteps, 'a number or nothing')
+  const maxSteps = options.maxSteps ?? 20_000_000
   const undecided: string[] = []
   for (const [key, history] of byKey(operations)) {
-    const result = checkKey(history, stepsMax)
+    const result = checkKey(history, maxSteps)
     if (result === 'undecided') undecided.push(key)
-    if (result === 'illegal') return { kind: 'illegal', key, piece: smallestIllegalPiece(history, stepsMax) }
+    if (result === 'illegal') return { kind: 'illegal', key, counterexample: smallestIllegalPiece(history, maxSteps) }
   }
   return undecided.length > 0 ? { kind: 'undecided', keys: undecided } : { kind: 'legal' }
 }
@@ -101,7 +133,10 @@ function isOperation(given: unknown): boolean {
   return isKnown && isNamed && isPlain && isTimed && (status === 'info' || invoke <= complete)
 }
 
-/** One line per operation, in order of invocation. */
+/**
+ * Formats operations for people, one per line, in order of invocation.
+ * @throws HoldfastError `INVALID_ARGUMENT` if an operation is malformed.
+ */
 export function describeOperations(operations: readonly Operation[]): string {
   expectOperations(operations)
   return [...operations]

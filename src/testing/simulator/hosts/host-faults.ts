@@ -4,7 +4,7 @@ import type { SimHosts } from './hosts.js'
 
 const HOUR_MS = 3_600_000
 
-/** Each begins a fault, and returns what ends it. */
+/** Starts a fault on a host, and returns a function that ends it. */
 type Strike = (host: SimHost, hosts: SimHosts, random: SeededRandom) => () => void
 
 const strikes = {
@@ -17,18 +17,18 @@ const strikes = {
     host.pause()
     return () => host.resume()
   },
-  /** Its monotonic clock stops too. */
+  /** Like `pause`, but the host's monotonic clock stops too. */
   suspend(host) {
     host.process.pause({ suspended: true })
     return () => host.resume()
   },
-  'cut off': (host) => host.partition('everything'),
-  'cut from nodes': (host) => host.partition('nodes'),
-  'cut from hosts': (host) => host.partition('hosts'),
-  'cut from callers': (host) => host.partition('callers'),
-  /** It goes on writing, while all others take it for dead. */
+  'isolated': (host) => host.partition('everything'),
+  'partitioned from nodes': (host) => host.partition('nodes'),
+  'partitioned from hosts': (host) => host.partition('hosts'),
+  'partitioned from callers': (host) => host.partition('callers'),
+  /** The host can still write to the store, while all other hosts and callers consider it dead. */
   zombie: (host) => host.partition('apps'),
-  /** Its batches are applied, and it does not learn that. */
+  /** The host's writes are applied, but it never receives the replies. */
   'deaf to nodes'({ place }, { cluster }) {
     const { network } = cluster
     const nodes = [...cluster.nodes]
@@ -56,11 +56,14 @@ export interface HostFaultBounds {
   readonly kinds: readonly HostFault[]
   /** Mean time between the end of a fault and the next. */
   readonly gapMs: number
-  /** Whether the fault should still be carried out. */
+  /** Called when a fault is due. If it returns false, the fault is skipped. */
   mayStrike(kind: HostFault): boolean
 }
 
-/** Gives a host one random fault after another. Most are short; some outlast the deadlines of its calls to the store. */
+/**
+ * Schedules a sequence of random faults for a host. Most are short, but some outlast the timeouts of its calls to the
+ * store.
+ */
 export function afflict(hosts: SimHosts, host: SimHost, bounds: HostFaultBounds): void {
   const { scheduler, trace } = hosts.cluster
   const random = hosts.cluster.random.fork(`faults of ${host.place}`)

@@ -1,5 +1,7 @@
 import { DEFINITION_OPTION_TYPES } from '../../../app/entity/definition.js'
-import { expectArgument, expectOptions } from '../../../common/base/arguments.js'
+import type { Duration } from '../../../common/base/duration.js'
+import { signedDurationMs } from '../world/virtual-clock.js'
+import { expectOptions } from '../../../common/base/arguments.js'
 import type { LogLevel } from '../../../common/base/ports.js'
 import { HoldfastClient } from '../../../client/holdfast.js'
 import type { Holdfast } from '../../../client/types.js'
@@ -14,20 +16,26 @@ import type { SimProcess } from '../world/process.js'
 import type { SimHosts } from './hosts.js'
 import type { PartitionedFrom, SimulatedAppOptions, SimulatedHost } from './types.js'
 
-/** A machine on which one process after another opens an app: a host, or without `runs` a caller. */
+/**
+ * A simulated machine that runs an app, either as a host or only as a caller. Each restart creates a new process at the
+ * same address.
+ */
 export class SimHost implements SimulatedHost {
   readonly place: Place
   readonly logs: string[] = []
   options: SimulatedAppOptions
   state: 'starting' | 'up' | 'stopping' | 'stopped' | 'crashed' = 'stopped'
-  /** Of its last start. */
+  /** The most recently started process. */
   process!: SimProcess
   db!: Holdfast
   #app!: App
   readonly #hosts: SimHosts
   #starts = 0
   #skewMs = 0
-  /** Resolves when the present process ends, whose own promises then never do. */
+  /**
+   * Resolves when the current process ends. Waits race against it, because the promises of an ended process never
+   * settle.
+   */
   #ended = Promise.resolve()
   #onEnd = () => {}
 
@@ -89,7 +97,7 @@ export class SimHost implements SimulatedHost {
     const { process } = this
     const open = async () => {
       const isAlive = () => process.isAlive
-      // As under a supervisor, if the store can't be reached.
+      // Retry while the store is unreachable, as a process supervisor would.
       this.#app = await retryTransient(ports, isAlive, () => openApp(ports, options))
       if (isAlive()) this.#become('up')
     }
@@ -113,9 +121,8 @@ export class SimHost implements SimulatedHost {
     return this.#hosts.partition(this, from)
   }
 
-  skewClock(ms: number): void {
-    expectArgument('ms', ms, 'a number')
-    this.#skewMs = this.process.wallOffsetMs = ms
+  skewClock(offset: Duration): void {
+    this.#skewMs = this.process.wallOffsetMs = signedDurationMs('offset', offset)
   }
 
   #spawn(): AppPorts {
@@ -140,7 +147,7 @@ export class SimHost implements SimulatedHost {
     }
   }
 
-  /** Returns the number of connections that were still open. */
+  /** Ends the process, and returns the number of its connections that were still open. */
   #end(state: 'stopped' | 'crashed'): number {
     this.#become(state)
     this.process.end()

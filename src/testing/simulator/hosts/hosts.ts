@@ -41,7 +41,7 @@ export class SimHosts {
     this.onAcknowledged = onAcknowledged
   }
 
-  /** Resolves once its app is open. */
+  /** Starts a new host or caller, and resolves once its app is ready. */
   async add(role: 'host' | 'caller', options: SimulatedAppOptions): Promise<SimHost> {
     const number = [...this.#roles.values()].filter((each) => each === role).length + 1
     const host = new SimHost(this, `${role} ${number}`, options)
@@ -69,7 +69,7 @@ export class SimHosts {
     host.restart().catch((error) => this.cluster.report(`${host.place} did not start again: ${describeBug(error)}`))
   }
 
-  /** Ends all faults of hosts. Those that were stopped in order stay so. */
+  /** Ends all host faults and restarts crashed hosts. Hosts that were closed gracefully stay stopped. */
   heal(): void {
     for (const partition of this.#partitions) this.#mend(partition)
     for (const host of this.all) {
@@ -79,7 +79,7 @@ export class SimHosts {
     }
   }
 
-  /** Hosts write all the time, so the store comes to rest only while they are paused. */
+  /** Runs `body` with all hosts paused. Running hosts write constantly, so the store would never become idle. */
   async whilePaused(body: () => Promise<void>): Promise<void> {
     for (const host of this.all) host.pause()
     try {
@@ -89,7 +89,7 @@ export class SimHosts {
     }
   }
 
-  /** Checks the rows of every app, with the highest shape of each kind. */
+  /** Checks the stored rows of every app, using the highest deployed version of each entity type. */
   async check(db: Holdfast): Promise<void> {
     const apps = new Map<string, Map<string, EntityDefinition>>()
     for (const { name, ...definitions } of this.all.map(({ options }) => options)) {

@@ -4,11 +4,11 @@ import type { Place } from '../world/network.js'
 import type { SimProcess } from '../world/process.js'
 import { Pipe } from '../world/stream.js'
 
-/** TCP gives up on a connection on which something is stuck for this long. */
+/** The TCP timeout: a connection is reset if its data cannot be delivered for this long. */
 const STUCK_MS = 120_000
 
 interface End {
-  /** Null: this end is closed, or not accepted yet. */
+  /** Null if this end is closed or has not been accepted yet. */
   events: HostConnectionEvents | null
   process: SimProcess | null
   readonly out: Pipe
@@ -19,7 +19,10 @@ interface Listener {
   accept(connection: HostConnection): HostConnectionEvents
 }
 
-/** The streams between hosts and callers. The address of a host is its place, so its next process has the same. */
+/**
+ * Simulates the TCP connections between hosts and callers. A host's address is its endpoint name, so it survives
+ * restarts.
+ */
 export class HostWires {
   readonly #cluster: SimCluster
   readonly #listeners = new Map<Place, Listener>()
@@ -52,7 +55,7 @@ export class HostWires {
     return open.length
   }
 
-  /** Breaks all connections of a place. Both ends notice at once, and what is in flight is lost. */
+  /** Resets all connections of an endpoint. Both ends notice immediately, and data in flight is lost. */
   reset(place: Place): void {
     for (const [end, other] of [...this.#ends]) if (end.out.from === place) this.#break(end, other)
   }

@@ -1,39 +1,46 @@
+import type { Duration } from '../../../common/base/duration.js'
 import type { Holdfast } from '../../../client/types.js'
 import type { AppLimits } from '../../../app/entity/limits.js'
 import type { App, AppDefinitions, AppOptions } from '../../../app/host/types.js'
 
+/** The options of `cluster.host` and `cluster.app`, which are those of `createApp`. */
 export interface SimulatedAppOptions extends AppOptions {
   /**
-   * Bounds that differ from those of production.
+   * Overrides of the production limits.
    * @internal
    */
   readonly limits?: Partial<AppLimits> | undefined
 }
 
-/** 'apps': the other hosts and all callers. */
+/** What {@link SimulatedHost.partition} separates a host from. `'apps'` means both the other hosts and all callers. */
 export type PartitionedFrom = 'everything' | 'nodes' | 'apps' | 'hosts' | 'callers'
 
 /**
- * An app in a simulated process of its own. `close` stops it in order, as on SIGTERM. Handles belong to the process in
- * which they were made: once it has crashed, their calls never end. Test through `cluster.app` where hosts crash.
+ * An app host in a simulated process of its own. `close` shuts it down gracefully, as on SIGTERM. A handle belongs to
+ * the process that created it, so its calls never settle after that process has crashed. In tests that crash hosts,
+ * make calls through `cluster.app` instead.
  */
 export interface SimulatedHost extends App {
-  /** The client of its present process. */
+  /** The store client of the host's current process. */
   readonly db: Holdfast
-  /** What all its processes have logged, oldest first, each line as 'warn: text'. */
+  /** Everything that the host has logged across restarts, oldest first, as lines such as `'warn: text'`. */
   readonly logs: readonly string[]
-  /** Like kill -9. */
+  /** Kills the host's process, like `kill -9`. */
   crash(): void
   /**
-   * Crashes it, if it runs, and starts a new process with a new name at the same address; with other `runs` that is a
-   * deploy. Resolves once the app is open, or the process has crashed again.
+   * Crashes the host if it is running, and starts a new process with a new host name at the same address. Pass other
+   * definitions to simulate a deploy. Resolves once the app is ready, or the new process has crashed.
    */
   restart(options?: AppDefinitions): Promise<void>
-  /** Like SIGSTOP, until `resume`. */
+  /** Suspends the host until `resume`, like SIGSTOP. */
   pause(): void
+  /** Resumes a paused host, like SIGCONT. */
   resume(): void
-  /** Cuts it off in both directions (default: from everything), also over restarts. Returns a function that ends that. */
+  /**
+   * Partitions the host in both directions, by default from everything. The partition survives restarts. Returns a
+   * function that ends it.
+   */
   partition(from?: PartitionedFrom): () => void
-  /** From now on its wall clock is this many milliseconds ahead; negative: behind. */
-  skewClock(ms: number): void
+  /** Sets how far the host's wall clock is ahead. A negative offset sets it back. */
+  skewClock(offset: Duration): void
 }

@@ -1,10 +1,10 @@
 import { PHASES, type Phase } from '../faults/phases.js'
-import { calmLink } from '../world/network.js'
+import { healthyLink } from '../world/network.js'
 import { SeededRandom } from '../world/random.js'
 import { drawAction, drawSplit, FAULT_NAMES } from './fault-groups.js'
-import type { Fault, FaultAction, FaultPlan, Harm } from './fault-plan.js'
+import type { Fault, FaultAction, FaultPlan, DiskFaultMode } from './fault-plan.js'
 
-/** A fault that is to take effect in a certain phase. */
+/** A cell of the coverage table: a fault, and the phase in which it should take effect. */
 export interface Cell {
   readonly name: string
   readonly phase: Phase
@@ -14,8 +14,8 @@ export interface Cell {
 export const CELLS: readonly Cell[] = FAULT_NAMES.flatMap((name) => PHASES.map((phase) => ({ name, phase })))
 
 /**
- * Weight of each phase when cells are chosen. Elections, snapshots, membership changes and recoveries are often caused
- * by other faults, so many faults meet them by chance. Splits, transfers and restarts last only for some milliseconds.
+ * How often the cells of each phase are chosen. Elections, snapshots, membership changes and recoveries are often
+ * caused by other faults, so many faults hit them by chance. Splits, transfers and restarts last only milliseconds.
  */
 const WEIGHTS: Readonly<Record<Phase, number>> = {
   idle: 5,
@@ -27,34 +27,43 @@ const WEIGHTS: Readonly<Record<Phase, number>> = {
   restart: 4,
   recovery: 1,
 }
-/** Weight of damage that must wait until the cluster has recovered from earlier damage, and that nothing else causes. */
+/**
+ * The weight of data loss faults that occur only when aimed for, and that must wait for recovery from earlier data
+ * loss.
+ */
 const RARE_WEIGHT = 5
 /**
- * Weight of a damaged snapshot while another node starts: in two of three attempts the snapshot is already installed
- * then, or none of it has arrived yet.
+ * The weight of corrupting a snapshot while another node restarts. Two of three attempts miss, because the snapshot is
+ * already installed or none of it has arrived.
  */
 const RAREST_WEIGHT = 24
 /** Weight of a partial partition, which needs a middle node and both sides to be running. */
 const PARTIAL_WEIGHT = 8
-const RARE: ReadonlySet<string> = new Set<Harm>([
-  'entry rotten',
-  'log rotten',
-  'record rotten',
+const RARE: ReadonlySet<string> = new Set<DiskFaultMode>([
+  'entry corrupt',
+  'log corrupt',
+  'record corrupt',
   'record hidden',
-  'snapshot rotten',
+  'snapshot corrupt',
   'rolled back',
 ])
 const WALK = CELLS.flatMap((cell) => Array.from({ length: weightOf(cell) }, () => cell))
 
-/** Step from one cell of a plan to the next: consecutive cells differ in fault and phase, and all are reached in turn. */
+/**
+ * The step through `WEIGHTED_CELLS`. It is large, so that consecutive cells differ in fault and phase, and coprime to
+ * the length, so that every cell is reached.
+ */
 const STRIDE = coprimeTo(WALK.length, Math.round(WALK.length * 0.618))
 /** Number of cells per plan, distributed evenly over its time. */
 const CELLS_PER_PLAN = 26
 /** A phase usually begins within this time after the fault that is meant to cause it. */
 const WAIT_MS = 3_500
-/** If the phase did not begin then, the fault waits this long for another cause. */
+/**
+ * How long a fault waits for its phase in total. If the intended trigger fails, another fault may still cause the
+ * phase.
+ */
 const PATIENCE_MS = 20_000
-/** The fault that is meant to cause a phase waits this long, until a node may be damaged or for a phase of its own. */
+/** How long a triggering fault may itself wait, for data loss to be allowed or for a phase of its own. */
 const BRING_WAIT_MS = 1_500
 /** A node that was down for this long needs a snapshot afterwards. */
 const SNAPSHOT_AFTER_MS = 2_000
@@ -64,19 +73,22 @@ interface Bounds {
   readonly nodes: number
   readonly fromMs: number
   readonly untilMs: number
-  /** Plans with consecutive numbers cover all cells. */
+  /** The plan's position in the rotation through all cells. Plans with consecutive values together cover every cell. */
   readonly turn: number
 }
 
 function weightOf({ name, phase }: Cell): number {
-  // Only a snapshot that is being received can be damaged.
-  if (name === 'snapshot rotten' && phase === 'idle') return 0
-  if (name === 'snapshot rotten' && phase === 'restart') return RAREST_WEIGHT
+  // Only a snapshot in transit can be corrupted, and then the cluster is not idle.
+  if (name === 'snapshot corrupt' && phase === 'idle') return 0
+  if (name === 'snapshot corrupt' && phase === 'restart') return RAREST_WEIGHT
   if (name === 'partition partial' && phase === 'idle') return PARTIAL_WEIGHT
   return RARE.has(name) ? RARE_WEIGHT : WEIGHTS[phase]
 }
 
-/** Faults for some cells, each with another fault that is meant to cause its phase. */
+/**
+ * Generates the faults for this plan's share of the coverage cells, each with a second fault that should trigger its
+ * phase.
+ */
 export function drawDirected(random: SeededRandom, { nodes, fromMs, untilMs, turn }: Bounds): Fault[] {
   const slotMs = (untilMs - fromMs - WAIT_MS) / CELLS_PER_PLAN
   return Array.from({ length: CELLS_PER_PLAN }, (_, at) => {
@@ -86,9 +98,9 @@ export function drawDirected(random: SeededRandom, { nodes, fromMs, untilMs, tur
   }).flat()
 }
 
-/** A short run on a calm cluster in which the fault is meant to occur in the phase. */
+/** Returns a short plan for an otherwise healthy cluster that aims at one coverage cell. */
 export function scenarioOf(cell: Cell, seed: number): FaultPlan {
-  const random = new SeededRandom(seed).fork(`${cell.name} in ${cell.phase}`)
+  const random = new SeededRandom(seed).fork(streamLabel(cell))
   const nodes = 3
   return {
     nodes,
@@ -99,7 +111,7 @@ export function scenarioOf(cell: Cell, seed: number): FaultPlan {
     healedMs: SCENARIO_FROM_MS + 2 * WAIT_MS,
     clockOffsetsMs: [0, 0, 0],
     syncMsMax: 2,
-    quality: calmLink,
+    quality: healthyLink,
     limits: { logRetainedForFollowersBytes: 0, stateSyncEveryBytes: 16 * 1024 },
   }
 }
@@ -114,9 +126,9 @@ function faultsFor(
   const action = soon(drawn.action, phase, node)
   const forMs = drawn.isMomentary ? 0 : Math.round(random.between(100, 1_000))
   // With three nodes a partial partition needs all of them.
-  const forHarm = action.kind === 'harm' || name === 'partition partial'
+  const forHarm = action.kind === 'disk fault' || name === 'partition partial'
   const causes =
-    name === 'snapshot rotten'
+    name === 'snapshot corrupt'
       ? duringSnapshot(phase, random, { atMs, node, other: 1 + (node % nodes) })
       : causesOf(phase, random, { atMs, node, forHarm })
   return [...causes, { atMs: atMs + 1, forMs, during: phase, waitMs: PATIENCE_MS, ...action }]
@@ -139,8 +151,8 @@ function duringSnapshot(
 }
 
 /**
- * Adapts faults that take effect later than requested, so that the phase is not over by then. A node that is starting
- * has enough disk operations of its own.
+ * Shortens the countdown of a 'crash after' fault so that it fires before the phase ends. In the 'restart' phase it
+ * targets the restarting node, which performs enough disk operations.
  */
 function soon(action: FaultAction, phase: Phase, node: number): FaultAction {
   if (action.kind !== 'crash after') return action
@@ -161,15 +173,16 @@ function causesOf(
       if (forHarm) return [{ atMs, forMs: 1_500, kind: 'partition', shape: 'peers', targets: ['leader'] }]
       return [{ atMs, forMs: 1_500, kind: 'crash', targets: ['leader'] }]
     case 'snapshot':
-      // Only nodes that have already lost data may be damaged again: such a node should have something left to damage.
+      // Data loss may hit only nodes that have already lost data. Sometimes trigger the snapshot with a long outage
+      // instead, so that the node still has data to corrupt.
       if (forHarm && random.chance(0.5)) return [{ atMs, forMs: SNAPSHOT_AFTER_MS, kind: 'crash', targets: [node] }]
-      return [{ atMs, forMs: 50, waitMs: BRING_WAIT_MS, kind: 'harm', harm: 'state lost', target: node }]
+      return [{ atMs, forMs: 50, waitMs: BRING_WAIT_MS, kind: 'disk fault', mode: 'state lost', target: node }]
     case 'split':
       return [{ atMs, forMs: 0, ...drawSplit({ random }) }]
     case 'transfer':
       return [{ atMs, forMs: 0, kind: 'transfer', target: 'leader' }]
     case 'membership':
-      return [{ atMs, forMs: 50, waitMs: BRING_WAIT_MS, kind: 'harm', harm: 'wiped', target: node }]
+      return [{ atMs, forMs: 50, waitMs: BRING_WAIT_MS, kind: 'disk fault', mode: 'wiped', target: node }]
     case 'restart':
       return [{ atMs, forMs: 100, kind: 'crash', targets: [node] }]
     case 'recovery':
@@ -182,4 +195,9 @@ function coprimeTo(count: number, from: number): number {
   let number = from
   while (divisor(number, count) !== 1) number++
   return number
+}
+
+/** Labels a scenario's random stream. Corruption faults keep a fixed label so that known seeds reproduce their runs. */
+function streamLabel({ name, phase }: Cell): string {
+  return `${name.replace('corrupt', 'rotten')} in ${phase}`
 }

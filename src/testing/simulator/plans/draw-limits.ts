@@ -4,8 +4,8 @@ import type { SeededRandom } from '../world/random.js'
 const KiB = 1024
 
 /**
- * Limits for simulated clusters that differ from those in production, in bytes. They are small, so that a run of a
- * minute reaches them.
+ * The default limits of Holdfast's own simulations. They are much smaller than in production, so that a one-minute run
+ * reaches them. The public `simulate` does not use them.
  */
 export const simulatedLimits: Partial<LimitValues> = {
   walSegmentBytes: 256 * KiB,
@@ -23,7 +23,7 @@ export const simulatedLimits: Partial<LimitValues> = {
   readPinMs: 2_000,
 }
 
-/** Limits that are independent of the others, with the values that a run may use. */
+/** The values that a run may pick for limits that are independent of each other. */
 const small: { readonly [Name in LimitName]?: readonly number[] } = {
   appendBytesMax: [1 * KiB, 16 * KiB],
   appendMessagesInFlightMax: [1, 4],
@@ -59,22 +59,24 @@ const small: { readonly [Name in LimitName]?: readonly number[] } = {
   digestIntervalMs: [1_000, 10_000],
 }
 
-/** Apart from the others, whose values do not change with these. */
+/**
+ * This table and the following ones use separate random streams, so that changing one does not change what a seed picks
+ * from the others.
+ */
 const smallReads: { readonly [Name in LimitName]?: readonly number[] } = {
   stateReadRowsMax: [8, 64],
-  // With less, a busy database would delete one large record at a time, for longer than a run rests at its end.
+  // With a smaller value, a busy database would delete one large record at a time, which takes longer than a run waits
+  // at its end.
   stateReadBytesMax: [16 * KiB, 64 * KiB],
   gcPassRowsMax: [8, 64],
   gcPassKeysMax: [1, 4],
 }
 
-/** Likewise. */
 const smallRepairs: { readonly [Name in LimitName]?: readonly number[] } = {
   repairsMax: [1],
   repairIdleMs: [300, 2_000],
 }
 
-/** Likewise. */
 const smallMemories: { readonly [Name in LimitName]?: readonly number[] } = {
   walReadBytesMax: [1, 256],
   emptySpansMax: [1, 2],
@@ -82,7 +84,7 @@ const smallMemories: { readonly [Name in LimitName]?: readonly number[] } = {
   splitsRememberedMax: [1, 2],
 }
 
-/** For runs with watchers. */
+/** These limits are picked only in runs with watchers. */
 const smallWatches: { readonly [Name in LimitName]?: readonly number[] } = {
   changesBytesMax: [1, 400],
   changesLogReadBytes: [1, 1 * KiB],
@@ -111,7 +113,7 @@ export function drawLimits(random: SeededRandom): Partial<LimitValues> {
     ...drawFrom(smallMemories, random.fork('memories')),
     ...drawFrom({ promptDeferralsMax: [0, 1] }, random.fork('deferrals')),
     ...drawFrom({ unquiescingMax: [4] }, random.fork('rest')),
-    // A single pause of the process is enough then.
+    // With this value, a single pause of the process triggers overload protection.
     ...drawFrom({ overloadLagMs: [5] }, random.fork('overload')),
   }
 }
@@ -128,12 +130,15 @@ function drawElections(random: SeededRandom): Partial<LimitValues> {
 
 /** Size of a key of the workload, including what a scan adds to it. */
 const KEY_BYTES = 24
-/** Bytes per range and node in the first command to the meta range, and in what is reported meanwhile. */
+/**
+ * The bytes needed per range and node for the first command to the meta range, including descriptors that are reported
+ * meanwhile.
+ */
 const PUBLISHED_BYTES = 1 * KiB
 
 /**
- * Chooses small limits for keys, values and batches, and queues that have room for only a few of them, as the maximum
- * size of a call determines the minimum size of a queue. Only for callers that know of these limits.
+ * Picks small size limits for keys, values and batches, and queues that hold only a few of them. They are picked
+ * together because a queue must fit the largest request. The workload must be prepared for these limits.
  */
 export function drawItemLimits(
   random: SeededRandom,
@@ -141,8 +146,8 @@ export function drawItemLimits(
 ): Partial<LimitValues> {
   const valueBytesMax = random.pick([256, 1 * KiB, 4 * KiB])
   const batchOperationsMax = random.pick([4, 16])
-  // At most two keys are written at once, each with a condition that may contain the value to be replaced. So some of
-  // these batches are too large.
+  // The workload writes at most two keys per batch, each with a condition that may contain the old value. A limit of
+  // three values therefore rejects some batches.
   const batchBytesMax = 3 * (valueBytesMax + KEY_BYTES)
   const publishedBytes = PUBLISHED_BYTES * (nodes + ranges + 3)
   const entryBytesMax = Math.max(batchBytesMax + 1 * KiB, publishedBytes)

@@ -1,6 +1,5 @@
-import { type ExpectedType, expectOptions, invalidArgument } from '../../../common/base/arguments.js'
 import type { LimitValues } from '../../../common/base/limits.js'
-import { SeededRandom } from '../world/random.js'
+import type { SeededRandom } from '../world/random.js'
 import { drawDirected } from './directed.js'
 import { drawItemLimits, drawLimits } from './draw-limits.js'
 import { drawAction, drawQuality, type FaultGroup, groups } from './fault-groups.js'
@@ -17,36 +16,30 @@ const SPARE = 0.5
 const ELECTION_MS = 1_500
 
 export interface PlanBounds {
-  /** Default: random, usually 3, sometimes 5. */
+  /** The number of nodes. Default: usually 3, sometimes 5. */
   readonly nodes?: number
   /** Number of data ranges at the start. Default 3. */
   readonly ranges?: number
-  /** Default 5. */
+  /** The number of concurrent callers across all clients. Default 5. */
   readonly clients?: number
   /** Maximum pause of a client between two calls, in milliseconds. Default: random, from 30 to 90. */
   readonly thinkMsMax?: number
   /** Faults begin at `fromMs` or later, and the last one ends by `untilMs`. */
   readonly fromMs: number
   readonly untilMs: number
-  /** Plans with consecutive numbers cover all faults in all phases. Default: no fault of the plan waits for a phase. */
+  /**
+   * Selects the coverage cells that the plan aims at. Consecutive values cover all faults in all phases. Default: no
+   * fault waits for a phase.
+   */
   readonly turn?: number
   /** Factor by which faults come later and last longer. Default 1. */
   readonly tempo?: number
-  /** Sometimes limit the size of calls and queues to small values, for callers that know of it. Default false. */
+  /**
+   * Whether the plan may set small limits on request and queue sizes. The workload must be prepared for them. Default
+   * false.
+   */
   readonly hasSmallItems?: boolean
 }
-
-const expected = {
-  nodes: 'a whole number from 1 or nothing',
-  ranges: 'a whole number from 1 or nothing',
-  clients: 'a whole number from 1 or nothing',
-  thinkMsMax: 'a number or nothing',
-  fromMs: 'a number',
-  untilMs: 'a number',
-  turn: 'a number or nothing',
-  tempo: 'a number or nothing',
-  hasSmallItems: 'true or false or nothing',
-} satisfies Readonly<Record<keyof PlanBounds, ExpectedType>>
 
 interface Stretch {
   readonly nodes: number
@@ -56,13 +49,11 @@ interface Stretch {
 }
 
 /**
- * Combines two kinds of faults. Some are random: which groups of faults a run has, and how often, is itself random
- * (swarm testing, Groce et al. 2012). Others are meant for a certain phase, which another fault is to cause, so that
- * every fault occurs in every phase.
+ * Generates a random fault plan, which combines two kinds of faults. Swarm faults are random, and so is the choice of
+ * which fault groups a run uses and how often (swarm testing, Groce et al. 2012). Directed faults aim at a particular
+ * phase that a second fault triggers, so that every fault is tested in every phase.
  */
-export function drawFaultPlan(random: SeededRandom, bounds: PlanBounds): FaultPlan {
-  if (!(random instanceof SeededRandom)) throw invalidArgument('random', random, 'a SeededRandom')
-  expectOptions(bounds, expected)
+export function randomFaultPlan(random: SeededRandom, bounds: PlanBounds): FaultPlan {
   const { ranges = 3, fromMs, untilMs, turn, tempo = 1 } = bounds
   const nodes = bounds.nodes ?? (random.fork('nodes').chance(FIVE) ? 5 : 3)
   const stretch = { nodes, fromMs, untilMs, tempo }
@@ -100,8 +91,8 @@ function drawClocks(
 }
 
 /**
- * The number of simultaneous calls stays the same, but sometimes they belong to one client, which then has to
- * distinguish them.
+ * Distributes the concurrent callers over clients. Sometimes several callers share one client and therefore one
+ * session.
  */
 function drawClients(random: SeededRandom, { clients = 5 }: PlanBounds): Pick<FaultPlan, 'clients' | 'callers'> {
   const callers = random.pick([1, 1, 2, 4])
@@ -109,8 +100,8 @@ function drawClients(random: SeededRandom, { clients = 5 }: PlanBounds): Pick<Fa
 }
 
 /**
- * Half of all runs have the usual limits, except how long data is kept. In the others each limit and each rare code
- * path is random.
+ * Picks the run's limits. Retention is always random. In half of all runs, the other limits and the rare code paths are
+ * random too.
  */
 function drawOddities(
   random: SeededRandom,
@@ -122,7 +113,7 @@ function drawOddities(
   const rare = drawRareChances(random.fork('rare'))
   if (!hasSmallItems || random.chance(0.5)) return { limits, rare }
   const items = drawItemLimits(random.fork('items'), cluster)
-  // Some values are too large.
+  // Some values exceed the limit on purpose.
   const fillBytesMax = Math.round(1.02 * items.valueBytesMax!)
   // Enough simultaneous calls to fill the small queues.
   return { limits: { ...limits, ...items }, rare, fillBytesMax, clients: 4, callers: 4 }

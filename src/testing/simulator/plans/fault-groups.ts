@@ -1,19 +1,19 @@
 import { REGISTERS, registerAt } from '../workload/registers.js'
 import type { LinkQuality } from '../world/network.js'
 import type { SeededRandom } from '../world/random.js'
-import type { FaultAction, PartitionShape, Target } from './fault-plan.js'
+import type { FaultAction, PartitionShape, FaultTarget } from './fault-plan.js'
 
-/** What an action is drawn from. */
+/** The inputs for generating a fault's parameters. */
 export interface ActionDraw {
   readonly random: SeededRandom
   readonly nodes: number
 }
 
-/** Faults that a run has together or not at all. */
+/** A set of faults that a run enables or disables together. */
 export interface FaultGroup {
   /** Probability that a run has this group. */
   readonly chance: number
-  /** By name, as returned by `nameOf`. */
+  /** A generator for each fault, keyed by its `faultName`. */
   readonly faults: Readonly<Record<string, (draw: ActionDraw) => FaultAction>>
   /** The fault has no duration. Default false. */
   readonly isMomentary?: boolean
@@ -24,7 +24,7 @@ const RARE = 0.4
 /** A lease tolerates that two clocks differ in speed by a fifth, so each may be off by less than a tenth. */
 const RATE_MAX = 0.09
 
-/** All faults. */
+/** All faults that a random plan can contain, except placement actions. */
 export const groups: readonly FaultGroup[] = [
   {
     // Every run has crashes: a run without any proves little.
@@ -105,19 +105,19 @@ export const groups: readonly FaultGroup[] = [
   {
     chance: RARE,
     faults: {
-      wiped: (draw) => ({ kind: 'harm', harm: 'wiped', target: drawTarget(draw) }),
-      'state lost': (draw) => ({ kind: 'harm', harm: 'state lost', target: drawTarget(draw) }),
-      'entry rotten': (draw) => ({ kind: 'harm', harm: 'entry rotten', target: drawTarget(draw) }),
-      'log rotten': (draw) => ({ kind: 'harm', harm: 'log rotten', target: drawTarget(draw) }),
-      'record rotten': (draw) => ({ kind: 'harm', harm: 'record rotten', target: drawTarget(draw) }),
+      wiped: (draw) => ({ kind: 'disk fault', mode: 'wiped', target: drawTarget(draw) }),
+      'state lost': (draw) => ({ kind: 'disk fault', mode: 'state lost', target: drawTarget(draw) }),
+      'entry corrupt': (draw) => ({ kind: 'disk fault', mode: 'entry corrupt', target: drawTarget(draw) }),
+      'log corrupt': (draw) => ({ kind: 'disk fault', mode: 'log corrupt', target: drawTarget(draw) }),
+      'record corrupt': (draw) => ({ kind: 'disk fault', mode: 'record corrupt', target: drawTarget(draw) }),
       'record hidden': (draw) => ({
-        kind: 'harm',
-        harm: 'record hidden',
+        kind: 'disk fault',
+        mode: 'record hidden',
         target: drawTarget(draw),
         ...(draw.random.fork('everywhere').chance(1 / 2) ? { isEverywhere: true } : {}),
       }),
-      'snapshot rotten': (draw) => ({ kind: 'harm', harm: 'snapshot rotten', target: drawNode(draw) }),
-      'rolled back': (draw) => ({ kind: 'harm', harm: 'rolled back', target: drawTarget(draw) }),
+      'snapshot corrupt': (draw) => ({ kind: 'disk fault', mode: 'snapshot corrupt', target: drawNode(draw) }),
+      'rolled back': (draw) => ({ kind: 'disk fault', mode: 'rolled back', target: drawTarget(draw) }),
     },
   },
   {
@@ -166,12 +166,12 @@ export function drawAction(
   throw new RangeError(`there is no fault '${name}'; there are ${FAULT_NAMES.join(', ')}`)
 }
 
-/** At a key that does not separate the two keys of a pair. */
+/** Generates a split at a random register, which never separates the two keys of a pair. */
 export function drawSplit({ random }: Pick<ActionDraw, 'random'>): FaultAction {
   return { kind: 'split', key: registerAt(1 + random.below(REGISTERS - 1)) }
 }
 
-/** Random quality of network links; `badness` from 0 to 1. */
+/** Generates a random link quality. A `severity` of 0 is a healthy link, and 1 is a bad one. */
 export function drawQuality(random: SeededRandom, badness: number): LinkQuality {
   return {
     delayMs: random.between(0.05, 0.5 + 10 * badness),
@@ -183,7 +183,7 @@ export function drawQuality(random: SeededRandom, badness: number): LinkQuality 
   }
 }
 
-function drawTarget(draw: ActionDraw): Target {
+function drawTarget(draw: ActionDraw): FaultTarget {
   return draw.random.chance(0.6) ? 'leader' : drawNode(draw)
 }
 
@@ -191,13 +191,13 @@ function drawNode({ random, nodes }: ActionDraw): number {
   return 1 + random.below(nodes)
 }
 
-/** One less than half of the nodes. */
-function drawMinority(draw: ActionDraw): Target[] {
+/** Picks the largest minority of the nodes. */
+function drawMinority(draw: ActionDraw): FaultTarget[] {
   const first = drawNode(draw)
   return Array.from({ length: (draw.nodes - 1) >> 1 }, (_, at) => 1 + ((first - 1 + at) % draw.nodes))
 }
 
-/** With less than four nodes each one is a neighbour of all others. */
+/** Picks the shape of a partial partition. A ring needs at least four nodes, or it would block nothing. */
 function drawPartial({ random, nodes }: ActionDraw): PartitionShape {
   return nodes > 3 && random.chance(0.5) ? 'ring' : 'bridge'
 }
@@ -212,14 +212,14 @@ function drawWay({ random }: ActionDraw): 'in' | 'out' {
   return random.chance(0.5) ? 'in' : 'out'
 }
 
-/** A majority of the nodes, or all. */
-function drawMany({ random, nodes }: ActionDraw): Target[] {
+/** Picks a majority of the nodes, or all of them. */
+function drawMany({ random, nodes }: ActionDraw): FaultTarget[] {
   const count = random.chance(0.5) ? nodes : (nodes >> 1) + 1
   const first = random.below(nodes)
   return Array.from({ length: count }, (_, at) => 1 + ((first + at) % nodes))
 }
 
-/** Some milliseconds, some seconds, or an hour, in either direction. */
+/** Picks a clock jump of up to 300 ms, 5 s or an hour, in either direction. */
 function drawJump(random: SeededRandom): number {
   const size = random.pick([300, 5_000, 3_600_000])
   return Math.round(random.between(0.5, 1) * size) * (random.chance(0.5) ? 1 : -1)

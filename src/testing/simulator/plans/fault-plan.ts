@@ -3,48 +3,53 @@ import type { Phase } from '../faults/phases.js'
 import type { DiskPart } from '../world/disk.js'
 import type { LinkQuality } from '../world/network.js'
 import type { PlacementAct } from './placement-acts.js'
-import { expectPlan } from './plan-file.js'
 import type { RareChances } from './rare-paths.js'
 
-/** The node that a fault affects: a number, or the node that leads the most ranges at that time. */
-export type Target = number | 'leader'
+/** The node that a fault affects: a node id, or `'leader'` for the node that leads the most ranges at that time. */
+export type FaultTarget = number | 'leader'
 
 /**
- * - 'wiped': an empty disk.
- * - 'state lost': no state database.
- * - 'entry rotten': a flipped bit in the payload of a log entry, or an unreadable block of it.
- * - 'log rotten': the same anywhere in the log.
- * - 'record rotten': a flipped bit in a record of the state database.
- * - 'record hidden': a flipped bit in an index of the state database, so that a record is not found. It is detected
- *   when the database is opened next.
- * - 'snapshot rotten': a flipped bit in what a running node has received of a snapshot.
- * - 'rolled back': the disk as it was before the last start, or at some time since.
+ * The ways in which a disk can lose data.
+ *
+ * - 'wiped': the disk is replaced with an empty one.
+ * - 'state lost': the state database is deleted.
+ * - 'entry corrupt': the payload of a Raft entry has a flipped bit or an unreadable block.
+ * - 'log corrupt': any part of the WAL has a flipped bit or an unreadable block.
+ * - 'record corrupt': a record of the state database has a flipped bit.
+ * - 'record hidden': a corrupt index block of the state database hides a record. This is detected when the database is
+ *   next opened.
+ * - 'snapshot corrupt': a partly received snapshot on a running node has a flipped bit.
+ * - 'rolled back': the disk is replaced with an older copy of itself.
  */
-export type Harm =
+export type DiskFaultMode =
   | 'wiped'
   | 'state lost'
-  | 'entry rotten'
-  | 'log rotten'
-  | 'record rotten'
+  | 'entry corrupt'
+  | 'log corrupt'
+  | 'record corrupt'
   | 'record hidden'
-  | 'snapshot rotten'
+  | 'snapshot corrupt'
   | 'rolled back'
 
 /**
- * - 'isolate': the target is cut off from all other nodes and from clients.
- * - 'peers': only from the other nodes.
- * - 'clients': only from clients.
- * - 'deaf': the target gets no messages of other nodes.
- * - 'mute': no other node gets its messages.
- * - 'pair': the target and its successor are cut off from each other.
- * - 'halves': the targets are cut off from all other nodes.
- * - 'bridge': the other nodes are split into two halves, and the target can reach both.
- * - 'ring': each node can reach only its two neighbours.
+ * Which links a partition blocks.
+ *
+ * - `'isolate'`: between the target and all other nodes and clients.
+ * - `'peers'`: between the target and the other nodes.
+ * - `'clients'`: between the target and the clients.
+ * - `'deaf'`: from the other nodes to the target, in that direction only.
+ * - `'mute'`: from the target to the other nodes, in that direction only.
+ * - `'pair'`: between the target and the node with the next id.
+ * - `'halves'`: between a group of targets and the other nodes. With one target, it is the same as `'peers'`.
+ * - `'bridge'`: between two halves of the other nodes. The target can reach both halves.
+ * - `'ring'`: all links between nodes, except those between neighbouring ids.
  */
 export type PartitionShape = 'isolate' | 'peers' | 'clients' | 'deaf' | 'mute' | 'pair' | 'halves' | 'bridge' | 'ring'
 
+export const PARTITION_SHAPES: readonly PartitionShape[] = ['isolate', 'peers', 'clients', 'deaf', 'mute', 'pair', 'halves', 'bridge', 'ring']
+
 /** When a fault occurs. Times are in milliseconds of virtual time from the start of the run. */
-export interface When {
+export interface FaultTiming {
   readonly atMs: number
   /** Duration, from when the fault took effect. */
   readonly forMs: number
@@ -54,8 +59,8 @@ export interface When {
    */
   readonly during?: Phase
   /**
-   * How long the fault waits for the phase, or until it is allowed. Default 3,000. Without a phase, disk damage and
-   * torn writes wait as long as they would last, and other faults do not wait.
+   * How long the fault waits for its phase, or for its preconditions. With a phase, the default is 3,000. Without one,
+   * data loss and torn writes wait for up to `forMs`, and other faults do not wait.
    */
   readonly waitMs?: number
 }
@@ -63,79 +68,79 @@ export interface When {
 /** The effect of a fault. */
 export type FaultAction =
   /** The process is killed and the power fails: unsynced writes are lost. The node starts again after `forMs`. */
-  | { readonly kind: 'crash'; readonly targets: readonly Target[] }
-  /** Only the process is killed: the operating system writes what it was given. */
-  | { readonly kind: 'kill'; readonly targets: readonly Target[] }
-  /** A crash in which the node's connections are not closed: the others notice only its silence. */
-  | { readonly kind: 'off'; readonly target: Target }
-  /** A crash instead of the answer to the `operations`th disk operation from now. */
-  | { readonly kind: 'crash after'; readonly target: Target; readonly operations: number }
+  | { readonly kind: 'crash'; readonly targets: readonly FaultTarget[] }
+  /** Only the process is killed. Unsynced writes survive in the operating system's cache. */
+  | { readonly kind: 'kill'; readonly targets: readonly FaultTarget[] }
+  /** A crash that leaves the node's connections open, so the other ends notice only through timeouts. */
+  | { readonly kind: 'off'; readonly target: FaultTarget }
+  /** The node crashes during its nth disk operation from now, where n is `operations`. */
+  | { readonly kind: 'crash after'; readonly target: FaultTarget; readonly operations: number }
+  /** A crash during a WAL write, of which only the first part survives. The fault waits up to `forMs` for a write. */
+  | { readonly kind: 'torn tail'; readonly target: FaultTarget }
   /**
-   * A crash while the log is being written: only the first part of the write is preserved. It waits for a write for as
-   * long as it would last.
+   * The process is stopped and continued, as with SIGSTOP and SIGCONT. With `suspended`, its monotonic clock stops too,
+   * as in a suspended virtual machine.
    */
-  | { readonly kind: 'torn tail'; readonly target: Target }
-  /**
-   * The process is stopped and continued, as with SIGSTOP and SIGCONT. `suspended`: as when a virtual machine is
-   * suspended, so the monotonic clock stops too.
-   */
-  | { readonly kind: 'pause'; readonly targets: readonly Target[]; readonly suspended: boolean }
-  /** `flapMs`: the partition ends and begins again at this interval. Default: it stays. */
+  | { readonly kind: 'pause'; readonly targets: readonly FaultTarget[]; readonly suspended: boolean }
+  /** A network partition. With `flapMs`, it is toggled on and off at that interval. */
   | {
       readonly kind: 'partition'
       readonly shape: PartitionShape
-      readonly targets: readonly Target[]
+      readonly targets: readonly FaultTarget[]
       readonly flapMs?: number
     }
   /**
-   * A crash with damage to the disk before the next start. It waits, for as long as it would last, until the cluster
-   * has recovered from earlier damage: a majority of a range's voters must not lose their data at the same time.
+   * The node crashes, and its disk loses data before the next start. A majority of a range's voters must not lose data
+   * at the same time, so the fault may wait up to `forMs` for the cluster to recover from earlier data loss.
    */
   | {
-      readonly kind: 'harm'
-      readonly harm: Harm
-      readonly target: Target
-      /** Every node loses a record, each another one. Only for 'record hidden'. Default: only the target. */
+      readonly kind: 'disk fault'
+      readonly mode: DiskFaultMode
+      readonly target: FaultTarget
+      /** Every node loses a different record, not just the target. Applies only to 'record hidden'. */
       readonly isEverywhere?: true
     }
   /** The disk is full. */
-  | { readonly kind: 'full'; readonly target: Target }
-  /** The disk accepts operations and does not respond; 'state': only the state database. Default: all of it. */
-  | { readonly kind: 'hang'; readonly target: Target; readonly part?: DiskPart }
-  /** Syncs fail. The process must end itself, and unsynced data is lost at the next power cut. */
-  | { readonly kind: 'fsync'; readonly target: Target }
-  /** The node and its successor have each other's log for some time, and must refuse to start. */
-  | { readonly kind: 'logs swapped'; readonly target: Target }
-  /** Every turn is delayed by `factor`. */
-  | { readonly kind: 'slow'; readonly target: Target; readonly factor: number }
+  | { readonly kind: 'full'; readonly target: FaultTarget }
+  /** The disk accepts operations but does not complete them. With `part: 'state'`, only the state database hangs. */
+  | { readonly kind: 'hang'; readonly target: FaultTarget; readonly part?: DiskPart }
+  /** Every fsync fails. The process must exit, and the unsynced data is lost at the next power failure. */
+  | { readonly kind: 'fsync'; readonly target: FaultTarget }
+  /** The node and the one with the next id get each other's WAL, and must refuse to start. */
+  | { readonly kind: 'logs swapped'; readonly target: FaultTarget }
+  /** The delay before each of the node's loop iterations is multiplied by `factor`. */
+  | { readonly kind: 'slow'; readonly target: FaultTarget; readonly factor: number }
   /** The node is asked to transfer the leadership of all its ranges; it keeps running. */
-  | { readonly kind: 'transfer'; readonly target: Target }
-  /** An orderly restart: the node transfers its leaderships, stops, and starts again after `forMs`. */
-  | { readonly kind: 'drain'; readonly target: Target }
+  | { readonly kind: 'transfer'; readonly target: FaultTarget }
+  /** A graceful restart: the node transfers its leaderships, stops, and starts again after `forMs`. */
+  | { readonly kind: 'drain'; readonly target: FaultTarget }
   /** The node's wall clock is moved forward by `byMs`, and back after `forMs`. */
-  | { readonly kind: 'clock'; readonly target: Target; readonly byMs: number }
-  /** Both clocks of the node run faster by this part, or slower if it is negative; afterwards the wall clock is corrected. */
-  | { readonly kind: 'drift'; readonly target: Target; readonly rate: number }
-  /** The link from the target to its successor ('out'), or in the other direction ('in'), has this quality. */
-  | { readonly kind: 'link'; readonly target: Target; readonly way: 'in' | 'out'; readonly quality: LinkQuality }
+  | { readonly kind: 'clock'; readonly target: FaultTarget; readonly byMs: number }
+  /**
+   * Both clocks of the node run faster by the fraction `rate`, or slower if it is negative. Afterwards the wall clock
+   * is corrected.
+   */
+  | { readonly kind: 'drift'; readonly target: FaultTarget; readonly rate: number }
+  /** The link from the target to the node with the next id ('out'), or back ('in'), has this quality. */
+  | { readonly kind: 'link'; readonly target: FaultTarget; readonly way: 'in' | 'out'; readonly quality: LinkQuality }
   /** Everything that the target sends ('out') or receives ('in') is held back and delivered when the fault ends. */
-  | { readonly kind: 'clog'; readonly target: Target; readonly way: 'in' | 'out' }
+  | { readonly kind: 'clog'; readonly target: FaultTarget; readonly way: 'in' | 'out' }
   /**
    * 'reset': all connections of the target are closed. 'half open': the target forgets the connections that others have
    * opened, and they are not notified.
    */
-  | { readonly kind: 'connections'; readonly target: Target; readonly how: 'reset' | 'half open' }
+  | { readonly kind: 'connections'; readonly target: FaultTarget; readonly how: 'reset' | 'half open' }
   /** The target reads one frame every `everyMs` milliseconds. */
-  | { readonly kind: 'slow reader'; readonly target: Target | 'clients'; readonly everyMs: number }
+  | { readonly kind: 'slow reader'; readonly target: FaultTarget | 'clients'; readonly everyMs: number }
   /** All links have this quality. */
   | { readonly kind: 'links'; readonly quality: LinkQuality }
-  /** Nodes join and leave, and replicas move. What an operator asks for may be refused. */
-  | { readonly kind: 'placement'; readonly act: PlacementAct; readonly target: Target }
+  /** Nodes join or leave, or replicas move. The cluster may reject the operator's request. */
+  | { readonly kind: 'placement'; readonly act: PlacementAct; readonly target: FaultTarget }
   /** A client requests a split at this key of the workload. It takes effect if it succeeds. */
   | { readonly kind: 'split'; readonly key: string }
 
 /** One fault of a plan. */
-export type Fault = When & FaultAction
+export type Fault = FaultTiming & FaultAction
 
 /**
  * Everything that is random about a run, chosen before it starts. Plain data, which can be printed, saved, edited and
@@ -143,16 +148,16 @@ export type Fault = When & FaultAction
  */
 export interface FaultPlan {
   readonly nodes: number
-  /** Of each range, on the first nodes at the start. Default: one per node. */
+  /** The number of replicas per range, initially placed on the first nodes. Default: one per node. */
   readonly replicas?: number
   /** Number of data ranges at the start. */
   readonly ranges: number
   readonly clients: number
   /** Number of simultaneous calls per client. Default 1. */
   readonly callers?: number
-  /** Number of additional clients that repeatedly read everything from any replica, however old. Default 0. */
+  /** The number of additional clients that repeatedly read all registers with stale reads. Default 0. */
   readonly readers?: number
-  /** Number of additional clients that follow changes. Default 0. */
+  /** The number of additional clients that watch for changes. Default 0. */
   readonly watchers?: number
   /** Whether backups are made all the time, and restored at the end. Default false. */
   readonly backups?: boolean
@@ -171,17 +176,14 @@ export interface FaultPlan {
   readonly syncMsMax: number
   /** Quality of the links when no fault changes it. */
   readonly quality: LinkQuality
-  /**
-   * Limits of nodes and clients that differ from those of other simulated clusters; small ones are reached soon.
-   * Default: none.
-   */
+  /** Overrides of `simulatedLimits` for nodes and clients. Default: none. */
   readonly limits?: Partial<LimitValues>
-  /** Probabilities of taking rare code paths without need. Default: 0. */
+  /** The probability of forcing each rare code path. Default 0. */
   readonly rare?: RareChances
 }
 
 /** The name under which a fault is counted. */
-export function nameOf(fault: FaultAction): string {
+export function faultName(fault: FaultAction): string {
   switch (fault.kind) {
     case 'crash':
       return fault.targets.length > 1 ? 'crash of many' : 'crash'
@@ -190,8 +192,8 @@ export function nameOf(fault: FaultAction): string {
     case 'partition':
       if (fault.flapMs !== undefined) return 'partition flapping'
       return `partition ${fault.shape === 'bridge' || fault.shape === 'ring' ? 'partial' : fault.shape}`
-    case 'harm':
-      return fault.harm
+    case 'disk fault':
+      return fault.mode
     case 'connections':
       return `connections ${fault.how}`
     case 'placement':
@@ -201,9 +203,8 @@ export function nameOf(fault: FaultAction): string {
   }
 }
 
-/** One line per fault, and the most important properties of the cluster. */
+/** Formats a plan for people: one line per fault, followed by the cluster's main parameters. */
 export function describePlan(plan: FaultPlan): string {
-  expectPlan(plan)
   const { nodes, replicas = nodes, ranges, clients, callers = 1, readers = 0, watchers = 0 } = plan
   const { thinkMsMax, faults, clockOffsetsMs, syncMsMax } = plan
   const calls = `${clients} clients with ${callers} calls at once that pause up to ${Math.round(thinkMsMax)} ms`
@@ -221,7 +222,7 @@ export function describePlan(plan: FaultPlan): string {
 export function describeFault(fault: Fault): string {
   const { atMs, forMs, during } = fault
   const when = during === undefined ? `${atMs}..${atMs + forMs}` : `${atMs} during ${during} for ${forMs}`
-  return [when, nameOf(fault), detailsOf(fault)].filter((part) => part !== '').join(' ')
+  return [when, faultName(fault), detailsOf(fault)].filter((part) => part !== '').join(' ')
 }
 
 function detailsOf(fault: FaultAction): string {
@@ -232,7 +233,7 @@ function detailsOf(fault: FaultAction): string {
       return fault.targets.join(' ')
     case 'partition':
       return `${fault.targets.join(' ')}${fault.flapMs === undefined ? '' : `, ${fault.shape} every ${fault.flapMs} ms`}`
-    case 'harm':
+    case 'disk fault':
     case 'full':
     case 'fsync':
     case 'off':

@@ -1,8 +1,8 @@
 import { registerAt } from '../workload/registers.js'
 import { SeededRandom } from '../world/random.js'
 import { drawWatchLimits } from './draw-limits.js'
-import { drawFaultPlan, type PlanBounds } from './draw-plan.js'
-import { type Fault, type FaultPlan, nameOf } from './fault-plan.js'
+import { randomFaultPlan, type PlanBounds } from './draw-plan.js'
+import { type Fault, type FaultPlan, faultName } from './fault-plan.js'
 import { withMoves } from './moving.js'
 
 /**
@@ -29,16 +29,18 @@ const ONE_IN: Readonly<Record<Exclude<Kind, 'minute'>, number>> = {
 }
 
 const HOUR_MS = 3_600_000
-/** With a large state, one client reads from each replica all the time, even while that gets a new state. */
+/**
+ * The number of read-only clients in 'large state' runs, so that replicas are read even while they install a snapshot.
+ */
 const READERS = 3
-/** Part of the runs that have watchers, and their number. */
+/** The fraction of runs that have watchers. */
 const WATCHED = 0.25
 const WATCHERS = 2
-/** Part of the runs with backups. */
+/** The fraction of runs that take backups. */
 const BACKED_UP = 0.12
-/** Part of the runs whose ranges split by themselves. */
+/** The fraction of runs in which ranges split by size. */
 const SPLIT_BY_SIZE = 0.2
-/** Part of the runs in which nodes join and leave. */
+/** The fraction of runs in which nodes join and leave. */
 const MOVING = 0.2
 const SPLIT_EVERY_MS = 80
 /** There are no faults before this time. */
@@ -68,7 +70,8 @@ export function drawPlanOf(kind: Kind, seed: number, bounds: Partial<PlanBounds>
 function maybeMoving(kind: Kind, plan: FaultPlan, random: SeededRandom): FaultPlan {
   const isMoving = kind !== 'hour' && kind !== 'many ranges' && random.chance(MOVING)
   if (!isMoving) return plan
-  // The clock of a single node is the cluster's time. Nodes that join later refuse versions from the future.
+  // A single node's clock defines the cluster's time. If it jumped ahead, nodes that join later would reject its
+  // versions.
   const faults = plan.faults.filter(({ kind }) => plan.nodes > 1 || kind !== 'clock')
   return withMoves({ ...plan, faults }, random)
 }
@@ -81,7 +84,7 @@ function maybeSplitBySize(kind: Kind, plan: FaultPlan, random: SeededRandom): Fa
 function drawUnwatched(kind: Kind, seed: number, bounds: Partial<PlanBounds>): FaultPlan {
   const random = new SeededRandom(seed).fork('plan')
   const draw = (of: Partial<PlanBounds>): FaultPlan =>
-    drawFaultPlan(random, { fromMs: FROM_MS, untilMs: 50_000, hasSmallItems: true, ...of })
+    randomFaultPlan(random, { fromMs: FROM_MS, untilMs: 50_000, hasSmallItems: true, ...of })
   switch (kind) {
     case 'minute':
       return draw({ turn: seed, ...bounds })
@@ -98,13 +101,13 @@ function drawUnwatched(kind: Kind, seed: number, bounds: Partial<PlanBounds>): F
   }
 }
 
-/** Ticks are longer, which saves processor time. Data is kept as long as in production. */
+/** Adapts a plan to a one-hour run: retention is as in production, and ticks are longer to save CPU time. */
 function anHour(plan: FaultPlan): FaultPlan {
   const { historyRetentionMs: _, sessionRetentionMs: __, digestIntervalMs: ___, ...limits } = plan.limits ?? {}
   return { ...plan, limits: { ...limits, tickMs: 100 } }
 }
 
-/** Each range is split off from the previous one, as when keys are written in order. */
+/** Adds 100 splits in ascending key order, as sequential writes would cause. */
 function manyRanges(plan: FaultPlan): FaultPlan {
   const registers = 128
   const splits = Array.from({ length: 100 }, (_, at): Fault => {
@@ -122,25 +125,26 @@ function aLargeState(plan: FaultPlan, random: SeededRandom): FaultPlan {
     snapshotMsMax: random.fork('long').pick([500, 1_000]),
     historyRetentionMs: 10_000,
   }
-  // The whole state has to be sent once.
+  // Losing the state forces at least one full snapshot.
   const target = random.fork('lost').pick([1, 2, 3])
-  const lost: Fault = { atMs: 15_000, forMs: 100, waitMs: 20_000, kind: 'harm', harm: 'state lost', target }
+  const lost: Fault = { atMs: 15_000, forMs: 100, waitMs: 20_000, kind: 'disk fault', mode: 'state lost', target }
   const fillBytesMax = Math.min(4_000, limits.valueBytesMax ?? 4_000)
   const large = { ...plan, registers: 64, fillBytesMax, readers: READERS }
   if (random.fork('whole').chance(0.5)) return { ...large, faults: [...plan.faults, lost], limits }
-  // Otherwise a state would hardly ever be replaced while a client reads it.
+  // In the other runs, force frequent and fast full snapshots. Otherwise a state would rarely be replaced while a
+  // client reads it.
   const swift = { snapshotBytesPerSecond: 256 * 1024, snapshotMsMax: 4_000 }
   return { ...large, limits: { ...limits, ...swift }, rare: { ...plan.rare, 'whole snapshot': 0.5 } }
 }
 
 /**
- * No faults that lose data, as there is no other copy, and no partitions from other nodes. Sometimes there are such
- * nodes, but each range has one voter.
+ * Adapts a plan to a replication factor of one. It removes the faults that lose data, since there is no other copy, and
+ * the faults between nodes. Half of these plans have three nodes, but still one voter per range.
  */
 function alone(plan: FaultPlan, random: SeededRandom): FaultPlan {
   const isBearable = (fault: Fault): boolean => {
     if (fault.kind === 'partition') return fault.shape === 'clients' && fault.flapMs === undefined
-    return !['harm', 'logs swapped', 'transfer', 'link'].includes(fault.kind) && nameOf(fault) !== 'crash of many'
+    return !['disk fault', 'logs swapped', 'transfer', 'link'].includes(fault.kind) && faultName(fault) !== 'crash of many'
   }
   const others = random.chance(0.5) ? { nodes: 3, replicas: 1 } : {}
   return { ...plan, ...others, faults: plan.faults.filter(isBearable) }

@@ -10,10 +10,10 @@ const ACTS: readonly PlacementAct[] = [
   'decommission cancelled',
   'more copies',
 ]
-/** Longer than 'early death' waits. */
+/** How long a node stays off so that it is declared dead. This exceeds the timeout that 'short dead timeout' sets. */
 const DEAD_MS = 9_000
 
-/** Adds nodes that join, leave and stay dead, and random orders, to the faults of a plan. */
+/** Adds placement faults to a plan: nodes that join, leave or are declared dead, and random placement operations. */
 export function withMoves(plan: FaultPlan, random: SeededRandom): FaultPlan {
   const { nodes, replicas = nodes, healedMs } = plan
   const target = () => 1 + random.below(nodes)

@@ -1,11 +1,13 @@
 /**
- * - 'join': a new node joins, and stays.
- * - 'orders': leaders get random orders to move replicas and leads.
- * - 'drain': the target is to lead nothing, until the fault ends.
- * - 'decommission': the target is to give up its replicas for good; it keeps running.
- * - 'decommission cancelled': the same, until the fault ends.
- * - 'more copies': ranges are to have one more voter, until the fault ends.
- * - 'early death': from now on a node counts as dead after five seconds.
+ * The actions of a 'placement' fault.
+ *
+ * - 'join': a new node joins permanently.
+ * - 'random operations': leaders receive random requests to move replicas and transfer leadership.
+ * - 'drain': the target is drained until the fault ends.
+ * - 'decommission': the target is decommissioned permanently, but keeps running.
+ * - 'decommission cancelled': the target is decommissioned, and recommissioned when the fault ends.
+ * - 'more replicas': the replication factor is raised by one until the fault ends.
+ * - 'short dead timeout': from now on, an unreachable node is declared dead after five seconds.
  */
 export const PLACEMENT_ACTS = [
   'join',

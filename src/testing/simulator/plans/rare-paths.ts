@@ -1,7 +1,7 @@
 import { RARE_PATHS, type RarePath } from '../../../common/base/ports.js'
 import type { SeededRandom } from '../world/random.js'
 
-/** The probability of taking each rare code path without need. Default: 0. */
+/** The probability of forcing each rare code path, like FoundationDB's BUGGIFY. A missing path is never forced. */
 export type RareChances = Readonly<Partial<Record<RarePath, number>>>
 
 /** Maximum probabilities: lower for paths that are reached more often. */

@@ -1,20 +1,20 @@
 import type { LimitName } from '../../../common/base/limits.js'
-import { calmLink } from '../world/network.js'
+import { healthyLink } from '../world/network.js'
 import type { Fault, FaultPlan } from './fault-plan.js'
 
 export interface ShrinkOptions {
   readonly plan: FaultPlan
-  /** When the plan failed, in milliseconds of virtual time: later faults are dropped at once. */
+  /** The virtual time in milliseconds at which the plan failed. Later faults are dropped first. */
   readonly failedAtMs: number
   /** Runs a plan and returns whether it fails in the same way (see `kindOfViolation`). */
   fails(plan: FaultPlan): Promise<boolean>
   /** Maximum number of runs. Default 150. */
   readonly triesMax?: number
-  /** Checked before each run: true if there is no time left. Default: there always is. */
+  /** Called before each run. Shrinking stops once it returns true. */
   isOver?(): boolean
 }
 
-/** A plan from which hardly anything can be removed. */
+/** The smallest failing plan that was found, and the number of runs that it took. */
 export interface Shrunk {
   readonly plan: FaultPlan
   readonly tries: number
@@ -22,7 +22,7 @@ export interface Shrunk {
 
 /**
  * Looks for a smaller plan that fails in the same way: with fewer faults (delta debugging, Zeller and Hildebrandt
- * 2002), fewer clients and ranges, a shorter run, a calm network and correct clocks. The given plan must fail.
+ * 2002), fewer clients and ranges, a shorter run, a healthy network and correct clocks. The given plan must fail.
  */
 export async function shrinkPlan(options: ShrinkOptions): Promise<Shrunk> {
   const shrinker = new Shrinker(options)
@@ -40,7 +40,7 @@ const TRIES_MAX = 150
 const KIND_LENGTH_MAX = 80
 /** Maximum duration of a generated fault. */
 const FAULT_MS_MAX = 4_000
-/** Faults need not be shorter than this for a readable run. */
+/** Faults are not shortened below this duration, which is short enough for a readable trace. */
 const SHORTEST_MS = 50
 
 class Shrinker {
@@ -61,7 +61,7 @@ class Shrinker {
       await this.#dropFaults()
       await this.#again(fewerClients)
       await this.#again(fewerRanges)
-      await this.#once({ quality: calmLink })
+      await this.#once({ quality: healthyLink })
       await this.#once({ rare: {} })
       await this.#again(fewerCallers)
       await this.#dropLimits()
@@ -73,7 +73,7 @@ class Shrinker {
   async #endWhereItFailed(): Promise<void> {
     const { plan, failedAtMs } = this.#options
     await this.#once({ faults: plan.faults.filter(({ atMs }) => atMs <= failedAtMs) })
-    // Faults that would last longer than the faulty part of the run are omitted.
+    // Leave time for the longest fault, because the injector skips waiting faults that would outlast `healedMs`.
     await this.#once({ healedMs: Math.min(plan.healedMs, Math.ceil(failedAtMs) + FAULT_MS_MAX) })
   }
 
@@ -91,7 +91,7 @@ class Shrinker {
     }
   }
 
-  /** Tries to reset each limit to its value in other simulated clusters. */
+  /** Tries to remove each of the plan's limit overrides. */
   async #dropLimits(): Promise<void> {
     for (const name of Object.keys(this.best.limits ?? {}) as LimitName[]) {
       const { [name]: _, ...limits } = this.best.limits ?? {}
@@ -124,7 +124,7 @@ class Shrinker {
     }
   }
 
-  /** Replaces the plan by this one if that fails in the same way. */
+  /** Runs the candidate, and makes it the best plan if it fails in the same way. Returns whether it did. */
   async #keeps(plan: FaultPlan): Promise<boolean> {
     const { triesMax = TRIES_MAX, isOver } = this.#options
     if (this.tries >= triesMax || isOver?.() === true) return false
@@ -147,7 +147,7 @@ function fewerRanges(plan: FaultPlan): FaultPlan | null {
   return plan.ranges === 1 ? null : { ...plan, ranges: plan.ranges >> 1 }
 }
 
-/** Then the fault that was meant to cause the phase can be removed too. */
+/** Stops the fault from waiting for a phase, so that the fault that triggers the phase can be removed too. */
 function withoutPhase(fault: Fault): Fault | null {
   const { during, waitMs: _, ...rest } = fault
   return during === undefined ? null : rest
@@ -162,7 +162,7 @@ function shorterFault(fault: Fault): Fault | null {
   return fault.forMs <= SHORTEST_MS ? null : { ...fault, forMs: Math.floor(fault.forMs / 2) }
 }
 
-/** Ends the faulty part directly after the last fault, or else gradually earlier. */
+/** Heals the cluster earlier: at half the time, but not before the last fault has ended. */
 function shorterRun(plan: FaultPlan): FaultPlan | null {
   const lastEndsMs = Math.max(SHORTEST_MS, ...plan.faults.map(({ atMs, forMs, waitMs = 0 }) => atMs + waitMs + forMs))
   return lastEndsMs >= plan.healedMs ? null : { ...plan, healedMs: Math.max(lastEndsMs, plan.healedMs >> 1) }

@@ -7,8 +7,9 @@ import { isSameRecord, type RecordsModel } from '../checkers/records.js'
 import type { SimNode } from '../node.js'
 
 /**
- * The writes that were acknowledged to clients. They must exist at that time. When everything is idle, no replica may
- * have a lower clock than them; what a replica has stored up to its clock is checked by `checkStored`.
+ * Checks that acknowledged writes are not lost. A write must be in the model when it is acknowledged, and once the
+ * cluster is idle, every replica's clock must have reached its version. `checkStored` then checks what each replica
+ * stores up to its clock.
  */
 export class Acknowledged {
   readonly #records: RecordsModel
@@ -21,7 +22,7 @@ export class Acknowledged {
     this.#report = report
   }
 
-  /** `results`: one per delete or addition, in order. */
+  /** Checks an acknowledged batch. `results` has one element per delete or increment, in order. */
   wrote(writes: readonly Write[], { version, results }: Written): void {
     let at = 0
     for (const write of writes) {
@@ -50,7 +51,7 @@ export class Acknowledged {
     return newest === undefined || newest.value === null
   }
 
-  /** Call this when everything is idle. */
+  /** Checks that every replica has applied all acknowledged writes. The cluster must be idle. */
   checkHeld(nodes: readonly Pick<SimNode, 'place' | 'store'>[]): void {
     for (const { place, store } of nodes) {
       for (const { range, descriptor, clock } of store?.replicas ?? []) {

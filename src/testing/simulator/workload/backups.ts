@@ -10,10 +10,13 @@ import type { SeededRandom } from '../world/random.js'
 
 const NO_USERS = '{"users":[],"roles":[]}'
 const DEADLINE_MS = 8_000
-/** A backup reads many ranges at once. */
+/** A backup reads many ranges concurrently, so its client needs larger queues than some runs allow. */
 const ROOMY = { clientRequestsWaitingMax: 1_000, clientBytesWaitingMax: 1_000_000 }
 
-/** An operator's backups: full and incremental ones, followed changes and pruning, beside each other and often cut short. */
+/**
+ * Simulates an operator's backup jobs: full, incremental and continuous backups, and pruning. They run concurrently and
+ * are often interrupted.
+ */
 export class Backups {
   readonly store: MemoryBackupStore
   readonly repository: Repository
@@ -38,24 +41,24 @@ export class Backups {
     return this.#client.process.clock
   }
 
-  /** `signal` ends it. */
+  /** Creates a backup job that `signal` aborts. */
   backup(signal?: AbortSignal): Backup {
-    const { limits, tally } = this.#cluster
+    const { limits, clientCounters } = this.#cluster
     const call = { timeout: DEADLINE_MS, signal }
     return new Backup({
       source: { core: this.core, clock: this.#clock, call, limits, policy: async () => NO_USERS },
       repository: this.repository,
       random: this.#random,
-      note: (text) => tally.count(`backup: ${text.replace(/.*[;:] /, '')}`),
+      note: (text) => clientCounters.count(`backup: ${text.replace(/.*[;:] /, '')}`),
       partBytes: this.#random.pick([1_000, 4_000, 100_000]),
     })
   }
 
-  /** Resolves after `stop`. Rejects with errors that a backup must not get. */
+  /** Takes backups until `stop` is called. Rejects if a backup fails with an unexpected error. */
   async run(): Promise<void> {
     const { signal } = this.#stop
     const followed = this.backup(signal).follow(this.#random.pick([500, 3_000]), () =>
-      this.#cluster.tally.count('backup followed'),
+      this.#cluster.clientCounters.count('backup followed'),
     )
     const pictures = async () => {
       while (!signal.aborted) {
@@ -72,12 +75,12 @@ export class Backups {
 
   async #round(signal: AbortSignal): Promise<void> {
     const random = this.#random
-    const { records, tally } = this.#cluster
+    const { records, clientCounters } = this.#cluster
     await new Promise<void>((resolve) => this.#clock.setTimer(random.between(0, 5_000), resolve))
     if (random.chance(0.3)) this.store.operationsLeft = random.below(20)
     const applied = [...records.visible(DATA_SPAN, LAST_VERSION).values()]
     const { layer } = await this.backup(signal).picture({ isFull: random.chance(0.25) })
-    tally.count(`backup ${layer.kind}`)
+    clientCounters.count(`backup ${layer.kind}`)
     const missed = applied.find(({ version }) => version > layer.to)
     if (missed !== undefined) this.#cluster.report(`a backup at ${layer.to} lacks the earlier write ${missed.version}`)
     if (random.chance(0.2)) await this.repository.prune(random.pick([10_000, 30_000]))

@@ -2,12 +2,15 @@ import type { SessionId } from '../../../common/base/ids.js'
 import type { Reply, Request } from '../../../common/protocol/requests.js'
 
 /**
- * Counts what clients encounter: repeated requests, error codes from nodes, error codes of calls, and calls that
- * clients have abandoned.
+ * Counts what clients encounter: retries, error replies from nodes, failed calls and aborted calls. Tests use the
+ * counts to verify that the workload reaches these cases.
  */
 export class ClientTally {
   readonly #counts = new Map<string, number>()
-  /** The highest sequence that each session has sent: sequences are assigned in the order in which requests are first sent. */
+  /**
+   * The highest sequence number that each session has sent. Numbers are assigned in order of first sending, so anything
+   * up to it is a retry.
+   */
   readonly #sent = new Map<SessionId, number>()
 
   get counts(): Readonly<Record<string, number>> {

@@ -23,7 +23,7 @@ interface Parts {
 }
 
 type AddressOf = (node: SimNode) => string
-/** Probability that a client is outside the network of the nodes' own addresses. */
+/** The probability that a client reaches the nodes through other addresses than they advertise. */
 const OUTSIDE = 0.3
 
 /** The client processes of a simulated cluster. */
@@ -42,7 +42,10 @@ export class SimClients {
     return this.#places
   }
 
-  /** Creates a client process that knows all nodes. `onAcknowledged`: called with each acknowledged write. */
+  /**
+   * Creates a client process that knows all current nodes, by default at a new endpoint. `onAcknowledged` is called
+   * with each acknowledged write.
+   */
   make(
     onAcknowledged?: OnAcknowledged,
     at?: Place,
@@ -53,8 +56,8 @@ export class SimClients {
     if (!this.#places.includes(place)) this.#places.push(place)
     const random = this.#parts.random.fork(name)
     const process = this.#process(place)
-    // From outside, the nodes have addresses that they do not know themselves, as with published container ports or a
-    // tunnel. Those that join later are reached at their own.
+    // An external client uses addresses that the nodes do not know, as with published container ports or a tunnel. It
+    // reaches nodes that join later at their advertised addresses.
     const known = this.#parts.nodes().length
     const addressOf: AddressOf = random.chance(OUTSIDE)
       ? ({ info }) => (info.node <= known ? `outside.${info.clientAddress}` : info.clientAddress)
@@ -78,12 +81,12 @@ export class SimClients {
     for (const connector of this.#connectors) connector.listenerEnded(listener)
   }
 
-  /** Closes all connections to the node at once. */
+  /** Resets all client connections to the node immediately. */
   reset(listener: SimListener): void {
     for (const connector of this.#connectors) connector.reset(listener)
   }
 
-  /** The node's ends of all connections are gone, and the clients are not notified. */
+  /** Drops the node's end of all client connections without notifying the clients. */
   silenceLater(listener: SimListener): void {
     for (const connector of this.#connectors) connector.silenceLater(listener)
   }

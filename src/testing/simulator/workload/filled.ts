@@ -1,7 +1,7 @@
 const MARK = '|'
 
 /**
- * A value with this text, padded to a size of up to `fillBytesMax`. Equal texts get equal padding, as conditions
+ * Encodes `text` with up to `paddingBytesMax` bytes of padding. Equal texts get equal padding, because conditions
  * compare whole values.
  */
 export function filled(text: string, fillBytesMax: number): Uint8Array {

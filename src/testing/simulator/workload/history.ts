@@ -5,20 +5,25 @@ import type { Operation } from '../histories/linearizability.js'
 
 type Untimed<T> = T extends Operation ? Omit<T, 'client' | 'invoke' | 'complete' | 'status'> : never
 
-/** The effect of a call on one key. `version`: the version found or written; 0: the key is absent; omitted: unknown. */
+/**
+ * The effect of a call on one key. `version` is the version that was read or written. It is 0 if the key was absent,
+ * and omitted if unknown.
+ */
 export type Call = Untimed<Operation> & { readonly version?: Version }
 
 export type EndedCall = Operation & { readonly version?: Version }
 
-/** Whether a read saw all its keys at the same version. 'goes on': the same version as the previous read of the same client. */
+/**
+ * Whether a read saw all its keys at one version. 'continued' means the same version as the client's previous read, as
+ * for the later pages of a scan.
+ */
 export type View = boolean | 'goes on'
 
 export interface HistoryObserver {
   /** A call with one or several keys has ended. */
   ended(calls: readonly EndedCall[], isOneView: View): void
   /**
-   * Reads that any replica has answered. They may be outdated, but not older than what the client had seen, unless
-   * `seen` is null.
+   * Follower or stale reads have ended. They may be outdated, but must include the version `seen` unless that is null.
    */
   followed(reads: readonly FollowedRead[], seen: Version | null): void
   /** One page of a scan. */
@@ -34,10 +39,7 @@ export interface ScannedPage {
   readonly rows: readonly Row[]
   /** The rows have no values. */
   readonly keysOnly: boolean
-  /**
-   * For a page from any replica: the highest version that the client had seen, which the page must include. Null: no
-   * such requirement.
-   */
+  /** For a follower read, the highest version that the client had seen, which the page must include. Otherwise null. */
   readonly seen: Version | null
 }
 
@@ -45,7 +47,7 @@ export interface FollowedRead {
   readonly client: number | string
   readonly key: string
   readonly result: string | null
-  /** The version found; 0: the key is absent. */
+  /** The version that was read, or 0 if the key was absent. */
   readonly version: Version
 }
 
@@ -71,18 +73,21 @@ export class History {
     return this.#unknown
   }
 
-  /** The next position on the real-time axis, for the start of a call. */
+  /** Advances the logical clock that orders the starts and ends of calls, and returns its new value. */
   moment(): number {
     return ++this.#moment
   }
 
-  /** Reads that any replica has answered. They are not part of the history, as they need not be linearizable. */
+  /**
+   * Passes follower or stale reads to the observer. They are not added to the history, because they need not be
+   * linearizable.
+   */
   followed(reads: readonly FollowedRead[], seen: Version | null): void {
     this.#acknowledged++
     this.#observer?.followed(reads, seen)
   }
 
-  /** One page of a scan that may have others. */
+  /** Passes one page of a scan to the observer. */
   scanned(page: ScannedPage): void {
     this.#observer?.scanned(page)
   }

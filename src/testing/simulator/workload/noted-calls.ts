@@ -20,9 +20,11 @@ export interface NotedCallsOptions {
   readonly history: History
   readonly keys: Keys
   readonly tally: ClientTally
-  /** The value written to the key at this version, null for a delete; undefined: there is no such record. */
+  /**
+   * Returns the value written to the key at this version, null for a delete, or undefined if there is no such record.
+   */
   writtenAt(name: string, version: Version): string | null | undefined
-  /** A key was read and had this row; null: it was absent. */
+  /** Called with the row that a read returned, or null if the key was absent. */
   saw(name: string, row: Row | null): void
   /** Called if the result of a single call is impossible. */
   report(violation: string): void
@@ -55,7 +57,7 @@ export interface ScanAsked {
 /** A read that any replica may answer. */
 export type AnyReplica = Exclude<WeakRead, { kind: 'leaderLease' }>
 
-/** The calls of one client. Each is recorded in the history with its result. */
+/** Wraps a client so that every call is recorded in the history together with its result. */
 export class NotedCalls {
   readonly #options: NotedCallsOptions
 
@@ -63,7 +65,10 @@ export class NotedCalls {
     this.#options = options
   }
 
-  /** `isOneView`: all keys are in one range. Returns the error; null: the call succeeded. */
+  /**
+   * Reads the keys, and returns the error or null on success. Set `isSnapshot` if all keys are in one range, so that
+   * they must be read at one version.
+   */
   async get(
     names: readonly string[],
     call: CoreCallOptions,
@@ -88,7 +93,10 @@ export class NotedCalls {
     }
   }
 
-  /** Reads from any replica: at least what this client has seen, or ('stale') any state that is not too old. */
+  /**
+   * Reads from any replica. A follower read must include what this client has seen, while a stale read only has a
+   * maximum age.
+   */
   async getAnywhere(names: readonly string[], call: CoreCallOptions, weak: AnyReplica): Promise<void> {
     const { core, history, client } = this.#options
     const seen = weak.kind === 'follower' ? core.seen : null
@@ -125,7 +133,7 @@ export class NotedCalls {
     }
   }
 
-  /** The result for all keys of the span: those without a row are absent. */
+  /** Converts a scan page to a read of every workload key in its span. Keys without a row were read as absent. */
   #pageOf(span: Span, rows: readonly Row[], keysOnly: boolean): Call[] {
     const names = namesOf(this.#options.keys).filter((name) => contains(span, rawKey(name)))
     const found = new Map(rows.map((row) => [splitStoredKey(row.key).bytes, row]))
@@ -140,7 +148,7 @@ export class NotedCalls {
     })
   }
 
-  /** Without its value, a row still shows the version at which the value was written. */
+  /** Converts a row of a keys-only scan to a read, by looking up the value that was written at the row's version. */
   #named(key: string, { version, value }: Row): Call {
     const { client, report, writtenAt } = this.#options
     if (value.length > 0) report(`client ${client} asked for keys alone and got a value of ${key}`)
@@ -150,8 +158,8 @@ export class NotedCalls {
   }
 
   /**
-   * `calls`: returns the effect on each key, if the write succeeded (`written`), if a condition was not met (`found`),
-   * or if the outcome is unknown (neither).
+   * Writes a batch, and returns its result or null if it failed. `calls` describes the effect on each key. It receives
+   * `written` if the batch succeeded, `found` if a condition failed, and neither after any other error.
    */
   async write(
     writes: readonly Write[],
@@ -172,14 +180,14 @@ export class NotedCalls {
       const found = this.#foundBy(error)
       if (found !== null) history.ended(client, invoke, 'ok', calls(null, found))
       else history.ended(client, invoke, mayHaveBeenApplied ? 'info' : 'fail', calls(null, null))
-      if (call.signal?.aborted === true && mayHaveBeenApplied) tally.count('given up, may have been applied')
+      if (call.signal?.aborted === true && mayHaveBeenApplied) tally.count('aborted, may have been applied')
       return null
     }
   }
 
   /**
-   * The value that a failed condition found; null: it was another error. The answer to a repeated request has only the
-   * version.
+   * Returns the value that a failed condition found, or null for any other error. The reply to a retry has only the
+   * version, so the value is then looked up in the model.
    */
   #foundBy(error: unknown): Found | null {
     const failed = error instanceof RawConditionError ? error.failed[0] : undefined
@@ -195,7 +203,7 @@ export class NotedCalls {
     return { key, value: null }
   }
 
-  /** Errors that are not in the error catalogue are bugs, and are thrown again. */
+  /** Counts a failed call. Anything other than a `HoldfastError` is a bug and is rethrown. */
   #failed(error: unknown): HoldfastError {
     if (!(error instanceof HoldfastError)) throw error
     const { client, tally, report } = this.#options

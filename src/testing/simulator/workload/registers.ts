@@ -4,7 +4,7 @@ import { KEYSPACES, storedKey } from '../../../common/base/keyspace.js'
 /** Default number of registers in a simulation's workload. */
 export const REGISTERS = 16
 
-/** Name of the register at this position, from 0, of `count`. Names sort in the order of the positions. */
+/** Returns the name of the register with this zero-based index. Names are zero-padded so that they sort by index. */
 export function registerAt(at: number, count = REGISTERS): string {
   return String(at).padStart(Math.max(2, String(count - 1).length), '0')
 }

@@ -8,14 +8,14 @@ import type { SeededRandom } from '../world/random.js'
 import type { ClientTally } from './client-tally.js'
 import { type Keys, rawKey } from './registers.js'
 
-/** Probabilities after each batch: the watcher ends its call and continues from the token; it does not read for a while. */
+/** The probability, after each batch, that the watcher ends its call and resumes from the cursor. */
 const RESUMES = 0.05
 const SLEEPS = 0.02
 const SLEEP_MS_MAX = [100, 1_000, 6_000]
-/** Probability that it begins anew, with other keys, instead of continuing. */
+/** The probability that the watcher starts over on another span instead of resuming. */
 const BEGINS_ANEW = 0.1
 const AGAIN_MS = 100
-/** Errors after which it continues from its token. The last one occurs while clocks are wrong. */
+/** The errors after which the watcher resumes from its cursor. */
 const TRANSIENT: readonly ErrorCode[] = ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'OVERLOADED', 'CANCELLED', 'CLOCK_SKEW']
 
 interface WatcherOptions {
@@ -32,7 +32,7 @@ interface Watch extends Pick<FeedAsked, 'start' | 'end'> {
   readonly checker: WatchChecker
 }
 
-/** A client that follows the changes of some keys, with pauses and interruptions, until it is stopped. */
+/** A client that watches a span of keys, with random pauses and interruptions, until it is stopped. */
 export class Watcher {
   readonly #options: WatcherOptions
   readonly #stop = new AbortController()
@@ -44,12 +44,12 @@ export class Watcher {
     this.#watch = this.#draw()
   }
 
-  /** What was applied and has not been delivered; null: nothing. */
+  /** Describes something that the watcher has yet to receive. Null if it has caught up. */
   get lack(): string | null {
     return this.#watch.checker.lack
   }
 
-  /** From now on it only reads. */
+  /** Stops the random pauses and interruptions, so that the watcher can catch up. */
   hurry(): void {
     this.#isHurried = true
   }
@@ -58,7 +58,7 @@ export class Watcher {
     this.#stop.abort()
   }
 
-  /** Resolves after `stop`. Rejects with errors that a watcher must not get. */
+  /** Watches until `stop` is called. Rejects if a watch fails with an unexpected error. */
   async run(): Promise<void> {
     while (!this.#stop.signal.aborted) {
       try {

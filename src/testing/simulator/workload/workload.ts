@@ -13,37 +13,36 @@ import type { Call, History } from './history.js'
 import { type AnyReplica, type Found, NotedCalls, textIn, type Written } from './noted-calls.js'
 import { halvesOf, type Keys, namesOf, rawKey } from './registers.js'
 
-/** Pauses of a reader that takes long between two pages. */
+/** The longest pause of a slow reader between two pages of a scan. */
 const LONG_PAUSE_MS_MAX = 800
 /**
- * Probability that a caller does not wait for the end of its call, and the maximum time that it waits: until the call
- * was sent, is in progress, or has a problem.
+ * The probability that a caller aborts its call. The three delays below aim at calls that are being sent, in progress,
+ * or stuck.
  */
 const GIVEN_UP = 0.04
 const PATIENCE_MS_MAX = [1, 10, 500]
-/** Probability that a client sleeps after a call, and for how long: longer than some ranges remember its session's requests. */
+/**
+ * The probability that a client sleeps after a call. In some runs the sleep is long enough for its session to expire.
+ */
 const SLEEPS = 1 / 250
 const SLEEP_MS_MIN = 1_500
 const SLEEP_MS_MAX = 9_000
-/**
- * For clients that read everything: the maximum duration of a read, the maximum age of the data, and the pause before
- * the next read.
- */
+/** The timeout and the maximum staleness for the reads of read-only clients. */
 const WATCHED_MS_MAX = 10_000
 const WATCH_PAUSE_MS_MAX = 20
-/** For writes that must succeed: the time for one attempt, and the pause before the next. */
+/** The timeout of one attempt at a write that is retried until it succeeds. */
 const TRY_MS = 1_000
 const AGAIN_MS = 50
 
 /**
- * Clients share counters, and each of them adds at its own digits, so that the sum shows how often each has added. The
- * number of clients per counter, and of additions per client.
+ * The number of clients that share a counter. Each increments its own digit in base `COUNTER_BASE`, so the total shows
+ * how many increments of each client were applied.
  */
 const ADDERS = 5
 const ADDITIONS_MAX = 1_000
 const DIGITS = 1_024
 
-/** Probability that a client makes several calls for one key at once, and the maximum number of them. */
+/** The probability that a client makes a burst of concurrent calls on one key. */
 const BURSTS = 0.04
 const BURST_MAX = 8
 
@@ -53,8 +52,8 @@ interface Known {
 }
 
 /**
- * A key of a batch. `guard`: it has only a condition and is not written. `expected`: the value that the key must have;
- * null: no condition.
+ * One key of a batch. A 'guard' has only a condition and is not written. `expected` is the value that the key must
+ * have, or null if there is no condition.
  */
 interface BatchPart {
   readonly name: string
@@ -74,15 +73,20 @@ export interface WorkloadClientOptions {
   readonly thinkMsMax: number
   /** Maximum size to which values are padded, in bytes. */
   readonly fillBytesMax: number
-  /** The current factor for pauses. */
+  /** Returns the factor by which pauses between calls are currently scaled. */
   pace(): number
-  /** The value written to the key at this version, null for a delete; undefined: there is no such record. */
+  /**
+   * Returns the value written to the key at this version, null for a delete, or undefined if there is no such record.
+   */
   writtenAt(name: string, version: Version): string | null | undefined
   /** Called if the result of a single call is impossible. */
   report(violation: string): void
 }
 
-/** A client that makes calls until it is stopped. Each value is written only once. */
+/**
+ * A client that makes random reads, writes, batches and scans until it is stopped. Every value that it writes is
+ * unique, so a read identifies the write that it saw.
+ */
 export class WorkloadClient {
   readonly #options: WorkloadClientOptions
   readonly #random: SeededRandom
@@ -90,7 +94,7 @@ export class WorkloadClient {
   /** What the client believes to be the current values, used for conditions. */
   readonly #known = new Map<string, Known>()
   #written = 0
-  /** Number of its additions that were acknowledged, and of those with unknown outcome. */
+  /** How many of this client's increments were acknowledged, and how many have an unknown outcome. */
   readonly #added = { done: 0, unknown: 0 }
   #stopping = false
   #endPause: () => void = () => {}
@@ -101,13 +105,13 @@ export class WorkloadClient {
     this.#calls = new NotedCalls({ ...options, client: options.id, saw: (name, row) => this.#saw(name, row) })
   }
 
-  /** Also ends a pause between two calls. */
+  /** Stops the client after its current call, and interrupts a pause. */
   stop(): void {
     this.#stopping = true
     this.#endPause()
   }
 
-  /** Resolves after `stop`, when the last call has ended. */
+  /** Makes random calls. Resolves after `stop`, once the last call has ended. */
   async run(): Promise<void> {
     while (!this.#stopping) {
       if (this.#random.chance(BURSTS)) await this.#burst(this.#someName())
@@ -117,7 +121,7 @@ export class WorkloadClient {
     }
   }
 
-  /** Only reads everything repeatedly, from any replica. Resolves after `stop`, when the last read has ended. */
+  /** Repeatedly reads all registers with stale reads. Resolves after `stop`, once the last read has ended. */
   async watch(): Promise<void> {
     while (!this.#stopping) {
       const call = { timeout: WATCHED_MS_MAX }
@@ -126,7 +130,7 @@ export class WorkloadClient {
     }
   }
 
-  /** Reads every key once. Throws if that takes longer than `deadlineMs` in total. */
+  /** Reads every key once. Throws if that takes longer than the timeout in total. */
   async readAll(timeout: number): Promise<void> {
     const { clock } = this.#options.process
     const untilMs = clock.monotonicMs() + timeout
@@ -139,10 +143,7 @@ export class WorkloadClient {
     this.#checkSum(Number(textIn(sum ?? null)))
   }
 
-  /**
-   * Writes every register, one after another. Throws if one can't be written within `deadlineMs`, after any number of
-   * attempts.
-   */
+  /** Writes every register in turn, retrying failures. Throws if a register cannot be written within the timeout. */
   async writeAll(deadlineMs: number, pauseMs = 0): Promise<void> {
     const { clock } = this.#options.process
     for (const name of this.#options.keys.registers) {
@@ -161,7 +162,7 @@ export class WorkloadClient {
       this.#withPatience((call) => this.#callInBurst(name, call)),
     )
     await Promise.all(calls)
-    this.#options.tally.count('asked at once')
+    this.#options.tally.count('burst')
   }
 
   async #callInBurst(name: string, call: CoreCallOptions): Promise<void> {
@@ -173,7 +174,7 @@ export class WorkloadClient {
     return void (await this.#calls.get([name], call))
   }
 
-  /** Some callers abandon a call before its deadline. */
+  /** Makes a call with a random timeout, and sometimes aborts it early. */
   async #withPatience(act: (call: CoreCallOptions) => Promise<void>): Promise<void> {
     const { process, tally } = this.#options
     const timeout = this.#random.between(500, 6_000)
@@ -183,7 +184,7 @@ export class WorkloadClient {
     const cancel = process.clock.setTimer(patienceMs, () => patience.abort())
     await act({ timeout, signal: patience.signal })
     cancel()
-    if (patience.signal.aborted) tally.count('given up')
+    if (patience.signal.aborted) tally.count('aborted')
   }
 
   /**
@@ -227,7 +228,7 @@ export class WorkloadClient {
     return [...names]
   }
 
-  /** Usually in the same range. */
+  /** Returns the next register, which is usually in the same range. */
   #neighbourOf(name: string): string {
     const { registers } = this.#options.keys
     return registers[(registers.indexOf(name) + 1) % registers.length]!
@@ -276,7 +277,10 @@ export class WorkloadClient {
     }
   }
 
-  /** Checks that each addition was executed exactly once: all acknowledged ones, and possibly those with unknown outcome. */
+  /**
+   * Checks that the counter includes each acknowledged increment exactly once, and each increment of unknown outcome at
+   * most once.
+   */
   #checkSum(sum: number): void {
     const { id, report } = this.#options
     const { done, unknown } = this.#added
@@ -315,7 +319,7 @@ export class WorkloadClient {
     return { kind: 'value', key, codec: 'utf8', value: filled(value, this.#options.fillBytesMax) }
   }
 
-  /** One batch, sometimes with conditions on the expected current values. */
+  /** Writes the keys in one batch, sometimes with conditions on their expected values. */
   #putBoth(names: readonly string[], call: CoreCallOptions): Promise<void> {
     return this.#batch(
       names.map((name) => this.#part(name, 'put', 0.5)),
@@ -323,7 +327,7 @@ export class WorkloadClient {
     )
   }
 
-  /** Puts, deletes, and keys with only a condition. If the two registers are in different ranges, the batch is refused. */
+  /** Sends a batch that mixes puts, deletes and guards. It is rejected if the two registers are in different ranges. */
   #mixedBatch(names: readonly [string, string], call: CoreCallOptions): Promise<void> {
     const parts = names.map((name) => this.#part(name, this.#random.pick(['put', 'put', 'delete', 'guard']), 0.7))
     return this.#batch(
@@ -390,7 +394,7 @@ export class WorkloadClient {
     return { kind: 'put', key: rawKey(name), codec: 'utf8', value: filled(value, this.#options.fillBytesMax) }
   }
 
-  /** Ends early when the client is stopped. */
+  /** Pauses for `ms`, or until the client is stopped. */
   #rest(ms: number): Promise<void> {
     if (this.#stopping) return Promise.resolve()
     return new Promise((resolve) => {

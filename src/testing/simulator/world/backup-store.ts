@@ -6,23 +6,25 @@ import type { SeededRandom } from './random.js'
 
 const LATENCY_MS_MAX = 5
 
-/** A store for backups in memory. It can stop at any operation, as for a process that is killed, or a disk that is full. */
+/**
+ * An in-memory backup store. It can start failing at any operation, to simulate a killed backup process or a full disk.
+ */
 export class MemoryBackupStore implements BackupStore {
   readonly location = 'memory'
-  /** By `folder/name`. */
+  /** The file contents, keyed by `folder/name`. */
   readonly files = new Map<string, Uint8Array>()
-  /** After this many more operations all fail. A write or removal that fails first may still take effect. */
+  /** How many more operations succeed. The first one that fails may still take effect. */
   operationsLeft = Number.POSITIVE_INFINITY
   readonly #clock: Pick<Clock, 'setTimer'> | null
   readonly #random: SeededRandom
 
-  /** Without a clock it answers at once. */
+  /** Without a clock, operations have no latency. */
   constructor(clock: Pick<Clock, 'setTimer'> | null, random: SeededRandom) {
     this.#clock = clock
     this.#random = random
   }
 
-  /** A copy that needs no virtual time. */
+  /** Returns a repository over a copy of the files, which can be read without advancing virtual time. */
   frozen(): Repository {
     const copy = new MemoryBackupStore(null, this.#random)
     for (const [path, bytes] of this.files) copy.files.set(path, bytes)

@@ -8,11 +8,11 @@ import type { SimProcess } from './process.js'
 import type { Scheduler } from './scheduler.js'
 import { Pipe } from './stream.js'
 
-/** The client port of a node, for one process of it. */
+/** The client-facing listener of one node process. */
 export interface SimListener {
   readonly place: Place
   readonly process: SimProcess
-  /** null: the node does not serve yet. */
+  /** Returns the handshake message, or null if the node is not serving yet. */
   hello(): ServerHello | null
   submit(requests: readonly Request[], sink: ReplySink): void
 }
@@ -20,21 +20,21 @@ export interface SimListener {
 export interface ConnectorOptions {
   readonly scheduler: Scheduler
   readonly network: SimNetwork
-  /** The client's place in the network, and its process. */
+  /** The client's endpoint in the network. */
   readonly place: Place
   readonly process: SimProcess
-  /** The node that listens at an address now; null: none, so the connection is refused. */
+  /** Returns the current listener at an address, or null if connections to it are refused. */
   listener(address: string): SimListener | null
   /** Freeze frames, so that changing one after it was sent throws. Costs time. */
   readonly freeze: boolean
-  /** A connection that does not open, or on which something is stuck, is closed after this time, in milliseconds. */
+  /** A connection is closed if it cannot open, or cannot deliver data, for this many milliseconds. */
   readonly silenceMs: number
   readonly tally: ClientTally
   /** A node has answered a read; the reply may not reach the client. */
   answered(place: Place, request: GetRequest | ScanRequest, reply: Reply): void
 }
 
-/** The client's access to the simulated network. */
+/** Implements the client's `Connector` port on the simulated network, in place of gRPC. */
 export class SimConnector implements Connector {
   readonly #options: ConnectorOptions
   readonly #open = new Set<SimConnection>()
@@ -54,22 +54,25 @@ export class SimConnector implements Connector {
     for (const connection of [...this.#open]) connection.listenerEnded(listener)
   }
 
-  /** Both ends are notified at once; whatever is in flight is lost. */
+  /** Resets the connections to the listener. Both ends notice immediately, and data in flight is lost. */
   reset(listener: SimListener): void {
     for (const connection of [...this.#open]) connection.reset(listener)
   }
 
-  /** The node's end disappears without notice: the client closes its end after `silenceMs` without an answer. */
+  /** Drops the node's end of the connections silently. The client closes its end after `keepaliveTimeoutMs`. */
   silenceLater(listener: SimListener): void {
     for (const connection of [...this.#open]) connection.silenceLater(listener)
   }
 
-  /** The node's process has not responded for `silenceMs`. */
+  /** Closes the connections to a node that has not responded for `keepaliveTimeoutMs`. */
   listenerSilent(listener: SimListener): void {
     for (const connection of [...this.#open]) connection.listenerSilent(listener)
   }
 }
 
+/**
+ * One client connection. The object represents both ends: the client's `ClientConnection` and the node's `ReplySink`.
+ */
 class SimConnection implements ClientConnection, ReplySink {
   readonly #options: ConnectorOptions
   readonly #events: ConnectionEvents
@@ -107,13 +110,15 @@ class SimConnection implements ClientConnection, ReplySink {
   cancel(ids: readonly number[]): void {
     if (this.#closed) return
     this.#toServer!.send(() => {
-      const error = { code: 'CANCELLED', message: 'given up', retryAfterMs: null, routes: [], failed: [] } as const
+      const error = { code: 'CANCELLED', message: 'the client cancelled the request', retryAfterMs: null, routes: [], failed: [] } as const
       const awaited = ids.filter((id) => this.#awaited.has(id))
       this.replies(awaited.map((id) => ({ kind: 'error', id, version: NO_VERSION, error })))
     })
   }
 
-  /** No callbacks after this. Requests in flight still arrive, but their replies are dropped. */
+  /**
+   * Closes the connection without further callbacks. Requests in flight still arrive, but their replies are dropped.
+   */
   close(): void {
     if (this.#closed) return
     this.#toServer?.send(() => this.#awaited.clear())
@@ -205,7 +210,7 @@ class SimConnection implements ClientConnection, ReplySink {
     return new Pipe({ scheduler, network, from, to, settles, silenceMs, onSilence })
   }
 
-  /** In the real transport, heartbeats notify both ends of this. */
+  /** Closes the connection to an unresponsive node, as keepalives do in the real transport. */
   listenerSilent(listener: SimListener): void {
     this.#broken(listener, true)
   }

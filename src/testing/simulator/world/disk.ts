@@ -2,14 +2,14 @@ import { MemoryFiles } from './files.js'
 import type { SimProcess } from './process.js'
 import type { SeededRandom } from './random.js'
 import type { Scheduler } from './scheduler.js'
-import { MemoryStateDb, type StateGuard } from './state-db.js'
+import { MemoryStateDb, type StateSafeguard } from './state-db.js'
 
 export interface SimDiskOptions {
   readonly scheduler: Scheduler
   readonly random: SeededRandom
   /** Maximum of the random time added to each operation, in milliseconds. */
   readonly syncMsMax: number
-  readonly stateWithout: readonly StateGuard[]
+  readonly disabledSafeguards: readonly StateSafeguard[]
 }
 
 /** Half of all state databases count as busy for this time after each write, so under constant writes they always are. */
@@ -23,18 +23,18 @@ export interface DiskCopy {
   readonly db: MemoryStateDb
 }
 
-/** A node's disk. It persists when processes end, and serves the one that runs. */
+/**
+ * A node's simulated disk, with its files and its state database. It outlives the node's processes, and can be made to
+ * hang, fill up, fail syncs or lose data.
+ */
 export class SimDisk {
   readonly #options: SimDiskOptions
   #files: MemoryFiles
   #db: MemoryStateDb
   #process: SimProcess | null = null
-  /**
-   * While the disk hangs, the answers held back, and whether it is the whole disk or only the state database; null: it
-   * does not hang.
-   */
+  /** Which part of the disk hangs, and the completions that are held back. Null if the disk does not hang. */
   #unanswered: { readonly part: DiskPart; readonly answers: (() => void)[] } | null = null
-  /** The power fails after this many more operations; null: it does not. */
+  /** The countdown set by `afterOperations`, or null if there is none. */
   #operationsLeft: { count: number; readonly then: () => void } | null = null
 
   constructor(options: SimDiskOptions) {
@@ -55,10 +55,10 @@ export class SimDisk {
     return this.#unanswered !== null
   }
 
-  /** At the next crash, the first part of what is being written to the log is preserved. */
+  /** Whether the next crash tears the WAL write in progress, so that only its first part survives. */
   tearsNext = false
 
-  /** The process that the disk serves from now on. Null: none, as when a test works on the disk of a node that is down. */
+  /** Sets the process that receives the disk's completions. Pass null to work on the disk of a stopped node. */
   serve(process: SimProcess | null): void {
     this.#process = process
   }
@@ -71,7 +71,7 @@ export class SimDisk {
     this.tearsNext = false
   }
 
-  /** The process ends, but the operating system writes everything it was given. */
+  /** Simulates the death of the process. Unsynced writes survive in the operating system's cache. */
   kill(): void {
     this.#end()
     this.#files.kill()
@@ -90,7 +90,7 @@ export class SimDisk {
     this.#db.syncFailure = null
   }
 
-  /** Ends all faults, and gives the answers that were held back. */
+  /** Ends all disk faults, and delivers the completions that were held back. */
   heal(): void {
     this.#mendSyncs()
     this.isFull = false
@@ -98,8 +98,8 @@ export class SimDisk {
   }
 
   /**
-   * The disk accepts operations but answers none until `release` or a crash. 'state': only the state database hangs, as
-   * when LevelDB's compactions don't keep up; the log continues.
+   * Makes the disk accept operations but complete none until `release`. With 'state', only the state database hangs, as
+   * in a LevelDB write stall, and the WAL keeps working.
    */
   hang(part: DiskPart = 'all'): void {
     this.#unanswered ??= { part, answers: [] }
@@ -112,12 +112,12 @@ export class SimDisk {
     for (const answer of answers) answer()
   }
 
-  /** Whether a sync has failed since the process started. */
+  /** Whether syncs are currently set to fail. */
   get hasFailed(): boolean {
     return this.#files.syncFailure !== null
   }
 
-  /** Calls `then` instead of answering the `count`th operation from now. */
+  /** Calls `then` instead of completing the `count`th operation from now. */
   afterOperations(count: number, then: () => void): void {
     this.#operationsLeft = { count, then }
   }
@@ -156,7 +156,7 @@ export class SimDisk {
     this.#db = db
   }
 
-  /** Exchanges the logs of two disks. */
+  /** Swaps the WALs of two disks. */
   swapLogs(other: SimDisk): void {
     this.#files.swap(other.#files, 'wal')
   }
@@ -167,9 +167,8 @@ export class SimDisk {
     return new MemoryFiles({ schedule: this.#schedule('log'), random: random.fork('files'), atOnce })
   }
 
-  /** The state store uses only callbacks, so no promises wait for this. */
   #newDb(): MemoryStateDb {
-    const { random, stateWithout: without } = this.#options
+    const { random, disabledSafeguards: without } = this.#options
     const options = { schedule: this.#schedule('state'), random: random.fork('state'), without }
     const busy = random.fork('busy').chance(0.5) ? { busyMs: BUSY_MS } : { busyChance: 0.5 }
     return new MemoryStateDb({ ...options, latencyMs: 0.1, syncLatencyMs: 5, ...busy })
@@ -185,7 +184,7 @@ export class SimDisk {
         if (this.#unanswered?.part === 'all' || this.#unanswered?.part === part) this.#unanswered.answers.push(answer)
         else if (!this.#isLast()) answer()
       }
-      // Promises wait for file operations.
+      // File operations resolve promises, so microtasks must be flushed. The state store uses only callbacks.
       scheduler.schedule(latencyMs + random.next() * syncMsMax, arrive, part === 'log')
     }
   }

@@ -3,10 +3,10 @@ import { type Random, randomBelow } from '../../../common/base/ports.js'
 import type { Files, WalFile } from '../../../store/storage/files.js'
 
 const SECTOR_BYTES = 512
-/** A disk with sectors of 4 KiB loses this much at once. */
+/** The size of an unreadable block, as on a disk with 4 KiB physical sectors. */
 const BLOCK_BYTES = 4096
 const zeros = new Uint8Array(SECTOR_BYTES)
-/** A new promise each time: a shared one would keep everything in memory that waits for it. */
+/** Returns a promise that never settles. A shared promise would keep all its waiters in memory. */
 const never = (): Promise<never> => new Promise(() => {})
 
 export interface MemoryFilesOptions {
@@ -17,13 +17,16 @@ export interface MemoryFilesOptions {
   /** Duration of a sync in milliseconds; default 0.2. */
   readonly syncLatencyMs?: () => number
   /**
-   * Called for operations that are answered at once, without `schedule`, so that promises waiting for them run before
-   * time passes.
+   * Called for operations that complete without `schedule`, so that the scheduler can run their continuations before
+   * time advances.
    */
   readonly atOnce?: () => void
 }
 
-/** Sectors that were written, with their former content on the disk; null: zeros, as they were never written before. */
+/**
+ * A run of written sectors. `before` is their previous content on disk, or null if they were never written and contain
+ * zeros.
+ */
 interface Extent {
   readonly first: number
   readonly end: number
@@ -36,7 +39,10 @@ interface Inode {
   /** All sectors from this one on are zero. */
   zerosFrom: number
   unsynced: Extent[]
-  /** Lost data by sector. The operating system considers these sectors clean, so a later sync does not write them. */
+  /**
+   * The on-disk content of sectors whose sync failed. The operating system considers them clean, so a later sync does
+   * not write them.
+   */
   readonly lost: Map<number, Uint8Array>
   /** Numbers of blocks that can't be read until they are written completely. */
   readonly unreadable: Set<number>
@@ -54,22 +60,26 @@ export class MemoryFiles implements Files {
   #durable = new Map<string, Inode>()
   #life = 1
   /**
-   * When set, every sync of a log file fails with this error. Its data remains readable, but is lost when the power
-   * fails, unless it is written again (Rebello et al., ATC 2020).
+   * When set, every sync of a WAL file fails with this error. The data stays readable, but is lost at the next power
+   * failure unless it is written again (Rebello et al., ATC 2020).
    */
   failure: Error | null = null
 
   /** Like `failure`, but only for syncs of written data: new files can still be created. */
   syncFailure: Error | null = null
 
-  /** The disk is full: no log file can be created, but existing ones can be written. */
+  /**
+   * Whether the disk is full. No WAL file can be created then, but existing ones are preallocated and can be written.
+   */
   isFull = false
 
   constructor(options: MemoryFilesOptions) {
     this.#options = options
   }
 
-  /** The files for one process: after `kill` or `crash` its calls change nothing and never return. */
+  /**
+   * Returns a view of the files for one process. After `kill` or `crash`, its calls have no effect and never return.
+   */
   mount(): Files {
     const { isAlive } = this.#handle()
     const alive = async <T>(call: () => Promise<T>): Promise<T> => {
@@ -88,7 +98,7 @@ export class MemoryFiles implements Files {
     }
   }
 
-  /** Whether a log file is being written, or has unsynced data. */
+  /** Whether a WAL file has unsynced data. */
   get isWriting(): boolean {
     for (const { unsynced } of this.#inodes.values()) if (unsynced.length > 0) return true
     return false
@@ -134,7 +144,7 @@ export class MemoryFiles implements Files {
     return copy
   }
 
-  /** A small file as it would be after a power loss; null: it would not exist. */
+  /** Returns a small file's content as it would be after a power failure, or null if the file would not exist. */
   durable(path: string): Uint8Array | null {
     return this.#durable.get(path)?.bytes ?? null
   }
@@ -153,7 +163,7 @@ export class MemoryFiles implements Files {
     return taken
   }
 
-  /** For tests: the bytes of a file as readers see them now. Changing them damages the file. */
+  /** Returns the live bytes of a file. Tests modify them to corrupt the file. */
   contents(path: string): Uint8Array {
     const inode = this.#inodes.get(path)
     assert(inode !== undefined, 'no such file', path)
@@ -243,7 +253,7 @@ export class MemoryFiles implements Files {
     this.#options.atOnce?.()
   }
 
-  /** Resolves later, but never after the process has ended. */
+  /** Resolves after the latency, or never if the process ends first. */
   #later(latencyMs: number): Promise<void> {
     const { schedule } = this.#handle()
     return new Promise((resolve) => schedule(latencyMs, resolve))
@@ -306,7 +316,7 @@ class MemoryLogFile implements WalFile {
 
   writeAndSync({ bytes, at }: { bytes: Uint8Array; at: number }, done: (error: Error | null) => void): void {
     if (!this.#handle.isAlive()) return
-    assert(!this.#isWriting, 'two writes to one log file at once')
+    assert(!this.#isWriting, 'concurrent writes to one WAL file')
     this.#isWriting = true
     this.#write(bytes, at)
     this.#handle.schedule(this.#handle.syncLatencyMs(), () => {
@@ -321,7 +331,7 @@ class MemoryLogFile implements WalFile {
   }
 
   readSync({ at, length }: { at: number; length: number }): Uint8Array {
-    assert(this.#handle.isAlive(), 'a read through a handle of before the crash')
+    assert(this.#handle.isAlive(), 'a read used a file handle from before the crash')
     for (const block of this.#inode.unreadable) {
       const isRead = block * BLOCK_BYTES < at + length && (block + 1) * BLOCK_BYTES > at
       if (isRead) throw Object.assign(new Error('EIO: i/o error, read'), { code: 'EIO' })
@@ -338,7 +348,7 @@ class MemoryLogFile implements WalFile {
     this.#grow(at + bytes.length)
     const first = Math.floor(at / SECTOR_BYTES)
     const end = sectorsIn(at + bytes.length)
-    // One piece for all sectors: they are distinguished only after a crash or a failed sync.
+    // Store one extent for the whole write. It is split into sectors only after a crash or a failed sync.
     const isNew = first >= inode.zerosFrom
     const before = isNew ? null : inode.bytes.slice(first * SECTOR_BYTES, end * SECTOR_BYTES)
     if (before !== null && inode.lost.size > 0) takeLost(inode.lost, first, before)
@@ -363,19 +373,22 @@ function sectorsIn(bytes: number): number {
   return Math.ceil(bytes / SECTOR_BYTES)
 }
 
-/** Returns true this many times. */
+/** Returns a function that returns true for its first `count` calls. */
 function firstOf(count: number): () => boolean {
   let asked = 0
   return () => asked++ < count
 }
 
-/** The last sector of the file may be shorter. */
+/** Reverts a sector to its earlier content. The file's last sector may be partial. */
 function restore({ bytes }: Inode, sector: number, before: Uint8Array): void {
   const at = sector * SECTOR_BYTES
   bytes.set(before.subarray(0, bytes.length - at), at)
 }
 
-/** The content on the disk by sector: if a sector was written several times, the first write has its former content. */
+/**
+ * Returns the on-disk content of each unsynced sector. If a sector was written several times, its first extent has that
+ * content.
+ */
 function sectorsOf(extents: readonly Extent[]): Map<number, Uint8Array> {
   const sectors = new Map<number, Uint8Array>()
   for (const { first, end, before } of extents) {
@@ -389,8 +402,8 @@ function sectorsOf(extents: readonly Extent[]): Map<number, Uint8Array> {
 }
 
 /**
- * The lost sectors are written again, so the next sync will write them. Until then the disk has their content from
- * before the sync that failed.
+ * Handles a rewrite of sectors whose sync failed. The next sync will write them again. Until then the disk still has
+ * their older content, which is moved from `lost` into `before`.
  */
 function takeLost(lost: Map<number, Uint8Array>, first: number, before: Uint8Array): void {
   for (let at = 0; at < before.length; at += SECTOR_BYTES) {

@@ -2,7 +2,7 @@ import type { Trace } from '../trace.js'
 import type { SeededRandom } from './random.js'
 import type { Scheduler } from './scheduler.js'
 
-/** The sender or receiver of a frame: 'node 1', 'client 2'. */
+/** The name of a machine in the simulated network, such as 'node 1' or 'client 2'. */
 export type Place = string
 
 /** The properties of a link. Probabilities are in [0, 1). */
@@ -20,7 +20,7 @@ export interface LinkQuality {
   readonly straggleMs: number
 }
 
-export const calmLink: LinkQuality = {
+export const healthyLink: LinkQuality = {
   delayMs: 0.2,
   jitterMs: 0.2,
   loss: 0,
@@ -48,11 +48,11 @@ const READER_WAITING_MAX = 256
 /** A receiver that reads one frame per interval. */
 interface SlowReader {
   readonly everyMs: number
-  /** When it will have read everything in flight to it. */
+  /** The time at which the reader will have read everything that is in flight to it. */
   freeMs: number
 }
 
-/** Something that waits for a link to open. */
+/** A frame or a stream that waits for a link to open. */
 export interface Held {
   readonly from: Place
   readonly to: Place
@@ -64,8 +64,8 @@ export interface Held {
  * on partitions. Frames are passed as objects without copying: nobody may change one after sending it.
  */
 export class SimNetwork {
-  /** The quality of every link without its own. */
-  quality: LinkQuality = calmLink
+  /** The quality of all links that `setLink` has not overridden. */
+  quality: LinkQuality = healthyLink
   readonly counters: NetworkCounters = {
     delivered: 0,
     lost: 0,
@@ -121,7 +121,7 @@ export class SimNetwork {
     }
   }
 
-  /** The receiver at `place` reads one frame every `everyMs` milliseconds. Returns a function that ends this. */
+  /** Makes the endpoint read only one frame every `everyMs` milliseconds. Returns a function that ends the slowdown. */
   slowDown(place: Place, everyMs: number): () => void {
     const reader = { everyMs, freeMs: this.#scheduler.nowMs }
     this.#slow.set(place, reader)
@@ -144,14 +144,14 @@ export class SimNetwork {
     return this.#blocked.size > 0 && this.#blocked.has(wayOf(from, to))
   }
 
-  /** Neither blocked nor clogged. */
+  /** Whether the link is neither blocked nor clogged. */
   isOpen(from: Place, to: Place): boolean {
     return (this.#blocked.size === 0 && this.#clogged.size === 0) || this.#isOpenWay(wayOf(from, to))
   }
 
   /**
-   * Sends a frame that may be lost, duplicated or overtaken. `deliver` is called when it arrives; `settles`: promises
-   * wait for it.
+   * Sends a frame that may be lost, duplicated or reordered. `deliver` is called when it arrives. Set `flushMicrotasks`
+   * if delivery may resolve promises.
    */
   datagram(from: Place, to: Place, deliver: () => void, settles = false): void {
     const { loss, duplicate } = this.#qualityOf(from, to)
@@ -193,7 +193,7 @@ export class SimNetwork {
     return lost
   }
 
-  /** Calls `held.released` when the link is open. */
+  /** Calls `waiter.onLinkOpen` when the link opens. */
   hold(held: Held): void {
     this.#holding.add(held)
   }

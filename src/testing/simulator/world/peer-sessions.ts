@@ -15,10 +15,10 @@ export type Packet =
   | { readonly kind: 'welcome'; readonly session: number; readonly hello: PeerHello }
   | { readonly kind: 'refused'; readonly session: number; readonly error: HoldfastError }
   | { readonly kind: 'frame'; readonly session: number; readonly batch: number; readonly frame: PeerFrame }
-  /** This session does not exist at the sender of the packet. */
+  /** The sender of the packet does not know this session. */
   | { readonly kind: 'reset'; readonly session: number }
 
-/** A node's access to the other nodes. */
+/** A node's connection to the simulated peer network. */
 export interface PeerWire {
   send(to: NodeId, packet: Packet): void
   newSession(): number
@@ -28,7 +28,7 @@ export interface PeerWire {
 
 export interface PeerSessionsParts {
   readonly identity: PeerIdentity
-  /** The last synced batch of the node's log. */
+  /** Returns the number of the last synced WAL batch. */
   lastBatch(): number
   readonly bootsSeen: PeerIncarnations
   readonly process: SimProcess
@@ -38,7 +38,7 @@ export interface PeerSessionsParts {
   nodeSeen(info: NodeInfo, rangeVersion: number): void
   up(node: NodeId): void
   down(node: NodeId): void
-  /** Another node knows of a newer state of this node than its own disk has: this node must not continue. */
+  /** Called if a peer has seen a newer state of this node than its disk contains. The node must then stop. */
   rejected(error: HoldfastError): void
 }
 
@@ -47,11 +47,11 @@ const RESEND_MS = 250
 const RESENDS_MAX = 8
 const BACKOFF_MIN_MS = 50
 const BACKOFF_MAX_MS = 1_000
-/** Interval between checks of a session, which is closed after this many failed ones in a row: 2 s. */
+/** The interval between keepalives. A session is closed after `FAILED_CHECKS_MAX` consecutive failures. */
 const LOOK_EVERY_MS = 500
 const FAILED_CHECKS_MAX = 4
 
-/** The side of a session that has opened it. */
+/** The state of a session that this node has opened. */
 interface Line {
   session: number
   isUp: boolean
@@ -62,8 +62,8 @@ interface Line {
 }
 
 /**
- * A node's sessions with the others, for one process of it. Uses the handshake of the real transport over the simulated
- * network. Nothing is sent to a node or accepted from it before the other end has durably recorded its boot.
+ * Manages the peer sessions of one node process, using the real transport's handshake over the simulated network. No
+ * messages flow in a session until the receiver has durably recorded the sender's incarnation.
  */
 export class PeerSessions {
   readonly #parts: PeerSessionsParts
@@ -122,7 +122,7 @@ export class PeerSessions {
     return lines.length > 0 && lines.every(({ isUp }) => isUp)
   }
 
-  /** The other end does not exist any more, as its operating system reports. */
+  /** Fails the outbound session after a connection reset from the peer's operating system. */
   reset(node: NodeId): void {
     if (this.#lines.get(node)?.isUp === true) this.#fail(node)
   }
@@ -172,7 +172,7 @@ export class PeerSessions {
     if (error.code === 'PERMISSION_DENIED') this.#parts.rejected(error)
   }
 
-  /** Stands for a heartbeat: whether it would be answered is determined from outside. */
+  /** Simulates a keepalive. Instead of waiting for a reply, it asks the simulator whether one would arrive. */
   #look(node: NodeId, line: Line): void {
     line.failedChecks = this.#parts.wire.isAlive(node, line.session) ? 0 : line.failedChecks + 1
     if (line.failedChecks === FAILED_CHECKS_MAX) return this.#fail(node)
@@ -191,7 +191,10 @@ export class PeerSessions {
     if (wasUp) this.#parts.down(node)
   }
 
-  /** There was a sign of the node: if it was down, opens a session at once. */
+  /**
+   * Called when a peer has connected to this node. If there is no outbound session to it, dials it without waiting for
+   * the backoff.
+   */
   #wake(node: NodeId): void {
     const line = this.#lines.get(node)
     if (line === undefined) return

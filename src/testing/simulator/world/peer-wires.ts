@@ -15,7 +15,9 @@ interface WireParts {
 export class PeerWires {
   readonly #parts: WireParts
   #sessions = 0
-  /** Sessions opened by the copy of a node: answers in them go to the copy. */
+  /**
+   * The sessions opened by a clone of a node. Replies in them go to the clone, not to the original with the same id.
+   */
   readonly #ofCopies = new Map<number, SimNode>()
 
   constructor(parts: WireParts) {
@@ -53,7 +55,7 @@ export class PeerWires {
   #deliver(from: SimNode, node: SimNode, packet: Packet): void {
     const isAnswer = packet.kind !== 'hello' && packet.kind !== 'frame'
     const to = (isAnswer ? this.#ofCopies.get(packet.session) : undefined) ?? node
-    // Promises wait for what is read and written for a hello.
+    // Handling a hello awaits disk operations.
     const settles = packet.kind === 'hello'
     const arrive = () => {
       this.#trace(to, from, packet)

@@ -26,19 +26,22 @@ export class SimProcess {
   readonly #onBug: (error: unknown) => void
   #alive = true
   #waiting: (() => void)[] | null = null
-  /** The time at which the monotonic clock has stopped; null: it runs. */
+  /** The monotonic time at which the process was suspended, or null if it is not suspended. */
   #suspendedAtMs: number | null = null
   /** Total time for which the monotonic clock was stopped. */
   #suspendedMs = 0
-  /** How much faster both clocks run, since when, and how much they had gained before. */
+  /**
+   * The fraction by which both clocks have run fast since `#rateSinceMs`. `#gainedMs` is what they had gained before
+   * that.
+   */
   #rate = 0
   #rateSinceMs = 0
   #gainedMs = 0
   #correctedMs = 0
 
   /**
-   * `settles`: promises wait for the process's timers (clients). `deferMs`: delay of deferred actions, as in a busy
-   * event loop. Default 0.
+   * Set `flushMicrotasks` if the process's timers resolve promises, as in clients. `deferMs` delays deferred actions,
+   * as a busy event loop would, and defaults to 0.
    */
   constructor(options: {
     scheduler: Scheduler
@@ -52,7 +55,7 @@ export class SimProcess {
     this.#onFatal = options.onFatal
     this.#onBug = options.onBug
     this.fatal = (reason, cause) => {
-      // Passed through by code that calls `fatal` for every error: the first reason counts.
+      // Some code calls `fatal` for every error that it catches, including this one. Keep the original reason.
       if (cause instanceof ProcessEnded) throw cause
       throw new ProcessEnded(cause === undefined ? reason : `${reason}: ${describeBug(cause)}`)
     }
@@ -67,7 +70,7 @@ export class SimProcess {
     return this.#waiting !== null
   }
 
-  /** Both clocks run faster by this part from now on. They keep what they have gained before. */
+  /** Makes both clocks run faster by this fraction from now on. They keep what they have already gained. */
   set rate(rate: number) {
     this.#gainedMs = this.#gainMs
     this.#rateSinceMs = this.#scheduler.nowMs
@@ -84,7 +87,10 @@ export class SimProcess {
     return this.#gainedMs + (this.#scheduler.nowMs - this.#rateSinceMs) * this.#rate
   }
 
-  /** Runs `action` inside the process: now, when it is resumed, or never. */
+  /**
+   * Runs `action` inside the process: immediately if it is running, on resume if it is paused, and never if it has
+   * ended.
+   */
   enter(action: () => void): void {
     if (!this.#alive) return
     if (this.#waiting !== null) {
@@ -105,17 +111,20 @@ export class SimProcess {
     this.#waiting = null
   }
 
-  /** Like SIGSTOP; `suspended`: like a suspended virtual machine, whose monotonic clock stops. */
+  /**
+   * Pauses the process, like SIGSTOP. With `suspended`, its monotonic clock stops too, as in a suspended virtual
+   * machine.
+   */
   pause({ suspended = false } = {}): void {
     this.#waiting ??= []
     if (suspended) this.#suspendedAtMs ??= this.clock.monotonicMs()
   }
 
-  /** Like SIGCONT: everything that waited runs at once, in order. */
+  /** Resumes the process, like SIGCONT. The queued actions run immediately, in order. */
   resume(): void {
     const waiting = this.#waiting ?? []
     this.#waiting = null
-    // Independent of changes of the rate in between.
+    // Measuring on the process's own clock keeps this correct if the drift rate changed during the suspension.
     if (this.#suspendedAtMs !== null) this.#suspendedMs += this.clock.monotonicMs() - this.#suspendedAtMs
     this.#suspendedAtMs = null
     if (waiting.length > 0) this.#scheduler.settle()
@@ -141,7 +150,8 @@ export class SimProcess {
         // It may have been cancelled while the process was paused, after the timer had fired.
         if (!cancelled) action()
       })
-    // The clock of a client that was suspended is rounded differently: it may wait for a rest too small to pass.
+    // After a suspension, rounding can leave a client waiting for a remainder that is too small to advance virtual
+    // time. A minimum delay prevents an endless loop.
     const leastMs = settles && this.#suspendedMs > 0 ? 0.001 : 0
     const cancel = this.#scheduler.schedule(Math.max(leastMs, delayMs), enter, settles)
     return () => {

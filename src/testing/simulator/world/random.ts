@@ -3,9 +3,15 @@ import type { Random } from '../../../common/base/ports.js'
 const TWO_32 = 0x1_0000_0000
 
 /**
- * A seeded generator for all random numbers of a simulation: sfc32 (Chris Doty-Humphrey, PractRand), with a state of
- * 128 bits. It passes PractRand and BigCrush. The seed is a name, hashed with MurmurHash3's mixing steps. Not for
- * secrets.
+ * A seeded random number generator for reproducible tests. It is not cryptographically secure. The algorithm is sfc32
+ * (Chris Doty-Humphrey), which has 128 bits of state and passes PractRand and BigCrush. The seed is hashed with
+ * MurmurHash3's mixing steps.
+ *
+ * @example
+ * ```ts
+ * const random = new SeededRandom(seed)
+ * cluster.crash(random.pick(cluster.nodes))
+ * ```
  */
 export class SeededRandom implements Random {
   readonly #name: string
@@ -23,7 +29,7 @@ export class SeededRandom implements Random {
     for (let i = 0; i < 12; i++) this.next()
   }
 
-  /** Uniform in [0, 1), 32 random bits. */
+  /** Returns a uniform number in [0, 1), with 32 random bits. */
   next(): number {
     const out = (this.#a + this.#b + this.#counter) | 0
     this.#counter = (this.#counter + 1) | 0
@@ -33,30 +39,35 @@ export class SeededRandom implements Random {
     return (out >>> 0) / TWO_32
   }
 
-  /** A separate generator, which depends only on the seed and the name, not on the numbers drawn before. */
+  /**
+   * Returns an independent generator that depends only on the seed and on `name`, not on earlier calls. Changing the
+   * name changes the numbers, so it breaks the reproduction of known seeds.
+   */
   fork(name: string | number): SeededRandom {
     return new SeededRandom(`${this.#name}/${name}`)
   }
 
-  /** A uniform integer in [0, bound). */
+  /** Returns a uniform integer in [0, bound). */
   below(bound: number): number {
     return Math.floor(this.next() * bound)
   }
 
-  /** Uniform in [from, to). */
+  /** Returns a uniform number in [from, to). */
   between(from: number, to: number): number {
     return from + this.next() * (to - from)
   }
 
+  /** Returns true with the given probability, from 0 to 1. */
   chance(probability: number): boolean {
     return this.next() < probability
   }
 
+  /** Returns a random element of a non-empty list. */
   pick<T>(list: readonly T[]): T {
     return list[this.below(list.length)]!
   }
 
-  /** A safe integer with 52 random bits, for ids. */
+  /** Returns a safe integer with 52 random bits. */
   id(): number {
     return this.below(2 ** 26) * 2 ** 26 + this.below(2 ** 26)
   }

@@ -3,15 +3,15 @@ import { assert } from '../../../common/base/assert.js'
 interface Event {
   readonly atMs: number
   readonly order: number
-  /** null: cancelled. */
+  /** Null if the event was cancelled. */
   action: (() => void) | null
-  /** Promises may be settled by the event: the code that waits for them runs before the next event. */
+  /** Whether the event may resolve promises, whose continuations must run before the next event. */
   readonly settles: boolean
 }
 
 /**
- * Virtual time: a queue of events, ordered by time, and for the same time by when they were scheduled. Time passes only
- * as fast as the events take to run, and the same calls always give the same order.
+ * The discrete-event scheduler that implements virtual time. Events run in order of time, and in scheduling order at
+ * equal times, so the same calls always give the same run. The clock jumps from one event to the next without waiting.
  */
 export class Scheduler {
   #nowMs = 0
@@ -25,11 +25,11 @@ export class Scheduler {
   }
 
   /**
-   * Runs `action` after `delayMs` of virtual time. `settles` (default false): promises wait for the action. Returns a
-   * function that cancels it.
+   * Runs `action` after `delayMs` of virtual time, and returns a function that cancels it. Set `flushMicrotasks` if the
+   * action may resolve promises. It is off by default because flushing is slow.
    */
   schedule(delayMs: number, action: () => void, settles = false): () => void {
-    assert(delayMs >= 0, 'a delay is never negative', delayMs)
+    assert(delayMs >= 0, 'the delay must not be negative', delayMs)
     const event: Event = { atMs: this.#nowMs + delayMs, order: this.#order++, action, settles }
     this.#push(event)
     return () => {
@@ -38,8 +38,8 @@ export class Scheduler {
   }
 
   /**
-   * Call this during an event that settles promises although it was not scheduled with `settles`: the code that waits
-   * for them runs before the next event.
+   * Flushes microtasks after the current event. Call it if the event resolves promises but was scheduled without
+   * `flushMicrotasks`.
    */
   settle(): void {
     this.#mustSettle = true
@@ -114,7 +114,7 @@ function before(a: Event, b: Event): boolean {
   return a.atMs < b.atMs || (a.atMs === b.atMs && a.order < b.order)
 }
 
-/** When an immediate runs, all microtasks are done. There is no other way to know that all promises have settled. */
+/** Resolves once the microtask queue is empty. Waiting for an immediate is the only way to know that. */
 function settled(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve))
 }

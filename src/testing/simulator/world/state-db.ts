@@ -9,7 +9,7 @@ import { SortedRecords } from './sorted-records.js'
 
 export type Schedule = (latencyMs: number, action: () => void) => void
 
-/** Damage that occurs while the database is in use is found within this time, in milliseconds. */
+/** The background scrub finds corruption within this many milliseconds. */
 const SCRUB_MS_MAX = 5_000
 
 /** LevelDB collects this much in memory before it writes a table. Meanwhile the next memtable is filled. */
@@ -19,14 +19,14 @@ const TABLE_MS = 100
 const READ_LINGERS_MS = 20
 
 /**
- * Protections against LevelDB's weaknesses, which can be switched off to test that they are necessary:
+ * The store's safeguards against LevelDB's weaknesses. Tests disable them to show that they are necessary:
  *
- * - 'sync of all files': without it, a sync covers only the newest log file.
- * - 'wait for the sync': without it, data counts as synced before it is on disk.
+ * - 'sync all files': without it, a sync covers only LevelDB's newest log file.
+ * - 'await sync': without it, data counts as synced before it is on disk.
  * - 'read barrier': without it, deletes run while reads are open.
- * - 'walk over the files': without it, records hidden by a damaged index are silently missing.
+ * - 'scrub': without it, records hidden by a corrupt index are silently missing.
  */
-export type StateGuard = 'sync of all files' | 'wait for the sync' | 'read barrier' | 'walk over the files'
+export type StateSafeguard = 'sync of all files' | 'wait for the sync' | 'read barrier' | 'walk over the files'
 
 export interface MemoryStateDbOptions {
   readonly schedule: Schedule
@@ -35,12 +35,12 @@ export interface MemoryStateDbOptions {
   readonly latencyMs?: number
   /** Duration of a sync in milliseconds. Default 5. */
   readonly syncLatencyMs?: number
-  /** Probability that the database reports to be busy with compactions. Default 0. */
+  /** The probability that the database reports being busy with compactions. Default 0. */
   readonly busyChance?: number
   /** The database is busy for this time after each write, so under constant writes it always is. Default 0. */
   readonly busyMs?: number
-  /** Protections that are switched off. Default: none. */
-  readonly without?: readonly StateGuard[]
+  /** The safeguards to disable. Default: none. */
+  readonly without?: readonly StateSafeguard[]
 }
 
 /** A batch that was not synced yet. */
@@ -54,9 +54,9 @@ interface Unsynced {
 }
 
 /**
- * LevelDB in memory, with its behaviour for unsynced writes: in a crash each batch since the last sync is preserved or
- * lost as a whole, independently of the others. The object stands for the disk: after `crash()` or `close()` it is used
- * again as the same database, opened anew.
+ * An in-memory model of LevelDB, including its behaviour for unsynced writes: in a crash, each batch since the last
+ * sync either survives or is lost, atomically and independently of the others. The object represents the files on disk,
+ * so it is reused when the database is reopened after `crash()` or `close()`.
  */
 export class MemoryStateDb implements StateDb {
   readonly #schedule: Schedule
@@ -67,14 +67,14 @@ export class MemoryStateDb implements StateDb {
   readonly #busyMs: number
   /** Number of writes during the last `busyMs`. */
   #lately = 0
-  readonly #without: readonly StateGuard[]
+  readonly #without: readonly StateSafeguard[]
   #records = new SortedRecords()
   /** Finished but unsynced batches, in order. */
   #unsynced: Unsynced[] = []
   #begun: Unsynced[] = []
   #table = 0
   #tableBytes = 0
-  /** Number of times that the database was opened: operations from before are never finished. */
+  /** Incremented whenever the process dies. Operations from an earlier epoch never complete. */
   #opening = 0
   #open = 0
   #reads = 0
@@ -86,8 +86,8 @@ export class MemoryStateDb implements StateDb {
   /** The disk is full: every write fails. */
   isFull = false
   /**
-   * A test has added a record that no entry wrote. So later records may differ from those of other replicas, and a
-   * snapshot replaces them under the same keys.
+   * Whether a test has injected a record that no entry wrote. Later records may then differ from those of other
+   * replicas, and a snapshot may overwrite them with different contents.
    */
   isAltered = false
   /** When set, every sync fails with this error. */
@@ -97,7 +97,7 @@ export class MemoryStateDb implements StateDb {
   onCorruptTable: () => void = () => {}
   /** Called for each batch when it is started, with the physical keys that it writes. */
   onBatch: (keys: readonly Uint8Array[]) => void = () => {}
-  /** The same for deletes. */
+  /** Called for each delete batch when it is started, with the physical keys that it deletes. */
   onRemove: (keys: readonly Uint8Array[]) => void = () => {}
 
   constructor({
@@ -130,7 +130,7 @@ export class MemoryStateDb implements StateDb {
     return { tables: 0, uncheckedTables: 0, corruptTables: 0 }
   }
 
-  /** Checks, like `openStateDb`, whether the database belongs to our log and is complete. */
+  /** Checks, like `openStateDb`, that the database belongs to this node's WAL and is complete. */
   open({ disk, marker, written }: { disk: string; marker: number; written: Omit<StateExtent, 'highestStorage'> }): StateDbHealth {
     const reason =
       this.#disk !== null && this.#disk !== disk
@@ -142,8 +142,9 @@ export class MemoryStateDb implements StateDb {
     this.#disk = disk
     if (reason !== null) return { kind: 'lost', reason }
     if (this.#lacks('walk over the files')) return { kind: 'intact' }
-    // Damage that the scrub may find later is in files that are not checked at the start. Hidden records are not among
-    // them: a damaged record is detected by its checksum when it is read, but a record missing from the index is not.
+    // Some corrupt records are left for the scrub, as if they were in files that are not verified at startup. Hidden
+    // records are always found now: a checksum catches a corrupt record when it is read, but not one that the index
+    // omits.
     for (const key of this.#rot.keys) {
       if (!this.#records.has(key) || this.#random.next() < 0.5) this.#rot.find(key)
       else this.#scrubLater(key)
@@ -153,12 +154,15 @@ export class MemoryStateDb implements StateDb {
     return corruption === null ? { kind: 'intact' } : { kind: 'corrupt', corruption }
   }
 
-  /** Whether a record is damaged that will be detected. */
+  /** Whether there is corruption that the store is expected to detect. */
   get isRotten(): boolean {
     return this.#rot.keys.size > 0 && !this.#lacks('walk over the files')
   }
 
-  /** Damages the value of some record; with `storage`, one of this storage id. False: there is none. */
+  /**
+   * Corrupts the value of a random record, optionally under the given storage id. Returns false if there is no such
+   * record.
+   */
   rot(random: SeededRandom, storage?: number): boolean {
     const found = this.all().filter(({ key, value }) => value.length > 0 && isOf(key, storage))
     if (found.length === 0) return false
@@ -167,8 +171,8 @@ export class MemoryStateDb implements StateDb {
   }
 
   /**
-   * Makes some record impossible to find, the newest one of a key that has several; with `isWanted`, one of these
-   * physical keys. False: there is none.
+   * Hides the newest version of a random key, as a corrupt index would. `isWanted` filters the physical keys. Returns
+   * false if there is no such record.
    */
   hide(random: SeededRandom, isWanted: (key: Uint8Array) => boolean = () => true): boolean {
     const keys = this.keys().filter(isWanted).map(stringOf)
@@ -185,7 +189,7 @@ export class MemoryStateDb implements StateDb {
     return this.all().map(({ key }) => key)
   }
 
-  /** The scrub finds the damage at some time, unless it is read before or the database is closed. */
+  /** Makes the scrub find the corrupt record after a random delay, unless it is repaired first or the process ends. */
   #scrubLater(key: string): void {
     if (this.#lacks('walk over the files')) return
     this.#schedule(this.#random.next() * SCRUB_MS_MAX, () => {
@@ -213,10 +217,10 @@ export class MemoryStateDb implements StateDb {
 
   remove(keys: readonly Uint8Array[], done: (error: Error | null) => void): void {
     if (this.#reads > 0) {
-      assert(this.#lacks('read barrier'), 'a delete beside a read: LevelDB may lose other keys (google/leveldb#320)')
+      assert(this.#lacks('read barrier'), 'a delete ran concurrently with a read: LevelDB may lose other keys (google/leveldb#320)')
       this.#loseNeighbour(keys.at(-1)!)
     }
-    assert(!this.#removing, 'two deletes at once')
+    assert(!this.#removing, 'two deletes ran concurrently')
     this.onRemove(keys)
     this.#removing = true
     this.#change({ puts: [], removed: keys.map(stringOf), undo: [], table: 0 }, (error) => {
@@ -294,7 +298,7 @@ export class MemoryStateDb implements StateDb {
     return new Promise((resolve) => this.#whenIdle.push(resolve))
   }
 
-  /** The process ends: finished writes are preserved, and any part of those in progress. */
+  /** Simulates the death of the process. Completed writes survive, and so does a random subset of those in progress. */
   kill(): void {
     this.#end()
     for (const batch of this.#begun.splice(0)) {
@@ -395,11 +399,11 @@ export class MemoryStateDb implements StateDb {
     return this.#unsynced.filter(({ table }) => table === this.#table)
   }
 
-  #lacks(guard: StateGuard): boolean {
+  #lacks(guard: StateSafeguard): boolean {
     return this.#without.length > 0 && this.#without.includes(guard)
   }
 
-  /** What a compaction does later: the record after a deleted one is lost too (google/leveldb#320). */
+  /** Simulates google/leveldb#320, in which a later compaction also loses the record after a deleted one. */
   #loseNeighbour(key: Uint8Array): void {
     const bounds = { gte: stringOf(key), lt: '\xff', reverse: false, limit: 2, bytesMax: Infinity }
     const next = this.#records.range(bounds).at(-1)
@@ -414,7 +418,7 @@ export class MemoryStateDb implements StateDb {
       const wasRotten = this.#rot.keys.delete(key)
       batch.undo.push({ key, before, wasRotten })
       if (before !== null && !isDamaged(before) && !this.isAltered) {
-        assert(bytesEqual(before.value, put.value), 'a record was written twice with two contents', key)
+        assert(bytesEqual(before.value, put.value), 'a record was written twice with different contents', key)
       }
     }
     for (const key of batch.removed) {
@@ -425,7 +429,7 @@ export class MemoryStateDb implements StateDb {
   }
 
   #read(answer: () => void): void {
-    assert(!this.#removing, 'a read beside a delete: LevelDB may lose other keys (google/leveldb#320)')
+    assert(!this.#removing, 'a read ran concurrently with a delete: LevelDB may lose other keys (google/leveldb#320)')
     this.#reads++
     this.#after(this.#latencyMs, () => {
       if (this.#lacks('read barrier')) this.#after(READ_LINGERS_MS, () => this.#reads--)

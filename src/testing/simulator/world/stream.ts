@@ -9,16 +9,16 @@ interface PipeOptions {
   readonly network: SimNetwork
   readonly from: Place
   readonly to: Place
-  /** Promises wait for what arrives. */
+  /** Whether deliveries may resolve promises. See `Scheduler.schedule`. */
   readonly settles: boolean
-  /** `onSilence` is called when something has been stuck for this time, in milliseconds. */
+  /** `onTimeout` is called when data has been undeliverable for this many milliseconds. */
   readonly silenceMs: number
   onSilence(): void
 }
 
 /**
- * One direction of a connection. Like TCP, it delivers everything in order, or nothing any more. It waits while its
- * link is not open.
+ * One direction of a simulated TCP connection. It delivers everything in order until it is closed, and buffers while
+ * its link is not open.
  */
 export class Pipe implements Held {
   readonly #options: PipeOptions
@@ -38,7 +38,7 @@ export class Pipe implements Held {
     return this.#options.to
   }
 
-  /** Calls `arrive` at the other end, after everything sent before, unless the pipe is closed until then. */
+  /** Calls `arrive` at the other end, after everything sent earlier, unless the pipe is closed first. */
   send(arrive: () => void): void {
     if (this.#closed) return
     const { scheduler, network, settles } = this.#options
@@ -48,7 +48,7 @@ export class Pipe implements Held {
     scheduler.schedule(this.#lastArrivalMs - scheduler.nowMs, () => this.#arrive(arrive), settles)
   }
 
-  /** Nothing arrives any more. */
+  /** Closes the pipe and drops everything in flight. */
   close(): void {
     this.#closed = true
     this.#stuck.length = 0

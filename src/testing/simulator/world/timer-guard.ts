@@ -4,14 +4,15 @@ import timers from 'node:timers'
 import promised from 'node:timers/promises'
 import { promisify } from 'node:util'
 
-/** Code inside `run` would have waited for real time, which does not pass there. */
+/** Thrown when code inside `cluster.run` starts a real timer. Use `cluster.clock` instead. */
 export class RealTimeError extends Error {
+  /** The name of the error class. */
   override readonly name = 'RealTimeError'
 
   constructor(what: string) {
     super(
-      `${what} waits for real time, which stands still while a simulated cluster runs: ` +
-        'use cluster.clock.sleep(ms) or cluster.clock.setTimer(ms, action), and hand cluster.clock to code that keeps time of its own',
+      `${what} waits for real time, but a simulated cluster runs on virtual time: ` +
+        'use cluster.clock.sleep(ms) or cluster.clock.setTimer(ms, action), and pass cluster.clock to code that needs timers',
     )
   }
 }
@@ -50,7 +51,7 @@ export function isInVirtualTime(): boolean {
   return guards > 0 && inside.getStore() === true
 }
 
-/** Returns a function that restores the timers. */
+/** Replaces Node's timer functions with guarded ones. Returns a function that restores the originals. */
 function replaceTimers(): () => void {
   const undo: (() => void)[] = []
   const replace = (holder: object, name: string, what: string) => {

@@ -1,22 +1,29 @@
+import { type Duration, durationMs } from '../../../common/base/duration.js'
 import { expectArgument } from '../../../common/base/arguments.js'
 import type { Clock } from '../../../common/base/ports.js'
 import { boundToVirtualTime } from './timer-guard.js'
 
-/** Virtual time. It passes only inside `run` and `verify`, and then as fast as the machine can compute. */
+/**
+ * The clock of a simulated cluster. It advances only inside `run` and `verify`, as fast as the machine can simulate.
+ */
 export interface VirtualClock {
   /** Milliseconds since the Unix epoch, as the client's process sees it. */
   now(): number
-  sleep(ms: number): Promise<void>
-  /** Calls `action` after `ms`. Returns a function that cancels it. If the action throws, `run` throws the same error. */
-  setTimer(ms: number, action: () => void): () => void
+  /** Resolves after `delay` of virtual time. */
+  sleep(delay: Duration): Promise<void>
+  /**
+   * Calls `action` after `delay` of virtual time, and returns a function that cancels the timer. If the action throws,
+   * `run` fails with that error as its `cause`.
+   */
+  setTimer(delay: Duration, action: () => void): () => void
 }
 
-/** `threw`: called with what an action has thrown. */
+/** Wraps a simulated process's clock for users. `onError` receives errors thrown by timer callbacks. */
 export function virtualClockOf({ wallMs, setTimer }: Clock, threw: (error: unknown) => void): VirtualClock {
   return {
     now: wallMs,
-    setTimer: (ms, action) => {
-      expectArgument('ms', ms, 'a number')
+    setTimer: (delay, action) => {
+      const ms = signedDurationMs('delay', delay)
       expectArgument('action', action, 'a function')
       const bound = boundToVirtualTime(action)
       return setTimer(ms, () => {
@@ -27,9 +34,15 @@ export function virtualClockOf({ wallMs, setTimer }: Clock, threw: (error: unkno
         }
       })
     },
-    sleep: async (ms) => {
-      expectArgument('ms', ms, 'a number')
+    sleep: async (delay) => {
+      const ms = signedDurationMs('delay', delay)
       await new Promise<void>((resolve) => void setTimer(ms, resolve))
     },
   }
+}
+
+/** Like `durationMs`, but also accepts negative durations and keeps fractions of a millisecond. */
+export function signedDurationMs(name: string, value: Duration): number {
+  if (typeof value === 'number' && Number.isFinite(value)) return value
+  return typeof value === 'string' && value.startsWith('-') ? -durationMs(name, value.slice(1)) : durationMs(name, value)
 }

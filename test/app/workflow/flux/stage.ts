@@ -63,7 +63,7 @@ async function play(define: Define, script: Script, { seed, isCalm }: { seed: nu
     await striking
     return graphs
   }
-  const graphs = await cluster.run(body, { limitMs: 300_000 })
+  const graphs = await cluster.run(body, { timeout: 300_000 })
   await cluster.verify()
   return { graphs, ...counts }
 }

@@ -1,12 +1,11 @@
 import { z } from 'zod'
-import { expectArgument, formatArgument } from '../../../common/base/arguments.js'
-import { HoldfastError } from '../../../common/base/errors.js'
-import { checkLimits, LIMIT_NAMES, limits } from '../../../common/base/limits.js'
-import { RARE_PATHS } from '../../../common/base/ports.js'
-import { PHASES } from '../faults/phases.js'
-import { simulatedLimits } from './draw-limits.js'
-import type { Fault, FaultAction, FaultPlan, Target } from './fault-plan.js'
-import { PLACEMENT_ACTS } from './placement-acts.js'
+import { formatArgument } from '../../../src/common/base/arguments.js'
+import { checkLimits, LIMIT_NAMES, limits } from '../../../src/common/base/limits.js'
+import { RARE_PATHS } from '../../../src/common/base/ports.js'
+import { PHASES } from '../../../src/testing/simulator/faults/phases.js'
+import { simulatedLimits } from '../../../src/testing/simulator/plans/draw-limits.js'
+import { type Fault, type FaultAction, type FaultPlan, PARTITION_SHAPES, type FaultTarget } from '../../../src/testing/simulator/plans/fault-plan.js'
+import { PLACEMENT_ACTS } from '../../../src/testing/simulator/plans/placement-acts.js'
 
 const FORMAT = 2
 
@@ -15,7 +14,7 @@ export interface PlanFile {
   /** Determines everything random that is not in the plan. */
   readonly seed: number
   readonly plan: FaultPlan
-  /** Why the file is kept: the problem that it once showed. */
+  /** For a regression plan, the bug that it once revealed. */
   readonly reason?: string
 }
 
@@ -44,7 +43,7 @@ const when = {
   waitMs: ms.exactOptional(),
 }
 
-/** A fault without a schema here does not compile. */
+/** The schema of each fault kind. The `satisfies` clause makes a missing kind a compile error. */
 const kinds = {
   crash: z.strictObject({ kind: z.literal('crash'), ...when, targets }),
   kill: z.strictObject({ kind: z.literal('kill'), ...when, targets }),
@@ -55,21 +54,21 @@ const kinds = {
   partition: z.strictObject({
     kind: z.literal('partition'),
     ...when,
-    shape: z.enum(['isolate', 'peers', 'clients', 'deaf', 'mute', 'pair', 'halves', 'bridge', 'ring']),
+    shape: z.enum(PARTITION_SHAPES),
     targets,
     flapMs: ms.min(1).exactOptional(),
   }),
-  harm: z.strictObject({
-    kind: z.literal('harm'),
+  'disk fault': z.strictObject({
+    kind: z.literal('disk fault'),
     ...when,
-    harm: z.enum([
+    mode: z.enum([
       'wiped',
       'state lost',
-      'entry rotten',
-      'log rotten',
-      'record rotten',
+      'entry corrupt',
+      'log corrupt',
+      'record corrupt',
       'record hidden',
-      'snapshot rotten',
+      'snapshot corrupt',
       'rolled back',
     ]),
     target,
@@ -151,18 +150,18 @@ const fileSchema = z.strictObject({
   plan: planSchema,
 })
 
-export function targetsOf(fault: FaultAction): readonly Target[] {
+function targetsOf(fault: FaultAction): readonly FaultTarget[] {
   if ('targets' in fault) return fault.targets
   return 'target' in fault && fault.target !== 'clients' ? [fault.target] : []
 }
 
-/** The run as the text of a file. */
+/** Serializes a run as the JSON text of a plan file. */
 export function formatPlanFile({ seed, plan, reason }: PlanFile): string {
   const file = { format: FORMAT, ...(reason === undefined ? {} : { reason }), seed, plan }
   return `${JSON.stringify(file, null, 2)}\n`
 }
 
-/** Throws an error that lists each invalid place in the file with its content and what was expected. */
+/** Parses a plan file. If it is invalid, the error lists each bad field with its value and what was expected. */
 export function parsePlanFile(text: string): PlanFile {
   const json = parseJson(text)
   const parsed = fileSchema.safeParse(json)
@@ -171,23 +170,6 @@ export function parsePlanFile(text: string): PlanFile {
     return file
   }
   throw new Error(`this is no plan file:\n  ${describeIssues(parsed.error, json).join('\n  ')}`)
-}
-
-/** @throws HoldfastError INVALID_ARGUMENT, which lists each invalid place with its content and what was expected. */
-export function expectPlan(plan: unknown): void {
-  expectShape(planSchema, plan, 'plan')
-}
-
-/** The same for a fault without its time. */
-export function expectAction(action: unknown): void {
-  expectArgument('the fault', action, 'an object')
-  expectShape(fault, { ...(action as object), atMs: 0, forMs: 0 }, 'fault')
-}
-
-function expectShape(schema: z.ZodType, value: unknown, what: string): void {
-  const parsed = schema.safeParse(value)
-  if (parsed.success) return
-  throw new HoldfastError('INVALID_ARGUMENT', `this is no ${what}: ${describeIssues(parsed.error, value).join('; ')}`)
 }
 
 function describeIssues({ issues }: z.ZodError, value: unknown): string[] {
@@ -202,10 +184,10 @@ function parseJson(text: string): unknown {
   }
 }
 
-/** As in code: `plan.faults[2].targets[0]`. */
+/** Formats a path as in code, for example `plan.faults[2].targets[0]`. */
 function placeOf(path: readonly PropertyKey[]): string {
   const place = path.map((step) => (typeof step === 'number' ? `[${step}]` : `.${String(step)}`)).join('')
-  return place === '' ? 'all of it' : place.replace(/^\./, '')
+  return place === '' ? 'the top level' : place.replace(/^\./, '')
 }
 
 function found(json: unknown, path: readonly PropertyKey[]): string {
