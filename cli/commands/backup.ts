@@ -87,8 +87,8 @@ async function run(context: Context, location: string, flags: BackupFlags): Prom
 }
 
 function sourceOf(db: Holdfast, call: Source['call']): Source {
-  const { core, access } = connectionOf(db)
-  const dump = async (deadlineMs: number) => (await access.call('dump', {}, deadlineMs)).json
+  const { core, auth } = connectionOf(db)
+  const dump = async (deadlineMs: number) => (await auth.call('dump', {}, deadlineMs)).json
   // Nodes of 0.1.0 would be asked again until the deadline.
   const policy = () =>
     dump(1_000).catch((error: Error) =>

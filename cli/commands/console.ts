@@ -44,8 +44,8 @@ Examples:
 }
 
 function securityOf(db: Holdfast, context: Context): ConsoleSecurity | undefined {
-  const { dialing, addresses } = connectionOf(db)
-  const { certificates } = dialing
+  const { dialerOptions, addresses } = connectionOf(db)
+  const { certificates } = dialerOptions
   if (!certificates) return undefined
   const audit = new AuditLog(new NodeLogger(processLogger('warn'), () => null, realClock), realClock)
   const { kind = 'user' } = certificates.current.own ?? {}

@@ -2,7 +2,7 @@ import { get as httpGet, type IncomingMessage } from 'node:http'
 import { get as httpsGet } from 'node:https'
 import { text } from 'node:stream/consumers'
 import type { PeerCertificate } from 'node:tls'
-import { dialingAs } from '../../src/client/credentials.js'
+import { dialerOptionsFor } from '../../src/client/credentials.js'
 import type { ClusterStatus, CredentialOptions, RecoveryReport } from '../../src/client/index.js'
 
 /** Removes user data from a status report. Range bounds are user keys, so only the order of the ranges is kept. */
@@ -33,7 +33,7 @@ export async function fetchPage(
   { address, path }: { address: string; path: string },
   { credentials, deadlineMs }: { credentials: CredentialOptions; deadlineMs: number },
 ): Promise<string[]> {
-  const { certificates, authorization } = await dialingAs(credentials)
+  const { certificates, authorization } = await dialerOptionsFor(credentials)
   const options = { agent: false, signal: AbortSignal.timeout(deadlineMs) }
   const headers = authorization ? { authorization: await authorization() } : {}
   const response = await new Promise<IncomingMessage>((resolve, reject) => {

@@ -66,9 +66,9 @@ const random: Random = { next: () => randomInt(2 ** 32) / 2 ** 32 }
 
 const consoleLogger: Logger = {
   log(level, message, fields = {}) {
-    const { error, from, why } = fields
+    const { error, from, reason } = fields
     if (message === AUDIT) return console.error(JSON.stringify({ level, time: new Date(), ...fields, msg: message }))
-    if (typeof why === 'string') return console.error(`holdfast: ${message} ${String(from)}: ${why}`)
+    if (typeof reason === 'string') return console.error(`holdfast: ${message} ${String(from)}: ${reason}`)
     const stack = error instanceof Error && !(error instanceof HoldfastError) ? `\n${error.stack}` : ''
     if (level === 'warn' || level === 'error') console.error(`holdfast: ${message}${stack}`)
   },

@@ -26,18 +26,18 @@ interface AppSecurityOptions {
  * @throws HoldfastError INVALID_ARGUMENT or PERMISSION_DENIED, if it is to listen without the certificate or right of a host.
  */
 export async function openSecurity(db: Holdfast, { app, hosts, insecure, logger }: AppSecurityOptions) {
-  const { credentials, dialing, access } = connectionOf(db)
+  const { credentials, dialerOptions, auth } = connectionOf(db)
   const { certs } = credentials
   const certificates =
     certs === undefined || hosts === null ? null : await Certificates.open(certs, { kinds: SERVERS, hosts }, logger)
   const user = certs === undefined ? undefined : await requireAppPermission(db, app, hosts !== null)
   const audit = new AuditLog(logger, realClock)
-  const callers = new CallerAuthenticator(realClock, (claim) => access.call('identify', { app, ...claim }, LEASE_MS))
+  const callers = new CallerAuthenticator(realClock, (claim) => auth.call('identify', { app, ...claim }, LEASE_MS))
   // A host never sees a password of its callers, only a token that is worthless elsewhere.
-  const authorization = dialing.authorization ? async () => formatAuthorization(await db.auth.login({ app })) : null
+  const authorization = dialerOptions.authorization ? async () => formatAuthorization(await db.auth.login({ app })) : null
   return {
     user,
-    dialer: new Dialer({ ...dialing, authorization, expects: SERVERS, mayBePlain: insecure }),
+    dialer: new Dialer({ ...dialerOptions, authorization, expects: SERVERS, mayBePlain: insecure }),
     tls: certificates && { certificates, allowsPlaintext: insecure, audit },
     admit: authenticator({
       allowsUnauthenticated: insecure,

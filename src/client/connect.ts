@@ -3,12 +3,12 @@ import { expectArgument } from '../common/base/arguments.js'
 import { HoldfastError } from '../common/base/errors.js'
 import { limits } from '../common/base/limits.js'
 import type { Codec } from '../common/protocol/codecs.js'
-import { AccessConnection } from './grpc/access-connection.js'
+import { AuthConnection } from './grpc/auth-connection.js'
 import { GrpcConnector } from './grpc/connector.js'
 import { Dialer } from '../common/grpc/dialer.js'
 import { connections } from './connections.js'
 import { ClientCore } from './core.js'
-import { type CredentialOptions, credentialsFrom, dialingAs, withTlsHint } from './credentials.js'
+import { type CredentialOptions, credentialsFrom, dialerOptionsFor, withTlsHint } from './credentials.js'
 import { isCodec, unknownCodec } from './data/values.js'
 import { HoldfastClient } from './holdfast.js'
 import { checkOptions } from './options.js'
@@ -50,8 +50,8 @@ export async function connect(options: ConnectOptions = {}): Promise<Holdfast> {
   if (!isCodec(codec)) throw unknownCodec(codec)
   const endpoints = options.endpoints === undefined ? defaultEndpoints() : endpointsOf(options.endpoints)
   const credentials = credentialsFrom(options)
-  const dialing = await dialingAs(credentials)
-  const dialer = new Dialer(dialing)
+  const dialerOptions = await dialerOptionsFor(credentials)
+  const dialer = new Dialer(dialerOptions)
   const core = new ClientCore({
     connector: new GrpcConnector({ dialer }),
     endpoints,
@@ -68,9 +68,9 @@ export async function connect(options: ConnectOptions = {}): Promise<Holdfast> {
     throw withNextStep(credentials.certs === undefined ? withTlsHint(error) : error, endpoints)
   }
   const addresses = () => core.addresses
-  const access = new AccessConnection(dialer, addresses)
-  const db = new HoldfastClient(core, codec, access)
-  connections.set(db.auth, { credentials, dialing, core, access, addresses })
+  const auth = new AuthConnection(dialer, addresses)
+  const db = new HoldfastClient(core, codec, auth)
+  connections.set(db.auth, { credentials, dialerOptions, core, auth, addresses })
   return db
 }
 

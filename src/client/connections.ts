@@ -5,19 +5,24 @@ import type { CredentialOptions } from './credentials.js'
 import type { AuthPort } from '../common/grpc/connector-port.js'
 import type { Holdfast } from './types.js'
 
-/** How a client reaches its cluster. Apps and the console reach hosts, and check their callers, in the same way. */
+/** The internals of a connected client. Apps and the console reuse them to reach hosts and to authenticate callers. */
 export interface Connection {
   readonly credentials: CredentialOptions
-  readonly dialing: DialerOptions
+  readonly dialerOptions: DialerOptions
   readonly core: ClientCore
-  readonly access: AuthPort
+  readonly auth: AuthPort
   addresses(): readonly string[]
 }
 
-/** Beside the clients, so that printing one shows no secret. */
+/** Kept outside the client objects, so that logging a client never prints a password. */
 export const connections = new WeakMap<Holdfast['auth'], Connection>()
 
-/** @throws HoldfastError INVALID_ARGUMENT: a host that knew nothing of its client's TLS would let anybody in. */
+/**
+ * Returns the internals of a client.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if `db` did not come from `connect`. There is no fallback, because a host
+ * that did not know its client's TLS settings would accept any caller.
+ */
 export function connectionOf(db: Holdfast): Connection {
   const connection = connections.get(db?.auth)
   if (connection === undefined) throw invalidArgument('db', db, 'what connect() resolves to')

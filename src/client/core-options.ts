@@ -12,7 +12,7 @@ export interface ClientCoreOptions {
   readonly random: Random
   /** Whether independent callers share this client, so that no call may wait for another one. Default false. */
   readonly isShared?: boolean
-  /** Milliseconds, for calls without a deadline of their own. */
+  /** The timeout of calls that do not specify one. */
   readonly defaultTimeoutMs: number
   newSessionId(): SessionId
 }

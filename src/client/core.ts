@@ -13,28 +13,28 @@ import type { Row } from '../common/protocol/rows.js'
 import type { ScanBody } from '../common/protocol/scan.js'
 import type { WriteBody } from '../common/protocol/write.js'
 import type { WriteResults } from '../common/protocol/writes.js'
-import type { Answer, Body, CoreCallOptions, ChangesBody, Ending } from './calls/call.js'
-import { refusedGet, refusedPage, refusedWrite } from './calls/checks.js'
-import { GetJob } from './calls/get-job.js'
+import type { CallResult, CallBody, CoreCallOptions, ChangesBody, Completion } from './calls/call.js'
+import { validateGet, validatePage, validateWrite } from './calls/checks.js'
+import { GetCollector } from './calls/get-collector.js'
 import { pageSpan } from './calls/requests.js'
-import { Feed } from './changes/feed.js'
-import type { FeedAsked, FeedPorts, StoredBatch } from './changes/ports.js'
+import { ChangeFeed } from './changes/feed.js'
+import type { FeedRequest, FeedDeps, StoredBatch } from './changes/ports.js'
 import type { ClientCoreOptions } from './core-options.js'
-import { unexpected, unfoundRange, unknownRange } from './errors.js'
-import { Recovery } from './recovery/recovery.js'
+import { unexpectedReply, rangeUnreachable, unknownRange } from './errors.js'
+import { RecoveryCoordinator } from './recovery/recovery.js'
 import { Dispatcher } from './routing/dispatcher.js'
 import { type Page, pageOf } from './scans/pages.js'
-import { SpanWalk, type WalkAsked, type WalkParts } from './scans/walk.js'
-import { type ClusterStatus, heldOf, mergeStatus, type StatusAnswer } from './status.js'
+import { SpanScanner, type SpanScanRequest, type SpanScannerDeps } from './scans/span-scanner.js'
+import { type ClusterStatus, locateRange, mergeStatus, type StatusAnswer } from './status.js'
 
 export type { CoreCallOptions } from './calls/call.js'
 export type { ClientCoreOptions } from './core-options.js'
 
 /** A node that has not returned its status after this time is reported as down. */
-const STATUS_DEADLINE_MS = 2_000
+const STATUS_TIMEOUT_MS = 2_000
 /** Errors that do not mean that a node is down. */
-const NOT_THE_NODE = ['CANCELLED', 'PERMISSION_DENIED', 'UNAUTHENTICATED']
-const ASK_AGAIN_MS = 50
+const CALLER_ERRORS = ['CANCELLED', 'PERMISSION_DENIED', 'UNAUTHENTICATED']
+const ROUTE_RETRY_MS = 50
 
 /**
  * A request for one page of a scan. `bytesMax` defaults to the size limit of a reply. `at` is the version of the
@@ -45,21 +45,26 @@ export interface PageRequest extends Pick<ScanBody, 'start' | 'end' | 'reverse' 
   readonly at?: Version | null | undefined
 }
 
-export interface Written extends WriteResults {
+export interface CoreWriteResult extends WriteResults {
   readonly version: Version
 }
 
 /**
- * The client without conversion of keys and values: it works on stored keys, encoded values and pages of single ranges,
- * and handles routing, batching, retries under one request id, deadlines and limits. Every failure is a HoldfastError;
- * a failed condition is a RawConditionError with the present values.
+ * The low-level client, which works on stored keys, encoded values and single-range pages. It handles routing,
+ * batching, idempotent retries, timeouts and limits. `HoldfastClient` adds key and value encoding on top, and nodes use
+ * it directly to forward requests.
+ *
+ * Every failure is a HoldfastError; a failed condition is a RawConditionError.
  */
 export class ClientCore {
   readonly #dispatcher: Dispatcher
   readonly #limits: Limits
   readonly #clock: Clock
-  /** The last list of all routes, for transfers. A range keeps its first key, by which it is found. */
-  #listed = new Map<RangeId, Route>()
+  /**
+   * The result of the last full route listing, which transfers use to find a range by id. A range's start key never
+   * changes.
+   */
+  #routesById = new Map<RangeId, Route>()
   readonly defaultTimeoutMs: number
 
   constructor(options: ClientCoreOptions) {
@@ -74,7 +79,7 @@ export class ClientCore {
     return this.#limits.scanRowsMax
   }
 
-  /** Of the endpoints and of all known nodes, those that answer first. */
+  /** The addresses of all endpoints and known nodes, responsive ones first. */
   get addresses(): readonly string[] {
     return this.#dispatcher.links.addresses
   }
@@ -84,7 +89,7 @@ export class ClientCore {
     return this.#dispatcher.seen
   }
 
-  /** Later writes get higher versions than this one, which another client of the cluster has seen. */
+  /** Takes over a version that another client has seen, so that this client's later writes get higher versions. */
   see(version: Version): void {
     this.#dispatcher.see(version)
   }
@@ -94,32 +99,32 @@ export class ClientCore {
    * the reason.
    */
   ready(call: CoreCallOptions = {}): Promise<ServerHello> {
-    return this.#one({ kind: 'hello' }, call, (answer) => (answer.kind === 'hello' ? answer.hello : null), 'hello')
+    return this.#call({ kind: 'hello' }, call, (answer) => (answer.kind === 'hello' ? answer.hello : null), 'hello')
   }
 
   /**
-   * Returns rows in the order of the keys, null for missing keys. Linearizable unless the call weakens it; each range
-   * is read at a moment of its own. `hold` is called with the size of rows as they arrive, and aborts the get by
-   * throwing a HoldfastError.
+   * Returns rows in the order of the keys, with null for missing keys. Each range is read at its own point in time.
+   * `hold` reserves memory: it is called with the size of arriving rows, and can abort the get by throwing a
+   * HoldfastError.
    */
   get(
     keys: readonly Key[],
     call: CoreCallOptions & { readonly hold?: (bytes: number) => void } = {},
   ): Promise<readonly (Row | null)[]> {
-    const refusal = refusedGet(keys)
-    if (refusal !== null) return Promise.reject(refusal)
+    const rejection = validateGet(keys)
+    if (rejection !== null) return Promise.reject(rejection)
     if (keys.length === 0) return Promise.resolve([])
     return new Promise((done, failed) => {
-      const job = new GetJob({ count: keys.length, hold: call.hold, done, failed })
-      this.#dispatcher.start({ kind: 'get', keys, places: null, weak: call.weak }, call, job)
+      const collector = new GetCollector({ count: keys.length, hold: call.hold, done, failed })
+      this.#dispatcher.start({ kind: 'get', keys, resultIndexes: null, weak: call.weak }, call, collector)
     })
   }
 
   /** Reads a span page by page. Call `end` on the result if you stop before its last page. */
-  walk(asked: WalkAsked, call: CoreCallOptions = {}): SpanWalk {
+  scanner(request: SpanScanRequest, call: CoreCallOptions = {}): SpanScanner {
     const { wheel } = this.#dispatcher
-    const scanPage: WalkParts['scanPage'] = (page, options) => this.scanPage(page, options)
-    return new SpanWalk({ limits: this.#limits, clock: this.#clock, wheel, scanPage }, asked, call)
+    const scanPage: SpanScannerDeps['scanPage'] = (page, options) => this.scanPage(page, options)
+    return new SpanScanner({ limits: this.#limits, clock: this.#clock, wheel, scanPage }, request, call)
   }
 
   /**
@@ -129,40 +134,40 @@ export class ClientCore {
   scanPage(page: PageRequest, call: CoreCallOptions = {}): Promise<Page> {
     const { at = null, bytesMax = this.#limits.scanBytesMax } = page
     const body: ScanBody = { kind: 'scan', ...page, at, bytesMax, weak: call.weak }
-    const refusal = refusedPage(body, this.#limits)
-    if (refusal !== null) return Promise.reject(refusal)
+    const rejection = validatePage(body, this.#limits)
+    if (rejection !== null) return Promise.reject(rejection)
     return new Promise((resolve, reject) => {
       this.#dispatcher.start(body, call, {
         reject,
         resolve: (answer, { route }) => {
           const got = answer.kind === 'page' && route !== null ? pageOf(body, answer, route.span) : null
-          if (got === null) reject(unexpected(answer, 'a page'))
+          if (got === null) reject(unexpectedReply(answer, 'a page'))
           else resolve(got)
         },
       })
     })
   }
 
-  /** See `Holdfast.changes`. The deadline applies to each request; default: the longest. */
-  changes(asked: FeedAsked, call: CoreCallOptions = {}): AsyncIterable<StoredBatch> {
-    const ports: FeedPorts = {
+  /** See `Holdfast.watch`. The timeout applies to each request, and defaults to the maximum. */
+  changes(request: FeedRequest, call: CoreCallOptions = {}): AsyncIterable<StoredBatch> {
+    const deps: FeedDeps = {
       limits: this.#limits,
       clock: this.#clock,
       ready: (options) => this.ready(options),
       scanPage: (page, options) => this.scanPage(page, options),
       changesPage: (body, options) => this.changesPage(body, options),
     }
-    return new Feed(ports, asked, call).batches()
+    return new ChangeFeed(deps, request, call).batches()
   }
 
-  /** See `FeedPorts.changesPage`. */
-  changesPage(body: ChangesBody, call: CoreCallOptions): ReturnType<FeedPorts['changesPage']> {
+  /** See `FeedDeps.changesPage`. */
+  changesPage(body: ChangesBody, call: CoreCallOptions): ReturnType<FeedDeps['changesPage']> {
     return new Promise((resolve, reject) => {
       this.#dispatcher.start(body, call, {
         reject,
-        resolve: (answer, { route, tries }) => {
-          if (answer.kind !== 'changed' || route === null) reject(unexpected(answer, 'changes'))
-          else resolve({ ...answer, end: pageSpan(body, route.span).end!, turn: tries })
+        resolve: (answer, { route, retries }) => {
+          if (answer.kind !== 'changed' || route === null) reject(unexpectedReply(answer, 'changes'))
+          else resolve({ ...answer, end: pageSpan(body, route.span).end!, rotation: retries })
         },
       })
     })
@@ -172,15 +177,15 @@ export class ClientCore {
    * Applies a batch to one range, atomically and at most once: if every condition holds, all writes are applied, else
    * none.
    */
-  write(write: Pick<WriteBody, 'conditions' | 'writes' | 'returnCurrent'>, call: CoreCallOptions = {}): Promise<Written> {
-    const refusal = refusedWrite(write, this.#limits)
-    if (refusal !== null) return Promise.reject(refusal)
-    return this.#one({ kind: 'write', origin: null, ...write }, call, writeResult, 'written')
+  write(write: Pick<WriteBody, 'conditions' | 'writes' | 'returnCurrent'>, call: CoreCallOptions = {}): Promise<CoreWriteResult> {
+    const rejection = validateWrite(write, this.#limits)
+    if (rejection !== null) return Promise.reject(rejection)
+    return this.#call({ kind: 'write', origin: null, ...write }, call, writeResult, 'written')
   }
 
   /** Splits the range that contains `at`, which becomes the first key of the new range. */
   split(at: Key, call: CoreCallOptions = {}): Promise<RangeId> {
-    return this.#one(
+    return this.#call(
       { kind: 'split', origin: null, at },
       call,
       (answer) => (answer.kind === 'split' ? answer.child : null),
@@ -188,26 +193,26 @@ export class ClientCore {
     )
   }
 
-  placement(asked: Omit<PlacementBody, 'kind'>, call: CoreCallOptions = {}): Promise<PlacementReplyBody> {
-    const take = (answer: Answer) => (answer.kind === 'placement' ? answer : null)
-    return this.#one({ kind: 'placement', ...asked }, call, take, 'placement')
+  placement(request: Omit<PlacementBody, 'kind'>, call: CoreCallOptions = {}): Promise<PlacementReplyBody> {
+    const extract = (answer: CallResult) => (answer.kind === 'placement' ? answer : null)
+    return this.#call({ kind: 'placement', ...request }, call, extract, 'placement')
   }
 
   async configure(changes: Partial<Omit<ConfigureBody, 'kind'>>, call: CoreCallOptions = {}): Promise<void> {
     const { replicas = null, deadAfterMs = null, paused = null, node = null, finalizeUpgrade = null } = changes
     const body = { kind: 'configure', replicas, deadAfterMs, paused, node, finalizeUpgrade } as const
     configure.check(body, { limits: this.#limits, show: inHex })
-    await this.#one(body, call, (answer) => (answer.kind === 'configured' ? answer : null), 'configured')
+    await this.#call(body, call, (answer) => (answer.kind === 'configured' ? answer : null), 'configured')
   }
 
-  /** Makes the range's voter on node `to` its leader; succeeds at once if it is. */
+  /** Transfers leadership of the range to its voter on node `to`. Succeeds immediately if that voter already leads. */
   async transfer({ range, to }: { range: RangeId; to: NodeId }, call: CoreCallOptions = {}): Promise<void> {
     const { timeout = this.defaultTimeoutMs } = call
     const untilMs = this.#clock.monotonicMs() + parseDuration(timeout)
     const found = await this.#routeOf(range, call, untilMs)
     const body = { kind: 'transfer', found, to } as const
-    const take = (answer: Answer): Answer | null => (answer.kind === 'transferred' ? answer : null)
-    await this.#one(body, this.#until(untilMs, call), take, 'transferred')
+    const extract = (answer: CallResult): CallResult | null => (answer.kind === 'transferred' ? answer : null)
+    await this.#call(body, this.#withDeadline(untilMs, call), extract, 'transferred')
   }
 
   /**
@@ -215,23 +220,23 @@ export class ClientCore {
    * then all nodes for their replicas, until the range is found or certainly does not exist.
    */
   async #routeOf(range: RangeId, call: CoreCallOptions, untilMs: number): Promise<Route> {
-    const listed = this.#listed.get(range)
+    const listed = this.#routesById.get(range)
     if (listed !== undefined) return listed
-    for (let turn = 0; ; turn++) {
-      const { nodes } = await this.#allRoutes(turn, this.#until(untilMs, call))
-      const found = this.#listed.get(range)
+    for (let rotation = 0; ; rotation++) {
+      const { nodes } = await this.#allRoutes(rotation, this.#withDeadline(untilMs, call))
+      const found = this.#routesById.get(range)
       if (found !== undefined) return found
-      if ((turn + 1) % Math.max(1, nodes.length) !== 0) continue
-      const answers = await this.#statuses(this.#until(untilMs, call))
-      const held = heldOf(answers, range)
-      if (held.newest !== null) return { descriptor: held.newest, leader: null }
-      if (held.isNowhere) throw unknownRange(range)
-      if (this.#clock.monotonicMs() >= untilMs) throw unfoundRange(range, this.#dispatcher.links.describe())
-      await new Promise<void>((resolve) => this.#clock.setTimer(ASK_AGAIN_MS, resolve))
+      if ((rotation + 1) % Math.max(1, nodes.length) !== 0) continue
+      const answers = await this.#statuses(this.#withDeadline(untilMs, call))
+      const location = locateRange(answers, range)
+      if (location.newest !== null) return { descriptor: location.newest, leader: null }
+      if (location.isAbsent) throw unknownRange(range)
+      if (this.#clock.monotonicMs() >= untilMs) throw rangeUnreachable(range, this.#dispatcher.links.describe())
+      await new Promise<void>((resolve) => this.#clock.setTimer(ROUTE_RETRY_MS, resolve))
     }
   }
 
-  #until(untilMs: number, call: CoreCallOptions): CoreCallOptions {
+  #withDeadline(untilMs: number, call: CoreCallOptions): CoreCallOptions {
     return { ...call, timeout: Math.max(1, untilMs - this.#clock.monotonicMs()) }
   }
 
@@ -240,20 +245,20 @@ export class ClientCore {
     return this.#allRoutes(0, call)
   }
 
-  /** Each `turn` asks another node. */
-  async #allRoutes(turn: number, call: CoreCallOptions): Promise<{ routes: readonly Route[]; nodes: readonly NodeInfo[] }> {
+  /** Lists all routes page by page. `rotation` selects the node to ask. */
+  async #allRoutes(rotation: number, call: CoreCallOptions): Promise<{ routes: readonly Route[]; nodes: readonly NodeInfo[] }> {
     const routes: Route[] = []
     // A node returns at most this many at once; fewer means that it knows no more.
     const limit = this.#limits.routesMax
     let from: Key | null = '' as Key
     while (from !== null) {
-      const body = { kind: 'routes', turn, from, limit } as const
-      const page: readonly Route[] = await this.#one(body, call, routesOf, 'routes')
+      const body = { kind: 'routes', rotation, from, limit } as const
+      const page: readonly Route[] = await this.#call(body, call, routesOf, 'routes')
       routes.push(...page)
       // A gap in the node's knowledge ends the list, because asking again would return the same.
       from = page.length < limit ? null : page.at(-1)!.descriptor.span.end
     }
-    this.#listed = new Map(routes.map((route) => [route.descriptor.range, route]))
+    this.#routesById = new Map(routes.map((route) => [route.descriptor.range, route]))
     return { routes, nodes: this.#dispatcher.links.nodes }
   }
 
@@ -267,9 +272,9 @@ export class ClientCore {
     const { links } = this.#dispatcher
     const answers = new Map<number, StatusAnswer>()
     for (;;) {
-      const unasked = links.nodes.filter((info) => !answers.has(info.node))
-      if (unasked.length === 0) break
-      for (const answer of await Promise.all(unasked.map((info) => this.#statusOf(info, call)))) {
+      const unpolled = links.nodes.filter((info) => !answers.has(info.node))
+      if (unpolled.length === 0) break
+      for (const answer of await Promise.all(unpolled.map((info) => this.#statusOf(info, call)))) {
         answers.set(answer.info.node, answer)
         // The answer may name nodes that were unknown so far; they are queried next.
         if (answer.status !== null) links.learn(answer.status.nodes)
@@ -284,14 +289,14 @@ export class ClientCore {
     return all.filter(({ info }) => listed.has(info.node))
   }
 
-  /** The deadline applies to each request. */
-  recovery(call: CoreCallOptions = {}): Recovery {
-    const take = (answer: Answer) => (answer.kind === 'recovering' ? answer.page : null)
-    return new Recovery({
+  /** Creates a recovery coordinator. The timeout applies to each of its requests. */
+  recovery(call: CoreCallOptions = {}): RecoveryCoordinator {
+    const extract = (answer: CallResult) => (answer.kind === 'recovering' ? answer.page : null)
+    return new RecoveryCoordinator({
       clock: this.#clock,
       status: () => this.status(call),
-      order: (node, order) =>
-        this.#one({ kind: 'recover', order, link: this.#dispatcher.links.forNode(node)! }, call, take, 'recovering'),
+      send: (node, order) =>
+        this.#call({ kind: 'recover', order, link: this.#dispatcher.links.forNode(node)! }, call, extract, 'recovering'),
     })
   }
 
@@ -303,53 +308,53 @@ export class ClientCore {
   #statusOf(info: NodeInfo, call: CoreCallOptions): Promise<StatusAnswer> {
     const link = this.#dispatcher.links.forNode(info.node)
     if (link === undefined) return Promise.resolve({ info, status: null })
-    const timeout = Math.min(STATUS_DEADLINE_MS, parseDuration(call.timeout ?? STATUS_DEADLINE_MS))
+    const timeout = Math.min(STATUS_TIMEOUT_MS, parseDuration(call.timeout ?? STATUS_TIMEOUT_MS))
     return new Promise((resolve, reject) => {
-      const ending: Ending = {
+      const completion: Completion = {
         resolve: (answer) => resolve({ info, status: answer.kind === 'status' ? answer.status : null }),
-        reject: (error) => (NOT_THE_NODE.includes(error.code) ? reject(error) : resolve({ info, status: null })),
+        reject: (error) => (CALLER_ERRORS.includes(error.code) ? reject(error) : resolve({ info, status: null })),
       }
-      this.#dispatcher.start({ kind: 'status', link }, { ...call, timeout }, ending)
+      this.#dispatcher.start({ kind: 'status', link }, { ...call, timeout }, completion)
     })
   }
 
-  #one<T>(body: Body, call: CoreCallOptions, take: (answer: Answer) => T | null, expected: string): Promise<T> {
+  #call<T>(body: CallBody, call: CoreCallOptions, extract: (answer: CallResult) => T | null, expected: string): Promise<T> {
     return new Promise((resolve, reject) => {
-      this.#dispatcher.start(body, call, new One(take, expected, resolve, reject))
+      this.#dispatcher.start(body, call, new SingleReplyCompletion(extract, expected, resolve, reject))
     })
   }
 }
 
 /** Completes a call that has a single reply. */
-class One<T> implements Ending {
-  readonly #take: (answer: Answer) => T | null
+class SingleReplyCompletion<T> implements Completion {
+  readonly #extract: (answer: CallResult) => T | null
   readonly #expected: string
   readonly #resolve: (value: T) => void
   readonly reject: (error: HoldfastError) => void
 
   constructor(
-    take: (answer: Answer) => T | null,
+    extract: (answer: CallResult) => T | null,
     expected: string,
     resolve: (value: T) => void,
     reject: (error: HoldfastError) => void,
   ) {
-    this.#take = take
+    this.#extract = extract
     this.#expected = expected
     this.#resolve = resolve
     this.reject = reject
   }
 
-  resolve(answer: Answer): void {
-    const value = this.#take(answer)
-    if (value === null) this.reject(unexpected(answer, this.#expected))
+  resolve(answer: CallResult): void {
+    const value = this.#extract(answer)
+    if (value === null) this.reject(unexpectedReply(answer, this.#expected))
     else this.#resolve(value)
   }
 }
 
-function routesOf(answer: Answer): readonly Route[] | null {
+function routesOf(answer: CallResult): readonly Route[] | null {
   return answer.kind === 'routes' ? answer.routes : null
 }
 
-function writeResult(answer: Answer): Written | null {
+function writeResult(answer: CallResult): CoreWriteResult | null {
   return answer.kind === 'written' ? { version: answer.version, results: answer.results } : null
 }

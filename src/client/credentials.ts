@@ -4,19 +4,29 @@ import { Certificates } from '../common/security/certificates.js'
 import { formatAuthorization } from '../common/security/credentials.js'
 import type { DialerOptions } from '../common/grpc/dialer.js'
 
-/** Who a client is (docs/guides/security.md). If none of the first four is given, they come from HOLDFAST_CERTS and so on. */
+/**
+ * How a client authenticates; see docs/guides/security.md. If none of `certs`, `user`, `password` and `token` is set,
+ * they are read from `HOLDFAST_CERTS`, `HOLDFAST_USER`, `HOLDFAST_PASSWORD` and `HOLDFAST_TOKEN`.
+ */
 export interface CredentialOptions {
   /**
-   * Turns TLS on: a folder with ca.crt, and with tls.crt and tls.key to be known by certificate. Its files may be
-   * replaced at any time. Default: the environment variable HOLDFAST_CERTS.
+   * Enables TLS. The directory must contain `ca.crt`, plus `tls.crt` and `tls.key` to authenticate by certificate. The
+   * files may be replaced while the client runs.
+   *
+   * @defaultValue the environment variable `HOLDFAST_CERTS`
    */
   readonly certs?: string | undefined
-  /** With `password`. They count before a certificate. */
+  /** The user to log in as. Requires `password`, and takes precedence over a client certificate. */
   readonly user?: string | undefined
+  /** The password of `user`. */
   readonly password?: string | undefined
-  /** From `access.login`, instead of `user`. Calls fail once it has expired. */
+  /** A token from `db.auth.login()`, instead of `user` and `password`. Calls fail once it has expired. */
   readonly token?: string | undefined
-  /** Has the changes of this client audited, like those of the command line. Default false. */
+  /**
+   * Records this client's writes in the audit log, like those of the command line.
+   *
+   * @defaultValue false
+   */
   readonly audit?: boolean | undefined
 }
 
@@ -28,12 +38,16 @@ export const expectedCredentials = {
   audit: 'true or false or nothing',
 } as const
 
-/** Adds what the environment says. @throws HoldfastError INVALID_ARGUMENT */
+/**
+ * Fills in credentials from the environment, and validates the combination.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT`
+ */
 export function credentialsFrom(options: CredentialOptions): CredentialOptions {
   const variable = (name: string) => process.env[`HOLDFAST_${name}`] || undefined
   const { certs = variable('CERTS'), audit } = options
-  const isGiven = (options.certs ?? options.user ?? options.password ?? options.token) !== undefined
-  const { user, password, token } = isGiven
+  const isExplicit = (options.certs ?? options.user ?? options.password ?? options.token) !== undefined
+  const { user, password, token } = isExplicit
     ? options
     : { user: variable('USER'), password: variable('PASSWORD'), token: variable('TOKEN') }
   const all = { certs, user, password, token, audit }
@@ -45,13 +59,13 @@ export function credentialsFrom(options: CredentialOptions): CredentialOptions {
     token !== undefined && !/^[\w.-]+$/.test(token) && 'the token is malformed; expected what `holdfast login` prints',
     (user ?? token) !== undefined &&
       certs === undefined &&
-      'secrets and tokens are sent only over TLS; expected certs (HOLDFAST_CERTS), a folder with ca.crt',
+      'passwords and tokens are sent only over TLS; set certs (HOLDFAST_CERTS) to a directory with ca.crt',
   ].find(Boolean)
   if (problem) throw new HoldfastError('INVALID_ARGUMENT', problem)
   return all
 }
 
-export async function dialingAs({
+export async function dialerOptionsFor({
   certs,
   user,
   password = '',
@@ -66,7 +80,9 @@ export async function dialingAs({
   }
 }
 
-/** A node with TLS hangs up on a client without it, and says nothing. */
+/**
+ * Adds a hint about TLS to a connection error, because a TLS node closes plaintext connections without an explanation.
+ */
 export function withTlsHint(error: unknown): unknown {
   if (!(error instanceof HoldfastError) || !/Failed to connect|ECONNRESET|EPIPE/.test(error.message)) return error
   return new HoldfastError(

@@ -19,9 +19,9 @@ export class RawConditionError extends HoldfastError {
 }
 
 /** Converts an error reply. A failed read never changed anything, whatever its code. */
-export function errorOf(refusal: ReplyError, call: { readonly mutation: boolean }): HoldfastError {
-  const { code, message, retryAfterMs } = refusal
-  if (code === 'CONDITION_FAILED') return new RawConditionError(message, refusal.failed)
+export function errorOf(rejection: ReplyError, call: { readonly mutation: boolean }): HoldfastError {
+  const { code, message, retryAfterMs } = rejection
+  if (code === 'CONDITION_FAILED') return new RawConditionError(message, rejection.failed)
   return new HoldfastError(code, message, {
     ...(retryAfterMs === null ? {} : { retryAfterMs }),
     ...(call.mutation ? {} : { mayHaveBeenApplied: false }),
@@ -39,12 +39,12 @@ export function unknownRange(range: RangeId): HoldfastError {
 }
 
 /** Nodes that do not answer may hold the range. `nodes` lists the nodes that were asked, and why some failed. */
-export function unfoundRange(range: RangeId, nodes: string): HoldfastError {
+export function rangeUnreachable(range: RangeId, nodes: string): HoldfastError {
   return new HoldfastError('UNAVAILABLE', `no node that answers knows range ${range}: ${nodes}`)
 }
 
 /** The state of a call at the moment it fails. */
-export interface Progress {
+export interface CallProgress {
   /** Whether the call has effects: a write, a split, a transfer of leadership. */
   readonly mutation: boolean
   /** Attempts without a definite answer: each of them may have been executed, or may still be. */
@@ -56,7 +56,7 @@ export interface Progress {
  * the outcome is unknown, whatever the last reply said. A failed condition is definite, though: the session remembers
  * one outcome per request, so no earlier attempt had another one.
  */
-export function finalError(progress: Progress, error: HoldfastError): HoldfastError {
+export function finalError(progress: CallProgress, error: HoldfastError): HoldfastError {
   if (!progress.mutation || progress.unanswered === 0 || error.code === 'CONDITION_FAILED') return error
   if (error.mayHaveBeenApplied) return error
   return new HoldfastError(
@@ -82,7 +82,7 @@ export function isRetried(code: ErrorCode): boolean {
 }
 
 /** A reply of the wrong kind. */
-export function unexpected(answer: { readonly kind: string }, expected: string): HoldfastError {
+export function unexpectedReply(answer: { readonly kind: string }, expected: string): HoldfastError {
   return new HoldfastError('INTERNAL', `a node answered with ${answer.kind}, expected ${expected}`)
 }
 

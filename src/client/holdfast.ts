@@ -7,9 +7,9 @@ import type { Codec } from '../common/protocol/codecs.js'
 import type { Condition } from '../common/protocol/conditions.js'
 import type { PlacementReport } from '../common/protocol/placement.js'
 import type { Write } from '../common/protocol/writes.js'
-import { type AuthApi, AuthClient } from './access.js'
-import { changeBatches } from './changes/changes.js'
-import type { CoreCallOptions, ClientCore, Written } from './core.js'
+import { type AuthApi, AuthClient } from './auth.js'
+import { changeBatches } from './changes/watch.js'
+import type { CoreCallOptions, ClientCore, CoreWriteResult } from './core.js'
 import { ConditionFailedError, conditionsOf } from './data/conditions.js'
 import { weakReadOf } from './data/consistency.js'
 import { entryOf, valueOfRow } from './data/entries.js'
@@ -237,7 +237,7 @@ export class HoldfastClient implements Holdfast {
     conditions: readonly Condition[],
     writes: readonly Write[],
     options: CallOptions & { readonly returnCurrent?: boolean | undefined },
-  ): Promise<Written> {
+  ): Promise<CoreWriteResult> {
     return this.#core.write({ conditions, writes, returnCurrent: options.returnCurrent === true }, options)
   }
 }
@@ -274,7 +274,7 @@ function attempt<T>(action: () => Promise<T>): Promise<T> {
   }
 }
 
-function versionOf(result: Written): { version: number } {
+function versionOf(result: CoreWriteResult): { version: number } {
   return { version: result.version }
 }
 

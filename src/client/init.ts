@@ -3,32 +3,54 @@ import { expectOptions } from '../common/base/arguments.js'
 import { init } from './grpc/connector.js'
 import { Dialer } from '../common/grpc/dialer.js'
 import { endpointsOf } from './connect.js'
-import { type CredentialOptions, credentialsFrom, dialingAs, expectedCredentials, withTlsHint } from './credentials.js'
+import { type CredentialOptions, credentialsFrom, dialerOptionsFor, expectedCredentials, withTlsHint } from './credentials.js'
 import { encodeKey, type KeyInput } from './data/keys.js'
 
+/** Options of {@link initCluster}. */
 export interface InitOptions extends CredentialOptions {
-  /** Replicas of every range. Default: 3, or the number of nodes if there are fewer. */
+  /**
+   * The number of replicas of each range.
+   *
+   * @defaultValue 3, or the number of nodes if there are fewer
+   */
   readonly replicas?: number
-  /** Keys at which the initial ranges are separated. */
+  /**
+   * Keys at which to pre-split the data into ranges.
+   *
+   * @defaultValue none
+   */
   readonly splitAt?: readonly KeyInput[]
-  /** Milliseconds; default 30,000. */
+  /**
+   * How long to wait for the cluster to be created.
+   *
+   * @defaultValue `'30s'`
+   */
   readonly timeout?: Duration
 }
 
 /** The cluster that exists after `initCluster`. */
 export interface InitResult {
-  /** Its id: 32 hex digits. */
+  /** The cluster id: 32 hex digits. */
   readonly cluster: string
+  /** The id and addresses of each member. */
   readonly nodes: readonly { readonly node: number; readonly clientAddress: string; readonly peerAddress: string }[]
-  /** Whether this call created the cluster, with its options. False: it existed, or a concurrent call created it. */
+  /**
+   * Whether this call created the cluster. If false, an earlier or concurrent call did, and the options were ignored.
+   */
   readonly created: boolean
 }
 
 /**
- * Creates a cluster from the nodes that are waiting for it. `address` is the client address of one of them, or several,
- * as an array or separated by commas: the first one that can be reached is used.
- * @throws HoldfastError UNAVAILABLE: no node can be reached. OUTCOME_UNKNOWN: no reply in time; repeat the call on the
- * same node to get the cluster that was created. WRONG_CLUSTER: one of the nodes already belongs to a cluster.
+ * Bootstraps a cluster from nodes that were started without one.
+ *
+ * @param address - The client address of one of the nodes. Of several (an array, or comma-separated), the first
+ * reachable one is used.
+ * @throws HoldfastError `UNAVAILABLE` if no node is reachable. `WRONG_CLUSTER` if one of the nodes already belongs to
+ * another cluster. `OUTCOME_UNKNOWN` on timeout; repeat the call on the same node to learn the result.
+ * @example
+ * ```ts
+ * const { cluster, nodes } = await initCluster('10.0.0.1:7400', { replicas: 3 })
+ * ```
  */
 export async function initCluster(address: string | readonly string[], options: InitOptions = {}): Promise<InitResult> {
   const addresses = endpointsOf(address, 'address')
@@ -40,7 +62,7 @@ export async function initCluster(address: string | readonly string[], options: 
   })
   const { splitAt, timeout = '30s', ...rest } = options
   const deadlineMs = timeoutMs('timeout', timeout)
-  const dialing = await dialingAs(credentialsFrom(options))
+  const dialing = await dialerOptionsFor(credentialsFrom(options))
   const { cluster, nodes, made } = await init(addresses, { ...rest, deadlineMs, splitAt: splitAt?.map(encodeKey) ?? [] }, new Dialer(dialing)).catch(
     (error: unknown) => {
       throw dialing.certificates ? error : withTlsHint(error)

@@ -6,31 +6,37 @@ import { boundToJson, type JsonKey } from './data/key-json.js'
 
 /** A node in the status of a cluster. */
 export interface NodeReport {
+  /** The node id. */
   readonly id: number
-  /** host:port for clients. */
+  /** The host:port for clients. */
   readonly address: string
+  /** The host:port for other nodes. */
   readonly peerAddress: string
+  /** The id of the node's operating system process. */
   readonly pid: number
   /** Whether the node answered. */
   readonly up: boolean
-  /** Undefined: it did not answer, or runs 0.1.0. */
+  /** How the node's listeners are secured. Undefined if it did not answer. */
   readonly security?: NodeSecurity | undefined
   /** Number of ranges with a replica on the node. */
   readonly replicas: number
   /** Number of ranges led by the node. */
   readonly leaders: number
-  /** Milliseconds since the node started serving; null: it did not answer. */
+  /** Milliseconds since the node started serving, or null if it did not answer. */
   readonly uptimeMs: number | null
 }
 
 /** A range, as its newest descriptor describes it. */
 export interface RangeInfo {
+  /** The range id. Range 1 is the meta range. */
   readonly id: number
-  /** Bounds of the span, as JSON; null: unbounded. */
+  /** The inclusive lower bound, or null if unbounded. */
   readonly start: JsonKey | null
+  /** The exclusive upper bound, or null if unbounded. */
   readonly end: JsonKey | null
+  /** Increases whenever the bounds change. */
   readonly generation: number
-  /** Node that leads the range; null: unknown. */
+  /** The id of the node that leads the range, or null if unknown. */
   readonly leader: number | null
   /** Nodes that have a replica. */
   readonly replicas: readonly number[]
@@ -38,15 +44,21 @@ export interface RangeInfo {
 
 /** The state of a replica, as reported by its node. */
 export interface ReplicaReport {
+  /** The id of the replica's node. */
   readonly node: number
+  /** The replica's current Raft role. */
   readonly role: ReplicaStatus['role']
+  /** The replica's current Raft term. */
   readonly term: number
+  /** The index of the last applied log entry. */
   readonly applied: number
+  /** The index of the last log entry known to be committed. */
   readonly commit: number
+  /** The index of the last entry in the replica's log. */
   readonly lastIndex: number
   /**
-   * False: the replica is new or lost its state, and waits for a snapshot; `applied` and `digest` are meaningless until
-   * then.
+   * False if the replica is new or lost its state, and is waiting for a snapshot. `applied` and `digest` are
+   * meaningless until then.
    */
   readonly hasState: boolean
   /** Digest of all records up to `applied`: equal on all replicas at the same `applied`. */
@@ -58,17 +70,21 @@ export interface ReplicaReport {
  * a new id.
  */
 export interface MemberReport {
+  /** The id of the replica's node. */
   readonly node: number
+  /** The replica id, unique within the range. */
   readonly replica: number
   /** `incoming` and `outgoing` occur only while the voters are being changed. */
   readonly role: ReplicaDescriptor['role']
 }
 
+/** A range with the state of its replicas. */
 export interface RangeReport extends RangeInfo {
+  /** The range's current Raft configuration. */
   readonly members: readonly MemberReport[]
   /**
-   * Replaced versions are kept for ten minutes, and longer while a scan or an export reads them: by this many
-   * milliseconds. Also 0 if the leader did not answer.
+   * How many milliseconds of history running scans or exports pin beyond the usual ten minutes. 0 if the leader did not
+   * answer.
    */
   readonly historyHeldMs: number
   /** Replicas on the nodes that answered. */
@@ -77,13 +93,15 @@ export interface RangeReport extends RangeInfo {
 
 /** The status of a cluster: the output of `holdfast status --json`. */
 export interface ClusterStatus {
+  /** The cluster id. */
   readonly cluster: string
+  /** All nodes, ordered by id. */
   readonly nodes: readonly NodeReport[]
   /** In key order. */
   readonly ranges: readonly RangeReport[]
 }
 
-/** A node's answer; status null: it did not answer. */
+/** The result of polling one node. `status` is null if the node did not answer. */
 export interface StatusAnswer {
   readonly info: NodeInfo
   readonly status: NodeStatus | null
@@ -148,27 +166,29 @@ export function rangeInfo({ descriptor, leader }: Route): RangeInfo {
 }
 
 /**
- * Searches the nodes' replicas for a range. `isNowhere`: no replica exists, and the range's creation was not
- * acknowledged before these answers were requested. To conclude that, every node must have answered, and every range
- * must have a leader, in the highest term known to any of its replicas, that has applied its whole log: it contains
- * every committed split (section 5.4 of the Raft paper), and only a split creates ranges.
+ * Searches the nodes' replicas for a range. `isAbsent` means that no replica exists, and that the range's creation was
+ * not acknowledged before the poll.
+ *
+ * To conclude that, every node must have answered, and every range must have a leader that is in the highest term known
+ * to its replicas and has applied its whole log. That log contains every committed split (section 5.4 of the Raft
+ * paper), and only splits create ranges.
  */
-export function heldOf(
+export function locateRange(
   answers: readonly StatusAnswer[],
   range: RangeId,
-): { newest: Descriptor | null; isNowhere: boolean } {
+): { newest: Descriptor | null; isAbsent: boolean } {
   const replicas = new Map<RangeId, ReplicaStatus[]>()
   for (const replica of answers.flatMap(({ status }) => status?.replicas ?? [])) {
-    const of = replica.descriptor.range
-    replicas.set(of, [...(replicas.get(of) ?? []), replica])
+    const id = replica.descriptor.range
+    replicas.set(id, [...(replicas.get(id) ?? []), replica])
   }
-  const held = replicas.get(range) ?? []
-  const [newest = null] = held
+  const matches = replicas.get(range) ?? []
+  const [newest = null] = matches
     .filter(({ hasState }) => hasState)
     .map(({ descriptor }) => descriptor)
     .sort((a, b) => (isNewer(a, b) ? -1 : 1))
   const haveAnswered = answers.every(({ status }) => status !== null)
-  return { newest, isNowhere: held.length === 0 && haveAnswered && [...replicas.values()].every(hasAppliedAll) }
+  return { newest, isAbsent: matches.length === 0 && haveAnswered && [...replicas.values()].every(hasAppliedAll) }
 }
 
 function hasAppliedAll(replicas: readonly ReplicaStatus[]): boolean {

@@ -1,7 +1,7 @@
 import type { Duration } from '../common/base/duration.js'
 import type { Codec } from '../common/protocol/codecs.js'
 import type { PlacementReport } from '../common/protocol/placement.js'
-import type { AuthApi } from './access.js'
+import type { AuthApi } from './auth.js'
 import type { ConditionOptions } from './data/conditions.js'
 import type { ConsistencyOptions } from './data/consistency.js'
 import type { DecodedKey, KeyInput } from './data/keys.js'

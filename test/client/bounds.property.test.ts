@@ -1,11 +1,11 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { limits } from '../../src/common/base/limits.js'
-import { Admission, type Admitted } from '../../src/client/calls/admission.js'
+import { Admission, type AdmissionItem } from '../../src/client/calls/admission.js'
 import { Sequences } from '../../src/client/calls/sequences.js'
 import { times } from '../support/property.js'
 
-interface Waiting extends Admitted {
+interface Waiting extends AdmissionItem {
   isDone: boolean
 }
 

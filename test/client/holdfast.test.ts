@@ -117,7 +117,7 @@ describe('values written by other languages', () => {
     expect(await run(db.get(second!.key))).toBe(1)
     expect(await run(db.delete(second!.key))).toMatchObject({ deleted: true })
     for (const $stored of ['', 'AAAAEGE=', 'AAAAEWE', '?']) {
-      await expect(db.get({ $stored })).rejects.toThrow(/expected the base64 of a stored key in the namespace tuple/)
+      await expect(db.get({ $stored })).rejects.toThrow(/expected the base64 of a stored tuple key/)
     }
   })
 })

@@ -4,7 +4,7 @@ import { HoldfastError } from '../../src/common/base/errors.js'
 import type { Key, Version } from '../../src/common/base/ids.js'
 import { KEYSPACES, storedKey } from '../../src/common/base/keyspace.js'
 import type { ClientCore } from '../../src/client/core.js'
-import type { Shown } from '../../src/client/scans/walk.js'
+import type { ScannedPage } from '../../src/client/scans/span-scanner.js'
 import { times } from '../support/property.js'
 import { FakeCluster, outcomeOf, type RangeShape, raw, route, settled } from './fake-cluster.js'
 import { ModelCluster } from './model-cluster.js'
@@ -38,10 +38,10 @@ const whole = () => [route({ range: 2, generation: 1 }, 1)]
 async function scanAll(
   cluster: ModelCluster,
   { limit, ...asked }: { start: Key; end: Key | null; reverse: boolean; limit: number },
-  afterPage: (page: Shown) => void = () => {},
-): Promise<{ keys: Key[]; pages: Shown[] }> {
-  const walk = cluster.core.walk({ ...asked, keysOnly: false })
-  const pages: Shown[] = []
+  afterPage: (page: ScannedPage) => void = () => {},
+): Promise<{ keys: Key[]; pages: ScannedPage[] }> {
+  const walk = cluster.core.scanner({ ...asked, keysOnly: false })
+  const pages: ScannedPage[] = []
   for (;;) {
     const page = await cluster.run(walk.next(limit))
     if (page === null) return { keys: pages.flatMap(({ rows }) => rows.map(({ key }) => key)), pages }
@@ -212,7 +212,7 @@ describe('a scan over several ranges', () => {
   it('continues at its version in all remaining parts of the range, as long as that is possible', async () => {
     const cluster = new ModelCluster(whole())
     fill(cluster, letters)
-    const walk = cluster.core.walk({ start: raw('b'), end: raw('y'), reverse: false, keysOnly: false })
+    const walk = cluster.core.scanner({ start: raw('b'), end: raw('y'), reverse: false, keysOnly: false })
     await cluster.run(walk.next(2))
     cluster.cut(raw('k'), 2)
     const touched = async (ms: number) => {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { Key, LogIndex, RangeId, Term } from '../../src/common/base/ids.js'
 import type { StatusAnswer } from '../../src/client/status.js'
-import { heldOf, mergeStatus } from '../../src/client/status.js'
+import { locateRange, mergeStatus } from '../../src/client/status.js'
 import { type ReplicaStatus, status, writeStatus } from '../../src/common/protocol/status.js'
 import { Reader } from '../../src/common/protocol/wire/reader.js'
 import { Writer } from '../../src/common/protocol/wire/writer.js'
@@ -127,8 +127,8 @@ describe('the available replicas of a range', () => {
     ['nowhere, but there is a newer term than the leader knows', [answer(1, [leads, newTerm])], null, false],
     ['one that waits for its state knows nothing of it, yet it is', [answer(1, [leads, empty])], null, false],
   ])('%s', (_, answers, generation, isNowhere) => {
-    const held = heldOf(answers, 3 as RangeId)
-    expect([held.newest?.generation ?? null, held.isNowhere]).toEqual([generation, isNowhere])
+    const held = locateRange(answers, 3 as RangeId)
+    expect([held.newest?.generation ?? null, held.isAbsent]).toEqual([generation, isNowhere])
   })
 })
 

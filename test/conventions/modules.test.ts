@@ -50,7 +50,7 @@ const modules: Readonly<Record<string, Module>> = {
   },
   'src/client': {
     imports: ['src/common/base', 'src/common/access', 'src/common/security', 'src/common/protocol', 'src/common/range'],
-    files: ['src/client/grpc/connector.ts', 'src/common/grpc/dialer.ts', 'src/client/grpc/access-connection.ts'],
+    files: ['src/client/grpc/connector.ts', 'src/common/grpc/dialer.ts', 'src/client/grpc/auth-connection.ts'],
   },
   'src/app': {
     imports: [

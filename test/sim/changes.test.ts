@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { positionOf, tokenOf } from '../../src/client/changes/token.js'
+import { decodeCursor, encodeCursor } from '../../src/client/changes/cursor.js'
 import type { ChangeBatch, WatchOptions, Holdfast } from '../../src/client/types.js'
 import { SimCluster, type SimClusterOptions } from '../../src/testing/simulator/cluster.js'
 import { rawKey } from '../../src/testing/simulator/workload/registers.js'
@@ -191,12 +191,12 @@ describe('a watcher', () => {
     await put(1, 'a')
     await cluster.runFor(4_000)
     const from = await tokenNow()
-    const { after } = positionOf(from).marks[0]!
+    const { after } = decodeCursor(from).frontier[0]!
     await cluster.runFor(90_000)
     await put(2, 'a')
     expect(await watch({ from }).take(1)).toEqual([['a=2']])
-    const marks = [{ ...positionOf(from).marks[0]!, after: (after - 1) as typeof after }]
-    await expect(watch({ from: tokenOf({ ...positionOf(from), marks }) }).take(1)).rejects.toThrow(/start again/)
+    const frontier = [{ ...decodeCursor(from).frontier[0]!, after: (after - 1) as typeof after }]
+    await expect(watch({ from: encodeCursor({ ...decodeCursor(from), frontier }) }).take(1)).rejects.toThrow(/start again/)
   })
 
   it('does not linger while one of its ranges has enough changes for a batch', async () => {
@@ -235,8 +235,8 @@ describe('a watcher', () => {
       [{ from: undefined }, /from is undefined; say where to begin/],
       [{ from: 7 }, /from is 7; expected 'now', a token/],
       [{ from: { snapshot: false } }, /expected 'now', a token/],
-      [{ from: token, prefix: 'a' }, /the token is for other keys/],
-      [{ from: tokenOf({ ...positionOf(token), cluster: 'other' }) }, /the token is from cluster other/],
+      [{ from: token, prefix: 'a' }, /the cursor is for other keys/],
+      [{ from: encodeCursor({ ...decodeCursor(token), cluster: 'other' }) }, /the cursor is from cluster other/],
       [{ batch: { maxSize: 0 } }, /maxSize is 0; expected a whole number/],
       [{ batch: { linger: -1 } }, /linger is -1; expected a duration from 0ms to 1m/],
       [{ start: 'a', end: 'a' }, /the span has no keys/],
@@ -244,7 +244,7 @@ describe('a watcher', () => {
     ]
     for (const [options, message] of wrong) await expect(watch(options).next()).rejects.toThrow(message)
     for (let length = 0; length < token.length; length++) {
-      expect(() => positionOf(token.slice(0, length))).toThrow(/the token is .*; expected/)
+      expect(() => decodeCursor(token.slice(0, length))).toThrow(/the cursor is .*; expected/)
     }
   })
 })

@@ -40,7 +40,7 @@ describe('a recovery from a lost majority', () => {
     await cluster.runFor(3_000)
     await expect(recover([first])).rejects.toThrow('there is nothing to recover')
     for (const place of cluster.clientPlaces) cluster.network.block(place, cluster.node(second).place)
-    await expect(recover()).rejects.toThrow(`node ${second} is not lost: node ${survivor} has just heard it`)
+    await expect(recover()).rejects.toThrow(`node ${second} is not lost: node ${survivor} has just received a message from it`)
     cluster.crash(second)
     await cluster.runFor(3_000)
     await expect(recover([first])).rejects.toThrow(`node ${second} does not answer`)

@@ -1,9 +1,9 @@
 import { HoldfastError } from '../../common/base/errors.js'
-import { decodeValue, encodeAgain, encodeValue } from '../../client/data/values.js'
+import { decodeValue, encodeTrusted, encodeValue } from '../../client/data/values.js'
 import type { AppLimits } from './limits.js'
 
 /** For rows and messages whose parts are checked already. */
-export const encode = encodeAgain
+export const encode = encodeTrusted
 
 /** @throws HoldfastError INVALID_ARGUMENT, for what would not come back as it is. */
 export function encodeStrictly(value: unknown): Uint8Array {

@@ -1,14 +1,16 @@
 import type { Limits } from '../../common/base/limits.js'
 
-/** A call, as far as admission is concerned. */
-export interface Admitted {
+/** What admission control needs to know about a call. */
+export interface AdmissionItem {
   readonly bytes: number
   /** The call ended before it was admitted, so it is skipped. */
   readonly isDone: boolean
 }
 
-/** Limits the calls in flight; the others wait in a queue (FIFO). */
-export class Admission<T extends Admitted> {
+/**
+ * Client-side admission control. It limits the number and size of calls in flight, and queues the rest in FIFO order.
+ */
+export class Admission<T extends AdmissionItem> {
   readonly #limits: Limits
   readonly #start: (call: T) => void
   #requests = 0
@@ -28,7 +30,7 @@ export class Admission<T extends Admitted> {
     return this.#requests
   }
 
-  /** True: the call was admitted. False: it waits. Null: the queue is full. */
+  /** Returns true if the call was admitted, false if it was queued, and null if the queue is full. */
   enter(call: T): boolean | null {
     if (this.#head === this.#waiting.length && this.#fits(call)) {
       this.#admit(call)
@@ -41,7 +43,7 @@ export class Admission<T extends Admitted> {
     return false
   }
 
-  /** An admitted call has ended. */
+  /** Releases the capacity of an admitted call that has ended, and admits queued calls. */
   leave(call: T): void {
     this.#requests--
     this.#bytes -= call.bytes
@@ -55,7 +57,8 @@ export class Admission<T extends Admitted> {
   }
 
   #drain(): void {
-    // `start` may end a call at once, which calls `leave` recursively: thousands of times, if all of them fail.
+    // `start` may end a call synchronously, which calls `leave`. Without this guard the recursion could be thousands
+    // deep.
     if (this.#isDraining) return
     this.#isDraining = true
     while (this.#head < this.#waiting.length) {

@@ -1,40 +1,40 @@
 import type { Key } from '../../common/base/ids.js'
 import type { WriteOrder } from '../../common/protocol/write.js'
 import { contains } from '../../common/range/span.js'
-import type { Body, Call } from './call.js'
+import type { CallBody, Call } from './call.js'
 
 /** A write's position in the list of this client's writes to one key, in the order in which they were called. */
-export interface Place {
+export interface WritePosition {
   readonly call: Call
   readonly key: Key
-  earlier: Place | null
-  later: Place | null
+  earlier: WritePosition | null
+  later: WritePosition | null
 }
 
-const NOBODY: readonly Call[] = []
-const FORGOTTEN: Body = { kind: 'write', origin: null, conditions: [], writes: [], returnCurrent: false }
+const NO_CALLS: readonly Call[] = []
+const EMPTY_BODY: CallBody = { kind: 'write', origin: null, conditions: [], writes: [], returnCurrent: false }
 
 /**
- * Keeps the calls of this client for one key in the order in which they were made.
+ * Makes one client's calls on a key take effect in the order in which they were made.
  *
- * Writes to a key are sent in that order, without waiting for replies, and retried in that order. Each lists the
- * earlier ones that may still be in flight, and the range executes it after them or refuses it (`RangeMachine`). So a
- * request can be lost, refused or delayed without another one overtaking it. A write that was given up is listed until
- * it is certain that it will never be executed.
+ * Writes to a key are pipelined: they are sent and retried in order, without waiting for replies. Each request lists
+ * the earlier writes that may still be in flight, and the range either executes it after them or rejects it with
+ * OUT_OF_ORDER. So a lost, rejected or delayed request is never overtaken. An abandoned write (one that ended with an
+ * unknown outcome) stays in these lists until it certainly cannot be executed any more.
  *
- * A read is sent once the earlier writes to its keys have ended. Nothing waits for a read: it may see writes that were
- * called after it.
+ * A read is sent once the earlier writes to its keys have ended. Nothing waits for a read, so it may see writes that
+ * were called after it.
  */
 export class CallOrder {
-  readonly #newest = new Map<Key, Place>()
-  /** Writes that have ended, but must still be listed by later ones. */
-  readonly #lingering = new Set<Call>()
-  #departures = 0
+  readonly #newest = new Map<Key, WritePosition>()
+  /** Writes that ended with an unknown outcome, and that later writes must still list. */
+  readonly #abandoned = new Set<Call>()
+  #sendCount = 0
   #lowest = 0
 
-  /** Number of ended writes of which copies may still be executed. */
-  get lingering(): number {
-    return this.#lingering.size
+  /** The number of abandoned writes that a range may still execute. */
+  get abandonedCount(): number {
+    return this.#abandoned.size
   }
 
   /**
@@ -43,60 +43,63 @@ export class CallOrder {
   discardBelow(lowest: number): void {
     if (lowest === this.#lowest) return
     this.#lowest = lowest
-    for (const each of this.#lingering) if (each.sequence < lowest) this.#remove(each)
+    for (const each of this.#abandoned) if (each.sequence < lowest) this.#remove(each)
   }
 
   /** Registers a new call. */
   enter(call: Call): void {
     const { body } = call
     if (body.kind === 'write') {
-      const places: Place[] = []
-      for (const { key } of body.writes) this.#append(call, key, places)
-      for (const { key } of body.conditions) this.#append(call, key, places)
-      call.places = places
+      const positions: WritePosition[] = []
+      for (const { key } of body.writes) this.#append(call, key, positions)
+      for (const { key } of body.conditions) this.#append(call, key, positions)
+      call.positions = positions
     } else if (this.#newest.size > 0) {
       for (const write of this.#writesFor(body)) awaitWrite(call, write)
     }
   }
 
-  /** Whether the call must wait for an earlier one. If so, `left` or `ended` returns it once that has changed. */
-  holds(call: Call): boolean {
-    if (call.awaited > 0) return true
-    for (const place of call.places) {
-      const before = openFrom(place.earlier)
-      if (before === null || (isOut(before) && before.leftAt > call.leftAt)) continue
-      before.followers ??= []
-      before.followers.push(call)
+  /**
+   * Whether the call must wait for an earlier one. If so, `markSent` or `markEnded` returns it when it should be
+   * retried.
+   */
+  mustWait(call: Call): boolean {
+    if (call.blockerCount > 0) return true
+    for (const position of call.positions) {
+      const before = latestOpenWrite(position.earlier)
+      if (before === null || (isQueuedOrSent(before) && before.sendOrder > call.sendOrder)) continue
+      before.blockedWrites ??= []
+      before.blockedWrites.push(call)
       return true
     }
     return false
   }
 
   /** The latest earlier write that has not ended. */
-  ahead(call: Call): Call | null {
-    for (const place of call.places) {
-      const before = openFrom(place.earlier)
+  predecessor(call: Call): Call | null {
+    for (const position of call.positions) {
+      const before = latestOpenWrite(position.earlier)
       if (before !== null) return before
     }
     return null
   }
 
   /** Marks the call as sent, or sent again. Returns the calls that may be sent after it. */
-  left(call: Call): readonly Call[] {
-    call.leftAt = ++this.#departures
-    return takeFollowers(call)
+  markSent(call: Call): readonly Call[] {
+    call.sendOrder = ++this.#sendCount
+    return takeBlockedWrites(call)
   }
 
   /**
-   * The list of earlier writes in a write's request. `lowest`: the value in the same request; sequences below it can't
-   * be executed any more.
+   * Builds the list of earlier writes for a write's request. `lowest` is the lowest open sequence in the same request;
+   * writes below it can no longer be executed and need no listing.
    */
   orderOf(call: Call, lowest: number, sequenceOf: (write: Call) => number): WriteOrder | undefined {
-    if (call.places.every(({ earlier }) => earlier === null)) return undefined
+    if (call.positions.every(({ earlier }) => earlier === null)) return undefined
     const after = new Set<number>()
     const overtakes = new Set<number>()
-    for (const place of call.places) {
-      let before = place.earlier
+    for (const position of call.positions) {
+      let before = position.earlier
       for (; before?.call.isDone === true; before = before.earlier) {
         if (before.call.sequence >= lowest) overtakes.add(before.call.sequence)
       }
@@ -106,71 +109,71 @@ export class CallOrder {
   }
 
   /**
-   * `isKnown`: the write was executed, hence also the earlier ones that it listed. Returns the calls that may be sent
-   * now.
+   * Records the end of a call, and returns the calls that may now be sent. `wasExecuted` means that the range executed
+   * the write, which also settles the earlier writes that it listed.
    */
-  ended(call: Call, isKnown: boolean): readonly Call[] {
-    if (call.places.length === 0) return NOBODY
-    const readers = call.readers === null ? NOBODY : this.#free(call, isKnown)
-    if (isKnown || call.unanswered === 0) this.settled(call, isKnown)
-    else this.#linger(call)
-    const followers = takeFollowers(call)
-    return readers.length === 0 ? followers : [...followers, ...readers]
+  markEnded(call: Call, wasExecuted: boolean): readonly Call[] {
+    if (call.positions.length === 0) return NO_CALLS
+    const readers = call.blockedReads === null ? NO_CALLS : this.#unblockReads(call, wasExecuted)
+    if (wasExecuted || call.unanswered === 0) this.markSettled(call, wasExecuted)
+    else this.#abandon(call)
+    const blockedWrites = takeBlockedWrites(call)
+    return readers.length === 0 ? blockedWrites : [...blockedWrites, ...readers]
   }
 
   /**
    * Returns the reads that waited for this write only. If its outcome is unknown, its reads now wait for the writes
    * before it.
    */
-  #free(call: Call, isKnown: boolean): readonly Call[] {
-    const before = isKnown ? NOBODY : distinct(call.places.map((place) => openFrom(place.earlier)))
-    const readers = [...call.readers!]
-    call.readers = null
+  #unblockReads(call: Call, wasExecuted: boolean): readonly Call[] {
+    const before = wasExecuted ? NO_CALLS : distinct(call.positions.map((position) => latestOpenWrite(position.earlier)))
+    const readers = [...call.blockedReads!]
+    call.blockedReads = null
     for (const reader of readers) {
-      reader.awaited--
+      reader.blockerCount--
       for (const write of before) awaitWrite(reader, write)
     }
-    return readers.filter(({ awaited }) => awaited === 0)
+    return readers.filter(({ blockerCount }) => blockerCount === 0)
   }
 
-  /** Called when no copy of the write can be executed any more. */
-  settled(call: Call, isKnown: boolean): void {
-    if (isKnown && this.#lingering.size > 0) {
-      for (const { earlier } of call.places) {
-        for (let place = earlier; place?.call.isDone === true; place = place.earlier) this.#remove(place.call)
+  /** Forgets a write once no attempt of it can be executed any more. */
+  markSettled(call: Call, wasExecuted: boolean): void {
+    if (wasExecuted && this.#abandoned.size > 0) {
+      for (const { earlier } of call.positions) {
+        for (let position = earlier; position?.call.isDone === true; position = position.earlier) this.#remove(position.call)
       }
     }
     this.#remove(call)
   }
 
-  #append(call: Call, key: Key, places: Place[]): void {
+  #append(call: Call, key: Key, positions: WritePosition[]): void {
     const newest = this.#newest.get(key) ?? null
     if (newest?.call === call) return
-    const place = { call, key, earlier: newest, later: null }
-    if (newest !== null) newest.later = place
-    this.#newest.set(key, place)
-    places.push(place)
+    const position = { call, key, earlier: newest, later: null }
+    if (newest !== null) newest.later = position
+    this.#newest.set(key, position)
+    positions.push(position)
   }
 
   /** The writes that a read must see. */
-  #writesFor(body: Body): readonly Call[] {
+  #writesFor(body: CallBody): readonly Call[] {
     if ((body.kind !== 'get' && body.kind !== 'scan') || body.weak?.kind === 'stale') return []
-    if (body.kind === 'get') return distinct(body.keys.map((key) => openFrom(this.#newest.get(key) ?? null)))
+    if (body.kind === 'get') return distinct(body.keys.map((key) => latestOpenWrite(this.#newest.get(key) ?? null)))
     // Later pages of a scan are read at the version of the first.
     if (body.at !== null && body.at !== undefined) return []
-    return distinct([...this.#newest.values()].filter(({ key }) => contains(body, key)).map(openFrom))
+    return distinct([...this.#newest.values()].filter(({ key }) => contains(body, key)).map(latestOpenWrite))
   }
 
-  #linger(call: Call): void {
-    call.body = FORGOTTEN
-    this.#lingering.add(call)
+  #abandon(call: Call): void {
+    call.body = EMPTY_BODY
+    this.#abandoned.add(call)
   }
 
   #remove(call: Call): void {
-    this.#lingering.delete(call)
-    const { places } = call
-    call.places = []
-    for (const { key, earlier, later } of places) {
+    this.#abandoned.delete(call)
+    const { positions } = call
+    call.positions = []
+    for (const { key, earlier, later } of positions) {
       if (earlier !== null) earlier.later = later
       if (later !== null) later.earlier = earlier
       else if (earlier !== null) this.#newest.set(key, earlier)
@@ -181,26 +184,26 @@ export class CallOrder {
 
 /** Counts each write once per read: batches that share keys can lead to the same write in many ways. */
 function awaitWrite(reader: Call, write: Call): void {
-  write.readers ??= new Set()
-  if (write.readers.has(reader)) return
-  write.readers.add(reader)
-  reader.awaited++
+  write.blockedReads ??= new Set()
+  if (write.blockedReads.has(reader)) return
+  write.blockedReads.add(reader)
+  reader.blockerCount++
 }
 
 /** The write at this position, or the latest one before it that has not ended. */
-function openFrom(place: Place | null): Call | null {
-  let open = place
+function latestOpenWrite(position: WritePosition | null): Call | null {
+  let open = position
   while (open?.call.isDone === true) open = open.earlier
   return open?.call ?? null
 }
 
-function takeFollowers(call: Call): readonly Call[] {
-  const followers = call.followers ?? NOBODY
-  call.followers = null
-  return followers
+function takeBlockedWrites(call: Call): readonly Call[] {
+  const blockedWrites = call.blockedWrites ?? NO_CALLS
+  call.blockedWrites = null
+  return blockedWrites
 }
 
-function isOut({ state }: Call): boolean {
+function isQueuedOrSent({ state }: Call): boolean {
   return state === 'queued' || state === 'sent'
 }
 

@@ -8,37 +8,40 @@ import type { Route } from '../../common/protocol/routes.js'
 import type { WeakRead } from '../../common/protocol/weak-read.js'
 import type { NodeLink } from '../routing/link.js'
 import type { CachedRoute } from '../routing/route-cache.js'
-import type { Place } from './call-order.js'
+import type { WritePosition } from './call-order.js'
 import { WheelTimer } from '../../common/base/timer-wheel.js'
 
 /** Options of a call of ClientCore. */
 export interface CoreCallOptions {
-  /** Milliseconds; default: the core's defaultTimeoutMs. */
+  /** Defaults to the core's `defaultTimeoutMs`. */
   readonly timeout?: Duration | undefined
   /** Cancels the call. A write that was already sent ends with OUTCOME_UNKNOWN. */
   readonly signal?: AbortSignal | undefined
-  /** For reads. Undefined: linearizable. */
+  /** The consistency level of a read. Undefined means linearizable. */
   readonly weak?: WeakRead | undefined
 }
 
 export interface GetBody extends RequestBodyOf<'get'> {
-  /** Index in the caller's result for each key; null: the keys are those of the caller, in their order. */
-  readonly places: readonly number[] | null
+  /** Each key's index in the caller's result. Null if these are all of the caller's keys, in their original order. */
+  readonly resultIndexes: readonly number[] | null
 }
 
-/** `found`: the route of the range, as some node returned it. Other nodes may not know the range yet. */
+/**
+ * A leadership transfer. It carries the range's route as one node reported it, because others may not know the range
+ * yet.
+ */
 export interface TransferBody extends RequestBodyOf<'transfer'> {
   readonly found: Route
 }
 
 export interface ChangesBody extends RequestBodyOf<'changes'> {
-  /** Each `turn` begins with another replica. */
-  readonly turn: number
+  /** Round-robin offset that selects the replica to try first. */
+  readonly rotation: number
 }
 
 export interface RoutesBody extends RequestBodyOf<'routes'> {
-  /** Each `turn` asks another node. */
-  readonly turn: number
+  /** Round-robin offset that selects the node to ask. */
+  readonly rotation: number
 }
 
 /** Queries exactly the node at `link`. */
@@ -55,30 +58,30 @@ export interface HelloBody {
   readonly kind: 'hello'
 }
 
-/** The `origin` and `order` of writes and splits are set when they are sent. */
+/** A call that is routed to a range. The `origin` and `order` of writes and splits are filled in when they are sent. */
 export type RangeBody =
   | GetBody
   | ChangesBody
   | TransferBody
   | Exclude<AskedOfRange, { kind: 'get' | 'changes' | 'transfer' }>
-export type Body = RangeBody | RoutesBody | StatusBody | RecoverBody | HelloBody
+export type CallBody = RangeBody | RoutesBody | StatusBody | RecoverBody | HelloBody
 
-export type Answer = Exclude<Reply, { kind: 'error' }> | { readonly kind: 'hello'; readonly hello: ServerHello }
+export type CallResult = Exclude<Reply, { kind: 'error' }> | { readonly kind: 'hello'; readonly hello: ServerHello }
 
 /** Callbacks for the end of a call: either `resolve` or `reject` is called, once. */
-export interface Ending {
-  resolve(answer: Answer, call: Call): void
+export interface Completion {
+  resolve(answer: CallResult, call: Call): void
   reject(error: HoldfastError): void
   /** A get was divided into `more` additional calls. */
-  parted?(more: number): void
+  onFanOut?(more: number): void
   /**
    * Stores the rows of a get, which may be those of its first keys only. Returns an error to abort the get, or null.
    */
-  keep?(answer: Answer, asked: GetBody): HoldfastError | null
+  addRows?(answer: CallResult, request: GetBody): HoldfastError | null
 }
 
 /** One attempt of a call: its request on one connection. */
-export interface Send {
+export interface Attempt {
   readonly call: Call
   readonly link: NodeLink
   /** Id of the request on that connection; 0 until it is sent. */
@@ -91,68 +94,75 @@ export interface CallOwner {
 }
 
 /**
- * waiting: for admission. held: for an earlier call. unrouted: until its range is known. queued: on a link, not sent
- * yet. sent: its latest attempt is unanswered. pausing: until the next attempt.
+ * The state of a call:
+ *
+ * - `waiting`: queued by admission control.
+ * - `blocked`: waits for an earlier write to the same key.
+ * - `unrouted`: waits for a route lookup.
+ * - `queued`: queued on a link, and not sent yet.
+ * - `sent`: its latest attempt is unanswered.
+ * - `backoff`: waits before the next attempt.
  */
-export type CallState = 'waiting' | 'held' | 'unrouted' | 'queued' | 'sent' | 'pausing' | 'done'
+export type CallState = 'waiting' | 'blocked' | 'unrouted' | 'queued' | 'sent' | 'backoff' | 'done'
 
-const NO_PLACES: readonly Place[] = []
+const NO_POSITIONS: readonly WritePosition[] = []
 
 /** A call from start to end, over all attempts. */
 export class Call extends WheelTimer {
   readonly #owner: CallOwner
   /** Replaced only when a get is divided, or continues with the rest of its keys. */
-  body: Body
+  body: CallBody
   readonly deadlineAtMs: number
   readonly bytes: number
-  readonly ending: Ending
+  readonly completion: Completion
   state: CallState = 'waiting'
   /** The latest attempt. A reply to an older one may also end the call, but only the latest one leads to a retry. */
-  current: Send | null = null
+  current: Attempt | null = null
   /** Unanswered attempts whose connection is still open. */
-  open: Send[] = []
-  /** Number of attempts without a definite answer: `open`, and those whose connection was lost. */
+  inFlight: Attempt[] = []
+  /** Attempts without a definite answer: those in `inFlight`, plus those whose connection was lost. */
   unanswered = 0
   /** Sequence in the session; 0 before the first attempt, and for calls that are not mutations. */
   sequence = 0
+  /**
+   * The highest version seen when the sequence was assigned. A range uses it to tell whether the call's outcome may
+   * have expired.
+   */
   firstSent: Version = NO_VERSION
   /** Route of the latest attempt; null for calls that do not go to a range. */
   route: CachedRoute | null = null
-  /** Number of attempts so far: selects the replicas in turn. */
-  tries = 0
-  pauses = 0
-  /**
-   * Retries without a pause, after new routes. Limited, so that two nodes that refer to each other cause no endless
-   * loop.
-   */
+  /** The number of retries so far, used to select replicas round-robin. */
+  retries = 0
+  backoffs = 0
+  /** Consecutive retries without backoff. Limited, so that two nodes that redirect to each other cause no busy loop. */
   redirects = 0
-  /** The node that last refused this call or did not answer: it is avoided in the next attempt. */
-  refusedBy: NodeLink | null = null
+  /** The node that last rejected this call or did not answer. The next attempt avoids it. */
+  avoidedLink: NodeLink | null = null
   lastError: HoldfastError | null = null
   /** Whether admission counts this call. */
   admitted = false
   /** Removes the listener from the caller's AbortSignal. */
   unlisten: (() => void) | null = null
   /**
-   * For `CallOrder`. Of a write: its positions, the writes and reads that wait for it, and when it was last sent. Of a
-   * read: how many writes it waits for.
+   * The next five fields belong to `CallOrder`. A write has its positions, the writes and reads that it blocks, and a
+   * counter value from when it was last sent. A read has the number of writes that block it.
    */
-  places: readonly Place[] = NO_PLACES
-  followers: Call[] | null = null
-  readers: Set<Call> | null = null
-  leftAt = 0
-  awaited = 0
+  positions: readonly WritePosition[] = NO_POSITIONS
+  blockedWrites: Call[] | null = null
+  blockedReads: Set<Call> | null = null
+  sendOrder = 0
+  blockerCount = 0
   /** All calls that one get was divided into, including this one; null: it was not divided. */
   parts: Call[] | null = null
 
-  constructor(owner: CallOwner, body: Body, limits: { deadlineAtMs: number; bytes: number }, ending: Ending) {
+  constructor(owner: CallOwner, body: CallBody, limits: { deadlineAtMs: number; bytes: number }, completion: Completion) {
     super()
     this.#owner = owner
     this.body = body
     this.deadlineAtMs = limits.deadlineAtMs
     this.bytes = limits.bytes
-    this.ending = ending
-    if (body.kind === 'changes') this.tries = body.turn
+    this.completion = completion
+    if (body.kind === 'changes') this.retries = body.rotation
   }
 
   get isDone(): boolean {
@@ -163,7 +173,7 @@ export class Call extends WheelTimer {
     return this.body.kind !== 'hello' && operationOf(this.body).type === 'mutation'
   }
 
-  /** Whether a node may hold the request until something happens. Such calls take no room from the others. */
+  /** Whether a node may hold the request until something happens. Long polls do not count towards in-flight limits. */
   get isLongPoll(): boolean {
     return this.body.kind === 'changes'
   }
@@ -179,10 +189,10 @@ export class Call extends WheelTimer {
    * Cancels earlier attempts of a read, because the call continues with different keys: their replies would not fit.
    * The request of a mutation never changes, so a reply to any of its attempts is valid.
    */
-  disown(): void {
+  cancelReadAttempts(): void {
     if (this.mutation) return
-    for (const send of this.open) send.link.cancel(send)
-    if (this.open.length > 0) this.open = []
+    for (const attempt of this.inFlight) attempt.link.cancel(attempt)
+    if (this.inFlight.length > 0) this.inFlight = []
   }
 
   override onDue(nowMs: number): void {

@@ -5,24 +5,24 @@ import { type ScanBody, scan } from '../../common/protocol/scan.js'
 import { checkOperations, type WriteBody } from '../../common/protocol/write.js'
 import { storedKeyToJson } from '../data/key-json.js'
 
-/** Checks in the client, before anything is sent, what a node would refuse. */
+/** The checks in this file reject, before anything is sent, requests that a node would reject or that are too large. */
 
 const KEYS_PER_GET_MAX = 100_000
 
-export function refusedGet(keys: readonly Key[]): HoldfastError | null {
+export function validateGet(keys: readonly Key[]): HoldfastError | null {
   if (keys.length <= KEYS_PER_GET_MAX) return null
   return new HoldfastError('TOO_LARGE', `one call asks for ${keys.length} keys, expected at most ${KEYS_PER_GET_MAX}`)
 }
 
-export function refusedPage(page: ScanBody, limits: Limits): HoldfastError | null {
-  return refusal(() => scan.check(page, { limits, show }))
+export function validatePage(page: ScanBody, limits: Limits): HoldfastError | null {
+  return rejection(() => scan.check(page, { limits, show }))
 }
 
-export function refusedWrite(write: Pick<WriteBody, 'conditions' | 'writes'>, limits: Limits): HoldfastError | null {
-  return refusal(() => checkOperations(write, { limits, show }))
+export function validateWrite(write: Pick<WriteBody, 'conditions' | 'writes'>, limits: Limits): HoldfastError | null {
+  return rejection(() => checkOperations(write, { limits, show }))
 }
 
-function refusal(check: () => void): HoldfastError | null {
+function rejection(check: () => void): HoldfastError | null {
   try {
     check()
     return null

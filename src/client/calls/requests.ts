@@ -9,38 +9,38 @@ import { intersection } from '../../common/range/span.js'
 import type { Call, RangeBody } from './call.js'
 
 /** Fields of a request that are known only when it is sent. */
-export interface Stamp {
+export interface SendContext {
   readonly id: number
   readonly deadlineMs: number
   readonly seen: Version
   readonly session: SessionId
   /** Lowest sequence that the client still waits for. */
   readonly lowest: number
-  /** For writes. */
+  /** For a write, the earlier writes that it must not be reordered with. */
   readonly order: WriteOrder | undefined
 }
 
 /** The request for a call, according to its route. */
-export function requestOf(call: Call, stamp: Stamp): Request {
-  const { id, deadlineMs, seen } = stamp
+export function requestOf(call: Call, context: SendContext): Request {
+  const { id, deadlineMs, seen } = context
   const { body, route } = call
   if (body.kind === 'routes') return { kind: 'routes', id, deadlineMs, from: body.from, limit: body.limit }
   if (body.kind === 'recover') return { kind: 'recover', id, deadlineMs, order: body.order }
   if (body.kind === 'status') return { kind: 'status', id, deadlineMs }
   assert(route !== null && body.kind !== 'hello', 'a call to a range has a route')
   const { range, generation } = route.descriptor
-  return rangeRequest({ id, range, generation, deadlineMs, seen }, askedOf(call, body, route.span, stamp))
+  return rangeRequest({ id, range, generation, deadlineMs, seen }, requestBodyOf(call, body, route.span, context))
 }
 
 /** The body of the request, with the fields that are known only when it is sent. */
-function askedOf(call: Call, body: RangeBody, range: Span, stamp: Stamp): AskedOfRange {
+function requestBodyOf(call: Call, body: RangeBody, range: Span, context: SendContext): AskedOfRange {
   switch (body.kind) {
     case 'write': {
       const { conditions, writes, returnCurrent } = body
-      return { kind: 'write', origin: originOf(call, stamp), order: stamp.order, conditions, writes, returnCurrent }
+      return { kind: 'write', origin: originOf(call, context), order: context.order, conditions, writes, returnCurrent }
     }
     case 'split':
-      return { kind: 'split', origin: originOf(call, stamp), at: body.at }
+      return { kind: 'split', origin: originOf(call, context), at: body.at }
     case 'scan':
       return { ...body, ...pageSpan(body, range) }
     case 'changes': {
@@ -61,13 +61,13 @@ function askedOf(call: Call, body: RangeBody, range: Span, stamp: Stamp): AskedO
 }
 
 /** The part of a page's span that one range can serve. */
-export function pageSpan(asked: Pick<ScanBody, 'start' | 'end'>, range: Span): { start: Key; end: Key | null } {
-  const part = intersection({ start: asked.start, end: asked.end }, range)
-  assert(part !== null, 'a page is asked of a range that holds a part of it', asked, range)
+export function pageSpan(request: Pick<ScanBody, 'start' | 'end'>, range: Span): { start: Key; end: Key | null } {
+  const part = intersection({ start: request.start, end: request.end }, range)
+  assert(part !== null, 'the range must overlap the requested page', request, range)
   return part
 }
 
-function originOf(call: Call, stamp: Stamp): Origin {
-  assert(call.sequence >= stamp.lowest, 'a request that leaves is still waited for', call.sequence, stamp.lowest)
-  return { session: stamp.session, sequence: call.sequence, firstSent: call.firstSent, lowest: stamp.lowest }
+function originOf(call: Call, context: SendContext): Origin {
+  assert(call.sequence >= context.lowest, 'a request must not be sent after its sequence has settled', call.sequence, context.lowest)
+  return { session: context.session, sequence: call.sequence, firstSent: call.firstSent, lowest: context.lowest }
 }

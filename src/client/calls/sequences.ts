@@ -10,7 +10,7 @@ export class Sequences {
     return this.#next++
   }
 
-  /** The call has ended, whatever its outcome: a late copy must not be executed any more. */
+  /** Marks a call as ended, whatever its outcome, so that `lowest` can advance past it and fence off late attempts. */
   settle(sequence: number): void {
     assert(sequence >= this.#lowest && sequence < this.#next, 'a sequence is settled once', sequence)
     if (sequence !== this.#lowest) {

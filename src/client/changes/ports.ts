@@ -4,22 +4,24 @@ import type { Clock } from '../../common/base/ports.js'
 import type { StoredChange } from '../../common/protocol/changes.js'
 import type { ServerHello } from '../../common/protocol/requests.js'
 import type { CoreCallOptions, ChangesBody } from '../calls/call.js'
-import type { WalkParts } from '../scans/walk.js'
-import type { BatchSize, PiecePage } from './pieces.js'
+import type { SpanScannerDeps } from '../scans/span-scanner.js'
+import type { BatchSize, SegmentPage } from './merger.js'
 
 /** What a watcher needs from the client. */
-export interface FeedPorts extends Pick<WalkParts, 'scanPage'> {
+export interface FeedDeps extends Pick<SpanScannerDeps, 'scanPage'> {
   readonly limits: Limits
   readonly clock: Clock
   ready(call: CoreCallOptions): Promise<ServerHello>
-  /** Reads from the first range of the span. With the returned `turn` the next request goes to the same replica. */
-  changesPage(body: ChangesBody, call: CoreCallOptions): Promise<PiecePage & { readonly turn: number }>
+  /**
+   * Reads changes from the first range of the span. Pass the returned `rotation` to reach the same replica next time.
+   */
+  changesPage(body: ChangesBody, call: CoreCallOptions): Promise<SegmentPage & { readonly rotation: number }>
 }
 
-export interface FeedAsked extends BatchSize {
+export interface FeedRequest extends BatchSize {
   readonly start: Key
   readonly end: Key
-  readonly from: 'now' | 'snapshot' | { readonly token: string }
+  readonly from: 'now' | 'snapshot' | { readonly cursor: string }
   readonly keysOnly: boolean
   readonly lingerMs: number
 }
@@ -27,6 +29,6 @@ export interface FeedAsked extends BatchSize {
 /** A ChangeBatch with stored keys and encoded values. */
 export interface StoredBatch {
   readonly changes: readonly StoredChange[]
-  readonly token: string
+  readonly cursor: string
   readonly snapshot: boolean
 }

@@ -5,18 +5,18 @@ import type { Codec } from '../../common/protocol/codecs.js'
 import type { Condition } from '../../common/protocol/conditions.js'
 import type { RawConditionError } from '../errors.js'
 import type { RawOptions } from '../types.js'
-import { readable } from './entries.js'
+import { decodeOrBytes } from './entries.js'
 import { type DecodedKey, decodeKey } from './keys.js'
 import { encodeValue } from './values.js'
 
 /** Conditions of a write. If several are given, all must hold. */
 export interface ConditionOptions {
   /**
-   * The key must have this version; 0 or null: it must not exist. So `entry?.version ?? 0` works for an entry that may
-   * have been missing.
+   * The key must have this version. 0 or null requires that the key does not exist, so `entry?.version ?? 0` works for
+   * an entry that may be missing.
    */
   readonly ifVersion?: number | null
-  /** True: the key must not exist. False: no condition. */
+  /** If true, the key must not exist. False adds no condition. */
   readonly ifAbsent?: boolean
   /**
    * The key must have this value: the same codec and the same bytes. With msgpack and JSON the order of an object's
@@ -25,35 +25,38 @@ export interface ConditionOptions {
   readonly ifValue?: unknown
 }
 
-/** A condition that did not hold, with the key's present state. */
+/** The current state of a key whose condition failed. */
 export interface FailedCheck {
+  /** The key that the condition refers to. */
   readonly key: DecodedKey
-  /** 0: the key does not exist. */
+  /** The key's current version, or 0 if it does not exist. */
   readonly version: number
-  /** Set only with `returnCurrent`, and not always: see there. */
+  /** The key's current value, if it was requested and is available. See {@link BatchOptions.returnCurrent}. */
   readonly value?: unknown
 }
 
-/** A condition did not hold, so nothing was written. */
+/** Thrown when a condition of a write does not hold. Nothing was written. Its `code` is `CONDITION_FAILED`. */
 export class ConditionFailedError extends HoldfastError {
+  /** The name of the error class. */
   override readonly name = 'ConditionFailedError'
-  /** The present state of the first key whose condition failed. */
+  /** The current state of the first key whose condition failed. */
   readonly current: { readonly version: number; readonly value?: unknown }
   /** Every condition that failed. */
   readonly failed: readonly FailedCheck[]
 
-  constructor(refusal: RawConditionError) {
-    super('CONDITION_FAILED', refusal.message)
-    this.failed = refusal.failed.map(({ codec, key, value, version }) => ({
+  constructor(rejection: RawConditionError) {
+    super('CONDITION_FAILED', rejection.message)
+    this.failed = rejection.failed.map(({ codec, key, value, version }) => ({
       key: decodeKey(key),
       version,
-      ...(value === null ? {} : { value: readable({ codec, value }).value }),
+      ...(value === null ? {} : { value: decodeOrBytes({ codec, value }).value }),
     }))
     const { version, value } = this.failed[0] ?? { version: 0 }
     this.current = value === undefined ? { version } : { version, value }
   }
 }
 
+/** Converts the condition options of one key to their protocol form. */
 export function conditionsOf(key: Key, options: ConditionOptions & RawOptions, codec: Codec): readonly Condition[] {
   const { raw = false, ifAbsent, ifValue, ifVersion } = options
   const conditions: Condition[] = []

@@ -4,31 +4,33 @@ import type { WeakRead } from '../../common/protocol/weak-read.js'
 
 const names = ['linearizable', 'leaderLease', 'follower', 'stale'] as const
 
-/** Consistency levels of reads, strongest first; see ConsistencyOptions. */
+/** The consistency level of a read. See {@link ConsistencyOptions.consistency}. */
 export type Consistency = (typeof names)[number]
 export const consistencies: readonly Consistency[] = names
 
+/** Options that trade a read's freshness for latency or availability. */
 export interface ConsistencyOptions {
   /**
-   * Default 'linearizable': the read sees every write acknowledged, to any client, before the call. Weaker levels:
+   * The consistency level, strongest first:
    *
-   * - 'leaderLease': the leader answers while its lease holds, which saves a round trip to the followers. Linearizable
-   *   as long as no node's clock runs more than a fifth too fast or too slow; else it may miss the latest writes.
-   * - 'follower': any replica answers. Sees everything that this client wrote or read before, but may miss later writes
-   *   of others.
-   * - 'stale': any replica answers, with data at most `maxStaleMs` old. May miss this client's own writes.
+   * - `'linearizable'`: the read sees every write that was acknowledged, to any client, before the call.
+   * - `'leaderLease'`: the leader answers under its lease, which saves a round trip to the followers. Linearizable
+   *   unless a node's clock rate is off by more than 20%.
+   * - `'follower'`: any replica answers. The read sees everything that this client wrote or read before, but may miss
+   *   recent writes of other clients.
+   * - `'stale'`: any replica answers, with data at most `maxStaleness` old. The read may miss this client's own writes.
+   *
+   * @defaultValue `'linearizable'`
    */
   readonly consistency?: Consistency
-  /**
-   * Required for 'stale', not allowed otherwise: maximum age of the data in milliseconds of the cluster's clock, from
-   * 0.
-   */
+  /** The maximum age of the data, by the cluster's clock. Required for `'stale'` reads, and not allowed for others. */
   readonly maxStaleness?: Duration
 }
 
 /**
- * Returns undefined for linearizable reads.
- * @throws HoldfastError INVALID_ARGUMENT, for an unknown level, or `maxStaleMs` missing or not allowed.
+ * Converts consistency options to their protocol form, which is undefined for linearizable reads.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` for an unknown level, or if `maxStaleness` is missing or not allowed.
  */
 export function weakReadOf({ consistency = 'linearizable', maxStaleness }: ConsistencyOptions): WeakRead | undefined {
   if (!names.includes(consistency)) {

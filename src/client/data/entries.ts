@@ -11,7 +11,7 @@ import { decodeValue } from './values.js'
  * `bytes`: one such row must not make a scan fail.
  */
 export function entryOf<T>(row: Row, { raw = false }: RawOptions): Entry<T> {
-  const { codec, value } = raw ? { codec: row.codec, value: decodeValue(row.value, 'bytes') } : readable(row)
+  const { codec, value } = raw ? { codec: row.codec, value: decodeValue(row.value, 'bytes') } : decodeOrBytes(row)
   return { key: decodeKey(row.key), value: value as T, version: row.version, codec }
 }
 
@@ -32,7 +32,7 @@ export function valueOfRow(row: Row | null, { raw = false }: RawOptions): unknow
 }
 
 /** Decodes a value; returns its bytes if they do not match the codec. */
-export function readable({ codec, value }: { readonly codec: Codec; readonly value: Uint8Array }): {
+export function decodeOrBytes({ codec, value }: { readonly codec: Codec; readonly value: Uint8Array }): {
   readonly codec: Codec
   readonly value: unknown
 } {

@@ -8,10 +8,11 @@ import type { TupleElement } from '../../common/base/tuple.js'
 import { type DecodedKey, decodeKey, isStoredKey, type KeyInput } from './keys.js'
 
 /** A key in JSON: a string, `{"$bytes": base64}`, or an array for a tuple (which may contain `{"$bigint": "12"}`). */
-export type JsonKey = string | JsonForm | readonly JsonElement[]
-export type JsonElement = null | boolean | number | string | JsonForm | readonly JsonElement[]
-/** Values that JSON lacks. `$stored`: a stored key that is neither a string, bytes nor a tuple. */
-export type JsonForm =
+export type JsonKey = string | TaggedJson | readonly JsonElement[]
+/** An element of a tuple key in JSON. */
+export type JsonElement = null | boolean | number | string | TaggedJson | readonly JsonElement[]
+/** Tagged objects for values that JSON lacks. `$stored` is a stored key that is neither a string, bytes nor a tuple. */
+export type TaggedJson =
   | { readonly $bytes: string }
   | { readonly $bigint: string }
   | { readonly $number: string }
@@ -24,7 +25,7 @@ export function keyToJson(key: DecodedKey): JsonKey {
   return isStoredKey(key) ? key : elementsToJson(key)
 }
 
-/** Like `keyToJson`, for a stored key. The lowest keys of the namespaces become '' and []. */
+/** Like `keyToJson`, for a stored key. The lowest raw key becomes '' and the lowest tuple key []. */
 export function storedKeyToJson(key: Key): JsonKey {
   const decoded = decodeStored(key)
   return decoded === null ? { $stored: Buffer.from(key, 'latin1').toString('base64') } : keyToJson(decoded)

@@ -8,15 +8,15 @@ import { limits } from '../../common/base/limits.js'
 import { textFromUtf8, utf8FromText } from '../../common/base/text.js'
 import { decodeTuple, encodeTuple, type TupleElement } from '../../common/base/tuple.js'
 
-/** A key in the namespace `tuple` that is not a valid tuple: all its stored bytes, in base64. No SDK creates one. */
+/** A key of type `tuple` whose bytes are not a valid tuple. This SDK never creates one, but can read and delete it. */
 export interface StoredKey {
+  /** The stored bytes of the key, in base64. */
   readonly $stored: string
 }
 
 /**
- * A key: a string (stored as its UTF-8 bytes) or bytes, both in the namespace `raw`; or a tuple, in the namespace
- * `tuple`, which sorts element by element: null < false < true < bytes < strings < numbers < tuples.
- * At least one byte or element, at most 4 KiB when stored.
+ * A key: a string (stored as UTF-8), bytes, or a tuple. Tuples sort element by element, with types in the order null,
+ * false, true, bytes, strings, numbers, tuples. A key must not be empty, and takes at most 4 KiB when stored.
  */
 export type KeyInput = string | Uint8Array | readonly TupleElement[] | StoredKey
 
@@ -26,7 +26,10 @@ export type KeyInput = string | Uint8Array | readonly TupleElement[] | StoredKey
  */
 export type DecodedKey = KeyInput
 
-/** Strings and bytes are in the namespace `raw`, tuples in `tuple`. */
+/**
+ * Strings and bytes have the key type `raw`, and arrays have the key type `tuple`. Keys of different types never
+ * collide.
+ */
 export type KeyType = 'raw' | 'tuple'
 
 /**
@@ -39,7 +42,7 @@ export function encodeKey(key: KeyInput): Key {
   return stored
 }
 
-/** Like `encodeKey`, but also accepts the empty key: the start of its namespace. */
+/** Like `encodeKey`, but also accepts the empty key, which is the lowest key of its type. */
 export function encodeBound(key: KeyInput): Key {
   const stored = storeKey(key)
   if (stored.length <= limits.keyBytesMax) return stored
@@ -93,6 +96,6 @@ function storedTuple({ $stored }: StoredKey): Key {
   const key = Buffer.from($stored, 'base64').toString('latin1') as Key
   const isTuples = key.length >= KEYSPACE_BYTES && splitStoredKey(key).keyspace === KEYSPACES.tuple
   if (isTuples && Buffer.from(key, 'latin1').toString('base64') === $stored) return key
-  const expected = 'expected the base64 of a stored key in the namespace tuple'
+  const expected = 'expected the base64 of a stored tuple key'
   throw new HoldfastError('INVALID_ARGUMENT', `$stored is ${JSON.stringify($stored.slice(0, 100))}; ${expected}`)
 }

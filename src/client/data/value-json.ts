@@ -33,9 +33,9 @@ export function valueFromJson(json: unknown): unknown {
   if (typeof json !== 'object' || json === null) return json
   if (Array.isArray(json)) return json.map(valueFromJson)
   const names = Object.keys(json)
-  if (names.length === 1 && names[0]!.startsWith('$')) return formFromJson(names[0]!, Object.values(json)[0])
-  const odd = names.find((name) => name.startsWith('$'))
-  if (odd !== undefined) throw notAForm(odd, json)
+  if (names.length === 1 && names[0]!.startsWith('$')) return fromTagged(names[0]!, Object.values(json)[0])
+  const reserved = names.find((name) => name.startsWith('$'))
+  if (reserved !== undefined) throw invalidTag(reserved, json)
   return mapObject(json, valueFromJson)
 }
 
@@ -47,13 +47,13 @@ function objectToJson(value: object): unknown {
   return Object.keys(value).some((name) => name.startsWith('$')) ? { $object: mapped } : mapped
 }
 
-function formFromJson(name: string, content: unknown): unknown {
-  const form = typeof content === 'string' ? textForm(name, content) : otherForm(name, content)
-  if (form === null) throw notAForm(name, content)
+function fromTagged(name: string, content: unknown): unknown {
+  const form = typeof content === 'string' ? fromTaggedString(name, content) : fromTaggedOther(name, content)
+  if (form === null) throw invalidTag(name, content)
   return form.value
 }
 
-function textForm(name: string, text: string): { value: unknown } | null {
+function fromTaggedString(name: string, text: string): { value: unknown } | null {
   switch (name) {
     case '$bytes': {
       const value = bytesFromBase64(text)
@@ -75,7 +75,7 @@ function textForm(name: string, text: string): { value: unknown } | null {
   }
 }
 
-function otherForm(name: string, content: unknown): { value: unknown } | null {
+function fromTaggedOther(name: string, content: unknown): { value: unknown } | null {
   if (name === '$undefined' && content === true) return { value: undefined }
   if (name === '$date' && content === null) return { value: new Date(Number.NaN) }
   if (name !== '$object' || typeof content !== 'object' || content === null || Array.isArray(content)) return null
@@ -87,7 +87,7 @@ function mapObject(object: object, map: (value: unknown) => unknown): Record<str
   return Object.fromEntries(Object.entries(object).map(([name, value]) => [name, map(value)]))
 }
 
-function notAForm(name: string, content: unknown): HoldfastError {
+function invalidTag(name: string, content: unknown): HoldfastError {
   return new HoldfastError(
     'INVALID_ARGUMENT',
     `${name} with ${formatArgument(content)} does not represent a value; an object with a key that begins with $ is written as {"$object": {…}}`,

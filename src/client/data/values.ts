@@ -4,7 +4,7 @@ import { invalidArgument } from '../../common/base/arguments.js'
 import { isBytes } from '../../common/base/bytes.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Codec } from '../../common/protocol/codecs.js'
-import { classOf, type Forms, fitted, hasLoneSurrogate, isSimple } from './fitting.js'
+import { classOf, type CodecCapabilities, toEncodable, hasLoneSurrogate, isSimple } from './encodable.js'
 
 /**
  * No records and no shared structures: a value's bytes can be decoded by themselves. Objects use the shortest encoding,
@@ -33,13 +33,13 @@ addExtension({
   unpack: () => -0,
 } as never)
 
-const MSGPACK: Forms = { codec: 'msgpack', hasMore: true, negativeZero: new NegativeZero() }
+const MSGPACK: CodecCapabilities = { codec: 'msgpack', hasExtendedTypes: true, negativeZero: new NegativeZero() }
 /**
  * JSON can represent -0, but JSON.stringify writes 0. So this string, which no value may contain, is encoded instead
  * and replaced in the text.
  */
 const JSON_ZERO = '\udead-0'
-const JSON_FORMS: Forms = { codec: 'json', hasMore: false, negativeZero: JSON_ZERO }
+const JSON_CAPABILITIES: CodecCapabilities = { codec: 'json', hasExtendedTypes: false, negativeZero: JSON_ZERO }
 
 /**
  * Encodes a value.
@@ -48,7 +48,7 @@ const JSON_FORMS: Forms = { codec: 'json', hasMore: false, negativeZero: JSON_ZE
 export function encodeValue(value: unknown, codec: Codec): Uint8Array {
   switch (codec) {
     case 'msgpack':
-      return plain(packr.pack(fitted(value, MSGPACK)))
+      return plain(packr.pack(toEncodable(value, MSGPACK)))
     case 'json':
       return encodeJson(value)
     case 'utf8':
@@ -62,9 +62,12 @@ export function encodeValue(value: unknown, codec: Codec): Uint8Array {
   }
 }
 
-/** `encodeValue` with msgpack, for a value in which all that comes from a user has passed that before, or was decoded. */
-export function encodeAgain(value: unknown): Uint8Array {
-  return plain(packr.pack(isSimple(value) ? value : fitted(value, MSGPACK)))
+/**
+ * A faster `encodeValue` with msgpack, for values whose user-supplied parts were already validated or came from the
+ * decoder.
+ */
+export function encodeTrusted(value: unknown): Uint8Array {
+  return plain(packr.pack(isSimple(value) ? value : toEncodable(value, MSGPACK)))
 }
 
 /**
@@ -85,7 +88,7 @@ export function decodeValue(bytes: Uint8Array, codec: Codec): unknown {
       case 'utf8':
         return textOf(bytes)
       case 'bytes':
-        return own(bytes)
+        return withOwnBuffer(bytes)
     }
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error)
@@ -103,9 +106,9 @@ export function unknownCodec(codec: unknown): HoldfastError {
 }
 
 function encodeJson(value: unknown): Uint8Array {
-  const fit = fitted(value, JSON_FORMS)
-  const text = JSON.stringify(fit)
-  return plain(Buffer.from(fit === value ? text : text.replaceAll(JSON.stringify(JSON_ZERO), '-0'), 'utf8'))
+  const encodable = toEncodable(value, JSON_CAPABILITIES)
+  const text = JSON.stringify(encodable)
+  return plain(Buffer.from(encodable === value ? text : text.replaceAll(JSON.stringify(JSON_ZERO), '-0'), 'utf8'))
 }
 
 /** @throws Error if the bytes are not UTF-8; Buffer would replace them with U+FFFD. */
@@ -121,7 +124,7 @@ function plain(bytes: Uint8Array): Uint8Array {
 }
 
 /** Copies the bytes unless they have a buffer of their own: short Buffers are parts of a shared pool. */
-function own(bytes: Uint8Array): Uint8Array {
+function withOwnBuffer(bytes: Uint8Array): Uint8Array {
   return bytes.constructor === Uint8Array && bytes.buffer.byteLength === bytes.length ? bytes : new Uint8Array(bytes)
 }
 

@@ -16,12 +16,9 @@ export { init } from '../../common/grpc/init.js'
 
 /** Interval between pings to the node, on every connection. */
 export const PING_EVERY_MS = 250
-/**
- * After this many ping intervals without any byte from the node the connection counts as dead: 1.5 s; before the hello,
- * 2.5 s.
- */
-const SILENT_BEATS_MAX = 6
-const OPENING_BEATS_MAX = 10
+/** The connection is considered dead after this many ping intervals without data: 1.5 s, or 2.5 s before the hello. */
+const SILENT_INTERVALS_MAX = 6
+const OPENING_INTERVALS_MAX = 10
 
 type Timers = Pick<Clock, 'setTimer'>
 
@@ -60,17 +57,17 @@ class GrpcConnection implements ClientConnection {
   #client: grpc.Client | null = null
   #call: grpc.ClientDuplexStream<Buffer, Buffer> | null = null
   #writer: FrameWriter | null = null
-  #cancelBeat: () => void
+  #cancelKeepalive: () => void
   #isOpen = false
   #isClosed = false
-  readonly #pulse = new Pulse()
+  readonly #keepalive = new Pulse()
   #pings = 0
 
   constructor(address: string, events: ConnectionEvents, timers: Timers, dialer: Dialer) {
     this.#address = address
     this.#events = events
     this.#timers = timers
-    this.#cancelBeat = timers.setTimer(PING_EVERY_MS, () => this.#beat())
+    this.#cancelKeepalive = timers.setTimer(PING_EVERY_MS, () => this.#onKeepaliveTimer())
     try {
       this.#dial(dialer)
     } catch (error) {
@@ -91,7 +88,7 @@ class GrpcConnection implements ClientConnection {
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
-    this.#cancelBeat()
+    this.#cancelKeepalive()
     this.#call?.cancel()
     this.#client?.close()
   }
@@ -101,15 +98,15 @@ class GrpcConnection implements ClientConnection {
     const { path, requestSerialize, responseDeserialize } = streamMethods.connect
     const call = this.#client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, dialer.metadata())
     this.#call = call
-    this.#writer = new FrameWriter(call, () => this.#pulse.progress())
-    call.on('data', (frame: Buffer) => this.#take(frame))
+    this.#writer = new FrameWriter(call, () => this.#keepalive.progress())
+    call.on('data', (frame: Buffer) => this.#onFrame(frame))
     call.on('error', (error: grpc.ServiceError) => this.#fail(errorFromStatus(this.#address, error)))
     call.on('end', () => this.#fail(new HoldfastError('UNAVAILABLE', `${this.#address}: the node ended the stream`)))
   }
 
-  #take(bytes: Buffer): void {
+  #onFrame(bytes: Buffer): void {
     if (this.#isClosed) return
-    this.#pulse.hear()
+    this.#keepalive.hear()
     let frame: ServerFrame
     try {
       frame = decodeServerFrame(bytes)
@@ -125,16 +122,16 @@ class GrpcConnection implements ClientConnection {
     if (frame.replies.length > 0 && !this.#isClosed) this.#events.onReplies(frame.replies)
   }
 
-  #beat(): void {
-    const silentBeats = this.#pulse.beat()
-    if (silentBeats >= (this.#isOpen ? SILENT_BEATS_MAX : OPENING_BEATS_MAX)) {
-      const waited = `within ${silentBeats * PING_EVERY_MS} ms`
+  #onKeepaliveTimer(): void {
+    const silentIntervals = this.#keepalive.beat()
+    if (silentIntervals >= (this.#isOpen ? SILENT_INTERVALS_MAX : OPENING_INTERVALS_MAX)) {
+      const waited = `within ${silentIntervals * PING_EVERY_MS} ms`
       const message = this.#isOpen ? `nothing came ${waited}` : `no answer to the connection attempt ${waited}`
       return this.#fail(new HoldfastError('UNAVAILABLE', `${this.#address}: ${message}`))
     }
-    if (this.#isOpen && this.#pulse.wantsPing)
-      this.#writer?.writeAlone(encodePing(++this.#pings), this.#pulse.pinging())
-    this.#cancelBeat = this.#timers.setTimer(PING_EVERY_MS, () => this.#beat())
+    if (this.#isOpen && this.#keepalive.wantsPing)
+      this.#writer?.writeAlone(encodePing(++this.#pings), this.#keepalive.pinging())
+    this.#cancelKeepalive = this.#timers.setTimer(PING_EVERY_MS, () => this.#onKeepaliveTimer())
   }
 
   #fail(error: HoldfastError): void {

@@ -5,30 +5,33 @@ import type { Limits } from '../../common/base/limits.js'
 import type { Clock, Random } from '../../common/base/ports.js'
 import type { Reply, ReplyError, Request, ServerHello } from '../../common/protocol/requests.js'
 import type { Route } from '../../common/protocol/routes.js'
-import type { Answer, Body, Call, CoreCallOptions, CallOwner, Ending, GetBody, Send } from '../calls/call.js'
-import { Calls } from '../calls/calls.js'
-import { deadlineError } from '../calls/expiry.js'
-import { blames, react } from '../calls/reactions.js'
+import type { CallResult, CallBody, Call, CoreCallOptions, CallOwner, Completion, GetBody, Attempt } from '../calls/call.js'
+import { CallTracker } from '../calls/call-tracker.js'
+import { deadlineError } from '../calls/deadline-error.js'
+import { shouldAvoidNode, decideRetry } from '../calls/retry-policy.js'
 import { requestOf } from '../calls/requests.js'
 import { TimerWheel } from '../../common/base/timer-wheel.js'
 import type { ClientCoreOptions } from '../core-options.js'
 import { errorOf } from '../errors.js'
 import type { LinkOwner, NodeLink } from './link.js'
-import { Links } from './links.js'
-import { NodeFinder } from './node-finder.js'
-import { type GetPart, restOf } from './parts.js'
+import { LinkPool } from './link-pool.js'
+import { NodeDiscovery } from './node-discovery.js'
+import { type GetPart, restOf } from './get-parts.js'
 import { pickLink, pickReplica } from './picker.js'
-import { type Plan, planOf } from './plan.js'
+import { type RoutingPlan, planOf } from './plan.js'
 import { type CachedRoute, RouteCache } from './route-cache.js'
-import { RouteFinder, type RouteFinderPorts } from './route-finder.js'
+import { RouteFinder, type RouteFinderDeps } from './route-finder.js'
 
-const PAUSE_MS_MIN = 8
-const PAUSE_MS_MAX = 100
-/** Retries in a row without a pause: one after a new route, and one more if that leads to another. */
+const BACKOFF_MS_MIN = 8
+const BACKOFF_MS_MAX = 100
+/** Consecutive retries without backoff: one after a new route, and one more if that leads to another. */
 const REDIRECTS_MAX = 2
-/** After this many pauses a route is looked up again, including the addresses of its nodes. */
-const PAUSES_PER_ROUTE = 4
-/** Between two such lookups for ranges without a leader. When a node dies there are many, and lookups slow their elections. */
+/** After this many backoffs, the route and the addresses of its nodes are looked up again. */
+const BACKOFFS_PER_LOOKUP = 4
+/**
+ * The minimum interval between such lookups for leaderless ranges. A node failure leaves many, and lookups would slow
+ * their elections.
+ */
 const LEADERLESS_LOOKUP_MS = 500
 
 /**
@@ -41,17 +44,17 @@ export class Dispatcher implements CallOwner, LinkOwner {
    * An attempt that is unanswered for this long is repeated on another replica, even if its node answers other
    * requests.
    */
-  readonly #patienceMs: number
+  readonly #attemptTimeoutMs: number
   readonly #clock: Clock
   readonly #random: Random
   readonly wheel: TimerWheel
-  readonly #calls: Calls
+  readonly #calls: CallTracker
   readonly #finder: RouteFinder
-  readonly #nodeFinder: NodeFinder
+  readonly #discovery: NodeDiscovery
   readonly #routes = new RouteCache()
-  readonly #links: Links
+  readonly #links: LinkPool
   #unflushed: NodeLink[] = []
-  readonly #woken: Call[] = []
+  readonly #unblocked: Call[] = []
   #lastHello: ServerHello | null = null
   #leaderlessLookupAtMs = 0
 
@@ -59,34 +62,34 @@ export class Dispatcher implements CallOwner, LinkOwner {
     const { clock, connector, defaultTimeoutMs, endpoints, limits, random } = options
     assert(endpoints.length > 0, 'a client has an endpoint')
     this.#limits = limits
-    this.#patienceMs = 2 * limits.electionTicksMax * limits.tickMs
+    this.#attemptTimeoutMs = 2 * limits.electionTicksMax * limits.tickMs
     this.#clock = clock
     this.#random = random
     this.wheel = new TimerWheel(clock)
-    this.#calls = new Calls({
+    this.#calls = new CallTracker({
       limits,
       clock,
       wheel: this.wheel,
       session: options.newSessionId(),
       defaultTimeoutMs,
       isShared: options.isShared === true,
-      go: (call) => this.#dispatch(call),
-      wake: (calls) => this.#wake(calls),
+      dispatch: (call) => this.#dispatch(call),
+      unblock: (calls) => this.#unblock(calls),
       onCallDue: (call, nowMs) => this.onCallDue(call, nowMs),
     })
-    const ask: RouteFinderPorts['ask'] = (body, ending) => this.start(body, { timeout: this.#patienceMs }, ending)
-    this.#nodeFinder = new NodeFinder(clock, ask)
+    const requestRoutes: RouteFinderDeps['requestRoutes'] = (body, completion) => this.start(body, { timeout: this.#attemptTimeoutMs }, completion)
+    this.#discovery = new NodeDiscovery(clock, requestRoutes)
     this.#finder = new RouteFinder({
       cache: this.#routes,
       wheel: this.wheel,
       nowMs: () => clock.monotonicMs(),
-      ask,
-      routed: (call) => this.#dispatch(call),
+      requestRoutes,
+      onRouted: (call) => this.#dispatch(call),
     })
-    this.#links = new Links(endpoints, { limits, connector, clock, random, wheel: this.wheel }, this)
+    this.#links = new LinkPool(endpoints, { limits, connector, clock, random, wheel: this.wheel }, this)
   }
 
-  get links(): Links {
+  get links(): LinkPool {
     return this.#links
   }
 
@@ -99,15 +102,15 @@ export class Dispatcher implements CallOwner, LinkOwner {
     this.#calls.see(version)
   }
 
-  start(body: Body, options: CoreCallOptions, ending: Ending): void {
-    this.#calls.start(body, options, ending)
+  start(body: CallBody, options: CoreCallOptions, completion: Completion): void {
+    this.#calls.start(body, options, completion)
   }
 
   close(): void {
     this.#calls.close()
     this.#links.close()
     this.wheel.close()
-    this.#nodeFinder.stop()
+    this.#discovery.stop()
   }
 
   // ---- routing ----
@@ -119,7 +122,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
         this.#awaitHello(call)
         return
       case 'routes':
-        this.#queueOrPause(call, this.#links.any(body.turn + call.tries))
+        this.#queueOrBackOff(call, this.#links.any(body.rotation + call.retries))
         return
       case 'recover':
       case 'status':
@@ -127,42 +130,42 @@ export class Dispatcher implements CallOwner, LinkOwner {
         else this.#calls.fail(call, unreachable(body.link))
         return
       default:
-        if (!this.#maybeHold(call)) this.#follow(call, planOf(call, body, this.#routes, this.#limits))
+        if (!this.#maybeBlock(call)) this.#executePlan(call, planOf(call, body, this.#routes, this.#limits))
     }
   }
 
-  /** Whether an earlier call must be sent or end first. */
-  #maybeHold(call: Call): boolean {
-    if (!this.#calls.order.holds(call)) return false
-    call.state = 'held'
+  /** Blocks the call if an earlier one must be sent or end first. Returns whether it did. */
+  #maybeBlock(call: Call): boolean {
+    if (!this.#calls.order.mustWait(call)) return false
+    call.state = 'blocked'
     this.wheel.arm(call, call.deadlineAtMs)
     return true
   }
 
-  /** Sending a call wakes the next one. A loop instead of recursion, since there may be thousands. */
-  #wake(calls: readonly Call[]): void {
-    const isWaking = this.#woken.length > 0
+  /** Dispatches blocked calls. Sending one unblocks the next, so this loops: recursion could be thousands deep. */
+  #unblock(calls: readonly Call[]): void {
+    const isUnblocking = this.#unblocked.length > 0
     // No push(...calls): a function call can't take a hundred thousand arguments.
-    for (const call of calls) this.#woken.push(call)
-    if (isWaking) return
-    for (const call of this.#woken) if (call.state === 'held') this.#dispatch(call)
-    this.#woken.length = 0
+    for (const call of calls) this.#unblocked.push(call)
+    if (isUnblocking) return
+    for (const call of this.#unblocked) if (call.state === 'blocked') this.#dispatch(call)
+    this.#unblocked.length = 0
   }
 
-  #follow(call: Call, plan: Plan): void {
+  #executePlan(call: Call, plan: RoutingPlan): void {
     switch (plan.kind) {
       case 'send':
         this.#sendTo(call, plan.route)
         return
-      case 'part':
-        this.#part(call, plan.parts)
+      case 'fanOut':
+        this.#fanOut(call, plan.parts)
         return
       case 'find':
         call.state = 'unrouted'
         this.wheel.arm(call, call.deadlineAtMs)
         this.#finder.wait(call, plan.key)
         return
-      case 'refuse':
+      case 'reject':
         this.#calls.fail(call, plan.error)
     }
   }
@@ -173,15 +176,15 @@ export class Dispatcher implements CallOwner, LinkOwner {
       return
     }
     this.#links.connectAll()
-    call.state = 'pausing'
-    this.wheel.arm(call, Math.min(call.deadlineAtMs, this.#clock.monotonicMs() + PAUSE_MS_MAX))
+    call.state = 'backoff'
+    this.wheel.arm(call, Math.min(call.deadlineAtMs, this.#clock.monotonicMs() + BACKOFF_MS_MAX))
   }
 
   /** Divides a get into one call per part; the given call becomes the first of them. */
-  #part(call: Call, parts: readonly GetPart[]): void {
+  #fanOut(call: Call, parts: readonly GetPart[]): void {
     const [first, ...more] = parts
-    if (more.length > 0) call.ending.parted?.(more.length)
-    if (call.body !== first!.body) call.disown()
+    if (more.length > 0) call.completion.onFanOut?.(more.length)
+    if (call.body !== first!.body) call.cancelReadAttempts()
     call.body = first!.body
     this.#sendTo(call, first!.route)
     for (const part of more) this.#sendTo(this.#calls.fork(call, part.body), part.route)
@@ -189,26 +192,26 @@ export class Dispatcher implements CallOwner, LinkOwner {
 
   #sendTo(call: Call, route: CachedRoute): void {
     if (call.route !== route) {
-      call.disown()
-      // After a split the node that refused the old range may well lead the new one.
-      call.refusedBy = null
+      call.cancelReadAttempts()
+      // After a split, the node that rejected the call for the old range may well lead the new one.
+      call.avoidedLink = null
     }
     call.route = route
-    const ahead = this.#calls.order.ahead(call)
-    const link = ahead?.route === route ? ahead.current!.link : null
-    if (link !== null && link !== call.refusedBy && link.hasRoom) return this.#queue(call, link)
+    const predecessor = this.#calls.order.predecessor(call)
+    const link = predecessor?.route === route ? predecessor.current!.link : null
+    if (link !== null && link !== call.avoidedLink && link.hasCapacity) return this.#queue(call, link)
     const pick = call.isForAnyReplica ? pickReplica : pickLink
-    this.#queueOrPause(call, pick(call, route, this.#links, this.#clock.monotonicMs()))
+    this.#queueOrBackOff(call, pick(call, route, this.#links, this.#clock.monotonicMs()))
   }
 
-  #queueOrPause(call: Call, link: NodeLink | null): void {
-    if (link === null) this.#pause(call, 0)
+  #queueOrBackOff(call: Call, link: NodeLink | null): void {
+    if (link === null) this.#backOff(call, 0)
     else this.#queue(call, link)
   }
 
   #queue(call: Call, link: NodeLink): void {
-    this.wheel.arm(call, Math.min(call.deadlineAtMs, this.#clock.monotonicMs() + this.#patienceMs))
-    const open = call.open.find((send) => send.link === link)
+    this.wheel.arm(call, Math.min(call.deadlineAtMs, this.#clock.monotonicMs() + this.#attemptTimeoutMs))
+    const open = call.inFlight.find((attempt) => attempt.link === link)
     if (open !== undefined) {
       // This node already has the request and will answer it: sending it twice on one connection is pointless.
       call.current = open
@@ -218,9 +221,9 @@ export class Dispatcher implements CallOwner, LinkOwner {
     call.state = 'queued'
     call.current = { call, link, id: 0 }
     link.enqueue(call)
-    if (call.places.length === 0) return
-    const followers = this.#calls.order.left(call)
-    if (followers.length > 0) this.#wake(followers)
+    if (call.positions.length === 0) return
+    const unblocked = this.#calls.order.markSent(call)
+    if (unblocked.length > 0) this.#unblock(unblocked)
   }
 
   // ---- events of links ----
@@ -237,157 +240,157 @@ export class Dispatcher implements CallOwner, LinkOwner {
   }
 
   requestFor(call: Call, id: number): Request {
-    assert(call.current !== null && call.state === 'queued', 'only what is queued is sent')
+    assert(call.current !== null && call.state === 'queued', 'only a queued call can be sent')
     call.state = 'sent'
     call.unanswered++
-    call.open.push(call.current)
-    return requestOf(call, this.#calls.stamp(call, id))
+    call.inFlight.push(call.current)
+    return requestOf(call, this.#calls.sendContext(call, id))
   }
 
   onHello(link: NodeLink, hello: ServerHello): HoldfastError | null {
-    const refusal = this.#links.welcome(link, hello)
-    if (refusal !== null) return refusal
+    const rejection = this.#links.register(link, hello)
+    if (rejection !== null) return rejection
     this.#calls.see(hello.version)
     this.#lastHello = hello
-    this.#nodeFinder.askLater()
-    this.#calls.helloCame({ kind: 'hello', hello })
+    this.#discovery.scheduleRefresh()
+    this.#calls.onHello({ kind: 'hello', hello })
     return null
   }
 
-  onReply(send: Send, reply: Reply): void {
-    const { call, link } = send
+  onReply(attempt: Attempt, reply: Reply): void {
+    const { call, link } = attempt
     this.#calls.see(reply.version)
     if (reply.kind === 'routes') this.#links.learn(reply.nodes)
     if (reply.kind === 'routes') this.#learnRoutes(reply.routes, link)
     if (reply.kind === 'error') this.#learnRoutes(reply.error.routes, link)
-    this.#nodeFinder.askLater()
+    this.#discovery.scheduleRefresh()
     if (call.isDone) {
-      if (call.places.length > 0) this.#calls.answered(call, reply)
+      if (call.positions.length > 0) this.#calls.onLateReply(call, reply)
       return
     }
-    if (!removeOpen(send)) return
+    if (!removeInFlight(attempt)) return
     if (reply.kind === 'error') {
-      this.#onRefusal(send, reply.error)
+      this.#onErrorReply(attempt, reply.error)
       return
     }
     // Only the leader executes requests, except reads that any replica may answer.
-    if (call.route !== null && send === call.current && !call.isForAnyReplica) call.route.leader = link.node
+    if (call.route !== null && attempt === call.current && !call.isForAnyReplica) call.route.leader = link.node
     if (call.body.kind === 'get') this.#onRows(call, call.body, reply)
     else this.#calls.succeed(call, reply)
   }
 
   /** A node returns as many rows as fit into a message; the call continues with the rest of the keys. */
-  #onRows(call: Call, body: GetBody, reply: Answer): void {
-    const refusal = call.ending.keep?.(reply, body) ?? null
-    if (refusal !== null) this.#calls.fail(call, refusal)
+  #onRows(call: Call, body: GetBody, reply: CallResult): void {
+    const rejection = call.completion.addRows?.(reply, body) ?? null
+    if (rejection !== null) this.#calls.fail(call, rejection)
     else if (reply.kind === 'rows' && reply.rows.length < body.keys.length) {
-      this.#part(call, [{ body: restOf(body, reply.rows.length), route: call.route! }])
+      this.#fanOut(call, [{ body: restOf(body, reply.rows.length), route: call.route! }])
     } else this.#calls.succeed(call, reply)
   }
 
-  #learnRoutes(routes: readonly Route[], teller: NodeLink): void {
-    this.#routes.learn(routes, teller.node)
+  #learnRoutes(routes: readonly Route[], source: NodeLink): void {
+    this.#routes.learn(routes, source.node)
     for (const { leader } of routes) {
       const link = leader === null ? null : this.#links.forNode(leader)
-      if (link === undefined) this.#nodeFinder.askNow()
-      else link?.hearOf()
+      if (link === undefined) this.#discovery.refresh()
+      else link?.resetBackoff()
     }
   }
 
-  onDown(link: NodeLink, ended: { lost: readonly Send[]; unsent: readonly Call[] }): void {
-    for (const send of ended.lost) removeOpen(send)
-    // All nodes would say the same.
+  onDown(link: NodeLink, ended: { lost: readonly Attempt[]; unsent: readonly Call[] }): void {
+    for (const attempt of ended.lost) removeInFlight(attempt)
+    // Every other node would reject these credentials too.
     if (link.lastError?.code === 'UNAUTHENTICATED') this.#calls.failAll(link.lastError)
-    this.onSilent(link, { open: ended.lost, unsent: ended.unsent })
+    this.onSilent(link, { inFlight: ended.lost, unsent: ended.unsent })
   }
 
-  onSilent(link: NodeLink, ended: { open: readonly Send[]; unsent: readonly Call[] }): void {
-    for (const send of ended.open) if (send.call.current === send) this.#elsewhere(send.call, link)
-    for (const call of ended.unsent) this.#elsewhere(call, link)
+  onSilent(link: NodeLink, ended: { inFlight: readonly Attempt[]; unsent: readonly Call[] }): void {
+    for (const attempt of ended.inFlight) if (attempt.call.current === attempt) this.#failOver(attempt.call, link)
+    for (const call of ended.unsent) this.#failOver(call, link)
   }
 
   // ---- retries ----
 
   onCallDue(call: Call, nowMs: number): void {
     if (nowMs >= call.deadlineAtMs) this.#calls.fail(call, deadlineError(call, this.#links.describe()))
-    else if (call.state === 'pausing') this.#dispatch(call)
-    else if (call.state === 'sent' || call.state === 'queued') this.#elsewhere(call, call.current!.link)
+    else if (call.state === 'backoff') this.#dispatch(call)
+    else if (call.state === 'sent' || call.state === 'queued') this.#failOver(call, call.current!.link)
     else this.wheel.arm(call, call.deadlineAtMs)
   }
 
-  /** The node does not answer, or the connection is lost: try another one. */
-  #elsewhere(call: Call, link: NodeLink): void {
-    if (call.isDone || call.state === 'pausing' || call.state === 'held') return
+  /** Retries on another node, because this one does not answer or its connection was lost. */
+  #failOver(call: Call, link: NodeLink): void {
+    if (call.isDone || call.state === 'backoff' || call.state === 'blocked') return
     call.lastError = unreachable(link)
     if (call.body.kind === 'status') {
       this.#calls.fail(call, call.lastError)
       return
     }
-    call.refusedBy = link
-    this.#again(call)
+    call.avoidedLink = link
+    this.#retryNow(call)
   }
 
-  #onRefusal(send: Send, refusal: ReplyError): void {
-    const { call, link } = send
-    const error = errorOf(refusal, call)
-    const reaction = react(send, refusal, () => this.#namesLeader(refusal, link))
-    if (reaction.kind === 'fail') {
+  #onErrorReply(attempt: Attempt, rejection: ReplyError): void {
+    const { call, link } = attempt
+    const error = errorOf(rejection, call)
+    const decision = decideRetry(attempt, rejection, () => this.#namesLeader(rejection, link))
+    if (decision.kind === 'fail') {
       this.#calls.fail(call, error)
       return
     }
     call.lastError = error
-    if (send === call.current && blames(refusal)) call.refusedBy = link
-    if (refusal.code === 'RANGE_MOVED' && refusal.routes.length === 0 && call.route !== null) {
+    if (attempt === call.current && shouldAvoidNode(rejection)) call.avoidedLink = link
+    if (rejection.code === 'RANGE_MOVED' && rejection.routes.length === 0 && call.route !== null) {
       // Our route is wrong, and the node has no newer one: look it up again. A node with an older one just lags behind
       // us.
       this.#routes.forget(call.route)
     }
-    switch (reaction.kind) {
-      case 'restamp':
-        this.#calls.restamp(call)
-        if (send === call.current && call.state !== 'held') this.#again(call)
+    switch (decision.kind) {
+      case 'newSequence':
+        this.#calls.resetSequence(call)
+        if (attempt === call.current && call.state !== 'blocked') this.#retryNow(call)
         return
-      case 'follow':
-        if (!this.#maybeHold(call)) this.#again(call)
+      case 'reorder':
+        if (!this.#maybeBlock(call)) this.#retryNow(call)
         return
-      case 'again':
-        this.#again(call)
+      case 'redirect':
+        this.#retryNow(call)
         return
-      case 'pause':
-        this.#pause(call, reaction.atLeastMs)
+      case 'backoff':
+        this.#backOff(call, decision.atLeastMs)
         return
       case 'wait':
     }
   }
 
-  #namesLeader(refusal: ReplyError, refuser: NodeLink): boolean {
+  #namesLeader(rejection: ReplyError, source: NodeLink): boolean {
     const nowMs = this.#clock.monotonicMs()
-    return refusal.routes.some(({ leader }) => {
+    return rejection.routes.some(({ leader }) => {
       const link = leader === null ? undefined : this.#links.forNode(leader)
-      return link !== undefined && link !== refuser && link.isUsable(nowMs)
+      return link !== undefined && link !== source && link.isUsable(nowMs)
     })
   }
 
-  #again(call: Call): void {
+  #retryNow(call: Call): void {
     if (call.redirects >= REDIRECTS_MAX) {
-      this.#pause(call, 0)
+      this.#backOff(call, 0)
       return
     }
     call.redirects++
-    call.tries++
+    call.retries++
     this.#dispatch(call)
   }
 
-  /** Retries later, with exponential backoff and jitter. After the pause one new route may be followed at once. */
-  #pause(call: Call, atLeastMs: number): void {
-    const fullMs = Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** Math.min(call.pauses, 10))
-    // The calls before it already pause.
-    if (atLeastMs === 0 && this.#maybeHold(call)) return
-    call.pauses++
-    call.tries++
+  /** Retries later, with exponential backoff and jitter. Afterwards one redirect may be followed immediately. */
+  #backOff(call: Call, atLeastMs: number): void {
+    const fullMs = Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** Math.min(call.backoffs, 10))
+    // If an earlier write to the same key is backing off, wait for that write instead.
+    if (atLeastMs === 0 && this.#maybeBlock(call)) return
+    call.backoffs++
+    call.retries++
     call.redirects = REDIRECTS_MAX - 1
-    if (call.pauses % PAUSES_PER_ROUTE === 0) this.#maybeForgetRoute(call)
-    call.state = 'pausing'
+    if (call.backoffs % BACKOFFS_PER_LOOKUP === 0) this.#maybeForgetRoute(call)
+    call.state = 'backoff'
     const pauseMs = Math.max(atLeastMs, fullMs * (0.5 + this.#random.next() / 2))
     this.wheel.arm(call, Math.min(call.deadlineAtMs, this.#clock.monotonicMs() + pauseMs))
   }
@@ -403,10 +406,10 @@ export class Dispatcher implements CallOwner, LinkOwner {
   }
 }
 
-/** Returns false if the attempt is not open any more. */
-function removeOpen(send: Send): boolean {
-  const at = send.call.open.indexOf(send)
-  if (at >= 0) send.call.open.splice(at, 1)
+/** Removes an attempt from its call's in-flight list. Returns false if it was not there. */
+function removeInFlight(attempt: Attempt): boolean {
+  const at = attempt.call.inFlight.indexOf(attempt)
+  if (at >= 0) attempt.call.inFlight.splice(at, 1)
   return at >= 0
 }
 

@@ -3,14 +3,11 @@ import type { ClusterId, NodeId } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
 import type { Clock, Random } from '../../common/base/ports.js'
 import type { Reply, Request, ServerHello } from '../../common/protocol/requests.js'
-import type { Call, Send } from '../calls/call.js'
+import type { Call, Attempt } from '../calls/call.js'
 import { WheelTimer, type TimerWheel } from '../../common/base/timer-wheel.js'
 import type { ClientConnection, Connector } from '../../common/grpc/connector-port.js'
 
-/**
- * A node that owes replies and has sent nothing for this long, one election timeout, is considered dead until it sends
- * something.
- */
+/** How long a node with outstanding requests may send nothing before the client avoids it: one election timeout. */
 export function silenceMsOf({ electionTicksMin, tickMs }: Pick<Limits, 'electionTicksMin' | 'tickMs'>): number {
   return electionTicksMin * tickMs
 }
@@ -20,7 +17,7 @@ const RECONNECT_MS_MIN = 50
 const RECONNECT_MS_MAX = 250
 const REQUEST_ID_MAX = 0xffff_fffe
 
-export interface LinkPorts {
+export interface NodeLinkDeps {
   readonly limits: Limits
   readonly connector: Connector
   readonly clock: Clock
@@ -28,13 +25,16 @@ export interface LinkPorts {
   readonly wheel: TimerWheel
 }
 
-/** Receives the events of a link. `lost` and `open`: sent and not answered; `unsent`: only queued. */
+/**
+ * Receives the events of a link. `lost` and `inFlight` attempts were sent but not answered; `unsent` calls were only
+ * queued.
+ */
 export interface LinkOwner {
-  /** Returns an error to refuse the node. */
+  /** Returns an error to reject the node. */
   onHello(link: NodeLink, hello: ServerHello): HoldfastError | null
-  onReply(send: Send, reply: Reply): void
-  onDown(link: NodeLink, ended: { lost: readonly Send[]; unsent: readonly Call[] }): void
-  onSilent(link: NodeLink, ended: { open: readonly Send[]; unsent: readonly Call[] }): void
+  onReply(attempt: Attempt, reply: Reply): void
+  onDown(link: NodeLink, ended: { lost: readonly Attempt[]; unsent: readonly Call[] }): void
+  onSilent(link: NodeLink, ended: { inFlight: readonly Attempt[]; unsent: readonly Call[] }): void
   /** Called when a queued call is sent: creates its request. */
   requestFor(call: Call, id: number): Request
   /** Asks for a call of `flush` at the end of this tick. */
@@ -50,43 +50,43 @@ export class NodeLink extends WheelTimer {
   state: 'idle' | 'connecting' | 'open' | 'closed' = 'idle'
   /** Why the last connection was lost, or could not be opened. */
   lastError: HoldfastError | null = null
-  readonly #ports: LinkPorts
+  readonly #deps: NodeLinkDeps
   readonly #owner: LinkOwner
   readonly #silenceMs: number
   #connection: ClientConnection | null = null
   /** Incremented for every connection, so that events of an abandoned one are ignored. */
-  #attempt = 0
+  #connectionId = 0
   #queued: Call[] = []
-  readonly #open = new Map<number, Send>()
-  /** How many of the queued and of the open requests are long polls. */
+  readonly #inFlight = new Map<number, Attempt>()
+  /** How many of the queued and in-flight requests are long polls. */
   #queuedPolls = 0
-  #openPolls = 0
+  #inFlightPolls = 0
   /** Ids of cancelled requests that the node has not been notified of. */
   #cancelled: number[] = []
   #nextId = 1
   #silent = false
   /** Since when replies are outstanding without any data from the node. */
-  #owedSinceMs = 0
+  #waitingSinceMs = 0
   #connectingSinceMs = 0
   #failures = 0
   #closedAtMs = 0
   #retryAtMs = 0
 
-  constructor(address: string, ports: LinkPorts, owner: LinkOwner) {
+  constructor(address: string, deps: NodeLinkDeps, owner: LinkOwner) {
     super()
     this.address = address
-    this.#ports = ports
+    this.#deps = deps
     this.#owner = owner
-    this.#silenceMs = silenceMsOf(ports.limits)
+    this.#silenceMs = silenceMsOf(deps.limits)
   }
 
-  /** Requests that the node should answer without delay. */
-  get #owed(): number {
-    return this.#open.size - this.#openPolls
+  /** The number of in-flight requests that the node should answer promptly, which excludes long polls. */
+  get #expectedReplies(): number {
+    return this.#inFlight.size - this.#inFlightPolls
   }
 
   get openCount(): number {
-    return this.#open.size
+    return this.#inFlight.size
   }
 
   /**
@@ -101,19 +101,19 @@ export class NodeLink extends WheelTimer {
   isUsable(nowMs: number): boolean {
     if (this.#silent) return false
     if (this.state === 'closed' && nowMs < this.#retryAtMs) return false
-    return this.hasRoom
+    return this.hasCapacity
   }
 
-  /** Whether the limit of requests on one connection is not reached; the node would refuse more. */
-  get hasRoom(): boolean {
-    return this.#owed + this.#queued.length - this.#queuedPolls < this.#ports.limits.clientRequestsInFlightMax
+  /** Whether the connection is below its request limit, above which the node would reject requests. */
+  get hasCapacity(): boolean {
+    return this.#expectedReplies + this.#queued.length - this.#queuedPolls < this.#deps.limits.clientRequestsInFlightMax
   }
 
   /**
-   * Another node named this one as a leader, so it is alive, and earlier failures (from before a restart) do not count.
-   * Attempts to connect still keep the minimum interval.
+   * Called when another node names this one as a leader. It is evidently alive, so earlier failures no longer count.
+   * Connection attempts still keep the minimum interval.
    */
-  hearOf(): void {
+  resetBackoff(): void {
     if (this.state !== 'closed') return
     this.#failures = 0
     this.#retryAtMs = Math.min(this.#retryAtMs, this.#closedAtMs + RECONNECT_MS_MIN)
@@ -125,27 +125,27 @@ export class NodeLink extends WheelTimer {
    */
   maybeConnect(): boolean {
     if (this.state === 'open' || this.state === 'connecting') return true
-    if (this.#ports.clock.monotonicMs() < this.#retryAtMs) return false
+    if (this.#deps.clock.monotonicMs() < this.#retryAtMs) return false
     return this.connectNow()
   }
 
   /** Connects even if the last attempt failed a moment ago. */
   connectNow(): boolean {
     if (this.state === 'open' || this.state === 'connecting') return true
-    const { clock, connector, wheel } = this.#ports
+    const { clock, connector, wheel } = this.#deps
     const nowMs = clock.monotonicMs()
-    const attempt = ++this.#attempt
+    const connectionId = ++this.#connectionId
     this.state = 'connecting'
     this.#connectingSinceMs = nowMs
     wheel.arm(this, nowMs + this.#silenceMs)
-    const isPresent = (): boolean => attempt === this.#attempt
+    const isCurrent = (): boolean => connectionId === this.#connectionId
     const connection = connector.connect(this.address, {
-      onOpen: (hello) => isPresent() && this.#onOpen(hello),
-      onReplies: (replies) => isPresent() && this.#onReplies(replies),
-      onAlive: () => isPresent() && this.#onAlive(),
-      onClose: (error) => isPresent() && this.#onClose(error),
+      onOpen: (hello) => isCurrent() && this.#onOpen(hello),
+      onReplies: (replies) => isCurrent() && this.#onReplies(replies),
+      onAlive: () => isCurrent() && this.#onAlive(),
+      onClose: (error) => isCurrent() && this.#onClose(error),
     })
-    if (!isPresent()) {
+    if (!isCurrent()) {
       connection.close()
       return false
     }
@@ -164,9 +164,9 @@ export class NodeLink extends WheelTimer {
   }
 
   /** The reply is not needed any more. The node is notified, so that it can stop; it still sends a reply. */
-  cancel(send: Send): void {
-    if (this.#open.get(send.id) !== send) return
-    this.#cancelled.push(send.id)
+  cancel(attempt: Attempt): void {
+    if (this.#inFlight.get(attempt.id) !== attempt) return
+    this.#cancelled.push(attempt.id)
     if (this.#cancelled.length === 1) this.#owner.flushSoon(this)
   }
 
@@ -184,8 +184,8 @@ export class NodeLink extends WheelTimer {
     this.#queued = []
     this.#queuedPolls = 0
     const requests: Request[] = []
-    const wasOwed = this.#owed > 0
-    const nowMs = this.#ports.clock.monotonicMs()
+    const wasWaiting = this.#expectedReplies > 0
+    const nowMs = this.#deps.clock.monotonicMs()
     for (const call of queued) {
       // The call ended or was moved to another node while it was queued. Or this process was paused past the deadline:
       // not sending it keeps the outcome certain.
@@ -193,51 +193,51 @@ export class NodeLink extends WheelTimer {
       const id = this.#takeId()
       requests.push(this.#owner.requestFor(call, id))
       call.current.id = id
-      this.#open.set(id, call.current)
-      if (call.isLongPoll) this.#openPolls++
+      this.#inFlight.set(id, call.current)
+      if (call.isLongPoll) this.#inFlightPolls++
     }
     if (requests.length === 0) return
-    if (!wasOwed && this.#owed > 0) this.#owe(nowMs)
+    if (!wasWaiting && this.#expectedReplies > 0) this.#restartSilenceTimer(nowMs)
     connection.send(requests)
   }
 
   override onDue(nowMs: number): void {
     if (this.state === 'connecting') this.#onConnectDue(nowMs)
-    else if (this.state === 'open' && this.#owed > 0) this.#onOwedDue(nowMs)
+    else if (this.state === 'open' && this.#expectedReplies > 0) this.#onSilenceDue(nowMs)
   }
 
   close(): void {
-    this.#ports.wheel.disarm(this)
-    this.#attempt++
+    this.#deps.wheel.disarm(this)
+    this.#connectionId++
     this.state = 'closed'
     this.#connection?.close()
     this.#connection = null
     this.#queued = []
     this.#queuedPolls = 0
     this.#cancelled = []
-    this.#open.clear()
-    this.#openPolls = 0
+    this.#inFlight.clear()
+    this.#inFlightPolls = 0
   }
 
   #takeId(): number {
     do {
       this.#nextId = this.#nextId > REQUEST_ID_MAX ? 1 : this.#nextId + 1
-    } while (this.#open.has(this.#nextId))
+    } while (this.#inFlight.has(this.#nextId))
     return this.#nextId
   }
 
-  #owe(nowMs: number): void {
-    this.#owedSinceMs = nowMs
-    if (this.slot === 0) this.#ports.wheel.arm(this, nowMs + this.#silenceMs)
+  #restartSilenceTimer(nowMs: number): void {
+    this.#waitingSinceMs = nowMs
+    if (this.slot === 0) this.#deps.wheel.arm(this, nowMs + this.#silenceMs)
   }
 
   #onOpen(hello: ServerHello): void {
-    const refusal = this.#owner.onHello(this, hello)
-    if (refusal !== null) {
-      this.#onClose(refusal)
+    const rejection = this.#owner.onHello(this, hello)
+    if (rejection !== null) {
+      this.#onClose(rejection)
       return
     }
-    this.#ports.wheel.disarm(this)
+    this.#deps.wheel.disarm(this)
     this.state = 'open'
     this.#silent = false
     this.#failures = 0
@@ -248,28 +248,28 @@ export class NodeLink extends WheelTimer {
   #onReplies(replies: readonly Reply[]): void {
     this.#silent = false
     for (const reply of replies) {
-      const send = this.#open.get(reply.id)
-      if (send === undefined) continue
-      this.#open.delete(reply.id)
-      if (send.call.isLongPoll) this.#openPolls--
-      this.#owner.onReply(send, reply)
+      const attempt = this.#inFlight.get(reply.id)
+      if (attempt === undefined) continue
+      this.#inFlight.delete(reply.id)
+      if (attempt.call.isLongPoll) this.#inFlightPolls--
+      this.#owner.onReply(attempt, reply)
     }
-    if (this.#owed > 0) this.#owe(this.#ports.clock.monotonicMs())
+    if (this.#expectedReplies > 0) this.#restartSilenceTimer(this.#deps.clock.monotonicMs())
   }
 
   /**
-   * The node is alive, but its replies may be slow for other reasons (a range without a majority, a lagging replica).
-   * No other reply can arrive as long as it gets no requests, so it gets another chance of the same length.
+   * Handles a keepalive from a node that was marked silent. Its replies may be slow for other reasons, such as a range
+   * without a quorum. A silent node gets no requests, and so could never clear the mark by replying; clear it here.
    */
   #onAlive(): void {
     if (!this.#silent || this.state !== 'open') return
     this.#silent = false
-    if (this.#owed > 0) this.#owe(this.#ports.clock.monotonicMs())
+    if (this.#expectedReplies > 0) this.#restartSilenceTimer(this.#deps.clock.monotonicMs())
   }
 
   #onClose(error: Error): void {
-    const { clock, random, wheel } = this.#ports
-    this.#attempt++
+    const { clock, random, wheel } = this.#deps
+    this.#connectionId++
     this.#connection?.close()
     this.#connection = null
     this.state = 'closed'
@@ -279,9 +279,9 @@ export class NodeLink extends WheelTimer {
     const pauseMs = Math.min(RECONNECT_MS_MAX, RECONNECT_MS_MIN * 2 ** Math.min(this.#failures++, 10))
     this.#retryAtMs = this.#closedAtMs + pauseMs * (0.5 + random.next() / 2)
     wheel.disarm(this)
-    const lost = [...this.#open.values()]
-    this.#open.clear()
-    this.#openPolls = 0
+    const lost = [...this.#inFlight.values()]
+    this.#inFlight.clear()
+    this.#inFlightPolls = 0
     this.#cancelled = []
     this.#owner.onDown(this, { lost, unsent: this.#takeQueued() })
   }
@@ -292,20 +292,20 @@ export class NodeLink extends WheelTimer {
       this.#onClose(new HoldfastError('UNAVAILABLE', `${this.address} did not answer within ${CONNECT_MS_MAX} ms`))
       return
     }
-    this.#ports.wheel.arm(this, this.#connectingSinceMs + CONNECT_MS_MAX)
+    this.#deps.wheel.arm(this, this.#connectingSinceMs + CONNECT_MS_MAX)
     this.#becomeSilent()
   }
 
-  #onOwedDue(nowMs: number): void {
-    const dueMs = this.#owedSinceMs + this.#silenceMs
-    if (nowMs < dueMs) this.#ports.wheel.arm(this, dueMs)
+  #onSilenceDue(nowMs: number): void {
+    const dueMs = this.#waitingSinceMs + this.#silenceMs
+    if (nowMs < dueMs) this.#deps.wheel.arm(this, dueMs)
     else this.#becomeSilent()
   }
 
   #becomeSilent(): void {
     if (this.#silent) return
     this.#silent = true
-    this.#owner.onSilent(this, { open: [...this.#open.values()], unsent: this.#takeQueued() })
+    this.#owner.onSilent(this, { inFlight: [...this.#inFlight.values()], unsent: this.#takeQueued() })
   }
 
   #takeQueued(): Call[] {

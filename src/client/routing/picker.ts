@@ -1,44 +1,44 @@
 import type { Call } from '../calls/call.js'
 import type { NodeLink } from './link.js'
-import type { Links } from './links.js'
+import type { LinkPool } from './link-pool.js'
 import type { CachedRoute } from './route-cache.js'
 
 /**
- * Chooses the node for a call's next attempt: the leader if it is known and usable, else the voters in turn, preferably
- * usable ones that did not just refuse the call. Null: there is none, retry later.
+ * Chooses the node for a call's next attempt: the leader if it is known and usable, otherwise the voters round-robin,
+ * preferring usable ones that did not just reject the call. Returns null if the call must back off.
  */
-export function pickLink(call: Call, route: CachedRoute, links: Links, nowMs: number): NodeLink | null {
+export function pickLink(call: Call, route: CachedRoute, links: LinkPool, nowMs: number): NodeLink | null {
   const leader = route.leader === null ? undefined : links.forNode(route.leader)
-  if (leader !== undefined && leader !== call.refusedBy && leader.isUsable(nowMs)) return leader
-  const voters = votersInTurn(call, route, links)
+  if (leader !== undefined && leader !== call.avoidedLink && leader.isUsable(nowMs)) return leader
+  const voters = rotatedVoters(call, route, links)
   return (
-    voters.find((link) => link !== call.refusedBy && link.isUsable(nowMs)) ??
+    voters.find((link) => link !== call.avoidedLink && link.isUsable(nowMs)) ??
     voters.find((link) => link.isUsable(nowMs)) ??
-    voters.find((link) => link.hasRoom && (link.state === 'open' || link.state === 'connecting')) ??
+    voters.find((link) => link.hasCapacity && (link.state === 'open' || link.state === 'connecting')) ??
     null
   )
 }
 
-function votersInTurn(call: Call, route: CachedRoute, links: Links): NodeLink[] {
+function rotatedVoters(call: Call, route: CachedRoute, links: LinkPool): NodeLink[] {
   const voters = route.descriptor.replicas.filter((replica) => replica.role !== 'learner')
   const found: NodeLink[] = []
   for (let offset = 0; offset < voters.length; offset++) {
-    const link = links.forNode(voters[(call.tries + offset) % voters.length]!.node)
+    const link = links.forNode(voters[(call.retries + offset) % voters.length]!.node)
     if (link !== undefined) found.push(link)
   }
   return found
 }
 
 /**
- * For reads that any replica may answer. Every client prefers a certain replica per range: so clients and ranges spread
- * over the replicas, and a client's keys stay in that node's cache. If it fails, the others follow in turn.
+ * Chooses the node for a read that any replica may answer. Each client prefers one replica per range, which spreads the
+ * load and keeps the client's keys in that node's cache. Retries go to the other replicas round-robin.
  */
-export function pickReplica(call: Call, route: CachedRoute, links: Links, nowMs: number): NodeLink | null {
+export function pickReplica(call: Call, route: CachedRoute, links: LinkPool, nowMs: number): NodeLink | null {
   const { range, replicas } = route.descriptor
   const usable: NodeLink[] = []
   for (let offset = 0; offset < replicas.length; offset++) {
-    const link = links.forNode(replicas[(links.preference + range + call.tries + offset) % replicas.length]!.node)
+    const link = links.forNode(replicas[(links.preference + range + call.retries + offset) % replicas.length]!.node)
     if (link?.isUsable(nowMs)) usable.push(link)
   }
-  return usable.find((link) => link !== call.refusedBy) ?? usable[0] ?? pickLink(call, route, links, nowMs)
+  return usable.find((link) => link !== call.avoidedLink) ?? usable[0] ?? pickLink(call, route, links, nowMs)
 }

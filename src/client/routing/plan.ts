@@ -8,19 +8,20 @@ import type { WriteBody } from '../../common/protocol/write.js'
 import { contains } from '../../common/range/span.js'
 import type { Call, GetBody, RangeBody, TransferBody } from '../calls/call.js'
 import { crossesRanges, unknownRange } from '../errors.js'
-import { type GetPart, partsByRange } from './parts.js'
+import { type GetPart, partsByRange } from './get-parts.js'
 import { type CachedRoute, keyBelow, type RouteCache } from './route-cache.js'
 
 /** What to do with a call to a range, according to the known routes. */
-export type Plan =
+export type RoutingPlan =
   | { readonly kind: 'send'; readonly route: CachedRoute }
   /** Divide the get into several. */
-  | { readonly kind: 'part'; readonly parts: readonly GetPart[] }
+  | { readonly kind: 'fanOut'; readonly parts: readonly GetPart[] }
   /** Look up the range of this key first. */
   | { readonly kind: 'find'; readonly key: Key }
-  | { readonly kind: 'refuse'; readonly error: HoldfastError }
+  | { readonly kind: 'reject'; readonly error: HoldfastError }
 
-export function planOf(call: Call, body: RangeBody, routes: RouteCache, limits: Limits): Plan {
+/** Decides from the route cache where a call goes next. */
+export function planOf(call: Call, body: RangeBody, routes: RouteCache, limits: Limits): RoutingPlan {
   switch (body.kind) {
     case 'get':
       return planGet(body, routes, limits)
@@ -43,18 +44,18 @@ export function planOf(call: Call, body: RangeBody, routes: RouteCache, limits: 
   }
 }
 
-function planGet(body: GetBody, routes: RouteCache, limits: Limits): Plan {
+function planGet(body: GetBody, routes: RouteCache, limits: Limits): RoutingPlan {
   const first = body.keys[0]!
   if (body.keys.length === 1) return sendOrFind(routes.find(first), first)
   const grouped = partsByRange(body, routes, limits)
-  return 'unknown' in grouped ? { kind: 'find', key: grouped.unknown } : { kind: 'part', parts: grouped.parts }
+  return 'unknown' in grouped ? { kind: 'find', key: grouped.unknown } : { kind: 'fanOut', parts: grouped.parts }
 }
 
 /**
- * Refuses a write whose keys are in several ranges, but only if no attempt is unanswered: a retry goes to the range of
- * the first key, which remembers the outcome, even if a split has separated the keys since.
+ * Rejects a write whose keys are in several ranges, but only if no attempt is unanswered. A retry must go to the range
+ * of the first key, which remembers the outcome even if a split has since separated the keys.
  */
-function planWrite(call: Call, body: WriteBody, routes: RouteCache): Plan {
+function planWrite(call: Call, body: WriteBody, routes: RouteCache): RoutingPlan {
   const anchor = requestKeys(body)[0]!
   const route = routes.find(anchor)
   if (route === null || call.unanswered > 0 || body.writes.length + body.conditions.length === 1) {
@@ -63,7 +64,7 @@ function planWrite(call: Call, body: WriteBody, routes: RouteCache): Plan {
   const isElsewhere = ({ key }: { key: Key }): boolean => !contains(route.span, key) && routes.find(key) !== null
   const outside = body.writes.find(isElsewhere) ?? body.conditions.find(isElsewhere)
   if (outside === undefined) return { kind: 'send', route }
-  return { kind: 'refuse', error: crossesRanges(anchor, outside.key) }
+  return { kind: 'reject', error: crossesRanges(anchor, outside.key) }
 }
 
 /**
@@ -71,14 +72,14 @@ function planWrite(call: Call, body: WriteBody, routes: RouteCache): Plan {
  * longer exists; or a lagging node reported it, as it was before a split. The cache never replaces a newer route by an
  * older one, so adding the requested range tells which is true.
  */
-function planTransfer({ found }: TransferBody, routes: RouteCache): Plan {
+function planTransfer({ found }: TransferBody, routes: RouteCache): RoutingPlan {
   const { range, span } = found.descriptor
-  const isElse = (route: CachedRoute | null): boolean => route !== null && route.descriptor.range !== range
-  if (isElse(routes.find(span.start))) routes.learn([found], null)
+  const isOtherRange = (route: CachedRoute | null): boolean => route !== null && route.descriptor.range !== range
+  if (isOtherRange(routes.find(span.start))) routes.learn([found], null)
   const route = routes.find(span.start)
-  return isElse(route) ? { kind: 'refuse', error: unknownRange(range) } : sendOrFind(route, span.start)
+  return isOtherRange(route) ? { kind: 'reject', error: unknownRange(range) } : sendOrFind(route, span.start)
 }
 
-function sendOrFind(route: CachedRoute | null, key: Key): Plan {
+function sendOrFind(route: CachedRoute | null, key: Key): RoutingPlan {
   return route === null ? { kind: 'find', key } : { kind: 'send', route }
 }

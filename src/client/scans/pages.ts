@@ -17,21 +17,21 @@ export interface Page {
 }
 
 /** Interprets the reply to a request for a page. Returns null if it is inconsistent. */
-export function pageOf(asked: ScanBody, answer: Extract<Reply, { kind: 'page' }>, range: Span): Page | null {
+export function pageOf(request: ScanBody, answer: Extract<Reply, { kind: 'page' }>, range: Span): Page | null {
   const { next, rows } = answer
-  const version = asked.at ?? answer.version
+  const version = request.at ?? answer.version
   if (next !== null) {
-    // Otherwise the scan would never end.
-    const isWithin = asked.start < next && isBefore(next, asked.end)
+    // The resume key must make progress, or the scan would never end.
+    const isWithin = request.start < next && isBefore(next, request.end)
     return isWithin ? { rows, version, range, resume: next } : null
   }
-  return { rows, version, range, resume: asked.reverse ? nextBackwards(asked, range) : nextForwards(asked, range) }
+  return { rows, version, range, resume: request.reverse ? nextBackwards(request, range) : nextForwards(request, range) }
 }
 
-function nextForwards(asked: ScanBody, range: Span): Key | null {
-  return range.end !== null && compareEnds(range.end, asked.end) < 0 ? range.end : null
+function nextForwards(request: ScanBody, range: Span): Key | null {
+  return range.end !== null && compareEnds(range.end, request.end) < 0 ? range.end : null
 }
 
-function nextBackwards(asked: ScanBody, range: Span): Key | null {
-  return isBefore(asked.start, range.start) ? range.start : null
+function nextBackwards(request: ScanBody, range: Span): Key | null {
+  return isBefore(request.start, range.start) ? range.start : null
 }

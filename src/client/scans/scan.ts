@@ -20,16 +20,16 @@ export async function* scanEntries<T>(
   }
   const weak = weakReadOf(options)
   const span = storedSpan(options)
-  const walk = core.walk({ ...span, hidden: hiddenSpan(span, options), reverse, keysOnly }, { timeout, signal, weak })
+  const scanner = core.scanner({ ...span, hidden: hiddenSpan(span, options), reverse, keysOnly }, { timeout, signal, weak })
   try {
-    for (let left = limit; left > 0; ) {
-      const page = await walk.next(Math.min(left, core.pageRowsMax))
+    for (let remaining = limit; remaining > 0; ) {
+      const page = await scanner.next(Math.min(remaining, core.pageRowsMax))
       if (page === null) return
-      left -= page.rows.length
+      remaining -= page.rows.length
       for (const row of page.rows) yield keysOnly ? keyOf(row) : entryOf<T>(row, options)
     }
   } finally {
-    walk.end()
+    scanner.end()
   }
 }
 

@@ -7,17 +7,26 @@ import { prefixEnd } from '../../common/base/span.js'
 import { tuplePrefixSpan } from '../../common/base/tuple.js'
 import { encodeBound, type KeyInput, type KeyType, keyTypeOf } from '../data/keys.js'
 
-/** Selects the keys of a scan. */
+/** Selects the keys of a scan or a watch. */
 export interface SpanOptions {
-  /** Lower bound, included. Default: the start of the keyType. */
+  /**
+   * The inclusive lower bound.
+   *
+   * @defaultValue the first key of the key type
+   */
   readonly start?: KeyInput
-  /** Upper bound, excluded. Default: the end of the keyType. */
+  /**
+   * The exclusive upper bound.
+   *
+   * @defaultValue after the last key of the key type
+   */
   readonly end?: KeyInput
   /** Selects all keys with this prefix, instead of `start` and `end`. The prefix of a tuple is a tuple. */
   readonly prefix?: KeyInput
   /**
-   * Follows from `start`, `end` or `prefix`; needed only to scan all tuples, or `all` keys: strings and bytes, then
-   * tuples. Default: raw.
+   * The type of keys to select when there are no bounds. `'all'` selects strings and bytes, followed by tuples.
+   *
+   * @defaultValue the type of `start`, `end` or `prefix`; without these, `'raw'`
    */
   readonly keyType?: KeyType | 'all'
   /**
@@ -39,12 +48,13 @@ export function hiddenSpan(span: { start: Key; end: Key }, { includeInternal = f
 }
 
 /**
- * Encodes the span of a scan.
- * @throws HoldfastError INVALID_ARGUMENT, for keys of both namespaces, `prefix` together with `start` or `end`, or a
- * reversed span.
+ * Converts the bounds of a scan or watch to stored keys.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` for mixed key types, `prefix` combined with `start` or `end`, or a reversed
+ * span.
  */
 export function storedSpan(options: SpanOptions): { start: Key; end: Key } {
-  const keyType = oneNamespace(options)
+  const keyType = resolveKeyType(options)
   if (keyType === 'all') {
     return { start: keyspaceSpan(KEYSPACES.raw).start, end: keyspaceSpan(KEYSPACES.tuple).end! }
   }
@@ -64,9 +74,9 @@ export function storedSpan(options: SpanOptions): { start: Key; end: Key } {
   throw new HoldfastError('INVALID_ARGUMENT', `the span is reversed: ${ends}; for descending order use reverse`)
 }
 
-function oneNamespace({ end, keyType, prefix, start }: SpanOptions): KeyType | 'all' {
-  const given = [start, end, prefix].filter((key) => key !== undefined).map(keyTypeOf)
-  const named = keyType === undefined ? given : [keyType, ...given]
+function resolveKeyType({ end, keyType, prefix, start }: SpanOptions): KeyType | 'all' {
+  const boundTypes = [start, end, prefix].filter((key) => key !== undefined).map(keyTypeOf)
+  const named = keyType === undefined ? boundTypes : [keyType, ...boundTypes]
   const first = named[0] ?? 'raw'
   if (first !== 'raw' && first !== 'tuple' && first !== 'all') {
     throw invalidArgument('keyType', first, 'raw, tuple or all')
@@ -74,7 +84,7 @@ function oneNamespace({ end, keyType, prefix, start }: SpanOptions): KeyType | '
   if (named.every((other) => other === first)) return first
   throw new HoldfastError(
     'INVALID_ARGUMENT',
-    'strings or bytes and tuples are in two namespaces: a scan with bounds covers one of them',
+    'start, end, prefix and keyType mix key types; use either strings and bytes, or tuples',
   )
 }
 

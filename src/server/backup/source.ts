@@ -6,7 +6,7 @@ import type { Clock } from '../../common/base/ports.js'
 import { maxVersion, nextVersion, versionMs } from '../../common/base/version.js'
 import type { CoreCallOptions, ClientCore } from '../../client/core.js'
 import { storedSpan } from '../../client/scans/spans.js'
-import { TOUCHES } from '../../client/scans/walk.js'
+import { PIN_RENEWALS } from '../../client/scans/span-scanner.js'
 import { inParallel } from './parallel.js'
 
 const RANGES_AT_ONCE = 32
@@ -55,12 +55,12 @@ export async function holding<T>(source: Source, moment: Moment, from: Version, 
   const { clock, limits } = source
   const ended = new AbortController()
   setMaxListeners(0, ended.signal)
-  const call = { signal: ended.signal, timeout: limits.readPinMs / TOUCHES }
+  const call = { signal: ended.signal, timeout: limits.readPinMs / PIN_RENEWALS }
   // One range that does not answer must not cost the others their history.
   const holdOne = (span: KeySpan) => touchAll(source, [span], from, call).then(ignore, ignore)
   const hold = async () => {
     await inParallel(moment.ranges, RANGES_AT_ONCE, holdOne)
-    if (!ended.signal.aborted) cancel = clock.setTimer(limits.readPinMs / TOUCHES, () => void hold())
+    if (!ended.signal.aborted) cancel = clock.setTimer(limits.readPinMs / PIN_RENEWALS, () => void hold())
   }
   const ageMs = versionMs(moment.version) - versionMs(from)
   let cancel = clock.setTimer(Math.max(0, limits.historyRetentionMs / 2 - ageMs), () => void hold())

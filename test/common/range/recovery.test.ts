@@ -22,27 +22,27 @@ const usual = {
   index: 9,
   unapplied: 0,
   state: 'intact',
-  serves: false,
+  isServing: false,
 }
 
 /** Its id is that of its node. */
 function on(node: number, changes: Partial<typeof usual> = {}): ReplicaInventory {
-  const { range, span, generation, voters, term, index, unapplied, state, serves } = { ...usual, ...changes }
+  const { range, span, generation, voters, term, index, unapplied, state, isServing } = { ...usual, ...changes }
   const replicas = voters[0]!.map((id) => ({ replica: id, node: id, role: 'voter' }))
   const descriptor = { range, span, generation, epoch: 0, replicas, nextReplica: 9 }
   const log = {
     truncated: 0,
     applied: index - unapplied,
-    reach: { index, term },
+    replayLimit: { index, term },
     last: { index, term },
     isLogCorrupt: false,
   }
-  return { replica: node, descriptor, voters, state, serves, clock: 7, ...log } as unknown as ReplicaInventory
+  return { replica: node, descriptor, voters, state, isServing, clock: 7, ...log } as unknown as ReplicaInventory
 }
 
 /** The meta range is healthy. */
 function planOf(...replicas: readonly ReplicaInventory[]) {
-  const all = [on(1, { range: 1, span: META_SPAN, voters: [[1]], serves: true }), ...replicas]
+  const all = [on(1, { range: 1, span: META_SPAN, voters: [[1]], isServing: true }), ...replicas]
   const highest = { node: 5, range: 9, generation: 9, metaReplica: 1 }
   const surveys = [1, 2, 3].map((node) => ({
     node,
@@ -106,23 +106,23 @@ describe('the plan of a recovery', () => {
       'replay 2 on 2',
     ])
     expect(planOf(on(1, { index: 20, unapplied: 15 }), on(2, { term: 2 })).brief).toEqual(['discard 2 on 1'])
-    expect(planOf(on(2, { term: 2 })).brief).toEqual(['refound 2 on 2'])
+    expect(planOf(on(2, { term: 2 })).brief).toEqual(['forceQuorum 2 on 2'])
   })
 
   it('cuts a range that serves out of a replica that has missed its splits', () => {
-    const child = on(2, { range: 3, span: span('g', 'p'), generation: 3, voters: [[2]], serves: true })
+    const child = on(2, { range: 3, span: span('g', 'p'), generation: 3, voters: [[2]], isServing: true })
     expect(planOf(on(1), child).steps).toMatchObject([{ node: 1, step: { spans: [span('', 'g'), span('p')] } }])
   })
 
   it('keeps a lagging replica that has the only copy of a child, and takes it second', () => {
     const plan = planOf(on(1, { unapplied: 2 }), on(2, { span: span('', 'g'), generation: 2, index: 20 }))
     expect(plan.losses.map(({ source }) => source?.node)).toEqual([2, 1])
-    expect(plan.brief).toEqual(['refound 2 on 2'])
+    expect(plan.brief).toEqual(['forceQuorum 2 on 2'])
   })
 
   it('waits for a voter that a healthy parent has yet to create', () => {
     const voters = [[1, 2, 3]]
-    const parent = on(1, { voters, span: span('', 'g'), generation: 2, index: 20, serves: true })
+    const parent = on(1, { voters, span: span('', 'g'), generation: 2, index: 20, isServing: true })
     const child = on(1, { voters, range: 3, span: span('g'), generation: 2 })
     expect(planOf(parent, child, on(2, { voters }))).toMatchObject({ losses: [], steps: [], awaited: [2] })
   })

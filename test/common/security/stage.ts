@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { issueCertificates } from '../../../cli/admin/cert-folder.js'
 import { entity, NonRetryableError, type CreateAppOptions, createApp, task, workflow } from '../../../src/app/index.js'
-import { dialingAs } from '../../../src/client/credentials.js'
+import { dialerOptionsFor } from '../../../src/client/credentials.js'
 import { type ConnectOptions, connect, type Holdfast, initCluster } from '../../../src/client/index.js'
 import { Dialer } from '../../../src/common/grpc/dialer.js'
 import { CliHarness } from '../../cli/harness.js'
@@ -89,7 +89,7 @@ export class Stage extends Bench {
   }
 
   async dialer(holder: string, options: ConnectOptions = {}): Promise<Dialer> {
-    return new Dialer({ ...(await dialingAs({ certs: this.certs(holder), ...options })), expects: ['node', 'host'] })
+    return new Dialer({ ...(await dialerOptionsFor({ certs: this.certs(holder), ...options })), expects: ['node', 'host'] })
   }
 
   async open(db: Holdfast, options: Partial<CreateAppOptions> = {}) {

@@ -99,7 +99,7 @@ function protoRows(): Row[] {
     ...{ Scan: { start: k, end }, Changes: { start: k, end }, Identify: { app: 'app', user: 'user' } },
     ...{ get: { keys: [sk, sl] }, scan: span, changes: span, split: { at: sEnd }, transfer: { to: 1 } },
     write: { writes: [{ key: sk, delete: true }], conditions: [{ key: sl, absent: true }] },
-    recover: { json: '{"kind":"survey","reader":1,"offset":0}' },
+    recover: { json: '{"kind":"inventory","reader":1,"offset":0}' },
   }
   const [node] = stage.nodes
   const codeOf = ({ replies }: { replies?: { error?: { code: string } }[] }) =>

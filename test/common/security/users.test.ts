@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { encodeKey } from '../../../src/client/data/keys.js'
 import { formatAuthorization } from '../../../src/common/security/credentials.js'
-import { AccessConnection } from '../../../src/client/grpc/access-connection.js'
+import { AuthConnection } from '../../../src/client/grpc/auth-connection.js'
 import { eventually } from '../../server/support.js'
 import { Box, SECRET, Stage, waiting } from './stage.js'
 import { STREAM, send } from './wire.js'
@@ -80,7 +80,7 @@ it.concurrent('the same session or idempotency key of two users are two', async 
 })
 
 it.concurrent('a question about permissions is answered even if connecting takes longer than its deadline', async () => {
-  const access = new AccessConnection(await stage.dialer('user-bob'), () => stage.endpoints)
+  const access = new AuthConnection(await stage.dialer('user-bob'), () => stage.endpoints)
   stage.atEnd(async () => access.close())
   expect(await eventually(() => access.call('whoAmI', {}, 0).catch(() => null))).toMatchObject({ user: 'bob' })
 })

@@ -14,8 +14,8 @@ test('a Watch caller that stops reading pauses the source, misses nothing later,
     unary: {
       async *changes({ from }) {
         try {
-          for (produced = typeof from === 'object' ? Number(from.token) : 0; ; ) {
-            yield { changes: [change], token: String(++produced), snapshot: false }
+          for (produced = typeof from === 'object' ? Number(from.cursor) : 0; ; ) {
+            yield { changes: [change], cursor: String(++produced), snapshot: false }
           }
         } finally {
           closed++

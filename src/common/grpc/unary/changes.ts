@@ -14,13 +14,13 @@ import { overloaded } from './load.js'
 import type { ScanAsked } from './scan.js'
 
 export interface ChangesAsked extends Pick<ScanAsked, 'namespace' | 'start' | 'end' | 'keysOnly'> {
-  readonly from: 'now' | 'snapshot' | { readonly token: string }
+  readonly from: 'now' | 'snapshot' | { readonly cursor: string }
 }
 
 export interface ChangesResult {
   /** Their keys are without the key space. */
   readonly changes: readonly StoredChange[]
-  readonly token: string
+  readonly cursor: string
   readonly snapshot: boolean
 }
 
@@ -44,11 +44,11 @@ const CALL = {
   namespace: varint(1),
   start: bytes(2),
   end: bytes(3),
-  token: bytes(4),
+  cursor: bytes(4),
   snapshot: varint(5),
   keysOnly: varint(6),
 }
-const RESULT = { changes: bytes(1), token: bytes(2), snapshot: varint(3) }
+const RESULT = { changes: bytes(1), cursor: bytes(2), snapshot: varint(3) }
 
 /** Serves the server-streaming call KeyValue.Watch. A caller that stops reading holds only one message in memory. */
 export class ChangeStreams {
@@ -69,9 +69,9 @@ export class ChangeStreams {
       let asked = decode(call.request)
       while (!call.cancelled) {
         const results = handler.changes(asked, abort.signal, principalOf(call))
-        const { token, sent } = await this.#sendUntilStalled(call, results, abort.signal)
+        const { cursor, sent } = await this.#sendUntilStalled(call, results, abort.signal)
         await sent
-        asked = { ...asked, from: { token } }
+        asked = { ...asked, from: { cursor } }
       }
     } catch (error) {
       const named = abort.signal.aborted
@@ -93,11 +93,11 @@ export class ChangeStreams {
     call: Call,
     results: AsyncIterable<ChangesResult>,
     signal: AbortSignal,
-  ): Promise<{ token: string; sent: Promise<void> }> {
+  ): Promise<{ cursor: string; sent: Promise<void> }> {
     for await (const result of results) {
       signal.throwIfAborted()
       const sent = this.#send(call, encodeResult(result), signal)
-      if (!(await endsWithin(STALLED_MS, sent))) return { token: result.token, sent }
+      if (!(await endsWithin(STALLED_MS, sent))) return { cursor: result.cursor, sent }
     }
     throw new HoldfastError('INTERNAL', 'the watch ended unexpectedly')
   }
@@ -139,7 +139,7 @@ function decode(frame: Uint8Array): ChangesAsked {
     if (tag === CALL.namespace) namespace = reader.uint()
     else if (tag === CALL.start) start = reader.copy()
     else if (tag === CALL.end) end = reader.copy()
-    else if (tag === CALL.token) from = { token: reader.latin1() }
+    else if (tag === CALL.cursor) from = { cursor: reader.latin1() }
     else if (tag === CALL.snapshot) from = reader.flag() ? 'snapshot' : 'now'
     else if (tag === CALL.keysOnly) keysOnly = reader.flag()
     else reader.skip()
@@ -149,10 +149,10 @@ function decode(frame: Uint8Array): ChangesAsked {
   return { namespace: namespaceOf(namespace), start, end, from, keysOnly }
 }
 
-function encodeResult({ changes, token, snapshot }: ChangesResult): Buffer {
+function encodeResult({ changes, cursor, snapshot }: ChangesResult): Buffer {
   return encode((writer) => {
     for (const change of changes) writeChange(writer, RESULT.changes, change)
-    writer.utf8(RESULT.token, token)
+    writer.utf8(RESULT.cursor, cursor)
     writer.flag(RESULT.snapshot, snapshot)
   })
 }

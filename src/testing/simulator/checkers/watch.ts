@@ -2,7 +2,7 @@ import type { Span } from '../../../common/base/descriptor.js'
 import type { Key, RangeId, Version } from '../../../common/base/ids.js'
 import { contains } from '../../../common/base/span.js'
 import type { StoredBatch } from '../../../client/changes/ports.js'
-import { type Position, positionOf } from '../../../client/changes/token.js'
+import { type WatchPosition, decodeCursor } from '../../../client/changes/cursor.js'
 import type { StoredChange } from '../../../common/protocol/changes.js'
 import { isSameRecord, type RecordsModel } from './records.js'
 import type { Violations } from './violations.js'
@@ -24,7 +24,7 @@ export class WatchChecker {
   /** The length of the model's history when the checker was created. */
   readonly #before: number
   #known = 0
-  #first: Position | null = null
+  #first: WatchPosition | null = null
   /** The rows of the initial snapshot so far. Null once the snapshot has ended, or if none was requested. */
   #rows: StoredChange[] | null
   /** The changes that are applied but not yet delivered, by the range that wrote them. */
@@ -47,8 +47,8 @@ export class WatchChecker {
     return owed === undefined ? null : nameOf(owed[0]!)
   }
 
-  got({ changes, token, snapshot }: StoredBatch): void {
-    const position = positionOf(token)
+  got({ changes, cursor, snapshot }: StoredBatch): void {
+    const position = decodeCursor(cursor)
     this.#first ??= position
     this.#learn(this.#first)
     if (snapshot) {
@@ -56,7 +56,7 @@ export class WatchChecker {
       this.#rows?.push(...changes)
       return
     }
-    if (this.#rows !== null) this.#checkSnapshot(this.#rows, this.#first.marks[0]!.after)
+    if (this.#rows !== null) this.#checkSnapshot(this.#rows, this.#first.frontier[0]!.after)
     this.#rows = null
     const rests = changes.map((change) => this.#deliver(change))
     for (const [at, change] of changes.entries()) {
@@ -67,7 +67,7 @@ export class WatchChecker {
     this.#require(skipped === undefined, 'got a cursor that skips', skipped)
   }
 
-  #learn(first: Position): void {
+  #learn(first: WatchPosition): void {
     const { history } = this.#records
     for (; this.#known < history.length; this.#known++) {
       const { range, record } = history[this.#known]!
@@ -105,8 +105,8 @@ export class WatchChecker {
   }
 }
 
-function isBehind({ marks }: Position, { key, version }: StoredChange): boolean {
-  return version <= (marks.findLast(({ start }) => start <= key)?.after ?? 0)
+function isBehind({ frontier }: WatchPosition, { key, version }: StoredChange): boolean {
+  return version <= (frontier.findLast(({ start }) => start <= key)?.after ?? 0)
 }
 
 function isSame(a: StoredChange, b: StoredChange): boolean {

@@ -1,6 +1,6 @@
 import type { Key, Version } from '../../../common/base/ids.js'
 import { contains } from '../../../common/base/span.js'
-import type { Written } from '../../../client/core.js'
+import type { CoreWriteResult } from '../../../client/core.js'
 import { decodeKey } from '../../../client/data/keys.js'
 import type { Write } from '../../../common/protocol/writes.js'
 import { isSameRecord, type RecordsModel } from '../checkers/records.js'
@@ -23,7 +23,7 @@ export class Acknowledged {
   }
 
   /** Checks an acknowledged batch. `results` has one element per delete or increment, in order. */
-  wrote(writes: readonly Write[], { version, results }: Written): void {
+  wrote(writes: readonly Write[], { version, results }: CoreWriteResult): void {
     let at = 0
     for (const write of writes) {
       const { key } = write

@@ -116,7 +116,7 @@ export class NotedCalls {
     const { core, history, client } = this.#options
     const seen = weak?.kind === 'follower' ? core.seen : null
     const [start, end] = [rawKey(span.start), rawKey(span.end)]
-    const walk = core.walk({ start, end, reverse, keysOnly }, { ...call, weak })
+    const walk = core.scanner({ start, end, reverse, keysOnly }, { ...call, weak })
     const invoke = history.moment()
     try {
       for (let page = await walk.next(limit()); page !== null; page = await walk.next(limit())) {

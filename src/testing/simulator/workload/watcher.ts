@@ -1,5 +1,5 @@
 import { type ErrorCode, HoldfastError } from '../../../common/base/errors.js'
-import type { FeedAsked } from '../../../client/changes/ports.js'
+import type { FeedRequest } from '../../../client/changes/ports.js'
 import type { ClientCore } from '../../../client/core.js'
 import type { CallChecker } from '../checkers/calls.js'
 import type { WatchChecker } from '../checkers/watch.js'
@@ -27,8 +27,8 @@ interface WatcherOptions {
   readonly calls: Pick<CallChecker, 'watcher'>
 }
 
-interface Watch extends Pick<FeedAsked, 'start' | 'end'> {
-  from: FeedAsked['from']
+interface Watch extends Pick<FeedRequest, 'start' | 'end'> {
+  from: FeedRequest['from']
   readonly checker: WatchChecker
 }
 
@@ -91,7 +91,7 @@ export class Watcher {
     const asked = { start, end, from, ...size, keysOnly: false, lingerMs: random.pick([0, 0, 200]) }
     for await (const batch of core.changes(asked, { timeout: 8_000, signal: this.#stop.signal })) {
       watch.checker.got(batch)
-      watch.from = { token: batch.token }
+      watch.from = { cursor: batch.cursor }
       if (batch.changes.length > 0) tally.count(batch.snapshot ? 'watched a snapshot' : 'watched changes')
       if (this.#happens(SLEEPS)) await this.#pause(random.between(0, random.pick(SLEEP_MS_MAX)))
       if (this.#happens(RESUMES)) return tally.count('watch interrupted')

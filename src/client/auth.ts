@@ -109,9 +109,9 @@ export class AuthClient implements AuthApi {
     return this.#core.configure({ finalizeUpgrade: true })
   }
 
-  async #call<Name extends AuthMethod>(name: Name, asked: AuthRequest<Name> & object): Promise<AuthResponse<Name>> {
-    if ('name' in asked) expectArgument('the name', asked.name, 'a string')
+  async #call<Name extends AuthMethod>(name: Name, request: AuthRequest<Name> & object): Promise<AuthResponse<Name>> {
+    if ('name' in request) expectArgument('the name', request.name, 'a string')
     if (this.#port === null) throw new HoldfastError('PERMISSION_DENIED', 'a simulated cluster has no users')
-    return this.#port.call(name, asked, Math.max(DEADLINE_MS_MIN, this.#core.defaultTimeoutMs))
+    return this.#port.call(name, request, Math.max(DEADLINE_MS_MIN, this.#core.defaultTimeoutMs))
   }
 }

@@ -11,21 +11,25 @@ import { authMethods } from '../../common/grpc/methods.js'
 import { whoFailed } from '../../common/grpc/statuses.js'
 
 const PAUSE_MS = 50
-/** A new connection has this long. Else a host whose handshakes are slow would begin them for ever. */
+/**
+ * The minimum time allowed for a new connection. With less, a host with slow TLS handshakes would restart them forever.
+ */
 const OPENING_MS = 2_500
 
-interface Open {
+interface Channel {
   readonly address: string
   readonly client: grpc.Client
   readonly sinceMs: number
 }
 
-/** Calls the service Access over one standing connection, and turns to another node when that fails. */
-export class AccessConnection implements AuthPort {
+/**
+ * Calls the cluster's authentication service over one persistent connection, and fails over to another node on errors.
+ */
+export class AuthConnection implements AuthPort {
   readonly #dialer: Dialer
   readonly #addresses: () => readonly string[]
-  #open: Open | null = null
-  #turn = 0
+  #channel: Channel | null = null
+  #rotation = 0
   #isClosed = false
 
   constructor(dialer: Dialer, addresses: () => readonly string[]) {
@@ -35,26 +39,27 @@ export class AccessConnection implements AuthPort {
 
   async call<Name extends AuthMethod>(
     name: Name,
-    asked: AuthRequest<Name>,
+    request: AuthRequest<Name>,
     deadlineMs: number,
   ): Promise<AuthResponse<Name>> {
     const [askedShape, resultShape] = shapesOf(name)
     const call = {
       method: authMethods[name],
-      request: encode((writer) => askedShape.writeFields(writer, asked)),
+      request: encode((writer) => askedShape.writeFields(writer, request)),
       decode: (bytes: Buffer) => resultShape.readFields(new Reader(bytes)),
     }
     for (const untilMs = performance.now() + deadlineMs; !this.#isClosed; await sleep(PAUSE_MS)) {
-      const open = this.#connection()
-      const leftMs = Math.max(untilMs, open.sinceMs + OPENING_MS) - performance.now()
+      const channel = this.#connection()
+      const leftMs = Math.max(untilMs, channel.sinceMs + OPENING_MS) - performance.now()
       try {
-        return await callOn(open.client, open.address, { ...call, deadlineMs: leftMs })
+        return await callOn(channel.client, channel.address, { ...call, deadlineMs: leftMs })
       } catch (thrown) {
         const error = thrown as HoldfastError
         const who = whoFailed(error)
         if (who === 'node' && errorCatalogue[error.code].retry !== 'sdk') throw error
-        if (this.#open === open && error.code !== 'OVERLOADED') this.#hangUp()
-        // A second attempt could overtake this one, which would then undo a later change.
+        if (this.#channel === channel && error.code !== 'OVERLOADED') this.#disconnect()
+        // Do not retry a change. The retry could overtake this attempt, which could then arrive late and undo a later
+        // change.
         if (who === 'call' && changesPolicy(name)) {
           throw new HoldfastError('OUTCOME_UNKNOWN', `may have been applied: ${error.message}`, { cause: error })
         }
@@ -66,21 +71,21 @@ export class AccessConnection implements AuthPort {
 
   close(): void {
     this.#isClosed = true
-    this.#hangUp()
+    this.#disconnect()
   }
 
-  #connection(): Open {
-    if (this.#open !== null) return this.#open
+  #connection(): Channel {
+    if (this.#channel !== null) return this.#channel
     const addresses = this.#addresses()
-    const address = addresses[this.#turn++ % addresses.length]!
-    this.#open = { address, client: this.#dialer.client(address), sinceMs: performance.now() }
-    return this.#open
+    const address = addresses[this.#rotation++ % addresses.length]!
+    this.#channel = { address, client: this.#dialer.client(address), sinceMs: performance.now() }
+    return this.#channel
   }
 
-  #hangUp(): void {
-    const { client } = this.#open ?? {}
-    this.#open = null
-    // After the other calls have failed for their own reason, which tells whether they were sent.
+  #disconnect(): void {
+    const { client } = this.#channel ?? {}
+    this.#channel = null
+    // Close only after concurrent calls have failed with their own errors, which show whether they were sent.
     setImmediate(() => client?.close())
   }
 }

@@ -3,14 +3,11 @@ import { HoldfastError } from '../../common/base/errors.js'
 import type { ClusterId, NodeId } from '../../common/base/ids.js'
 import { randomBelow } from '../../common/base/ports.js'
 import type { ServerHello } from '../../common/protocol/requests.js'
-import { type LinkOwner, type LinkPorts, NodeLink } from './link.js'
+import { type LinkOwner, type NodeLinkDeps, NodeLink } from './link.js'
 
-/**
- * All links of a client: to the endpoints that it was given, and to the nodes that it learned of. They must belong to
- * one cluster.
- */
-export class Links {
-  readonly #ports: LinkPorts
+/** A client's connection pool: one link for each configured endpoint and each discovered node, all of one cluster. */
+export class LinkPool {
+  readonly #deps: NodeLinkDeps
   readonly #owner: LinkOwner
   readonly #endpoints: readonly string[]
   readonly #byAddress = new Map<string, NodeLink>()
@@ -23,12 +20,12 @@ export class Links {
   /** Random per client: determines which replicas it prefers for reads that any replica may answer. */
   readonly preference: number
 
-  constructor(endpoints: readonly string[], ports: LinkPorts, owner: LinkOwner) {
-    this.#ports = ports
+  constructor(endpoints: readonly string[], deps: NodeLinkDeps, owner: LinkOwner) {
+    this.#deps = deps
     this.#owner = owner
     this.#endpoints = [...new Set(endpoints)]
-    this.#firstLink = Math.floor(ports.random.next() * Math.max(1, this.#endpoints.length))
-    this.preference = randomBelow(ports.random, 0x10000)
+    this.#firstLink = Math.floor(deps.random.next() * Math.max(1, this.#endpoints.length))
+    this.preference = randomBelow(deps.random, 0x10000)
     for (const endpoint of this.#endpoints) this.#linkAt(endpoint)
   }
 
@@ -40,8 +37,8 @@ export class Links {
     return [...this.#nodes.values()]
   }
 
-  /** Handles the hello of a node. Returns an error to refuse the node. */
-  welcome(link: NodeLink, hello: ServerHello): HoldfastError | null {
+  /** Registers a node that has sent its hello. Returns an error if it belongs to another cluster. */
+  register(link: NodeLink, hello: ServerHello): HoldfastError | null {
     if (this.#cluster !== null && this.#cluster !== hello.cluster) {
       return new HoldfastError(
         'WRONG_CLUSTER',
@@ -63,7 +60,7 @@ export class Links {
     }
   }
 
-  /** The node was decommissioned. */
+  /** Removes a node that was decommissioned. */
   forget({ node, clientAddress }: NodeInfo): void {
     this.#nodes.delete(node)
     this.#byNode.delete(node)
@@ -97,11 +94,11 @@ export class Links {
       return connected
     }
     // The node may be at an endpoint that has not answered yet.
-    if (advertised?.state === 'closed') this.#connectUnheard()
+    if (advertised?.state === 'closed') this.#connectUnidentified()
     return advertised ?? connected
   }
 
-  #connectUnheard(): void {
+  #connectUnidentified(): void {
     for (const endpoint of this.#endpoints) {
       const link = this.#linkAt(endpoint)
       if (link.node === null) link.maybeConnect()
@@ -109,16 +106,17 @@ export class Links {
   }
 
   /**
-   * A link for a question that any node can answer. Each `turn` returns another one: open ones first, then the rest.
+   * Picks a link for a request that any node can answer. Increasing `rotation` cycles through open links, then the
+   * others.
    */
-  any(turn: number): NodeLink | null {
-    const nowMs = this.#ports.clock.monotonicMs()
+  any(rotation: number): NodeLink | null {
+    const nowMs = this.#deps.clock.monotonicMs()
     const links = this.#known()
     const rotated = [...links.slice(this.#firstLink), ...links.slice(0, this.#firstLink)]
     const usable = rotated.filter((link) => link.isUsable(nowMs))
     const open = usable.filter(({ state }) => state === 'open')
     const inOrder = [...open, ...usable.filter(({ state }) => state !== 'open')]
-    return inOrder[turn % inOrder.length] ?? null
+    return inOrder[rotation % inOrder.length] ?? null
   }
 
   /** Connects to every endpoint and node that is not connected and did not fail a moment ago. */
@@ -152,7 +150,7 @@ export class Links {
   #linkAt(address: string): NodeLink {
     let link = this.#byAddress.get(address)
     if (link === undefined) {
-      link = new NodeLink(address, this.#ports, this.#owner)
+      link = new NodeLink(address, this.#deps, this.#owner)
       this.#byAddress.set(address, link)
     }
     return link

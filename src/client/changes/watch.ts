@@ -9,13 +9,13 @@ import { decodeKey } from '../data/keys.js'
 import { checkOptions } from '../options.js'
 import { storedSpan, hiddenSpan } from '../scans/spans.js'
 import type { Change, ChangeBatch, WatchOptions } from '../types.js'
-import type { FeedAsked } from './ports.js'
+import type { FeedRequest } from './ports.js'
 
 const CHANGES_MAX_DEFAULT = 1_000
-/** Well below the time for which history is kept. */
+/** Must stay well below the history retention. */
 const LINGER_MS_MAX = 60_000
 
-/** Implements `Holdfast.changes`. Sends no request before the first batch is requested. */
+/** Implements `Holdfast.watch`. Sends no request before the first batch is requested. */
 export async function* changeBatches<T>(
   core: ClientCore,
   options: WatchOptions,
@@ -24,23 +24,23 @@ export async function* changeBatches<T>(
   const { timeout, signal, keysOnly = false, coalesce = false } = options
   expectArgument('keysOnly', keysOnly, 'true or false')
   expectArgument('coalesce', coalesce, 'true or false')
-  const asked = { ...storedSpan(options), ...sizeOf(options), from: fromOf(options), keysOnly }
+  const request = { ...storedSpan(options), ...sizeOf(options), from: fromOf(options), keysOnly }
   const hidden = hiddenSpan(storedSpan(options), options)
-  for await (const batch of core.changes(asked, { timeout, signal })) {
+  for await (const batch of core.changes(request, { timeout, signal })) {
     // A batch of hidden rows is still delivered, empty, so that the caller's cursor does not expire.
     const visible = hidden ? batch.changes.filter(({ key }) => !contains(hidden, key)) : batch.changes
     const changes = coalesce ? lastOfEachKey(visible) : visible
-    yield { cursor: batch.token, snapshot: batch.snapshot, changes: changes.map((change) => changeOf<T>(change, options)) }
+    yield { cursor: batch.cursor, snapshot: batch.snapshot, changes: changes.map((change) => changeOf<T>(change, options)) }
   }
 }
 
-function fromOf({ from = 'now' }: WatchOptions): FeedAsked['from'] {
-  if (typeof from === 'string') return from === 'now' ? from : { token: from }
+function fromOf({ from = 'now' }: WatchOptions): FeedRequest['from'] {
+  if (typeof from === 'string') return from === 'now' ? from : { cursor: from }
   if (from?.snapshot === true && Object.keys(from).length === 1) return 'snapshot'
-  throw invalidArgument('from', from, "'now', a token, or { snapshot: true }")
+  throw invalidArgument('from', from, "'now', a cursor, or { snapshot: true }")
 }
 
-function sizeOf({ batch = {} }: WatchOptions): Pick<FeedAsked, 'changesMax' | 'bytesMax' | 'lingerMs'> {
+function sizeOf({ batch = {} }: WatchOptions): Pick<FeedRequest, 'changesMax' | 'bytesMax' | 'lingerMs'> {
   expectArgument('batch', batch, 'an object')
   const count = 'a whole number from 1 or nothing'
   expectOptions(batch, { maxSize: count, maxBytes: count, linger: 'a duration or nothing' })

@@ -1,12 +1,12 @@
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Row } from '../../common/protocol/rows.js'
-import { unexpected } from '../errors.js'
-import type { Answer, Ending, GetBody } from './call.js'
+import { unexpectedReply } from '../errors.js'
+import type { CallResult, Completion, GetBody } from './call.js'
 
 /** Approximate size of a row in addition to its key and value. */
 const ROW_OVERHEAD_BYTES = 32
 
-export interface GetJobOptions {
+export interface GetCollectorOptions {
   readonly count: number
   /** Called with the size of rows before they are stored; a HoldfastError that it throws aborts the get. */
   readonly hold: ((bytes: number) => void) | undefined
@@ -15,23 +15,23 @@ export interface GetJobOptions {
 }
 
 /** Collects the rows of one get from all the calls that it was divided into. */
-export class GetJob implements Ending {
-  readonly #options: GetJobOptions
+export class GetCollector implements Completion {
+  readonly #options: GetCollectorOptions
   readonly #rows: (Row | null)[]
   #open = 1
 
-  constructor(options: GetJobOptions) {
+  constructor(options: GetCollectorOptions) {
     this.#options = options
     this.#rows = new Array<Row | null>(options.count).fill(null)
   }
 
-  parted(more: number): void {
+  onFanOut(more: number): void {
     this.#open += more
   }
 
-  keep(answer: Answer, { keys, places }: GetBody): HoldfastError | null {
+  addRows(answer: CallResult, { keys, resultIndexes }: GetBody): HoldfastError | null {
     if (answer.kind !== 'rows' || answer.rows.length === 0 || answer.rows.length > keys.length) {
-      return unexpected(answer, 'rows')
+      return unexpectedReply(answer, 'rows')
     }
     try {
       this.#options.hold?.(bytesOf(answer.rows))
@@ -39,7 +39,7 @@ export class GetJob implements Ending {
       if (error instanceof HoldfastError) return error
       throw error
     }
-    for (const [index, row] of answer.rows.entries()) this.#rows[places === null ? index : places[index]!] = row
+    for (const [index, row] of answer.rows.entries()) this.#rows[resultIndexes === null ? index : resultIndexes[index]!] = row
     return null
   }
 

@@ -46,11 +46,11 @@ export function restOf(body: GetBody, count: number): GetBody {
 /** Selects keys by index, in their order. Returns `body` itself if all are selected. */
 function pick(body: GetBody, indexes: readonly number[]): GetBody {
   if (indexes.length === body.keys.length) return body
-  const { keys, places, weak } = body
+  const { keys, resultIndexes, weak } = body
   return {
     kind: 'get',
     weak,
     keys: indexes.map((index) => keys[index]!),
-    places: indexes.map((index) => (places === null ? index : places[index]!)),
+    resultIndexes: indexes.map((index) => (resultIndexes === null ? index : resultIndexes[index]!)),
   }
 }

@@ -1,7 +1,7 @@
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Call } from './call.js'
 
-/** The error of a call whose deadline passed. `nodes`: the nodes that were tried, and why each failed. */
+/** Builds the error for a call that timed out. `nodes` describes the state of each connection. */
 export function deadlineError(call: Call, nodes: string): HoldfastError {
   const { lastError, state } = call
   if (state === 'waiting') {
@@ -12,7 +12,7 @@ export function deadlineError(call: Call, nodes: string): HoldfastError {
   }
   if (lastError?.code === 'OVERLOADED') {
     const { retryAfterMs } = lastError
-    return new HoldfastError('OVERLOADED', `refused until the deadline: ${lastError.message}`, {
+    return new HoldfastError('OVERLOADED', `rejected until the deadline: ${lastError.message}`, {
       cause: lastError,
       ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
     })
@@ -23,7 +23,7 @@ export function deadlineError(call: Call, nodes: string): HoldfastError {
     const before = lastError === null ? '' : `; before that: ${lastError.message}`
     return new HoldfastError('DEADLINE_EXCEEDED', `${address} did not answer before the deadline${before}`, causeOf(lastError))
   }
-  if (state === 'held') {
+  if (state === 'blocked') {
     const before = lastError === null ? '' : `; before that: ${lastError.message}`
     const message = `the deadline passed while the call waited for an earlier write of the same key${before}`
     return new HoldfastError('DEADLINE_EXCEEDED', message, causeOf(lastError))
@@ -33,9 +33,9 @@ export function deadlineError(call: Call, nodes: string): HoldfastError {
   }
   // `nodes` already includes the errors of connections, but not those that nodes returned.
   const isForOperator = call.body.kind === 'placement' || call.body.kind === 'configure'
-  const why =
+  const reason =
     lastError === null || (lastError.code === 'UNAVAILABLE' && !isForOperator) ? '' : `; last: ${lastError.message}`
-  const message = `no node could serve the call before its deadline: ${nodes}${why}`
+  const message = `no node could serve the call before its deadline: ${nodes}${reason}`
   return new HoldfastError('UNAVAILABLE', message, causeOf(lastError))
 }
 

@@ -8,29 +8,32 @@ import { requestBytes } from '../../common/protocol/operations.js'
 import type { Reply } from '../../common/protocol/requests.js'
 import { cancelled, finalError, isDefinite } from '../errors.js'
 import { Admission } from './admission.js'
-import { type Answer, type Body, Call, type CoreCallOptions, type CallOwner, type Ending } from './call.js'
+import { type CallResult, type CallBody, Call, type CoreCallOptions, type CallOwner, type Completion } from './call.js'
 import { CallOrder } from './call-order.js'
 import { afterPendingInput } from '../../common/base/pending-input.js'
-import type { Stamp } from './requests.js'
+import type { SendContext } from './requests.js'
 import { Sequences } from './sequences.js'
 import type { TimerWheel } from '../../common/base/timer-wheel.js'
 
-export interface CallsPorts extends CallOwner {
+export interface CallTrackerDeps extends CallOwner {
   readonly limits: Limits
   readonly clock: Clock
   readonly wheel: TimerWheel
   readonly session: SessionId
   readonly defaultTimeoutMs: number
   readonly isShared: boolean
-  /** The call was admitted: route it. */
-  go(call: Call): void
-  /** The calls that these ones waited for have ended. */
-  wake(calls: readonly Call[]): void
+  /** Routes and sends a call that has been admitted. */
+  dispatch(call: Call): void
+  /** Dispatches calls again after the writes that blocked them have ended. */
+  unblock(calls: readonly Call[]): void
 }
 
-/** All open calls, from admission to their end, and the session that they share. */
-export class Calls {
-  readonly #ports: CallsPorts
+/**
+ * Manages the lifecycle of a client's calls: admission, session sequences, cancellation and completion. Routing and
+ * retries are the job of the `Dispatcher`.
+ */
+export class CallTracker {
+  readonly #deps: CallTrackerDeps
   readonly #open = new Set<Call>()
   readonly #sequences = new Sequences()
   readonly #admission: Admission<Call>
@@ -38,9 +41,9 @@ export class Calls {
   #seen: Version = NO_VERSION
   #isClosed = false
 
-  constructor(ports: CallsPorts) {
-    this.#ports = ports
-    this.#admission = new Admission(ports.limits, (call) => this.#admitted(call))
+  constructor(deps: CallTrackerDeps) {
+    this.#deps = deps
+    this.#admission = new Admission(deps.limits, (call) => this.#onAdmitted(call))
   }
 
   /** Highest version in any reply. */
@@ -52,14 +55,14 @@ export class Calls {
     if (version > this.#seen) this.#seen = version
   }
 
-  start(body: Body, options: CoreCallOptions, ending: Ending): void {
-    const deadlineMs = parseDuration(options.timeout ?? this.#ports.defaultTimeoutMs)
-    const refusal = this.#refusalOf(deadlineMs, options.signal)
-    if (refusal !== null) {
-      ending.reject(refusal)
+  start(body: CallBody, options: CoreCallOptions, completion: Completion): void {
+    const deadlineMs = parseDuration(options.timeout ?? this.#deps.defaultTimeoutMs)
+    const rejection = this.#checkStart(deadlineMs, options.signal)
+    if (rejection !== null) {
+      completion.reject(rejection)
       return
     }
-    const call = this.#create(body, this.#ports.clock.monotonicMs() + deadlineMs, ending)
+    const call = this.#create(body, this.#deps.clock.monotonicMs() + deadlineMs, completion)
     this.#listen(call, options.signal)
     if (
       body.kind === 'routes' ||
@@ -68,18 +71,18 @@ export class Calls {
       body.kind === 'hello' ||
       call.isLongPoll
     ) {
-      this.#ports.go(call)
+      this.#deps.dispatch(call)
       return
     }
-    if (!this.#ports.isShared) this.order.enter(call)
+    if (!this.#deps.isShared) this.order.enter(call)
     const entered = this.#admission.enter(call)
     if (entered === null) this.fail(call, new HoldfastError('OVERLOADED', 'too many calls are waiting already'))
-    else if (!entered) this.#ports.wheel.arm(call, call.deadlineAtMs)
+    else if (!entered) this.#deps.wheel.arm(call, call.deadlineAtMs)
   }
 
   /** Creates an additional call for a part of `call`. */
-  fork(call: Call, body: Body): Call {
-    const part = this.#create(body, call.deadlineAtMs, call.ending)
+  fork(call: Call, body: CallBody): Call {
+    const part = this.#create(body, call.deadlineAtMs, call.completion)
     part.admitted = true
     part.parts = call.parts ??= [call]
     part.parts.push(part)
@@ -88,13 +91,13 @@ export class Calls {
   }
 
   /** The fields of the call's next request. A mutation gets its sequence when it is first sent. */
-  stamp(call: Call, id: number): Stamp {
+  sendContext(call: Call, id: number): SendContext {
     if (call.mutation) this.#sequenceOf(call)
-    const leftMs = Math.ceil(call.deadlineAtMs - this.#ports.clock.monotonicMs())
-    const { session } = this.#ports
+    const remainingMs = Math.ceil(call.deadlineAtMs - this.#deps.clock.monotonicMs())
+    const { session } = this.#deps
     const { lowest } = this.#sequences
     const order = this.order.orderOf(call, lowest, (write) => this.#sequenceOf(write))
-    return { id, deadlineMs: Math.max(1, leftMs), seen: this.#seen, session, lowest, order }
+    return { id, deadlineMs: Math.max(1, remainingMs), seen: this.#seen, session, lowest, order }
   }
 
   #sequenceOf(call: Call): number {
@@ -105,22 +108,22 @@ export class Calls {
     return call.sequence
   }
 
-  /** Every attempt was definitely refused: the next one uses a new sequence. */
-  restamp(call: Call): void {
+  /** Gives the call a new sequence for its next attempt. Safe only if every earlier attempt was definitely rejected. */
+  resetSequence(call: Call): void {
     this.#sequences.settle(call.sequence)
     call.sequence = 0
   }
 
-  succeed(call: Call, answer: Answer): void {
+  succeed(call: Call, answer: CallResult): void {
     if (call.isDone) return
     this.#end(call, true)
-    call.ending.resolve(answer, call)
+    call.completion.resolve(answer, call)
   }
 
-  /** A late reply to a write that ended with an unknown outcome: later writes may no longer have to list it. */
-  answered(call: Call, reply: Reply): void {
-    if (reply.kind !== 'error' || reply.error.code === 'CONDITION_FAILED') this.order.settled(call, true)
-    else if (isDefinite(reply.error.code) && --call.unanswered === 0) this.order.settled(call, false)
+  /** Handles a late reply to an abandoned write. Later writes may then no longer have to list it. */
+  onLateReply(call: Call, reply: Reply): void {
+    if (reply.kind !== 'error' || reply.error.code === 'CONDITION_FAILED') this.order.markSettled(call, true)
+    else if (isDefinite(reply.error.code) && --call.unanswered === 0) this.order.markSettled(call, false)
   }
 
   /** Ends the call with `error`, or with OUTCOME_UNKNOWN if an earlier attempt may have been executed. */
@@ -130,10 +133,10 @@ export class Calls {
     this.#end(call, error.code === 'CONDITION_FAILED')
     // One failure fails the whole get, so its other parts are cancelled.
     for (const part of call.parts ?? []) if (!part.isDone) this.#end(part, false)
-    call.ending.reject(final)
+    call.completion.reject(final)
   }
 
-  helloCame(answer: Extract<Answer, { kind: 'hello' }>): void {
+  onHello(answer: Extract<CallResult, { kind: 'hello' }>): void {
     for (const call of [...this.#open]) if (call.body.kind === 'hello') this.succeed(call, answer)
   }
 
@@ -146,54 +149,55 @@ export class Calls {
     for (const call of [...this.#open]) this.fail(call, error)
   }
 
-  #refusalOf(deadlineMs: number, signal: AbortSignal | undefined): HoldfastError | null {
+  #checkStart(deadlineMs: number, signal: AbortSignal | undefined): HoldfastError | null {
     if (this.#isClosed) return new HoldfastError('CANCELLED', 'the client is closed')
     if (signal?.aborted) return cancelled(signal)
-    const { timeoutMsMax } = this.#ports.limits
+    const { timeoutMsMax } = this.#deps.limits
     if (deadlineMs > 0 && deadlineMs <= timeoutMsMax) return null
     const expected = `expected above 0 and at most ${timeoutMsMax}`
     return new HoldfastError('INVALID_ARGUMENT', `timeout is ${deadlineMs}; ${expected}`)
   }
 
-  #overload(body: Body): HoldfastError | null {
-    const { limits } = this.#ports
-    if (body.kind !== 'write' || this.order.lingering <= limits.clientRequestsInFlightMax) return null
+  #checkAbandonedLimit(body: CallBody): HoldfastError | null {
+    const { limits } = this.#deps
+    if (body.kind !== 'write' || this.order.abandonedCount <= limits.clientRequestsInFlightMax) return null
     this.order.discardBelow(this.#sequences.lowest)
-    if (!limits.exceeds('clientRequestsInFlightMax', this.order.lingering)) return null
+    if (!limits.exceeds('clientRequestsInFlightMax', this.order.abandonedCount)) return null
     return new HoldfastError('OVERLOADED', 'too many writes of unknown outcome may still be executed')
   }
 
-  #create(body: Body, deadlineAtMs: number, ending: Ending): Call {
-    const call = new Call(this.#ports, body, { deadlineAtMs, bytes: body.kind === 'hello' ? 0 : requestBytes(body) }, ending)
+  #create(body: CallBody, deadlineAtMs: number, completion: Completion): Call {
+    const call = new Call(this.#deps, body, { deadlineAtMs, bytes: body.kind === 'hello' ? 0 : requestBytes(body) }, completion)
     this.#open.add(call)
     return call
   }
 
   #listen(call: Call, signal: AbortSignal | undefined): void {
     if (signal === undefined) return
-    const giveUp = (): void => {
+    const cancel = (): void => {
       const open = call.parts?.find(({ isDone }) => !isDone) ?? call
       this.fail(open, cancelled(signal))
     }
     const onAbort = (): void => {
-      // AbortSignal.timeout: like any timer it may fire late, before replies that have already arrived are read.
-      if (signal.reason?.name === 'TimeoutError') afterPendingInput(this.#ports.clock, giveUp)
-      else giveUp()
+      // The timer of AbortSignal.timeout can fire before replies that have already arrived are read, so read those
+      // first.
+      if (signal.reason?.name === 'TimeoutError') afterPendingInput(this.#deps.clock, cancel)
+      else cancel()
     }
     signal.addEventListener('abort', onAbort, { once: true })
     call.unlisten = () => signal.removeEventListener('abort', onAbort)
   }
 
-  #admitted(call: Call): void {
+  #onAdmitted(call: Call): void {
     call.admitted = true
-    // Calls that end make room for others, which may be past their deadline, too, or the client is closing: don't send
-    // these.
-    const isLate = this.#ports.clock.monotonicMs() >= call.deadlineAtMs
+    // When many calls time out together, or the client closes, each ending call admits another doomed one. Do not send
+    // it.
+    const isLate = this.#deps.clock.monotonicMs() >= call.deadlineAtMs
     if (this.#isClosed || isLate) return
-    // Checked when the call is sent, not when it begins to wait: a node refuses writes that list too many others.
-    const refusal = this.#overload(call.body)
-    if (refusal === null) this.#ports.go(call)
-    else this.fail(call, refusal)
+    // A node rejects writes that list too many abandoned ones. That number may have grown while this call was queued.
+    const rejection = this.#checkAbandonedLimit(call.body)
+    if (rejection === null) this.#deps.dispatch(call)
+    else this.fail(call, rejection)
   }
 
   /** A get that was divided has one listener: the last part to end removes it. */
@@ -204,16 +208,16 @@ export class Calls {
     call.unlisten = null
   }
 
-  /** `isKnown`: the call is a write that was certainly executed, or whose condition certainly failed. */
-  #end(call: Call, isKnown: boolean): void {
+  /** `wasExecuted` is true if the call succeeded, or its condition definitely failed. */
+  #end(call: Call, wasExecuted: boolean): void {
     call.state = 'done'
     this.#open.delete(call)
-    this.#ports.wheel.disarm(call)
+    this.#deps.wheel.disarm(call)
     this.#unlisten(call)
-    call.disown()
+    call.cancelReadAttempts()
     if (call.sequence !== 0) this.#sequences.settle(call.sequence)
-    const woken = this.order.ended(call, isKnown)
+    const unblocked = this.order.markEnded(call, wasExecuted)
     if (call.admitted) this.#admission.leave(call)
-    if (woken.length > 0 && !this.#isClosed) this.#ports.wake(woken)
+    if (unblocked.length > 0 && !this.#isClosed) this.#deps.unblock(unblocked)
   }
 }

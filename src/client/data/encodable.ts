@@ -4,18 +4,18 @@ import { HoldfastError } from '../../common/base/errors.js'
 import { limits } from '../../common/base/limits.js'
 
 /** Types that a codec can represent besides null, booleans, finite numbers, strings, arrays and plain objects. */
-export interface Forms {
+export interface CodecCapabilities {
   readonly codec: 'msgpack' | 'json'
-  /** Undefined within a value, NaN and the infinities, 64-bit bigints, bytes, dates. */
-  readonly hasMore: boolean
+  /** Whether the codec supports nested undefined, NaN, infinities, 64-bit bigints, bytes and dates. */
+  readonly hasExtendedTypes: boolean
   /** Replacement for -0, which the encoders would turn into 0. */
   readonly negativeZero: unknown
 }
 
 const DEPTH_MAX = 128
 /**
- * Every part takes at least a byte when encoded. A value with more parts is too large; it may contain the same object
- * many times.
+ * Every nested value takes at least one byte, so a value with more of them is too large. The limit also bounds the work
+ * for a value that references the same object many times.
  */
 const PARTS_MAX = limits.valueBytesMax
 
@@ -24,13 +24,13 @@ const PARTS_MAX = limits.valueBytesMax
  * encoder.
  * @throws HoldfastError INVALID_ARGUMENT, naming the first part that would be lost or changed, and where it is.
  */
-export function fitted(value: unknown, forms: Forms): unknown {
-  return new Fitting(forms).part(value)
+export function toEncodable(value: unknown, capabilities: CodecCapabilities): unknown {
+  return new EncodableVisitor(capabilities).visit(value)
 }
 
 /**
- * Whether msgpack needs nothing replaced in the value. Several times faster than `fitted`, as it does not look for
- * symbols, nor for holes and properties of arrays.
+ * Whether the value can be passed to msgpack as it is. Several times faster than `toEncodable`, because it does not
+ * look for symbol keys, array holes or extra array properties.
  */
 export function isSimple(value: unknown, depth = 0): boolean {
   if (typeof value === 'string') return value.isWellFormed()
@@ -47,23 +47,23 @@ export function isSimple(value: unknown, depth = 0): boolean {
   return true
 }
 
-/** UTF-8 can't represent them: they would come back as U+FFFD. */
+/** UTF-8 cannot represent a lone surrogate, which would be read back as U+FFFD. */
 export function hasLoneSurrogate(text: string): boolean {
   return !text.isWellFormed()
 }
 
-class Fitting {
-  readonly #forms: Forms
+class EncodableVisitor {
+  readonly #capabilities: CodecCapabilities
   readonly #path: (string | number)[] = []
   #parts = 0
 
-  constructor(forms: Forms) {
-    this.#forms = forms
+  constructor(capabilities: CodecCapabilities) {
+    this.#capabilities = capabilities
   }
 
-  part(value: unknown): unknown {
-    const { hasMore, negativeZero } = this.#forms
-    if (++this.#parts > PARTS_MAX) this.#refuse(`more than ${PARTS_MAX} parts`, 'TOO_LARGE')
+  visit(value: unknown): unknown {
+    const { hasExtendedTypes, negativeZero } = this.#capabilities
+    if (++this.#parts > PARTS_MAX) this.#reject(`more than ${PARTS_MAX} parts`, 'TOO_LARGE')
     switch (typeof value) {
       case 'boolean':
         return value
@@ -71,50 +71,50 @@ class Fitting {
         return this.#text(value)
       case 'number':
         if (Object.is(value, -0)) return negativeZero
-        return hasMore || Number.isFinite(value) ? value : this.#refuse(String(value))
+        return hasExtendedTypes || Number.isFinite(value) ? value : this.#reject(String(value))
       case 'bigint':
-        if (!hasMore) this.#refuse('a bigint')
-        return isOf64Bits(value) ? value : this.#refuse('a bigint of over 64 bits')
+        if (!hasExtendedTypes) this.#reject('a bigint')
+        return fits64Bits(value) ? value : this.#reject('a bigint of over 64 bits')
       case 'undefined':
-        return hasMore && this.#path.length > 0 ? value : this.#refuse('undefined')
+        return hasExtendedTypes && this.#path.length > 0 ? value : this.#reject('undefined')
       case 'object':
         return value === null ? null : this.#object(value)
       default:
-        return this.#refuse(`a ${typeof value}`)
+        return this.#reject(`a ${typeof value}`)
     }
   }
 
   #text(text: string): string {
-    return hasLoneSurrogate(text) ? this.#refuse('a string with a lone surrogate') : text
+    return hasLoneSurrogate(text) ? this.#reject('a string with a lone surrogate') : text
   }
 
   #object(value: object): unknown {
-    if (this.#path.length > DEPTH_MAX) this.#refuse(`something nested over ${DEPTH_MAX} deep, or within itself`)
+    if (this.#path.length > DEPTH_MAX) this.#reject(`something nested over ${DEPTH_MAX} deep, or within itself`)
     if (Array.isArray(value)) return this.#array(value)
     if (isPlain(value)) return this.#plain(value)
     // The encoder does not recognise bytes and dates of another realm, so they are copied.
-    if (this.#forms.hasMore && isBytes(value)) return value instanceof Uint8Array ? value : new Uint8Array(value)
-    if (this.#forms.hasMore && isDate(value) && isOwnKind(value))
+    if (this.#capabilities.hasExtendedTypes && isBytes(value)) return value instanceof Uint8Array ? value : new Uint8Array(value)
+    if (this.#capabilities.hasExtendedTypes && isDate(value) && isBuiltInInstance(value))
       return value instanceof Date ? value : new Date(+value)
-    return this.#refuse(`an object of class ${classOf(value)}`)
+    return this.#reject(`an object of class ${classOf(value)}`)
   }
 
   #array(value: readonly unknown[]): unknown {
     // The prototype of a plain array, Array.prototype, is an array itself, in every realm; that of a subclass is not.
-    if (!Array.isArray(Object.getPrototypeOf(value))) this.#refuse(`an object of class ${classOf(value)}`)
+    if (!Array.isArray(Object.getPrototypeOf(value))) this.#reject(`an object of class ${classOf(value)}`)
     const { length } = value
     // Indexes come first among the keys, in order.
     const names = Object.keys(value)
     const extra = names.length > length ? names[length] : undefined
-    if (extra !== undefined) this.#refuse(`an array with a property ${extra}`)
-    if (length > 0 && names[length - 1] !== String(length - 1)) this.#refuse('an array with holes')
+    if (extra !== undefined) this.#reject(`an array with a property ${extra}`)
+    if (length > 0 && names[length - 1] !== String(length - 1)) this.#reject('an array with holes')
     let copy: unknown[] | null = null
     for (let at = 0; at < length; at++) {
       const inner = value[at]
-      const fit = this.#inner(at, inner)
-      if (Object.is(fit, inner)) continue
+      const encodable = this.#visitChild(at, inner)
+      if (Object.is(encodable, inner)) continue
       copy ??= [...value]
-      copy[at] = fit
+      copy[at] = encodable
     }
     return copy ?? value
   }
@@ -123,33 +123,33 @@ class Fitting {
     const symbol = Object.getOwnPropertySymbols(value).find((name) =>
       Object.prototype.propertyIsEnumerable.call(value, name),
     )
-    if (symbol !== undefined) this.#refuse(`a property named by ${String(symbol)}`)
+    if (symbol !== undefined) this.#reject(`a property named by ${String(symbol)}`)
     let copy: object | null = null
     for (const name of Object.keys(value)) {
       const inner = (value as Record<string, unknown>)[name]
       // msgpackr renames this property when decoding.
-      if (name === '__proto__' && this.#forms.hasMore) this.#refuse('a property named __proto__')
-      const fit = this.#inner(this.#text(name), inner)
-      if (Object.is(fit, inner)) continue
+      if (name === '__proto__' && this.#capabilities.hasExtendedTypes) this.#reject('a property named __proto__')
+      const encodable = this.#visitChild(this.#text(name), inner)
+      if (Object.is(encodable, inner)) continue
       copy ??= Object.fromEntries(Object.entries(value))
       // An assignment to __proto__ would not create a property.
-      Object.defineProperty(copy, name, { value: fit })
+      Object.defineProperty(copy, name, { value: encodable })
     }
     return copy ?? value
   }
 
-  #inner(name: string | number, value: unknown): unknown {
+  #visitChild(name: string | number, value: unknown): unknown {
     this.#path.push(name)
-    const fit = this.part(value)
+    const encodable = this.visit(value)
     this.#path.pop()
-    return fit
+    return encodable
   }
 
-  #refuse(what: string, code: 'INVALID_ARGUMENT' | 'TOO_LARGE' = 'INVALID_ARGUMENT'): never {
+  #reject(what: string, code: 'INVALID_ARGUMENT' | 'TOO_LARGE' = 'INVALID_ARGUMENT'): never {
     const place = this.#path.slice(0, 10).map(step).join('')
     throw new HoldfastError(
       code,
-      `codec ${this.#forms.codec} cannot hold ${what}${place === '' ? '' : `, at ${place}`}`,
+      `codec ${this.#capabilities.codec} cannot hold ${what}${place === '' ? '' : `, at ${place}`}`,
     )
   }
 }
@@ -159,7 +159,7 @@ function step(name: string | number): string {
   return `[${JSON.stringify(name)}]`
 }
 
-function isOf64Bits(value: bigint): boolean {
+function fits64Bits(value: bigint): boolean {
   return BigInt.asIntN(64, value) === value || BigInt.asUintN(64, value) === value
 }
 
@@ -175,7 +175,7 @@ function isObjectPrototype(prototype: object): boolean {
 }
 
 /** Whether this is an instance of a built-in class itself, not of a subclass. */
-function isOwnKind(value: object): boolean {
+function isBuiltInInstance(value: object): boolean {
   const prototype = Object.getPrototypeOf(value)
   return prototype !== null && isObjectPrototype(Object.getPrototypeOf(prototype) ?? prototype)
 }

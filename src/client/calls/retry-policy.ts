@@ -1,0 +1,40 @@
+import type { ReplyError } from '../../common/protocol/requests.js'
+import { isDefinite, isRetried } from '../errors.js'
+import type { Attempt } from './call.js'
+
+/** How to proceed after an error reply. */
+export type RetryDecision =
+  /** End the call with this error. */
+  | { readonly kind: 'fail' }
+  /** No attempt was executed: retry with a new sequence. */
+  | { readonly kind: 'newSequence' }
+  /** A newer attempt is in flight: wait for its reply. */
+  | { readonly kind: 'wait' }
+  /** Send it again after the earlier writes of its keys. */
+  | { readonly kind: 'reorder' }
+  /** Retry immediately, because the reply says where to go. */
+  | { readonly kind: 'redirect' }
+  | { readonly kind: 'backoff'; readonly atLeastMs: number }
+
+/**
+ * Decides how to handle an error reply, and counts the attempt as answered if the error is definite. `namesLeader`
+ * returns whether the reply names another, usable node as the leader.
+ */
+export function decideRetry(attempt: Attempt, rejection: ReplyError, namesLeader: () => boolean): RetryDecision {
+  const { call } = attempt
+  const { code } = rejection
+  if (isDefinite(code)) call.unanswered--
+  if (code === 'SESSION_EXPIRED') return { kind: call.mutation && call.unanswered === 0 ? 'newSequence' : 'fail' }
+  // A transfer blocks writes for a while, so only the caller should decide on another attempt.
+  if (code === 'OUTCOME_UNKNOWN' && call.body.kind === 'transfer') return { kind: 'fail' }
+  if (!isRetried(code)) return { kind: 'fail' }
+  if (attempt !== call.current) return { kind: 'wait' }
+  if (code === 'OUT_OF_ORDER') return { kind: 'reorder' }
+  if (code === 'RANGE_MOVED' || (code === 'NOT_LEADER' && namesLeader())) return { kind: 'redirect' }
+  return { kind: 'backoff', atLeastMs: rejection.retryAfterMs ?? 0 }
+}
+
+/** Whether another node may succeed, so that this one is avoided in the next attempt. */
+export function shouldAvoidNode({ code }: ReplyError): boolean {
+  return code === 'NOT_LEADER' || code === 'RANGE_MOVED' || code === 'UNAVAILABLE'
+}

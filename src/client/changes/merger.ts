@@ -1,0 +1,146 @@
+import type { Key, Version } from '../../common/base/ids.js'
+import { LAST_VERSION, maxVersion } from '../../common/base/version.js'
+import { bytesOfChange, bytesOfChanges, type ChangesReplyBody, type StoredChange } from '../../common/protocol/changes.js'
+import type { FrontierEntry, WatchPosition } from './cursor.js'
+
+/** The part of a watched span that lies in one range, as far as the client knows. */
+export interface WatchSegment {
+  readonly start: Key
+  end: Key
+  /** Changes have been delivered to the caller up to version `after`, and received from the range up to `upTo`. */
+  after: Version
+  upTo: Version
+  /** The changes that were received but not yet delivered. */
+  readonly changes: StoredChange[]
+  bytes: number
+  /** No command after this version wrote both to this segment and to an earlier one. */
+  splitVersion: Version
+}
+
+/** The changes to a segment's keys below `end`, complete up to `version`. */
+export interface SegmentPage extends Pick<ChangesReplyBody, 'changes' | 'splitVersion'> {
+  readonly end: Key
+  readonly version: Version
+}
+
+export interface BatchSize {
+  readonly changesMax: number
+  readonly bytesMax: number
+}
+
+/** A change with the index of its segment. */
+interface IndexedChange {
+  readonly change: StoredChange
+  readonly at: number
+}
+
+/**
+ * Merges the changes from all ranges of a watched span into batches, without dividing an atomic write.
+ *
+ * Ranges do not wait for each other, except for writes made before a split, of which the left and right range each
+ * return only their own keys. So a change is delivered once every segment that shared its range at that time has been
+ * received up to its version. Each segment can always reach that version, because both ranges inherit the clock at the
+ * split.
+ */
+export class ChangeMerger {
+  readonly #segments: WatchSegment[]
+
+  constructor({ frontier, end }: Pick<WatchPosition, 'frontier' | 'end'>) {
+    this.#segments = frontier.map((entry, at) => newSegment(entry, frontier[at + 1]?.start ?? end))
+  }
+
+  get segments(): readonly WatchSegment[] {
+    return this.#segments
+  }
+
+  get frontier(): readonly FrontierEntry[] {
+    return this.#segments.map(({ start, after }) => ({ start, after }))
+  }
+
+  receive(segment: WatchSegment, page: SegmentPage): void {
+    if (page.end < segment.end) this.#split(segment, page.end)
+    append(segment, page.changes)
+    segment.upTo = page.version
+    if (page.splitVersion < segment.splitVersion) segment.splitVersion = page.splitVersion
+  }
+
+  /** How much of a batch can be delivered. */
+  fill(size: BatchSize): 'empty' | 'partial' | 'full' {
+    const { batch, isFull } = this.#next(size, this.#horizons())
+    return isFull ? 'full' : batch.length > 0 ? 'partial' : 'empty'
+  }
+
+  /** Removes and returns the next batch, which may be empty, and advances the frontier past it. */
+  take(size: BatchSize): readonly StoredChange[] {
+    const horizons = this.#horizons()
+    const { batch } = this.#next(size, horizons)
+    const counts = this.#segments.map(() => 0)
+    for (const { at } of batch) counts[at]!++
+    for (const [at, segment] of this.#segments.entries()) {
+      segment.bytes -= bytesOfChanges(segment.changes.splice(0, counts[at]))
+      const undelivered = segment.changes[0]?.version ?? LAST_VERSION
+      segment.after = maxVersion(segment.after, Math.min(horizons[at]!, undelivered - 1) as Version)
+    }
+    return batch.map(({ change }) => change)
+  }
+
+  #split(segment: WatchSegment, start: Key): void {
+    const rest = { ...newSegment({ start, after: segment.after }, segment.end), upTo: segment.upTo }
+    segment.end = start
+    segment.bytes = 0
+    for (const change of segment.changes.splice(0)) append(change.key < start ? segment : rest, [change])
+    this.#segments.splice(this.#segments.indexOf(segment) + 1, 0, rest)
+  }
+
+  /** For each segment, the version up to which its changes may be delivered. */
+  #horizons(): readonly number[] {
+    const horizons: number[] = this.#segments.map(({ upTo }) => upTo)
+    const holdBack = ({ at, by }: { at: number; by: number }): void => {
+      const { splitVersion } = this.#segments[Math.max(at, by)]!
+      if (horizons[by]! < splitVersion) horizons[at] = Math.min(horizons[at]!, horizons[by]!)
+    }
+    for (let at = 1; at < horizons.length; at++) holdBack({ at, by: at - 1 })
+    for (let at = horizons.length - 2; at >= 0; at--) holdBack({ at, by: at + 1 })
+    return horizons
+  }
+
+  /** Selects the oldest complete commands that fit into a batch. The first one is included whatever its size. */
+  #next({ changesMax, bytesMax }: BatchSize, horizons: readonly number[]): { batch: IndexedChange[]; isFull: boolean } {
+    const ready: IndexedChange[] = []
+    for (const [at, { changes }] of this.#segments.entries()) {
+      const upTo = Math.min(horizons[at]!, changes[changesMax]?.version ?? LAST_VERSION)
+      for (const change of changes) {
+        if (change.version > upTo) break
+        ready.push({ change, at })
+      }
+    }
+    ready.sort((a, b) => a.change.version - b.change.version)
+    let completeCount = 0
+    let bytes = 0
+    for (const [count, indexed] of ready.entries()) {
+      if (count > 0 && !this.#isOneCommand(ready[count - 1]!, indexed)) completeCount = count
+      bytes += bytesOfChange(indexed.change)
+      if (completeCount > 0 && (count >= changesMax || bytes > bytesMax)) return { batch: ready.slice(0, completeCount), isFull: true }
+    }
+    return { batch: ready, isFull: ready.length >= changesMax || bytes >= bytesMax }
+  }
+
+  /**
+   * Whether two changes may come from one command. Equal versions are not enough, as separate ranges can assign the
+   * same one.
+   */
+  #isOneCommand(first: IndexedChange, second: IndexedChange): boolean {
+    const { version } = first.change
+    if (version !== second.change.version) return false
+    return this.#segments.slice(first.at + 1, second.at + 1).every(({ splitVersion }) => version <= splitVersion)
+  }
+}
+
+function newSegment({ start, after }: FrontierEntry, end: Key): WatchSegment {
+  return { start, end, after, upTo: after, changes: [], bytes: 0, splitVersion: LAST_VERSION }
+}
+
+function append(segment: WatchSegment, changes: readonly StoredChange[]): void {
+  for (const change of changes) segment.changes.push(change)
+  segment.bytes += bytesOfChanges(changes)
+}

@@ -1,0 +1,110 @@
+import type { StoredChange } from '../../common/protocol/changes.js'
+import type { CoreCallOptions } from '../calls/call.js'
+import { cancelled } from '../errors.js'
+import { type WatchSegment, ChangeMerger } from './merger.js'
+import type { FeedRequest, FeedDeps } from './ports.js'
+import type { FrontierEntry, WatchPosition } from './cursor.js'
+
+/** The batch size is divided among the ranges of a span, but each range may return at least this much. */
+const PAGE_BYTES_MIN = 16 * 1024
+/** How many fresh cursors an idle watch receives per history retention period. */
+const CURSORS_PER_RETENTION = 60
+
+interface PollState {
+  readonly abort: AbortController
+  /** Selects the replica that answered last. Null before the first reply. */
+  rotation: number | null
+  isInFlight: boolean
+}
+
+/**
+ * Follows the changes after a position, with one long poll at a time per range. Requests are sent only during `next`,
+ * which provides backpressure: a caller that stops reading buffers at most one batch plus two pages per range, and
+ * costs the nodes nothing.
+ */
+export class ChangePoller {
+  readonly #deps: FeedDeps
+  readonly #options: FeedRequest
+  readonly #call: CoreCallOptions
+  readonly #merger: ChangeMerger
+  readonly #sources = new Map<WatchSegment, PollState>()
+  #failure: Error | null = null
+  #wake: () => void = () => {}
+  readonly #onAbort = (): void => this.#wake()
+
+  constructor(deps: FeedDeps, request: FeedRequest, { from, call }: { from: WatchPosition; call: CoreCallOptions }) {
+    this.#deps = deps
+    this.#options = request
+    this.#call = call
+    this.#merger = new ChangeMerger(from)
+    call.signal?.addEventListener('abort', this.#onAbort)
+  }
+
+  /** The position after the last delivered batch. */
+  get frontier(): readonly FrontierEntry[] {
+    return this.#merger.frontier
+  }
+
+  /** Waits for the next batch. It is empty if replicas have answered for a while that nothing has changed. */
+  async next(): Promise<readonly StoredChange[]> {
+    const { clock, limits } = this.#deps
+    const idleAtMs = clock.monotonicMs() + limits.historyRetentionMs / CURSORS_PER_RETENTION
+    let dueMs: number | null = null
+    for (;;) {
+      if (this.#call.signal?.aborted) throw cancelled(this.#call.signal)
+      if (this.#failure !== null) throw this.#failure
+      this.#startPolls()
+      const nowMs = clock.monotonicMs()
+      const fill = this.#merger.fill(this.#options)
+      if (fill !== 'empty') dueMs ??= nowMs + this.#options.lingerMs
+      if (fill === 'full' || nowMs >= (dueMs ?? idleAtMs)) return this.#merger.take(this.#options)
+      const cancel = dueMs === null ? null : clock.setTimer(Math.ceil(dueMs - nowMs), () => this.#wake())
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve
+      })
+      cancel?.()
+    }
+  }
+
+  close(): void {
+    this.#call.signal?.removeEventListener('abort', this.#onAbort)
+    for (const { abort } of this.#sources.values()) abort.abort()
+  }
+
+  #startPolls(): void {
+    const { segments } = this.#merger
+    const share = Math.max(PAGE_BYTES_MIN, Math.floor(this.#options.bytesMax / segments.length))
+    // A single busy range must be able to fill the batch, or it would yield only its share for each wait.
+    const isFilling = this.#options.lingerMs > 0 && segments.reduce((sum, { bytes }) => sum + bytes, 0) < this.#options.bytesMax
+    for (const segment of segments) {
+      const source = this.#sources.get(segment) ?? { abort: new AbortController(), rotation: null, isInFlight: false }
+      this.#sources.set(segment, source)
+      if (!source.isInFlight && (isFilling || segment.bytes < share)) void this.#read(segment, source, share)
+    }
+  }
+
+  async #read(segment: WatchSegment, source: PollState, share: number): Promise<void> {
+    const { limits, changesPage } = this.#deps
+    const body = {
+      kind: 'changes',
+      start: segment.start,
+      end: segment.end,
+      after: segment.upTo,
+      bytesMax: Math.min(share, limits.changesBytesMax),
+      // The first request must not wait: adjacent segments are held back until its reply reports the split version.
+      waitMs: source.rotation === null ? 0 : limits.changesWaitMs,
+      keysOnly: this.#options.keysOnly,
+      rotation: source.rotation ?? 0,
+    } as const
+    source.isInFlight = true
+    try {
+      const page = await changesPage(body, { ...this.#call, signal: source.abort.signal })
+      source.rotation = page.rotation
+      this.#merger.receive(segment, page)
+    } catch (error) {
+      this.#failure ??= error as Error
+    }
+    source.isInFlight = false
+    this.#wake()
+  }
+}

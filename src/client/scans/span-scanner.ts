@@ -1,0 +1,132 @@
+import { contains } from '../../common/base/span.js'
+import type { Span } from '../../common/base/descriptor.js'
+import type { Key, Version } from '../../common/base/ids.js'
+import type { Limits } from '../../common/base/limits.js'
+import type { Clock } from '../../common/base/ports.js'
+import type { Row } from '../../common/protocol/rows.js'
+import { compareEnds, isValid } from '../../common/range/span.js'
+import type { CoreCallOptions } from '../calls/call.js'
+import { WheelTimer, type TimerWheel } from '../../common/base/timer-wheel.js'
+import type { PageRequest } from '../core.js'
+import type { Page } from './pages.js'
+
+/** How many times per `readPinMs` a scan renews the pin on its version. */
+export const PIN_RENEWALS = 3
+
+export interface SpanScannerDeps {
+  readonly limits: Limits
+  readonly clock: Pick<Clock, 'monotonicMs'>
+  readonly wheel: TimerWheel
+  scanPage(page: PageRequest, call: CoreCallOptions): Promise<Page>
+}
+
+export interface SpanScanRequest extends Span {
+  readonly reverse: boolean
+  readonly keysOnly: boolean
+  /** Keys to leave out. At most one page of them is fetched. */
+  readonly hidden?: Span | undefined
+}
+
+/** A page of a scan: the entries of `span` as of version `at`. */
+export interface ScannedPage {
+  readonly rows: readonly Row[]
+  readonly span: Span
+  readonly at: Version
+  /** Whether it was read at the same version as the previous page, because both belong to what was one range. */
+  readonly goesOn: boolean
+}
+
+/**
+ * Reads a span page by page and range by range. Each range is read at one version, even if it splits during the scan.
+ *
+ * A read pins its version against garbage collection for `readPinMs`. To let the caller pause between pages, a timer
+ * renews the pin by reading one row from each range that must still be read at that version.
+ */
+export class SpanScanner extends WheelTimer {
+  readonly #deps: SpanScannerDeps
+  readonly #request: SpanScanRequest
+  readonly #call: CoreCallOptions
+  /** The part of the span that has not been read; null: nothing is left. */
+  #unread: Span | null
+  /**
+   * The unread rest of the present range, and the version at which it is read. Null: the next page starts another
+   * range.
+   */
+  #pinned: { readonly span: Span; readonly at: Version } | null = null
+  #lastRequestAtMs: number
+
+  constructor(deps: SpanScannerDeps, request: SpanScanRequest, call: CoreCallOptions) {
+    super()
+    this.#deps = deps
+    this.#request = request
+    this.#call = call
+    this.#unread = request
+    this.#lastRequestAtMs = deps.clock.monotonicMs()
+  }
+
+  /** Reads the next page, which may be empty; null: there is none. Call it again only after it has resolved. */
+  async next(limit: number): Promise<ScannedPage | null> {
+    const unread = this.#unread
+    if (unread === null || !isValid(unread)) return null
+    const { reverse, keysOnly } = this.#request
+    this.#lastRequestAtMs = this.#deps.clock.monotonicMs()
+    const request = { ...unread, reverse, keysOnly, limit, at: this.#pinned?.at ?? null }
+    const { rows, resume, version: at, range } = this.#skipHidden(await this.#deps.scanPage(request, this.#call))
+    this.#unread = resume === null ? null : this.#remainderFrom(unread, resume)
+    const goesOn = this.#pinned !== null
+    const pinnedSpan = this.#pinned?.span ?? range
+    const remaining = resume === null ? null : this.#remainderFrom(pinnedSpan, resume)
+    this.#pinned = remaining === null || !isValid(remaining) ? null : { span: remaining, at }
+    if (this.#pinned === null) this.end()
+    else if (this.slot === 0) this.#scheduleRenewal()
+    const span = reverse
+      ? { start: resume ?? unread.start, end: unread.end }
+      : { start: unread.start, end: resume ?? unread.end }
+    return { rows, span, at, goesOn }
+  }
+
+  /** Removes the hidden rows from a page. If the page ends among them, the next one begins on their far side. */
+  #skipHidden(page: Page): Page {
+    const { hidden, reverse } = this.#request
+    if (hidden === undefined) return page
+    const rows = page.rows.filter(({ key }) => !contains(hidden, key))
+    if (page.resume === null || !contains(hidden, page.resume)) return { ...page, rows }
+    return { ...page, rows, resume: reverse ? hidden.start : hidden.end }
+  }
+
+  #remainderFrom({ start, end }: Span, resume: Key): Span {
+    return this.#request.reverse ? { start, end: resume } : { start: resume, end }
+  }
+
+  /** Ends the scan and stops pinning its version. */
+  end(): void {
+    this.#pinned = null
+    this.#deps.wheel.disarm(this)
+  }
+
+  #scheduleRenewal(): void {
+    const { clock, limits, wheel } = this.#deps
+    wheel.arm(this, clock.monotonicMs() + limits.readPinMs / PIN_RENEWALS)
+  }
+
+  override onDue(nowMs: number): void {
+    if (this.#pinned === null || this.#deps.limits.exceeds('scanPauseMsMax', nowMs - this.#lastRequestAtMs)) return
+    void this.#renewPin()
+    this.#scheduleRenewal()
+  }
+
+  /** Renews the pin on each remaining range. Errors are ignored, because the next page will report them. */
+  async #renewPin(): Promise<void> {
+    const { limits, scanPage } = this.#deps
+    const call = { ...this.#call, timeout: limits.readPinMs }
+    let from = this.#pinned?.span.start ?? null
+    while (this.#pinned !== null && from !== null) {
+      const { span, at } = this.#pinned
+      const end = compareEnds(span.end, this.#request.end) < 0 ? span.end : this.#request.end
+      if (!isValid({ start: from, end })) return
+      const request = { start: from, end, reverse: false, keysOnly: true, limit: 1, at }
+      const page = await scanPage(request, call).catch(() => null)
+      from = page?.range.end ?? null
+    }
+  }
+}
