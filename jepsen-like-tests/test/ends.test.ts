@@ -121,7 +121,7 @@ describe('a fault explains', () => {
     ['fatal: writing to the state database failed: Corruption: block checksum mismatch', [rot]],
     ['SIGBUS', [rot]],
     ['SIGABRT', []],
-    ['fatal: the store contradicts itself', []],
+    ['fatal: internal error in the store', []],
     ['uncaught exception: this node ends', []],
     ['assertion failed: applied goes back', []],
   ])('%s', (words, expected) => {

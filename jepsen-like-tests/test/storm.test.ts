@@ -125,7 +125,7 @@ describe('the sequence of faults', () => {
     await storm.run(() => {})
     expect(storm.explains(struck, end)).toBe(true)
     expect(storm.explains(other, end)).toBe(false)
-    expect(storm.explains(struck, { ...end, said: 'fatal: the store contradicts itself' })).toBe(false)
+    expect(storm.explains(struck, { ...end, said: 'fatal: internal error in the store' })).toBe(false)
     expect(storm.explains(struck, { ...end, atMs: beforeMs })).toBe(false)
   })
 

@@ -44,7 +44,7 @@ async function started(options: Partial<SimClusterOptions> = {}) {
     await probe.next()
     probe.pull().catch(() => {})
     await cluster.runFor(300)
-    const id = lengths('requests for changes').indexOf(1) + 1
+    const id = lengths('waiting watch requests').indexOf(1) + 1
     abort.abort()
     return id
   }
@@ -258,7 +258,7 @@ describe('the cost of watchers', () => {
     await watcher.take(1)
     const values = Array.from({ length: 50 }, (_, at) => at)
     for (const value of values) await put(value, 'a')
-    expect(sum(lengths('requests for changes'))).toBe(0)
+    expect(sum(lengths('waiting watch requests'))).toBe(0)
     expect(sum(lengths('bytes of recent changes'))).toBeGreaterThan(0)
     expect(Math.max(...lengths('bytes of recent changes'))).toBeLessThanOrEqual(2_000)
     await cluster.runFor(6_000)
@@ -280,7 +280,7 @@ describe('the cost of watchers', () => {
     const batches = pullAll()
     const entries = cluster.entriesApplied
     await cluster.runFor(2_700)
-    expect(lengths('requests for changes').sort()).toEqual([0, 0, 1_000])
+    expect(lengths('waiting watch requests').sort()).toEqual([0, 0, 1_000])
     expect(cluster.entriesApplied - entries).toBeLessThan(5)
     const beforeMs = cluster.nowMs
     await put(1, 'a')
@@ -312,7 +312,7 @@ describe('the cost of watchers', () => {
       follow().catch(() => {})
     }
     await cluster.runFor(3000)
-    expect(lengths('requests for changes')).toEqual([2, 2, 2])
+    expect(lengths('waiting watch requests')).toEqual([2, 2, 2])
     const beforeMs = cluster.nowMs
     expect(await watch({ from }).take(1)).toEqual([['a=1']])
     expect(cluster.nowMs - beforeMs).toBeLessThan(100)

@@ -108,7 +108,7 @@ describe('collection of old versions', () => {
       const client = new Client()
       const asked = { ...get(['a00']), weak: { kind: 'follower' } } as const
       store!.submit([asked], client)
-      await cluster.runWhile(() => client.said(asked) === 'nothing', 1_000)
+      await cluster.runWhile(() => client.outcome(asked) === 'nothing', 1_000)
       expect(client.values(asked)).toEqual([null])
     }
     expect(cluster.violations).toEqual([])

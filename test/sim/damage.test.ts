@@ -137,9 +137,9 @@ describe('damage in the state store', () => {
     store.submit(reads, client)
     await cluster.runFor(5)
     store.reportCorruption({ reason: 'a test says so', storages, changeLogs: [], gaps: [] })
-    expect(await cluster.runWhile(() => reads.some((read) => client.said(read) === 'nothing'), 30_000)).toBe(true)
+    expect(await cluster.runWhile(() => reads.some((read) => client.outcome(read) === 'nothing'), 30_000)).toBe(true)
     expect(await cluster.runWhile(() => cluster.orphanedData !== null, 10_000)).toBe(true)
-    const answered = reads.filter((read) => client.said(read) === 'rows')
+    const answered = reads.filter((read) => client.outcome(read) === 'rows')
     for (const read of answered)
       expect(client.values(read).filter((value) => value !== null)).toHaveLength(written.size)
     // Includes the reads that had to wait for a new state.

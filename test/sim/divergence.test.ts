@@ -15,7 +15,7 @@ interface Line {
 async function started(seed: string, limits: Partial<LimitValues> = {}) {
   const lines: Line[] = []
   const log = (_level: string, message: string, fields?: Readonly<Record<string, unknown>>) =>
-    lines.push({ message, what: fields?.what })
+    lines.push({ message, what: fields?.reason })
   const cluster = new SimCluster({ seed, syncMsMax: 2, limits, logger: { log } })
   await cluster.start()
   const givenUp = () => lines.filter(({ message }) => message.startsWith('a replica has lost its state'))
@@ -148,7 +148,7 @@ describe('a damaged entry that no other replica has any more', () => {
     for (const id of [1, 2, 3]) cluster.restart(id)
     expect(await cluster.runWhile(() => givenUp().length === 0, 20_000)).toBe(true)
     expect(givenUp().map(({ what }) => what)).toEqual([
-      expect.stringMatching(/^entry \d+ of its log is damaged, and no other replica has it$/),
+      expect.stringMatching(/^entry \d+ of its Raft log is corrupt, and no other replica has it$/),
     ])
     expect(await cluster.runWhile(() => !isWhole(cluster), 20_000)).toBe(true)
     expect(cluster.node(3).store!.replica(DATA)!.stateEpoch).toBeGreaterThan(0)

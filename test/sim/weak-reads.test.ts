@@ -54,8 +54,8 @@ class Scene {
   }
 
   async answer(request: GetRequest, withinMs = 1_000): Promise<string | null> {
-    await this.cluster.runWhile(() => this.#client.said(request) === 'nothing', withinMs)
-    const said = this.#client.said(request)
+    await this.cluster.runWhile(() => this.#client.outcome(request) === 'nothing', withinMs)
+    const said = this.#client.outcome(request)
     return said === 'rows' ? this.#client.values(request)[0]! : said
   }
 
@@ -80,8 +80,8 @@ class Scene {
     await this.cluster.runWhile(() => !raft.isReadyToServe(), ELECTION_MS)
     const request = put('a', value)
     this.cluster.node(node).store!.submit([request], this.#client)
-    await this.cluster.runWhile(() => this.#client.said(request) === 'nothing', 1_000)
-    expect(this.#client.said(request)).toBe('written')
+    await this.cluster.runWhile(() => this.#client.outcome(request) === 'nothing', 1_000)
+    expect(this.#client.outcome(request)).toBe('written')
   }
 
   /** Writes through the new leader that the other nodes have elected. */

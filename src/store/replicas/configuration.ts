@@ -21,3 +21,9 @@ export function isSameConfiguration(a: Configuration, b: Configuration): boolean
   const same = (x: readonly number[], y: readonly number[]) => x.length === y.length && x.every((id) => y.includes(id))
   return same(a.voters, b.voters) && same(a.outgoing, b.outgoing) && same(a.learners, b.learners)
 }
+
+/** Whether the replica is its range's only voter, so that no other replica can restore data that it loses. */
+export function isSoleVoter({ id, raft }: { id: number; raft: { configuration: Configuration } }): boolean {
+  const { voters, outgoing } = raft.configuration
+  return voters.length > 0 && [...voters, ...outgoing].every((voter) => voter === id)
+}

@@ -4,8 +4,9 @@ import type { Message } from '../raft/types.js'
 const BUFFER_MS = 200
 
 /**
- * Requests for votes in ranges that are not here yet. The child of a split campaigns as soon as the parent's leader has
- * applied the split, which the other nodes do a moment later. To Raft a kept request is one that was delayed on its way.
+ * Briefly buffers vote requests for ranges that have no replica on this node yet. The child range of a split campaigns
+ * as soon as the parent's leader has applied the split, and the other nodes apply it a moment later. Buffering is safe,
+ * because to Raft it looks like network delay.
  */
 export class EarlyVotes {
   readonly #requests = new Map<RangeId, { readonly from: NodeId; readonly message: Message; readonly expiresAtMs: number }>()
@@ -23,7 +24,7 @@ export class EarlyVotes {
     this.#requests.set(message.range, { from, message, expiresAtMs: this.#monotonicMs() + BUFFER_MS })
   }
 
-  /** Those whose ranges have come. Old ones are dropped. */
+  /** Removes and yields the requests whose replica now exists. Expired requests are dropped. */
   *take(replicas: ReadonlyMap<RangeId, unknown>): Generator<{ from: NodeId; message: Message }> {
     const nowMs = this.#monotonicMs()
     for (const [range, request] of this.#requests) {

@@ -33,18 +33,18 @@ export const EMPTY_RAFT_STATE: Omit<RecoveredRange, 'checkpoint'> = {
   hasLostData: false,
 }
 
-/** Assumed bytes per log entry found at the start; only new entries are measured. */
+/** The assumed size of a Raft log entry that was recovered at startup. Only new entries are measured. */
 const BYTES_PER_ENTRY = 512
 
 interface ReplicaFactoryDeps {
-  readonly host: ReplicaHost
+  readonly host: ReplicaHost<Replica>
   readonly incarnation: IncarnationId
   readonly random: Random
   readonly wal: Wal
   readonly reachability: Reachability
 }
 
-/** Creates replicas: recovered from the log, from the cluster's bootstrap, by a split, or empty to receive a snapshot. */
+/** Creates replicas and their Raft cores: from a checkpoint, from a split, or uninitialized to receive a snapshot. */
 export class ReplicaFactory {
   readonly #deps: ReplicaFactoryDeps
   readonly #tails: Tails
@@ -55,8 +55,9 @@ export class ReplicaFactory {
   }
 
   /**
-   * A replica recovered from its checkpoint and the log after it. Both hold all its votes and acknowledgements, so it
-   * may vote even without a state. The caller restores the sessions before anything is applied.
+   * Recovers a replica from its checkpoint and the Raft log after it. The WAL holds all of the replica's votes and
+   * acknowledgements, so it may vote even if it has no state. The caller must restore the session table before any
+   * entry is applied.
    */
   fromCheckpoint(range: RangeId, raftState: Omit<RecoveredRange, 'checkpoint'>, checkpoint: Checkpoint): Replica {
     return this.#create({
@@ -66,7 +67,7 @@ export class ReplicaFactory {
       bookkeeping: checkpoint.bookkeeping,
       sessions: null,
       ...(checkpoint.isInvalidated ? { storages: [], invalidatedStorages: checkpoint.storages } : { storages: checkpoint.storages }),
-      // If the whole state database was lost after the damage, nothing is left to be mended.
+      // If the whole state store was lost after the corruption was found, nothing is left to repair.
       isRepairable: checkpoint.isRepairable === true && checkpoint.storages.length > 0,
       applied: checkpoint.applied,
       checkpoint,
@@ -75,7 +76,7 @@ export class ReplicaFactory {
     })
   }
 
-  /** A replica without state, span or configuration, until it installs a snapshot. */
+  /** Creates a replica that has no state, span or configuration until it installs a snapshot. */
   uninitialized(range: RangeId, id: ReplicaId): Replica {
     return this.#create({
       range,
@@ -91,17 +92,21 @@ export class ReplicaFactory {
   }
 
   /**
-   * The replica of the child range created by a split, which was just applied. Null if this node has none: its id is
-   * lower than `lowest`, so it was removed, or our log may have lost votes or acknowledgements. If the parent's split
-   * is being replayed, our log may already hold the child's term, vote and entries, and these are kept.
+   * Creates this node's replica of the child range of a split that was just applied. The child has one replica on each
+   * node that has a replica of the parent. If the split is being replayed, the WAL may already hold the child's term,
+   * vote and entries, and these are kept.
    *
-   * On the node that leads the parent, the child campaigns at once. Elsewhere it votes only for that node for one
-   * election timeout, so that nobody else leads the child's keys while the parent's leader may still serve them. A
-   * child that already existed before this start is an ordinary follower instead, as it may have confirmed a lease of
-   * the child's own leader. If the parent's leader became a voter after the split, and applies the split only now, it
-   * is a learner of the child: it can't campaign, and the others do after that timeout.
+   * The leaders of parent and child must never serve the same keys. So the child campaigns immediately on the node that
+   * leads the parent, which has just stopped serving them. On the other nodes, the child votes only for that node for
+   * one election timeout. There are two special cases:
    *
-   * The child has one replica on each node that has one of the parent, so each node finds its own.
+   * - A child that existed before the node restarted is an ordinary follower, because it may have confirmed a lease of
+   *   the child's own leader.
+   * - If the parent's leader became a voter after the split and applies the split only now, it is a learner of the
+   *   child. It cannot campaign, so the other replicas do after the timeout.
+   *
+   * @returns Null if this node must not run the child: it is not a member, the replica was removed (its id is below
+   * `minReplicaId`), or the WAL may have lost its votes or acknowledgements.
    */
   fromSplit(
     parent: Replica,
@@ -117,7 +122,7 @@ export class ReplicaFactory {
     const range = descriptor.range
     const raftState = this.#deps.wal.recovered.get(range) ?? { ...EMPTY_RAFT_STATE, checkpoint: null }
     if (own === undefined || own.replica < options.minReplicaId || raftState.hasLostData) return null
-    assert(raftState.checkpoint === null, 'a child with a state of its own is not cut again', range)
+    assert(raftState.checkpoint === null, 'a split must not recreate a child range that has a checkpoint', range)
     const firstStart: InitialState['start'] =
       parent.isLeader && own.role !== 'learner'
         ? { kind: 'campaign' }
@@ -155,7 +160,8 @@ export class ReplicaFactory {
     const { truncated } = init.checkpoint ?? { truncated: LOG_START }
     const reader: LogReader = wal.reader(range)
     const hardState: HardState = raftState.hardState
-    // The closures below live as long as the replica, and keep alive whatever any closure of this method uses.
+    // The closures below live as long as the replica, and retain every variable that any of them captures. Capture only
+    // the descriptor, not the whole bookkeeping.
     const { descriptor } = bookkeeping
     let replica: Replica | null = null
     const addressBook = new AddressBook(() => replica?.descriptor ?? descriptor)
@@ -207,13 +213,13 @@ export class ReplicaFactory {
 }
 
 function intactConfigurations(raftState: Omit<RecoveredRange, 'checkpoint'>, above: LogIndex): LogIndex[] {
-  const damaged = new Set(raftState.corruptIndexes)
-  return raftState.configurations.filter((index) => index > above && !damaged.has(index))
+  const corrupt = new Set(raftState.corruptIndexes)
+  return raftState.configurations.filter((index) => index > above && !corrupt.has(index))
 }
 
 const EMPTY_SPAN: Span = { start: '' as Key, end: '' as Key }
 
-/** The bookkeeping of a range whose state is yet to come. `span`: its last known span. */
+/** Bookkeeping for a replica that is waiting for its first snapshot. `span` is the range's last known span. */
 export function placeholderBookkeeping(range: RangeId, span = EMPTY_SPAN): Bookkeeping {
   return initialBookkeeping({
     range,
@@ -240,6 +246,6 @@ export function initialBookkeeping(descriptor: Descriptor): Bookkeeping {
 }
 
 function replicasIn([command, ...others]: readonly Command[]): readonly ReplicaDescriptor[] {
-  assert(command?.kind === 'replicas' && others.length === 0, 'a configuration entry is one command', command?.kind)
+  assert(command?.kind === 'replicas' && others.length === 0, 'a configuration entry must hold exactly one membership command', command?.kind)
   return command.replicas
 }

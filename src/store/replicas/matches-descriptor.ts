@@ -5,8 +5,8 @@ import { contains } from '../../common/range/span.js'
 import type { Replica } from './replica.js'
 
 /**
- * Whether the replica's range is the one that the client meant. A scan stays within one range: the SDK splits it at
- * range borders.
+ * Whether the request was routed with the replica's current descriptor: the generation matches and all keys are inside
+ * the span. A scan or watch must also end inside the span, because the SDK splits those at range boundaries.
  */
 export function matchesDescriptor(replica: Replica, request: RangeRequest): boolean {
   const keys = requestKeys(request)

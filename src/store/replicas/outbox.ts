@@ -3,8 +3,8 @@ import type { Reply, ReplySink } from '../../common/protocol/requests.js'
 import type { PeerMessage, PeerTransport } from './ports.js'
 
 /**
- * Collects what the node sends at the end of a turn: one frame per peer, one message per client connection. The maps are
- * replaced, not cleared (docs/reference/performance.md, "Code that runs per entry").
+ * Collects what the node sends at the end of a loop iteration: one frame per peer, and one message per client
+ * connection. The maps are replaced instead of cleared (docs/reference/performance.md, "Code that runs per entry").
  */
 export class StoreOutbox {
   #messages = new Map<NodeId, PeerMessage[]>()

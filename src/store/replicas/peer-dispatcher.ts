@@ -41,7 +41,7 @@ export interface PeerDispatcherDeps {
   markActive(replica: Replica): void
 }
 
-/** Dispatches the messages of other nodes. */
+/** Routes each message from another node to the Raft core or store component that handles it. */
 export class PeerDispatcher {
   readonly #deps: PeerDispatcherDeps
   readonly #earlyVotes: EarlyVotes
@@ -112,7 +112,7 @@ export class PeerDispatcher {
       case 'digest':
         return consistency.onDigest(message)
       case 'beat':
-        // NodeHeartbeats took it on arrival.
+        // `NodeHeartbeats` already handled it when the frame arrived.
         return
       case 'advance':
         return this.#advance(message)
@@ -137,7 +137,8 @@ export class PeerDispatcher {
       replica.raft.step(message)
       return this.#deps.markActive(replica)
     }
-    // A removed replica can't depose the leader, but would ask for votes for ever if it were not told (thesis 4.2.3).
+    // A removed replica cannot depose the leader, but it would request votes forever unless it is notified (thesis
+    // 4.2.3).
     if (replica.addressBook.isRemoved(message.from) && expectsReply(message)) {
       this.#deps.send(from, removalNotice(message.from, replica))
     }

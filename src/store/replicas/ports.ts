@@ -6,7 +6,7 @@ import type { Bookkeeping } from '../kv/types.js'
 import type { Entry, Message } from '../raft/types.js'
 import type { SnapshotPosition } from '../storage/types.js'
 
-/** Sent by a node that leads a range, or just started, to the leader of the meta range. Repeated until the index has it. */
+/** Reports descriptors and node addresses to the meta range's leader. Repeated until the meta index contains them. */
 export interface ReportMessage {
   readonly type: 'report'
   readonly descriptors: readonly Descriptor[]
@@ -20,32 +20,38 @@ export interface AllocateMessage {
   readonly count: number
 }
 
-/** `first` null: the node does not lead the meta range, or can't allocate now. */
+/**
+ * The reply to `allocate`. `first` is the first new id, or null if the node does not lead the meta range or cannot
+ * allocate now.
+ */
 export interface AllocatedMessage {
   readonly type: 'allocated'
   readonly request: number
   readonly first: number | null
 }
 
-/** Sent to all nodes when the record is new, and at the start of every session. */
+/** Announces a loss-of-quorum recovery. Sent to all nodes when the record is new, and whenever a peer connects. */
 export interface RecoveredMessage {
   readonly type: 'recovered'
   readonly record: RecoveryRecord
 }
 
-/** The sender's disk has no room for writes. Repeated while that lasts. */
+/** Reports that the sender's disk is full. Repeated for as long as it is. */
 export interface DiskFullMessage {
   readonly type: 'full'
 }
 
-/** From each node to each other one, every heartbeat interval: it stands in for the heartbeats of resting ranges. */
+/**
+ * Sent by each node to every other node once per heartbeat interval. It replaces the Raft heartbeats of quiescent
+ * ranges.
+ */
 export interface NodeHeartbeatMessage {
   readonly type: 'beat'
-  /** The nodes whose beats the sender gets. */
+  /** The nodes from which the sender currently receives node heartbeats. */
   readonly hears: readonly NodeId[]
 }
 
-// ---- between replicas, besides Raft's: each names the range, the sender's and the receiver's replica ----
+// ---- replica-to-replica messages other than Raft's ----
 
 interface BetweenReplicas {
   readonly range: RangeId
@@ -54,22 +60,22 @@ interface BetweenReplicas {
 }
 
 /**
- * A follower serves reads at `version`, or is asked to: the leader makes the log reach that version, with an empty
- * entry if necessary, and keeps the history from there on.
+ * Tells the leader that a follower is serving, or waiting to serve, a read at `version`. The leader advances the Raft
+ * log to that version, with an empty entry if necessary, and retains the MVCC history from that version on.
  */
 export interface AdvanceMessage extends BetweenReplicas {
   readonly type: 'advance'
   readonly version: Version
 }
 
-/** Asks for a committed entry whose payload is damaged in the sender's log. */
+/** Asks for a committed entry whose payload is corrupt in the sender's log. */
 export interface FetchEntryMessage extends BetweenReplicas {
   readonly type: 'fetchEntry'
   readonly index: LogIndex
   readonly term: Term
 }
 
-/** `entry` null: this replica's log no longer has it, or has it damaged too. */
+/** The reply to `fetchEntry`. `entry` is null if the sender's copy is truncated or also corrupt. */
 export interface FetchedEntryMessage extends BetweenReplicas {
   readonly type: 'fetchedEntry'
   readonly index: LogIndex
@@ -77,31 +83,31 @@ export interface FetchedEntryMessage extends BetweenReplicas {
 }
 
 /**
- * Asks for records that are missing in the sender's state, up to version `upTo`. `id` is unique within the sender's
- * boot.
+ * Requests records, up to version `upTo`, that the sender lost to corruption. `id` is unique within the sender's
+ * incarnation.
  */
 export interface FetchRecordsMessage extends BetweenReplicas {
   readonly type: 'fetchRecords'
   readonly id: number
-  /** Asks for journal records of this range with a version above that of `after`. Null: for the records of keys. */
+  /** The range whose change log records above `after.version` are requested, or null to request MVCC records. */
   readonly journal: RangeId | null
   readonly after: SnapshotPosition
-  /** The first key that is not wanted; null: there is none. */
+  /** The exclusive end key, or null for no upper bound. */
   readonly end: Key | null
   readonly upTo: Version
 }
 
-/** Records from the asked place on. */
+/** One page of records, starting at the requested position. */
 export interface FoundRecords {
-  /** Reads below this version may lack records. For a journal: records up to this version may be missing. */
+  /** Reads below this version may miss records. For a change log, records up to this version may be missing. */
   readonly floor: Version
-  /** Where the rest begins; null: these are all. */
+  /** The start of the next page, or null if this is the last one. */
   readonly next: SnapshotPosition | null
   /** Encoded like a chunk of a snapshot. */
   readonly bytes: Uint8Array
 }
 
-/** `found` null: this replica lacks some of them too. */
+/** The reply to `fetchRecords`. `found` is null if the sender cannot supply the records either. */
 export interface FetchedRecordsMessage extends BetweenReplicas {
   readonly type: 'fetchedRecords'
   readonly id: number
@@ -115,7 +121,7 @@ export interface DigestMessage extends BetweenReplicas {
   readonly digest: number
 }
 
-/** Offers the range's state at `index` as a snapshot. `id` is unique within the sender's boot. */
+/** Offers the range's state at `index` as a snapshot. `id` is unique within the sender's incarnation. */
 export interface SnapshotOfferMessage extends BetweenReplicas {
   readonly type: 'snapshotOffer'
   /** The term in which the sender leads. */
@@ -124,19 +130,20 @@ export interface SnapshotOfferMessage extends BetweenReplicas {
   readonly index: LogIndex
   readonly entryTerm: Term
   readonly timestamp: Version
-  /** As of `index`. */
+  /** The range's bookkeeping as of `index`. */
   readonly bookkeeping: Bookkeeping
   /** One of `URGENCY`. */
   readonly urgency: number
 }
 
 /**
- * Which part of a range's state a replica has: the journal up to version `upTo`, and for keys up to `after`, everything
- * written up to there, as far back as old versions are kept. A snapshot can add the rest.
+ * The part of a range's state that a snapshot receiver already has, so that only the rest needs to be sent. The
+ * receiver has the change log up to version `upTo`. For keys up to `after`, it also has every retained MVCC record up
+ * to that version.
  */
 export interface SnapshotProgress {
   readonly upTo: Version
-  /** The last key and version in the order of a snapshot; null: all keys. */
+  /** The last key and version received, in snapshot order, or null if the receiver has all keys. */
   readonly after: SnapshotPosition | null
 }
 
@@ -145,9 +152,9 @@ export interface SnapshotPullMessage extends BetweenReplicas {
   readonly type: 'snapshotPull'
   readonly id: number
   readonly sequence: number
-  /** Only with the first pull: what the receiver already has and need not be sent. */
+  /** What the receiver already has. Set only in the first pull. */
   readonly held: SnapshotProgress | null
-  /** Clients use the receiving node, so the snapshot is to be paced. */
+  /** Whether the receiving node is serving client traffic, in which case the sender throttles the snapshot. */
   readonly hasCallers: boolean
 }
 
@@ -156,39 +163,39 @@ export interface SnapshotChunkMessage extends BetweenReplicas {
   readonly id: number
   readonly sequence: number
   readonly last: boolean
-  /** The snapshot builds on this, so only a receiver that has it can use the snapshot. */
+  /** The progress that the snapshot builds on. Only a receiver with exactly this progress can use it. */
   readonly since: SnapshotProgress
-  /** What the receiver has after this chunk and all before it. */
+  /** The receiver's progress once it has written this chunk. */
   readonly held: SnapshotProgress
-  /** What it counts against the pace of both nodes, in bytes; 0: it is not paced. */
+  /** The bytes that the chunk is charged against both nodes' throttles, or 0 if it is not throttled. */
   readonly cost: number
   /** Encoded by storage (codec/chunk) with its own checksum. At most limits.frameBytesMax. */
   readonly bytes: Uint8Array
 }
 
-/** From either side: the transfer ends here, for this reason. */
+/** Declines or aborts a snapshot transfer. Either side can send it. */
 export interface SnapshotRejectedMessage extends BetweenReplicas {
   readonly type: 'snapshotRefused'
   readonly id: number
   readonly reason: string
 }
 
-// ---- about a replica, between nodes ----
+// ---- node-to-node messages about membership ----
 
 interface AboutReplica {
   readonly range: RangeId
   readonly replica: ReplicaId
 }
 
-/** This node has no such replica, and does not know that it was removed. */
+/** Reports that the sender does not have the addressed replica, and does not know it to be removed. */
 export interface AbsentMessage extends AboutReplica {
   readonly type: 'absent'
 }
 
-/** The replica was removed from its range for good: an applied descriptor does not list it and has a higher `nextReplica`. */
+/** Reports that the replica was permanently removed: an applied descriptor omits it and has a higher `nextReplica`. */
 export interface RemovedMessage extends AboutReplica {
   readonly type: 'removed'
-  /** Entries that the sender has applied: the range's last splits, and its last entry. */
+  /** Entries that the sender knows to be committed: the range's latest splits, and its last applied entry. */
   readonly committed: Bookkeeping['splits']
 }
 
@@ -204,35 +211,38 @@ export interface PlaceMessage {
 }
 
 /**
- * The node has no other replica in the range's span and would accept a new one. The nonce is valid during this boot of
- * the node.
+ * Reports that the sender has no other replica in the range's span and would accept a new one. The nonce is valid until
+ * the sender restarts.
  */
 export interface VacantMessage extends AboutReplica {
   readonly type: 'vacant'
   readonly nonce: number
 }
 
-/** From a leader to a node without a replica of the range: would it take one? */
+/** Sent by a leader to ask a node that has no replica of the range whether it would accept one. */
 export interface InviteMessage {
   readonly type: 'invite'
   readonly descriptor: Descriptor
 }
 
-/** It would; the nonce is that of `vacant`. */
+/** Accepts an invitation. The nonce works as in `VacantMessage`. */
 export interface InviteAcceptedMessage {
   readonly type: 'willing'
   readonly range: RangeId
   readonly nonce: number
 }
 
-/** Was the sender's replica removed? Answered only if it was. */
+/** Asks whether the sender's replica has been removed from its range. The receiver replies only if it has. */
 export interface RemovalCheckMessage extends AboutReplica {
   readonly type: 'doubt'
 }
 
 // ---- placement ----
 
-/** From the arranger to each node, every second. `heard`: the survey whose answer it got last; 0: none. */
+/**
+ * Sent by the allocator to each node every second to poll its stats. It carries the number of this poll, and of the
+ * last poll to which the allocator received the node's response (0 if none).
+ */
 export interface StatsRequestMessage {
   readonly type: 'survey'
   readonly survey: number
@@ -241,7 +251,7 @@ export interface StatsRequestMessage {
 
 export interface RangeStats {
   readonly range: RangeId
-  /** In which the sender leads. */
+  /** The term in which the sender leads the range. */
   readonly term: Term
   readonly bytes: number | null
   readonly load: number
@@ -255,13 +265,16 @@ export interface StatsResponseMessage {
   readonly capacityBytes: number | null
   readonly busyPercent: number
   readonly isFull: boolean
-  /** It has a replica besides that of the meta range. */
+  /** Whether the node has a replica of any range other than the meta range. */
   readonly hasData: boolean
-  /** What has changed since the answer that the arranger got last. */
+  /** The range stats that changed since the last response that the allocator received. */
   readonly ranges: readonly RangeStats[]
 }
 
-/** A hint, repeated until it is done. A replica with a newer descriptor than the arranger's ignores it. */
+/**
+ * Asks a range's replicas to carry out a placement operation. It is only a hint, and the allocator repeats it until the
+ * operation is complete. A replica whose descriptor is newer than the allocator's ignores it.
+ */
 export interface PlacementOperationMessage {
   readonly type: 'order'
   readonly range: RangeId
@@ -273,7 +286,10 @@ export interface PlacementOperationMessage {
   readonly rule: PlacementRule
 }
 
-/** If the receiver leads the range in this term, that is an operator's wish. */
+/**
+ * Tells the receiver that an operator chose it as the range's leader for this term, so the allocator should not move
+ * the leadership.
+ */
 export interface PinMessage {
   readonly type: 'pin'
   readonly range: RangeId
@@ -309,7 +325,7 @@ export type PeerMessage =
   | PlacementMessage
   | MoveMessage
 
-/** A frame from another node. All its messages come from one boot of that node. */
+/** A frame from another node. All its messages come from one incarnation of that node. */
 export interface PeerFrame {
   readonly from: NodeId
   readonly incarnation: IncarnationId
@@ -318,7 +334,7 @@ export interface PeerFrame {
   readonly messages: readonly PeerMessage[]
 }
 
-/** Which other nodes this one lets in, and the recoveries that have given some up. */
+/** Records which peers this node admits, and which ones loss-of-quorum recoveries have excluded. */
 export interface Roster {
   readonly peers: readonly PeerInventory[]
   /** Whether any other node has ever connected. */
@@ -326,11 +342,14 @@ export interface Roster {
   readonly records: readonly RecoveryRecord[]
   readonly durableRecords: readonly RecoveryRecord[]
   isFenced(node: NodeId): boolean
-  /** Keeps the record's lost nodes out from now on. Calls `done` when it is on disk, or that has failed. */
+  /** Stores the record and excludes its lost nodes from now on. Calls `done` when the write has succeeded or failed. */
   keep(record: RecoveryRecord, done: () => void): void
 }
 
-/** Unreliable and unordered; frames that do not fit are dropped. Called at most once per peer and turn. */
+/**
+ * Sends messages to other nodes. Delivery is unreliable and unordered, and frames are dropped when the send buffer is
+ * full. The store calls `send` at most once per peer and loop iteration.
+ */
 export interface PeerTransport {
   send(to: NodeId, messages: readonly PeerMessage[]): void
 }

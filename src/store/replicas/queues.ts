@@ -3,7 +3,7 @@ import type { StateStore } from '../storage/types.js'
 import type { Replica } from './replica.js'
 import { EXTRA_SLOTS } from './snapshots/urgency.js'
 
-/** Something that is waiting, and its limit. `length` and `bound` have the same unit, which the name states. */
+/** The current size of a queue, and its limit. `length` and `bound` have the same unit, which `name` states. */
 export interface QueueUsage {
   readonly name: string
   readonly length: number
@@ -11,8 +11,9 @@ export interface QueueUsage {
 }
 
 /**
- * Every queue that others can fill, with its limit. For queues per range, the fullest one is shown. `bound` includes
- * what may exceed the configured limit, such as one more entry of the largest size.
+ * Lists every queue that clients or peers can fill, so that tests can check that memory use is bounded. For per-range
+ * queues it reports the fullest one. `bound` includes any permitted overshoot of the configured limit, such as one more
+ * entry of the maximum size.
  */
 export function queueUsages(deps: {
   readonly limits: Limits
@@ -46,15 +47,15 @@ export function queueUsages(deps: {
       bound: rangeProposalBytesMax + entryBytesMax,
     },
     {
-      name: 'bytes of entries that the log has on disk',
+      name: 'bytes of cached entries that are already in the WAL',
       length: all.reduce((sum, { raft }) => sum + raft.spareBytes, 0),
       bound: tailBytesMax,
     },
     { name: 'read bytes of a range', length: maxOverReplicas(({ reads }) => reads.bytes), bound: rangeReadBytesMax },
-    { name: 'bytes of reads by version of a range', length: deps.followerReadBytes, bound: rangeReadBytesMax },
+    { name: 'follower read bytes of a range', length: deps.followerReadBytes, bound: rangeReadBytesMax },
     ...deps.others,
     {
-      name: 'overlay bytes',
+      name: 'write buffer bytes',
       length: deps.state.writeBufferBytes,
       // Each range may start applying one more entry when the limit is almost reached.
       bound: writeBufferBytesMax + 2 * entryBytesMax * Math.max(1, all.length),

@@ -11,9 +11,9 @@ import type { ReplicaHost } from './replica-types.js'
 import type { RequestHandler } from './request-handler.js'
 import type { Maintenance } from './maintenance/maintenance.js'
 
-/** The callbacks by which replicas report events during a turn. */
+/** The callbacks by which replicas report events during a loop iteration. */
 export type ReplicaEvents = Pick<
-  ReplicaHost,
+  ReplicaHost<Replica>,
   'send' | 'onApplied' | 'onSplit' | 'onLeadership' | 'onMembershipChange' | 'onSnapshotsNeeded'
 >
 
@@ -22,16 +22,16 @@ interface ReplicaEventDeps {
   readonly nodes: KnownNodes
   readonly outbox: StoreOutbox
   readonly logger: Logger
-  /** Called late, as these are created after the replicas' host. */
+  /** These three are getters because the components are created after the event handlers. */
   metaPublisher(): MetaPublisher
   requests(): RequestHandler
   maintenance(): Maintenance
-  /** It has begun to lead, or to lead another span. */
+  /** Called when the replica becomes the leader, and when a split changes a leader's span. */
   onLeading(replica: Replica): void
   onApplied(replica: Replica, applied: AppliedEntry): void
 }
 
-/** Passes the replicas' reports to the parts that handle them. */
+/** Creates the callbacks that forward replica events to the store components that react to them. */
 export function replicaEventHandlers(deps: ReplicaEventDeps): ReplicaEvents {
   const { index, nodes, outbox, logger, metaPublisher, requests, maintenance } = deps
   return {
@@ -48,7 +48,7 @@ export function replicaEventHandlers(deps: ReplicaEventDeps): ReplicaEvents {
       }
       if (applied.journal !== null) replica.retention.recordWrite(replica.clock)
       deps.onApplied(replica, applied)
-      // Last, as the replica may find that its state has diverged, and give it up.
+      // This comes last because the check may find that the replica has diverged and invalidate its state.
       if (applied.digest !== null) maintenance().consistency.applied(replica, applied.digest)
     },
     onSplit(parent, effect, storages) {
@@ -60,7 +60,7 @@ export function replicaEventHandlers(deps: ReplicaEventDeps): ReplicaEvents {
     onLeadership(replica) {
       const { raft, leaderNode, range } = replica
       const { role, term, leader } = raft
-      // Of the steps of an election, its beginning and its end.
+      // Log only the start and the end of an election.
       if (leader !== null || role === 'preCandidate')
         logger.log('info', 'leadership', { range, role, term, leader, leaderNode })
       replica.load.restart()

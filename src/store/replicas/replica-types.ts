@@ -8,14 +8,13 @@ import type { Raft } from '../raft/raft.js'
 import type { Message } from '../raft/types.js'
 import type { Checkpoint, StateChunk, StateStore } from '../storage/types.js'
 import type { AddressBook } from './index/address-book.js'
-import type { Replica } from './replica.js'
 
-/** What the node provides to a replica. */
-export interface ReplicaHost {
+/** The services and event callbacks that the store provides to a replica of type `R`. */
+export interface ReplicaHost<R = never> {
   readonly limits: Limits
   readonly state: StateStore
   readonly codec: EntryCodec
-  /** Number of the log batch after which all entries known now are durable here. */
+  /** The number of the WAL batch that makes all entries appended so far durable on this node. */
   walBatch(): number
   /** The node's clock in ticks. */
   tick(): number
@@ -24,31 +23,32 @@ export interface ReplicaHost {
   monotonicMs(): number
   wallMs(): number
   readonly buggify: Buggify
-  send(replica: Replica, message: Message): void
-  /** Includes the replica in the next turn. */
-  markActive(replica: Replica): void
+  send(replica: R, message: Message): void
+  /** Includes the replica in the next loop iteration. */
+  markActive(replica: R): void
   /** The state machine has applied an entry, which may have created records or a child range. Called in log order. */
-  onApplied(replica: Replica, applied: AppliedEntry): void
-  onSplit(replica: Replica, effect: SplitEffect, childStorages: Checkpoint['storages']): void
-  onLeadership(replica: Replica): void
+  onApplied(replica: R, applied: AppliedEntry): void
+  onSplit(replica: R, effect: SplitEffect, childStorages: Checkpoint['storages']): void
+  onLeadership(replica: R): void
   /** The replica has applied a membership change, which may have removed it. */
-  onMembershipChange(replica: Replica): void
-  /** The core asks for snapshots for these replicas. */
-  onSnapshotsNeeded(replica: Replica, to: readonly ReplicaId[]): void
+  onMembershipChange(replica: R): void
+  /** The Raft core requests snapshots for the followers in `to`. */
+  onSnapshotsNeeded(replica: R, to: readonly ReplicaId[]): void
 }
 
-/** Implemented by storage. It is passed in, as this module may import only storage's types. */
+/** Encodes log entries and snapshot chunks. It is injected because this module may import only types from storage. */
 export interface EntryCodec {
   encodeCommands(commands: readonly Command[]): Uint8Array
   decodeCommands(payload: Uint8Array): readonly Command[]
   recordDigest(record: StateRecord): number
-  /** The newest range version that this program supports. */
+  /** The newest range version that this binary supports. */
   readonly rangeVersion: number
   encodeChunk(chunk: StateChunk): Uint8Array
-  /** Null: damaged, or not a chunk. */
+  /** Returns null if the bytes are corrupt or are not a chunk. */
   decodeChunk(bytes: Uint8Array): StateChunk | null
 }
 
+/** The initial state from which `ReplicaFactory` constructs a replica. */
 export interface ReplicaInit {
   readonly range: RangeId
   readonly id: ReplicaId
@@ -56,20 +56,20 @@ export interface ReplicaInit {
   readonly addressBook: AddressBook
   readonly bookkeeping: Bookkeeping
   readonly sessions: SessionTable | null
-  /** Empty: the replica has no state and waits for a snapshot. */
+  /** The storage ids that hold the replica's records. Empty if it has no state and is waiting for a snapshot. */
   readonly storages: Checkpoint['storages']
-  /** Storages of a damaged state. */
+  /** The storages of a state that was invalidated because it is corrupt. */
   readonly invalidatedStorages: Checkpoint['storages']
-  /** That state only lacks records, at places that the state database knows. */
+  /** Whether the invalidated state only has known gaps, which can be fetched from other replicas. */
   readonly isRepairable: boolean
   readonly applied: { readonly index: LogIndex; readonly term: Term }
-  /** The newest checkpoint in our log; null if there is none yet. */
+  /** The newest checkpoint in the WAL; null if there is none yet. */
   readonly checkpoint: Checkpoint | null
-  /** Estimated size of its log above `truncated`. */
+  /** The estimated size of the Raft log above its truncation point. */
   readonly logBytes: number
 }
 
-/** A state at `applied` that a snapshot has brought and that is durable. It replaces the replica's state. */
+/** A durable state as of entry `applied`, from a snapshot or a repair, that is ready to replace the replica's state. */
 export interface StagedState {
   readonly machine: RangeMachine
   readonly storages: Checkpoint['storages']

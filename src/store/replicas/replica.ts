@@ -26,7 +26,10 @@ import { Proposer } from './writes/proposer.js'
 
 type SnapshotPosition = Pick<SnapshotOfferMessage, 'index' | 'entryTerm' | 'bookkeeping'>
 
-/** One node's replica of a range: its Raft core, its state machine, and the requests that wait for them. */
+/**
+ * One node's replica of a range: its Raft core, its state machine, and the requests that wait for them. A replica does
+ * nothing by itself. `Store` drives it, in each loop iteration for which it was marked active.
+ */
 export class Replica implements WalClient, Schedulable {
   readonly range: RangeId
   readonly id: ReplicaId
@@ -40,23 +43,23 @@ export class Replica implements WalClient, Schedulable {
   readonly #proposer: Proposer
   readonly #lease: Lease
   scheduledTick = 0
-  /** Belongs to `Tally`. */
+  /** Owned by `ReplicaCounters`. */
   counterFlags = 0
-  readonly #host: ReplicaHost
+  readonly #host: ReplicaHost<Replica>
   readonly #checkpoints: Checkpoints
   #isDraining = false
   #isFull = false
   #isRemoved = false
   #isBeingRepaired: boolean
   /**
-   * Index of the first damaged log entry that is not applied yet. It must be fetched from another replica before
+   * Index of the first corrupt log entry that is not applied yet. It must be fetched from another replica before
    * anything after it can be applied.
    */
   #firstCorruptIndex: LogIndex | null = null
-  /** The tick up to which the core's clock was advanced. */
+  /** The tick up to which the Raft core's clock was advanced. */
   #syncedTick: number
 
-  constructor(host: ReplicaHost, deps: ReplicaInit) {
+  constructor(host: ReplicaHost<Replica>, deps: ReplicaInit) {
     this.#host = host
     this.#lease = new Lease(host, leaseMsOf(host.limits))
     this.proposals = new Proposals(host.limits)
@@ -79,7 +82,10 @@ export class Replica implements WalClient, Schedulable {
     return this.#state.machine
   }
 
-  /** False: it is new, or its state was lost. It may still vote, but applies nothing and waits for a snapshot. */
+  /**
+   * False if the replica is new or has lost its state. It may still vote, but it applies nothing until a snapshot or
+   * repair completes.
+   */
   get hasState(): boolean {
     return this.storages.length > 0
   }
@@ -88,24 +94,28 @@ export class Replica implements WalClient, Schedulable {
     return this.#state.storages
   }
 
-  /** The replica has no state, as that lacks records, but nothing else is wrong with it. */
+  /** Whether the state is invalidated only because of known gaps, which can be fetched from other replicas. */
   get isRepairable(): boolean {
     return !this.hasState && this.#state.isRepairable
   }
 
-  /** The storages from which other replicas may get records. The state may lack some, if the database knows of that. */
+  /**
+   * The storages from which other replicas may fetch records for a repair. They may have gaps, which the state store
+   * tracks.
+   */
   get readableStorages(): Checkpoint['storages'] {
     return this.isRepairable ? this.#state.invalidatedStorages : this.storages
   }
 
   /**
-   * All storages that the replica may still need: of its state, of a damaged one not yet replaced, and of the
-   * checkpoints in our log.
+   * All storages that must not be deleted: those of the current state, of an invalidated state that has not been
+   * replaced yet, and of the checkpoints in the WAL.
    */
   get referencedStorages(): readonly Checkpoint['storages'][number][] {
     return [...this.#state.storages, ...this.#state.invalidatedStorages, ...this.#checkpoints.storages]
   }
 
+  /** Changes whenever the state is replaced or invalidated. Asynchronous work compares it to detect stale results. */
   get stateEpoch(): number {
     return this.#state.stateEpoch
   }
@@ -119,12 +129,15 @@ export class Replica implements WalClient, Schedulable {
     return this.machine.bookkeeping.lineage
   }
 
-  /** The ranges whose journals are needed to rebuild its sessions, its own first. */
+  /** The ranges whose change logs are needed to rebuild the session table: this range first, then its ancestors. */
   get changeLogs(): readonly RangeId[] {
     return journalsOf(this.machine.bookkeeping)
   }
 
-  /** Keys that it once had and that may have been split off without this node applying the split; null if there are none. */
+  /**
+   * A former span of this replica, parts of which may have been split off without this node applying the split (see
+   * `SkippedSplits`).
+   */
   get vacated(): VacatedSpan | null {
     return this.#checkpoints.vacated
   }
@@ -133,7 +146,7 @@ export class Replica implements WalClient, Schedulable {
     return overlaps(this.descriptor.span, span)
   }
 
-  /** Term of an entry in its log; null if the log does not have the entry, or no longer. */
+  /** The term of the Raft log entry at `index`, or null if it is truncated or beyond the end of the log. */
   termAt(index: LogIndex): Term | null {
     return index < this.truncated || index > this.raft.lastIndex ? null : this.raft.termAt(index)
   }
@@ -146,6 +159,7 @@ export class Replica implements WalClient, Schedulable {
     return this.machine.bookkeeping.descriptor
   }
 
+  /** The timestamp of the last applied entry. The replica has every write up to this version. */
   get clock(): Version {
     return this.machine.bookkeeping.clock
   }
@@ -158,7 +172,10 @@ export class Replica implements WalClient, Schedulable {
     return this.#state.applied.term
   }
 
-  /** Whether it serves writes and reads as the leader. Without a state it may only lead until another replica can. */
+  /**
+   * Whether this replica serves requests as the leader. A Raft leader without state does not count: it leads only until
+   * another replica can.
+   */
   get isLeader(): boolean {
     return this.raft.role === 'leader' && this.hasState
   }
@@ -178,14 +195,15 @@ export class Replica implements WalClient, Schedulable {
 
   // ---- time ----
 
-  /** A removed replica gets no more turns, so its time stands still, though it may be in the timer wheel. */
+  /** The tick of the next Raft timeout. A removed replica is never due, although it may still be in the timer wheel. */
   get dueAt(): number {
     return this.#isRemoved ? Number.POSITIVE_INFINITY : this.#syncedTick + this.raft.ticksUntilDue
   }
 
   /**
-   * Advances the core's clock to the current tick. This is done only when the replica has something else to do. Call it
-   * before passing anything to the core: otherwise a timeout that starts now would be shortened by earlier ticks.
+   * Advances the Raft core's clock to the current tick. Ticks are delivered lazily, only when the replica has other
+   * work. Call this before passing any input to the Raft core. Otherwise the undelivered ticks would shorten a timeout that
+   * the input starts.
    */
   syncTicks(): void {
     const ticks = this.#host.tick() - this.#syncedTick
@@ -201,29 +219,32 @@ export class Replica implements WalClient, Schedulable {
     this.#proposer.propose()
   }
 
-  /** Whether a membership change may be proposed: the last one is applied, and the core would accept one. */
+  /** Whether a membership change may be proposed: the last one is applied, and the Raft core would accept one. */
   get mayChangeReplicas(): boolean {
     return this.#proposer.mayChangeReplicas
   }
 
-  /** Proposes a membership change in an entry of its own. False: not possible now. */
+  /** Proposes a membership change as a separate entry. Returns false if that is not possible now. */
   proposeReplicas(change: { replicas: readonly ReplicaDescriptor[]; nextReplica: ReplicaId }): boolean {
     return this.#proposer.proposeReplicas(change)
   }
 
-  /** Timestamp for an entry that the core itself writes, such as the no-op of a new term. */
+  /** Timestamp for an entry that the Raft core itself writes, such as the no-op of a new term. */
   timestampAbove(above: Version): Version {
     return this.#proposer.timestampAbove(above)
   }
 
-  /** Makes the log's timestamps reach `version`, with an empty entry unless one is in flight: the replicas' clocks follow. */
+  /** Advances the Raft log, and so every replica's clock, to `version`. Proposes an empty entry if necessary. */
   advanceTo(version: Version): void {
     this.#proposer.advanceTo(version)
   }
 
-  // ---- effects of the core ----
+  // ---- effects of the Raft core ----
 
-  /** Call this before the frames of the turn are sent: the lease counts from when a round is sent. */
+  /**
+   * Updates the leader lease. Call it before the iteration's frames are sent, because a lease must start no later than
+   * its heartbeats leave.
+   */
   observeLease(): void {
     const { raft } = this
     if (!this.isLeader) return this.#lease.observe(null)
@@ -236,7 +257,7 @@ export class Replica implements WalClient, Schedulable {
     return this.raft.isReadyToServe() && this.#lease.isHeld() ? this.raft.commit : null
   }
 
-  /** Handles the core's effects: what must be written is in `ready`, what must be sent goes to the host. */
+  /** Handles the parts of a Raft `Ready` that need no disk write. The caller passes the rest to `WalWriter`. */
   handleReady(ready: Ready): void {
     for (const message of ready.sendNow) this.#host.send(this, message)
     for (const { context, index } of ready.reads) this.reads.confirm(context, index)
@@ -248,7 +269,8 @@ export class Replica implements WalClient, Schedulable {
   waitsFor({ sendAfterPersist, restored, entries, mustSync }: Ready): boolean {
     if (sendAfterPersist.length > 0 || restored !== null) return true
     const last = entries.at(-1)
-    // Without entries it is a vote or a term, or only a commit index, for which nobody waits.
+    // Without entries, the write is either a term or vote (`mustSync`), or just a commit index, which nothing waits
+    // for.
     return last === undefined ? mustSync : this.raft.commitsWhenPersisted(last.index)
   }
 
@@ -258,7 +280,7 @@ export class Replica implements WalClient, Schedulable {
     this.syncTicks()
     const { role, commit } = this.raft
     this.raft.persisted(written)
-    // Nothing else follows from a durable write but votes and acknowledgements, which `release` sends.
+    // In all other cases the write only unblocks votes and acknowledgements, and `release` sends those.
     if (written.restored !== null || this.raft.commit > commit || this.raft.role !== role) this.#host.markActive(this)
   }
 
@@ -273,14 +295,17 @@ export class Replica implements WalClient, Schedulable {
     return this.raft.commit > this.applied
   }
 
-  /** Committed entries must wait until LevelDB has taken over earlier ones. Check again at the next tick. */
+  /**
+   * Backpressure: whether committed entries must wait for the write buffer to drain. The store retries at the next
+   * tick.
+   */
   get isApplyBlocked(): boolean {
     return this.hasUnapplied && this.#host.limits.exceeds('writeBufferBytesMax', this.#host.state.writeBufferBytes)
   }
 
   /**
-   * Applies committed entries in log order. Stops at the first one that needs records from disk, and continues when
-   * they are read. Limited per turn, and by what LevelDB has not taken over yet.
+   * Applies committed entries in log order. If an entry needs records from disk, applying resumes once they have been
+   * read. It also pauses when the byte budget of the loop iteration is used up or the write buffer is full.
    */
   applyCommitted(): void {
     if (this.#state.isFetching || !this.hasUnapplied || !this.hasState || this.isApplyBlocked) return
@@ -315,18 +340,25 @@ export class Replica implements WalClient, Schedulable {
     return this.proposals.commandsAt(entry) ?? this.#host.codec.decodeCommands(entry.payload)
   }
 
-  // ---- what becomes of its state ----
+  // ---- replacing and invalidating the state ----
 
   /**
-   * Whether the replica must apply entries of its own log before it installs this snapshot: it has a state, and
-   * committed entries that it can apply. If one of them is a split and the snapshot skipped it, the child's keys would
-   * be lost here. They are part of the parent's state, and this replica counted for the child when the split was
-   * committed (decision 0014). Whether the entries are committed may have to be learned from the snapshot.
+   * Whether the replica must apply more of its own Raft log before it may install this snapshot. That is the case if it
+   * has a state and committed entries that it can apply. The snapshot's metadata may be what proves those entries
+   * committed.
+   *
+   * One of the entries may be a split. This replica counted as a copy of the child range when the split was committed,
+   * and the child's keys are still part of the parent's state. A snapshot that skipped the split would destroy that
+   * copy (decision 0014).
    */
   mustApplyLogBefore({ index, entryTerm, bookkeeping }: SnapshotPosition): boolean {
     return this.catchUpTo([...bookkeeping.splits, { index, term: entryTerm }])
   }
 
+  /**
+   * Tells the Raft core that these entries are committed. Returns whether the replica now has entries that it can
+   * apply.
+   */
   catchUpTo(committed: Bookkeeping['splits']): boolean {
     if (!this.hasState) return false
     this.raft.learnCommitted(committed)
@@ -337,8 +369,8 @@ export class Replica implements WalClient, Schedulable {
   }
 
   /**
-   * Replaces the state by a staged one. The core has moved to it already; the switch is written to our log with the
-   * core's next Ready.
+   * Replaces the state with a staged snapshot. The Raft core has already been restored to it, and the switch is written
+   * to the WAL with the Raft core's next `Ready`.
    */
   install(staged: StagedState): void {
     const before = this.descriptor
@@ -350,13 +382,13 @@ export class Replica implements WalClient, Schedulable {
     this.#fitnessChanged()
   }
 
-  /** The state is damaged: from now on the replica has none. `isRepairable`: it only lacks records at known places. */
+  /** Stops using the state because it is corrupt. `isRepairable` means that it only has known gaps. */
   invalidateState({ isRepairable }: { readonly isRepairable: boolean }): void {
     this.#state.invalidate({ isRepairable })
     this.isBeingRepaired = isRepairable
   }
 
-  /** The given up state is complete again. `machine` continues from it. */
+  /** Puts the invalidated state back into use after a repair, with a state machine that was rebuilt from it. */
   resume(machine: RangeMachine): void {
     const { invalidatedStorages: storages, applied } = this.#state
     this.#state.install({ machine, storages, applied })
@@ -364,7 +396,7 @@ export class Replica implements WalClient, Schedulable {
     this.isBeingRepaired = false
   }
 
-  /** Missing records are being fetched from other replicas, so that the leader need not send a snapshot. */
+  /** Whether missing records are being fetched from other replicas, in which case the replica requests no snapshot. */
   get isBeingRepaired(): boolean {
     return this.#isBeingRepaired && !this.hasState
   }
@@ -374,21 +406,21 @@ export class Replica implements WalClient, Schedulable {
     this.#fitnessChanged()
   }
 
-  /** The replica was removed from its range or discarded: nothing uses it any more. */
+  /** Shuts the replica down after it was removed from its range or discarded. */
   remove(): void {
     this.#isRemoved = true
     this.raft.end()
     this.#state.invalidate({ isRepairable: false })
   }
 
-  /** This node shall not lead any range again. */
+  /** Stops the replica from ever campaigning again, because the node is draining. */
   setDraining(): void {
     if (this.#isDraining) return
     this.#isDraining = true
     this.#fitnessChanged()
   }
 
-  /** Whether this node lacks room for writes: other nodes should lead, if they can. */
+  /** While the local disk is full, the replica campaigns late so that other nodes win elections. */
   set isFull(isFull: boolean) {
     if (this.#isFull === isFull) return
     this.#isFull = isFull
@@ -400,7 +432,10 @@ export class Replica implements WalClient, Schedulable {
     this.#fitnessChanged()
   }
 
-  /** May change when the core is due, so its clock must be right before, and the store must look again afterwards. */
+  /**
+   * Tells the Raft core that its eligibility to lead has changed. This can move its next timeout, so ticks are synced
+   * first and the store reschedules the replica afterwards.
+   */
   #fitnessChanged(): void {
     this.syncTicks()
     this.#updateFitness()
@@ -416,7 +451,7 @@ export class Replica implements WalClient, Schedulable {
 
   // ---- checkpoints ----
 
-  /** The checkpoint as of this turn. It is written to our log once the state up to it is durable. */
+  /** Captures a checkpoint of the current state. It may be written to the WAL only once that state is durable. */
   checkpoint(truncateTo: LogIndex = this.truncated): Checkpoint {
     const { applied, storages, invalidatedStorages } = this.#state
     return {
@@ -433,12 +468,14 @@ export class Replica implements WalClient, Schedulable {
     return this.#state.isRepairable ? { isInvalidated: true, isRepairable: true } : { isInvalidated: true }
   }
 
-  /** The checkpoint that marks the state as damaged for the next start. Null: there is no checkpoint that needs it. */
+  /**
+   * Returns the newest checkpoint, flagged as invalidated so that a restart does not trust it. Null if there is none.
+   */
   invalidatedCheckpoint(): Checkpoint | null {
     return this.#checkpoints.markInvalidated(this.#invalidationFlags)
   }
 
-  /** This replica's part in deciding where its log may be truncated. */
+  /** This replica's input to `truncationPoints`. */
   get truncatable(): { applied: LogIndex; allPersisted: LogIndex; bytesAbove(index: LogIndex): number } {
     const { lastIndex: last, allPersisted } = this.raft
     return { applied: this.applied, ...this.#checkpoints.truncatable({ last, allPersisted }) }
@@ -449,7 +486,7 @@ export class Replica implements WalClient, Schedulable {
     this.raft.lostEntry(index)
   }
 
-  /** Whether there is something to write into a checkpoint: a state, or the loss of a state that no checkpoint mentions yet. */
+  /** Whether a checkpoint has anything to record: a state, or an invalidated state that no checkpoint covers yet. */
   get isCheckpointable(): boolean {
     return this.hasState || (this.#state.invalidatedStorages.length > 0 && !this.isCheckpointed)
   }
@@ -462,7 +499,7 @@ export class Replica implements WalClient, Schedulable {
     return this.#checkpoints.coversCurrentState
   }
 
-  /** If this replica leads: how much longer history is kept because of reads, in milliseconds. */
+  /** How many milliseconds of extra MVCC history are retained for readers. Always 0 on a follower. */
   get historyHeldMs(): number {
     return this.isLeader ? this.retention.historyHeldMs : 0
   }
@@ -484,14 +521,17 @@ export class Replica implements WalClient, Schedulable {
     }
   }
 
-  /** The checkpoint is being written to our log. The core must learn about truncated entries before they are gone. */
+  /**
+   * Call this before the checkpoint is written to the WAL. The Raft core must learn of the truncation before the
+   * entries disappear.
+   */
   beginCheckpointWrite(checkpoint: Checkpoint): void {
     const { truncated } = checkpoint
     if (truncated.index > this.truncated) this.raft.truncatedTo(truncated)
     this.#checkpoints.beginWrite(checkpoint)
   }
 
-  /** The checkpoint is durable in our log. */
+  /** Call this once the checkpoint is durable in the WAL. */
   finishCheckpointWrite(checkpoint: Checkpoint): void {
     this.#checkpoints.finishWrite(checkpoint)
   }

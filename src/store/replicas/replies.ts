@@ -34,12 +34,12 @@ export function errorReply(id: number, error: ReplyError, version: Version = NO_
   return { kind: 'error', id, version, error }
 }
 
-/** The CLI and clients in other languages get this only as part of the message. */
+/** Describes the key's actual version. The CLI and clients in other languages see it only in the error message. */
 function describeCurrentVersion({ key, version }: FailedCondition): string {
   return version === NO_VERSION ? `${formatKey(key)} is absent` : `${formatKey(key)} has version ${version}`
 }
 
-/** `movedRoutes` is called only if the range has moved. */
+/** Converts a proposal's result to a client reply. `movedRoutes` is called only for a RANGE_MOVED error. */
 export function outcomeReply(id: number, result: ProposalResult, movedRoutes: () => readonly Route[]): Reply {
   switch (result.kind) {
     case 'written':
@@ -60,21 +60,21 @@ export function outcomeReply(id: number, result: ProposalResult, movedRoutes: ()
     case 'rangeMoved':
       return errorReply(
         id,
-        failure('RANGE_MOVED', 'the range was split since the client got its route', { routes: movedRoutes() }),
+        failure('RANGE_MOVED', 'the range was split after the client cached its route; retry with the new route', { routes: movedRoutes() }),
       )
     case 'outOfOrder':
-      return errorReply(id, failure('OUT_OF_ORDER', 'an earlier write of this client for the key was not executed yet'))
+      return errorReply(id, failure('OUT_OF_ORDER', 'an earlier write to this key from the same client has not been executed yet'))
     case 'overtaken':
     case 'sessionExpired':
       return errorReply(
         id,
-        failure('SESSION_EXPIRED', 'the range no longer remembers the requests of this session'),
+        failure('SESSION_EXPIRED', 'the session has expired, so the range cannot tell whether this request was already executed'),
         result.version,
       )
     case 'notNow':
       return errorReply(id, failure('UNAVAILABLE', result.reason))
     case 'lost':
-      return errorReply(id, failure('DATA_LOSS', 'what the write depends on is damaged, and there is no other copy'))
+      return errorReply(id, failure('DATA_LOSS', 'the write depends on corrupt data that has no other copy; overwrite the key or restore from a backup'))
     case 'invalid':
       return errorReply(id, failure('INVALID_ARGUMENT', result.reason))
     case 'failed':

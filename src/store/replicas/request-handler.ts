@@ -40,7 +40,7 @@ import { errorReply, failed, failure, outcomeReply, overloaded, type ProposalRes
 import type { SnapshotThrottle } from './snapshots/throttle.js'
 import { noStateError } from './state/lost-state.js'
 import type { DiskSpace } from './maintenance/disk-space.js'
-import { refusalOfPolicy } from './maintenance/range-versions.js'
+import { policyWriteRejection } from './maintenance/range-versions.js'
 import type { RangeIdPool } from './writes/range-id-pool.js'
 import type { Proposal } from './writes/proposals.js'
 import type { LeaderTransfers } from './writes/leader-transfers.js'
@@ -56,23 +56,26 @@ export interface RequestHandlerDeps {
   readonly buggify: Buggify
   monotonicMs(): number
   readonly diskSpace: Pick<DiskSpace, 'isLocalDiskFull' | 'quorumHasSpace'>
-  /** The version is further ahead of the cluster's clocks than a client may ask for, and no log here has reached it. */
+  /** Whether the version is too far ahead of the cluster's clocks, and no local Raft log has reached it either. */
   isTooFarAhead(version: Version): boolean
   /** The cluster's current time in milliseconds since the epoch; null if too few clocks are known. */
   clusterMs(): number | null
-  /** The nodes' clocks have been known for a while. */
+  /** Whether the peers' clocks have been observed for long enough to trust the cluster time. */
   isTimeReliable(): boolean
   readonly followerReads: Pick<FollowerReads, 'enqueue' | 'takeAll'>
   readonly watches: Pick<Watches, 'enqueue' | 'takeAll'>
   readonly transfers: Pick<LeaderTransfers, 'begin' | 'takeAll'>
-  /** Includes the replica in this turn or the next. */
+  /** Includes the replica in this loop iteration or the next. */
   markActive(replica: Replica): void
   recover(request: RecoverRequest): Reply
   status(id: number): Reply
   handlePlacement(request: PlacementRequest | ConfigureRequest, sink: ReplySink): void
 }
 
-/** Checks client requests against the ranges that this node has, and queues them at the replica. */
+/**
+ * The store's entry point for client requests. It checks each request's route, leadership and version, then queues it
+ * at its replica or rejects it. Replies go to the outbox.
+ */
 export class RequestHandler {
   readonly #deps: RequestHandlerDeps
   readonly #readExecutor: ReadExecutor
@@ -122,18 +125,21 @@ export class RequestHandler {
     this.#deps.outbox.reply(sink, this.#deps.routes.reply(request))
   }
 
-  /** The replica lost leadership. Waiting commands were never proposed, but those in flight may still be applied. */
+  /**
+   * Fails the proposals of a deposed leader. Queued commands were never proposed, so they are safe to retry. Commands
+   * in flight may still be applied, so their outcome is unknown.
+   */
   onLeadershipLost(replica: Replica): void {
     const { range, proposals } = replica
     if (proposals.isEmpty) return
     const routes = this.#deps.routes.of(replica)
     proposals.onLeadershipLost(
       failed(failure('NOT_LEADER', `range ${range} has another leader`, { routes })),
-      failed(failure('OUTCOME_UNKNOWN', `range ${range} lost its leader while the write was on its way`, { routes })),
+      failed(failure('OUTCOME_UNKNOWN', `range ${range} lost its leader while the write was being replicated`, { routes })),
     )
   }
 
-  /** Refuses everything that waits at the replica, including reads. */
+  /** Rejects everything that waits at the replica, including reads. */
   rejectAll(replica: Replica, error: ReplyError): void {
     const unknown = failure('OUTCOME_UNKNOWN', `${error.message}, before the outcome was known`)
     replica.proposals.onLeadershipLost(failed(error), failed(unknown))
@@ -151,7 +157,9 @@ export class RequestHandler {
     this.#deps.outbox.reply(sink, errorReply(request.id, error))
   }
 
-  /** The replica of the requested range, leading or not; null after a refusal. */
+  /**
+   * Returns the local replica for the request, whether or not it leads. Otherwise rejects the request and returns null.
+   */
   #replicaFor(request: RangeRequest, sink: ReplySink): Replica | null {
     const replica = this.#deps.replicas.get(request.range)
     if (replica !== undefined && matchesDescriptor(replica, request)) {
@@ -159,13 +167,16 @@ export class RequestHandler {
       this.reject(request, sink, noStateError(replica, this.#deps.routes))
       return null
     }
-    const message = `range ${request.range} at generation ${request.generation} is not here for these keys`
+    const message = `this node has no replica of range ${request.range} at generation ${request.generation} that covers these keys`
     const routes = this.#deps.routes.forKeys(requestKeys(request))
     this.reject(request, sink, failure('RANGE_MOVED', message, { routes }))
     return null
   }
 
-  /** The replica that may execute the request; null after a refusal. All of this is checked again at execution. */
+  /**
+   * Like `#replicaFor`, but the replica must be the leader. Route and leadership are checked again when the request
+   * executes.
+   */
   #leaderFor(request: RangeRequest, sink: ReplySink): Replica | null {
     const replica = this.#replicaFor(request, sink)
     if (replica === null) return null
@@ -177,8 +188,8 @@ export class RequestHandler {
   }
 
   /**
-   * Refuses a version that is too far in the future. A node that has just started can't decide that: it may know only
-   * the clocks that are wrong.
+   * Rejects the request and returns true if `version` is too far in the future. A node that has just started may have
+   * seen only wrong clocks, so it replies with a retryable error instead.
    */
   #rejectIfTooFarAhead(request: RangeRequest, version: Version, sink: ReplySink): boolean {
     if (!this.#deps.isTooFarAhead(version)) return false
@@ -186,12 +197,12 @@ export class RequestHandler {
       this.reject(
         request,
         sink,
-        failure('UNAVAILABLE', 'this node does not know enough clocks yet to check the version of the request'),
+        failure('UNAVAILABLE', "this node has not observed enough peer clocks yet to validate the request's version; retry shortly"),
       )
       return true
     }
     this.#deps.limits.hit('versionAheadMsMax')
-    const message = `version ${version} lies more than ${this.#deps.limits.versionAheadMsMax} ms ahead of this cluster's clocks`
+    const message = `version ${version} is more than ${this.#deps.limits.versionAheadMsMax} ms ahead of this cluster's clocks`
     this.reject(request, sink, failure('CLOCK_SKEW', message))
     return true
   }
@@ -212,20 +223,20 @@ export class RequestHandler {
   }
 
   /**
-   * Needs no leader and no read round, only that the replica has applied the version. Later pages of a scan need the
-   * version of the first.
+   * Queues a follower read or stale read. It needs no leader and no ReadIndex round, only a replica that has applied a
+   * minimum version. Later pages of a scan need the version of the first page.
    */
   #followerRead(replica: Replica, read: PendingRead, weak: Exclude<WeakRead, { kind: 'leaderLease' }>): void {
     const { request, sink } = read
     let minVersion = request.kind === 'scan' && request.at !== null ? request.at : NO_VERSION
     if (weak.kind === 'follower') minVersion = maxVersion(minVersion, request.seen)
-    // Such a version would never be reached. Accepted, it would also block the reads that wait with it, as the highest
-    // version is requested.
+    // The log would never be advanced that far. Accepting the read would also block the reads queued with it, because
+    // only the highest waiting version is requested from the leader.
     if (this.#rejectIfTooFarAhead(request, minVersion, sink)) return
     if (weak.kind === 'stale') {
       const nowMs = this.#deps.clusterMs()
       if (nowMs === null) {
-        const message = 'this node does not know the clocks of a majority yet, so it can not tell how old its data is'
+        const message = 'this node cannot bound the staleness of its data until it has observed the clocks of a majority; retry shortly'
         return this.reject(request, sink, failure('UNAVAILABLE', message))
       }
       minVersion = maxVersion(minVersion, versionAt(Math.max(0, Math.floor(nowMs) - weak.maxStaleMs)))
@@ -234,7 +245,7 @@ export class RequestHandler {
     this.#overloaded(request, sink, `too many reads are waiting for range ${replica.range}`)
   }
 
-  /** Only the leader judges the version: another replica may merely lag behind it. */
+  /** Only the leader rejects a cursor as too far ahead, because a follower may simply be lagging. */
   #changes(request: ChangesRequest, sink: ReplySink): void {
     const replica = this.#replicaFor(request, sink)
     if (replica === null || (replica.isLeader && this.#rejectIfTooFarAhead(request, request.after, sink))) return
@@ -249,7 +260,7 @@ export class RequestHandler {
     const replica = this.#admitWrite(request, sink)
     if (replica === null) return
     if (this.#rejectIfDiskFull(replica, request, sink)) return
-    const rejection = replica.range === META_RANGE && request.writes.length > 0 ? refusalOfPolicy(replica) : null
+    const rejection = replica.range === META_RANGE && request.writes.length > 0 ? policyWriteRejection(replica) : null
     if (rejection !== null) return this.reject(request, sink, rejection)
     const { origin, order, generation, conditions, writes, returnCurrent } = request
     const bytes = requestBytes(request)
@@ -263,8 +274,8 @@ export class RequestHandler {
   }
 
   /**
-   * Refuses writes if the disk is full, but not deletes, as they free space. If other nodes have room, one of them is
-   * about to lead, and the client retries by itself.
+   * Rejects a write and returns true if disk space is short. Deletes are accepted because they free space. If a quorum
+   * has free space, leadership is about to move there, so the error is retryable.
    */
   #rejectIfDiskFull(replica: Replica, request: WriteRequest, sink: ReplySink): boolean {
     const { diskSpace } = this.#deps
@@ -283,16 +294,16 @@ export class RequestHandler {
   #split(request: SplitRequest, sink: ReplySink): void {
     const replica = this.#admitWrite(request, sink)
     if (replica === null) return
-    // The core uses a membership change as soon as it is in the log, and a split after it would be refused when
+    // The Raft core uses a membership change as soon as it is in the log, and a split after it would be rejected when
     // applied.
     if (isJoint(replica.descriptor) || replica.raft.configuration.outgoing.length > 0) {
-      const message = `the voters of range ${replica.range} are changing: it is split once they have`
+      const message = `range ${replica.range} cannot be split during a membership change; retry when it has finished`
       return this.reject(request, sink, failure('UNAVAILABLE', message))
     }
     const { origin, generation } = request
     const at = splitPoint(request.at, replica.descriptor.span)
     if (at === null) {
-      const message = `range ${replica.range} has room for one group of keys only, and a group is never split`
+      const message = `range ${replica.range} covers only one key group, and a key group cannot be split`
       return this.reject(request, sink, failure('INVALID_ARGUMENT', message))
     }
     const expiresAt = this.#deps.monotonicMs() + request.deadlineMs
@@ -307,7 +318,7 @@ export class RequestHandler {
         }),
       reject: (error) => this.reject(request, sink, error),
     })
-    if (!accepted) this.#overloaded(request, sink, 'as many splits wait for a range id as may')
+    if (!accepted) this.#overloaded(request, sink, 'too many splits are waiting for a range id')
   }
 
   #placement(request: PlacementRequest | ConfigureRequest, sink: ReplySink): void {
@@ -319,7 +330,10 @@ export class RequestHandler {
     if (replica !== null) this.#deps.transfers.begin(replica, request, sink)
   }
 
-  /** Checks the session table first: a repeated request gets its first answer, even if the key has moved to another range. */
+  /**
+   * Returns the leader replica for a write, or replies and returns null. The session table is checked first, so that a
+   * retry gets its original outcome even if the key has since moved to another range.
+   */
   #admitWrite(request: WriteRequest | SplitRequest, sink: ReplySink): Replica | null {
     const local = this.#deps.replicas.get(request.range)
     const canDeduplicate = request.origin !== null && local?.hasState === true
@@ -361,7 +375,7 @@ export class RequestHandler {
       })
     if (accepted) return this.#deps.markActive(replica)
     const message = isWriteBufferFull
-      ? 'the state store is too slow for the writes'
+      ? 'the write buffer is full because the disk cannot keep up with the writes'
       : `too many proposals are waiting for range ${replica.range}`
     this.#overloaded(request, sink, message)
   }

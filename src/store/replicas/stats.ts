@@ -12,7 +12,7 @@ export interface StoreStats {
   readonly leaders: number
   /** Ranges with a replica here whose leader this node does not know. */
   readonly leaderless: readonly RangeId[]
-  /** Commands that wait or are on their way through the log. */
+  /** The number of commands that are queued, or proposed but not yet applied. */
   readonly proposals: number
   readonly proposalBytes: number
   /** Reads that wait to be confirmed, or for their index to be applied. */
@@ -21,22 +21,28 @@ export interface StoreStats {
   readonly coldReads: number
   /** Frames from other nodes that were not processed yet. */
   readonly frames: number
-  /** Snapshots that are being received and sent. */
+  /** The number of snapshots being received and sent. */
   readonly snapshots: { readonly in: number; readonly out: number }
-  /** The disk has no room for writes. */
+  /** Whether the disk has too little free space to accept writes. */
   readonly diskFull: boolean
   readonly writeBufferBytes: number
   readonly walBytes: number
   /** Log entries that are not known to be committed. */
   readonly uncommitted: Lag
-  /** Committed entries that are not applied, of replicas that are awake. */
+  /** Committed entries that are not yet applied. Quiescent replicas are not counted. */
   readonly unapplied: Lag
-  /** How far this node's wall clock is ahead of the cluster's time, which is taken from all nodes' clocks. Negative: behind. */
+  /**
+   * How far this node's wall clock is ahead of the cluster's time, which is taken from all nodes' clocks. Negative:
+   * behind.
+   */
   readonly clockAheadMs: number
-  /** Among the ranges led here, the longest time by which reads extend the history kept, beyond `historyRetentionMs`. */
+  /**
+   * How far readers hold back MVCC garbage collection beyond `historyRetentionMs`: the maximum over locally led ranges.
+   */
   readonly historyHeldMs: number
 }
 
+/** Collects the node's current stats for its metrics and health checks. */
 export function storeStats(deps: {
   readonly replicas: { readonly size: number; readonly counters: ReplicaCounters }
   readonly coldReads: number

@@ -38,19 +38,22 @@ import { LeaderTransfers } from './writes/leader-transfers.js'
 
 const REMOVED = failure('UNAVAILABLE', 'this node no longer has a replica of the range')
 
-/** The event loop of the store, as its parts see it. */
+/** The store's main loop, as its components see it. */
 interface Loop {
-  /** Schedules another turn. */
+  /** Schedules another loop iteration. */
   wake(): void
-  /** Runs a turn within a few milliseconds, unless there is one before. */
+  /** Ensures that a loop iteration runs within a few milliseconds. */
   wakeSoon(): void
-  /** Includes the replica in this turn or the next. */
+  /** Includes the replica in this loop iteration or the next. */
   markActive(replica: Replica): void
-  /** Whether a replica waits for a turn, and so may have a timeout that `timerWheel` does not know yet. */
+  /**
+   * Whether any replica is waiting for an iteration. Such a replica may have a timeout that is not in the timer wheel
+   * yet.
+   */
   hasActiveReplicas(): boolean
 }
 
-/** Creates the parts of a node's store and connects them, in the order of their dependencies. */
+/** Creates the components of a node's store and wires them together, in dependency order. */
 export class StoreComponents {
   readonly replicas = new ReplicaMap()
   readonly recent = new RecentReplicas(this.replicas)
@@ -58,7 +61,7 @@ export class StoreComponents {
   readonly outbox = new StoreOutbox()
   /** Replicas by the tick at which they have a timeout. */
   readonly timerWheel = new TimerWheel<Replica>()
-  /** Replicas whose committed entries wait for LevelDB; the next tick checks them again. */
+  /** Replicas that cannot apply entries because the write buffer is full. The next tick retries them. */
   readonly applyBlocked = new Set<Replica>()
   readonly nodes: KnownNodes
   readonly writer: WalWriter
@@ -100,7 +103,8 @@ export class StoreComponents {
     this.throttle = new SnapshotThrottle(limits, () => this.ticker.now, options.overload)
     this.time = new LogTime(clock, limits)
     this.nodes = new KnownNodes(options.self, bootstrap.nodes, (info) => options.onNode?.(info))
-    // Only a turn tells the state store what is durable.
+    // The state store learns of durable WAL batches only in a loop iteration, so do not delay one that it is waiting
+    // for.
     const wakeSoon = () => (state.hasWaiters ? wake() : loop.wakeSoon())
     this.writer = new WalWriter(wal, limits, { wake, wakeSoon })
     this.ticker = new Ticker(clock, limits, { isIdle: (tick) => this.#isIdle(tick), wake, overload: options.overload })
@@ -245,7 +249,7 @@ export class StoreComponents {
     })
   }
 
-  #host(): ReplicaHost {
+  #host(): ReplicaHost<Replica> {
     const { limits, state, codec, clock, logger, buggify = neverBuggify } = this.#options
     const { index, nodes, outbox } = this
     return {
@@ -278,7 +282,7 @@ export class StoreComponents {
     }
   }
 
-  /** Nothing has to be done at this tick, so it needs no turn. */
+  /** Whether nothing is due at `tick`, so that it needs no loop iteration. */
   #isIdle(tick: number): boolean {
     return !(
       this.#loop.hasActiveReplicas() ||
@@ -296,9 +300,9 @@ export class StoreComponents {
   }
 
   /**
-   * Whether a version is too far in the future. A version that a log on this node has reached is accepted: it may come
-   * from a time when the clocks were ahead and have since been corrected. Log time continues from there only until the
-   * process restarts.
+   * Whether a version is too far in the future. A version that a local Raft log has reached is always accepted, because
+   * it may date from a time when the clocks were ahead. Checking log time is not enough: it falls back to the corrected
+   * clocks when the process restarts.
    */
   #isTooFarAhead(version: Version, limit = this.time.versionMax): boolean {
     if (version <= limit) return false
@@ -306,7 +310,10 @@ export class StoreComponents {
     return true
   }
 
-  /** Makes the log of a range reach a version, unless that is too far in the future. */
+  /**
+   * Advances a range's Raft log to `version`, unless that is too far in the future. A follower asks its leader to do
+   * so.
+   */
   #advance(replica: Replica, version: Version): void {
     if (replica.isLeader) {
       // `versionMax` may be a day ahead if only two clocks are known and one is wrong. Advancing the log that far would

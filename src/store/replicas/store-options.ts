@@ -11,20 +11,21 @@ import type { PeerTransport, Roster } from './ports.js'
 import type { Replica } from './replica.js'
 import type { EntryCodec } from './replica-types.js'
 
-/** Where a node stands. */
+/** A node's locality and capacity, which the allocator uses to place replicas. */
 export interface Site {
-  /** Failure domains, the widest first and the host last. */
+  /** Locality tiers, from the widest failure domain down to the host. */
   readonly domains: readonly string[]
-  /** Size of its disk; null: unknown. */
+  /** The size of the node's disk, or null if it is unknown. */
   readonly capacityBytes: number | null
 }
 
+/** The configuration and ports of a `Store`. The server passes real ports, and the simulator passes simulated ones. */
 export interface StoreOptions {
   readonly cluster: ClusterId
   /** This node's id and the addresses at which others reach it. */
   readonly self: NodeInfo
   readonly site: Site
-  /** Only for the status. */
+  /** Used only for status reports. */
   readonly security?: NodeSecurity
   readonly incarnation: IncarnationId
   /** The nodes and ranges that the cluster started with. Ranges without a replica on this node are ignored. */
@@ -35,16 +36,16 @@ export interface StoreOptions {
   readonly transport: PeerTransport
   readonly roster: Roster
   readonly clock: Clock
-  /** For how long the event loop has been at work so far, in turns and between them. */
+  /** The total time for which the process's event loop has been busy, inside or outside the store. */
   busyMs(): number
-  /** Shared with the state store. It is told how late the ticks are. */
+  /** The overload detector, shared with the state store. The store reports to it how late its ticks fire. */
   readonly overload: OverloadDetector
   readonly random: Random
   readonly logger: Logger
   readonly fatal: Fatal
-  /** Default: none are recorded. */
+  /** By default no metrics are recorded. */
   readonly metrics?: Metrics
-  /** What was found when the state store was opened. Default: it is intact. */
+  /** The result of the integrity check when the state store was opened. By default it is assumed to be intact. */
   readonly stateVerdict?: StateDbHealth
   readonly limits: Limits
   /** Triggers rare code paths in simulations. Default: never. */
@@ -53,6 +54,6 @@ export interface StoreOptions {
   onNode?(info: NodeInfo): void
   /** Called for a node that was decommissioned, once it is not connected. */
   onNodeLeft?(node: NodeId): void
-  /** For checkers and tests: called for every entry that a replica of this node applies, in order. */
+  /** For checkers and tests: called forevery entry that a replica of this node applies, in order. */
   onApplied?(replica: Replica, applied: AppliedEntry): void
 }

@@ -17,12 +17,15 @@ import { StoreComponents } from './store-components.js'
 import { transferTargetsOf } from './maintenance/drain.js'
 import { DeferredAppends } from './writes/deferred-appends.js'
 
-/** The longest delay of a turn that nobody waits for. */
+/** The longest delay before a loop iteration that has no urgent work. */
 const LAZY_WAKE_MS = 5
 
 const STOPPING = failure('UNAVAILABLE', 'this node is stopping')
 
-/** One node: its replicas and the event loop that drives them. Calls only enqueue their input; everything happens in turns. */
+/**
+ * All replicas of one node, and the main loop that drives them. Methods such as `submit` and `receive` only queue their
+ * input. The work happens in `#runIteration`, which batches disk writes and messages across all ranges.
+ */
 export class Store {
   readonly #options: StoreOptions
   readonly #components: StoreComponents
@@ -31,12 +34,14 @@ export class Store {
   #frames: { readonly frame: PeerFrame; readonly monotonicMs: number }[] = []
   #corruptions: StateCorruption[] = []
   #incomingRequests: { readonly requests: readonly Request[]; readonly sink: ReplySink }[] = []
-  /** Replicas with something to do in this turn. */
+  /** Replicas with something to do in this loop iteration. */
   #active = new Set<Replica>()
   #scheduled = false
   #isLazyWakeArmed = false
   readonly #deferredAppends: DeferredAppends<Replica>
-  /** This turn has not finished reading its inputs: a replica that becomes active now is still part of it. */
+  /**
+   * True while an iteration is reading its inputs. A replica that is marked active meanwhile joins that same iteration.
+   */
   #isReadingInputs = false
   #serving = false
   #stopped = false
@@ -53,9 +58,9 @@ export class Store {
     })
   }
 
-  // ---- life ----
+  // ---- starting and stopping ----
 
-  /** Restores all replicas from the log and the state store, then starts serving and calls `done`. */
+  /** Restores all replicas from the WAL and the state store, then starts serving and calls `done`. */
   start(done: () => void): void {
     const { stateVerdict = { kind: 'intact' } } = this.#options
     const { writer, factory, index, nodes, recovery, maintenance, ticker } = this.#components
@@ -78,9 +83,8 @@ export class Store {
   }
 
   /**
-   * Refuses all waiting and new requests, makes the state durable so that the next start has little to replay, then
-   * calls `done`. Replicas do nothing more after this call, so when `done` is called no write to the log is in flight
-   * and the log may be closed.
+   * Rejects all waiting and new requests, syncs the state so that the next startup has little to replay, and calls
+   * `done`. Replicas do no more work after this call, so by then no WAL write is in flight and the WAL may be closed.
    */
   stop(done: () => void): void {
     if (this.#stopped) return done()
@@ -118,7 +122,9 @@ export class Store {
     else this.#wake()
   }
 
-  /** An empty list also causes a turn, which shows that the loop is running. */
+  /**
+   * Queues client requests. Even an empty list triggers an iteration, which lets callers check that the loop is alive.
+   */
   submit(requests: readonly Request[], sink: ReplySink): void {
     this.#incomingRequests.push({ requests, sink })
     this.#wake()
@@ -142,18 +148,21 @@ export class Store {
     this.#components.nodeHeartbeats.disconnected(node)
     this.#components.maintenance.sender.peerDown(node)
     for (const replica of this.#components.replicas.values()) {
-      // At rest nothing was under way.
+      // A quiescent replica has no messages in flight.
       if (replica.raft.isResting) continue
       for (const peer of replica.descriptor.replicas) if (peer.node === node) replica.raft.unreachable(peer.replica)
     }
   }
 
-  /** A node announced its id and addresses; at the start of a session also the newest range version that its program supports. */
+  /**
+   * Records the addresses that a node announced. On connecting, it also announces the newest range version that its
+   * binary supports.
+   */
   nodeSeen(info: NodeInfo, rangeVersion?: number): void {
     this.#components.nodes.onAnnounced(info, rangeVersion)
   }
 
-  /** The state store has found damaged data. */
+  /** The state store has found corrupt data. */
   reportCorruption(corruption: StateCorruption): void {
     this.#corruptions.push(corruption)
     this.#wake()
@@ -169,7 +178,7 @@ export class Store {
     this.#wake()
   }
 
-  // ---- the turn ----
+  // ---- the main loop ----
 
   #wake(): void {
     if (this.#scheduled) return
@@ -179,14 +188,17 @@ export class Store {
       try {
         this.#runIteration()
       } catch (error) {
-        // The message says what is wrong; this is no internal error.
+        // A HoldfastError is meant for the operator, so it is not reported as a bug.
         if (error instanceof HoldfastError) this.#options.fatal(error.message)
-        this.#options.fatal('the store contradicts itself', error)
+        this.#options.fatal('internal error in the store', error)
       }
     })
   }
 
-  /** A turn costs more than a small write in it, and a write of one caller needs only some of the events that it causes. */
+  /**
+   * Schedules a delayed iteration for an event that no client is waiting for. An iteration has more overhead than a
+   * small write, so such events are left to share the next one.
+   */
   #wakeSoon(): void {
     if (!this.#scheduled) this.#armLazyWake()
   }
@@ -211,36 +223,39 @@ export class Store {
 
   #markActive(replica: Replica): void {
     this.#active.add(replica)
-    // For a new replica, as ticks may pass before its first turn.
+    // Schedule a new replica now, because ticks may pass before its first iteration.
     if (replica.scheduledTick === 0) this.#components.timerWheel.schedule(replica, this.#components.ticker.now)
     if (!this.#isReadingInputs) this.#wake()
   }
 
   /**
-   * A turn runs to completion without awaiting anything: the results of what it starts (log appends, fetches, state
-   * batches) are inputs of a later turn. The order:
+   * Runs one iteration of the main loop. It never awaits: the results of the I/O that it starts (WAL appends, fetches,
+   * state batches) are inputs to a later iteration. The order of the steps matters:
    *
-   * 1. Take the inputs: finished log batches, frames from peers, client requests, the clock.
-   * 2. Propose the waiting commands, one entry per range, and start read rounds. This is after the frames, so that a
-   *    read joins only a round that is sent after its arrival, and a deposed leader has learned of that.
-   * 3. Collect the effects of the Raft cores. Appends are sent before the local write: they don't depend on it, and the
-   *    peers' fsyncs overlap with ours (thesis 10.2.1). Acknowledgements and votes do depend on it, and wait in the log
-   *    batch.
-   * 4. Pass the batch of all ranges to the log: one write, one fsync.
-   * 5. Apply committed entries. This is after 4, because a state batch is tagged with the log batch that has its
-   *    entries, and goes to LevelDB only once that is durable: after a power cut, state without its log entries would
-   *    look like damage.
-   * 6. Answer the reads whose index is applied, and everything else that is done, in one message per client. LevelDB
-   *    gets the batches that may be written only then, as nobody waits for that.
+   * 1. Read the inputs: finished WAL batches, frames from peers, client requests and the clock.
+   * 2. Propose the queued commands, one entry per range, and start ReadIndex rounds. This comes after the frames, so
+   *   that a read only joins a round that is sent after it arrived, and so that a deposed leader has already stepped
+   *   down.
+   * 3. Collect each Raft core's `Ready`. Appends are sent before the local write, because they do not depend on it and
+   *   the peers' fsyncs then overlap with the local one (thesis 10.2.1). Acknowledgements and votes do depend on it, so
+   *   they wait for the WAL batch.
+   * 4. Pass the batch of all ranges to the WAL: one write, one fsync.
+   * 5. Apply committed entries. This comes after step 4, because a state batch is tagged with the WAL batch that holds
+   *   its entries, and goes to LevelDB only once that is durable. After a power failure, state without its log entries
+   *   would look like corruption.
+   * 6. Answer the reads whose index is applied, and send all replies in one message per client. State batches are
+   *   released to LevelDB last, because no client waits for them.
    *
-   * Messages that result from applying entries are sent in the next turn, as a peer gets only one frame per turn.
+   * Messages that result from applying entries are sent in the next iteration, because a peer gets only one frame per
+   * iteration.
    */
   #runIteration(): void {
     const { ticker, time, writer, outbox, stateSync } = this.#components
     ticker.resume()
     if (this.#serving) time.read()
     this.#isReadingInputs = this.#serving
-    // First, as a finished checkpoint says that a replica's journal is complete, unless that is known to be damaged.
+    // Handle corruption first. A finished checkpoint marks a replica's change log as complete, unless the replica is
+    // already known to be corrupt.
     if (this.#serving) this.#handleCorruptions()
     writer.drainFinished()
     const active = this.#serving ? this.#handleInputs() : []
@@ -256,7 +271,7 @@ export class Store {
     if (outbox.hasMessages) this.#wake()
   }
 
-  /** Returns the replicas with something to do in this turn. */
+  /** Returns the replicas with something to do in this loop iteration. */
   #handleInputs(): Iterable<Replica> {
     this.#components.nodeHeartbeats.expireLeases()
     this.#components.dispatcher.deliverEarlyVotes()
@@ -288,7 +303,7 @@ export class Store {
     const rejected = replica.reads.begin(
       (context) => replica.raft.readIndex(context),
       () => {
-        // Heartbeats renew the lease for as long as it is used.
+        // Unquiesce the range, so that heartbeats renew the lease for as long as reads use it.
         replica.raft.wake()
         return replica.leaseIndex()
       },
@@ -368,7 +383,7 @@ export class Store {
     transfers.tick()
   }
 
-  // ---- what others may ask ----
+  // ---- status and inspection ----
 
   get now(): Version {
     return this.#components.time.now
@@ -393,7 +408,7 @@ export class Store {
     return this.#components.replicas.size
   }
 
-  /** If this node leads the range, its replicas compare their state's digests now instead of at the next regular time. */
+  /** Starts a consistency check of the range now, if this node leads it. */
   compareDigests(range: RangeId): void {
     const replica = this.#components.replicas.get(range)
     if (replica?.isLeader) this.#components.maintenance.consistency.startCheck(replica)
@@ -427,7 +442,7 @@ export class Store {
     })
   }
 
-  /** Everything that waits in this node, with its limits. */
+  /** The size and limit of every queue in the store. */
   queues(): readonly QueueUsage[] {
     const { requests, replicas, maintenance, transfers, followerReads, watches } = this.#components
     const { sender, receiver } = maintenance

@@ -3,29 +3,29 @@ import type { OverloadDetector } from '../../common/base/overload.js'
 import type { Clock } from '../../common/base/ports.js'
 
 interface TickerHost {
-  /** No timeout expires at that tick, which is one of the next. */
+  /** Whether no timeout expires at `tick`, which is one of the next few ticks. */
   isIdle(tick: number): boolean
-  /** Schedules the turn that will call `take`. */
+  /** Schedules the loop iteration that will call `take`. */
   wake(): void
   readonly overload?: Pick<OverloadDetector, 'timerFired'>
 }
 
 /**
- * Turns real time into ticks for election timeouts, at most one per turn, so that time in which this process did not
- * run never counts. After a stall no ticks pass for one heartbeat interval, so that messages waiting in the sockets are
- * handled before any replica campaigns. That delay applies at most once per election timeout, even if stalls follow
- * each other.
+ * Converts real time into Raft ticks. A loop iteration gets at most one tick, so time during which the process was
+ * stalled never counts towards a timeout. After a stall, ticks also pause for one heartbeat interval, so that messages
+ * waiting in the sockets are handled before any replica campaigns. This pause happens at most once per election
+ * timeout.
  *
- * A tick at which no replica has a timeout needs no turn: it counts when its timer fires. This is equally safe, as the
- * purpose is that no timeout expires before the messages of that time were handled. Between two such ticks the process
- * has polled its sockets and run the turns for whatever arrived. A tick at which a timeout expires waits for its turn,
- * which handles the frames first, and no later tick passes before it (test: 'a tick with an expiring timeout runs in a
- * turn after the received frames').
+ * The invariant is that no timeout expires before the messages that arrived earlier have been handled. So a tick at
+ * which a timeout expires waits for a loop iteration, which handles frames first, and no later tick overtakes it (test:
+ * 'a tick with an expiring timeout runs in a loop iteration after the received frames'). An idle tick, at which nothing
+ * expires, needs no iteration and counts as soon as its timer fires. Between two timers, the process has polled its
+ * sockets and handled whatever arrived.
  *
- * Several such ticks in a row share one timer, as waking up is most of what an idle node costs. Those whose time has
- * come are counted before any input is handled: otherwise they would pass after it, and shorten the timeouts that it
- * starts, on which leases rely (test: 'that share a timer are counted before an input, not after it'). None of
- * them counts if that timer is overdue.
+ * Consecutive idle ticks are coalesced into one timer, because wake-ups are most of an idle node's CPU cost. Coalesced
+ * ticks that have elapsed are counted before any input is handled. Counted afterwards, they would shorten the timeouts
+ * that the input starts, and leases rely on those (test: 'that share a timer are counted before an input, not after
+ * it'). If the timer is overdue, the process has stalled and none of them counts.
  */
 export class Ticker {
   readonly #clock: Clock
@@ -67,7 +67,7 @@ export class Ticker {
     this.#coalescedTicks = 0
   }
 
-  /** Call this before an input is handled outside a turn. */
+  /** Counts the coalesced ticks that have elapsed. Call it before handling an input outside a loop iteration. */
   catchUp(): void {
     if (this.#coalescedTicks === 0) return
     const { tickMs } = this.#limits
@@ -81,7 +81,7 @@ export class Ticker {
     }
   }
 
-  /** Call this first in a turn, which may set a timeout for one of the skipped ticks. */
+  /** Stops coalescing ticks. Call it at the start of a loop iteration, which may set a timeout for one of them. */
   resume(): void {
     this.catchUp()
     if (this.#coalescedTicks === 0) return
@@ -113,7 +113,7 @@ export class Ticker {
     if (this.#pausedTicks > 0) {
       this.#pausedTicks--
       this.#due = false
-      // The other nodes expect beats meanwhile.
+      // Node heartbeats must still be sent while ticks are paused.
       this.#wake()
     } else if (!this.#due && this.#isIdle(this.#now + 1)) {
       this.#count()
@@ -124,7 +124,7 @@ export class Ticker {
     }
   }
 
-  /** Whether this turn includes a tick. */
+  /** Consumes the pending tick. Returns false if there is none. */
   take(): boolean {
     if (!this.#due) return false
     this.#due = false

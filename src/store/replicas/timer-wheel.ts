@@ -1,13 +1,13 @@
 import { assert } from '../../common/base/assert.js'
 
-/** Something with a timeout, counted in ticks. */
+/** An item that a `TimerWheel` can schedule. Its timeout is counted in ticks. */
 export interface Schedulable {
   /**
-   * The tick at which its timeout ends. Whatever makes that earlier must be followed by a `watch`. Must not depend on
-   * other items.
+   * The tick at which the item's timeout expires. Call `TimerWheel.schedule` after any change that moves it earlier. It
+   * must not depend on other items.
    */
   readonly dueAt: number
-  /** Used by `TimerWheel` only: the tick in whose bucket the item is; 0 if it is in none. */
+  /** Owned by `TimerWheel`: the tick whose bucket holds the item, or 0 if it is not scheduled. */
   scheduledTick: number
 }
 
@@ -15,12 +15,12 @@ export interface Schedulable {
 const TICKS_AHEAD = 64
 
 /**
- * A timer wheel: a tick costs as much as is due at it, however many items there are. Of ten thousand ranges that hear
- * from their leaders, none is visited more than once per election timeout.
+ * A timer wheel for Raft timeouts. The cost of a tick depends on the number of items that are due, not on the total: a
+ * follower that keeps receiving heartbeats is visited at most once per election timeout.
  *
- * An item is in the bucket of the tick at which it is due, or in an earlier one. If it becomes due later, as when a
- * follower hears from its leader, it stays where it is and is moved when that tick comes. If it becomes due earlier it
- * is added to a second bucket, and the first entry is ignored.
+ * An item is in the bucket of the tick at which it is due, or in an earlier one. If its timeout is extended, the item
+ * stays in its bucket and is rescheduled when that tick comes. If its timeout is shortened, the item is added to a
+ * second bucket, and the first entry is ignored.
  */
 export class TimerWheel<T extends Schedulable> {
   readonly #buckets: T[][] = Array.from({ length: TICKS_AHEAD }, () => [])
@@ -36,7 +36,7 @@ export class TimerWheel<T extends Schedulable> {
     this.#bucket(at).push(item)
   }
 
-  /** Whether anything is due at `tick`, one of the next few after `now`. Ask for them in order. */
+  /** Whether any item is due at `tick`, which must be one of the next few ticks. Query ticks in ascending order. */
   hasDue(tick: number, now: number): boolean {
     const found = this.#bucket(tick)
     if (found.length === 0) return false
@@ -48,7 +48,9 @@ export class TimerWheel<T extends Schedulable> {
     return this.#bucket(tick).length > 0
   }
 
-  /** Removes and returns the items that may be due at `tick`. Every tick's must be taken, unless `has` was false. */
+  /**
+   * Removes and returns the items that may be due at `tick`. Call it forevery tick, unless `hasDue` returned false.
+   */
   take(tick: number): readonly T[] {
     const found = this.#bucket(tick)
     if (found.length > 0) this.#buckets[tick % TICKS_AHEAD] = []

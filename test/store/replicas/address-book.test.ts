@@ -3,7 +3,7 @@ import type { NodeId, RangeId, ReplicaId } from '../../../src/common/base/ids.js
 import { placeholderBookkeeping } from '../../../src/store/replicas/factory.js'
 import { AddressBook } from '../../../src/store/replicas/index/address-book.js'
 
-test('a replica is no longer heard once its removal is applied', () => {
+test('messages from a replica are ignored once its removal is applied', () => {
   const voter = { replica: 1 as ReplicaId, node: 7 as NodeId, role: 'voter' } as const
   let descriptor = { ...placeholderBookkeeping(2 as RangeId).descriptor, replicas: [voter], nextReplica: 2 as ReplicaId }
   const book = new AddressBook(() => descriptor)
@@ -14,7 +14,7 @@ test('a replica is no longer heard once its removal is applied', () => {
   expect(book.acceptSender(voter.replica, voter.node)).toBe(false)
 })
 
-test('a replica is heard on its node, though a truncated entry gave its id to another', () => {
+test('a sender is accepted even if a truncated entry assigned its id to another node', () => {
   const book = new AddressBook(() => placeholderBookkeeping(2 as RangeId).descriptor)
   const replica = 4 as ReplicaId
   book.onConfigurationAppended([{ replica, node: 5 as NodeId, role: 'learner' }])

@@ -13,7 +13,7 @@ const PAGE = { span: { start: 'a' as Key, end: null } } as Page
 /** A disk that answers on request. */
 class Disk {
   open = 0
-  most = 0
+  peak = 0
   /** Number of prepared fetches that were neither started nor dropped. */
   prepared = 0
   readonly #due: (() => void)[] = []
@@ -44,7 +44,7 @@ class Disk {
 
   #begin(weight: number, answer: () => void): void {
     this.open += weight
-    this.most = Math.max(this.most, this.open)
+    this.peak = Math.max(this.peak, this.open)
     this.#due.push(() => {
       this.open -= weight
       answer()
@@ -76,12 +76,12 @@ describe('reads that need the disk', () => {
     }
     expect(disk.open).toBe(limits.coldReadsInFlightMax)
     disk.run()
-    expect(disk.most).toBe(limits.coldReadsInFlightMax)
+    expect(disk.peak).toBe(limits.coldReadsInFlightMax)
     expect(answered).toEqual(Array.from({ length: 500 }, (_, i) => i))
     expect(disk.open).toBe(0)
   })
 
-  it('for many keys are split into pieces, complete and in order, and let others run in between', () => {
+  it('are split into ordered batches if they have many keys, so that other reads can interleave', () => {
     const disk = new Disk()
     const cold = new ColdReads(disk, limits)
     const ended: string[] = []
@@ -94,7 +94,7 @@ describe('reads that need the disk', () => {
     disk.run()
     expect(ended).toEqual(['one', 'many'])
     expect(found.map((each) => each?.version)).toEqual(Array.from({ length: 1_000 }, (_, i) => i + 1))
-    expect(disk.most).toBeLessThanOrEqual(limits.coldReadsInFlightMax)
+    expect(disk.peak).toBeLessThanOrEqual(limits.coldReadsInFlightMax)
   })
 
   it('end when the reply is full or nobody waits for it, without reading the rest', () => {
@@ -104,27 +104,27 @@ describe('reads that need the disk', () => {
     const count = (found: ColdReadResult) => answers.push(found.length)
     fetch(cold, lookups(40), count)
     fetch(cold, lookups(1_000), count)
-    let pieces = 0
-    fetch(cold, lookups(1_000), count, () => ++pieces === 1)
+    let batches = 0
+    fetch(cold, lookups(1_000), count, () => ++batches === 1)
     fetch(cold, lookups(1), count)
     disk.run()
     expect(answers.sort((a, b) => a - b)).toEqual([1, 4, 40, 60])
     expect([disk.open, disk.prepared]).toEqual([0, 0])
   })
 
-  it('wait only up to a limit in bytes, which answers free again', () => {
+  it('are rejected when the queue is full, and accepted again once it drains', () => {
     const disk = new Disk()
     const cold = new ColdReads(disk, limits)
     const long = [{ storage: 1, key: 'k'.repeat(1024 * 1024), upTo: 1 as Version }] as unknown as KeyLookup[]
-    let taken = 0
+    let accepted = 0
     let answered = 0
-    while (fetch(cold, long, () => answered++)) taken++
-    expect(taken).toBe(Math.floor(limits.coldReadKeyBytesMax / (1024 * 1024 + 256)))
+    while (fetch(cold, long, () => answered++)) accepted++
+    expect(accepted).toBe(Math.floor(limits.coldReadKeyBytesMax / (1024 * 1024 + 256)))
     let pages = 0
     while (cold.scan(PAGE, () => pages++)) expect(pages).toBe(0)
-    expect(disk.prepared).toBeLessThanOrEqual(taken)
+    expect(disk.prepared).toBeLessThanOrEqual(accepted)
     disk.run()
-    expect(answered).toBe(taken)
+    expect(answered).toBe(accepted)
     expect(disk.prepared).toBe(0)
     expect(fetch(cold, long, () => {})).toBe(true)
     expect(cold.scan(PAGE, () => {})).toBe(true)

@@ -13,8 +13,8 @@ const range = 2 as RangeId
 const SEVEN = 7 as LogIndex
 const replicas = [1, 2, 3].map((id) => ({ replica: id as ReplicaId, node: id as NodeId, role: 'voter' as const }))
 
-/** Replica 1 with a damaged entry 7 of term 1. */
-function damaged() {
+/** Replica 1 with a corrupt entry 7 of term 1. */
+function createFixture() {
   const log = { indexes: [SEVEN], term: 1 as Term }
   const raft = { leader: null as ReplicaId | null }
   const replica = {
@@ -40,7 +40,7 @@ function damaged() {
     logger: silentLogger,
   })
   repair.watch(replica as unknown as Replica)
-  const hasNot = (from: number): void =>
+  const replyMissing = (from: number): void =>
     repair.onFetched({
       type: 'fetchedEntry',
       range,
@@ -49,14 +49,14 @@ function damaged() {
       index: SEVEN,
       entry: null,
     })
-  return { repair, replica, log, sent, lost, hasNot }
+  return { repair, replica, log, sent, lost, replyMissing }
 }
 
-describe('a damaged entry in our log', () => {
-  it('that nobody has: the state is given up, and the replica recovers when a snapshot has passed the entry', () => {
-    const { repair, replica, log, lost, hasNot } = damaged()
+describe('a corrupt Raft log entry', () => {
+  it('invalidates the state if no replica has it, until a snapshot covers it', () => {
+    const { repair, replica, log, lost, replyMissing } = createFixture()
     expect(replica.firstCorruptIndex).toBe(SEVEN)
-    for (const from of [2, 3]) hasNot(from)
+    for (const from of [2, 3]) replyMissing(from)
     repair.poll()
     expect(lost).toHaveLength(1)
     log.indexes = []
@@ -66,20 +66,20 @@ describe('a damaged entry in our log', () => {
     expect(repair.isWaiting).toBe(false)
   })
 
-  it('that the leader has truncated: replicas that may be gone for good are not waited for', () => {
-    const { repair, replica, lost, hasNot } = damaged()
+  it('counts as lost once the leader does not have it', () => {
+    const { repair, replica, lost, replyMissing } = createFixture()
     replica.raft.leader = 3 as ReplicaId
-    hasNot(2)
+    replyMissing(2)
     repair.poll()
     expect(lost).toHaveLength(0)
-    hasNot(3)
+    replyMissing(3)
     repair.poll()
     expect(lost).toHaveLength(1)
   })
 
-  it('that nobody has, after the installed snapshot: it is requested again', () => {
-    const { repair, replica, sent, hasNot } = damaged()
-    for (const from of [2, 3]) hasNot(from)
+  it('is requested again if the installed snapshot ends before it', () => {
+    const { repair, replica, sent, replyMissing } = createFixture()
+    for (const from of [2, 3]) replyMissing(from)
     repair.poll()
     replica.applied = 6
     sent.length = 0
@@ -90,11 +90,11 @@ describe('a damaged entry in our log', () => {
   it('is not repaired if the previous batch has replaced it', () => {
     const appended: WalItem[][] = []
     let done = (): void => {}
-    const held = { damaged: [SEVEN] as readonly LogIndex[], term: 1 as Term }
+    const walState = { corrupt: [SEVEN] as readonly LogIndex[], term: 1 as Term }
     const log = {
       node: {},
-      corruptIndexes: () => held.damaged,
-      reader: () => ({ term: () => held.term }),
+      corruptIndexes: () => walState.corrupt,
+      reader: () => ({ term: () => walState.term }),
       append: (items: WalItem[], then: () => void) => {
         appended.push(items)
         done = then
@@ -114,7 +114,7 @@ describe('a damaged entry in our log', () => {
     expect(appended.at(-1)!.map(({ kind }) => kind)).toEqual(['repair'])
     done()
     writer.repair(range, entry(1), () => repaired++)
-    held.damaged = []
+    walState.corrupt = []
     writer.flush()
     expect(appended.at(-1)).toEqual([])
     done()

@@ -6,13 +6,13 @@ import { NodeHeartbeats, type NodeHeartbeatsDeps } from '../../../src/store/repl
 
 const OTHER = 2 as NodeId
 
-/** It has heard a beat of the other node at tick 0 and at 0 ms. */
-function watching() {
+/** A node that received a heartbeat from the other node at tick 0 and 0 ms. */
+function createFixture() {
   const now = { tick: 0, ms: 0 }
-  const parts = { self: 1, limits, replicas: new Map(), tick: () => now.tick, monotonicMs: () => now.ms, wake() {} }
-  const watch = new NodeHeartbeats(parts as unknown as NodeHeartbeatsDeps)
+  const deps = { self: 1, limits, replicas: new Map(), tick: () => now.tick, monotonicMs: () => now.ms, wake() {} }
+  const watch = new NodeHeartbeats(deps as unknown as NodeHeartbeatsDeps)
   const receive = (type: string, from: number = OTHER) =>
-    watch.onFrame({ from, boot: 1, messages: [{ type, hears: [1] }] } as unknown as PeerFrame)
+    watch.onFrame({ from, incarnation: 1, messages: [{ type, hears: [1] }] } as unknown as PeerFrame)
   const isLeaseOverAt = (ms: number) => {
     now.ms = ms
     watch.expireLeases()
@@ -22,16 +22,16 @@ function watching() {
   return { now, watch, receive, isLeaseOverAt }
 }
 
-it('the leases of a lost node end 500 ms after its last frame, even one without a beat', () => {
-  const { now, watch, receive, isLeaseOverAt } = watching()
+it('the leases of an unreachable node expire 500 ms after its last frame of any kind', () => {
+  const { now, watch, receive, isLeaseOverAt } = createFixture()
   watch.disconnected(OTHER)
   now.ms = 300
   receive('heartbeat')
   expect([799, 800].map(isLeaseOverAt)).toEqual([false, true])
 })
 
-it('the leases of a node that is not lost, or not known, do not end with those of another', () => {
-  const { watch, receive, isLeaseOverAt } = watching()
+it('the leases of a reachable or unknown node do not expire with those of another node', () => {
+  const { watch, receive, isLeaseOverAt } = createFixture()
   receive('heartbeat', 3)
   expect([isLeaseOverAt(5_000), watch.reachability.isLeaseOver(null)]).toEqual([false, false])
 })
@@ -41,7 +41,7 @@ it.each([
   { tick: 12, ms: 5_000, isLost: false },
   { tick: 13, ms: 1_000, isLost: true },
 ])('a node that was silent for $tick ticks and $ms ms is lost: $isLost', ({ tick, ms, isLost }) => {
-  const { now, watch } = watching()
+  const { now, watch } = createFixture()
   Object.assign(now, { tick, ms })
   expect(watch.reachability.dropSilent()).toBe(isLost)
 })

@@ -2,12 +2,12 @@ import type { LogIndex, NodeId, RangeId, ReplicaId, Term } from '../../../src/co
 import type { Append, Entry, Message, PreVote, Vote } from '../../../src/store/raft/types.js'
 import type { PeerMessage } from '../../../src/store/replicas/ports.js'
 import { encodeCommands } from '../../../src/store/storage/codec/entry.js'
-import { type Bench, BOOT } from './bench.js'
+import { type StoreHarness, BOOT } from './harness.js'
 import { DATA, v } from './requests.js'
 
 const SELF = 1 as ReplicaId
 
-function head(from: number, term: number, range: RangeId) {
+function header(from: number, term: number, range: RangeId) {
   return { range, from: from as ReplicaId, to: SELF, boot: BOOT, term: term as Term }
 }
 
@@ -22,49 +22,49 @@ export function append(
   from: number,
   term: number,
   entries: readonly Entry[],
-  parts: { commit?: number; allPersisted?: number; previousTerm?: number; range?: RangeId } = {},
+  options: { commit?: number; allPersisted?: number; previousTerm?: number; range?: RangeId } = {},
 ): Append {
   const previousIndex = ((entries[0]?.index ?? 1) - 1) as LogIndex
   return {
     type: 'append',
-    ...head(from, term, parts.range ?? DATA),
+    ...header(from, term, options.range ?? DATA),
     previousIndex,
-    previousTerm: (parts.previousTerm ?? (previousIndex === 0 ? 0 : term)) as Term,
+    previousTerm: (options.previousTerm ?? (previousIndex === 0 ? 0 : term)) as Term,
     entries,
-    commit: (parts.commit ?? 0) as LogIndex,
-    allPersisted: (parts.allPersisted ?? 0) as LogIndex,
+    commit: (options.commit ?? 0) as LogIndex,
+    allPersisted: (options.allPersisted ?? 0) as LogIndex,
   }
 }
 
-export function vote(from: number, term: number, parts: Partial<Vote> = {}): Vote {
+export function vote(from: number, term: number, options: Partial<Vote> = {}): Vote {
   const last = { lastIndex: 0 as LogIndex, lastTerm: 0 as Term }
-  return { type: 'vote', ...head(from, term, DATA), ...last, transfer: false, ...parts }
+  return { type: 'vote', ...header(from, term, DATA), ...last, transfer: false, ...options }
 }
 
-export function preVote(from: number, term: number, parts: Partial<PreVote> = {}): PreVote {
+export function preVote(from: number, term: number, options: Partial<PreVote> = {}): PreVote {
   const last = { lastIndex: 0 as LogIndex, lastTerm: 0 as Term }
-  return { type: 'preVote', ...head(from, term, DATA), ...last, ...parts }
+  return { type: 'preVote', ...header(from, term, DATA), ...last, ...options }
 }
 
 export function heartbeat(from: number, term: number, range: RangeId = DATA): Message {
   const nothing = { commit: 0 as LogIndex, allPersisted: 0 as LogIndex }
-  return { type: 'heartbeat', ...head(from, term, range), ...nothing, round: 1 }
+  return { type: 'heartbeat', ...header(from, term, range), ...nothing, round: 1 }
 }
 
 /**
- * The other nodes of a bench, as followers that elect node 1 and accept what it sends. They answer immediately and
- * remember only the length of their logs. With `deafTo` they ignore kinds of messages; `mute` nodes never answer.
+ * Plays the harness's other nodes as followers that elect node 1 and accept what it sends. They reply immediately and
+ * remember only the length of their logs. They drop messages of the `ignoredTypes`, and nodes in `mute` never reply.
  */
 export class Followers {
-  readonly deafTo = new Set<PeerMessage['type']>()
+  readonly ignoredTypes = new Set<PeerMessage['type']>()
   readonly mute = new Set<number>()
   readonly #ends = new Map<string, number>()
 
-  constructor(bench: Bench) {
-    bench.onSent((to, message) => {
-      if (this.deafTo.has(message.type) || this.mute.has(to)) return
+  constructor(harness: StoreHarness) {
+    harness.onSent((to, message) => {
+      if (this.ignoredTypes.has(message.type) || this.mute.has(to)) return
       const answer = this.#answer(to, message)
-      if (answer !== null) bench.scheduler.schedule(0.1, () => bench.receive(to, answer))
+      if (answer !== null) harness.scheduler.schedule(0.1, () => harness.receive(to, answer))
     })
   }
 

@@ -26,12 +26,12 @@ class Clocks {
 
 let clocks: Clocks
 let lease: Lease
-const rounds = (lastRound: number, confirmedRound: number, parts: { term?: number; mayLease?: boolean } = {}) =>
+const rounds = (lastRound: number, confirmedRound: number, options: { term?: number; mayLease?: boolean } = {}) =>
   lease.observe({
-    term: (parts.term ?? TERM) as Term,
+    term: (options.term ?? TERM) as Term,
     lastRound,
     confirmedRound,
-    mayLease: parts.mayLease ?? true,
+    mayLease: options.mayLease ?? true,
   })
 
 beforeEach(() => {
@@ -96,7 +96,7 @@ describe("a leader's lease", () => {
     expect(lease.isHeld()).toBe(false)
   })
 
-  it('is weaker than a round: it never ends if both clocks have stopped', () => {
+  it('never expires if both clocks stop, which makes it weaker than ReadIndex', () => {
     rounds(1, 1)
     expect(lease.isHeld()).toBe(true)
   })

@@ -29,35 +29,35 @@ const offer = {
 
 const staged = { storages: [{ span: SPAN, storage: 7 as StorageId }], stateEpoch: null }
 
-interface FakeParts {
+interface FakeOptions {
   readonly range?: number
   readonly storages?: readonly number[]
   readonly isCheckpointed?: boolean
-  readonly cutFrom?: number
+  readonly splitFrom?: number
   readonly span?: Span
-  /** What it needs of journals begins here. */
-  readonly floor?: number
+  /** The GC and session expiry thresholds. */
+  readonly threshold?: number
   readonly clock?: number
 }
 
-function bookkeepingOf({ range = 2, cutFrom, floor = 10, clock = 50 }: FakeParts) {
-  const lineage = cutFrom === undefined ? null : { range: cutFrom, to: v(30), before: null }
-  return { descriptor: { range }, clock: v(clock), sessionFloor: v(floor), collectionFloor: v(floor), lineage }
+function bookkeepingOf({ range = 2, splitFrom, threshold = 10, clock = 50 }: FakeOptions) {
+  const lineage = splitFrom === undefined ? null : { range: splitFrom, to: v(30), before: null }
+  return { descriptor: { range }, clock: v(clock), sessionFloor: v(threshold), collectionFloor: v(threshold), lineage }
 }
 
-function replicaOf(parts: FakeParts = {}) {
-  const { storages = [1], isCheckpointed = true, cutFrom, span = SPAN } = parts
+function replicaOf(options: FakeOptions = {}) {
+  const { storages = [1], isCheckpointed = true, splitFrom, span = SPAN } = options
   const fake = {
-    range: (parts.range ?? 2) as RangeId,
+    range: (options.range ?? 2) as RangeId,
     id: 1 as ReplicaId,
     storages: storages.map((storage) => ({ span, storage })),
     descriptor: { replicas: [] },
     isCheckpointed,
-    lineage: cutFrom === undefined ? null : { range: cutFrom, to: v(1), before: null },
-    journals: [parts.range ?? 2, ...(cutFrom === undefined ? [] : [cutFrom])],
+    lineage: splitFrom === undefined ? null : { range: splitFrom, to: v(1), before: null },
+    changeLogs: [options.range ?? 2, ...(splitFrom === undefined ? [] : [splitFrom])],
     durable: null,
     get machine() {
-      return { bookkeeping: bookkeepingOf(parts) }
+      return { bookkeeping: bookkeepingOf(options) }
     },
     get hasState() {
       return fake.storages.length > 0
@@ -69,16 +69,16 @@ function replicaOf(parts: FakeParts = {}) {
     install: (state: { storages: { span: Span; storage: number }[] }) => {
       fake.storages = state.storages
     },
-    /** The storages that a start would find. */
-    named: storages,
-    get held() {
-      return [...fake.storages, ...fake.named.map((storage) => ({ span, storage }))]
+    /** The storages in the durable checkpoint. */
+    checkpointed: storages,
+    get referencedStorages() {
+      return [...fake.storages, ...fake.checkpointed.map((storage) => ({ span, storage }))]
     },
     invalidateState: () => {
       fake.storages = []
     },
     invalidatedCheckpoint: () =>
-      ({ storages: fake.named.map((storage) => ({ span, storage })), isInvalidated: true }) as unknown as Checkpoint,
+      ({ storages: fake.checkpointed.map((storage) => ({ span, storage })), isInvalidated: true }) as unknown as Checkpoint,
     checkpoint: () =>
       ({
         storages: fake.storages,
@@ -87,7 +87,7 @@ function replicaOf(parts: FakeParts = {}) {
       }) as unknown as Checkpoint,
     beginCheckpointWrite: () => {},
     finishCheckpointWrite: (checkpoint: Checkpoint) => {
-      fake.named = checkpoint.storages.map(({ storage }) => storage)
+      fake.checkpointed = checkpoint.storages.map(({ storage }) => storage)
     },
     remove: () => {
       fake.storages = []
@@ -97,41 +97,41 @@ function replicaOf(parts: FakeParts = {}) {
 }
 
 /** A lifecycle whose ports record all calls in order. The test determines when operations end. */
-function lifecycle(...fakes: ReturnType<typeof replicaOf>[]) {
-  const told: string[] = []
+function createFixture(...fakes: ReturnType<typeof replicaOf>[]) {
+  const calls: string[] = []
   const syncs: (() => void)[] = []
   const batches: (() => void)[] = []
   const sent: Checkpoint['storages'][number][] = []
   const gaps: StateGap[] = []
   const replicas = new Map(fakes.map((fake) => [fake.range, fake as unknown as Replica]))
-  const parts = {
+  const options = {
     replicas,
-    factory: { empty: () => replicaOf({ storages: [] }) },
-    log: { recovered: new Map(), tombstones: new Map() },
+    factory: { uninitialized: () => replicaOf({ storages: [] }) },
+    wal: { recovered: new Map(), tombstones: new Map() },
     writer: {
       nextStorage: 8,
-      tombstone: ({ lowest }: { lowest: number }, done: () => void) => {
-        told.push(`tombstone ${lowest}`)
+      writeTombstone: ({ minReplicaId }: { minReplicaId: number }, done: () => void) => {
+        calls.push(`tombstone ${minReplicaId}`)
         batches.push(done)
       },
-      checkpoints: ([{ checkpoint }]: [{ checkpoint: Checkpoint }], done: () => void) => {
+      writeCheckpoints: ([{ checkpoint }]: [{ checkpoint: Checkpoint }], done: () => void) => {
         const of = checkpoint.storages.map(({ storage }) => storage).join()
-        told.push(`checkpoint of ${of}${checkpoint.isInvalidated ? ', given up' : ''}`)
+        calls.push(`checkpoint of ${of}${checkpoint.isInvalidated ? ', invalidated' : ''}`)
         batches.push(done)
       },
     },
     state: {
-      forEachChangeLogRecord: (_: unknown, __: unknown, done: (whole: boolean) => void) => done(true),
+      forEachChangeLogRecord: (_: unknown, __: unknown, done: (isIntact: boolean) => void) => done(true),
       dropStorage: (storage: StorageId, { start, end }: Span) =>
-        told.push(
+        calls.push(
           `drop ${storage}${start === '' && end === null ? '' : ` from ${start.slice(4)} to ${end?.slice(4) ?? 'the end'}`}`,
         ),
       gaps: {
         isEmpty: false,
-        markFilled: (pieces: readonly StateSlice[], needed: readonly StateSlice[]) => {
-          told.push('filled')
-          const damage = { reason: '', storages: [], changeLogs: [range], gaps: gaps.splice(0) }
-          const rest = corruptionAfterRepair(damage, { filled: pieces.map(boundsOf), needed: needed.map(boundsOf) })
+        markFilled: (slices: readonly StateSlice[], needed: readonly StateSlice[]) => {
+          calls.push('filled')
+          const corruption = { reason: '', storages: [], changeLogs: [range], gaps: gaps.splice(0) }
+          const rest = corruptionAfterRepair(corruption, { filled: slices.map(boundsOf), needed: needed.map(boundsOf) })
           gaps.push(...(rest?.gaps ?? []))
         },
       },
@@ -139,90 +139,90 @@ function lifecycle(...fakes: ReturnType<typeof replicaOf>[]) {
     },
     stateSync: {
       start: (done: () => void) => {
-        told.push('sync')
+        calls.push('sync')
         syncs.push(done)
       },
     },
     codec: { recordDigest: () => 0, rangeVersion: 1 },
     logger: silentLogger,
     markActive: () => {},
-    onStateGone: () => told.push('gone'),
-    onChild: () => told.push('child'),
+    onStateGone: () => calls.push('gone'),
+    onChild: () => calls.push('child'),
     inUse: () => sent,
     onRepairable: () => {},
   } as unknown as ReplicaLifecycleDeps
   const end = (list: (() => void)[]) => {
     for (const done of list.splice(0)) done()
   }
-  const life = new ReplicaLifecycle(parts)
-  life.deleteOrphanedData()
-  return { life, replicas, sent, gaps, told, synced: () => end(syncs), durable: () => end(batches) }
+  const lifecycle = new ReplicaLifecycle(options)
+  lifecycle.deleteOrphanedData()
+  return { lifecycle, replicas, sent, gaps, calls, synced: () => end(syncs), durable: () => end(batches) }
 }
 
 describe('a replica that is removed', () => {
   it('writes its tombstone after a state sync, and its storage is deleted after the tombstone', () => {
     const replica = replicaOf()
-    const { life, told, synced, durable, replicas } = lifecycle(replica)
-    life.remove(replica as unknown as Replica)
-    expect([told, replicas.size]).toEqual([['gone', 'sync'], 0])
+    const { lifecycle, calls, synced, durable, replicas } = createFixture(replica)
+    lifecycle.remove(replica as unknown as Replica)
+    expect([calls, replicas.size]).toEqual([['gone', 'sync'], 0])
     synced()
-    expect(told.slice(2)).toEqual(['tombstone 2'])
+    expect(calls.slice(2)).toEqual(['tombstone 2'])
     durable()
-    expect(told.slice(3)).toEqual(['drop 1'])
-    expect(life.minReplicaId(range)).toBe(2)
+    expect(calls.slice(3)).toEqual(['drop 1'])
+    expect(lifecycle.minReplicaId(range)).toBe(2)
   })
 
   it('only deletes its own part of a storage that it shares with the other half of a split', () => {
     const replica = replicaOf({ span: { start: k('a'), end: k('m') } })
     const child = replicaOf({ range: 3, span: { start: k('m'), end: k('z') } })
-    const { life, told, synced, durable } = lifecycle(replica, child)
-    life.remove(replica as unknown as Replica)
+    const { lifecycle, calls, synced, durable } = createFixture(replica, child)
+    lifecycle.remove(replica as unknown as Replica)
     synced()
     durable()
-    expect(told.slice(3)).toEqual(['drop 1 from a to m'])
-    life.remove(child as unknown as Replica)
+    expect(calls.slice(3)).toEqual(['drop 1 from a to m'])
+    lifecycle.remove(child as unknown as Replica)
     synced()
     durable()
-    expect(told.slice(-1)).toEqual(['drop 1'])
+    expect(calls.slice(-1)).toEqual(['drop 1'])
   })
 })
 
 describe('an installed snapshot', () => {
   function installing(...others: ReturnType<typeof replicaOf>[]) {
     const replica = replicaOf()
-    const all = lifecycle(replica, ...others)
+    const all = createFixture(replica, ...others)
     const installed: boolean[] = []
-    all.life.install(replica as unknown as Replica, offer, staged, (done) => installed.push(done))
+    all.lifecycle.install(replica as unknown as Replica, offer, staged, (done) => installed.push(done))
     const switched = () =>
-      all.life.persistSwitch(replica as unknown as Replica, { index: offer.index, term: offer.entryTerm })
+      all.lifecycle.persistSwitch(replica as unknown as Replica, { index: offer.index, term: offer.entryTerm })
     return { ...all, replica, installed, switched }
   }
 
   it('takes effect after a state sync, in the batch of the Ready with the restore; the old state is deleted afterwards', () => {
-    const { told, synced, switched, durable, installed } = installing()
-    expect(told).toEqual(['sync'])
+    const { calls, synced, switched, durable, installed } = installing()
+    expect(calls).toEqual(['sync'])
     synced()
-    expect(told.slice(1)).toEqual(['gone'])
+    expect(calls.slice(1)).toEqual(['gone'])
     switched()
-    expect(told.slice(2)).toEqual(['checkpoint of 7'])
+    expect(calls.slice(2)).toEqual(['checkpoint of 7'])
     expect(installed).toEqual([])
     durable()
-    expect(told.slice(3)).toEqual(['filled', 'drop 1'])
+    expect(calls.slice(3)).toEqual(['filled', 'drop 1'])
     expect(installed).toEqual([true])
   })
 
   it('waits until every range split from this one has a checkpoint', () => {
-    const child = replicaOf({ range: 3, isCheckpointed: false, cutFrom: 2 })
-    const { told, synced, replica } = installing(child)
+    const child = replicaOf({ range: 3, isCheckpointed: false, splitFrom: 2 })
+    const { calls, synced, replica } = installing(child)
     synced()
-    expect(told).toEqual(['sync', 'sync'])
+    expect(calls).toEqual(['sync', 'sync'])
     expect(replica.storages[0]!.storage).toBe(1)
     child.isCheckpointed = true
     synced()
     expect(replica.storages[0]!.storage).toBe(7)
   })
 
-  it('is refused without any change if the replica is gone, has its own log to apply, overlaps another one, or is as far', () => {
+  it('is rejected without effect if the replica is removed, has entries to apply, overlaps another, or has caught up', () => {
     const gone = installing()
     gone.replicas.clear()
     gone.synced()
@@ -235,127 +235,127 @@ describe('an installed snapshot', () => {
     ahead.replica.mustApplyLogBefore = (of) => of === offer
     ahead.synced()
     for (const each of [gone, overlapped, stale, ahead]) {
-      expect([each.installed, each.told, each.replica.storages[0]!.storage]).toEqual([[false], ['sync'], 1])
+      expect([each.installed, each.calls, each.replica.storages[0]!.storage]).toEqual([[false], ['sync'], 1])
     }
   })
 
   it('whose replica is removed before the switch is written is reported as failed', () => {
-    const { life, replica, synced, installed } = installing()
+    const { lifecycle, replica, synced, installed } = installing()
     synced()
-    life.remove(replica as unknown as Replica)
+    lifecycle.remove(replica as unknown as Replica)
     expect(installed).toEqual([false])
   })
 })
 
-describe('a damaged state', () => {
+describe('a corrupt state', () => {
   it('is kept until another one has replaced it', () => {
     const replica = replicaOf()
-    const { life, told, synced, durable } = lifecycle(replica)
-    life.quarantine(replica as unknown as Replica, 'a test says so')
-    life.quarantine(replica as unknown as Replica, 'again')
-    expect(told).toEqual(['gone', 'checkpoint of 1, given up'])
+    const { lifecycle, calls, synced, durable } = createFixture(replica)
+    lifecycle.quarantine(replica as unknown as Replica, 'injected by the test')
+    lifecycle.quarantine(replica as unknown as Replica, 'again')
+    expect(calls).toEqual(['gone', 'checkpoint of 1, invalidated'])
     durable()
-    life.deleteOrphanedData()
-    life.install(replica as unknown as Replica, offer, staged, () => {})
+    lifecycle.deleteOrphanedData()
+    lifecycle.install(replica as unknown as Replica, offer, staged, () => {})
     synced()
-    life.persistSwitch(replica as unknown as Replica, { index: offer.index, term: offer.entryTerm })
-    life.deleteOrphanedData()
-    expect(told.slice(2)).toEqual(['sync', 'checkpoint of 7'])
+    lifecycle.persistSwitch(replica as unknown as Replica, { index: offer.index, term: offer.entryTerm })
+    lifecycle.deleteOrphanedData()
+    expect(calls.slice(2)).toEqual(['sync', 'checkpoint of 7'])
     durable()
-    expect(told.slice(4)).toEqual(['filled', 'drop 1'])
+    expect(calls.slice(4)).toEqual(['filled', 'drop 1'])
   })
 
-  it('is given up only when ranges split from it have a checkpoint, as replay could not recreate them later', () => {
-    const [parent, child] = [replicaOf(), replicaOf({ range: 3, isCheckpointed: false, cutFrom: 2 })]
-    const { life, told, synced } = lifecycle(parent, child)
-    life.quarantine(parent as unknown as Replica, 'a test says so')
-    expect([parent.hasState, told]).toEqual([false, ['gone', 'sync']])
+  it('is invalidated in the WAL only once its child ranges have checkpoints', () => {
+    const [parent, child] = [replicaOf(), replicaOf({ range: 3, isCheckpointed: false, splitFrom: 2 })]
+    const { lifecycle, calls, synced } = createFixture(parent, child)
+    lifecycle.quarantine(parent as unknown as Replica, 'injected by the test')
+    expect([parent.hasState, calls]).toEqual([false, ['gone', 'sync']])
     child.isCheckpointed = true
     synced()
-    expect(told.slice(2)).toEqual(['checkpoint of 1, given up'])
+    expect(calls.slice(2)).toEqual(['checkpoint of 1, invalidated'])
   })
 
-  it('lacks the part of its journals that a snapshot of the range that it was split from did not bring', () => {
-    const parent = replicaOf({ floor: 20 })
-    const child = replicaOf({ range: 3, storages: [2], cutFrom: 2, floor: 10 })
-    const { life, gaps, synced, durable } = lifecycle(parent, child)
+  it("keeps the change log gaps that a child needs and the parent's snapshot did not fill", () => {
+    const parent = replicaOf({ threshold: 20 })
+    const child = replicaOf({ range: 3, storages: [2], splitFrom: 2, threshold: 10 })
+    const { lifecycle, gaps, synced, durable } = createFixture(parent, child)
     const at = (version: number) => changeLogKey(range, version)
     gaps.push({ from: at(15), to: at(25), upTo: v(60) })
-    life.quarantine(parent as unknown as Replica, 'its journal is damaged')
-    life.quarantine(child as unknown as Replica, 'the journal of its parent is damaged', { isRepairable: true })
-    life.install(parent as unknown as Replica, offer, staged, () => {})
+    lifecycle.quarantine(parent as unknown as Replica, 'its change log is corrupt')
+    lifecycle.quarantine(child as unknown as Replica, 'the change log of its parent is corrupt', { isRepairable: true })
+    lifecycle.install(parent as unknown as Replica, offer, staged, () => {})
     synced()
-    life.persistSwitch(parent as unknown as Replica, { index: offer.index, term: offer.entryTerm })
+    lifecycle.persistSwitch(parent as unknown as Replica, { index: offer.index, term: offer.entryTerm })
     durable()
     expect(gaps).toEqual([{ from: at(15), to: at(20), upTo: v(60) }])
   })
 
-  it('does not lack the journal of what it applies while its snapshot becomes durable', () => {
-    const parts = { clock: 50 }
-    const replica = replicaOf(parts)
-    const { life, gaps, synced, durable } = lifecycle(replica)
+  it('has no change log gap for entries applied while its snapshot becomes durable', () => {
+    const options = { clock: 50 }
+    const replica = replicaOf(options)
+    const { lifecycle, gaps, synced, durable } = createFixture(replica)
     gaps.push({ from: changeLogKey(range, 15), to: changeLogKey(range, 70), upTo: v(70) })
-    life.quarantine(replica as unknown as Replica, 'its journal is damaged')
-    life.install(replica as unknown as Replica, offer, staged, () => {})
+    lifecycle.quarantine(replica as unknown as Replica, 'its change log is corrupt')
+    lifecycle.install(replica as unknown as Replica, offer, staged, () => {})
     synced()
-    life.persistSwitch(replica as unknown as Replica, { index: offer.index, term: offer.entryTerm })
-    parts.clock = 60
+    lifecycle.persistSwitch(replica as unknown as Replica, { index: offer.index, term: offer.entryTerm })
+    options.clock = 60
     durable()
     expect(gaps).toEqual([])
   })
 
-  it('is not given up if a snapshot has replaced it meanwhile', () => {
-    const [parent, child] = [replicaOf(), replicaOf({ range: 3, isCheckpointed: false, cutFrom: 2 })]
-    const { life, told, synced } = lifecycle(parent, child)
-    life.quarantine(parent as unknown as Replica, 'a test says so')
+  it('is not invalidated if a snapshot has replaced it meanwhile', () => {
+    const [parent, child] = [replicaOf(), replicaOf({ range: 3, isCheckpointed: false, splitFrom: 2 })]
+    const { lifecycle, calls, synced } = createFixture(parent, child)
+    lifecycle.quarantine(parent as unknown as Replica, 'injected by the test')
     child.isCheckpointed = true
     parent.storages = [{ span: SPAN, storage: 7 }]
     synced()
-    expect(told).toEqual(['gone', 'sync'])
+    expect(calls).toEqual(['gone', 'sync'])
   })
 
-  it('affects replicas with the damaged storage id, and those whose range or ancestor has the damaged journal', () => {
+  it('affects replicas with the corrupt storage id, and those whose range or ancestor has the corrupt change log', () => {
     const all = [
       replicaOf(),
       replicaOf({ range: 3, storages: [2] }),
-      replicaOf({ range: 4, storages: [3], cutFrom: 9 }),
+      replicaOf({ range: 4, storages: [3], splitFrom: 9 }),
     ]
-    const { life } = lifecycle(...all)
-    life.onCorruption({ reason: '', storages: [1 as StorageId], changeLogs: [9 as RangeId], gaps: [] })
+    const { lifecycle } = createFixture(...all)
+    lifecycle.onCorruption({ reason: '', storages: [1 as StorageId], changeLogs: [9 as RangeId], gaps: [] })
     expect(all.map(({ hasState }) => hasState)).toEqual([false, true, false])
   })
 })
 
-describe('a snapshot found to be damaged before its installation', () => {
-  const isInstalled = (storage: number, damage: Pick<StateCorruption, 'storages' | 'changeLogs'>): boolean => {
+describe('a snapshot found to be corrupt before its installation', () => {
+  const isInstalled = (storage: number, corruption: Pick<StateCorruption, 'storages' | 'changeLogs'>): boolean => {
     const replica = replicaOf({ storages: [] })
-    const { life, synced } = lifecycle(replica)
+    const { lifecycle, synced } = createFixture(replica)
     const installed: boolean[] = []
-    life.onCorruption({ reason: '', ...damage, gaps: [] })
+    lifecycle.onCorruption({ reason: '', ...corruption, gaps: [] })
     const target = { ...staged, storages: [{ span: SPAN, storage: storage as StorageId }] }
-    life.install(replica as unknown as Replica, offer, target, (done) => installed.push(done))
+    lifecycle.install(replica as unknown as Replica, offer, target, (done) => installed.push(done))
     synced()
     expect(installed).toEqual(replica.hasState ? [] : [false])
     return replica.hasState
   }
 
-  it('is never installed, as damage is reported only once', () => {
+  it('is never installed, as corruption is reported only once', () => {
     expect(isInstalled(7, { storages: [7 as StorageId], changeLogs: [] })).toBe(false)
     expect(isInstalled(7, { storages: [], changeLogs: [range] })).toBe(false)
   })
 
-  it('is installed if only the journal was damaged before it began, as it has replaced that', () => {
+  it('is installed if the change log corruption predates it, because it rewrote those records', () => {
     expect(isInstalled(8, { storages: [], changeLogs: [range] })).toBe(true)
   })
 })
 
 describe('a new replica', () => {
   it('is created only after a durable tombstone for older ids', () => {
-    const { life, replicas, told, durable } = lifecycle()
-    life.create(range, 4 as ReplicaId)
-    expect([told, replicas.size, life.minReplicaId(range)]).toEqual([['tombstone 4'], 0, 4])
+    const { lifecycle, replicas, calls, durable } = createFixture()
+    lifecycle.create(range, 4 as ReplicaId)
+    expect([calls, replicas.size, lifecycle.minReplicaId(range)]).toEqual([['tombstone 4'], 0, 4])
     durable()
     expect(replicas.size).toBe(1)
-    expect(() => life.create(range, 3 as ReplicaId)).toThrow('comes back')
+    expect(() => lifecycle.create(range, 3 as ReplicaId)).toThrow('removed replica id')
   })
 })

@@ -6,23 +6,23 @@ import { encodeTuple } from '../../../src/common/base/tuple.js'
 import type { Request } from '../../../src/common/protocol/requests.js'
 import { Busy } from '../../../src/store/replicas/load/busy.js'
 import { Splitter } from '../../../src/store/replicas/maintenance/splitter.js'
-import { Bench } from './bench.js'
+import { StoreHarness } from './harness.js'
 import { Client, DATA, get, k, put, putWrite, write } from './requests.js'
 
 const scattered = (n: number) => String(100 + ((n * 37) % 100))
-const tuple = (...parts: Parameters<typeof encodeTuple>[0]) => storedKey(KEYSPACES.tuple, encodeTuple(parts))
+const tuple = (...options: Parameters<typeof encodeTuple>[0]) => storedKey(KEYSPACES.tuple, encodeTuple(options))
 
 async function open(ranges = 1) {
-  const bench = await Bench.open({ splitAt: Array.from({ length: ranges - 1 }, (_, at) => String(1_000 + at)) })
-  const replica = await bench.leads(DATA)
+  const harness = await StoreHarness.open({ splitAt: Array.from({ length: ranges - 1 }, (_, at) => String(1_000 + at)) })
+  const replica = await harness.waitForLeadership(DATA)
   const warnings: unknown[] = []
-  const disk = { bytes: 0, asked: 0 }
+  const disk = { bytes: 0, estimates: 0 }
   const splitter = new Splitter({
     limits,
-    replicas: new Map([...bench.store.replicas].map((each) => [each.range, each])),
+    replicas: new Map([...harness.store.replicas].map((each) => [each.range, each])),
     state: {
       estimateSplit({ aboveBytes }, done) {
-        disk.asked++
+        disk.estimates++
         done({ bytes: disk.bytes, split: disk.bytes > aboveBytes ? { key: k('a'), smallerBytes: 0 } : null })
       },
     },
@@ -33,33 +33,33 @@ async function open(ranges = 1) {
       },
     },
     diskSpace: { isLocalDiskFull: false },
-    clock: bench.clock,
+    clock: harness.clock,
     logger: { log: (_level, _message, fields) => warnings.push(fields) },
     markActive() {},
   })
-  /** Twenty requests a second, under an order to split. Returns where the range ends. */
-  async function ordered(seconds: number, requestAt: (n: number) => Request): Promise<Key | null> {
+  /** Sends 20 requests a second while requesting a load-based split. Returns the range's end key. */
+  async function runLoad(seconds: number, requestAt: (n: number) => Request): Promise<Key | null> {
     for (let n = 0; n < 20 * seconds; n++) {
       if (n % 20 === 0) splitter.splitByLoad(replica)
-      bench.submit(new Client(), requestAt(n))
-      await bench.runFor(50)
+      harness.submit(new Client(), requestAt(n))
+      await harness.runFor(50)
     }
     return replica.descriptor.span.end
   }
-  return { bench, replica, splitter, warnings, disk, ordered }
+  return { harness, replica, splitter, warnings, disk, runLoad }
 }
 
-it('the load of a range is right soon after its lead began, and halves in ten quiet seconds', async () => {
-  const { bench, replica, ordered } = await open()
-  await ordered(2, (n) => (n % 2 === 0 ? get(['a']) : put('a', 'x'.repeat(8_000))))
+it("a range's load is accurate soon after an election, and halves in ten idle seconds", async () => {
+  const { harness, replica, runLoad } = await open()
+  await runLoad(2, (n) => (n % 2 === 0 ? get(['a']) : put('a', 'x'.repeat(8_000))))
   expect(replica.load.perSecond / 40).toBeCloseTo(1, 1)
-  await bench.runFor(60_000)
+  await harness.runFor(60_000)
   const before = replica.load.perSecond
-  await bench.runFor(10_000)
+  await harness.runFor(10_000)
   expect(replica.load.perSecond / before).toBeCloseTo(0.5, 1)
 })
 
-it.each([100, 20_000])('how busy a node is does not depend on being asked every %i ms', (everyMs) => {
+it.each([100, 20_000])("a node's utilization does not depend on the sampling interval (%i ms)", (everyMs) => {
   let nowMs = 0
   const busy = new Busy({ monotonicMs: () => nowMs, busyMs: () => 0.7 * nowMs })
   const shares: number[] = []
@@ -68,16 +68,16 @@ it.each([100, 20_000])('how busy a node is does not depend on being asked every 
 })
 
 describe('a split by load', () => {
-  it('halves the requests, and the load is counted anew', async () => {
-    const { replica, ordered } = await open()
-    const end = await ordered(14, (n) => get([scattered(n)]))
+  it('halves the requests and resets the load', async () => {
+    const { replica, runLoad } = await open()
+    const end = await runLoad(14, (n) => get([scattered(n)]))
     expect(end! > k('144') && end! < k('156')).toBe(true)
     expect(replica.load.perSecond).toBe(0)
   })
 
-  it('cuts between groups', async () => {
-    const { ordered } = await open()
-    expect(await ordered(14, (n) => ({ ...get([]), keys: [tuple(['g', n % 2], scattered(n))] }))).toBe(tuple(['g', 1]))
+  it('splits between key groups', async () => {
+    const { runLoad } = await open()
+    expect(await runLoad(14, (n) => ({ ...get([]), keys: [tuple(['g', n % 2], scattered(n))] }))).toBe(tuple(['g', 1]))
   })
 
   it.each<[string, number, (n: number) => Request]>([
@@ -90,27 +90,27 @@ describe('a split by load', () => {
       (n) => (n % 100 ? get([scattered(n)]) : write([putWrite('0', ''), putWrite('9', '')])),
     ],
   ])('is not made for %s, which is reported once', async (_, hottestPercent, requestAt) => {
-    const { replica, warnings, ordered } = await open()
+    const { replica, warnings, runLoad } = await open()
     const { end } = replica.descriptor.span
-    expect(await ordered(30, requestAt)).toBe(end)
+    expect(await runLoad(30, requestAt)).toBe(end)
     expect(warnings).toEqual([{ range: DATA, hottestPercent }])
   })
 })
 
 describe('the size of a range', () => {
   it('is measured again though nothing is written, a few ranges at a time', async () => {
-    const { bench, replica, splitter, disk } = await open(99)
-    await bench.runFor(2_000)
+    const { harness, replica, splitter, disk } = await open(99)
+    await harness.runFor(2_000)
     expect(splitter.bytesOf(replica)).toBeNull()
     splitter.poll()
-    Object.assign(disk, { bytes: 7, asked: 0 })
+    Object.assign(disk, { bytes: 7, estimates: 0 })
     splitter.poll()
-    expect(disk.asked).toBe(50)
+    expect(disk.estimates).toBe(50)
     splitter.poll()
-    expect([...bench.store.replicas].map((each) => splitter.bytesOf(each))).toEqual(Array(100).fill(7))
+    expect([...harness.store.replicas].map((each) => splitter.bytesOf(each))).toEqual(Array(100).fill(7))
   })
 
-  it('is reported whenever it has doubled, if there is no cut', async () => {
+  it('is logged each time it doubles if the range cannot be split', async () => {
     const { splitter, warnings, disk } = await open()
     for (const times of [1, 2, 3, 4, 5]) {
       disk.bytes = times * limits.splitBytes

@@ -8,7 +8,7 @@ const NOW_MS = 1_800_000_000_000
 const DAY_MS = 86_400_000
 
 describe('log time where two clocks are known, and one is a day ahead', () => {
-  it('follows the other one, and so does the limit for advancing a log for readers', () => {
+  it('follows the earlier clock, as does the limit for advancing a log for readers', () => {
     const time = new LogTime({ wallMs: () => NOW_MS, monotonicMs: () => 5_000 }, limits)
     time.requireMajorityOf(3)
     time.observePeerClock(2 as NodeId, { wallMs: NOW_MS + DAY_MS, monotonicMs: 5_000 })
@@ -35,20 +35,20 @@ it('log time is uncertain after a suspension until other clocks are heard again'
   expect(time.isReliable).toBe(false)
 })
 
-it('log time is uncertain when frames that waited during a pause tell an old time', () => {
+it('log time is unreliable after frames delayed by a pause report an old time', () => {
   let passedMs = 0
   const time = new LogTime({ wallMs: () => NOW_MS + passedMs, monotonicMs: () => passedMs }, limits)
-  const hear = (sentMs: number, arrivedMs: number) => {
+  const observe = (sentMs: number, arrivedMs: number) => {
     passedMs = arrivedMs
     time.observePeerClock(2 as NodeId, { wallMs: NOW_MS + sentMs, monotonicMs: passedMs })
     time.read()
     return time.isReliable
   }
-  hear(0, 0)
-  expect([hear(20_000, 20_000), hear(20_100, 120_000), hear(130_000, 130_000)]).toEqual([true, false, true])
+  observe(0, 0)
+  expect([observe(20_000, 20_000), observe(20_100, 120_000), observe(130_000, 130_000)]).toEqual([true, false, true])
 })
 
-it('a node that needs no other clock follows its own over a gap only once another one agrees', () => {
+it('log time follows a jump of the local clock only once a peer agrees, even if no peer clock is required', () => {
   let wallMs = NOW_MS
   const time = new LogTime({ wallMs: () => wallMs, monotonicMs: () => 0 }, limits)
   const read = () => {

@@ -119,11 +119,11 @@ describe('the next membership change', () => {
   })
 })
 
-describe('a replica counts as gone', () => {
+describe('a lost replica', () => {
   const node = 2 as NodeId
   const id = 2 as ReplicaId
 
-  it('when its node has reported that for a second, and still does', () => {
+  it('counts as gone once its node has kept reporting it for a second', () => {
     const vacancies = new Vacancies()
     for (let nowMs = 0; nowMs <= 900; nowMs += 100) vacancies.record(id, { node, nonce: 5, nowMs })
     expect(vacancies.isGone(id, 950)).toBe(false)
@@ -132,7 +132,7 @@ describe('a replica counts as gone', () => {
     expect(vacancies.isGone(id, 2_001)).toBe(false)
   })
 
-  it('not because of late copies of an old answer, or answers of two boots', () => {
+  it('does not count as gone because of delayed duplicates, or reports from two incarnations', () => {
     const vacancies = new Vacancies()
     vacancies.record(id, { node, nonce: 5, nowMs: 0 })
     vacancies.record(id, { node, nonce: 5, nowMs: 5_000 })
@@ -141,7 +141,7 @@ describe('a replica counts as gone', () => {
     expect(vacancies.isGone(id, 6_100)).toBe(false)
   })
 
-  it('and its replacement is created with the nonce given for it', () => {
+  it('passes its nonce on to its replacement', () => {
     const vacancies = new Vacancies()
     vacancies.record(id, { node, nonce: 5, nowMs: 0 })
     vacancies.placed({ replica: 4 as ReplicaId, for: id })
@@ -160,7 +160,7 @@ describe('the next step of a move', () => {
     ['dead', [1, 2, 4], [1, 2, 3, 4], false],
     ['dead', [1, 2, 4], [1, 4], false],
     ['replication', [1, 2], [1, 3], false],
-  ] as const)('for %s to %j, while %j answer, changes the voters: %s', (rule, voters, live, isJoined) => {
+  ] as const)('with rule %s, target %j and responsive replicas %j, enters a joint configuration: %s', (rule, voters, live, isJoined) => {
     const isResponsive = (id: number) => live.some((each) => each === id)
     const view = {
       descriptor: descriptorOf([...three, replica(4, 4, 'learner')], 5),

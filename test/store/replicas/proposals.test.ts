@@ -9,11 +9,11 @@ import { v } from './requests.js'
 const NOW = { above: v(0), now: v(0), monotonicMs: 1_000 }
 const at = (index: number, term: number) => ({ index: index as LogIndex, term: term as Term })
 
-class Asked {
+class ProposalRecorder {
   readonly settled: ProposalResult[] = []
   readonly versions: Version[] = []
 
-  proposal(parts: Partial<Proposal> = {}): Proposal {
+  proposal(options: Partial<Proposal> = {}): Proposal {
     return {
       bytes: 100,
       seen: v(0),
@@ -24,7 +24,7 @@ class Asked {
         return { kind: 'sessionFloor', version, floor: v(0) }
       },
       settle: (settled) => this.settled.push(settled),
-      ...parts,
+      ...options,
     }
   }
 
@@ -33,10 +33,10 @@ class Asked {
   }
 }
 
-function offered(count: number, parts: Partial<Proposal> = {}) {
-  const [proposals, asked] = [new Proposals(limits), new Asked()]
-  for (let left = count; left > 0; left--) expect(proposals.offer(asked.proposal(parts))).toBe(true)
-  return { proposals, asked }
+function offered(count: number, options: Partial<Proposal> = {}) {
+  const [proposals, recorder] = [new Proposals(limits), new ProposalRecorder()]
+  for (let left = count; left > 0; left--) expect(proposals.offer(recorder.proposal(options))).toBe(true)
+  return { proposals, recorder }
 }
 
 describe('an entry', () => {
@@ -55,80 +55,80 @@ describe('an entry', () => {
 
   it('is limited in bytes, and a larger command is sent alone', () => {
     const half = limits.entryBytesTarget / 2
-    const { proposals, asked } = offered(3, { bytes: half })
-    proposals.offer(asked.proposal({ bytes: 3 * limits.entryBytesTarget }))
-    proposals.offer(asked.proposal())
+    const { proposals, recorder } = offered(3, { bytes: half })
+    proposals.offer(recorder.proposal({ bytes: 3 * limits.entryBytesTarget }))
+    proposals.offer(recorder.proposal())
     const sizes = []
     for (let entry = proposals.takeEntry(NOW); entry !== null; entry = proposals.takeEntry(NOW)) sizes.push(entry.bytes)
     expect(sizes).toEqual([2 * half, half, 3 * limits.entryBytesTarget, 100])
   })
 
   it('ends with a split', () => {
-    const { proposals, asked } = offered(2)
-    proposals.offer(asked.proposal({ endsEntry: true }))
-    proposals.offer(asked.proposal())
+    const { proposals, recorder } = offered(2)
+    proposals.offer(recorder.proposal({ endsEntry: true }))
+    proposals.offer(recorder.proposal())
     expect(proposals.takeEntry(NOW)?.commands).toHaveLength(3)
     expect(proposals.takeEntry(NOW)?.commands).toHaveLength(1)
   })
 
   it('gives each command its own version: higher than the log and what its client saw, not lower than log time', () => {
-    const { proposals, asked } = offered(2)
-    proposals.offer(asked.proposal({ seen: v(500) }))
-    proposals.offer(asked.proposal())
+    const { proposals, recorder } = offered(2)
+    proposals.offer(recorder.proposal({ seen: v(500) }))
+    proposals.offer(recorder.proposal())
     proposals.takeEntry({ ...NOW, above: v(100), now: v(50) })
-    expect(asked.versions).toEqual([101, 102, 501, 502])
-    proposals.offer(asked.proposal())
+    expect(recorder.versions).toEqual([101, 102, 501, 502])
+    proposals.offer(recorder.proposal())
     proposals.takeEntry({ ...NOW, above: v(502), now: v(9_000) })
-    expect(asked.versions.at(-1)).toBe(9_000)
+    expect(recorder.versions.at(-1)).toBe(9_000)
   })
 
-  it('omits expired commands, which are refused as DEADLINE_EXCEEDED and free their room', () => {
-    const { proposals, asked } = offered(1, { expiresAt: 1_000, bytes: limits.rangeProposalBytesMax })
+  it('omits expired commands, which fail with DEADLINE_EXCEEDED and free their capacity', () => {
+    const { proposals, recorder } = offered(1, { expiresAt: 1_000, bytes: limits.rangeProposalBytesMax })
     expect(proposals.takeEntry(NOW)).toBeNull()
-    expect(asked.codes).toEqual(['DEADLINE_EXCEEDED'])
-    expect(asked.versions).toEqual([])
-    expect(proposals.offer(asked.proposal({ bytes: limits.rangeProposalBytesMax }))).toBe(true)
+    expect(recorder.codes).toEqual(['DEADLINE_EXCEEDED'])
+    expect(recorder.versions).toEqual([])
+    expect(proposals.offer(recorder.proposal({ bytes: limits.rangeProposalBytesMax }))).toBe(true)
   })
 })
 
 describe('waiting and in-flight proposals', () => {
   it('have a common limit in bytes, until they are applied', () => {
-    const { proposals, asked } = offered(16, { bytes: limits.rangeProposalBytesMax / 16 })
-    expect(proposals.offer(asked.proposal())).toBe(false)
+    const { proposals, recorder } = offered(16, { bytes: limits.rangeProposalBytesMax / 16 })
+    expect(proposals.offer(recorder.proposal())).toBe(false)
     const entry = proposals.takeEntry(NOW)!
     proposals.proposed(at(5, 1).index, { ...entry, term: 1 as Term })
-    expect(proposals.offer(asked.proposal())).toBe(false)
+    expect(proposals.offer(recorder.proposal())).toBe(false)
     expect(proposals.takeApplied(at(5, 1))?.proposals).toHaveLength(entry.proposals.length)
-    expect(proposals.offer(asked.proposal())).toBe(true)
+    expect(proposals.offer(recorder.proposal())).toBe(true)
   })
 
   it('are certainly not applied if another entry was applied at their index', () => {
-    const { proposals, asked } = offered(2)
+    const { proposals, recorder } = offered(2)
     proposals.proposed(at(5, 1).index, { ...proposals.takeEntry(NOW)!, term: 1 as Term })
     expect(proposals.commandsAt(at(5, 2))).toBeNull()
     expect(proposals.takeApplied(at(5, 2))).toBeNull()
-    expect(asked.codes).toEqual(['NOT_LEADER', 'NOT_LEADER'])
+    expect(recorder.codes).toEqual(['NOT_LEADER', 'NOT_LEADER'])
     expect(proposals.inFlight).toBe(0)
   })
 
-  it('after a loss of leadership, waiting ones are not applied and those in flight may be; both free their room', () => {
-    const { proposals, asked } = offered(1, { bytes: limits.rangeProposalBytesMax / 2 })
+  it('fail with NOT_LEADER and OUTCOME_UNKNOWN respectively when leadership is lost, and free their capacity', () => {
+    const { proposals, recorder } = offered(1, { bytes: limits.rangeProposalBytesMax / 2 })
     proposals.proposed(at(5, 1).index, { ...proposals.takeEntry(NOW)!, term: 1 as Term })
-    const waiting = new Asked()
+    const waiting = new ProposalRecorder()
     proposals.offer(waiting.proposal({ bytes: limits.rangeProposalBytesMax / 2 }))
     proposals.onLeadershipLost(failed(failure('NOT_LEADER', '')), failed(failure('OUTCOME_UNKNOWN', '')))
     expect(waiting.codes).toEqual(['NOT_LEADER'])
-    expect(asked.codes).toEqual(['OUTCOME_UNKNOWN'])
+    expect(recorder.codes).toEqual(['OUTCOME_UNKNOWN'])
     expect([proposals.waiting, proposals.inFlight]).toEqual([0, 0])
     expect(proposals.offer(waiting.proposal({ bytes: limits.rangeProposalBytesMax }))).toBe(true)
     expect(proposals.takeApplied(at(5, 1))).toBeNull()
   })
 
-  it('new ones offered by a callback after a loss of leadership are kept', () => {
+  it('are kept if a callback offers them while leadership is being lost', () => {
     const proposals = new Proposals(limits)
-    const again = new Asked()
-    const asked = new Asked().proposal({ settle: () => proposals.offer(again.proposal()) })
-    proposals.offer(asked)
+    const again = new ProposalRecorder()
+    const recorder = new ProposalRecorder().proposal({ settle: () => proposals.offer(again.proposal()) })
+    proposals.offer(recorder)
     proposals.onLeadershipLost(failed(failure('NOT_LEADER', '')), failed(failure('OUTCOME_UNKNOWN', '')))
     expect(proposals.waiting).toBe(1)
     expect(again.codes).toEqual([])

@@ -21,7 +21,7 @@ export const v = (version: number) => version as Version
 /** The first data range of a cluster. */
 export const DATA = 2 as RangeId
 
-interface Where {
+interface RequestOptions {
   readonly range?: RangeId
   readonly generation?: number
   readonly seen?: Version
@@ -30,7 +30,7 @@ interface Where {
 
 let lastId = 0
 
-function head({ range = DATA, generation = 1, seen = v(0), deadlineMs = 5_000 }: Where) {
+function header({ range = DATA, generation = 1, seen = v(0), deadlineMs = 5_000 }: RequestOptions) {
   lastId += 1
   return { id: lastId, range, generation: generation as Generation, seen, deadlineMs }
 }
@@ -42,50 +42,50 @@ export const putWrite = (key: string, value: string): Write => ({
   value: bytes(value),
 })
 
-export function origin(session: string, sequence: number, parts: Partial<Origin> = {}): Origin {
-  return { session: session.padEnd(22, '-') as SessionId, sequence, firstSent: v(0), lowest: 1, ...parts }
+export function origin(session: string, sequence: number, options: Partial<Origin> = {}): Origin {
+  return { session: session.padEnd(22, '-') as SessionId, sequence, firstSent: v(0), lowest: 1, ...options }
 }
 
 export function write(
   writes: readonly Write[],
-  parts: Where & { origin?: Origin; conditions?: readonly Condition[] } = {},
+  options: RequestOptions & { origin?: Origin; conditions?: readonly Condition[] } = {},
 ): WriteRequest {
-  const { conditions = [] } = parts
-  return { kind: 'write', ...head(parts), origin: parts.origin ?? null, conditions, writes, returnCurrent: false }
+  const { conditions = [] } = options
+  return { kind: 'write', ...header(options), origin: options.origin ?? null, conditions, writes, returnCurrent: false }
 }
 
-export const put = (key: string, value: string, parts: Parameters<typeof write>[1] = {}) =>
-  write([putWrite(key, value)], parts)
+export const put = (key: string, value: string, options: Parameters<typeof write>[1] = {}) =>
+  write([putWrite(key, value)], options)
 
-export const get = (keys: readonly string[], parts: Where = {}): GetRequest => ({
+export const get = (keys: readonly string[], options: RequestOptions = {}): GetRequest => ({
   kind: 'get',
-  ...head(parts),
+  ...header(options),
   keys: keys.map(k),
 })
 
-export const scan = (start: string, end: string | null, parts: Where & { at?: Version } = {}): ScanRequest => ({
+export const scan = (start: string, end: string | null, options: RequestOptions & { at?: Version } = {}): ScanRequest => ({
   kind: 'scan',
-  ...head(parts),
+  ...header(options),
   start: k(start),
   end: end === null ? null : k(end),
   reverse: false,
   limit: 1_000,
   bytesMax: 1_000_000,
-  at: parts.at ?? null,
+  at: options.at ?? null,
   keysOnly: false,
 })
 
-export const split = (at: string, parts: Where & { origin?: Origin } = {}): SplitRequest => ({
+export const split = (at: string, options: RequestOptions & { origin?: Origin } = {}): SplitRequest => ({
   kind: 'split',
-  ...head(parts),
-  origin: parts.origin ?? null,
+  ...header(options),
+  origin: options.origin ?? null,
   at: k(at),
 })
 
 /** `to`: the node that is to lead. */
-export const transfer = (to: number, parts: Where = {}): TransferRequest => ({
+export const transfer = (to: number, options: RequestOptions = {}): TransferRequest => ({
   kind: 'transfer',
-  ...head(parts),
+  ...header(options),
   to: to as NodeId,
 })
 
@@ -112,7 +112,7 @@ export class Client implements ReplySink {
   }
 
   /** The result of a request in one word: the error's code, or the reply's kind. */
-  said(request: Request): string {
+  outcome(request: Request): string {
     const reply = this.reply(request)
     if (reply === undefined) return 'nothing'
     return reply.kind === 'error' ? reply.error.code : reply.kind
@@ -125,7 +125,7 @@ export class Client implements ReplySink {
   /** The values returned by a get; null for absent keys. */
   values(request: GetRequest): (string | null)[] {
     const reply = this.reply(request)
-    if (reply?.kind !== 'rows') throw new Error(`the get was answered by ${this.said(request)}`)
+    if (reply?.kind !== 'rows') throw new Error(`the get was answered by ${this.outcome(request)}`)
     return reply.rows.map((row) => (row === null ? null : text(row.value)))
   }
 }

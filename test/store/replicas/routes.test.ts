@@ -22,7 +22,7 @@ function routesWith(replica: { hasState: boolean; descriptor: Partial<Descriptor
   return new Routes({ replicas, index, nodes: new Map(), limits })
 }
 
-function told(routes: Routes): unknown[] {
+function routesFrom(routes: Routes): unknown[] {
   const reply: Reply = routes.reply({ kind: 'routes', id: 1, from: k('a'), limit: 10 } as never)
   return [routes.forKeys([k('b')]), reply.kind === 'routes' && reply.routes]
 }
@@ -31,38 +31,38 @@ describe('the routes from a node', () => {
   it('are what its own replicas have applied', () => {
     const own = { ...indexed, generation: 4 as Generation }
     const route = { descriptor: own, leader: leaderNode }
-    expect(told(routesWith({ hasState: true, descriptor: own }))).toEqual([[route], [route]])
+    expect(routesFrom(routesWith({ hasState: true, descriptor: own }))).toEqual([[route], [route]])
   })
 
   it('include a replica that has lost its state if it is the only one, so that its error reaches clients', () => {
     const own = { ...indexed, generation: 4 as Generation }
     const route = { descriptor: own, leader: leaderNode }
-    expect(told(routesWith({ hasState: false, descriptor: own, voters: [1] }))).toEqual([[route], [route]])
+    expect(routesFrom(routesWith({ hasState: false, descriptor: own, voters: [1] }))).toEqual([[route], [route]])
   })
 
-  it("are omitted from the refusal of a new replica, as clients can't use a range without keys", () => {
+  it("are omitted from the rejection of a new replica, as clients can't use a range without keys", () => {
     const nowhere = { ...indexed, span: { start: k(''), end: k('') }, generation: 0 as Generation }
-    const refusalOf = (descriptor: Descriptor): readonly unknown[] => {
+    const rejectionRoutes = (descriptor: Descriptor): readonly unknown[] => {
       const routes = routesWith({ hasState: false, descriptor })
       return routes.notLeader({ range, leaderNode, descriptor } as unknown as Replica).routes
     }
-    expect(refusalOf(nowhere)).toEqual([])
-    expect(refusalOf(indexed)).toEqual([{ descriptor: indexed, leader: leaderNode }])
+    expect(rejectionRoutes(nowhere)).toEqual([])
+    expect(rejectionRoutes(indexed)).toEqual([{ descriptor: indexed, leader: leaderNode }])
   })
 
   it.each([
-    ['was just placed here and knows nothing of its range', { span: { start: k(''), end: k('') }, generation: 0 }],
-    ['lost its state, and knows a span of the past', { span: { start: k('a'), end: null }, generation: 2 }],
+    ['is uninitialized', { span: { start: k(''), end: k('') }, generation: 0 }],
+    ['has lost its state and has a stale span', { span: { start: k('a'), end: null }, generation: 2 }],
   ])('do not include a replica that %s', (_, descriptor) => {
     const route = { descriptor: indexed, leader: leaderNode }
-    expect(told(routesWith({ hasState: false, descriptor: descriptor as Partial<Descriptor> }))).toEqual([
+    expect(routesFrom(routesWith({ hasState: false, descriptor: descriptor as Partial<Descriptor> }))).toEqual([
       [route],
       [route],
     ])
   })
 })
 
-it('replicas are found by key without a look at the others, also after a removal or a snapshot', () => {
+it('replicas are found by key without a full scan, even after a removal or a snapshot', () => {
   const replicas = new ReplicaMap()
   const spanOf = (from: number, to: number) => ({ start: k(`${from}`), end: k(`${to}`) })
   const set = (id: number, from: number, to: number) =>

@@ -16,19 +16,19 @@ const step = fc.record({
   back: fc.nat(8),
 })
 
-/** Ranges that write and split. A start finds each at its checkpoint, and a record may be damaged. */
+/** Builds a history of writes and splits. Each range is left at its checkpoint, and some records are corrupt. */
 function historyOf(steps: readonly (typeof step extends fc.Arbitrary<infer Step> ? Step : never)[]) {
   const first = { range: 2 as RangeId, lineage: null as Lineage | null, clock: 0, floor: 0, isFixed: false }
   const ranges = [first]
-  const records: (JournalRecord & { range: RangeId; isDamaged: boolean })[] = []
+  const records: (JournalRecord & { range: RangeId; isCorrupt: boolean })[] = []
   const lowest = { a: 0, b: 0 }
-  for (const [at, { range: drawn, act, session, back }] of steps.entries()) {
-    const [own, version] = [ranges[drawn % ranges.length]!, (at + 1) as Version]
+  for (const [at, { range: pick, act, session, back }] of steps.entries()) {
+    const [own, version] = [ranges[pick % ranges.length]!, (at + 1) as Version]
     const { range } = own
     lowest[session] = Math.max(lowest[session], version - back)
     const origin = { session, sequence: version, lowest: lowest[session], firstSent: at }
     const outcomes = [{ origin, outcome: { kind: 'written', version, results: [] } }] as never
-    records.push({ range, timestamp: version, outcomes, changes: [], isDamaged: act === 'damage' && back < 2 })
+    records.push({ range, timestamp: version, outcomes, changes: [], isCorrupt: act === 'damage' && back < 2 })
     if (!own.isFixed) own.clock = version
     if (!own.isFixed && act === 'floor') own.floor = Math.max(own.floor, version - back)
     own.isFixed ||= act === 'checkpoint'
@@ -38,7 +38,7 @@ function historyOf(steps: readonly (typeof step extends fc.Arbitrary<infer Step>
   return { ranges, records }
 }
 
-it('ranges that are restored together get the sessions that each gets alone, whatever is damaged', () =>
+it('restoring ranges together gives the same sessions as restoring each alone, with any corruption', () =>
   fc.assert(
     fc.property(fc.array(step, { maxLength: 60, size: 'max' }), fc.infiniteStream(fc.nat()), (steps, draws) => {
       const { ranges, records } = historyOf(steps)
@@ -47,7 +47,7 @@ it('ranges that are restored together get the sessions that each gets alone, wha
         void reads.push(() => {
           for (const record of records) {
             if (record.range !== range || record.timestamp <= from || record.timestamp > to) continue
-            if (record.isDamaged) return done(false)
+            if (record.isCorrupt) return done(false)
             each(record)
           }
           done(true)

@@ -4,74 +4,74 @@ import { limits } from '../../../src/common/base/limits.js'
 import { VERSION_TICKS_PER_MS } from '../../../src/common/base/version.js'
 import type { Request, WriteRequest } from '../../../src/common/protocol/requests.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
-import { Bench } from './bench.js'
+import { StoreHarness } from './harness.js'
 import { Client, DATA, get, origin, put, split, v } from './requests.js'
 
 /** Sends the request to the leader of the range. */
-async function askLeader(cluster: SimCluster, client: Client, request: Request & { range: number }): Promise<void> {
+async function submitToLeader(cluster: SimCluster, client: Client, request: Request & { range: number }): Promise<void> {
   const led = await cluster.runWhile(() => cluster.leaderOf(request.range) === null, 10_000)
   if (!led) throw new Error(`range ${request.range} has no leader`)
   cluster.node(cluster.leaderOf(request.range)!).store!.submit([request], client)
   await cluster.runWhile(() => client.reply(request) === undefined, 10_000)
 }
 
-const again = (request: WriteRequest, parts: Partial<WriteRequest> = {}): WriteRequest => ({
+const retryOf = (request: WriteRequest, options: Partial<WriteRequest> = {}): WriteRequest => ({
   ...request,
   id: request.id + 1_000_000 * (1 + Math.floor(request.id / 1_000_000)),
-  ...parts,
+  ...options,
 })
 
-describe('a repeat gets the first outcome and is not applied again', () => {
+describe('a retry gets the original outcome and is not applied again', () => {
   it('after a new leader, a restart of all nodes, and a split that moved its key', async () => {
     const cluster = new SimCluster({ seed: 'repeat' })
     await cluster.start()
     const client = new Client()
     const first = put('q', 'first', { origin: origin('writer', 1) })
-    await askLeader(cluster, client, first)
-    await askLeader(cluster, client, put('q', 'second', { origin: origin('other', 1) }))
+    await submitToLeader(cluster, client, first)
+    await submitToLeader(cluster, client, put('q', 'second', { origin: origin('other', 1) }))
 
     cluster.crash(cluster.leaderOf(DATA)!)
-    const second = again(first)
-    await askLeader(cluster, client, second)
+    const second = retryOf(first)
+    await submitToLeader(cluster, client, second)
     expect(client.reply(second)).toEqual({ ...client.reply(first), id: second.id })
 
     for (const { id } of cluster.nodes) cluster.crash(id)
     for (const { id } of cluster.nodes) cluster.restart(id)
-    const third = again(second)
-    await askLeader(cluster, client, third)
+    const third = retryOf(second)
+    await submitToLeader(cluster, client, third)
     expect(client.reply(third)).toEqual({ ...client.reply(first), id: third.id })
 
-    const cut = split('m', { origin: origin('writer', 2) })
-    await askLeader(cluster, client, cut)
-    const reply = client.reply(cut)
-    if (reply?.kind !== 'split') throw new Error(`the split was answered by ${client.said(cut)}`)
-    const fourth = again(third, { range: reply.child, generation: cut.generation })
-    await askLeader(cluster, client, fourth)
+    const splitRequest = split('m', { origin: origin('writer', 2) })
+    await submitToLeader(cluster, client, splitRequest)
+    const reply = client.reply(splitRequest)
+    if (reply?.kind !== 'split') throw new Error(`the split was answered by ${client.outcome(splitRequest)}`)
+    const fourth = retryOf(third, { range: reply.child, generation: splitRequest.generation })
+    await submitToLeader(cluster, client, fourth)
     expect(client.reply(fourth)).toEqual({ ...client.reply(first), id: fourth.id })
     // The parent remembers the request too, although the key was moved to the child.
-    const fifth = again(fourth, { range: DATA })
-    await askLeader(cluster, client, fifth)
+    const fifth = retryOf(fourth, { range: DATA })
+    await submitToLeader(cluster, client, fifth)
     expect(client.reply(fifth)).toEqual({ ...client.reply(first), id: fifth.id })
 
     const read = get(['q'], { range: reply.child, generation: 2 })
-    await askLeader(cluster, client, read)
+    await submitToLeader(cluster, client, read)
     expect(client.values(read)).toEqual(['second'])
     expect(cluster.violations).toEqual([])
   })
 
   it('even while the first one is in flight', async () => {
-    const bench = await Bench.open()
+    const harness = await StoreHarness.open()
     const client = new Client()
-    await bench.leads(DATA)
+    await harness.waitForLeadership(DATA)
     const first = put('a', 'x', { origin: origin('writer', 1) })
-    const second = again(first)
-    bench.logGate.close()
-    bench.submit(client, first)
-    await bench.runFor(5)
-    bench.submit(client, second)
-    await bench.runFor(5)
-    bench.logGate.open()
-    await bench.runWhile(() => client.said(second) === 'nothing')
+    const second = retryOf(first)
+    harness.walGate.close()
+    harness.submit(client, first)
+    await harness.runFor(5)
+    harness.submit(client, second)
+    await harness.runFor(5)
+    harness.walGate.open()
+    await harness.runWhile(() => client.outcome(second) === 'nothing')
     expect(client.reply(second)).toEqual({ ...client.reply(first), id: second.id })
   })
 
@@ -90,7 +90,7 @@ describe('a repeat gets the first outcome and is not applied again', () => {
       const leader = cluster.leaderOf(at.range)
       if (leader !== null) cluster.node(leader).store?.submit([request], client)
     }
-    const isWritten = (sequence: number) => sent.get(sequence)?.some((each) => client.said(each) === 'written') ?? false
+    const isWritten = (sequence: number) => sent.get(sequence)?.some((each) => client.outcome(each) === 'written') ?? false
     // 7 and 300 have no common divisor, so this contains every sequence once, and no two in their natural order.
     const order = Array.from({ length: 300 }, (_, at) => ((at * 7) % 300) + 1)
     for (const [at, sequence] of order.entries()) {
@@ -105,10 +105,10 @@ describe('a repeat gets the first outcome and is not applied again', () => {
         await cluster.runWhile(() => cluster.leaderOf(DATA) === null, 10_000)
       }
       if (at === 200) {
-        const cut = split('m', { origin: origin('cutter', 1) })
-        await askLeader(cluster, client, cut)
-        const reply = client.reply(cut)
-        if (reply?.kind !== 'split') throw new Error(`the split was answered by ${client.said(cut)}`)
+        const splitRequest = split('m', { origin: origin('cutter', 1) })
+        await submitToLeader(cluster, client, splitRequest)
+        const reply = client.reply(splitRequest)
+        if (reply?.kind !== 'split') throw new Error(`the split was answered by ${client.outcome(splitRequest)}`)
         where = { child: reply.child }
         await cluster.runWhile(() => cluster.leaderOf(reply.child) === null, 10_000)
       }
@@ -122,41 +122,41 @@ describe('a repeat gets the first outcome and is not applied again', () => {
     for (const sequence of order) send(sequence)
     await cluster.runFor(500)
     for (const sequence of order) {
-      const written = sent.get(sequence)!.filter((each) => client.said(each) === 'written')
+      const written = sent.get(sequence)!.filter((each) => client.outcome(each) === 'written')
       expect(written.length).toBeGreaterThan(1)
       const versions = new Set(written.map((each) => client.version(each)))
       expect([...versions], `sequence ${sequence}`).toHaveLength(1)
       const inChild = sequence % 2 === 1
       const range = (inChild ? where.child : DATA) as RangeId
       const read = get([inChild ? `q-${sequence}` : `a-${sequence}`], { range, generation: 2 })
-      await askLeader(cluster, client, read)
+      await submitToLeader(cluster, client, read)
       const reply = client.reply(read)
-      if (reply?.kind !== 'rows') throw new Error(`the get was answered by ${client.said(read)}`)
+      if (reply?.kind !== 'rows') throw new Error(`the get was answered by ${client.outcome(read)}`)
       expect(reply.rows[0]?.version).toBe([...versions][0])
     }
     expect(cluster.violations).toEqual([])
   })
 
-  it("from the child of a split, using the parent's journal after a restart without replay", async () => {
-    const bench = await Bench.open()
+  it("from the child of a split, using the parent's change log after a restart without replay", async () => {
+    const harness = await StoreHarness.open()
     const client = new Client()
-    await bench.leads(DATA)
-    await bench.leads(1)
+    await harness.waitForLeadership(DATA)
+    await harness.waitForLeadership(1)
     const first = put('q', 'x', { origin: origin('writer', 1) })
-    const cut = split('m', { origin: origin('writer', 2) })
-    await bench.ask(client, first)
-    await bench.ask(client, cut)
-    const reply = client.reply(cut)
-    if (reply?.kind !== 'split') throw new Error(`the split was answered by ${client.said(cut)}`)
-    await bench.leads(reply.child)
-    await bench.ask(client, put('q', 'y', { origin: origin('writer', 3), range: reply.child, generation: 2 }))
-    const images = [DATA, reply.child].map((range) => bench.replica(range).machine.sessions.image())
-    await bench.stop()
-    await bench.start()
-    expect([DATA, reply.child].map((range) => bench.replica(range).machine.sessions.image())).toEqual(images)
-    await bench.leads(reply.child)
-    const second = again(first, { range: reply.child })
-    await bench.ask(client, second)
+    const splitRequest = split('m', { origin: origin('writer', 2) })
+    await harness.submitAndWait(client, first)
+    await harness.submitAndWait(client, splitRequest)
+    const reply = client.reply(splitRequest)
+    if (reply?.kind !== 'split') throw new Error(`the split was answered by ${client.outcome(splitRequest)}`)
+    await harness.waitForLeadership(reply.child)
+    await harness.submitAndWait(client, put('q', 'y', { origin: origin('writer', 3), range: reply.child, generation: 2 }))
+    const images = [DATA, reply.child].map((range) => harness.replica(range).machine.sessions.image())
+    await harness.stop()
+    await harness.start()
+    expect([DATA, reply.child].map((range) => harness.replica(range).machine.sessions.image())).toEqual(images)
+    await harness.waitForLeadership(reply.child)
+    const second = retryOf(first, { range: reply.child })
+    await harness.submitAndWait(client, second)
     expect(client.reply(second)).toEqual({ ...client.reply(first), id: second.id })
   })
 
@@ -165,66 +165,66 @@ describe('a repeat gets the first outcome and is not applied again', () => {
     await cluster.start()
     const client = new Client()
     const first = put('a', 'x', { origin: origin('writer', 1) })
-    await askLeader(cluster, client, first)
+    await submitToLeader(cluster, client, first)
     await cluster.runFor(500)
     const follower = cluster.nodes.find(({ id }) => id !== cluster.leaderOf(DATA))!
-    const [second, unknown] = [again(first), put('a', 'y', { origin: origin('writer', 2, { firstSent: v(2 ** 52) }) })]
+    const [second, unknown] = [retryOf(first), put('a', 'y', { origin: origin('writer', 2, { firstSent: v(2 ** 52) }) })]
     follower.store!.submit([second, unknown], client)
-    await cluster.runWhile(() => client.said(unknown) === 'nothing', 1_000)
+    await cluster.runWhile(() => client.outcome(unknown) === 'nothing', 1_000)
     expect(client.reply(second)).toEqual({ ...client.reply(first), id: second.id })
-    expect(client.said(unknown)).toBe('NOT_LEADER')
+    expect(client.outcome(unknown)).toBe('NOT_LEADER')
   })
 })
 
-describe('forgotten requests', () => {
-  it('below the lowest open sequence of their session are refused, with the present version', async () => {
-    const bench = await Bench.open()
+describe('session expiry', () => {
+  it("rejects requests below their session's lowest open sequence, and returns the current version", async () => {
+    const harness = await StoreHarness.open()
     const client = new Client()
-    await bench.leads(DATA)
-    await bench.ask(client, put('a', '1', { origin: origin('writer', 5, { lowest: 5 }) }))
+    await harness.waitForLeadership(DATA)
+    await harness.submitAndWait(client, put('a', '1', { origin: origin('writer', 5, { lowest: 5 }) }))
     const late = put('a', 'late', { origin: origin('writer', 4) })
-    await bench.ask(client, late)
-    expect(client.said(late)).toBe('SESSION_EXPIRED')
+    await harness.submitAndWait(client, late)
+    expect(client.outcome(late)).toBe('SESSION_EXPIRED')
     expect(client.version(late)).toBeGreaterThan(0)
     const read = get(['a'])
-    await bench.ask(client, read)
+    await harness.submitAndWait(client, read)
     expect(client.values(read)).toEqual(['1'])
   })
 
-  it('the floor rises by command after ten minutes, and requests first sent below it are refused', async () => {
-    const bench = await Bench.open()
+  it('raises the threshold after ten minutes, and rejects requests first sent below it', async () => {
+    const harness = await StoreHarness.open()
     const client = new Client()
-    const replica = await bench.leads(DATA)
+    const replica = await harness.waitForLeadership(DATA)
     const first = put('a', '1', { origin: origin('writer', 1) })
-    await bench.ask(client, first)
+    await harness.submitAndWait(client, first)
     const firstSent = client.version(first)
     const slackMs = limits.sessionRetentionMs / 10
-    await bench.runFor(limits.sessionRetentionMs)
+    await harness.runFor(limits.sessionRetentionMs)
     expect(replica.machine.sessions.floor).toBe(0)
-    await bench.runFor(slackMs + 15_000)
+    await harness.runFor(slackMs + 15_000)
     const { floor, size } = replica.machine.sessions
     expect(size).toBe(0)
     expect(floor).toBeGreaterThan(client.version(first))
-    expect(floor).toBeLessThanOrEqual(bench.store.now - limits.sessionRetentionMs * VERSION_TICKS_PER_MS)
+    expect(floor).toBeLessThanOrEqual(harness.store.now - limits.sessionRetentionMs * VERSION_TICKS_PER_MS)
 
     const stale = put('a', 'stale', { origin: origin('writer', 2, { firstSent }) })
-    await bench.ask(client, stale)
-    expect(client.said(stale)).toBe('SESSION_EXPIRED')
+    await harness.submitAndWait(client, stale)
+    expect(client.outcome(stale)).toBe('SESSION_EXPIRED')
     const anew = put('a', 'anew', { origin: origin('writer', 3, { firstSent: client.version(stale) }) })
-    await bench.ask(client, anew)
-    expect(client.said(anew)).toBe('written')
-    expect(bench.failures).toEqual([])
+    await harness.submitAndWait(client, anew)
+    expect(client.outcome(anew)).toBe('written')
+    expect(harness.failures).toEqual([])
   })
 
-  it('a session table restored after a restart is the same, even with an outcome exactly at the floor', async () => {
+  it('keeps an outcome exactly at the threshold across a restart', async () => {
     for (const seed of [1, 2, 3]) {
-      const bench = await Bench.open({ seed })
+      const harness = await StoreHarness.open({ seed })
       const client = new Client()
-      const replica = await bench.leads(DATA)
+      const replica = await harness.waitForLeadership(DATA)
       const requests = [1, 2, 3, 4].map((sequence) => put('a', `${sequence}`, { origin: origin('writer', sequence) }))
       for (const request of requests) {
-        await bench.ask(client, request)
-        await bench.runFor(10)
+        await harness.submitAndWait(client, request)
+        await harness.runFor(10)
       }
       const floor: Version = client.version(requests[1]!)
       const replies: string[] = []
@@ -236,15 +236,15 @@ describe('forgotten requests', () => {
         expiresAt: Number.POSITIVE_INFINITY,
         endsEntry: false,
       })
-      await bench.ask(client, get(['a']))
-      await bench.runWhile(() => replies.length === 0)
+      await harness.submitAndWait(client, get(['a']))
+      await harness.runWhile(() => replies.length === 0)
       const image = replica.machine.sessions.image()
       expect(image).toMatchObject([
         { session: 'writer'.padEnd(22, '-') as SessionId, outcomes: [{ sequence: 2 }, {}, {}] },
       ])
-      await bench.stop()
-      await bench.start()
-      expect(bench.replica(DATA).machine.sessions.image()).toEqual(image)
+      await harness.stop()
+      await harness.start()
+      expect(harness.replica(DATA).machine.sessions.image()).toEqual(image)
     }
   })
 })

@@ -4,7 +4,7 @@ import type { Generation, LogIndex, RangeId, ReplicaId, Term } from '../../../sr
 import { SkippedSplits, vacatedBy, vacatedByRemoval } from '../../../src/store/replicas/membership/skipped-splits.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
 import type { RecoveredRange, VacatedSpan } from '../../../src/store/storage/types.js'
-import { Bench } from './bench.js'
+import { StoreHarness } from './harness.js'
 import { append, heartbeat, preVote, vote } from './followers.js'
 import { DATA, k } from './requests.js'
 import { sendSnapshot } from './snapshots.js'
@@ -13,13 +13,13 @@ const ONE = 1 as ReplicaId
 const TWO = 2 as ReplicaId
 const CHILD = 9 as RangeId
 
-function descriptorOf(parts: {
+function descriptorOf(options: {
   start: string
   end: string | null
   generation: number
   replicas?: number[]
 }): Descriptor {
-  const { start, end, generation, replicas = [1, 2, 3] } = parts
+  const { start, end, generation, replicas = [1, 2, 3] } = options
   return {
     range: CHILD,
     span: { start: k(start), end: end === null ? null : k(end) },
@@ -44,7 +44,7 @@ describe('the span vacated by a snapshot', () => {
   })
 })
 
-it('a voter of a later range is created if its parent was removed here as a member, and it never had a replica here', () => {
+it("a child's voter is created if the removed parent replica was a member and the child never existed on this node", () => {
   const child = descriptorOf({ start: 'm', end: 'z', generation: 4 })
   const creates = ({ id = 1, generation = 3, lowest = 0 }) => {
     const descriptor = descriptorOf({ start: 'a', end: null, generation })
@@ -60,15 +60,15 @@ describe('a range was created by a split that this node skipped', () => {
   const vacated = { span: { start: k('a'), end: null }, generation: 3 as Generation }
   const child = descriptorOf({ start: 'm', end: 'z', generation: 4 })
 
-  function skippedBy(parts: { vacated?: VacatedSpan | null; end?: string; knows?: RangeId; lowest?: number }) {
-    const { end = 'm' } = parts
-    const parent = { range: DATA, vacated: parts.vacated === undefined ? vacated : parts.vacated }
+  function skippedBy(options: { vacated?: VacatedSpan | null; end?: string; knows?: RangeId; lowest?: number }) {
+    const { end = 'm' } = options
+    const parent = { range: DATA, vacated: options.vacated === undefined ? vacated : options.vacated }
     const descriptor = descriptorOf({ start: 'a', end, generation: 5 })
-    const known = parts.knows === undefined ? [] : [[parts.knows, {} as RecoveredRange] as const]
+    const known = options.knows === undefined ? [] : [[options.knows, {} as RecoveredRange] as const]
     return new SkippedSplits({
       replicas: new Map([[DATA, { ...parent, descriptor } as unknown as Replica]]),
       wal: { recovered: new Map(known), vacated: new Map() },
-      minReplicaId: () => (parts.lowest ?? 0) as ReplicaId,
+      minReplicaId: () => (options.lowest ?? 0) as ReplicaId,
     })
   }
 
@@ -86,124 +86,124 @@ describe('a range was created by a split that this node skipped', () => {
   })
 
   it.each([
-    ['lives here', { range: DATA }],
-    ['is in the log, were it only by a vote', { knows: CHILD }],
+    ['exists on this node', { range: DATA }],
+    ['has anything in the WAL, even just a vote', { knows: CHILD }],
     ['left a tombstone', { lowest: 1 }],
-  ])('but not if a replica of it %s', (_, parts: { range?: RangeId; knows?: RangeId; lowest?: number }) => {
-    const { range = CHILD } = parts
-    const skipped = skippedBy(parts)
+  ])('but not if a replica of it %s', (_, options: { range?: RangeId; knows?: RangeId; lowest?: number }) => {
+    const { range = CHILD } = options
+    const skipped = skippedBy(options)
     expect([skipped.mayHaveCreated(range), skipped.haveCreated({ ...child, range })]).toEqual([false, false])
   })
 })
 
 /** Node 1 after a snapshot of the data range has skipped a split: [m, ...) belongs to the child now. */
-async function past(): Promise<Bench> {
-  const bench = await Bench.open({ nodes: 3 })
-  const { span } = bench.replica(DATA).descriptor
-  await sendSnapshot(bench, { span: { ...span, end: k('m') }, generation: 2 as Generation })
-  await bench.runWhile(() => bench.messagesTo(2, 'snapshotPull').length < 2)
-  return bench
+async function afterSkippedSplit(): Promise<StoreHarness> {
+  const harness = await StoreHarness.open({ nodes: 3 })
+  const { span } = harness.replica(DATA).descriptor
+  await sendSnapshot(harness, { span: { ...span, end: k('m') }, generation: 2 as Generation })
+  await harness.runWhile(() => harness.messagesTo(2, 'snapshotPull').length < 2)
+  return harness
 }
 
-/** Node 2, which has applied the child's descriptor and may lead or not, tells where replica 1 must be. */
-function place(bench: Bench): void {
+/** Node 2 sends the child's descriptor, which lists replica 1 on this node. */
+function place(harness: StoreHarness): void {
   const descriptor = descriptorOf({ start: 'm', end: null, generation: 2 })
-  bench.receive(2, { type: 'place', replica: ONE, descriptor, nonce: null })
+  harness.receive(2, { type: 'place', replica: ONE, descriptor, nonce: null })
 }
 
-async function placed(): Promise<Bench> {
-  const bench = await past()
-  place(bench)
-  await bench.runWhile(() => bench.store.replica(CHILD) === undefined)
-  return bench
+async function placed(): Promise<StoreHarness> {
+  const harness = await afterSkippedSplit()
+  place(harness)
+  await harness.runWhile(() => harness.store.replica(CHILD) === undefined)
+  return harness
 }
 
 const of = { range: CHILD }
 /** Time until a replica that has just started may vote. */
-const FREE_MS = 600
+const VOTE_DELAY_MS = 600
 
 describe('the voter of a range that a skipped split has created', () => {
   it('is reported as missing to a candidate and created on the first request, even after a restart', async () => {
-    const bench = await past()
-    bench.receive(2, preVote(2, 1, of))
-    await bench.runFor(5)
-    expect(bench.messagesTo(2, 'absent')).toEqual([{ type: 'absent', range: CHILD, replica: ONE }])
-    bench.crash()
-    await bench.start()
-    place(bench)
-    await bench.runWhile(() => bench.store.replica(CHILD) === undefined)
-    expect(bench.replica(CHILD)).toMatchObject({ id: ONE, hasState: false })
-    expect(bench.messagesTo(2, 'vacant')).toEqual([])
+    const harness = await afterSkippedSplit()
+    harness.receive(2, preVote(2, 1, of))
+    await harness.runFor(5)
+    expect(harness.messagesTo(2, 'absent')).toEqual([{ type: 'absent', range: CHILD, replica: ONE }])
+    harness.crash()
+    await harness.start()
+    place(harness)
+    await harness.runWhile(() => harness.store.replica(CHILD) === undefined)
+    expect(harness.replica(CHILD)).toMatchObject({ id: ONE, hasState: false })
+    expect(harness.messagesTo(2, 'vacant')).toEqual([])
   })
 
   it.each([
-    ['before the split', () => Bench.open({ nodes: 3 })],
-    ['after the snapshot', past],
+    ['before the split', () => StoreHarness.open({ nodes: 3 })],
+    ['after the snapshot', afterSkippedSplit],
   ])('is created after a restart, if its parent was removed here %s', async (_, open) => {
-    const bench = await open()
-    bench.receive(2, { type: 'removed', range: DATA, replica: ONE, committed: [] })
-    await bench.runWhile(() => bench.store.replica(DATA) !== undefined)
-    await bench.runFor(100)
-    bench.crash()
-    await bench.start()
-    place(bench)
-    await bench.runFor(100)
-    expect([bench.store.replica(CHILD)?.id, bench.messagesTo(2, 'vacant')]).toEqual([ONE, []])
+    const harness = await open()
+    harness.receive(2, { type: 'removed', range: DATA, replica: ONE, committed: [] })
+    await harness.runWhile(() => harness.store.replica(DATA) !== undefined)
+    await harness.runFor(100)
+    harness.crash()
+    await harness.start()
+    place(harness)
+    await harness.runFor(100)
+    expect([harness.store.replica(CHILD)?.id, harness.messagesTo(2, 'vacant')]).toEqual([ONE, []])
   })
 
   it('does not vote for one election timeout, and then votes without a state', async () => {
-    const bench = await placed()
-    bench.receive(2, vote(2, 1, of))
-    await bench.runFor(400)
-    expect(bench.messagesTo(2, 'voteReply')).toEqual([])
-    await bench.runFor(FREE_MS)
-    bench.receive(2, vote(2, 1, { ...of, lastIndex: 7 as LogIndex, lastTerm: 1 as Term }))
-    await bench.runFor(20)
-    expect(bench.messagesTo(2, 'voteReply')).toMatchObject([{ range: CHILD, granted: true, term: 1 }])
+    const harness = await placed()
+    harness.receive(2, vote(2, 1, of))
+    await harness.runFor(400)
+    expect(harness.messagesTo(2, 'voteReply')).toEqual([])
+    await harness.runFor(VOTE_DELAY_MS)
+    harness.receive(2, vote(2, 1, { ...of, lastIndex: 7 as LogIndex, lastTerm: 1 as Term }))
+    await harness.runFor(20)
+    expect(harness.messagesTo(2, 'voteReply')).toMatchObject([{ range: CHILD, granted: true, term: 1 }])
   })
 
   it('acknowledges nothing before it has a state, and requests one', async () => {
-    const bench = await placed()
-    bench.receive(2, append(2, 1, [], of), heartbeat(2, 1, CHILD))
-    await bench.runFor(20)
-    expect(bench.messagesTo(2, 'appendAccepted').filter((each) => 'range' in each && each.range === CHILD)).toEqual([])
-    expect(bench.messagesTo(2, 'appendRejected')).toMatchObject([{ range: CHILD, needsSnapshot: true }])
-    expect(bench.messagesTo(2, 'heartbeatReply').at(-1)).toMatchObject({ range: CHILD, needsSnapshot: true })
+    const harness = await placed()
+    harness.receive(2, append(2, 1, [], of), heartbeat(2, 1, CHILD))
+    await harness.runFor(20)
+    expect(harness.messagesTo(2, 'appendAccepted').filter((each) => 'range' in each && each.range === CHILD)).toEqual([])
+    expect(harness.messagesTo(2, 'appendRejected')).toMatchObject([{ range: CHILD, needsSnapshot: true }])
+    expect(harness.messagesTo(2, 'heartbeatReply').at(-1)).toMatchObject({ range: CHILD, needsSnapshot: true })
   })
 
   it('still has its vote after a crash before its snapshot arrived', async () => {
-    const bench = await placed()
-    await bench.runFor(FREE_MS)
-    bench.receive(2, vote(2, 4, of))
-    await bench.runFor(20)
-    bench.crash()
-    await bench.start()
-    expect(bench.replica(CHILD)).toMatchObject({ id: ONE, hasState: false })
-    await bench.runFor(FREE_MS)
-    bench.receive(3, vote(3, 4, of))
-    bench.receive(3, vote(3, 5, of))
-    await bench.runFor(20)
-    expect(bench.messagesTo(3, 'voteReply')).toMatchObject([
+    const harness = await placed()
+    await harness.runFor(VOTE_DELAY_MS)
+    harness.receive(2, vote(2, 4, of))
+    await harness.runFor(20)
+    harness.crash()
+    await harness.start()
+    expect(harness.replica(CHILD)).toMatchObject({ id: ONE, hasState: false })
+    await harness.runFor(VOTE_DELAY_MS)
+    harness.receive(3, vote(3, 4, of))
+    harness.receive(3, vote(3, 5, of))
+    await harness.runFor(20)
+    expect(harness.messagesTo(3, 'voteReply')).toMatchObject([
       { term: 4, granted: false },
       { term: 5, granted: true },
     ])
   })
 
   it('is not created again after its removal, however often it is requested', async () => {
-    const bench = await placed()
-    bench.receive(2, { type: 'removed', range: CHILD, replica: ONE, committed: [] })
-    await bench.runWhile(() => bench.store.replica(CHILD) !== undefined)
+    const harness = await placed()
+    harness.receive(2, { type: 'removed', range: CHILD, replica: ONE, committed: [] })
+    await harness.runWhile(() => harness.store.replica(CHILD) !== undefined)
     for (const restarted of [false, true]) {
       if (restarted) {
-        await bench.runFor(100)
-        bench.crash()
-        await bench.start()
+        await harness.runFor(100)
+        harness.crash()
+        await harness.start()
       }
-      bench.receive(2, preVote(2, 1, of), { ...heartbeat(2, 1, CHILD), to: TWO })
-      place(bench)
-      await bench.runFor(50)
-      expect(bench.store.replica(CHILD)).toBeUndefined()
+      harness.receive(2, preVote(2, 1, of), { ...heartbeat(2, 1, CHILD), to: TWO })
+      place(harness)
+      await harness.runFor(50)
+      expect(harness.store.replica(CHILD)).toBeUndefined()
     }
-    expect(bench.failures).toEqual([])
+    expect(harness.failures).toEqual([])
   })
 })

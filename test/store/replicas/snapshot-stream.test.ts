@@ -28,11 +28,11 @@ const records = Array.from(
 /** Returns three records per page. Can hold back its answers until they are released. */
 class FakeState {
   reads = 0
-  isDamaged = false
-  hasJournal = false
+  isCorrupt = false
+  hasChangeLog = false
   /** Records removed by a deletion that was started before the snapshot. */
   gone = new Set<string>()
-  /** Reads that are held back; null: reads are answered immediately. */
+  /** Reads that are held back, or null if reads are answered immediately. */
   slow: (() => void)[] | null = null
 
   readSnapshot(
@@ -40,19 +40,19 @@ class FakeState {
     done: (records: readonly StateRecord[] | null, more: boolean) => void,
   ) {
     this.reads++
-    if (this.isDamaged) return done(null, false)
+    if (this.isCorrupt) return done(null, false)
     const rest = records.filter(({ key }) => key > (page.after?.key ?? '') && !this.gone.has(key))
     const answer = () => done(rest.slice(0, 3), rest.length > 3)
     if (this.slow === null) answer()
     else this.slow.push(answer)
   }
 
-  /** One journal record for each data record, two per page. */
+  /** One change log record for each data record, two per page. */
   readChangeLog(
     { from: above, to: upTo }: { from: number; to: number },
     done: (found: readonly JournalRecord[], more: boolean) => void,
   ) {
-    if (!this.hasJournal) return done([], false)
+    if (!this.hasChangeLog) return done([], false)
     const rest = records.filter(({ version }) => version > above && version <= upTo)
     const found = rest.slice(0, 2).map(({ key, version }) => ({
       timestamp: version,
@@ -90,7 +90,7 @@ function counting() {
   return { counted, metrics }
 }
 
-function sending({ bytesPerSecond = 1e9, boot = 0, progress = [] as object[], voters = [] as number[] } = {}) {
+function senderFixture({ bytesPerSecond = 1e9, boot = 0, progress = [] as object[], voters = [] as number[] } = {}) {
   const { counted, metrics } = counting()
   const state = new FakeState()
   const sent: PeerMessage[] = []
@@ -127,22 +127,22 @@ function sending({ bytesPerSecond = 1e9, boot = 0, progress = [] as object[], vo
   const pull = (sequence: number, id = 1, held: SnapshotProgress | null = null, hasCallers = false) =>
     sender.onPull(to, { type: 'snapshotPull', range, from: learner, to: leader, id, sequence, held, hasCallers })
   const chunks = () => sent.filter((message): message is SnapshotChunkMessage => message.type === 'snapshotChunk')
-  const pass = (ms: number) => {
+  const advance = (ms: number) => {
     nowMs += ms
     sender.poll()
   }
-  return { state, sent, results, replica, sender, pull, chunks, pass, counted }
+  return { state, sent, results, replica, sender, pull, chunks, advance, counted }
 }
 
 describe('snapshots are counted', () => {
   it('when sent, by result and with the size of their chunks', () => {
-    const { sender, replica, pull, counted, pass, chunks } = sending()
+    const { sender, replica, pull, counted, advance, chunks } = senderFixture()
     sender.start(replica, learner)
     for (let sequence = 1; sequence <= 5; sequence++) pull(sequence)
     sender.start(replica, learner)
     sender.onRejected(to, { type: 'snapshotRefused', range, from: learner, to: leader, id: 2, reason: 'has it' })
     sender.start(replica, learner)
-    pass(limits.snapshotIdleMs + 1)
+    advance(limits.snapshotIdleMs + 1)
     expect(counted).toEqual({
       'snapshot_bytes_total out': chunks().reduce((sum, { bytes }) => sum + bytes.length, 0),
       'snapshots_total out done': 1,
@@ -152,7 +152,7 @@ describe('snapshots are counted', () => {
   })
 
   it('when received, too', () => {
-    const { offer, allocated, chunk, written, installs, counted, pass } = receiving()
+    const { offer, allocated, chunk, written, installs, counted, advance } = receiverFixture()
     offer()
     allocated()
     chunk(1, true)
@@ -161,7 +161,7 @@ describe('snapshots are counted', () => {
     offer({ to: 5 as ReplicaId })
     offer({ id: 2 })
     allocated()
-    pass(limits.snapshotIdleMs + 1)
+    advance(limits.snapshotIdleMs + 1)
     expect(counted).toEqual({
       'snapshot_bytes_total in': 1,
       'snapshots_total in done': 1,
@@ -173,15 +173,15 @@ describe('snapshots are counted', () => {
 
 describe('a snapshot being sent', () => {
   it.each([
-    ['all voters are there', {}, 1],
+    ['all voters are healthy', {}, 1],
     ['a voter does not answer', { quietTicks: limits.electionTicksMin }, 4],
     ['a voter is being probed', { state: 'probe' }, 4],
     ['a voter has its log but no state', { needsSnapshot: true }, 4],
     ['a voter is gone, and a learner is there', { replica: 14 }, 4],
-  ])('costs less only as a repair: %s', (_, third, speed) => {
-    const sound = { replica: 12, state: 'replicate', quietTicks: 0, needsSnapshot: false }
-    const progress = [sound, { ...sound, replica: 13, ...third }]
-    const { sender, replica, pull, chunks } = sending({ progress, voters: [leader, 12, 13] })
+  ])('is throttled less only if it is a repair: %s', (_, third, speed) => {
+    const healthy = { replica: 12, state: 'replicate', quietTicks: 0, needsSnapshot: false }
+    const progress = [healthy, { ...healthy, replica: 13, ...third }]
+    const { sender, replica, pull, chunks } = senderFixture({ progress, voters: [leader, 12, 13] })
     sender.start(replica, learner)
     pull(1, 1, null, true)
     const { cost, bytes } = chunks()[0]!
@@ -189,7 +189,7 @@ describe('a snapshot being sent', () => {
   })
 
   it('is read only when it is pulled, chunk by chunk, and is done when the chunk after the last is requested', () => {
-    const { sender, replica, state, pull, chunks, results } = sending()
+    const { sender, replica, state, pull, chunks, results } = senderFixture()
     sender.start(replica, learner)
     expect(state.reads).toBe(0)
     for (let sequence = 1; sequence <= 4; sequence++) pull(sequence)
@@ -208,7 +208,7 @@ describe('a snapshot being sent', () => {
   })
 
   it('repeats a lost chunk unchanged, but not one that is too early or too late', () => {
-    const { sender, replica, pull, chunks } = sending()
+    const { sender, replica, pull, chunks } = senderFixture()
     sender.start(replica, learner)
     pull(1)
     pull(2)
@@ -220,7 +220,7 @@ describe('a snapshot being sent', () => {
   })
 
   it('repeats the same chunk even if records were deleted meanwhile', () => {
-    const { sender, replica, state, pull, chunks } = sending()
+    const { sender, replica, state, pull, chunks } = senderFixture()
     sender.start(replica, learner)
     pull(1)
     pull(2)
@@ -232,7 +232,7 @@ describe('a snapshot being sent', () => {
   })
 
   it('does not answer a repeated pull with the following chunk', () => {
-    const { sender, replica, state, pull, chunks, pass } = sending()
+    const { sender, replica, state, pull, chunks, advance } = senderFixture()
     sender.start(replica, learner)
     pull(1)
     state.slow = []
@@ -240,7 +240,7 @@ describe('a snapshot being sent', () => {
     pull(1)
     state.slow.shift()!()
     state.slow = null
-    pass(100)
+    advance(100)
     for (let sequence = 3; sequence <= 5; sequence++) pull(sequence)
     const keys = chunks().flatMap(({ bytes }) => JSON.parse(Buffer.from(bytes).toString()) as string[])
     expect(chunks().map(({ sequence }) => sequence)).toEqual([1, 2, 3, 4])
@@ -248,50 +248,50 @@ describe('a snapshot being sent', () => {
   })
 
   it('waits for the common rate limit', () => {
-    const { sender, replica, pull, chunks, pass } = sending({ bytesPerSecond: 40 })
+    const { sender, replica, pull, chunks, advance } = senderFixture({ bytesPerSecond: 40 })
     sender.start(replica, learner)
     for (let sequence = 1; sequence <= 3; sequence++) pull(sequence)
     expect(chunks().length).toBeLessThan(3)
-    pass(5_000)
+    advance(5_000)
     pull(3)
-    pass(5_000)
+    advance(5_000)
     expect(chunks().length).toBe(3)
   })
 
-  it('is offered again while there is no answer, and given up when there is no progress', () => {
-    const { sender, replica, sent, results, pass } = sending()
+  it('is offered again if there is no reply, and aborted if there is no progress', () => {
+    const { sender, replica, sent, results, advance } = senderFixture()
     sender.start(replica, learner)
-    pass(1_000)
+    advance(1_000)
     expect(sent.filter(({ type }) => type === 'snapshotOffer')).toHaveLength(2)
-    pass(limits.snapshotIdleMs)
+    advance(limits.snapshotIdleMs)
     expect([results, sender.activeCount]).toEqual([[null], 0])
   })
 
   it("is offered again after its last chunk, as the receiver's final message may be lost", () => {
-    const { sender, replica, pull, sent, pass, results } = sending()
+    const { sender, replica, pull, sent, advance, results } = senderFixture()
     sender.start(replica, learner)
     for (let sequence = 1; sequence <= 3; sequence++) pull(sequence)
     const offers = () => sent.filter(({ type }) => type === 'snapshotOffer').length
-    pass(1_500)
+    advance(1_500)
     expect(offers()).toBe(1)
     pull(4)
-    pass(500)
+    advance(500)
     expect(offers()).toBe(1)
-    pass(1_000)
+    advance(1_000)
     expect(offers()).toBe(2)
     sender.onRejected(to, { type: 'snapshotRefused', range, from: learner, to: leader, id: 1, reason: 'has it' })
     expect(results).toEqual([null])
   })
 
   it('starts over for a receiver that has restarted and has none of it', () => {
-    const all = sending()
+    const all = senderFixture()
     all.sender.start(all.replica, learner)
     for (let sequence = 1; sequence <= 4; sequence++) all.pull(sequence)
     all.pull(1)
     expect([all.results, all.sender.activeCount]).toEqual([[null], 0])
     expect(all.sent.at(-1)).toMatchObject({ type: 'snapshotRefused', id: 1 })
 
-    const broken = sending()
+    const broken = senderFixture()
     broken.sender.start(broken.replica, learner)
     broken.pull(1)
     broken.sender.peerDown(2 as NodeId)
@@ -301,8 +301,8 @@ describe('a snapshot being sent', () => {
   })
 
   it('sends a receiver with part of the state what was written since, and then the rest', () => {
-    const { sender, replica, state, pull, chunks } = sending()
-    state.hasJournal = true
+    const { sender, replica, state, pull, chunks } = senderFixture()
+    state.hasChangeLog = true
     sender.start(replica, learner)
     const held = { upTo: v(3), after: { key: k('k4'), version: v(5) } }
     for (let sequence = 1; sequence <= 4; sequence++) pull(sequence, 1, sequence === 1 ? held : null)
@@ -325,9 +325,9 @@ describe('a snapshot being sent', () => {
     ])
   })
 
-  it('starts over if the receiver has something else than when it first asked', () => {
-    const { sender, replica, state, pull, sent, results, chunks } = sending()
-    state.hasJournal = true
+  it('is aborted if a repeated first pull reports different progress', () => {
+    const { sender, replica, state, pull, sent, results, chunks } = senderFixture()
+    state.hasChangeLog = true
     sender.start(replica, learner)
     const held = { upTo: v(9), after: null }
     pull(1, 1, held)
@@ -341,7 +341,7 @@ describe('a snapshot being sent', () => {
   })
 
   it('keeps its storages until the last read is done, even if it has ended', () => {
-    const { sender, replica, state, pull } = sending()
+    const { sender, replica, state, pull } = senderFixture()
     sender.start(replica, learner)
     state.slow = []
     pull(1)
@@ -351,20 +351,20 @@ describe('a snapshot being sent', () => {
     expect([sender.pinnedStates, sender.storages]).toEqual([[], []])
   })
 
-  it("is refused if the receiver's state is too old for it", () => {
-    const { sender, replica, pull, sent, results } = sending()
+  it("is rejected if the receiver's state is too old for it", () => {
+    const { sender, replica, pull, sent, results } = senderFixture()
     sender.start(replica, learner)
     pull(1, 1, { upTo: v(2), after: null })
     expect([sent.at(-1)!.type, results]).toEqual(['snapshotRefused', [null]])
   })
 
   it('ends if it takes long and its sender no longer leads, unless it is being installed', () => {
-    const { sender, replica, pull, pass, results } = sending()
+    const { sender, replica, pull, advance, results } = senderFixture()
     sender.start(replica, learner)
     const pullFor = (ms: number, sequence: number) => {
       for (let passed = 0; passed < ms; passed += 5_000) {
         pull(sequence)
-        pass(5_000)
+        advance(5_000)
       }
     }
     pullFor(limits.snapshotMsMax, 1)
@@ -378,19 +378,19 @@ describe('a snapshot being sent', () => {
     for (let sequence = 1; sequence <= 4; sequence++) pull(sequence, 2)
     for (let passed = 0; passed < limits.snapshotMsMax + 10_000; passed += 5_000) {
       pull(4, 2)
-      pass(5_000)
+      advance(5_000)
     }
     expect(results).toEqual([null])
   })
 
-  it('is limited in number: more are refused, and the core asks again later', () => {
-    const { sender, replica, results } = sending()
+  it('is limited in number: more are rejected, and the Raft core asks again later', () => {
+    const { sender, replica, results } = senderFixture()
     for (let at = 0; at < limits.snapshotsOutMax + 1; at++) sender.start(replica, (learner + at) as ReplicaId)
     expect([sender.activeCount, results]).toEqual([limits.snapshotsOutMax, [null]])
   })
 
-  it('is the only one to its receiver: one from before a loss of leadership ends without a report to the core', () => {
-    const { sender, replica, sent, results, pull, pass } = sending()
+  it('replaces an earlier snapshot to the same follower without reporting that one to Raft', () => {
+    const { sender, replica, sent, results, pull, advance } = senderFixture()
     sender.start(replica, learner)
     pull(1)
     sender.start(replica, learner)
@@ -398,44 +398,44 @@ describe('a snapshot being sent', () => {
     pull(2)
     expect(sent.at(-1)).toMatchObject({ type: 'snapshotRefused', id: 1 })
     pull(1, 2)
-    pass(limits.snapshotIdleMs)
+    advance(limits.snapshotIdleMs)
     expect(results).toEqual([])
-    pass(1)
+    advance(1)
     expect(results).toEqual([null])
   })
 
   it('has an id that no earlier start of the node has used', () => {
     const ids = [11, 12].flatMap((boot) => {
-      const { sender, replica, sent } = sending({ boot })
+      const { sender, replica, sent } = senderFixture({ boot })
       for (let n = 0; n < 3; n++) sender.start(replica, learner)
       return sent.map((message) => (message as SnapshotOfferMessage).id)
     })
     expect(new Set(ids).size).toBe(ids.length)
   })
 
-  it('ends if its state is damaged or its replica is gone, and nothing more is sent', () => {
-    const { sender, replica, state, pull, chunks, results } = sending()
+  it('ends if its state is corrupt or its replica is gone, and nothing more is sent', () => {
+    const { sender, replica, state, pull, chunks, results } = senderFixture()
     sender.start(replica, learner)
-    state.isDamaged = true
+    state.isCorrupt = true
     pull(1)
     sender.start(replica, learner)
     sender.drop(replica)
     expect([chunks(), results]).toEqual([[], [null, null]])
   })
 
-  it('is refused if the requested one does not exist', () => {
-    const { pull, sent } = sending()
+  it('is rejected if the requested one does not exist', () => {
+    const { pull, sent } = senderFixture()
     pull(1, 99)
     expect(sent).toMatchObject([{ type: 'snapshotRefused', id: 99 }])
   })
 })
 
-function receiving() {
+function receiverFixture() {
   const { counted, metrics } = counting()
   const sent: PeerMessage[] = []
   const ingested: StateBatch[] = []
   const dropped: StorageId[] = []
-  const cut: Span[] = []
+  const droppedSpans: Span[] = []
   const installs: ((installed: boolean) => void)[] = []
   const allocations: (() => void)[] = []
   let ingest: (() => void)[] = []
@@ -444,7 +444,7 @@ function receiving() {
   const disk = { isFull: false }
   const next = { cost: 0, pauseMs: 0 }
   const throttle = new SnapshotThrottle(limits, () => 0, next)
-  const fake = { range, id: learner, hasState: false, held: [], applied: 0, mustApplyLogBefore: () => false }
+  const fake = { range, id: learner, hasState: false, referencedStorages: [], applied: 0, mustApplyLogBefore: () => false }
   const replica = { ...fake, descriptor: bookkeeping.descriptor } as unknown as Replica
   const replicas = new Map([[range, replica]])
   const diverged: Replica[] = []
@@ -457,7 +457,7 @@ function receiving() {
         ingested.push(chunk)
         ingest.push(done)
       },
-      dropStorage: (id, span) => void (span === undefined ? dropped.push(id) : cut.push(span)),
+      dropStorage: (id, span) => void (span === undefined ? dropped.push(id) : droppedSpans.push(span)),
       hasChangeLogGap: () => false,
     },
     decodeChunk: (bytes) => (bytes.length === 0 ? null : { records: records.slice(0, 1), changeLogs: [] }),
@@ -475,7 +475,7 @@ function receiving() {
     logger: silentLogger,
     metrics,
   })
-  const offer = (parts: Partial<SnapshotOfferMessage> = {}) =>
+  const offer = (options: Partial<SnapshotOfferMessage> = {}) =>
     receiver.onOffer(from, {
       type: 'snapshotOffer',
       range,
@@ -488,7 +488,7 @@ function receiving() {
       timestamp: v(10),
       bookkeeping,
       urgency: 0,
-      ...parts,
+      ...options,
     } as unknown as SnapshotOfferMessage)
   const chunk = (sequence: number, last = false, bytes = Uint8Array.of(1), id = 1, since = pulledWith()!) =>
     receiver.chunk(from, {
@@ -502,8 +502,8 @@ function receiving() {
   }
   const pulls = () => sent.flatMap((message) => (message.type === 'snapshotPull' ? [message.sequence] : []))
   const pulledWith = () => sent.flatMap((message) => (message.type === 'snapshotPull' && message.held) || []).at(-1)
-  const refusals = () => sent.filter(({ type }) => type === 'snapshotRefused').length
-  const pass = (ms: number) => {
+  const rejections = () => sent.filter(({ type }) => type === 'snapshotRefused').length
+  const advance = (ms: number) => {
     nowMs += ms
     receiver.poll()
   }
@@ -517,19 +517,19 @@ function receiving() {
     receiver,
     disk,
     next,
-    pace: throttle,
+    throttle,
     replica,
     replicas,
     ingested,
     dropped,
-    cut,
+    droppedSpans,
     installs,
     offer,
     chunk,
     written,
     pulls,
-    refusals,
-    pass,
+    rejections,
+    advance,
     allocated,
     overlap,
     counted,
@@ -539,24 +539,24 @@ function receiving() {
 }
 
 describe('a snapshot being received', () => {
-  it('waits a second at most after a chunk that costs a minute, and keeps no other snapshot waiting longer', () => {
-    const { offer, allocated, chunk, written, pulls, pass, next, pace } = receiving()
+  it('is throttled for at most a second per chunk, and delays other snapshots no longer', () => {
+    const { offer, allocated, chunk, written, pulls, advance, next, throttle } = receiverFixture()
     offer()
     allocated()
     next.cost = 60 * limits.snapshotThrottledBytesPerSecond
     chunk(1)
     written()
-    pass(999)
-    expect([pulls(), pace.out.hasTokens(999)]).toEqual([[1], true])
-    pass(2)
-    expect([pulls(), pace.in.hasTokens(1_001)]).toEqual([[1, 2], true])
+    advance(999)
+    expect([pulls(), throttle.out.hasTokens(999)]).toEqual([[1], true])
+    advance(2)
+    expect([pulls(), throttle.in.hasTokens(1_001)]).toEqual([[1, 2], true])
   })
 
   it.each([
     ['waits on an overloaded node if it is a move', false, [1]],
-    ['goes on there if the move has become a repair', true, [1, 2]],
+    ['continues on an overloaded node if the move has become a repair', true, [1, 2]],
   ])('%s', (_, isRepair, expected) => {
-    const { offer, allocated, chunk, written, pulls, next } = receiving()
+    const { offer, allocated, chunk, written, pulls, next } = receiverFixture()
     offer()
     allocated()
     Object.assign(next, { cost: isRepair ? 2_500 : 10_000, pauseMs: 1_000 })
@@ -565,8 +565,8 @@ describe('a snapshot being received', () => {
     expect(pulls()).toEqual(expected)
   })
 
-  it('pulls nothing before its storage id is durable in our log, and the next chunk only when the last is written', () => {
-    const { offer, allocated, chunk, written, pulls, ingested, installs } = receiving()
+  it('pulls nothing before its storage id is durable in the WAL, and the next chunk only when the last is written', () => {
+    const { offer, allocated, chunk, written, pulls, ingested, installs } = receiverFixture()
     offer()
     expect(pulls()).toEqual([])
     allocated()
@@ -586,7 +586,7 @@ describe('a snapshot being received', () => {
   })
 
   it('leaves nothing if it fails or its replica is gone, even while a chunk is being written', () => {
-    const removed = receiving()
+    const removed = receiverFixture()
     removed.offer()
     removed.allocated()
     removed.chunk(1)
@@ -596,17 +596,17 @@ describe('a snapshot being received', () => {
     removed.written()
     expect(removed.dropped).toEqual([storage])
 
-    const overtaken = receiving()
+    const overtaken = receiverFixture()
     overtaken.offer()
     overtaken.allocated()
     overtaken.chunk(1, true)
     overtaken.written()
     overtaken.installs[0]!(false)
-    expect([overtaken.dropped, overtaken.refusals(), overtaken.receiver.activeCount]).toEqual([[storage], 1, 0])
+    expect([overtaken.dropped, overtaken.rejections(), overtaken.receiver.activeCount]).toEqual([[storage], 1, 0])
   })
 
   it('that ended early is continued by the next one, whichever node sends it', () => {
-    const { offer, allocated, chunk, written, receiver, pulledWith, dropped, installs, ingested } = receiving()
+    const { offer, allocated, chunk, written, receiver, pulledWith, dropped, installs, ingested } = receiverFixture()
     offer()
     allocated()
     expect(pulledWith()).toEqual(NO_PROGRESS)
@@ -626,51 +626,51 @@ describe('a snapshot being received', () => {
     expect([dropped, receiver.pinnedStates]).toEqual([[], []])
   })
 
-  it("that ended early is deleted if the next one can't continue it; an older one is refused", () => {
+  it("that ended early is deleted if the next one can't continue it; an older one is rejected", () => {
     const interrupted = () => {
-      const all = receiving()
+      const all = receiverFixture()
       all.offer()
       all.allocated()
       all.chunk(1)
       all.written()
-      all.pass(limits.snapshotIdleMs + 1)
+      all.advance(limits.snapshotIdleMs + 1)
       expect([all.receiver.activeCount, all.dropped]).toEqual([0, []])
       return all
     }
     const behind = interrupted()
     behind.offer({ id: 2, bookkeeping: { ...bookkeeping, clock: v(9) } as never })
-    expect([behind.refusals(), behind.dropped]).toEqual([1, []])
+    expect([behind.rejections(), behind.dropped]).toEqual([1, []])
     behind.offer({ id: 3 })
     behind.offer({ id: 2, bookkeeping: { ...bookkeeping, clock: v(9) } as never })
-    expect([behind.refusals(), behind.receiver.activeCount]).toEqual([2, 1])
+    expect([behind.rejections(), behind.receiver.activeCount]).toEqual([2, 1])
     const collected = interrupted()
     collected.offer({ id: 2, bookkeeping: { ...bookkeeping, collectionFloor: v(11), clock: v(20) } as never })
     collected.allocated()
     expect([collected.dropped, collected.pulledWith()]).toEqual([[storage], NO_PROGRESS])
     const late = interrupted()
-    late.pass(limits.historyRetentionMs)
+    late.advance(limits.historyRetentionMs)
     expect([late.dropped, late.receiver.isWaiting]).toEqual([[storage], false])
     const caughtUp = interrupted()
     Object.assign(caughtUp.replica, { hasState: true, clock: v(10) })
-    caughtUp.pass(0)
+    caughtUp.advance(0)
     expect(caughtUp.dropped).toEqual([storage])
   })
 
   it('that ended early is continued after a split of the range, without the keys that are in another one now', () => {
-    const { offer, allocated, chunk, written, pass, pulledWith, dropped, cut } = receiving()
+    const { offer, allocated, chunk, written, advance, pulledWith, dropped, droppedSpans } = receiverFixture()
     offer()
     allocated()
     chunk(1)
     written()
-    pass(limits.snapshotIdleMs + 1)
+    advance(limits.snapshotIdleMs + 1)
     const descriptor = { ...bookkeeping.descriptor, span: { start: k('a'), end: k('k2') }, generation: 2 }
     offer({ id: 2, bookkeeping: { ...bookkeeping, clock: v(20), descriptor } as never })
     expect(pulledWith()).toEqual({ upTo: v(10), after: { key: k('k3'), version: v(4) } })
-    expect([dropped, cut]).toEqual([[], [{ start: k('k2'), end: k('z') }]])
+    expect([dropped, droppedSpans]).toEqual([[], [{ start: k('k2'), end: k('z') }]])
   })
 
-  it('ends if a later one has some of its keys, from a range that was split from it; an earlier one is refused', () => {
-    const { offer, allocated, chunk, written, replicas, replica, receiver, refusals, dropped } = receiving()
+  it('is aborted for an overlapping snapshot from after a split, and rejected if offered again', () => {
+    const { offer, allocated, chunk, written, replicas, replica, receiver, rejections, dropped } = receiverFixture()
     const child = 9 as RangeId
     replicas.set(child, { ...replica, range: child } as unknown as Replica)
     const descriptor = { range: child, span: { start: k('m'), end: k('z') }, generation: 2, replicas: [] }
@@ -680,34 +680,34 @@ describe('a snapshot being received', () => {
     chunk(1)
     offerChild()
     // A chunk that is being written is finished first.
-    expect([receiver.pinnedStates[0]!.descriptor.range, refusals()]).toEqual([range, 1])
+    expect([receiver.pinnedStates[0]!.descriptor.range, rejections()]).toEqual([range, 1])
     written()
     offerChild()
-    expect([receiver.activeCount, refusals(), dropped]).toEqual([1, 1, []])
+    expect([receiver.activeCount, rejections(), dropped]).toEqual([1, 1, []])
     offer({ id: 3 })
-    expect([receiver.activeCount, refusals()]).toEqual([1, 2])
+    expect([receiver.activeCount, rejections()]).toEqual([1, 2])
   })
 
-  it('that ended early is not continued by an older one, which needs outcomes that the first one no longer had', () => {
-    const { offer, allocated, chunk, written, pass, refusals, receiver } = receiving()
+  it('is not resumed by an older snapshot, which may need outcomes that the first had expired', () => {
+    const { offer, allocated, chunk, written, advance, rejections, receiver } = receiverFixture()
     offer({ bookkeeping: { ...bookkeeping, clock: v(20) } as never })
     allocated()
     chunk(1)
     written()
-    pass(limits.snapshotIdleMs + 1)
+    advance(limits.snapshotIdleMs + 1)
     offer({ id: 2, bookkeeping: { ...bookkeeping, clock: v(19) } as never })
-    expect([refusals(), receiver.activeCount]).toEqual([1, 0])
+    expect([rejections(), receiver.activeCount]).toEqual([1, 0])
     offer({ id: 3, bookkeeping: { ...bookkeeping, clock: v(20) } as never })
-    expect([refusals(), receiver.activeCount]).toEqual([1, 1])
+    expect([rejections(), receiver.activeCount]).toEqual([1, 1])
   })
 
-  it('lacks the journals that came with another range, unless the replica has had a state: both may have diverged', () => {
+  it('reuses local ancestor change logs, unless the replica had a state that may have diverged', () => {
     const lineage = { range: 7 as RangeId, to: v(5), before: null }
-    const pulled = (held: Replica['referencedStorages']) => {
-      const { offer, allocated, replicas, replica, pulledWith } = receiving()
+    const pulled = (referencedStorages: Replica['referencedStorages']) => {
+      const { offer, allocated, replicas, replica, pulledWith } = receiverFixture()
       const machine = { bookkeeping: { ...bookkeeping, descriptor: { range: 7 } } }
       replicas.set(7 as RangeId, { hasState: true, machine } as unknown as Replica)
-      Object.assign(replica, { held })
+      Object.assign(replica, { referencedStorages })
       offer({ bookkeeping: { ...bookkeeping, lineage } as never })
       allocated()
       return pulledWith()
@@ -716,18 +716,18 @@ describe('a snapshot being received', () => {
     expect(pulled([{ span: bookkeeping.descriptor.span, storage }])).toEqual(NO_PROGRESS)
   })
 
-  it('brings a replica with a state only what was written since, until that advances by itself', () => {
+  it('is incremental for a replica with a state, and is aborted if that state moves on', () => {
     const own = { span: bookkeeping.descriptor.span, storage: 3 as StorageId }
     const state = {
       machine: { bookkeeping: { digest: 5 } },
       hasState: true,
       applied: 4,
       clock: v(6),
-      incarnation: 1,
+      stateEpoch: 1,
       storages: [own],
     }
     const follower = () => {
-      const all = receiving()
+      const all = receiverFixture()
       Object.assign(all.replica, state)
       return all
     }
@@ -740,19 +740,19 @@ describe('a snapshot being received', () => {
     installs[0]!(false)
     expect(dropped).toEqual([])
 
-    for (const change of [{ clock: v(7) }, { incarnation: 2 }]) {
+    for (const change of [{ clock: v(7) }, { stateEpoch: 2 }]) {
       const all = follower()
       all.offer()
       Object.assign(all.replica, change)
       all.chunk(1)
-      expect([all.ingested, all.refusals(), all.receiver.activeCount]).toEqual([[], 1, 0])
+      expect([all.ingested, all.rejections(), all.receiver.activeCount]).toEqual([[], 1, 0])
     }
     const other = follower()
     Object.assign(other.replica, { machine: { bookkeeping: { digest: 4 } } })
     other.offer()
     other.chunk(1, true)
     other.written()
-    expect([other.installs, other.refusals(), other.diverged]).toEqual([[], 1, [other.replica]])
+    expect([other.installs, other.rejections(), other.diverged]).toEqual([[], 1, [other.replica]])
 
     const past = follower()
     past.offer({ bookkeeping: { ...bookkeeping, collectionFloor: v(7) } as never })
@@ -760,8 +760,8 @@ describe('a snapshot being received', () => {
     expect(past.pulledWith()).toEqual(NO_PROGRESS)
   })
 
-  it('refuses a chunk that continues from an earlier state, as the same snapshot may have started over', () => {
-    const { offer, allocated, chunk, ingested } = receiving()
+  it('rejects a chunk that continues from an earlier state, as the same snapshot may have started over', () => {
+    const { offer, allocated, chunk, ingested } = receiverFixture()
     offer()
     allocated()
     chunk(1, true, Uint8Array.of(1), 1, { upTo: v(6), after: null })
@@ -770,27 +770,27 @@ describe('a snapshot being received', () => {
     expect(ingested).toHaveLength(1)
   })
 
-  it('requests a chunk again that is lost or damaged', () => {
-    const { offer, allocated, chunk, pulls, pass, ingested } = receiving()
+  it('requests a chunk again that is lost or corrupt', () => {
+    const { offer, allocated, chunk, pulls, advance, ingested } = receiverFixture()
     offer()
     allocated()
     chunk(1, false, new Uint8Array(0))
-    pass(1_000)
+    advance(1_000)
     expect([pulls(), ingested]).toEqual([[1, 1], []])
   })
 
-  it('is refused while the disk is full: unanswered, the offer would block snapshots for nodes with room', () => {
-    const { offer, disk, refusals, receiver } = receiving()
+  it('is rejected while the disk is full, so that it does not hold a slot at the sender', () => {
+    const { offer, disk, rejections, receiver } = receiverFixture()
     disk.isFull = true
     offer()
-    expect([refusals(), receiver.activeCount]).toEqual([1, 0])
+    expect([rejections(), receiver.activeCount]).toEqual([1, 0])
     disk.isFull = false
     offer()
-    expect([refusals(), receiver.activeCount]).toEqual([1, 1])
+    expect([rejections(), receiver.activeCount]).toEqual([1, 1])
   })
 
-  it('is refused without its replica, if that is as far or has entries to apply, if another range overlaps, or above the limit', () => {
-    const { offer, replica, replicas, refusals, overlap, receiver } = receiving()
+  it('is rejected if the replica is missing, caught up or has entries to apply, a range overlaps, or no slot is free', () => {
+    const { offer, replica, replicas, rejections, overlap, receiver } = receiverFixture()
     offer({ to: 5 as ReplicaId })
     offer({ range: 9 as RangeId })
     overlap({ range: 8 } as unknown as Replica)
@@ -798,17 +798,17 @@ describe('a snapshot being received', () => {
     overlap(null)
     Object.assign(replica, { hasState: true, applied: 7 })
     offer()
-    expect([refusals(), receiver.activeCount]).toEqual([4, 0])
+    expect([rejections(), receiver.activeCount]).toEqual([4, 0])
     Object.assign(replica, { hasState: true, applied: 3, mustApplyLogBefore: () => true })
     offer()
-    expect([refusals(), receiver.activeCount]).toEqual([5, 0])
+    expect([rejections(), receiver.activeCount]).toEqual([5, 0])
     for (let at = 0; at < limits.snapshotsInMax + 1; at++) {
       const other = (10 + at) as RangeId
       replicas.set(other, { ...replica, range: other, mustApplyLogBefore: () => false } as unknown as Replica)
       const descriptor = { ...bookkeeping.descriptor, range: other, span: { start: k(`m${at}`), end: k(`m${at + 1}`) } }
       offer({ range: other, id: at, bookkeeping: { ...bookkeeping, descriptor } as never })
     }
-    expect([refusals(), receiver.activeCount]).toEqual([6, limits.snapshotsInMax])
+    expect([rejections(), receiver.activeCount]).toEqual([6, limits.snapshotsInMax])
   })
 })
 

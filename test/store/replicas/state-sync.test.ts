@@ -10,7 +10,7 @@ import type { Wal, StateStore } from '../../../src/store/storage/types.js'
 function replicaOf(range: number) {
   return {
     range: range as RangeId,
-    incarnation: 0,
+    stateEpoch: 0,
     isCheckpointable: true,
     truncatable: { applied: 5 as LogIndex, allPersisted: 5 as LogIndex, bytesAbove: () => 0 },
     needsCheckpoint: () => true,
@@ -23,7 +23,7 @@ function replicaOf(range: number) {
   }
 }
 
-function parts() {
+function createFixture() {
   const replicas = new Map([2, 3, 4].map((range) => [range as RangeId, replicaOf(range)]))
   const written: number[][] = []
   let synced: () => void = () => {}
@@ -32,8 +32,8 @@ function parts() {
     wal: { appendedBytes: 0 } as Wal,
     state: { marker: 9, sync: (done: () => void) => (synced = done) } as unknown as StateStore,
     writer: {
-      node: () => {},
-      checkpoints: (list: readonly { range: RangeId }[], done: () => void) => {
+      updateNodeRecord: () => {},
+      writeCheckpoints: (list: readonly { range: RangeId }[], done: () => void) => {
         written.push(list.map(({ range }) => range))
         durable = done
       },
@@ -48,17 +48,17 @@ function parts() {
 }
 
 describe('a state sync', () => {
-  it('a checkpoint taken before a snapshot was installed is not written after it, nor that of a removed replica', () => {
-    const { stateSync, replicas, written, synced } = parts()
+  it('skips the checkpoint of a replica that was replaced or removed during the sync', () => {
+    const { stateSync, replicas, written, synced } = createFixture()
     stateSync.start(() => {})
-    replicas.get(3 as RangeId)!.incarnation++
+    replicas.get(3 as RangeId)!.stateEpoch++
     replicas.delete(4 as RangeId)
     synced()
     expect(written).toEqual([[2]])
   })
 
   it('starts immediately after a split, as the child has no checkpoint before it', () => {
-    const { stateSync, written, synced, durable } = parts()
+    const { stateSync, written, synced, durable } = createFixture()
     expect(stateSync.maybeStart()).toBe(false)
     stateSync.requestForChild()
     expect(stateSync.maybeStart()).toBe(true)
@@ -67,12 +67,12 @@ describe('a state sync', () => {
     expect([written, stateSync.maybeStart()]).toEqual([[[2, 3, 4]], false])
   })
 
-  it('such a checkpoint does not count either if that happened while it was being written', () => {
-    const { stateSync, replicas, synced, durable } = parts()
+  it('ignores a checkpoint whose state was replaced while it was being written', () => {
+    const { stateSync, replicas, synced, durable } = createFixture()
     stateSync.start(() => {})
     synced()
     const [two, three] = [replicas.get(2 as RangeId)!, replicas.get(3 as RangeId)!]
-    three.incarnation++
+    three.stateEpoch++
     durable()
     expect([two.written, three.written]).toEqual([1, 0])
   })

@@ -1,106 +1,106 @@
 import { describe, expect, it } from 'vitest'
-import { Bench } from './bench.js'
+import { StoreHarness } from './harness.js'
 import { Followers, heartbeat } from './followers.js'
 import { Client, DATA, get, put, split } from './requests.js'
 
-async function leading() {
-  const bench = await Bench.open({ nodes: 3 })
-  const followers = new Followers(bench)
-  await bench.leads(1)
-  await bench.leads(DATA)
-  await bench.runFor(1_000)
-  return { bench, followers, client: new Client() }
+async function startLeader() {
+  const harness = await StoreHarness.open({ nodes: 3 })
+  const followers = new Followers(harness)
+  await harness.waitForLeadership(1)
+  await harness.waitForLeadership(DATA)
+  await harness.runFor(1_000)
+  return { harness, followers, client: new Client() }
 }
 
 describe('a store that stops', () => {
   it('answers everything that waits: writes, reads, splits', async () => {
-    const { bench, followers, client } = await leading()
-    for (const type of ['append', 'heartbeat'] as const) followers.deafTo.add(type)
+    const { harness, followers, client } = await startLeader()
+    for (const type of ['append', 'heartbeat'] as const) followers.ignoredTypes.add(type)
     const [inFlight, reading, splitting] = [put('a', '1'), get(['a']), split('m')]
-    bench.submit(client, inFlight, reading, splitting)
-    await bench.runFor(5)
+    harness.submit(client, inFlight, reading, splitting)
+    await harness.runFor(5)
     const arrived = [put('b', '1'), get(['b'])]
-    bench.submit(client, ...arrived)
-    bench.store.stop(() => {})
-    await bench.runFor(5)
-    expect([inFlight, reading, splitting].map((request) => client.said(request))).toEqual([
+    harness.submit(client, ...arrived)
+    harness.store.stop(() => {})
+    await harness.runFor(5)
+    expect([inFlight, reading, splitting].map((request) => client.outcome(request))).toEqual([
       'OUTCOME_UNKNOWN',
       'UNAVAILABLE',
       'UNAVAILABLE',
     ])
-    expect(arrived.map((request) => client.said(request))).toEqual(['UNAVAILABLE', 'UNAVAILABLE'])
+    expect(arrived.map((request) => client.outcome(request))).toEqual(['UNAVAILABLE', 'UNAVAILABLE'])
   })
 
-  it('accepts no more work: requests are refused, joining nodes are referred to others, frames are dropped', async () => {
-    const { bench, client } = await leading()
+  it('accepts no more work: requests are rejected, joining nodes are referred to others, frames are dropped', async () => {
+    const { harness, client } = await startLeader()
     let stopped = false
-    bench.store.stop(() => {
+    harness.store.stop(() => {
       stopped = true
     })
-    await bench.runWhile(() => !stopped)
-    const batches = bench.batches.length
-    const sent = bench.sent.length
+    await harness.runWhile(() => !stopped)
+    const batches = harness.batches.length
+    const sent = harness.sent.length
     const requests = [put('a', '1'), get(['a']), split('m')]
-    bench.submit(client, ...requests)
-    bench.receive(2, heartbeat(2, 99))
+    harness.submit(client, ...requests)
+    harness.receive(2, heartbeat(2, 99))
     const joins: string[] = []
-    bench.store.join({ token: 't', clientAddress: '', peerAddress: '', pid: 1 }, ({ kind }) => joins.push(kind))
-    await bench.runFor(3_000)
-    expect(requests.map((request) => client.said(request))).toEqual(['UNAVAILABLE', 'UNAVAILABLE', 'UNAVAILABLE'])
+    harness.store.join({ token: 't', clientAddress: '', peerAddress: '', pid: 1 }, ({ kind }) => joins.push(kind))
+    await harness.runFor(3_000)
+    expect(requests.map((request) => client.outcome(request))).toEqual(['UNAVAILABLE', 'UNAVAILABLE', 'UNAVAILABLE'])
     expect(joins).toEqual(['redirect'])
-    expect(bench.replica(DATA).raft.term).toBeLessThan(99)
-    expect([bench.batches.length, bench.sent.length]).toEqual([batches, sent])
+    expect(harness.replica(DATA).raft.term).toBeLessThan(99)
+    expect([harness.batches.length, harness.sent.length]).toEqual([batches, sent])
   })
 
   it('writes nothing to the log after it is done, whatever still arrives', async () => {
-    const { bench, client } = await leading()
+    const { harness, client } = await startLeader()
     const requests = Array.from({ length: 200 }, (_, at) => put(`a ${at}`, 'x'))
     let stopped = 0
     for (const [at, request] of requests.entries()) {
-      bench.submit(client, request)
-      if (at === 100) bench.store.stop(() => stopped++)
+      harness.submit(client, request)
+      if (at === 100) harness.store.stop(() => stopped++)
       if (stopped === 1) break
-      await bench.runFor(0.1)
-      bench.receive(2, heartbeat(2, 50 + at))
+      await harness.runFor(0.1)
+      harness.receive(2, heartbeat(2, 50 + at))
     }
-    await bench.runWhile(() => stopped === 0)
-    const batches = bench.batches.length
-    bench.receive(2, heartbeat(2, 999))
-    await bench.runFor(2_000)
-    expect(bench.batches.length).toBe(batches)
-    expect(bench.batches.every(({ durable }) => durable)).toBe(true)
-    expect(bench.failures).toEqual([])
+    await harness.runWhile(() => stopped === 0)
+    const batches = harness.batches.length
+    harness.receive(2, heartbeat(2, 999))
+    await harness.runFor(2_000)
+    expect(harness.batches.length).toBe(batches)
+    expect(harness.batches.every(({ durable }) => durable)).toBe(true)
+    expect(harness.failures).toEqual([])
   })
 
-  it('makes its state durable, so that the next start replays nothing even after a power failure', async () => {
+  it('makes its state durable, so that the next startup replays nothing even after a power failure', async () => {
     let applied = 0
-    const bench = await Bench.open({
+    const harness = await StoreHarness.open({
       onApplied: () => {
         applied++
       },
     })
     const client = new Client()
-    await bench.leads(DATA)
+    await harness.waitForLeadership(DATA)
     const keys = Array.from({ length: 50 }, (_, at) => `key ${at}`)
-    for (const key of keys) await bench.ask(client, put(key, key))
-    await bench.stop()
-    bench.crash()
+    for (const key of keys) await harness.submitAndWait(client, put(key, key))
+    await harness.stop()
+    harness.crash()
     applied = 0
-    await bench.start()
+    await harness.start()
     expect(applied).toBe(0)
-    await bench.leads(DATA)
+    await harness.waitForLeadership(DATA)
     // Only the first entry of the new term in each range.
     expect(applied).toBeLessThanOrEqual(2)
     const read = get(keys)
-    await bench.ask(client, read)
+    await harness.submitAndWait(client, read)
     expect(client.values(read)).toEqual(keys)
   })
 
   it('also stops if there is nothing new to write', async () => {
-    const bench = await Bench.open()
-    await bench.stop()
-    await bench.start()
-    await bench.stop()
-    expect(bench.failures).toEqual([])
+    const harness = await StoreHarness.open()
+    await harness.stop()
+    await harness.start()
+    await harness.stop()
+    expect(harness.failures).toEqual([])
   })
 })

@@ -8,7 +8,7 @@ import { k, v } from './requests.js'
 const span = { start: k('a'), end: k('b') }
 const replica = { storages: [{ storage: 2 as StorageId, span }] }
 
-/** What a range of 160 records reads after its first sweep. Each page of a journal names `keys`. */
+/** What a range of 160 records reads after its first sweep. Each page of a change log names `keys`. */
 function secondSweep({ keys, ancestors = 0, pages = 1 }: { keys: string[]; ancestors?: number; pages?: number }) {
   let lineage: Lineage | null = null
   for (let at = 0; at < ancestors; at++) lineage = { range: (10 + at) as RangeId, to: v(10 + at), before: lineage }
@@ -42,10 +42,10 @@ test('a sweep seeks the changed keys while they are at most one in 16', () => {
   expect(secondSweep({ keys: numbered('a', 11) })).toEqual({ pages: 1, keys: 'all' })
 })
 
-test('a small range is read instead of the journals of many ancestors', () => {
+test('a small range is read instead of the change logs of many ancestors', () => {
   expect(secondSweep({ keys: ['a'], ancestors: 1_000 })).toEqual({ pages: 0, keys: 'all' })
 })
 
-test('a small range is read instead of a long journal about other keys', () => {
+test('a small range is read instead of a long change log about other keys', () => {
   expect(secondSweep({ keys: numbered('z', 100), pages: 500 })).toEqual({ pages: 2, keys: 'all' })
 })

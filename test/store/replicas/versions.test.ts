@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { limits } from '../../../src/common/base/limits.js'
 import { VERSION_TICKS_PER_MS, versionAt, versionMs } from '../../../src/common/base/version.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
-import { Bench } from './bench.js'
+import { StoreHarness } from './harness.js'
 import { Followers } from './followers.js'
 import { Client, DATA, get, origin, put, v } from './requests.js'
 
@@ -30,7 +30,7 @@ describe('versions', () => {
     { clocks: 'with one an hour ahead', clockOffsetsMs: [HOUR_MS, 0, 0], behindMs: 0 },
     { clocks: 'with one an hour behind', clockOffsetsMs: [0, -HOUR_MS, 0], behindMs: HOUR_MS },
     // Of two different clocks the lower one counts: log time may be behind, but never ahead.
-    { clocks: 'all apart', clockOffsetsMs: [-HOUR_MS, 0, HOUR_MS], behindMs: HOUR_MS },
+    { clocks: 'all different', clockOffsetsMs: [-HOUR_MS, 0, HOUR_MS], behindMs: HOUR_MS },
   ])(
     'increase strictly over changes of leader, clocks $clocks, and are never from the future',
     async ({ clockOffsetsMs, behindMs }) => {
@@ -47,61 +47,61 @@ describe('versions', () => {
   )
 
   it('a node that starts an hour ahead assigns no version before it has heard a majority, and then none from the future', async () => {
-    const bench = await Bench.open({ nodes: 3, clockOffsetMs: HOUR_MS })
+    const harness = await StoreHarness.open({ nodes: 3, clockOffsetMs: HOUR_MS })
     const client = new Client()
-    await bench.runFor(300)
-    new Followers(bench)
-    await bench.leads(DATA)
+    await harness.runFor(300)
+    new Followers(harness)
+    await harness.waitForLeadership(DATA)
     const request = put('a', '1')
-    await bench.ask(client, request)
+    await harness.submitAndWait(client, request)
     expect(versionMs(client.version(request)) - EPOCH_MS).toBeLessThan(10_000)
-    expect(versionMs(bench.store.hello().version) - EPOCH_MS).toBeLessThan(10_000)
+    expect(versionMs(harness.store.hello().version) - EPOCH_MS).toBeLessThan(10_000)
   })
 
   it('are known when a majority of the nodes was heard, even if one of them has two replicas of a range', async () => {
-    const bench = await Bench.open({ nodes: 3 })
-    new Followers(bench)
-    const replica = await bench.leads(DATA)
+    const harness = await StoreHarness.open({ nodes: 3 })
+    new Followers(harness)
+    const replica = await harness.waitForLeadership(DATA)
     const { replicas, nextReplica } = replica.descriptor
     const both = [...replicas, { replica: nextReplica, node: replicas[2]!.node, role: 'learner' as const }]
     const next = (nextReplica + 1) as typeof nextReplica
-    await bench.runWhile(() => !replica.proposeReplicas({ replicas: both, nextReplica: next }))
-    await bench.runWhile(() => replica.descriptor.replicas.length < 4)
-    await bench.stop()
-    await bench.start()
-    expect(bench.store.hello().version).toBe(0)
-    bench.receive(2)
-    await bench.runFor(5)
-    expect(bench.store.hello().version).toBeGreaterThan(0)
+    await harness.runWhile(() => !replica.proposeReplicas({ replicas: both, nextReplica: next }))
+    await harness.runWhile(() => replica.descriptor.replicas.length < 4)
+    await harness.stop()
+    await harness.start()
+    expect(harness.store.hello().version).toBe(0)
+    harness.receive(2)
+    await harness.runFor(5)
+    expect(harness.store.hello().version).toBeGreaterThan(0)
   })
 
   it('a node without replicas that starts an hour ahead does not pass that on to clients', async () => {
-    const bench = await Bench.open({ nodes: 3, router: true, clockOffsetMs: HOUR_MS })
-    expect(bench.store.hello().version).toBe(0)
-    bench.receive(1)
-    await bench.runFor(10)
-    expect(bench.store.hello().version).toBe(0)
-    bench.receive(2)
-    await bench.runFor(10)
-    expect(versionMs(bench.store.hello().version) - EPOCH_MS).toBeLessThan(1_000)
-    expect(versionMs(bench.store.hello().version)).toBeGreaterThanOrEqual(EPOCH_MS)
+    const harness = await StoreHarness.open({ nodes: 3, router: true, clockOffsetMs: HOUR_MS })
+    expect(harness.store.hello().version).toBe(0)
+    harness.receive(1)
+    await harness.runFor(10)
+    expect(harness.store.hello().version).toBe(0)
+    harness.receive(2)
+    await harness.runFor(10)
+    expect(versionMs(harness.store.hello().version) - EPOCH_MS).toBeLessThan(1_000)
+    expect(versionMs(harness.store.hello().version)).toBeGreaterThanOrEqual(EPOCH_MS)
   })
 
   it("continue when the node's clock jumps, at most a tenth faster", async () => {
-    const bench = await Bench.open()
+    const harness = await StoreHarness.open()
     const client = new Client()
-    await bench.leads(DATA)
+    await harness.waitForLeadership(DATA)
     const before = put('a', '1')
-    await bench.ask(client, before)
+    await harness.submitAndWait(client, before)
     for (const [jumpMs, atMost, atLeast] of [
       [HOUR_MS, 1_101, 999],
       [-HOUR_MS, 1_001, 899],
     ] as const) {
-      bench.wallOffsetMs = jumpMs
+      harness.wallOffsetMs = jumpMs
       const [first, second] = [put('a', '2'), put('a', '3')]
-      await bench.ask(client, first)
-      await bench.runFor(1_000)
-      await bench.ask(client, second)
+      await harness.submitAndWait(client, first)
+      await harness.runFor(1_000)
+      await harness.submitAndWait(client, second)
       const ranMs = versionMs(client.version(second)) - versionMs(client.version(first))
       expect(client.version(first)).toBeGreaterThan(client.version(before))
       expect(ranMs).toBeLessThanOrEqual(atMost)
@@ -110,77 +110,77 @@ describe('versions', () => {
   })
 
   it('are higher than what the client has seen', async () => {
-    const bench = await Bench.open()
+    const harness = await StoreHarness.open()
     const client = new Client()
-    await bench.leads(DATA)
-    const seen = v(bench.store.now + 1_000 * VERSION_TICKS_PER_MS)
+    await harness.waitForLeadership(DATA)
+    const seen = v(harness.store.now + 1_000 * VERSION_TICKS_PER_MS)
     const [first, second] = [put('a', '1', { seen }), put('a', '2')]
-    await bench.ask(client, first)
-    await bench.ask(client, second)
+    await harness.submitAndWait(client, first)
+    await harness.submitAndWait(client, second)
     expect(client.version(first)).toBeGreaterThan(seen)
     expect(client.version(second)).toBeGreaterThan(client.version(first))
   })
 
   it('are higher than the last one of the log after a restart with a clock that went back', async () => {
-    const bench = await Bench.open({ clockOffsetMs: HOUR_MS })
+    const harness = await StoreHarness.open({ clockOffsetMs: HOUR_MS })
     const client = new Client()
-    await bench.leads(DATA)
+    await harness.waitForLeadership(DATA)
     const first = put('a', '1')
-    await bench.ask(client, first)
-    bench.crash()
-    await bench.start()
-    bench.wallOffsetMs = -HOUR_MS
-    await bench.leads(DATA)
+    await harness.submitAndWait(client, first)
+    harness.crash()
+    await harness.start()
+    harness.wallOffsetMs = -HOUR_MS
+    await harness.waitForLeadership(DATA)
     const second = put('a', '2')
-    await bench.ask(client, second)
+    await harness.submitAndWait(client, second)
     expect(client.version(second)).toBeGreaterThan(client.version(first))
   })
 })
 
 describe('the limit for versions from clients', () => {
-  it('refuses versions more than two seconds ahead as CLOCK_SKEW, in reads, writes and origins', async () => {
-    const bench = await Bench.open()
+  it('rejects versions more than two seconds ahead as CLOCK_SKEW, in reads, writes and origins', async () => {
+    const harness = await StoreHarness.open()
     const client = new Client()
-    await bench.leads(DATA)
-    const early = get(['a'], { seen: versionAt(versionMs(bench.store.now) + HOUR_MS) })
-    await bench.ask(client, early)
+    await harness.waitForLeadership(DATA)
+    const early = get(['a'], { seen: versionAt(versionMs(harness.store.now) + HOUR_MS) })
+    await harness.submitAndWait(client, early)
     // Of the first clocks heard, most may be wrong.
-    expect(client.said(early)).toBe('UNAVAILABLE')
-    await bench.runFor(10_000)
-    const inMs = (ms: number) => versionAt(versionMs(bench.store.now) + limits.versionAheadMsMax + ms)
+    expect(client.outcome(early)).toBe('UNAVAILABLE')
+    await harness.runFor(10_000)
+    const inMs = (ms: number) => versionAt(versionMs(harness.store.now) + limits.versionAheadMsMax + ms)
     const far = inMs(1_000)
-    const refused = [
+    const rejected = [
       get(['a'], { seen: far }),
       { ...get(['a'], { seen: far }), weak: { kind: 'follower' as const } },
       put('a', '1', { seen: far }),
       put('a', '1', { origin: origin('writer', 1, { firstSent: far }) }),
     ]
     const taken = [get(['a'], { seen: inMs(-1_000) }), put('a', '1', { seen: inMs(-1_000) })]
-    await bench.ask(client, ...refused, ...taken)
-    expect(refused.map((request) => client.said(request))).toEqual(refused.map(() => 'CLOCK_SKEW'))
-    expect(taken.map((request) => client.said(request))).toEqual(['rows', 'written'])
+    await harness.submitAndWait(client, ...rejected, ...taken)
+    expect(rejected.map((request) => client.outcome(request))).toEqual(rejected.map(() => 'CLOCK_SKEW'))
+    expect(taken.map((request) => client.outcome(request))).toEqual(['rows', 'written'])
   })
 
   it('is unknown to a leader that no longer trusts the clocks: the client must try again', async () => {
-    const bench = await Bench.open({ nodes: 3 })
-    const followers = new Followers(bench)
-    await bench.leads(DATA)
-    followers.deafTo.add('heartbeat')
-    followers.deafTo.add('append')
-    bench.wallOffsetMs = 60_000
+    const harness = await StoreHarness.open({ nodes: 3 })
+    const followers = new Followers(harness)
+    await harness.waitForLeadership(DATA)
+    followers.ignoredTypes.add('heartbeat')
+    followers.ignoredTypes.add('append')
+    harness.wallOffsetMs = 60_000
     const client = new Client()
-    const read = get(['a'], { seen: versionAt(EPOCH_MS + Math.floor(bench.scheduler.nowMs) + 60_000) })
-    await bench.ask(client, read)
-    expect(client.said(read)).toBe('UNAVAILABLE')
+    const read = get(['a'], { seen: versionAt(EPOCH_MS + Math.floor(harness.scheduler.nowMs) + 60_000) })
+    await harness.submitAndWait(client, read)
+    expect(client.outcome(read)).toBe('UNAVAILABLE')
   })
 
   it('follows the upper median: a leader whose clock is behind does not refuse the versions of others', async () => {
-    const bench = await Bench.open({ nodes: 3, clockOffsetMs: -HOUR_MS })
-    new Followers(bench)
-    await bench.leads(DATA)
+    const harness = await StoreHarness.open({ nodes: 3, clockOffsetMs: -HOUR_MS })
+    new Followers(harness)
+    await harness.waitForLeadership(DATA)
     const client = new Client()
-    const read = get(['a'], { seen: versionAt(EPOCH_MS + Math.floor(bench.scheduler.nowMs)) })
-    await bench.ask(client, read)
-    expect(client.said(read)).toBe('rows')
+    const read = get(['a'], { seen: versionAt(EPOCH_MS + Math.floor(harness.scheduler.nowMs)) })
+    await harness.submitAndWait(client, read)
+    expect(client.outcome(read)).toBe('rows')
   })
 })

@@ -13,25 +13,29 @@ export interface ChangeLogPageDeps {
   readonly state: Pick<StateStore, 'readChangeLog' | 'readRecordsById'>
 }
 
-/** 'outdated': what was read may have been deleted meanwhile. 'collected': a change is not above the floor. */
-export type ChangeLogPageResult = ChangePage | 'damaged' | 'outdated' | 'collected'
+/**
+ * A page, or the reason why there is none. 'outdated' means that the data may have been deleted during the read, and
+ * 'compacted' that a requested change is at or below the GC threshold.
+ */
+export type ChangeLogPageResult = ChangePage | 'corrupt' | 'outdated' | 'compacted'
 
 /**
- * The journal is kept from the floor on, inclusive. That matters for an idle range: a new token has the version of its
- * last write, however old, and the floor rises to the next version.
+ * Whether the change log is complete above `after`. It is retained from the GC threshold on, inclusive. That matters
+ * for an idle range: a new cursor has the version of the last write, however old, and the threshold rises to the
+ * version just after it.
  */
 export function hasChangeLogAbove({ machine }: Replica, after: Version): boolean {
   return after + 1 >= machine.bookkeeping.collectionFloor
 }
 
 /**
- * Reads a page of changes from disk: their keys and versions from the journal of the range or of one that it was split
- * from, then the records. `after` must satisfy `hasChangeLogAbove`, and be below the replica's clock.
+ * Reads a page of changes from disk. The change log of the range, or of an ancestor, supplies the keys and versions,
+ * and the MVCC records supply the values. `after` must satisfy `hasChangeLogAbove` and be below the replica's clock.
  *
- * Nothing is skipped: every replica has the journals and all records above its collection floor (snapshots carry them,
- * see `piecesOf`), or the state store knows of the gap and refuses the read. They are deleted only after the floor has
- * risen, the state was replaced, or the keys have left the range. None of that is ever undone, so it is enough to check
- * after reading.
+ * No change is skipped. Every replica has the change logs and all records above its GC threshold (snapshots carry them,
+ * see `snapshotSlices`), or else the state store knows of the gap and fails the read. That data is deleted only after
+ * the threshold has risen, the state was replaced, or the keys have left the range. None of these is ever undone, so it
+ * is enough to check them after reading.
  */
 export function readChangeLogPage(
   { limits, state }: ChangeLogPageDeps,
@@ -50,7 +54,7 @@ export function readChangeLogPage(
   const readRecords = (names: readonly RecordId[], { upTo, bytesMax }: { upTo: Version; bytesMax: number }): void =>
     state.readRecordsById(names, { bytesMax, isRetained }, (records) => {
       if (!isRetained()) return done('outdated')
-      if (records === null) return done('damaged')
+      if (records === null) return done('corrupt')
       const unread = names[records.length]?.version
       if (unread === names[0]!.version) {
         const command = names.filter(({ version }) => version === unread)
@@ -60,19 +64,19 @@ export function readChangeLogPage(
       done(pageOf(completeRecords, { upTo: unread === undefined ? upTo : completeRecords.at(-1)!.version, bytesMax }))
     })
 
-  const piece = changeLogAbove(machine.bookkeeping, after)[0]!
-  state.readChangeLog({ ...piece, bytesMax: limits.changesLogReadBytes }, (changeLog, more) => {
+  const slice = changeLogAbove(machine.bookkeeping, after)[0]!
+  state.readChangeLog({ ...slice, bytesMax: limits.changesLogReadBytes }, (changeLog, more) => {
     if (!isRetained()) return done('outdated')
-    if (changeLog === null) return done('damaged')
+    if (changeLog === null) return done('corrupt')
     if (more) limits.hit('changesLogReadBytes')
-    const upTo = more ? changeLog.at(-1)!.timestamp : piece.to
+    const upTo = more ? changeLog.at(-1)!.timestamp : slice.to
     const names = changeLog
       .flatMap(({ changes }) => changes)
       .filter(({ key, version }) => version > after && contains(request, key))
       .map(({ key, version }) => ({ storage: replica.storageOf(key), key, version }))
     if (names.length === 0) return done({ changes: [], upTo })
     oldestChange = names[0]!.version
-    if (isCompacted()) done('collected')
+    if (isCompacted()) done('compacted')
     else readRecords(names, { upTo, bytesMax: request.bytesMax })
   })
 }

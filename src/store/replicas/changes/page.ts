@@ -8,8 +8,8 @@ export interface ChangePage {
 }
 
 /**
- * The first commands that fit into `bytesMax`, at least one. `all` is complete up to `upTo`. The changes of a command
- * share their version, so a page that ended between them could not be continued.
+ * Builds a page from as many whole commands as fit into `bytesMax`, and at least one. `all` must be complete up to
+ * `upTo`. The changes of one command share a version, so a cursor could not resume in the middle of one.
  */
 export function pageOf(
   all: Iterable<StoredChange>,

@@ -3,10 +3,10 @@ import type { Version } from '../../../common/base/ids.js'
 import { contains, isBefore } from '../../../common/base/span.js'
 import { bytesOfChange, type StoredChange } from '../../../common/protocol/changes.js'
 
-/** Trimming moves the whole list, so it makes room for more than the next change. */
+/** Trimming shifts the whole array, so it trims to this fraction of the limit to run less often. */
 const TRIM_TARGET_FRACTION = 0.75
 
-/** The latest changes of a range, by ascending version. Shared by all watchers that keep up. */
+/** An in-memory buffer of a range's latest changes, in version order. It serves all watchers that keep up. */
 export class RecentChanges {
   readonly #changes: StoredChange[] = []
   #after: Version
@@ -16,7 +16,7 @@ export class RecentChanges {
     this.#after = after
   }
 
-  /** All applied changes above this version are here. */
+  /** The buffer holds every applied change above this version. */
   get after(): Version {
     return this.#after
   }
@@ -43,7 +43,7 @@ export class RecentChanges {
     return true
   }
 
-  /** The version reached with `count` changes above `after`; null if there are fewer. */
+  /** The version of the `count`th change above `after`, or null if there are fewer. */
   versionAfter({ after, count }: { after: Version; count: number }): Version | null {
     return this.#changes[this.#firstAbove(after) + count - 1]?.version ?? null
   }
@@ -55,7 +55,7 @@ export class RecentChanges {
     }
   }
 
-  /** Returns a test whether a span has changes above `after`, which takes logarithmic time. */
+  /** Returns a predicate that checks, in logarithmic time, whether a span has changes above `after`. */
   changedAbove(after: Version): (span: Span) => boolean {
     const keys = this.#changes
       .slice(this.#firstAbove(after))
@@ -72,7 +72,7 @@ export class RecentChanges {
   }
 }
 
-/** Binary search; the length of the list if there is none. */
+/** Binary search for the first item that satisfies the predicate. Returns the array's length if none does. */
 function firstWhere<T>(sorted: readonly T[], predicate: (item: T) => boolean): number {
   let low = 0
   for (let high = sorted.length; low < high; ) {

@@ -9,7 +9,8 @@ import type { StoreOutbox } from '../outbox.js'
 import type { QueueUsage } from '../queues.js'
 import type { Replica } from '../replica.js'
 import { errorReply, failure } from '../replies.js'
-import { isSoleVoter, noStateError } from '../state/lost-state.js'
+import { isSoleVoter } from '../configuration.js'
+import { noStateError } from '../state/lost-state.js'
 import { hasChangeLogAbove, type ChangeLogPageResult, type ChangeLogPageDeps, readChangeLogPage } from './change-log-page.js'
 import { type ChangePage, pageOf } from './page.js'
 import { RecentChanges } from './recent.js'
@@ -26,7 +27,7 @@ export interface WatchesDeps extends ChangeLogPageDeps {
   /** Makes the range's log reach `to`: proposes an empty entry, or asks the leader to do so. */
   advance(replica: Replica, to: Version): void
   monotonicMs(): number
-  /** Schedules another turn. */
+  /** Schedules another loop iteration. */
   wake(): void
 }
 
@@ -34,39 +35,42 @@ interface Poll {
   readonly replica: Replica
   readonly request: ChangesRequest
   readonly sink: ReplySink
-  /** The end of its wait, on the monotonic clock. */
+  /** When the long poll times out, on the monotonic clock. */
   readonly untilMs: number
   /** The span has no changes above `request.after` up to this version. */
   after: Version
 }
 
 interface WatchedRange {
-  /** `recent` and `waiting` are valid as long as the replica has these two. */
+  /** `recent` and `waiting` are valid only while the replica has this state epoch and generation. */
   readonly stateEpoch: number
   readonly generation: number
   readonly recent: RecentChanges
-  /** False: a command may have had changes that are lost, which only the journal names. */
+  /** False if `recent` may lack changes that were lost to corruption. Only the change log lists those. */
   isComplete: boolean
-  /** Each has an `after` at or above `clock`. */
+  /** The polls that are waiting for a change. Each has an `after` at or above `clock`. */
   waiting: Poll[]
-  /** The replica's clock at the end of its last turn, and when it last moved. */
+  /** The replica's clock at the last `afterApply`. */
   clock: Version
   advancedAtMs: number
   requestedMs: number
 }
 
 /**
- * Serves requests for changes, on any replica, from what it has applied (decision 0029). A node keeps nothing for a
- * watcher between two of its requests.
+ * Serves watch requests as long polls, on any replica, from its applied state (decision 0029). Recent changes come from
+ * memory and older ones from the change log. The node keeps no state for a watcher between its requests.
  *
- * A replica that is cut off looks like one of an idle range. So a watched replica that applies nothing requests an empty
- * entry, and sends its watchers away if that does not come. These entries also keep the position of an idle watcher above
- * the collection floor, which rises to just above the last write.
+ * To a partitioned replica, its range looks idle. So a watched replica that applies nothing asks the leader for an
+ * empty entry, and rejects its watchers if none arrives. These entries also keep an idle watcher's cursor above the GC
+ * threshold, which rises to just above the last write.
  */
 export class Watches {
   readonly #deps: WatchesDeps
   readonly #watched = new Map<Replica, WatchedRange>()
-  /** Requests that wait for the disk. Apart from other reads, which watchers that catch up must not delay. */
+  /**
+   * Polls that are waiting for a disk read. They have their own queue, so that lagging watchers do not delay gets and
+   * scans.
+   */
   #queued: Poll[] = []
   #reading = 0
   #isStartingReads = false
@@ -82,8 +86,8 @@ export class Watches {
     const { changesWaitingMax, changesReadsInFlightMax, recentChangesBytesMax } = this.#deps.limits
     const bytes = [...this.#watched.values()].reduce((sum, { recent }) => sum + recent.bytes, 0)
     return [
-      { name: 'requests for changes', length: this.#waiting + this.#queued.length, bound: changesWaitingMax },
-      { name: 'reads of changes open', length: this.#reading, bound: changesReadsInFlightMax },
+      { name: 'waiting watch requests', length: this.#waiting + this.#queued.length, bound: changesWaitingMax },
+      { name: 'change log reads in progress', length: this.#reading, bound: changesReadsInFlightMax },
       { name: 'bytes of recent changes', length: bytes, bound: recentChangesBytesMax },
     ]
   }
@@ -91,7 +95,7 @@ export class Watches {
   enqueue(replica: Replica, request: ChangesRequest, sink: ReplySink): void {
     const { after, waitMs, deadlineMs } = request
     const untilMs = this.#deps.monotonicMs() + Math.min(waitMs, deadlineMs / 2)
-    // Like a scan, a watcher that is catching up keeps the history that it has still to read.
+    // Like a scan, a lagging watcher pins the history that it has yet to read.
     const { collectionFloor } = replica.machine.bookkeeping
     if (hasChangeLogAbove(replica, after)) replica.retention.readers.record(maxVersion(after, collectionFloor))
     this.#serve({ replica, request, sink, untilMs, after })
@@ -104,7 +108,7 @@ export class Watches {
     if (outcomes.some(({ kind }) => kind === 'lost')) watched.isComplete = false
   }
 
-  /** Called at the end of the replica's part of a turn: answers the requests whose keys have changed. */
+  /** Answers the polls whose keys changed in this loop iteration. */
   afterApply(replica: Replica): void {
     const watched = this.#watched.size > 0 ? this.#revalidate(replica) : undefined
     if (watched === undefined || watched.clock === replica.clock) return
@@ -152,14 +156,14 @@ export class Watches {
     const page = this.#recentPage(watched, poll)
     if (page.changes.length > 0 || page.upTo < replica.clock) return this.#reply(poll, page)
     if (nowMs - watched.advancedAtMs > limits.changesIdleMs + limits.changesWaitMs) {
-      return this.#unavailable(poll, 'gets no entries from a leader')
+      return this.#unavailable(poll, 'is not receiving entries from a leader')
     }
     if (nowMs < poll.untilMs) return this.#wait(watched, poll)
     if (replica.clock < after) return this.#unavailable(poll, `has not reached version ${after}`)
     this.#reply(poll, page)
   }
 
-  /** False: the request was cancelled, or is refused. */
+  /** Returns false if the request was cancelled, or after rejecting it because the replica cannot serve it. */
   #mayServe(poll: Poll): boolean {
     const { replica, request } = poll
     const { routes } = this.#deps
@@ -174,7 +178,10 @@ export class Watches {
 
   // ---- from memory ----
 
-  /** The search is limited: many watchers of rare keys may come back in one turn, each far behind. */
+  /**
+   * Builds a page from memory. The search is bounded, because many lagging watchers of rarely written keys may poll in
+   * one iteration.
+   */
   #recentPage({ recent }: WatchedRange, { replica, request, after }: Poll): ChangePage {
     const { limits } = this.#deps
     const upTo = recent.versionAfter({ after, count: limits.recentChangesSearchedMax }) ?? replica.clock
@@ -201,7 +208,10 @@ export class Watches {
     return watched
   }
 
-  /** Starts anew after a split, and after a snapshot, which moves the clock past changes that were not applied here. */
+  /**
+   * Returns the replica's watch state. The state is reset after a split, and after a snapshot, which moves the clock
+   * past changes that were never applied here.
+   */
   #revalidate(replica: Replica): WatchedRange | undefined {
     const watched = this.#watched.get(replica)
     if (watched === undefined) return undefined
@@ -243,13 +253,16 @@ export class Watches {
   }
 
   #overloaded(poll: Poll): void {
-    const message = `${this.#deps.limits.changesWaitingMax} requests for changes are waiting at this node, which is the maximum`
+    const message = `${this.#deps.limits.changesWaitingMax} watch requests are waiting at this node, which is the maximum`
     this.#reject(poll, failure('OVERLOADED', message, { retryAfterMs: RETRY_AFTER_MS }))
   }
 
   // ---- from disk ----
 
-  /** Idle watchers ask again at once, and could keep every place for ever: one of them gives way to who is behind. */
+  /**
+   * If the queue is full, this evicts an idle watcher. Idle watchers poll again immediately, and could otherwise starve
+   * lagging ones forever.
+   */
   #queueDiskRead(poll: Poll): void {
     if (this.#isFull()) {
       const idle = [...this.#watched.values()].find(({ waiting }) => waiting.length > 0)?.waiting.pop()
@@ -262,7 +275,7 @@ export class Watches {
   }
 
   #startReads(): void {
-    // A read of a known gap ends at once, and there may be thousands: no recursion.
+    // Avoid recursion: a read of a known gap completes synchronously, and thousands may be queued.
     if (this.#isStartingReads) return
     this.#isStartingReads = true
     while (this.#queued.length > 0 && !this.#deps.limits.exceeds('changesReadsInFlightMax', this.#reading + 1)) {
@@ -286,11 +299,11 @@ export class Watches {
   }
 
   #finish(poll: Poll, page: ChangeLogPageResult): void {
-    if (page === 'collected') return this.#rejectCompacted(poll)
+    if (page === 'compacted') return this.#rejectCompacted(poll)
     if (page === 'outdated') return this.#unavailable(poll, 'has changed its state during the read')
-    if (page !== 'damaged') return this.#reply(poll, page)
-    if (!isSoleVoter(poll.replica)) return this.#unavailable(poll, 'has found its state damaged')
-    const message = `changes of range ${poll.replica.range} are damaged, and no other node has them: ${START_AGAIN}`
+    if (page !== 'corrupt') return this.#reply(poll, page)
+    if (!isSoleVoter(poll.replica)) return this.#unavailable(poll, 'is corrupt')
+    const message = `changes of range ${poll.replica.range} are corrupt, and no other node has them: ${START_AGAIN}`
     this.#reject(poll, failure('DATA_LOSS', message))
   }
 

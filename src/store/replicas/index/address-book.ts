@@ -2,18 +2,20 @@ import type { Descriptor, ReplicaDescriptor } from '../../../common/base/descrip
 import type { NodeId, ReplicaId } from '../../../common/base/ids.js'
 
 /**
- * The nodes of a range's replicas, as one replica knows them: from the applied descriptor first, then from
- * messages, then from configuration entries that are in the log but not applied yet. Those come last, as they may be
- * truncated and their ids given to other nodes; a replica that sends has a committed id. Messages are needed by a
- * replica that was down during a membership change and gets messages from a leader it does not know (thesis 4.1:
- * messages are accepted from senders outside the configuration).
+ * Maps a range's replica ids to nodes. It has three sources, in order of precedence:
+ *
+ * 1. The applied descriptor.
+ * 2. Received messages. A replica that sends messages has a committed id. This source lets a replica that missed a
+ *   membership change reply to a leader that it does not know (thesis 4.1).
+ * 3. Configuration entries that are not applied yet. They come last because they may be overwritten and their ids
+ *   assigned to other nodes.
  */
 export class AddressBook {
   readonly #descriptor: () => Descriptor
   /** Null until there is a membership change. */
   #fromLog: Map<ReplicaId, NodeId> | null = null
   #fromMessages: Map<ReplicaId, NodeId> | null = null
-  /** The nodes found in the applied descriptor so far, by replica id: every message needs one. */
+  /** Caches lookups in the applied descriptor by replica id, because every message needs one. */
   #fromDescriptor: (NodeId | undefined)[] = []
 
   constructor(descriptor: () => Descriptor) {
@@ -29,7 +31,10 @@ export class AddressBook {
     return this.#fromDescriptor[replica] ?? this.#fromMessages?.get(replica) ?? null
   }
 
-  /** The id was assigned once and is not in the applied descriptor: it was removed for good, since ids are never reused. */
+  /**
+   * Whether the id was once assigned and is no longer in the applied descriptor. Ids are never reused, so this is
+   * permanent.
+   */
   isRemoved(replica: ReplicaId): boolean {
     const { replicas, nextReplica } = this.#descriptor()
     return replica < nextReplica && !replicas.some((each) => each.replica === replica)
@@ -45,8 +50,8 @@ export class AddressBook {
   }
 
   /**
-   * A message claims that `replica` is on `node`. False: it is known to be on another node or removed, and the message
-   * must be ignored.
+   * Records that a message from `replica` came from `node`. Returns false if the replica is removed or known to be on
+   * another node, in which case the message must be ignored.
    */
   acceptSender(replica: ReplicaId, node: NodeId): boolean {
     const known = this.#confirmedNodeOf(replica)
@@ -57,7 +62,7 @@ export class AddressBook {
     return true
   }
 
-  /** The applied descriptor changed: forgets what it now covers. */
+  /** Drops the entries that the newly applied descriptor supersedes. */
   onDescriptorApplied(): void {
     this.#fromDescriptor = []
     const { nextReplica } = this.#descriptor()

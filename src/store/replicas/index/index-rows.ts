@@ -7,8 +7,8 @@ import { intersection, isValid } from '../../../common/range/span.js'
 import type { StateStore } from '../../storage/types.js'
 
 /**
- * Reads the descriptors, nodes and settings stored in the meta range. Null: a record is damaged. Records that are lost for good
- * are left out.
+ * Reads the descriptors, nodes and settings that are stored in the meta range. `done` gets null if a record is corrupt.
+ * Permanently lost records are skipped.
  */
 export function readIndex(
   { state, limits }: { readonly state: Pick<StateStore, 'scan'>; readonly limits: Limits },

@@ -8,11 +8,13 @@ export class KnownNodes {
   readonly #nodes = new Map<NodeId, NodeInfo>()
   /** Nodes that announced themselves and are still connected: the index may have older addresses for them. */
   readonly #connected = new Set<NodeId>()
-  /** The newest range version that each node's program supports, as last announced; for a node that is down, as before. */
+  /**
+   * The newest range version that each node's binary supports, as last announced. It is kept while the node is down.
+   */
   readonly #rangeVersions = new Map<NodeId, number>()
   readonly #onNode: (info: NodeInfo) => void
 
-  /** `onNode` is called for a new node or changed addresses, but not for those of `born`. */
+  /** `onNode` is called when a node is added or its addresses change, but not for `initialNodes`. */
   constructor(self: NodeInfo, initialNodes: readonly NodeInfo[], onNode: (info: NodeInfo) => void) {
     this.#self = self
     this.#onNode = onNode
@@ -39,15 +41,17 @@ export class KnownNodes {
   }
 
   /**
-   * The index has an address for a node. It is ignored for a connected node, as it may be from before that node moved:
-   * dialling the old address would fail, and the node would then hear from no leader to which it could report the new
-   * one.
+   * Records a node's addresses from the meta index. They are ignored for a connected node, because the index may
+   * predate an address change. Dialling the old address would fail, and the node would then never hear from a leader to
+   * which it could report the new one.
    */
   onIndexed(info: NodeInfo): void {
     if (!this.#connected.has(info.node)) this.#update(info)
   }
 
-  /** Takes over the nodes of the index, and forgets those that have left and are not connected. Returns these. */
+  /**
+   * Adds the nodes of the meta index. Removes and returns the nodes that are decommissioned and no longer connected.
+   */
   syncFromIndex({ nodes, settings }: Pick<MetaIndex, 'nodes' | 'settings'>): NodeId[] {
     const isDecommissioned = (node: NodeId) => settings?.intents[node] === 'decommissioned'
     for (const info of nodes) if (!isDecommissioned(info.node)) this.onIndexed(info)
@@ -56,7 +60,7 @@ export class KnownNodes {
     return gone
   }
 
-  /** The newest range version that the program on that node supports; null if it has not announced it yet. */
+  /** The newest range version that the binary on that node supports; null if it has not announced it yet. */
   maxRangeVersionOf(node: NodeId): number | null {
     return this.#rangeVersions.get(node) ?? null
   }

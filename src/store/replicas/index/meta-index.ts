@@ -21,7 +21,7 @@ export class MetaIndex {
   #ranges = new RangeMap<Descriptor>((descriptor) => descriptor)
   readonly #byId = new Map<RangeId, Descriptor>()
   readonly #nodes = new Map<NodeId, NodeInfo>()
-  /** Null: none are stored yet. */
+  /** The cluster settings, or null if none are stored yet. */
   settings: Settings | null = null
   /** Rises with every change. */
   revision = 0
@@ -43,22 +43,22 @@ export class MetaIndex {
 
   #add(descriptor: Descriptor): void {
     this.#ranges.insert(descriptor)
-    // At a start, records come in key order. If a split is only half indexed, the undivided range comes after its own
-    // left half.
+    // At startup, records arrive in key order. If only the left range of a split is indexed, the older descriptor from
+    // before the split comes after it and must not replace it.
     if (!this.has(descriptor)) this.#byId.set(descriptor.range, descriptor)
   }
 
   /**
-   * All of these were published. Usually `applied` has seen them already. But if the only copy of the meta range is
-   * damaged, some records can't be read at a start, and publishing them again changes nothing in the state: without
-   * this, that would be repeated for ever.
+   * Records a successful publish command. Usually `apply` has already seen its records. But if the only copy of the
+   * meta range is corrupt, some records cannot be read at startup, and publishing them again writes nothing. Without
+   * this method, they would be republished forever.
    */
   onPublished({ ranges, nodes }: { readonly ranges: readonly Descriptor[]; readonly nodes: readonly NodeInfo[] }): void {
     for (const descriptor of ranges) if (!this.has(descriptor)) this.#add(descriptor)
     for (const node of nodes) if (!this.#nodes.has(node.node)) this.#nodes.set(node.node, node)
   }
 
-  /** A snapshot of the meta range was installed: these are its records, in key order. */
+  /** Rebuilds the index from all records of the meta range, in key order, for example after a snapshot. */
   replace(records: readonly Pick<StateRecord, 'key' | 'value'>[]): void {
     this.#ranges = new RangeMap<Descriptor>((descriptor) => descriptor)
     this.#byId.clear()
@@ -81,7 +81,7 @@ export class MetaIndex {
     return [...this.#nodes.values()]
   }
 
-  /** In key order. There are gaps while half of a split is missing. */
+  /** All descriptors in key order. There is a gap while only one range of a split is indexed. */
   get all(): readonly Descriptor[] {
     return this.#ranges.overlapping({ start: '' as Key, end: null })
   }

@@ -58,7 +58,10 @@ export class MetaPublisher {
     this.#reportAtTick = 0
   }
 
-  /** Reports to the meta range's leader the descriptors and the node that the index lacks, as far as this node knows. */
+  /**
+   * Sends the meta range's leader whatever the local index lacks: descriptors of locally led ranges, and this node's
+   * addresses.
+   */
   report(tick: number, replicas: Iterable<Replica>): void {
     this.#reportAtTick = tick + REPORT_EVERY_TICKS
     const { index, limits } = this.#deps
@@ -161,7 +164,10 @@ export class MetaPublisher {
 
   // ---- joining ----
 
-  /** Assigns an id to a new node. The same token gets the same id, until a recovery gives that up. */
+  /**
+   * Assigns an id to a joining node. A retry with the same token gets the same id, unless a loss-of-quorum recovery has
+   * excluded that id.
+   */
   join(
     request: { token: string; clientAddress: string; peerAddress: string; pid: number },
     done: (result: JoinResult) => void,
@@ -183,7 +189,7 @@ export class MetaPublisher {
   }
 }
 
-/** As many descriptors as fit into one message, at least one: the keys where ranges end may be long. */
+/** Returns as many descriptors as fit into one message, and at least one. Their boundary keys can be long. */
 function limitToOneMessage(descriptors: readonly Descriptor[], limits: Limits): readonly Descriptor[] {
   let bytes = 0
   const end = descriptors.findIndex((descriptor, at) => {

@@ -4,7 +4,10 @@ import { isBefore, overlaps } from '../../../common/range/span.js'
 import type { Replica } from '../replica.js'
 import { ReplicaCounters } from '../quiescence/replica-counters.js'
 
-/** A node's replicas by range, and in the order of their first keys. Only a snapshot changes that key: `set` it again then. */
+/**
+ * A node's replicas, indexed by range id and by start key. Only a snapshot changes a start key, so call `set` again
+ * after installing one.
+ */
 export class ReplicaMap extends Map<RangeId, Replica> {
   readonly counters = new ReplicaCounters()
   readonly #sorted: { readonly start: Key; readonly range: RangeId }[] = []
@@ -22,7 +25,10 @@ export class ReplicaMap extends Map<RangeId, Replica> {
     return super.delete(range)
   }
 
-  /** The first `limit` of those that count and share a key with the span. Those that count must not overlap each other. */
+  /**
+   * The first `limit` replicas that overlap `span` and satisfy `matches`. Matching replicas must not overlap each
+   * other.
+   */
   overlapping(span: Span, limit: number, matches: (replica: Replica) => boolean): Replica[] {
     const replicaAt = (at: number) => this.get(this.#sorted[at]!.range)!
     let at = Math.max(0, this.#countUpTo(span.start) - 1)

@@ -1,18 +1,18 @@
 import type { Descriptor, NodeInfo } from '../../../common/base/descriptor.js'
 import type { Key, NodeId, RangeId } from '../../../common/base/ids.js'
-import { META_RANGE, NO_VERSION } from '../../../common/base/ids.js'
+import { NO_VERSION } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Reply, ReplyError, RoutesRequest } from '../../../common/protocol/requests.js'
 import type { Route } from '../../../common/protocol/routes.js'
 import type { Replica } from '../replica.js'
 import { errorReply, failure } from '../replies.js'
-import { isSoleVoter } from '../state/lost-state.js'
+import { isSoleVoter } from '../configuration.js'
 import type { MetaIndex } from './meta-index.js'
 import type { ReplicaMap } from './replica-map.js'
 
 /**
- * What this node knows about which node serves which range: from its own replicas first, then from the meta index.
- * These are hints; the replicas themselves decide.
+ * Builds routing hints for clients, from local replicas first and then from the meta index. A stale hint is harmless,
+ * because replicas check every request.
  */
 export class Routes {
   readonly #replicas: ReplicaMap
@@ -32,15 +32,12 @@ export class Routes {
     this.#nodes = deps.nodes
   }
 
-  /**
-   * The route to the replica's range, for a refusal. Empty if the replica was just created and knows nothing of its
-   * range yet.
-   */
+  /** The route to the replica's range, for an error reply. Empty if the replica is uninitialized. */
   of(replica: Replica): readonly Route[] {
     return replica.descriptor.generation === 0 ? [] : [ownRoute(replica)]
   }
 
-  /** The refusal of a request that only the range's leader executes. */
+  /** The NOT_LEADER error for a request that reached a follower. */
   notLeader(replica: Replica): ReplyError {
     const { leaderNode, range } = replica
     const message =
@@ -80,26 +77,21 @@ export class Routes {
     const routes = new Map<RangeId, Route>()
     const indexed = this.#index.from(request.from, limit)
     for (const descriptor of indexed) routes.set(descriptor.range, this.#route(descriptor))
-    // The index may not show a split yet that this node has applied. What begins behind a full page is not needed.
+    // Add local replicas, because the index may not show a recent split yet. Ranges after a full page are not needed.
     const page = { start: request.from, end: indexed[limit - 1]?.span.end ?? null }
     for (const replica of this.#replicas.overlapping(page, limit, knowsItsRange))
       routes.set(replica.range, ownRoute(replica))
-    // The last range has no end, so a node that knows any later range finds one here. If nothing is found, other nodes
-    // know: the client asks them.
+    // The last range is unbounded, so an empty result means that this node lacks the information. The client then asks
+    // another node.
     if (routes.size === 0)
       return errorReply(request.id, failure('UNAVAILABLE', 'this node has no replica and knows no range'))
     return { ...reply, routes: [...routes.values()].sort(byStart).slice(0, limit) }
   }
-
-  /** The node that is believed to lead the meta range. */
-  get metaLeader(): NodeId | null {
-    return this.#replicas.get(META_RANGE)?.leaderNode ?? null
-  }
 }
 
 /**
- * A replica without a state has its range's last known span, or none if it was just created. But if no other replica
- * has a state either, the client must hear from this one why the range is not served.
+ * Whether the replica's descriptor is good enough for routing. Without a state, its span is stale or empty. A sole
+ * voter counts anyway, because only it can tell the client why the range is unavailable.
  */
 function knowsItsRange(replica: Replica): boolean {
   return replica.hasState || isSoleVoter(replica)

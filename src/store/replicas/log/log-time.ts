@@ -6,15 +6,15 @@ import type { Clock } from '../../../common/base/ports.js'
 import { versionAt, versionMs } from '../../../common/base/version.js'
 
 /**
- * If the wall clock and the monotonic clock differ by more than this between two turns, the other nodes' clocks must be
- * read anew.
+ * If the wall clock jumps by more than this relative to the monotonic clock, the readings of peer clocks are discarded.
  */
 const CLOCK_GAP_MS = 1_000
 
 /**
- * The cluster's time as this node's turns use it, for the versions of commands. It is unknown until the clocks of a
- * majority of a range's nodes are known: otherwise a node whose clock is an hour ahead would use its own, and versions
- * never go back. This delays no write, as a leader has heard from a majority before it is elected.
+ * Log time: this node's estimate of the cluster's time, from which commands get their versions. It is unknown until the
+ * clocks of a majority have been observed. Otherwise a node whose clock is an hour ahead would assign versions from the
+ * future, and versions never decrease. Waiting delays no write, because a leader has heard from a majority by the time
+ * it is elected.
  */
 export class LogTime {
   readonly #clock: Pick<Clock, 'wallMs' | 'monotonicMs'>
@@ -32,7 +32,7 @@ export class LogTime {
     this.#logClock = new LogClock(limits)
   }
 
-  /** How many clocks, this node's included, must be known: a majority of `nodes`. */
+  /** Requires the clocks of a majority of `nodes` nodes to be known, counting this node's own. */
   requireMajorityOf(nodes: number): void {
     this.#logClock.requireMajorityOf(nodes)
   }
@@ -41,7 +41,7 @@ export class LogTime {
     this.#logClock.observe({ node, ...reading })
   }
 
-  /** Reads both clocks. Call this once at the start of each turn. */
+  /** Reads both clocks. Call this once at the start of each loop iteration. */
   read(): void {
     const own = { wallMs: this.#clock.wallMs(), monotonicMs: this.#clock.monotonicMs() }
     this.#distrustAfterGap(own)
@@ -72,7 +72,7 @@ export class LogTime {
     return versionAt(versionMs(this.#now) + this.#aheadMsMax)
   }
 
-  /** Whether `versionMax` can be relied on: of the first clocks heard, most may be wrong. */
+  /** Whether `versionMax` can be trusted. Right after startup, most of the few clocks observed may be wrong. */
   get isReliable(): boolean {
     return this.#isReliable
   }
@@ -92,9 +92,9 @@ export class LogTime {
   }
 
   /**
-   * The wall clock and the monotonic clock differ: the wall clock was set, or the machine was suspended. What is known
-   * of the other nodes' clocks may then be outdated, so everything that needs the current time waits until a majority
-   * was heard again.
+   * Detects that the wall clock has jumped relative to the monotonic clock, because it was set or the machine was
+   * suspended. The readings of peer clocks may then be stale, so everything that needs the current time waits for new
+   * readings from a majority.
    */
   #distrustAfterGap(own: ClockReading): void {
     const last = this.#last

@@ -3,10 +3,10 @@ import type { LogIndex } from '../../../common/base/ids.js'
 /** Estimated log bytes per entry besides its payload. */
 const ENTRY_OVERHEAD_BYTES = 64
 
-/** Estimates how many bytes of log a range has above an index, without reading the log. */
+/** Estimates the size of a range's Raft log above a given index, without reading the log. */
 export class RaftLogSize {
   #total: number
-  /** Indexes with the total size at the time when they were appended. */
+  /** Samples of the cumulative size, each with the log's last index at that time. */
   readonly #marks: { readonly index: LogIndex; readonly total: number }[]
 
   constructor(truncated: LogIndex, bytes: number) {
@@ -18,12 +18,12 @@ export class RaftLogSize {
     for (const { payload } of entries) this.#total += payload.length + ENTRY_OVERHEAD_BYTES
   }
 
-  /** The log ends at about `index` now. */
+  /** Records a sample: the log currently ends at about `index`. */
   mark(index: LogIndex): void {
     if (index > this.#marks.at(-1)!.index) this.#marks.push({ index, total: this.#total })
   }
 
-  /** Bytes above the highest recorded index that is not above `index`. */
+  /** The bytes appended since the last sample at or below `index`. */
   bytesAbove(index: LogIndex): number {
     return this.#total - (this.#marks.findLast((mark) => mark.index <= index)?.total ?? 0)
   }
@@ -44,19 +44,21 @@ export interface Truncatable {
   bytesAbove(index: LogIndex): number
 }
 
-/** How much log may be kept, in bytes over all ranges. */
+/** Limits on the Raft log that a node retains for lagging replicas, in bytes over all ranges. */
 export interface RetainedLogLimits {
   readonly forSlow: number
-  /** The limit for the log kept after snapshots, including `forSlow`. */
+  /** The higher limit that applies to entries which snapshot receivers need. It includes `forSlow`. */
   readonly forSnapshots: number
 }
 
 /**
- * Decides up to where each range's log is truncated: normally, up to what all its replicas have. If the log kept on
- * this node for slow or dead replicas exceeds `forSlow`, the ranges that keep most are truncated up to what is applied
- * here, and their slow replicas will need a snapshot. So a dead replica can't fill the disk. Replicas that are
- * receiving a snapshot need the log after it: that is truncated only above `forSnapshots`, and then they need another
- * snapshot with what was written meanwhile.
+ * Chooses the index up to which each range's Raft log is truncated. Normally that is the last index that all its
+ * replicas have persisted.
+ *
+ * A dead replica must not fill the disk. So if the retained log exceeds `forSlow`, the ranges that retain the most are
+ * truncated up to their applied index, and their lagging replicas will need a snapshot. Entries that follow a snapshot
+ * in progress are spared unless the total exceeds `forSnapshots`. In that case the receiver will need a second,
+ * incremental snapshot.
  */
 export function truncationPoints(ranges: readonly Truncatable[], max: RetainedLogLimits): readonly LogIndex[] {
   const points = ranges.map(({ applied, allPersisted }) => Math.min(applied, allPersisted) as LogIndex)

@@ -4,9 +4,12 @@ import type { Entry, Message, Ready } from '../../raft/types.js'
 import type { Written } from '../../raft/writes.js'
 import type { Checkpoint, WalItem, Wal, NodeRecord } from '../../storage/types.js'
 
-/** A replica that waits for a log batch: it learns what became durable, then its messages may be sent. */
+/**
+ * A replica as `WalWriter` sees it. Once a batch is durable, `persisted` reports what was written and `release` sends
+ * the messages that waited for it.
+ */
 export interface WalClient {
-  /** Whether anything can proceed once this is durable. If not, it is enough to report it with the next turn. */
+  /** Whether anything is blocked on this write. If not, its completion does not need an immediate loop iteration. */
   waitsFor(ready: Ready): boolean
   persisted(written: Written): void
   release(messages: readonly Message[]): void
@@ -27,12 +30,11 @@ interface Batch {
 }
 
 /**
- * Collects the log writes of all ranges into numbered batches, one in flight at a time. While one is being synced the
- * next is filled: group commit without a timer.
+ * Collects the WAL writes of all ranges into numbered batches, with one in flight at a time. While one is being synced,
+ * the next is filled: group commit without a timer.
  *
- * The order matters: a message of `sendAfterPersist` is sent only after the batch with everything that its replica
- * wrote before it. Otherwise an acknowledgement or a vote might not survive a power cut (test: 'acknowledges only what
- * is synced').
+ * A message in `sendAfterPersist` is sent only after everything that its replica wrote earlier is durable. Otherwise an
+ * acknowledgement or a vote might not survive a power failure (test: 'acknowledges only what is synced').
  */
 export class WalWriter {
   readonly #wal: Wal
@@ -55,8 +57,8 @@ export class WalWriter {
 
   /**
    * Number of the batch after which all entries added so far are durable. A batch with only commit indexes does not
-   * count: on an idle node it might never be written, and whatever waits for it would hang (test: 'scans a range to
-   * which nobody writes any more').
+   * count: on an idle node it might never be written, and whatever waits for it would hang (tested in
+   * test/sim/cluster.test.ts).
    */
   get lastNumber(): number {
     if (this.#collecting.mustSync) return this.#collecting.number
@@ -87,18 +89,21 @@ export class WalWriter {
     this.whenDurable(done)
   }
 
-  /** The replica was removed from the range; this node may only get replicas of it whose id is at least `lowest`. */
+  /**
+   * Writes a range tombstone. From then on, this node may only hold replicas of the range whose id is at least the
+   * tombstone's.
+   */
   writeTombstone(of: Omit<Extract<WalItem, { kind: 'tombstone' }>, 'kind'>, done: () => void): void {
     this.#collecting.items.push({ kind: 'tombstone', ...of })
     this.whenDurable(done)
   }
 
-  /** Adds items that no replica waits for; see `after`. */
+  /** Adds items to the current batch without forcing a sync. Use `whenDurable` to wait for them. */
   append(items: readonly WalItem[]): void {
     for (const item of items) this.#collecting.items.push(item)
   }
 
-  /** Replaces a damaged entry that has the same index and term. */
+  /** Replaces a corrupt entry that has the same index and term. */
   repair(range: RangeId, entry: Entry, done: () => void): void {
     this.#collecting.items.push({ kind: 'repair', range, entry })
     this.whenDurable(done)
@@ -121,14 +126,14 @@ export class WalWriter {
     return storage
   }
 
-  /** Changes the node's record in the log. Omitted fields keep their value. */
+  /** Updates the node's own record in the WAL. Omitted fields keep their value. */
   updateNodeRecord(changes: Partial<NodeRecord>): void {
     this.#node = { ...this.#node, ...changes }
     this.#collecting.items.push({ kind: 'node', ...this.#node })
     this.#collecting.mustSync = true
   }
 
-  /** Passes the current batch to the log, if none is in flight. */
+  /** Passes the current batch to the WAL, unless another is in flight. */
   flush(): void {
     const batch = this.#collecting
     if (this.#inFlight !== null) return
@@ -149,13 +154,13 @@ export class WalWriter {
     return waiters.some(({ replica, ready }) => replica.waitsFor(ready))
   }
 
-  /** False if the batch before has replaced or truncated the entry. */
+  /** Whether the entry still needs its repair. The previous batch may have overwritten or truncated it. */
   #isCorrupt({ range, entry }: { range: RangeId; entry: Entry }): boolean {
     return this.#wal.corruptIndexes(range).includes(entry.index) && this.#wal.reader(range).term(entry.index) === entry.term
   }
 
   /**
-   * Makes the next flush write pending commit indexes too. Used before a shutdown, so that the next start knows how far
+   * Makes the next flush write pending commit indexes too. Used before a shutdown, so that the next startup knows how far
    * to replay.
    */
   force(): void {
@@ -166,7 +171,9 @@ export class WalWriter {
     return this.#inFlight === null && this.#finished.length === 0 && !this.#collecting.mustSync
   }
 
-  /** Run at the start of a turn: tells the replicas what became durable. Returns whether there was anything. */
+  /**
+   * Run at the start of a loop iteration: tells the replicas what became durable. Returns whether there was anything.
+   */
   drainFinished(): boolean {
     if (this.#finished.length === 0) return false
     for (const batch of this.#finished.splice(0)) {

@@ -1,19 +1,17 @@
 import type { LogIndex, NodeId, RangeId, ReplicaId, Version } from '../../../common/base/ids.js'
-import { NO_VERSION } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import { VERSION_TICKS_PER_MS } from '../../../common/base/version.js'
 import type { DigestMessage, PeerMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
-
-const DIGEST_COMMAND_BYTES = 64
+import { INTERNAL_PROPOSAL } from '../writes/proposals.js'
 
 export interface ConsistencyCheckerDeps {
   readonly limits: Limits
   readonly replicas: ReadonlyMap<RangeId, Replica>
   send(to: NodeId, message: PeerMessage): void
   markActive(replica: Replica): void
-  /** This replica's state differs from the others'. */
-  onDivergence(replica: Replica, what: string): void
+  /** Called when the replica's state turns out to differ from the other replicas'. */
+  onDivergence(replica: Replica, reason: string): void
 }
 
 /** The digests that the replicas of a range reported for one entry. */
@@ -30,14 +28,17 @@ interface Comparison {
 export class ConsistencyChecker {
   readonly #deps: ConsistencyCheckerDeps
   readonly #comparisons = new Map<RangeId, Comparison>()
-  /** For ranges led here: the digest last compared, and the time. */
+  /** For ranges led by this node: the digest last compared, and the time. */
   readonly #compared = new Map<RangeId, { readonly digest: number; readonly at: Version }>()
 
   constructor(deps: ConsistencyCheckerDeps) {
     this.#deps = deps
   }
 
-  /** Pass few at a time: thousands of proposals in one turn stall a node for so long that it loses its leads. */
+  /**
+   * Starts the checks that are due. Pass few replicas at a time: thousands of proposals in one iteration would stall
+   * the node until it loses its leaderships.
+   */
   poll(replicas: Iterable<Replica>, now: Version): void {
     for (const replica of replicas) if (replica.isLeader) this.#maybeStartCheck(replica, now)
   }
@@ -56,15 +57,12 @@ export class ConsistencyChecker {
     this.startCheck(replica)
   }
 
-  /** Makes the replicas of a range that is led here compare their digests. */
+  /** Makes the replicas of a range that is led by this node compare their digests. */
   startCheck(replica: Replica): void {
     replica.proposals.offer({
       make: (version) => ({ kind: 'digest', version }),
       settle: () => {},
-      bytes: DIGEST_COMMAND_BYTES,
-      seen: NO_VERSION,
-      expiresAt: Number.POSITIVE_INFINITY,
-      endsEntry: false,
+      ...INTERNAL_PROPOSAL,
     })
     this.#deps.markActive(replica)
   }
@@ -109,7 +107,7 @@ export class ConsistencyChecker {
     this.#deps.onDivergence(replica, `its state differs from that of the other replicas at entry ${comparison.index}`)
   }
 
-  /** The replica is gone or has a new state. */
+  /** Forgets a range's digests after its replica was removed or got a new state. */
   drop(range: RangeId): void {
     this.#comparisons.delete(range)
     this.#compared.delete(range)

@@ -4,14 +4,14 @@ import type { PeerMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
 import { transferTargetsOf } from './drain.js'
 
-/** A node without room reports that every 200 ms. A report counts for this time. */
+/** How long a peer's disk-full report stays valid. A full node repeats it every 200 ms. */
 const REPORT_TTL_MS = 1_000
 
 export interface DiskSpaceDeps {
   readonly self: NodeId
   readonly replicas: ReadonlyMap<RangeId, Replica>
   readonly random: Random
-  /** This node has no room for writes now. */
+  /** Whether the local disk is full. */
   isFull(): boolean
   others(): readonly NodeId[]
   send(to: NodeId, message: PeerMessage): void
@@ -20,12 +20,12 @@ export interface DiskSpaceDeps {
 }
 
 /**
- * Tracks which nodes have room for writes. A node without room leads only if no other can: it transfers its leaderships
- * to voters with room (thesis 3.10), and campaigns later than they do. So a full disk stops no writes as long as a
- * majority of a range's voters has room.
+ * Tracks which nodes have a full disk, and moves leadership away from them. A full node transfers its leaderships to
+ * voters with free space (thesis 3.10), and campaigns later than they do. So writes continue as long as a majority of a
+ * range's voters has free space.
  *
- * Leadership moves only from a full node to one that is not, and not at all if too few have room for writes. So it
- * never circulates among full nodes, and does not return when there is room again.
+ * Leadership moves only from a full node to one with space, and only if a quorum has space. It therefore never bounces
+ * between full nodes. This class does not move it back when space is freed.
  */
 export class DiskSpace {
   readonly #deps: DiskSpaceDeps
@@ -40,7 +40,6 @@ export class DiskSpace {
     return this.#wasFull || this.isLocalDiskFull
   }
 
-  /** The node reported that it has no room. */
   onPeerFull(node: NodeId): void {
     this.#fullUntilMs.set(node, this.#deps.monotonicMs() + REPORT_TTL_MS)
   }
@@ -54,7 +53,7 @@ export class DiskSpace {
     return (this.#fullUntilMs.get(node) ?? 0) > this.#deps.monotonicMs()
   }
 
-  /** Whether a majority of the range's voters has room for writes, as far as is known. */
+  /** Whether a majority of the range's voters has free space, as far as this node knows. */
   quorumHasSpace(replica: Replica): boolean {
     if (this.#fullUntilMs.size === 0 && !this.isLocalDiskFull) return true
     const { voters, outgoing } = replica.raft.configuration
@@ -67,7 +66,7 @@ export class DiskSpace {
     return node !== null && this.isFull(node)
   }
 
-  /** Call this every 200 ms. */
+  /** While the local disk is full, notifies the peers and transfers leaderships away. Call it every 200 ms. */
   poll(): void {
     const { replicas, others, send } = this.#deps
     this.#wasFull = this.isLocalDiskFull
@@ -82,7 +81,7 @@ export class DiskSpace {
     const targets = transferTargetsOf(replica).filter((id) => !this.#isFullAt(replica, id))
     if (targets.length === 0) return
     replica.syncTicks()
-    // Chosen at random: a voter that does not take over may be dead.
+    // Choose at random, so that retries do not keep picking a dead voter.
     if (replica.raft.transferLead(targets[randomBelow(this.#deps.random, targets.length)]!)) this.#deps.markActive(replica)
   }
 }

@@ -26,12 +26,14 @@ export class Drain {
     this.#done = deps.done
   }
 
-  /** Also covers ranges that were created meanwhile by a split, and new replicas. */
+  /**
+   * Starts or retries the transfers. It scans all replicas each time, to include those created since the drain began.
+   */
   poll(nowMs: number): void {
     if (this.#isFinished) return
     let hasLeaderships = false
     for (const replica of this.#replicas.values()) {
-      // Only when it no longer leads: a leader that may not campaign steps down at once, without a successor.
+      // Mark only followers: a leader that may not campaign would step down immediately, without a successor.
       if (!replica.isLeader) replica.setDraining()
       if (!replica.isLeader) continue
       const targets = transferTargetsOf(replica)

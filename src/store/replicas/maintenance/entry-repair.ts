@@ -11,23 +11,24 @@ export interface EntryRepairDeps {
   readonly limits: Limits
   readonly replicas: ReadonlyMap<RangeId, Replica>
   readonly wal: Pick<Wal, 'corruptIndexes' | 'reader'>
-  /** Replaces the damaged entry; calls `done` once that is durable. */
+  /** Replaces the corrupt entry; calls `done` once that is durable. */
   repair(range: RangeId, entry: Entry, done: () => void): void
   /** No other replica has the entry any more, so the replica needs a snapshot. */
-  onLost(replica: Replica, what: string): void
+  onLost(replica: Replica, reason: string): void
   send(to: NodeId, message: PeerMessage): void
   markActive(replica: Replica): void
   readonly logger: Logger
 }
 
 /**
- * Restores damaged entries of our log from other replicas. Their index and term are known, so the replica has not
- * forgotten anything: it votes and acknowledges, but does not campaign, and applies only the entries before the damaged
- * one. An entry with the same index and term on another replica is the same entry (log matching, thesis 3.5).
+ * Repairs corrupt Raft log entries by fetching them from other replicas. An entry with the same index and term is the
+ * same entry (log matching, thesis 3.5). The index and term of a corrupt entry are still known, so the replica can
+ * safely vote and acknowledge. Until the repair it does not campaign, and applies only the entries before the corrupt
+ * one.
  */
 export class EntryRepair {
   readonly #deps: EntryRepairDeps
-  /** Replicas with damaged entries, and the other replicas that answered that they don't have the requested one. */
+  /** The repairs in progress. `missingOn` lists the replicas that replied that they do not have the entry. */
   readonly #repairs = new Map<
     RangeId,
     { readonly replica: Replica; index: LogIndex; readonly missingOn: Set<ReplicaId> }
@@ -37,7 +38,7 @@ export class EntryRepair {
     this.#deps = deps
   }
 
-  /** Checks whether the replica's log has damaged entries. */
+  /** Starts a repair if the replica's Raft log has corrupt entries. */
   watch(replica: Replica): void {
     const index = this.#firstUnappliedCorruptIndex(replica)
     replica.firstCorruptIndex = index
@@ -45,7 +46,7 @@ export class EntryRepair {
     else this.#repairs.set(replica.range, { replica, index, missingOn: new Set() })
   }
 
-  /** Damaged entries that are already applied are not needed: the next checkpoint truncates the log there. */
+  /** Corrupt entries that are already applied are not needed: the next checkpoint truncates the log there. */
   #firstUnappliedCorruptIndex(replica: Replica): LogIndex | null {
     const corrupt = this.#deps.wal.corruptIndexes(replica.range)
     const needed = corrupt.find((index) => index > replica.applied)
@@ -58,7 +59,7 @@ export class EntryRepair {
     return this.#repairs.size > 0
   }
 
-  /** Asks the other replicas for the damaged entries. Repeated until they answer. */
+  /** Asks the other replicas for the corrupt entries. Repeated until they answer. */
   poll(): void {
     for (const [range, { replica, index, missingOn }] of this.#repairs) {
       if (this.#deps.replicas.get(range) !== replica) this.#repairs.delete(range)
@@ -71,10 +72,10 @@ export class EntryRepair {
     const { range, id: from } = replica
     const others = repairSources(replica)
     if (isLost({ others, leader: replica.raft.leader, missingOn })) {
-      // The replica stays in the list: a snapshot may end before this entry, and only the next call notices when it is
-      // no longer needed.
+      // Keep the repair registered: the snapshot may end before this entry, and a later poll notices when it is no
+      // longer needed.
       missingOn.clear()
-      return this.#deps.onLost(replica, `entry ${index} of its log is damaged, and no other replica has it`)
+      return this.#deps.onLost(replica, `entry ${index} of its Raft log is corrupt, and no other replica has it`)
     }
     const term = this.#deps.wal.reader(range).term(index)
     for (const { replica: to, node } of others) {
@@ -82,7 +83,7 @@ export class EntryRepair {
     }
   }
 
-  /** Another replica asks for an entry of our log. */
+  /** Another replica asks for an entry of the WAL. */
   onFetch(node: NodeId, { range, from, to, index, term }: FetchEntryMessage): void {
     const replica = this.#deps.replicas.get(range)
     if (replica === undefined || replica.id !== to) return
@@ -132,8 +133,8 @@ export function repairSources({ id, descriptor, raft, leaderNode }: Replica): Pi
 }
 
 /**
- * Replicas in the applied descriptor may have been removed since, and then never answer. So the leader's answer is
- * enough: its log begins after the entry, and its state includes it.
+ * Whether no replica can supply the entry. Replicas in the applied descriptor may have been removed and never reply. So
+ * a negative reply from the leader is enough: it has truncated the entry, and its snapshot will cover it.
  */
 function isLost(deps: {
   readonly others: readonly { readonly replica: ReplicaId }[]

@@ -9,10 +9,10 @@ import type { ReplicaLifecycle } from '../state/lifecycle.js'
 import { type SweepDeps, type SweepBaseline, sweep } from './sweep.js'
 
 /**
- * A large range rests after each collection. Reading through a range takes about 9 us of the event loop per record, and
- * its collection floor rises every minute while it is written to, so a node with ten million keys would do little else.
- * Per pass, which reads 2,048 records, the rest is three times the processor time of a pass. The measured duration is
- * not used, as it includes waiting for the disk.
+ * After a sweep, a range cools down for this long per pass. Sweeping costs about 9 µs of event loop time per record,
+ * and a busy range's GC threshold rises every minute, so a node with ten million keys would otherwise do little else.
+ * The value is three times the CPU time of a 2,048-record pass. It is not measured, because elapsed time would include
+ * disk waits.
  */
 const COOLDOWN_MS_PER_PASS = 60
 
@@ -29,7 +29,7 @@ interface ChangeLogPass {
   readonly upTo: Version
 }
 
-/** Somebody needs the journals of a range and of its ancestors, except up to `below`. */
+/** Protects the change logs of a range and its ancestors above version `below`. */
 interface ChangeLogPin {
   readonly range: RangeId
   readonly lineage: Lineage | null
@@ -42,29 +42,31 @@ interface GarbageCollectorDeps extends SweepDeps {
   readonly lifecycle: Pick<ReplicaLifecycle, 'all' | 'awaitsSplitReplay' | 'addedCount'>
   /** Calls `done` after a complete state sync that starts after this call. */
   sync(done: () => void): void
-  /** The bookkeeping of snapshots being sent or received: what they need must be kept, as for replicas here. */
+  /** The bookkeeping of snapshots being sent or received. Their data is protected like that of local replicas. */
   snapshots(): readonly Bookkeeping[]
   monotonicMs(): number
 }
 
 /**
- * Deletes versions and journal records that no read may need any more, in the background: range by range, in passes of
- * limited size. It uses the floor of the last durable checkpoint, so that replay still finds what it needs. The floor
- * of a snapshot being sent is the one at its start: only versions above that are kept for it, and collection otherwise
- * continues.
+ * MVCC garbage collection. It deletes old versions and change log records in the background, range by range and in
+ * bounded passes. It uses the thresholds of the last durable checkpoint, so that replay after a crash still finds what
+ * it needs. A snapshot in progress holds its span at the thresholds that it started with.
  */
 export class GarbageCollector {
   readonly #deps: GarbageCollectorDeps
   /**
-   * The floor up to which each replica's records were collected since the start. A newly installed state has old
-   * versions again.
+   * Each replica's last sweep since startup. It is ignored once a snapshot is installed, which brings old versions of
+   * its own.
    */
   readonly #lastSweeps = new WeakMap<Replica, LastSweep>()
-  /** The same for each range's journal. */
+  /** The version up to which each range's change log has been deleted since startup. */
   readonly #changeLogDeletedUpTo = new Map<RangeId, Version>()
-  /** What the replicas need of the journals. That only gets less until another one arrives. */
+  /**
+   * Caches how far the replicas allow each change log to be deleted. A stale value is safe until a replica or state is
+   * added, because the limits only rise.
+   */
   #replicaPinCache: { readonly addedCount: number; readonly upTo: ReadonlyMap<RangeId, Version> } | null = null
-  /** Journals that the next round must go through again. */
+  /** Change logs that the next round must go through again. */
   readonly #changeLogsToRetry = new Set<RangeId>()
   /** Replicas for which a pass had to leave some records until the next sync. */
   readonly #awaitingSync = new Set<Replica>()
@@ -76,8 +78,9 @@ export class GarbageCollector {
   }
 
   /**
-   * Starts a round through all ranges, unless one is in progress. Each has one turn in it, as floors may rise faster than
-   * a round takes (test: 'the journals are reached although the floors rise all the time').
+   * Starts a round over all ranges, unless one is running. Each range is swept at most once per round. Otherwise
+   * thresholds that keep rising would stop the round from ever reaching the change logs (test: 'reaches the change logs
+   * even if the thresholds keep rising').
    */
   poll(): void {
     if (this.#running) return
@@ -138,24 +141,34 @@ export class GarbageCollector {
     this.#lastSweeps.set(replica, { ...this.#lastSweeps.get(replica)!, gcThreshold: NO_VERSION })
   }
 
-  /** The range may have been created by a split after a snapshot began: its records are part of that snapshot too. */
+  /**
+   * The range's GC threshold, lowered to that of any overlapping snapshot. Spans are compared instead of ids, because
+   * the range may have been split off after the snapshot began.
+   */
   #effectiveThreshold({ descriptor, collectionFloor }: Bookkeeping): Version {
     const sent = this.#deps.snapshots().filter((each) => overlaps(each.descriptor.span, descriptor.span))
     return Math.min(collectionFloor, ...sent.map((each) => each.collectionFloor)) as Version
   }
 
-  /** `may` is checked again, as a replica that was created meanwhile may need records that were not reached yet. */
+  /**
+   * Deletes a change log pass by pass. The pins are checked before each delete, because a new replica may need the
+   * remaining records.
+   */
   #collectChangeLog({ range, from, upTo }: ChangeLogPass, then: () => void): void {
     const canDelete = () => this.#deletable()(range) >= upTo
     this.#deps.state.gcChangeLog({ range, from, upTo, canDelete }, (deleted, more, last = from) => {
       if (deleted > 0 && more && canDelete()) return this.#collectChangeLog({ range, from: last, upTo }, then)
-      // The whole journal was deleted: if a replica of the range is created later, start again.
+      // Revisit a change log that was not finished. Also revisit one that was deleted entirely, because its range may
+      // return to this node.
       if (more || upTo === LAST_VERSION) this.#changeLogsToRetry.add(range)
       then()
     })
   }
 
-  /** Up to which version the journal of a range may be deleted now. One that nobody needs is deleted as a whole. */
+  /**
+   * Returns a function that gives the version up to which a range's change log may be deleted now. An unpinned change
+   * log is deleted entirely.
+   */
   #deletable(): (range: RangeId) => Version {
     const [ofReplicas, ofSnapshots] = [this.#replicaPins(), this.#snapshotPins()]
     return (range) => {
@@ -172,7 +185,7 @@ export class GarbageCollector {
     return this.#replicaPinCache.upTo
   }
 
-  /** To rebuild its sessions, and for its next sweep. */
+  /** A replica pins the change logs that it needs to rebuild its sessions, and those that its next sweep will read. */
   #pinsOf(replica: Replica): readonly ChangeLogPin[] {
     const { range, durable, lineage } = replica
     const own = { range, lineage, below: durable === null ? NO_VERSION : collectable(durable) }
@@ -188,21 +201,24 @@ export class GarbageCollector {
   }
 }
 
-/** For each journal that is needed. The lowest come first, so each part of a lineage is handled once. */
+/**
+ * The lowest pin on each change log. Pins are processed in ascending order, so each shared ancestor is visited only
+ * once.
+ */
 function lowestPins(pins: ChangeLogPin[]): ReadonlyMap<RangeId, Version> {
   const upTo = new Map<RangeId, Version>()
   const seen = new Set<Lineage>()
   for (const { range, lineage, below } of pins.sort((a, b) => a.below - b.below)) {
     if (!upTo.has(range)) upTo.set(range, below)
-    for (let piece = lineage; piece !== null && !seen.has(piece); piece = piece.before) {
-      seen.add(piece)
-      if (piece.to > below && !upTo.has(piece.range)) upTo.set(piece.range, below)
+    for (let slice = lineage; slice !== null && !seen.has(slice); slice = slice.before) {
+      seen.add(slice)
+      if (slice.to > below && !upTo.has(slice.range)) upTo.set(slice.range, below)
     }
   }
   return upTo
 }
 
-/** The version up to which a range no longer needs its journal. */
+/** The version up to which a range no longer needs its change log. */
 function collectable({ sessionFloor, collectionFloor }: Bookkeeping): Version {
   return Math.max(NO_VERSION, Math.min(sessionFloor, collectionFloor) - 1) as Version
 }

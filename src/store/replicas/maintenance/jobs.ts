@@ -1,6 +1,9 @@
 const REPLICAS_PER_SCAN = 1_000
 
-/** By how much the time between two walks over all replicas is stretched, so that many cost no more per second than few. */
+/**
+ * The factor by which the interval between scans of all replicas is multiplied, so that their cost per second stays
+ * bounded.
+ */
 export function scanIntervalFactor(replicas: { readonly size: number }): number {
   return Math.max(1, Math.ceil(replicas.size / REPLICAS_PER_SCAN))
 }
@@ -8,7 +11,7 @@ export function scanIntervalFactor(replicas: { readonly size: number }): number 
 /** A periodic task. */
 export interface PeriodicJob {
   readonly everyTicks: number
-  /** Whether there is something to do; checked before a turn is run for it. Default: always. */
+  /** Whether the job has work. If not, it causes no loop iteration. By default a job always runs. */
   isWaiting?(tick: number): boolean
   run(): void
 }

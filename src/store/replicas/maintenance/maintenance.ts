@@ -54,15 +54,15 @@ export interface MaintenanceDeps {
   readonly limits: Limits
   now(): Version
   others(): readonly NodeId[]
-  /** Makes the known nodes those of the index, and counts their clocks. */
+  /** Updates the known nodes from the meta index, and with them the number of clocks that log time needs. */
   syncNodesFromIndex(): void
-  /** Tells the range's leader that somebody reads it here at a version. */
+  /** Tells the range's leader that this follower is serving reads at `version`. */
   reportReadToLeader(replica: Replica, version: Version): void
-  /** The newest range version that the program on that node supports; null if it has not announced it yet. */
+  /** The newest range version that the binary on that node supports; null if it has not announced it yet. */
   maxRangeVersionOf(node: NodeId): number | null
   send(to: NodeId, message: PeerMessage): void
   markActive(replica: Replica): void
-  /** Refuses everything that waits at the replica. */
+  /** Rejects everything that waits at the replica. */
   rejectAll(replica: Replica): void
 }
 
@@ -86,8 +86,8 @@ const INTERVAL_TICKS = {
 } as const
 
 /**
- * Everything that a node does for its replicas besides serving clients: membership changes, snapshots, repairs,
- * collection, splits, draining.
+ * Creates and schedules a node's background work: membership changes, snapshots, repairs, garbage collection, splits
+ * and draining.
  */
 export class Maintenance {
   readonly lifecycle: ReplicaLifecycle
@@ -159,7 +159,7 @@ export class Maintenance {
       metrics,
       limits,
     })
-    const onDivergence = (replica: Replica, what: string) => lifecycle.quarantine(replica, what)
+    const onDivergence = (replica: Replica, reason: string) => lifecycle.quarantine(replica, reason)
     this.receiver = new SnapshotReceiver({
       throttle: deps.throttle,
       limits,
@@ -185,7 +185,7 @@ export class Maintenance {
       replicas,
       wal,
       repair: (range, entry, done) => writer.repair(range, entry, done),
-      onLost: (replica, what) => lifecycle.quarantine(replica, what),
+      onLost: (replica, reason) => lifecycle.quarantine(replica, reason),
       send,
       markActive,
       logger,
@@ -247,8 +247,8 @@ export class Maintenance {
   }
 
   /**
-   * Collection uses the floors of the last durable checkpoint. If little is written, a new checkpoint must be requested
-   * when they rise.
+   * Garbage collection uses the thresholds of the last durable checkpoint. A node with few writes rarely checkpoints,
+   * so this requests a sync when they have risen.
    */
   #runGc(collector: GarbageCollector): void {
     this.lifecycle.deleteOrphanedData()
@@ -256,20 +256,23 @@ export class Maintenance {
     collector.poll()
   }
 
-  /** The parts that handle messages of other nodes. */
+  /** The components that handle messages from other nodes. */
   get messageHandlers() {
     const { orphans, creator, membership, sender, receiver, repair, stateRepair, consistency } = this
     return { orphans, creator, membership, sender, receiver, repair, stateRepair, consistency }
   }
 
-  /** The replicas were restored at the start; for those in `broken`, some of what their sessions are rebuilt from is missing. */
+  /**
+   * Starts repairs and cleanup once the replicas are restored. `broken` lists those whose session table or meta index
+   * could not be fully rebuilt.
+   */
   onStartup(broken: readonly Replica[]): void {
     for (const replica of this.#deps.replicas.values()) {
       this.repair.watch(replica)
       this.stateRepair.watch(replica)
     }
     for (const replica of broken) {
-      this.lifecycle.quarantine(replica, 'its journal is damaged', { isRepairable: true })
+      this.lifecycle.quarantine(replica, 'its change log is corrupt', { isRepairable: true })
       this.lifecycle.onOutcomesLost(replica)
     }
     this.lifecycle.onStartup()

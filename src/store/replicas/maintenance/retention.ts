@@ -6,13 +6,13 @@ import { WriteTimeline } from './write-timeline.js'
 import { OldestReadTracker } from '../reads/oldest-read-tracker.js'
 
 /**
- * From which version on a range's history and the outcomes of its requests are to be kept, as one of its replicas sees
- * it.
+ * Computes how far a range's GC threshold and session expiry threshold may advance. `ThresholdAdvancer` proposes the
+ * results.
  *
- * This uses the monotonic clock, as log time may start a day behind and then be corrected: ten minutes of log time
- * could then pass at once. The clock decides only when a floor is proposed. What is dropped depends on the floor in the
- * command, which all replicas apply alike, and any floor is safe at any time: a request for older data gets an error. A
- * replica that has just started does not know the time before, and so keeps data longer.
+ * Ages are measured on the monotonic clock. Log time may start a day behind and then be corrected, which would expire
+ * everything in an instant. The local clock only affects what is proposed: all replicas apply the threshold in the
+ * command, and any threshold is safe, because a request for older data gets an error. A replica that has just started
+ * does not know the age of its data, and so retains it longer.
  */
 export class Retention {
   readonly readers: OldestReadTracker
@@ -20,7 +20,7 @@ export class Retention {
   readonly #monotonicMs: () => number
   readonly #sessions: WriteTimeline
   readonly #history: WriteTimeline
-  /** The longest history that readers can make the range keep. */
+  /** Covers the longest period for which readers can pin history. */
   readonly #pinnedHistory: WriteTimeline
   #written: Version
   #nextSampleMs = 0
@@ -37,8 +37,8 @@ export class Retention {
   }
 
   /**
-   * The range was just split from `parent`. With ascending keys the youngest range splits again and again: if each began
-   * without a past, its floors would never rise.
+   * Copies the timelines of the parent of a split. With ascending keys the newest range splits repeatedly, and its
+   * thresholds would never rise if each child started with empty timelines.
    */
   inherit(parent: Retention): void {
     this.#sessions.inherit(parent.#sessions)
@@ -48,13 +48,13 @@ export class Retention {
     if (lowest !== null) this.readers.record(lowest)
   }
 
-  /** An entry has written records or outcomes of requests. */
+  /** Call this when an entry has written records or request outcomes. */
   recordWrite(version: Version): void {
     this.#written = maxVersion(this.#written, version)
     this.#nextSampleMs = 0
   }
 
-  /** Call this often. */
+  /** Samples the timelines. Call it often. */
   poll(): void {
     const nowMs = this.#monotonicMs()
     if (nowMs < this.#nextSampleMs) return
@@ -66,12 +66,12 @@ export class Retention {
     return thresholdAbove(this.#sessions.versionBefore(this.#monotonicMs()))
   }
 
-  /** Where the history to be kept begins if nobody reads at old versions. */
+  /** The target GC threshold, ignoring readers. */
   get gcTarget(): Version {
     return thresholdAbove(this.#history.versionBefore(this.#monotonicMs()))
   }
 
-  /** The same with readers, which can extend it by a day at most. */
+  /** The target GC threshold, held back for readers by at most `historyPinMsMax`. */
   get gcTargetWithReaders(): Version {
     const { gcTarget } = this
     const { lowest } = this.readers
@@ -83,8 +83,8 @@ export class Retention {
   }
 
   /**
-   * The oldest version that is read here, if other replicas might soon drop it; else null. A replica that started
-   * recently does not know what they drop, and reports any version.
+   * The oldest version being read on this replica, if the leader might collect it soon, and otherwise null. A recently
+   * started replica cannot judge a version's age, so it reports any version.
    */
   get oldRead(): Version | null {
     const { lowest } = this.readers

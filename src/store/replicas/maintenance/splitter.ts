@@ -10,9 +10,12 @@ import { scanIntervalFactor } from './jobs.js'
 
 const COMMAND_BYTES = 64
 const SPLIT_TIMEOUT_MS = 5_000
-/** No smaller part of `splitBytes` is cut off, or a large group would shed a range for each key written beside it. */
+/**
+ * Both ranges of a split must exceed this fraction of `splitBytes`. Otherwise a large key group would shed a tiny range
+ * for each key written next to it.
+ */
 const SPLIT_FRACTION_MIN = 1 / 8
-/** About so many ranges are measured in a round though they have applied nothing: flushes and compactions change sizes too. */
+/** About this many unchanged ranges are measured per round, because flushes and compactions also change sizes. */
 const IDLE_PER_ROUND = 64
 
 export interface SplitterDeps {
@@ -27,16 +30,16 @@ export interface SplitterDeps {
 }
 
 /**
- * Splits the ranges led here that are larger than `splitBytes` (decision 0032), and on order those that are too busy
- * (decision 0036). It proposes what a split by hand does, for the generation that it has measured, so apply refuses
- * whatever is outdated. What fails is found again.
+ * Splits locally led ranges that are larger than `splitBytes` (decision 0032), or that the allocator finds too busy
+ * (decision 0036). It proposes the same command as a manual split. The command carries the generation that was
+ * measured, so a stale one is rejected when it is applied. A failed split is retried in a later round.
  */
 export class Splitter {
   readonly #deps: SplitterDeps
-  /** `settledAt`: the entry at which it was found to need no split. */
+  /** Each replica's last measured size. `settledAt` is the applied index at which it was found to need no split. */
   readonly #measured = new WeakMap<Replica, { readonly bytes: number; readonly settledAt: LogIndex | null }>()
   readonly #reportedBytes = new WeakMap<Replica, number>()
-  /** Measured one at a time, beside the rounds. */
+  /** Replicas queued by `measureSoon`. They are measured one at a time, independently of the rounds. */
   readonly #changed = new Set<Replica>()
   #rounds = 0
   /** The rest of this round, measured one at a time. */
@@ -46,17 +49,23 @@ export class Splitter {
     this.#deps = deps
   }
 
-  /** The size on disk when it was last measured, which only a leader does. Null: it never was. */
+  /** The range's last measured size on disk, or null if there is none. Only leaders measure. */
   bytesOf(replica: Replica): number | null {
     return this.#measured.get(replica)?.bytes ?? null
   }
 
-  /** Among thousands of replicas it waits for the next round, as their elections go first. */
+  /**
+   * Measures a new leader's range. On a node with thousands of replicas this is left to the next round, so that
+   * elections come first.
+   */
   onBecameLeader(replica: Replica): void {
     if (scanIntervalFactor(this.#deps.replicas) === 1) this.measureSoon(replica)
   }
 
-  /** Its leader or its span has changed. Placement waits for its size; a split can wait for the next round. */
+  /**
+   * Measures a range whose leader or span has changed, because the allocator needs its size. Any split is left to the
+   * next round.
+   */
   measureSoon(replica: Replica): void {
     const isIdle = this.#changed.size === 0
     this.#changed.add(replica)
@@ -77,7 +86,10 @@ export class Splitter {
     }
   }
 
-  /** Call this again and again while the split is wanted: the search for a key takes `loadSampleMs` and more. */
+  /**
+   * Splits a range at the key that halves its load. Call it repeatedly, because finding the key takes at least
+   * `loadSampleMs`.
+   */
   splitByLoad(replica: Replica): void {
     const found = maySplit(replica) ? replica.load.findCut() : null
     if (found === null) return
@@ -147,7 +159,7 @@ export class Splitter {
   }
 }
 
-/** Learners do not prevent it: a range that is too large to be sent to one needs it most. */
+/** Learners do not block a split, because a range that is too large to send to a learner needs the split most. */
 function maySplit({ isLeader, range, descriptor, raft }: Replica): boolean {
   return isLeader && range !== META_RANGE && !isJoint(descriptor) && raft.configuration.outgoing.length === 0
 }

@@ -23,7 +23,7 @@ export interface StateRepairDeps {
   readonly state: Pick<StateStore, 'gaps' | 'ingest' | 'readSnapshot' | 'readChangeLog'>
   readonly finalizer: Pick<RepairFinalizer, 'missing' | 'requiresSnapshot' | 'finalize'>
   encodeChunk(chunk: StateChunk): Uint8Array
-  /** Null: damaged on the way, or not a chunk. */
+  /** Returns null if the bytes are corrupt or are not a chunk. */
   decodeChunk(bytes: Uint8Array): StateChunk | null
   send(to: NodeId, message: PeerMessage): void
   monotonicMs(): number
@@ -34,51 +34,54 @@ export interface StateRepairDeps {
 interface Repair {
   readonly replica: Replica
   readonly storages: Checkpoint['storages']
-  /** What was missing at the beginning. Null: not determined yet. */
-  pieces: readonly StateSlice[] | null
-  /** The piece that is being fetched, and the place behind what has come of it. */
-  pieceIndex: number
+  /** The slices that were missing when the repair began, or null if they are not determined yet. */
+  slices: readonly StateSlice[] | null
+  /** The index of the slice being fetched. `after` is the position reached within it. */
+  sliceIndex: number
   after: SnapshotPosition
-  /** The highest collection floor of those that sent records. */
+  /** The highest GC threshold among the replicas that supplied records. */
   gcThreshold: Version
   phase: 'fetching' | 'writing' | 'ending'
-  /** Names the place in requests. So a late answer counts too, whoever sends it, as long as nothing else has come. */
+  /** The request id. It changes only when the position does, so a late reply from any replica is still usable. */
   id: number
-  /** When the last request was sent, and how long its answer may take. Null: it was answered. */
+  /** The outstanding request, or null if there is none. */
   request: { readonly atMs: number; readonly timeoutMs: number } | null
-  /** Number of replicas that did not answer in time or could not help, and of the latter since something came. */
+  /**
+   * Counts timeouts and negative replies, and selects the next replica to ask. `rejections` counts only the negative
+   * replies since the last progress.
+   */
   failures: number
   rejections: number
   progressMs: number
 }
 
 /**
- * Fetches the records that a damaged state lacks from other replicas, and only those. So damage costs no more than what
- * it hit, also if all replicas of a range have some, at different places: each gets its missing records from the others.
+ * Repairs a corrupt state by fetching only its missing records from other replicas. The cost is proportional to the
+ * corruption, and a range recovers even if all its replicas are corrupt in different places.
  *
- * The replica has given up its state, so the state stays as of one entry, with the replica's clock C, until it is
- * complete. This is why the result is what it was before the damage:
+ * The state is invalidated during the repair, so it stays at one applied index, with clock C. The repaired state is
+ * equivalent to the original because:
  *
- * - A record never changes, and nothing up to C is written any more. So every replica whose clock is at least C has all
- *   records up to C, except those that it has collected. It may have given up its own state too, if that lacks other
- *   records.
- * - With collection floor F it still has what reads at versions from F on need. If F is at most C, that includes the
- *   newest record of every key as of C, on which the following entries depend. The replica takes over F as its own
- *   floor, and refuses reads below it.
- * - Records of the same keys that the sender does not have are deleted: if it has collected a tombstone, a value that
- *   this one hid would return.
- * - The same holds for a journal, which is complete above both floors.
+ * - Records are immutable, and no more are written at or below C. So any replica whose clock is at least C has all
+ *   records up to C, except those that it has garbage collected. That includes a replica that is itself invalidated
+ *   because of other gaps.
+ * - A source with GC threshold T has everything that reads at T or later need. If T is at most C, that includes each
+ *   key's newest record as of C, on which later entries depend. The repaired replica adopts T as its own threshold, and
+ *   rejects reads below it.
+ * - Local records of the fetched keys that the source does not have are deleted. Otherwise, if the source has collected
+ *   a tombstone, the value beneath it would reappear.
+ * - The same reasoning applies to a change log, which is complete above the source's thresholds.
  *
- * Among replicas with different clocks, the one with the highest can be repaired only by those that have caught up with
- * it. That is no deadlock: the others can be repaired first, then one of them leads and applies all committed entries.
+ * The replica with the highest clock can be repaired only by replicas that have caught up with it. This cannot
+ * deadlock: the others are repaired first, and then one of them becomes the leader and applies all committed entries.
  *
- * Requests are independent of each other and name the place where they begin, so each may go to another replica. If
- * nobody can help for `repairIdleMs`, the replica also asks for a snapshot, and takes what comes first.
+ * Each request carries its start position, so each may go to a different replica. After `repairIdleMs` without
+ * progress, the replica also requests a snapshot and uses whichever completes first.
  */
 export class StateRepair {
   readonly #deps: StateRepairDeps
   readonly #repairs = new Map<RangeId, Repair>()
-  /** Starts at another number after each restart, as answers to earlier questions may still come. */
+  /** Seeded from the incarnation, because replies to requests from before a restart may still arrive. */
   #nextId: number
 
   constructor(deps: StateRepairDeps) {
@@ -95,14 +98,14 @@ export class StateRepair {
     return [...this.#repairs.values()].flatMap(({ storages }) => storages)
   }
 
-  /** Call this when the replica may have a state that lacks records. */
+  /** Starts a repair if the replica's state is invalidated and repairable. */
   watch(replica: Replica): void {
     if (!replica.isRepairable) return
     this.#repairs.set(replica.range, {
       replica,
       storages: replica.readableStorages,
-      pieces: null,
-      pieceIndex: 0,
+      slices: null,
+      sliceIndex: 0,
       after: { key: '' as Key, version: NO_VERSION },
       gcThreshold: NO_VERSION,
       phase: 'fetching',
@@ -114,7 +117,7 @@ export class StateRepair {
     })
   }
 
-  /** Call this regularly. */
+  /** Advances up to `repairsMax` repairs and retries requests that timed out. Call it regularly. */
   poll(): void {
     const { limits, finalizer, monotonicMs } = this.#deps
     const nowMs = monotonicMs()
@@ -124,7 +127,7 @@ export class StateRepair {
       if (phase === 'writing') open++
       else if (!this.#isCurrent(repair)) this.#repairs.delete(range)
       else if (limits.exceeds('repairsMax', ++open)) repair.progressMs = nowMs
-      // Compares it with all replicas, so this is not checked for those that wait.
+      // This check scans all replicas, so it is skipped for queued repairs.
       else if (finalizer.requiresSnapshot(replica)) {
         this.#repairs.delete(range)
         this.#fallBackToSnapshot(replica)
@@ -147,7 +150,7 @@ export class StateRepair {
     this.#deps.markActive(replica)
   }
 
-  /** Lets other replicas have their turn. */
+  /** Moves a stalled repair to the back of the queue, and requests a snapshot as a fallback. */
   #postpone(repair: Repair, nowMs: number): void {
     const { replica } = repair
     this.#repairs.delete(replica.range)
@@ -157,27 +160,27 @@ export class StateRepair {
   }
 
   #fetchNext(repair: Repair, timeoutMs = FETCH_TIMEOUT_MS): void {
-    if (repair.pieces === null) {
-      repair.pieces = this.#deps.finalizer.missing(repair.replica)
-      repair.pieceIndex = 0
-      repair.after = startOf(repair.pieces[0])
+    if (repair.slices === null) {
+      repair.slices = this.#deps.finalizer.missing(repair.replica)
+      repair.sliceIndex = 0
+      repair.after = startOf(repair.slices[0])
     }
-    const piece = repair.pieces[repair.pieceIndex]
-    if (piece === undefined) this.#end(repair, repair.pieces)
-    else this.#sendFetch(repair, piece, timeoutMs)
+    const slice = repair.slices[repair.sliceIndex]
+    if (slice === undefined) this.#end(repair, repair.slices)
+    else this.#sendFetch(repair, slice, timeoutMs)
   }
 
-  #sendFetch(repair: Repair, piece: StateSlice, timeoutMs: number): void {
+  #sendFetch(repair: Repair, slice: StateSlice, timeoutMs: number): void {
     const { replica, after, id } = repair
     const others = repairSources(replica)
     const other = others[repair.failures % others.length]
     if (other === undefined) return
     repair.request = { atMs: this.#deps.monotonicMs(), timeoutMs }
     const { range, clock } = replica
-    const what =
-      piece.kind === 'records'
-        ? { journal: null, end: piece.span.end, upTo: clock }
-        : { journal: piece.range, end: null, upTo: piece.to }
+    const bounds =
+      slice.kind === 'records'
+        ? { journal: null, end: slice.span.end, upTo: clock }
+        : { journal: slice.range, end: null, upTo: slice.to }
     this.#deps.send(other.node, {
       type: 'fetchRecords',
       range,
@@ -185,11 +188,11 @@ export class StateRepair {
       to: other.replica,
       id,
       after,
-      ...what,
+      ...bounds,
     })
   }
 
-  /** Another replica lacks records. */
+  /** Serves another replica's request for its missing records. */
   asked(node: NodeId, message: FetchRecordsMessage): void {
     const { range, from: to, to: from, id, journal, after, end, upTo } = message
     const answer = (found: FoundRecords | null): void =>
@@ -213,7 +216,7 @@ export class StateRepair {
         answer({ floor: gcThreshold, next, bytes: encodeChunk({ records: [], changeLogs }) })
       })
     }
-    // The range may have been split since: another replica here has the rest.
+    // If the range has been split since, stop at this replica's end. The next request finds the replica with the rest.
     const own = { start: after.key, end: compareEnds(span.end, end) < 0 ? span.end : end }
     const part = state.gaps.readablePrefix({ kind: 'records', storage, span: own })
     if (part === null) return answer(null)
@@ -222,20 +225,20 @@ export class StateRepair {
       const last = records.at(-1)
       const rest = part.span.end === end ? null : { key: part.span.end!, version: LAST_VERSION }
       const next = more && last !== undefined ? { key: last.key, version: last.version } : rest
-      // As of now: what was deleted during the read was below this floor.
+      // Take the threshold after the read, so that it covers anything that was collected during the read.
       const gcThreshold = thresholdsOf(replica).collectionFloor
       answer({ floor: gcThreshold, next, bytes: encodeChunk({ records, changeLogs: [] }) })
     })
   }
 
-  /** A replica here that has these records, except those that it lacks itself. */
+  /** Finds a local replica, of the range or a descendant, that can supply the records. It may have gaps of its own. */
   #sourceOf({ range, journal, after, upTo }: FetchRecordsMessage) {
     const { replicas } = this.#deps
     for (const replica of replicas.values()) {
       const isRelated = replica.range === range || (journal === null && comesFrom(replica.lineage, range))
       if (!isRelated || replica.clock < upTo) continue
-      const piece = replica.readableStorages.find(({ span }) => journal !== null || contains(span, after.key))
-      if (piece !== undefined && !sharesKeys(replica, replicas.values())) return { replica, ...piece }
+      const slice = replica.readableStorages.find(({ span }) => journal !== null || contains(span, after.key))
+      if (slice !== undefined && !sharesKeys(replica, replicas.values())) return { replica, ...slice }
     }
     return null
   }
@@ -243,24 +246,24 @@ export class StateRepair {
   onFetched({ range, id, found }: FetchedRecordsMessage): void {
     const repair = this.#repairs.get(range)
     if (repair?.id !== id || repair.phase !== 'fetching' || !this.#isCurrent(repair)) return
-    const piece = repair.pieces![repair.pieceIndex]!
+    const slice = repair.slices![repair.sliceIndex]!
     const chunk = found === null ? null : this.#deps.decodeChunk(found.bytes)
-    if (found === null || chunk === null || !isEnough(found, repair, piece)) {
+    if (found === null || chunk === null || !isEnough(found, repair, slice)) {
       repair.failures++
-      // After all of them, the next round waits for the next call of look().
+      // Try the next replica immediately. Once all have declined, wait for the next poll.
       if (++repair.rejections % repairSources(repair.replica).length !== 0) this.#fetchNext(repair, repair.request?.timeoutMs)
       else repair.request = null
       return
     }
     repair.phase = 'writing'
-    this.#write(repair, { piece, chunk, next: found.next }, () => {
+    this.#write(repair, { slice, chunk, next: found.next }, () => {
       repair.phase = 'fetching'
       repair.id = this.#nextId++
       repair.request = null
       repair.rejections = 0
       repair.progressMs = this.#deps.monotonicMs()
-      if (piece.kind === 'records') repair.gcThreshold = maxVersion(repair.gcThreshold, found.floor)
-      if (found.next === null) repair.after = startOf(repair.pieces![++repair.pieceIndex])
+      if (slice.kind === 'records') repair.gcThreshold = maxVersion(repair.gcThreshold, found.floor)
+      if (found.next === null) repair.after = startOf(repair.slices![++repair.sliceIndex])
       else repair.after = found.next
       if (this.#isCurrent(repair)) this.#fetchNext(repair)
     })
@@ -268,44 +271,47 @@ export class StateRepair {
 
   #write(
     { replica, after }: Repair,
-    { piece, chunk, next }: { piece: StateSlice; chunk: StateChunk; next: SnapshotPosition | null },
+    { slice, chunk, next }: { slice: StateSlice; chunk: StateChunk; next: SnapshotPosition | null },
     done: () => void,
   ): void {
     const { state } = this.#deps
-    if (piece.kind === 'changeLog') return state.ingest({ records: [], changeLogs: chunk.changeLogs }, done)
-    const { storage, span } = piece
+    if (slice.kind === 'changeLog') return state.ingest({ records: [], changeLogs: chunk.changeLogs }, done)
+    const { storage, span } = slice
     state.gaps.fill({ storage, span, after, next, upTo: replica.clock, records: chunk.records }, done)
   }
 
-  #end(repair: Repair, pieces: readonly StateSlice[]): void {
+  #end(repair: Repair, slices: readonly StateSlice[]): void {
     const { replica, gcThreshold } = repair
     repair.phase = 'ending'
     const done = (isRepaired: boolean): void => {
       repair.phase = 'fetching'
       repair.id = this.#nextId++
       repair.request = null
-      repair.pieces = null
+      repair.slices = null
       if (!isRepaired) return
       this.#repairs.delete(replica.range)
-      this.#deps.logger.log('info', 'state repaired', { range: replica.range, gaps: pieces.length })
+      this.#deps.logger.log('info', 'state repaired', { range: replica.range, gaps: slices.length })
       this.#deps.markActive(replica)
     }
-    this.#deps.finalizer.finalize({ replica, pieces, gcThreshold, done })
+    this.#deps.finalizer.finalize({ replica, slices, gcThreshold, done })
   }
 }
 
-/** A state that was just repaired has its higher collection floor only in our log until it is used again. */
+/**
+ * The replica's effective thresholds. Until a repaired state is back in use, its raised GC threshold is only in the
+ * checkpoint.
+ */
 function thresholdsOf({ machine, durable }: Replica): Pick<Bookkeeping, 'sessionFloor' | 'collectionFloor'> {
   const { sessionFloor, collectionFloor } = machine.bookkeeping
   return { sessionFloor, collectionFloor: maxVersion(collectionFloor, durable?.collectionFloor ?? NO_VERSION) }
 }
 
-/** Whether the sender had everything that the replica needs. */
+/** Whether the source's threshold is low enough that it still had every record that the repair needs. */
 function isEnough({ floor: gcThreshold }: FoundRecords, { replica, after }: Repair, { kind }: StateSlice): boolean {
   return gcThreshold <= (kind === 'records' ? replica.clock : after.version)
 }
 
-function startOf(piece: StateSlice | undefined): SnapshotPosition {
-  if (piece?.kind === 'records') return { key: piece.span.start, version: LAST_VERSION }
-  return { key: '' as Key, version: piece?.from ?? NO_VERSION }
+function startOf(slice: StateSlice | undefined): SnapshotPosition {
+  if (slice?.kind === 'records') return { key: slice.span.start, version: LAST_VERSION }
+  return { key: '' as Key, version: slice?.from ?? NO_VERSION }
 }

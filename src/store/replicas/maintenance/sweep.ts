@@ -5,7 +5,7 @@ import { contains, isValid } from '../../../common/range/span.js'
 import type { Checkpoint, StateStore } from '../../storage/types.js'
 import { changeLogAbove } from '../snapshots/plan.js'
 
-/** Sizes the pages of a journal, so that a single one does not cost much more than the whole range. */
+/** Scales the change log page size, so that reading one page does not cost much more than scanning the whole range. */
 const CHANGE_LOG_BYTES_PER_SEEK = 1_024
 
 export interface SweepDeps {
@@ -13,12 +13,12 @@ export interface SweepDeps {
   readonly state: Pick<StateStore, 'gc' | 'readChangeLog'>
 }
 
-/** The outcome of a sweep, from which the next one can go on. */
+/** The result of a sweep, which allows the next one to be incremental. */
 export interface SweepBaseline {
-  /** Up to its collection floor nothing remains to be deleted, except for the keys in `left`. */
+  /** The bookkeeping at the sweep. No garbage remains up to its GC threshold, except under the `deferred` keys. */
   readonly at: Bookkeeping
   readonly deferred: readonly Key[]
-  /** With more changed keys than this, it is cheaper to read all. */
+  /** If more keys than this have changed, a full scan is cheaper. */
   readonly keysMax: number
 }
 
@@ -26,17 +26,20 @@ interface Sweep {
   readonly replica: { readonly storages: Checkpoint['storages'] }
   readonly durable: Bookkeeping
   readonly gcThreshold: Version
-  /** The journals above its floor must have been kept. */
+  /** The previous sweep, or null for a full scan. The change logs above its GC threshold must still exist. */
   readonly last: SweepBaseline | null
 }
 
-/** `isLeft`: some tombstones wait for a sync. `swept` is null if the next sweep is to read all keys. */
+/**
+ * `hasDeferred` means that some tombstones can only be deleted after a sync. `baseline` is null if the next sweep must
+ * be a full scan.
+ */
 type Done = (result: { readonly passes: number; readonly hasDeferred: boolean; readonly baseline: SweepBaseline | null }) => void
 
 /**
- * Collects a range's records up to a floor. Only a later write of its key makes a record garbage, so it is enough to
- * visit the keys that the journal names between the last floor and this one. The journal only says where to look: what
- * is deleted depends on the records alone (decision 0039).
+ * Garbage collects a range's MVCC records up to a threshold. A record becomes garbage only when its key is written
+ * again, so it is enough to visit the keys that the change log lists between the previous threshold and this one. The
+ * change log only says where to look. What is deleted depends on the records alone (decision 0039).
  */
 export function sweep(deps: SweepDeps, work: Sweep, done: Done): void {
   if (work.last === null) return visit(deps, { ...work, keys: null }, done)
@@ -44,8 +47,9 @@ export function sweep(deps: SweepDeps, work: Sweep, done: Done): void {
 }
 
 /**
- * In order. Null: they are too many, the journal is damaged, or reading it costs more than reading the range. That is so
- * for a small range with many ancestors or a busy one, whose journals are mostly about other keys.
+ * Finds the keys written since the last sweep, in sorted order. `done` gets null, for a full scan, if there are too
+ * many, the change log is corrupt, or reading it would cost more than the scan. The last case affects a small range
+ * with many or busy ancestors, whose change logs mostly list other keys.
  */
 function changedKeys(
   { state, limits }: SweepDeps,
@@ -53,14 +57,14 @@ function changedKeys(
   done: (keys: readonly Key[] | null) => void,
 ): void {
   const keys = new Set(last.deferred)
-  const pieces = changeLogAbove({ ...last.at, clock: gcThreshold }, last.at.collectionFloor).filter(({ from }) => from < gcThreshold)
+  const slices = changeLogAbove({ ...last.at, clock: gcThreshold }, last.at.collectionFloor).filter(({ from }) => from < gcThreshold)
   const bytesMax = Math.min(limits.stateReadBytesMax, last.keysMax * CHANGE_LOG_BYTES_PER_SEEK)
   let seeks = 0
   const next = (): void => {
-    if (pieces.length > 0 && seeks + pieces.length > last.keysMax) return done(null)
-    const piece = pieces.shift()
-    if (piece === undefined) return done([...keys].sort())
-    const page = { ...piece, to: Math.min(piece.to, gcThreshold) as Version, bytesMax }
+    if (slices.length > 0 && seeks + slices.length > last.keysMax) return done(null)
+    const slice = slices.shift()
+    if (slice === undefined) return done([...keys].sort())
+    const page = { ...slice, to: Math.min(slice.to, gcThreshold) as Version, bytesMax }
     state.readChangeLog(page, (records, more) => {
       if (records === null) return done(null)
       const named = records.flatMap(({ changes }) => changes)
@@ -68,7 +72,7 @@ function changedKeys(
       for (const { key } of named) {
         if (contains(durable.descriptor.span, key)) keys.add(key)
       }
-      if (more) pieces.unshift({ ...piece, from: records.at(-1)!.timestamp })
+      if (more) slices.unshift({ ...slice, from: records.at(-1)!.timestamp })
       if (keys.size <= last.keysMax) return next()
       limits.hit('gcPassKeysMax')
       done(null)
@@ -89,7 +93,8 @@ function visit(
   let tracksAllDeferred = true
   const end = (): void => {
     const keysMax = keys === null ? equivalentSeeks(rows, limits) : last!.keysMax
-    // Below the range's own floor, its journal may be gone.
+    // If a snapshot held the sweep below the range's own threshold, the change log in between may be gone by the next
+    // sweep.
     const isValidBaseline = keysMax > 0 && tracksAllDeferred && gcThreshold === durable.collectionFloor
     done({ passes, hasDeferred: deferred.length > 0, baseline: isValidBaseline ? { at: durable, deferred, keysMax } : null })
   }

@@ -1,12 +1,11 @@
 import type { Version } from '../../../common/base/ids.js'
-import { NO_VERSION } from '../../../common/base/ids.js'
 import type { LimitName, Limits } from '../../../common/base/limits.js'
 import type { Command } from '../../kv/types.js'
 import type { Replica } from '../replica.js'
 import type { DiskSpace } from './disk-space.js'
+import { INTERNAL_PROPOSAL } from '../writes/proposals.js'
 
-const THRESHOLD_COMMAND_BYTES = 64
-/** If a range has too many outcomes, they are reduced to this part of the maximum. */
+/** A session table with too many outcomes is trimmed to this fraction of the limit. */
 const TRIM_TARGET_FRACTION = 0.75
 
 type Kind = 'sessionFloor' | 'collectionFloor'
@@ -16,22 +15,26 @@ export interface ThresholdAdvancerDeps {
   readonly limits: Limits
   markActive(replica: Replica): void
   readonly diskSpace: Pick<DiskSpace, 'isLocalDiskFull'>
-  /** Tells the range's leader that somebody reads it here at a version. */
+  /** Tells the range's leader that this follower is serving reads at `version`. */
   reportReadToLeader(replica: Replica, version: Version): void
 }
 
 /**
- * Raises the floors of the ranges that this node leads, below which old data is dropped: outcomes of requests after
- * `sessionRetentionMs`, or the oldest ones if there are too many; replaced versions after `historyRetentionMs`, but not while
- * somebody reads at them. A floor is raised by a command, so that all replicas drop the same data. A request that may
- * depend on dropped data is refused.
+ * Advances the two thresholds below which locally led ranges drop old data:
  *
- * A floor follows the time, not the data that is still there: a session that never pauses has only recent outcomes, and
- * the journal of older ones would be kept for ever (test: 'the journal goes while a session never pauses').
+ * - The session expiry threshold drops request outcomes after `sessionRetentionMs`, or earlier if there are too many.
+ * - The GC threshold drops overwritten versions after `historyRetentionMs`, unless a reader still needs them.
+ *
+ * A threshold is raised by a Raft command, so that all replicas drop the same data. Requests that may depend on dropped
+ * data are rejected.
+ *
+ * Thresholds follow elapsed time, even if the session table has nothing to expire. A continuously active session has
+ * only recent outcomes, and the change log of its older ones would otherwise be kept forever (test: 'advances while a
+ * session stays active').
  */
 export class ThresholdAdvancer {
   readonly #deps: ThresholdAdvancerDeps
-  /** Replicas whose floor command is in flight. */
+  /** Replicas whose threshold command is in flight. */
   readonly #inFlight: Readonly<Record<Kind, Set<Replica>>> = { sessionFloor: new Set(), collectionFloor: new Set() }
 
   constructor(deps: ThresholdAdvancerDeps) {
@@ -51,8 +54,7 @@ export class ThresholdAdvancer {
   }
 
   /**
-   * Reports reads at old versions, which any replica can answer, to the leader, long before it would drop the history
-   * they need.
+   * Reports a follower's reads at old versions to the leader, well before it would raise the GC threshold past them.
    */
   #reportReaders(replica: Replica): void {
     const { oldRead } = replica.retention
@@ -85,10 +87,7 @@ export class ThresholdAdvancer {
     const accepted = replica.proposals.offer({
       make: (version): Command => ({ kind, version, floor: threshold }),
       settle: () => void inFlight.delete(replica),
-      bytes: THRESHOLD_COMMAND_BYTES,
-      seen: NO_VERSION,
-      expiresAt: Number.POSITIVE_INFINITY,
-      endsEntry: false,
+      ...INTERNAL_PROPOSAL,
     })
     if (!accepted) return void inFlight.delete(replica)
     this.#deps.limits.hit(trigger)
@@ -96,7 +95,10 @@ export class ThresholdAdvancer {
   }
 }
 
-/** Whether the floors have risen since the last durable checkpoint, whose floors this node uses for collection. */
+/**
+ * Whether a threshold has risen since the last durable checkpoint. Garbage collection uses only checkpointed
+ * thresholds.
+ */
 export function hasUncheckpointedThresholds({ durable, machine }: Pick<Replica, 'durable' | 'machine'>): boolean {
   if (durable === null) return false
   const { collectionFloor, sessionFloor } = machine.bookkeeping

@@ -1,6 +1,6 @@
 import type { Version } from '../../../common/base/ids.js'
 
-/** Interval between two recorded points, as a part of the period covered. */
+/** The interval between two samples, as a fraction of the window. */
 const SAMPLE_INTERVAL_FRACTION = 1 / 10
 
 interface Sample {
@@ -10,12 +10,12 @@ interface Sample {
 }
 
 /**
- * Remembers up to which version a range was written at earlier times, as one replica saw it. What existed at the start
- * counts as written then.
+ * Samples a range's last written version over a sliding window of monotonic time, to answer questions such as "what had
+ * been written ten minutes ago?". Data that existed at startup counts as written at startup.
  */
 export class WriteTimeline {
   readonly #windowMs: number
-  /** Replaced and never changed: `push` would reserve room for 17, three times in each replica. */
+  /** Copied on change to save memory: `push` would make V8 reserve 17 slots, and each replica has three timelines. */
   #samples: readonly Sample[] = []
 
   constructor(windowMs: number) {
@@ -27,8 +27,8 @@ export class WriteTimeline {
   }
 
   /**
-   * Records a point if one is due; call this often. `written`: the version of the last write. Returns when the next point
-   * is due if nothing more is written.
+   * Records a sample if one is due. `written` is the version of the last write. Returns the time at which the next
+   * sample is due, assuming no further writes.
    */
   sample(ms: number, written: Version): number {
     const last = this.#samples.at(-1)

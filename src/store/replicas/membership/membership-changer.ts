@@ -20,11 +20,11 @@ import { Vacancies } from './vacancies.js'
 
 /** A replica that has missed this many heartbeats may be gone. */
 const MISSED_HEARTBEATS_MAX = 3
-/** How long a range is looked at after the last reason for it, and an order holds unless it is repeated. */
+/** For how many polls a range stays watched after its last event, and a goal stays valid unless it is repeated. */
 const WATCH_POLLS = 30
-/** A replica has caught up once it has everything that was committed up to this many looks ago. */
+/** A replica counts as caught up if it has reached a commit index that is at most this many polls old. */
 const LAG_POLLS_MAX = 5
-/** Between two offers of the lead: one that is not taken holds writes up for an election timeout. */
+/** The polls between two leadership transfer attempts. A failed attempt blocks writes for an election timeout. */
 const TRANSFER_INTERVAL_POLLS = 30
 
 export interface MembershipChangerDeps {
@@ -36,31 +36,34 @@ export interface MembershipChangerDeps {
   readonly logger: Logger
 }
 
-/** What the leader keeps about one range while its replicas change. The next leader needs none of it. */
+/** A leader's in-memory state for a membership change. The next leader needs none of it. */
 interface LeaderState {
   readonly term: Term
   readonly vacancies: Vacancies
   /** The nonces of the nodes that have answered an invitation. */
   readonly inviteNonces: Map<NodeId, number>
-  /** As of the last look. */
+  /** The descriptor at the last poll, used to notify replicas that have been removed since. */
   descriptor: Descriptor
   catchUpTarget: { readonly commit: LogIndex; readonly poll: number }
   transferAttempts: { readonly count: number; readonly nextPoll: number }
 }
 
 /**
- * The leader's part in changing a range's replicas: on order (see `nextMove`), and by itself for those that are gone
- * for good, because a disk was wiped or a log may have lost votes. A replica id that its node does not know is never
- * reused, as it may have voted. The node reports `absent`, is asked to accept a new replica, and answers `vacant`. Then
- * the range adds a learner under a new id, promotes it, and removes the old id.
+ * Drives the membership changes of locally led ranges. It moves replicas at the allocator's request (see `nextMove`).
+ * It also replaces replicas that are permanently lost, because a disk was wiped or a WAL may have lost votes (see
+ * `nextChange`).
  *
- * The new id is sent to the node only once the entry that assigns it is applied here. Until then another leader might
- * truncate that entry and assign the same id to another node.
+ * A lost replica's id is never reused, because it may have voted. Its node reports `absent`, is asked with `place`
+ * whether it would accept a new replica, and replies `vacant`. The range then adds a learner under a new id, promotes
+ * it, and removes the old id.
+ *
+ * The new id is sent to the node only after the entry that assigns it is applied. Until then, another leader could
+ * overwrite that entry and assign the same id to another node.
  */
 export class MembershipChanger {
   readonly #deps: MembershipChangerDeps
   readonly #leaderStates = new WeakMap<Replica, LeaderState>()
-  /** The only ranges that are looked at, each with the last look that it gets if nothing is half done. */
+  /** The replicas that `poll` visits, each with the poll at which it is dropped unless a change is in progress. */
   readonly #watched = new Map<Replica, number>()
   readonly #goals = new WeakMap<Replica, Omit<PlacementGoal, 'standbys'> & { readonly untilPoll: number }>()
   #standbys: readonly NodeId[] | null = null
@@ -74,18 +77,20 @@ export class MembershipChanger {
     return this.#watched.size > 0
   }
 
-  /** The replica has become the leader, or has applied a change. */
+  /** Call this when the replica becomes the leader or applies a membership change. */
   onRangeChanged(replica: Replica): void {
     if (replica.isLeader && (hasChangeInProgress(replica.descriptor) || this.#leaderStates.has(replica))) this.#watch(replica)
   }
 
-  /** Followers keep it too: one of them may lead next. */
+  /** Sets the range's target voters. Followers store the goal too, because one of them may be the next leader. */
   setGoal(replica: Replica, { voters, rule }: Omit<PlacementGoal, 'standbys'>): void {
     this.#goals.set(replica, { voters, rule, untilPoll: this.#polls + WATCH_POLLS })
     this.#watch(replica)
   }
 
-  /** The nodes that are to have a replica of the meta range. Null: this node no longer decides that. */
+  /**
+   * Sets the nodes that should have a replica of the meta range. Pass null when this node stops being the allocator.
+   */
   setMetaStandbys(nodes: readonly NodeId[] | null): void {
     this.#standbys = nodes
     const meta = this.#deps.replicas.get(META_RANGE)
@@ -96,8 +101,8 @@ export class MembershipChanger {
   }
 
   /**
-   * Only a leader assigns a new id. But any replica can answer with the descriptor: if the node skipped the split that
-   * created the range, it may then create this very replica.
+   * Replies to an `absent` report with the descriptor. Only a leader can assign a new id, but followers reply too: if
+   * the node skipped the split that created the range, the descriptor lets it create the missing voter.
    */
   onAbsent(from: NodeId, { range, replica: id }: AbsentMessage): void {
     const replica = this.#replicaListing(range, id, from)
@@ -118,7 +123,7 @@ export class MembershipChanger {
     if (replica?.isLeader && this.#watched.has(replica)) this.#leaderStateOf(replica).inviteNonces.set(from, nonce)
   }
 
-  /** The range's replica here, if it has applied that `id` is on `node`; else null. */
+  /** Returns the local replica of the range if its applied descriptor lists `id` on `node`, and otherwise null. */
   #replicaListing(range: RangeId, id: ReplicaId, node: NodeId): Replica | null {
     const replica = this.#deps.replicas.get(range)
     if (replica === undefined) return null
@@ -147,7 +152,7 @@ export class MembershipChanger {
     return leaderState
   }
 
-  /** Call this about ten times a second. */
+  /** Advances the change of each watched range by at most one step. Call it about ten times a second. */
   poll(): void {
     this.#polls++
     for (const [replica, untilPoll] of this.#watched) {
@@ -182,8 +187,9 @@ export class MembershipChanger {
 
   #viewOf({ id: own, descriptor, raft }: Replica, { vacancies, inviteNonces, catchUpTarget }: LeaderState): MembershipView & MoveView {
     const quietTicksMax = MISSED_HEARTBEATS_MAX * this.#deps.limits.heartbeatTicks
-    // `match` starts at 0 in each leader's term, so it shows that the replica has acknowledged something to this leader.
-    // After a rest `quietTicks` are those of its node, which may be back without it: then it is still being probed.
+    // `match` starts at 0 in each term, so a higher value proves that the replica has acknowledged something to this
+    // leader. After quiescence, `quietTicks` reflects only the node, which may have restarted without the replica. Such
+    // a replica is still in the probe state.
     const live = raft
       .status()
       .progress.filter(
@@ -208,8 +214,9 @@ export class MembershipChanger {
   }
 
   /**
-   * A leader that is on its way out never ends the joint change. So whoever does stays, and has a state: the others may
-   * have lost theirs, and still acknowledge entries. Nor is a write left without an outcome.
+   * An outgoing leader transfers leadership instead of leaving the joint configuration itself. This ensures that the
+   * replica which completes the change stays in the range and has a state. Acknowledgements would not prove that,
+   * because replicas without a state send them too. It also leaves no write with an unknown outcome.
    */
   #transferLeadership(replica: Replica, leaderState: LeaderState): void {
     const { count, nextPoll } = leaderState.transferAttempts
@@ -225,7 +232,7 @@ export class MembershipChanger {
     if (!replica.proposeReplicas(change)) return
     if (change.placed !== null) vacancies.placed(change.placed)
     else if (added !== undefined) vacancies.invited(added.replica, inviteNonces.get(added.node)!)
-    this.#deps.logger.log('info', 'replicas change', {
+    this.#deps.logger.log('info', 'membership change proposed', {
       range: replica.range,
       replicas: change.replicas.map(({ replica: id, node, role }) => `${id} on node ${node}: ${role}`),
     })
@@ -233,7 +240,7 @@ export class MembershipChanger {
   }
 }
 
-/** Whether the leader has something to finish without an order. */
+/** Whether the descriptor shows an unfinished change: a joint configuration, or two replicas on one node. */
 function hasChangeInProgress(descriptor: Descriptor): boolean {
   return isJoint(descriptor) || new Set(descriptor.replicas.map(({ node }) => node)).size < descriptor.replicas.length
 }

@@ -4,11 +4,11 @@ import type { NodeId, ReplicaId } from '../../../common/base/ids.js'
 /** What the leader of a range knows when it decides on the next membership change. */
 export interface MembershipView {
   readonly descriptor: Descriptor
-  /** The replica's node reports that it has no such replica and would accept a new one instead. */
+  /** Whether the replica's node reports that it does not have the replica and would accept a new one. */
   isGone(replica: ReplicaId): boolean
-  /** The replica has acknowledged something to this leader and still answers. */
+  /** Whether the replica has acknowledged entries to this leader and is still responding. */
   isResponsive(replica: ReplicaId): boolean
-  /** It answers, has a state, and its log has everything that was committed a moment ago. */
+  /** Whether the replica is responsive, has a state, and has all entries that were committed a moment ago. */
   isCaughtUp(replica: ReplicaId): boolean
 }
 
@@ -20,17 +20,18 @@ export interface ReplicasChange {
 }
 
 /**
- * The next single step in replacing replicas that are gone for good, on the same node; or null. It depends only on the
- * descriptor and on what the nodes can be asked again, so any leader can continue what another one began:
+ * Returns the next step in replacing permanently lost replicas with new ones on the same nodes, or null if there is
+ * none. The step depends only on the descriptor and on reports that nodes repeat, so any leader can continue what
+ * another began. The first rule that matches applies:
  *
- * 1. A joint configuration is left (thesis 4.3).
- * 2. A learner that is gone is replaced by a new id: it may be a voter in an entry that this leader has never seen.
- * 3. If the voter that a learner is to replace answers after all, the learner is removed. This happens after a split: a
- *    node that has yet to apply it reports that it has no replica of the child, and creates that replica when it
- *    applies the split. It would never create the learner.
- * 4. For a voter that is gone, its node gets a learner under a new id.
- * 5. Once that learner has caught up it replaces the voter in a joint change, so that at no time fewer voters decide
- *    than before.
+ * 1. Leave a joint configuration (thesis 4.3).
+ * 2. Replace a lost learner under a new id. The old id may be a voter in an entry that this leader has never seen.
+ * 3. Remove a learner if the voter that it should replace responds after all. This happens after a split: a lagging
+ *   node reports that it has no replica of the child, and then creates the voter when it applies the split. It would
+ *   never create the learner.
+ * 4. Add a learner, under a new id, on the node of a lost voter.
+ * 5. Once that learner has caught up, swap it for the lost voter in a joint change, so that the number of voters never
+ *   drops.
  */
 export function nextChange(view: MembershipView): ReplicasChange | null {
   const { replicas } = view.descriptor

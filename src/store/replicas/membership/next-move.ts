@@ -3,16 +3,19 @@ import type { NodeId, ReplicaId } from '../../../common/base/ids.js'
 import { isRepair, type PlacementRule } from '../../../common/base/placement.js'
 import type { MembershipView, ReplicasChange } from './next-change.js'
 
-/** Where a range should be. It names the end and not the way, so a repeated or late order can't remove a second voter. */
+/**
+ * The nodes on which a range should end up. It describes the target instead of the steps, so a duplicate or delayed
+ * operation cannot remove a second voter.
+ */
 export interface PlacementGoal {
   readonly voters: readonly NodeId[]
-  /** Nodes that are to have a learner for good, unless they vote. */
+  /** Nodes that should keep a permanent learner, unless they have a voter. */
   readonly standbys: readonly NodeId[]
   readonly rule: PlacementRule
 }
 
 export type MoveView = Omit<MembershipView, 'isGone'> & {
-  /** The node has answered an invitation. */
+  /** Whether the node has agreed to take a replica. */
   acceptedInvite(node: NodeId): boolean
 }
 
@@ -22,8 +25,9 @@ export function nodesToAdd({ replicas }: MoveView['descriptor'], { voters, stand
 }
 
 /**
- * The next single step towards the goal, where `nextChange` has none; or null. A new node gets a learner, which enters a
- * joint change with the voter that leaves once it has caught up. Learners that the goal has no use for are dropped.
+ * Returns the next membership change towards the goal, or null. Use it only when `nextChange` has nothing to do. A new
+ * node first gets a learner. Once that has caught up, a joint change swaps it for the outgoing voter. Learners that the
+ * goal does not need are removed.
  */
 export function nextMove(view: MoveView, goal: PlacementGoal): ReplicasChange | null {
   const { replicas, nextReplica } = view.descriptor
@@ -56,8 +60,9 @@ function enterJoint(view: MoveView, goal: PlacementGoal): readonly ReplicaDescri
 }
 
 /**
- * The arranger's picture may be old, or its hearing bad, so the leader judges by its own: a configuration is in force as
- * soon as it is appended, and can't be taken back if one of its two majorities does not answer.
+ * Whether the joint change keeps the range available. The allocator's view may be stale or partitioned, so the leader
+ * checks against its own. A configuration takes effect as soon as it is appended, and cannot be undone if either of its
+ * two majorities is unresponsive.
  */
 function isSafe(
   view: MoveView,

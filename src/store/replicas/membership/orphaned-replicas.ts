@@ -12,7 +12,10 @@ export interface OrphanedReplicasDeps {
   send(to: NodeId, message: PeerMessage): void
 }
 
-/** Any replica that has applied a removal may report it, as ids are never reused. */
+/**
+ * Builds the message that tells `replica` of its removal. Any replica that has applied the removal may send it, because
+ * ids are never reused.
+ */
 export function removalNotice(replica: ReplicaId, { range, machine, applied, appliedTerm }: Replica): RemovedMessage {
   return {
     type: 'removed',
@@ -23,8 +26,8 @@ export function removalNotice(replica: ReplicaId, { range, machine, applied, app
 }
 
 /**
- * Finds the replicas here that were removed without hearing of it. Asking for votes is not enough: a learner never
- * does, and all the voters that a replica knows may have moved too.
+ * Finds and removes local replicas that were dropped from their range without being notified. Replies to vote requests
+ * do not catch them all: a learner never requests votes, and all voters that a replica knows may have moved too.
  */
 export class OrphanedReplicas {
   readonly #deps: OrphanedReplicasDeps
@@ -33,7 +36,7 @@ export class OrphanedReplicas {
     this.#deps = deps
   }
 
-  /** Call this every few seconds. */
+  /** Asks all nodes about each replica that may have been removed. Call it every few seconds. */
   poll(): void {
     const { replicas, others, send } = this.#deps
     for (const replica of replicas.values()) {
@@ -55,8 +58,9 @@ export class OrphanedReplicas {
   }
 
   /**
-   * Its log may hold a split that it has acknowledged and not applied. It counts as a copy of the child then, whose keys
-   * would go with it (decision 0014). So it applies that first, and hears of its removal again.
+   * Removes the replica, unless it still has committed entries to apply. One of them may be a split that it
+   * acknowledged. It then counts as a copy of the child range, whose keys would be deleted with it (decision 0014). So
+   * it applies the entries first, and a later notice removes it.
    */
   onRemoved({ range, replica: id, committed }: RemovedMessage): void {
     const replica = this.#deps.replicas.get(range)

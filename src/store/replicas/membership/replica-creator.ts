@@ -13,7 +13,7 @@ export interface ReplicaCreatorDeps {
   minReplicaId(range: RangeId): ReplicaId
   /** Creates an empty replica. Once that is done, `replicas` has it. */
   create(range: RangeId, replica: ReplicaId): void
-  /** Creates the voter of a range that a skipped split has created. It may vote at once. */
+  /** Creates the voter of a range that a skipped split has created. It may vote immediately. */
   createSplitVoter(of: Descriptor, replica: ReplicaId): void
   readonly skippedSplits: Pick<SkippedSplits, 'mayHaveCreated' | 'haveCreated'>
   /** Removes a replica that has no state and has given no votes, or that was removed from its range. */
@@ -22,15 +22,18 @@ export interface ReplicaCreatorDeps {
 }
 
 /**
- * The node's part in replacing replicas that are gone. It reports which replicas it lacks, and creates an empty one
- * only for the nonce that it sent during this boot, and only once. So a delayed or repeated `place` message can't bring
- * back a former replica. For a range created by a skipped split no nonce is needed, as no replica of it was ever here
- * (see SkippedSplits).
+ * Creates replicas on this node at a leader's request. It is the counterpart of the leader's `MembershipChanger`.
+ *
+ * The node reports replicas that it does not have, and hands out a nonce. It creates a replica only for a nonce of its
+ * current incarnation, and only once, so a delayed or duplicate `place` message cannot resurrect a former replica. A
+ * range from a skipped split needs no nonce, because it never had a replica on this node (see `SkippedSplits`).
  */
 export class ReplicaCreator {
   readonly #deps: ReplicaCreatorDeps
   readonly #nonces = new Map<RangeId, number>()
-  /** The replicas created in this boot. While a replica's tombstone is being written, it is not in `replicas` yet. */
+  /**
+   * The replicas created in this incarnation. A new replica appears in `replicas` only after its WAL write is durable.
+   */
   readonly #created = new Map<RangeId, ReplicaId>()
 
   constructor(deps: ReplicaCreatorDeps) {
@@ -40,7 +43,7 @@ export class ReplicaCreator {
   /** Another node sent a message to a replica that is not here. */
   onUnknownReplica(from: NodeId, { type, range, to }: Message): void {
     if (type === 'append' || type === 'heartbeat') return this.#reportAbsentToLeader(from, range, to)
-    // Without this voter there may be too few to elect a leader.
+    // Reply to candidates too: without the voter from a skipped split, the range may be unable to elect a leader.
     const isVoteRequest = type === 'preVote' || type === 'vote'
     if (isVoteRequest && this.#deps.skippedSplits.mayHaveCreated(range))
       this.#deps.send(from, { type: 'absent', range, replica: to })
@@ -49,8 +52,8 @@ export class ReplicaCreator {
   #reportAbsentToLeader(from: NodeId, range: RangeId, to: ReplicaId): void {
     const local = this.#deps.replicas.get(range)
     if (local !== undefined && local.id > to) return
-    // The higher id replaces this replica if it has no state. One with a state is removed only when a descriptor shows
-    // that.
+    // The leader addresses a newer id. A local replica without state can be discarded now, but one with state only once
+    // a descriptor proves its removal.
     if (local?.hasState === false) this.#deps.discard(local)
     this.#deps.send(from, { type: 'absent', range, replica: to })
   }
@@ -59,9 +62,10 @@ export class ReplicaCreator {
     const { replicas } = this.#deps
     const { range } = descriptor
     const local = replicas.get(range)
-    // Nobody else reports its removal to a learner, as it never asks for votes.
+    // A learner never requests votes, so this may be how it learns of its removal.
     if (local !== undefined && isRemovedFrom(local, descriptor)) this.#deps.discard(local)
-    // An id below the tombstone is vacant too: the range still counts on it if the learner that buried it was dropped.
+    // A tombstoned id is also reported as vacant. The range may still list it, if the learner that caused the tombstone
+    // was later dropped.
     const isTombstoned = replica < this.#deps.minReplicaId(range)
     if (this.#created.get(range) === replica && !isTombstoned) return
     if (replicas.has(range) || this.#overlapsLocalReplica(descriptor)) return
@@ -80,8 +84,9 @@ export class ReplicaCreator {
   }
 
   /**
-   * A mere question, which names no id and creates nothing. It must not take the way of `place`: after a skipped split that
-   * makes a voter of the id that it names, and the next id may still go to another node.
+   * Replies whether this node would accept a replica. An invitation names no id and creates nothing. `place` cannot be
+   * used for this: after a skipped split it creates a voter with the given id, and an uncommitted id may still go to
+   * another node.
    */
   onInvite(from: NodeId, { descriptor }: InviteMessage): void {
     const { replicas, send } = this.#deps
@@ -93,8 +98,8 @@ export class ReplicaCreator {
   }
 
   /**
-   * A replica with an overlapping span may have yet to apply the split that creates this range. The same holds if it lost
-   * its state and is to get one from before the split.
+   * A local replica with an overlapping span may still have to apply the split that creates this range. That is true
+   * even if it has lost its state, because its snapshot may predate the split.
    */
   #overlapsLocalReplica({ span }: Descriptor): boolean {
     for (const other of this.#deps.replicas.values()) if (other.overlaps(span)) return true
@@ -111,9 +116,8 @@ export class ReplicaCreator {
 }
 
 /**
- * Whether the replica was removed, by a descriptor of its range that some replica has applied. Ids are assigned in
- * ascending order and never reused: a descriptor that is older than the replica says nothing about it
- * (test/sim/seeds/added-after-its-state.json).
+ * Whether an applied descriptor proves that the replica was removed. Ids are assigned in ascending order and never
+ * reused, so a descriptor that predates the id proves nothing (test/sim/seeds/added-after-its-state.json).
  */
 export function isRemovedFrom(local: Pick<Replica, 'id'>, { replicas, nextReplica }: PlaceMessage['descriptor']): boolean {
   return local.id < nextReplica && !replicas.some(({ replica }) => replica === local.id)

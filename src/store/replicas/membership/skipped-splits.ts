@@ -2,15 +2,23 @@ import type { Descriptor } from '../../../common/base/descriptor.js'
 import type { RangeId, ReplicaId } from '../../../common/base/ids.js'
 import { overlaps } from '../../../common/range/span.js'
 import type { Wal, VacatedSpan } from '../../storage/types.js'
-import type { Replica } from '../replica.js'
 
-/** The span and generation that a replica had before a snapshot, if that may have skipped splits of its range; else null. */
+interface LocalReplica {
+  readonly id: ReplicaId
+  readonly descriptor: Descriptor
+  readonly vacated: VacatedSpan | null
+}
+
+/**
+ * The span and generation that a replica had before a snapshot, if that may have skipped splits of its range; else
+ * null.
+ */
 export function vacatedBy(id: ReplicaId, { before, after }: { before: Descriptor; after: Descriptor }): VacatedSpan | null {
   return after.generation === before.generation ? null : spanIfMember(id, before)
 }
 
-/** The same for a replica that is removed, and will not apply the rest of its range's log. */
-export function vacatedByRemoval(replica: Pick<Replica, 'id' | 'descriptor' | 'vacated'>): VacatedSpan | null {
+/** Like `vacatedBy`, for a removed replica, which will never apply the splits in the rest of its range's log. */
+export function vacatedByRemoval(replica: LocalReplica): VacatedSpan | null {
   return replica.vacated ?? spanIfMember(replica.id, replica.descriptor)
 }
 
@@ -19,37 +27,36 @@ function spanIfMember(id: ReplicaId, { replicas, span, generation }: Descriptor)
 }
 
 /**
- * The splits that this node never applied, because it was down and a snapshot of the parent range then skipped them.
- * For these it creates the child's replica later, as the split would have done.
+ * Decides whether this node may create a voter for a range whose split it never applied. That happens when the node was
+ * down and then caught up through a snapshot of the parent range.
  *
- * Applying a split creates the child's voters. If a node skips the split, the child lacks a voter, and only a majority
- * of the other voters could replace that by one with a new id. An empty voter under the id that the split named is safe
- * only if no vote or acknowledgement was ever given under that id (decision 0012). That is ensured as follows:
+ * Applying a split creates the child's voters. If a node skips it, the child is one voter short, and replacing that
+ * voter under a new id takes a quorum of the others. Creating an empty voter under the original id needs no quorum, but
+ * is safe only if that id has never voted or acknowledged an entry (decision 0012). Two facts prove this:
  *
- * 1. The range was created after our log began. Before the snapshot, the parent's replica here was a member of its
- *    range, in a state that it had reached in this log, and had these keys under a lower generation (`vacated`). So the
- *    split is in the parent's log after the entry that gave this replica its id, and the node got that id no earlier
- *    than its log began: a node that loses its log also loses `vacated`, and gets ids that are members only of later
- *    states. Membership matters, as a new replica may install a state that is older than its own id, and even older
- *    than the loss of the log.
- * 2. All votes and acknowledgements since then are in that log. It knows every range for which there was one, until a
- *    tombstone replaces what it knew. It knows nothing of this range.
+ * 1. The child was created after this node's WAL was. `vacated` shows that, within this WAL, the local replica of the
+ *   parent was a member of its range and held the child's keys at a lower generation. So the split comes after the
+ *   entry that assigned that replica's id, and the id is no older than the WAL: a node that loses its WAL also loses
+ *   `vacated`, and gets new ids that appear only in later descriptors. Membership is required because a new replica may
+ *   install a state that predates its own id, and even the loss of the WAL.
+ * 2. The WAL has no trace of the child. It records every vote and acknowledgement since it was created, and drops a
+ *   range's records only in exchange for a tombstone.
  *
- * The same holds if the parent's replica here was removed before it reached the split, as its range has moved while the
- * node was down. Then its tombstone keeps `vacated`.
+ * The argument also holds if the parent's replica was removed before it reached the split, because the range moved
+ * while the node was down. Its tombstone then preserves `vacated`.
  *
- * If one of these can't be shown, the range replaces the id by a new one, as after the loss of a disk.
+ * If either fact cannot be shown, the range replaces the id, as it does after a disk loss.
  *
- * The new voter votes for nobody for one election timeout, like the voters that the split creates: the parent's leader
- * may still serve these keys.
+ * The new voter grants no votes for one election timeout, like the voters that a split creates, because the parent's
+ * leader may still be serving these keys.
  */
 export class SkippedSplits {
-  readonly #replicas: ReadonlyMap<RangeId, Replica>
+  readonly #replicas: ReadonlyMap<RangeId, LocalReplica>
   readonly #wal: Pick<Wal, 'recovered' | 'vacated'>
   readonly #minReplicaId: (range: RangeId) => ReplicaId
 
   constructor(deps: {
-    readonly replicas: ReadonlyMap<RangeId, Replica>
+    readonly replicas: ReadonlyMap<RangeId, LocalReplica>
     readonly wal: Pick<Wal, 'recovered' | 'vacated'>
     minReplicaId(range: RangeId): ReplicaId
   }) {
@@ -65,7 +72,10 @@ export class SkippedSplits {
     return this.#wal.vacated.size > 0
   }
 
-  /** Whether a skipped split has created the descriptor's range. False if a replica of that range was ever here, under any id. */
+  /**
+   * Whether a skipped split has created the descriptor's range. False if a replica of that range was ever here, under
+   * any id.
+   */
   haveCreated({ range, span, generation, replicas }: Descriptor, id?: ReplicaId): boolean {
     if (this.#hadReplica(range)) return false
     for (const { vacated, descriptor } of this.#replicas.values()) {
@@ -75,11 +85,11 @@ export class SkippedSplits {
     const isChild = [...this.#wal.vacated.values()].some(
       (parent) => generation > parent.generation && overlaps(parent.span, span),
     )
-    // A new learner can wait for a nonce.
+    // Only voters need this shortcut. A new learner is created the normal way, with a nonce.
     return isChild && replicas.some(({ replica, role }) => replica === id && role !== 'learner')
   }
 
-  /** Removed replicas have left a tombstone. */
+  /** Whether the range has or had a replica on this node. A removed one has left a tombstone. */
   #hadReplica(range: RangeId): boolean {
     return this.#replicas.has(range) || this.#wal.recovered.has(range) || this.#minReplicaId(range) > 0
   }

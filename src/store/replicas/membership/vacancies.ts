@@ -12,7 +12,10 @@ interface Vacancy {
   lastReportMs: number
 }
 
-/** The reports on replicas that are gone, as the leader of a range received them in its term. */
+/**
+ * Tracks the `vacant` reports that a range's leader has received in its term, to decide when a replica is permanently
+ * lost.
+ */
 export class Vacancies {
   readonly #vacancies = new Map<ReplicaId, Vacancy>()
   /** For the ids that this leader assigned: the nonce with which the node will create the replica. */
@@ -31,14 +34,17 @@ export class Vacancies {
     return nowMs - known.sinceMs >= CONFIRM_AFTER_MS
   }
 
-  /** The new id replaces one that is gone: the node creates it when it gets the nonce that it sent for the old one. */
+  /**
+   * Records that a new id replaces a lost one. The node will create it when it gets back the nonce that it sent for the
+   * old id.
+   */
   placed({ replica, for: gone }: { replica: ReplicaId; for: ReplicaId }): void {
     const vacancy = this.#vacancies.get(gone)
     if (vacancy !== undefined) this.#nonces.set(replica, vacancy.nonce)
     this.#vacancies.delete(gone)
   }
 
-  /** The new id is on a node that has answered an invitation with this nonce. */
+  /** Records the nonce with which the new replica's node accepted its invitation. */
   invited(replica: ReplicaId, nonce: number): void {
     this.#nonces.set(replica, nonce)
   }

@@ -13,7 +13,10 @@ export interface NodeHeartbeatsDeps extends UnquiesceQueueDeps {
   monotonicMs(): number
 }
 
-/** Sends this node's beats, and wakes the resting replicas that have lost or gained a node (decision 0033). */
+/**
+ * Sends and receives node heartbeats, which replace the Raft heartbeats of quiescent ranges. When a peer becomes
+ * reachable or unreachable, the affected replicas are unquiesced (decision 0033).
+ */
 export class NodeHeartbeats {
   readonly reachability: Reachability
   readonly unquiesceQueue: UnquiesceQueue
@@ -27,7 +30,10 @@ export class NodeHeartbeats {
     this.unquiesceQueue = new UnquiesceQueue(deps, this.reachability)
   }
 
-  /** Takes the beats of a frame at once; a merged one has several. Returns whether there is more, which needs a turn. */
+  /**
+   * Handles a frame's node heartbeats immediately. A merged frame can contain several. Returns whether the frame has
+   * other messages, which need a loop iteration.
+   */
   onFrame({ from, incarnation, messages }: PeerFrame): boolean {
     this.reachability.onFrame(from)
     let hasMore = false
@@ -56,7 +62,7 @@ export class NodeHeartbeats {
 
   tick(tick: number): void {
     if (tick % this.#deps.limits.heartbeatTicks === 0) {
-      // In one frame with the heartbeats of the ranges that are awake.
+      // Send now, to share a frame with the Raft heartbeats of active ranges.
       this.#nextHeartbeatMs = 0
       this.unquiesceQueue.releaseFinished()
     }
@@ -64,15 +70,19 @@ export class NodeHeartbeats {
     if (tick % MEMBERSHIP_PROBE_TICKS === 0) this.unquiesceQueue.probeMembership()
   }
 
-  /** Call this before the frames of a turn, which may ask for votes. */
+  /** Call this before handling an iteration's frames, so that an expired lease does not block their vote requests. */
   expireLeases(): void {
     if (this.reachability.expireLeases()) this.unquiesceQueue.scheduleFailovers()
   }
 
-  /** Call this in every turn: long turns slow the ticks down, but the other nodes expect beats in their own time. */
+  /**
+   * Sends a heartbeat if one is due. Call it in every iteration: long iterations slow the ticks down, but peers expect
+   * heartbeats in real time.
+   */
   onIteration(): void {
     const { limits, monotonicMs, others, outbox, wake } = this.#deps
-    // The other followers of a lost leader wait for the beat that tells of it, so that goes before the review.
+    // The other followers of a failed leader wait for the heartbeat that reports the failure. Send it first, and scan
+    // the replicas in the next iteration.
     if (this.#hasUnsentChange) wake()
     else this.unquiesceQueue.onIteration()
     this.#hasUnsentChange = false

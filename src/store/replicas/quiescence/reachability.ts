@@ -3,9 +3,12 @@ import type { Limits } from '../../../common/base/limits.js'
 import type { Liveness } from '../../raft/types.js'
 import type { NodeHeartbeatMessage } from '../ports.js'
 
-/** A node that is heard of again after so many timeouts may have been on the other side of a partition. */
+/** If a node reappears after this many election timeouts, it may have been on the other side of a partition. */
 const PARTITION_TIMEOUTS = 10
-/** A node whose ticks are this many times too slow makes do with so many times fewer (decision 0045). */
+/**
+ * On an overloaded node, ticks run slower than real time. Once a peer has been silent for this multiple of the timeout
+ * in real time, the number of silent ticks required is divided by the same factor (decision 0045).
+ */
 const SLOWDOWN = 2
 
 interface Heartbeat {
@@ -22,8 +25,11 @@ interface ReachabilityDeps {
 }
 
 /**
- * Which nodes this one hears, and whom they hear. Two nodes are in contact while each hears the other. Silence is counted
- * in this node's ticks, so a node that stood still blames nobody. Methods return whether something has changed.
+ * The node-level failure detector. It tracks which peers this node receives heartbeats from, and which nodes those
+ * peers receive them from. Two nodes are "in contact" while each receives the other's heartbeats.
+ *
+ * Silence is measured in local ticks, so a node that was itself stalled does not suspect its peers. Methods that update
+ * the state return whether anything changed.
  */
 export class Reachability {
   readonly #self: NodeId
@@ -31,13 +37,15 @@ export class Reachability {
   readonly #silentMs: number
   readonly #tick: () => number
   readonly #nowMs: () => number
-  /** When the last frame of each node arrived. A node is missing if no lease of it can depend on this one. */
+  /**
+   * When each node's last frame arrived. An entry is deleted once no leader lease on that node can depend on this node.
+   */
   readonly #lastFrameMs = new Map<NodeId, number>()
   readonly #heartbeats = new Map<NodeId, Heartbeat>()
   readonly #lastContact = new Map<NodeId | null, number>()
   readonly #lastSeenByAnyNode = new Map<NodeId, number>()
   #rejoinedTick = 0
-  /** Their last beats may still arrive. */
+  /** Peers whose connection is down. Heartbeats that still arrive from them are ignored. */
   readonly #disconnected = new Set<NodeId>()
 
   constructor({ self, limits, tick, monotonicMs }: ReachabilityDeps) {
@@ -52,7 +60,7 @@ export class Reachability {
     return { type: 'beat', hears: [...this.#heartbeats.keys()] }
   }
 
-  /** Call this for every frame, before its messages are handled. */
+  /** Call this forevery frame, before its messages are handled. */
   onFrame(node: NodeId): void {
     this.#lastFrameMs.set(node, this.#nowMs())
   }
@@ -73,7 +81,10 @@ export class Reachability {
     this.#lastSeenByAnyNode.set(node, tick)
   }
 
-  /** For how long no node has heard that one, as far as this node can be sure: it does not know what went on beyond a partition. */
+  /**
+   * For how many ticks `node` is known to have been unreachable from all nodes. The count restarts when a suspected
+   * partition heals, because `node` may have been reachable on the other side.
+   */
   unreachableTicks(node: NodeId): number {
     return this.#tick() - Math.max(this.#lastSeenByAnyNode.get(node) ?? 0, this.#rejoinedTick)
   }
@@ -102,7 +113,7 @@ export class Reachability {
     return this.#heartbeats.size < size
   }
 
-  /** Ends the leases of lost nodes that have sent nothing for an election timeout. */
+  /** Marks the leases of unreachable nodes as expired once those nodes have sent nothing for an election timeout. */
   expireLeases(): boolean {
     const { size } = this.#lastFrameMs
     if (size === this.#heartbeats.size) return false
@@ -116,7 +127,7 @@ export class Reachability {
     return node !== null && !this.#lastFrameMs.has(node)
   }
 
-  /** The node's last beat, if it is in contact. */
+  /** The node's last heartbeat, provided that it and this node can reach each other. */
   mutualHeartbeat(node: NodeId | null): Heartbeat | undefined {
     const heartbeat = node === null ? undefined : this.#heartbeats.get(node)
     return heartbeat?.hears.includes(this.#self) ? heartbeat : undefined
@@ -127,7 +138,7 @@ export class Reachability {
   }
 }
 
-/** The contacts of a node, as one of its replicas sees them. */
+/** Adapts `Reachability` for one range's Raft core, by translating replica ids to node ids. */
 export class RangeLiveness implements Liveness {
   readonly #reachability: Reachability
   readonly #addressBook: { nodeOf(replica: ReplicaId): NodeId | null }

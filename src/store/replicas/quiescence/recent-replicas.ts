@@ -5,8 +5,9 @@ export const PERIOD_TICKS = 50
 const ROTATION_SIZE = 400
 
 /**
- * What frequent jobs look at instead of all replicas: those that have had a turn in this second or the last, and by turns
- * some of the others. Each of 10,000 resting replicas is among them every 25 seconds.
+ * The subset of replicas that frequent background jobs visit, so that their cost does not grow with the number of idle
+ * ranges. It holds the replicas that were active in this second or the previous one, plus a rotating batch of all
+ * replicas. With 10,000 quiescent replicas, each is visited every 25 seconds.
  */
 export class RecentReplicas {
   readonly #all: ReadonlyMap<RangeId, Replica>
@@ -41,7 +42,7 @@ export class RecentReplicas {
     for (const replica of this.#rotation) this.#previousPeriod.add(replica)
   }
 
-  /** Only those that this period takes by turns: few, even when thousands have just elected. */
+  /** Only this period's rotating batch. It stays small even when thousands of ranges have just held elections. */
   rotation(): Iterable<Replica> {
     return this.coversAll ? this.#all.values() : this.#stillRegistered(this.#rotation)
   }

@@ -11,8 +11,9 @@ const IS_LEADERLESS = 4
 const HAS_WORK = 8
 
 /**
- * Sums over a node's replicas, for its metrics, as of the end of their last turns. Only those with work in hand are looked
- * at again: a walk over 10,000 replicas holds a node up for 20 to 100 ms, also in the middle of their elections.
+ * Totals over a node's replicas for its metrics, maintained incrementally. Reading them visits only the replicas with
+ * pending work, because scanning 10,000 replicas would block the node for 20 to 100 ms, possibly during their
+ * elections.
  */
 export class ReplicaCounters {
   #leaders = 0
@@ -20,7 +21,7 @@ export class ReplicaCounters {
   readonly #leaderless = new Set<Replica>()
   readonly #working = new Set<Replica>()
 
-  /** Call this for a new replica, and at the end of each of its turns. */
+  /** Call this for a new replica, and at the end of each loop iteration in which it was active. */
   update(replica: Replica): void {
     const { raft, isLeader } = replica
     const hasWork = (isLeader && replica.retention.readers.mayPinHistory) || (!isIdle(replica) && hasPendingWork(replica))
@@ -57,7 +58,7 @@ export class ReplicaCounters {
     for (const replica of this.#working) {
       const { raft, historyHeldMs, proposals, reads, applied } = replica
       totals.historyHeldMs = Math.max(totals.historyHeldMs, historyHeldMs)
-      // Its readers end with time alone.
+      // History pins expire without the replica becoming active, so refresh its flags here.
       if (isIdle(replica)) {
         this.update(replica)
         continue
@@ -72,7 +73,10 @@ export class ReplicaCounters {
   }
 }
 
-/** One that is parked rests too, but may have open entries. */
+/**
+ * Whether the replica is quiescent under a leader. One that is queued for an election is quiescent too, but may have
+ * unapplied entries.
+ */
 function isIdle({ raft }: Replica): boolean {
   return raft.isResting && raft.leader !== null
 }

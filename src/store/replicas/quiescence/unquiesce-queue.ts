@@ -4,12 +4,18 @@ import type { Replica } from '../replica.js'
 import type { Reachability } from './reachability.js'
 
 const MEMBERSHIP_PROBE_BATCH = 100
-/** A walk over 10,000 would hold up the node's callers. The first pass costs less per replica, and is urgent. */
+/**
+ * Replicas scanned per loop iteration, so that a scan does not delay clients. The first pass is cheaper per replica and
+ * more urgent.
+ */
 const SECOND_PASS_BATCH = 1_000
 const FIRST_PASS_BATCH = 5_000
-/** The followers of a lost leader agree on who campaigns, so their elections need few messages. */
+/**
+ * The weight of an orderly election, in which the followers of a failed leader agree on the candidate and so need few
+ * messages.
+ */
 const ORDERLY_WEIGHT = 1 / 4
-/** Heartbeat intervals for which the elections of the first pass have the node to themselves. */
+/** The delay before the second pass, in heartbeat intervals. It lets the first pass's elections finish undisturbed. */
 const PAUSE_INTERVALS = 2
 
 interface Election {
@@ -24,24 +30,24 @@ export interface UnquiesceQueueDeps {
   readonly replicas: ReadonlyMap<RangeId, Replica>
   tick(): number
   markActive(replica: Replica): void
-  /** Schedules another turn. */
+  /** Schedules another loop iteration. */
   wake(): void
 }
 
 /**
- * Wakes the replicas that may rest no longer, at most `unquiescingMax` at a time. Ten thousand elections at once would never
- * end: their messages take longer than their timeouts. All nodes go by the ids of the ranges, so they hold the same
- * elections at the same time.
+ * Unquiesces the replicas that are affected by a change in node reachability, and limits concurrent elections to
+ * `unquiescingMax`. Ten thousand simultaneous elections would never finish, because their messages would take longer
+ * than their timeouts. All nodes proceed in range id order, so they work on the same elections at the same time.
  *
- * A review has two passes. The first wakes only those that are to campaign. The second looks at all others; most of
- * those whose leader is lost follow a new one by then.
+ * A scan has two passes. The first unquiesces only the replicas that should campaign. The second checks all others. By
+ * then, most followers of a failed leader already have a new one.
  */
 export class UnquiesceQueue {
   readonly #deps: UnquiesceQueueDeps
   readonly #reachability: Reachability
-  /** The ranges that are yet to be looked at, the next one last. */
+  /** The ranges that remain in this pass, in reverse order. */
   #unscanned: RangeId[] = []
-  /** Those for the next pass, in their order. */
+  /** The ranges left for the next pass, in order. */
   #postponed: RangeId[] = []
   #isFirstPass = false
   /** The tick before which the second pass does not begin. */
@@ -55,7 +61,9 @@ export class UnquiesceQueue {
     this.#reachability = reachability
   }
 
-  /** The node has started: no replica knows a leader. */
+  /**
+   * After startup no replica knows a leader. If there are too many to elect concurrently, this queues their elections.
+   */
   onStartup(): void {
     const { limits, replicas } = this.#deps
     if (replicas.size <= limits.unquiescingMax) return
@@ -95,7 +103,10 @@ export class UnquiesceQueue {
     return !limits.exceeds('unquiescingMax', this.#electionWeight + 1)
   }
 
-  /** Call this regularly: a range that loses its next leader too must not be taken for one that never got any. */
+  /**
+   * Frees the slots of finished elections. Call it regularly, or a range that loses its new leader too would look as if
+   * its election had never finished.
+   */
   releaseFinished(): void {
     if (this.#elections.length > 0) this.#release((election) => this.#isDone(election))
   }
@@ -117,14 +128,14 @@ export class UnquiesceQueue {
   #maybePostpone(replica: Replica, tick: number): boolean {
     if (!replica.isLeader && this.#reachability.mutualHeartbeat(replica.leaderNode) === undefined) {
       if (!replica.raft.awaitsSuccessor) return false
-      // Not renewed by further reviews, or a connection that keeps breaking would put the second pass off for ever.
+      // Later scans do not extend the pause. Otherwise a flapping connection would delay the second pass forever.
       this.#pausedUntil ??= tick + this.#pauseTicks
     }
     this.#postponed.push(replica.range)
     return true
   }
 
-  /** Begins the second pass when it is time. */
+  /** Whether a range is waiting to be scanned. Starts the second pass when it is due. */
   #hasNext(tick: number): boolean {
     if (this.#unscanned.length === 0 && this.#postponed.length > 0 && tick >= (this.#pausedUntil ?? 0)) {
       this.#unscanned = this.#postponed.reverse()
@@ -135,7 +146,10 @@ export class UnquiesceQueue {
     return this.#unscanned.length > 0
   }
 
-  /** A range that gets no leader makes way for the others, and tries again after them. */
+  /**
+   * Returns true if an election has held its slot for too long. A range that is still leaderless goes to the back of
+   * the queue.
+   */
   #maybeTimeOut(replica: Replica, ticks: number): boolean {
     const { limits, markActive } = this.#deps
     const { raft, range } = replica
@@ -146,19 +160,25 @@ export class UnquiesceQueue {
     return true
   }
 
-  /** A replica that was removed from its range while it was cut off is told so only if it speaks. So all do, by turns. */
+  /**
+   * Unquiesces a rotating batch of replicas. A replica that was removed from its range during a partition finds out
+   * only when it sends a message.
+   */
   probeMembership(): void {
     const { replicas } = this.#deps
     if (this.#unprobed.length === 0) this.#unprobed = [...replicas.keys()]
     for (const range of this.#unprobed.splice(-MEMBERSHIP_PROBE_BATCH)) {
       const replica = replicas.get(range)
       if (!replica?.raft.isResting || replica.raft.mustWake) continue
-      // One that can't reach its leader would not come to rest again.
+      // Skip a follower that cannot reach its leader, because it could not quiesce again.
       if (replica.isLeader || this.#reachability.mutualHeartbeat(replica.leaderNode) !== undefined) this.#unquiesce(replica)
     }
   }
 
-  /** The leases of a lost node are over. Replicas that rest learn that when they wake. */
+  /**
+   * Schedules elections for the active followers of a failed node, once its leases have expired. Quiescent followers
+   * notice the expiry when they unquiesce.
+   */
   scheduleFailovers(): void {
     for (const replica of this.#deps.replicas.values()) if (replica.raft.isOrphaned) this.#scheduleFailover(replica)
   }

@@ -5,7 +5,9 @@ import type { Row } from '../../../common/protocol/rows.js'
 import type { KeyLookup, PreparedFetch, StateStore } from '../../storage/types.js'
 import type { QueueUsage } from '../queues.js'
 
-/** Values may have the maximum size: then a few of them fill a reply, and the rest is not read. */
+/**
+ * The first batch is small because a few large values can fill a reply, and the remaining keys then need not be read.
+ */
 const FIRST_BATCH_KEYS = 4
 /** Estimated bytes per waiting key besides the key itself. */
 const KEY_OVERHEAD_BYTES = 256
@@ -18,19 +20,22 @@ interface DiskRead {
 }
 
 /**
- * The values of the first keys, as many as fit into a reply. 'damaged': one of them is damaged on this node's disk;
- * 'lost': and there is no other copy.
+ * The values of the first keys, as many as fit into a reply. The result is 'corrupt' if a value is corrupt on this
+ * node, and 'lost' if it also has no other copy.
  */
-export type ColdReadResult = readonly (Stored | null)[] | 'damaged' | 'lost'
+export type ColdReadResult = readonly (Stored | null)[] | 'corrupt' | 'lost'
 
 interface Fetch {
   readonly lookups: readonly KeyLookup[]
-  /** False: the client no longer waits for the answer. */
+  /** Whether the client is still waiting for the reply. */
   isAwaited(): boolean
   done(found: ColdReadResult): void
 }
 
-/** Some of a request's keys, prepared when the request came: the cache must not replace later writes by the values found. */
+/**
+ * A batch of a request's keys. All batches are prepared when the request arrives, so that the values they read cannot
+ * overwrite later writes in the cache.
+ */
 interface KeyBatch {
   readonly weight: number
   readonly fetch: PreparedFetch
@@ -43,13 +48,13 @@ interface FetchProgress extends Omit<Fetch, 'lookups'> {
 }
 
 /**
- * Client reads that need the state database. Requests are small but their results may be large, so there is a limit for
- * the reads in progress and another one for the requests that wait.
+ * Schedules the client reads that must go to disk. Requests are small but their results may be large, so there is one
+ * limit for reads in progress and another for queued requests.
  */
 export class ColdReads {
   readonly #state: Pick<StateStore, 'prepareFetch' | 'scan'>
   readonly #limits: Limits
-  /** Limit of one request, so that a request for many keys leaves room for others. */
+  /** The most keys that one request reads concurrently, so that a large request cannot starve the others. */
   readonly #batchKeysMax: number
   readonly #waiting: DiskRead[] = []
   #keyBytes = 0
@@ -69,11 +74,11 @@ export class ColdReads {
     const { coldReadKeyBytesMax, coldReadsInFlightMax } = this.#limits
     return [
       { name: 'cold read key bytes', length: this.#keyBytes, bound: coldReadKeyBytesMax },
-      { name: 'cold reads open', length: this.#inFlight, bound: coldReadsInFlightMax },
+      { name: 'cold reads in progress', length: this.#inFlight, bound: coldReadsInFlightMax },
     ]
   }
 
-  /** False: too many reads wait, and this one was not accepted. */
+  /** Queues a point read of several keys. Returns false if the queue is full. */
   fetch({ lookups, isAwaited, done }: Fetch): boolean {
     const keyBytes = lookups.reduce((sum, { key }) => sum + key.length + KEY_OVERHEAD_BYTES, 0)
     if (!this.#tryReserve(keyBytes)) return false
@@ -93,8 +98,8 @@ export class ColdReads {
   }
 
   /**
-   * False: too many reads wait, and this one was not accepted. Rows null: a record is damaged; with a `next`, the
-   * damage is permanent and ends there.
+   * Queues a read of one scan page. Returns false if the queue is full. `done` gets null rows if a record is corrupt.
+   * If `next` is also set, the data is permanently lost up to that key.
    */
   scan(page: Page, done: (rows: readonly Row[] | null, next: Key | null) => void): boolean {
     const keyBytes = page.span.start.length + (page.span.end?.length ?? 0) + KEY_OVERHEAD_BYTES
@@ -116,8 +121,8 @@ export class ColdReads {
   }
 
   /**
-   * Fetches piece by piece, after the reads that others request meanwhile. Stops once the reply is full or the client
-   * has gone.
+   * Fetches the next batch, which queues behind other requests' reads. Stops once the reply is full or the client has
+   * stopped waiting.
    */
   #fetchNext(progress: FetchProgress, [batch, ...rest]: readonly KeyBatch[]): void {
     if (batch === undefined) return progress.done(progress.found)
@@ -130,7 +135,7 @@ export class ColdReads {
       batch.fetch.start((more, lost = []) => {
         if (more === null) {
           for (const { fetch } of rest) fetch.cancel()
-          progress.done(lost.length > 0 ? 'lost' : 'damaged')
+          progress.done(lost.length > 0 ? 'lost' : 'corrupt')
         } else {
           const bytes = more.reduce((sum, each) => sum + (each?.value?.length ?? 0), progress.bytes)
           this.#fetchNext({ ...progress, found: [...progress.found, ...more], bytes }, rest)

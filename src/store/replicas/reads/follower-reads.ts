@@ -27,9 +27,10 @@ export interface FollowerReadsDeps {
 }
 
 /**
- * Reads that any replica can answer. Entry timestamps strictly increase along a log, so a replica that has applied an
- * entry with timestamp T has everything up to T. A read that needs version T is answered once this replica's clock has
- * reached T, whether it leads or not. If nothing is written the clock stands still, so an empty entry is requested.
+ * Queues follower reads and stale reads, which any replica can serve. Entry timestamps strictly increase along a Raft
+ * log, so a replica that has applied an entry with timestamp T has every write up to T. A read that needs version T is
+ * served once the replica's clock reaches T. The clock of an idle range does not move, so the leader is asked for an
+ * empty entry.
  */
 export class FollowerReads {
   readonly #deps: FollowerReadsDeps
@@ -43,14 +44,16 @@ export class FollowerReads {
     return this.#ranges.size > 0
   }
 
-  /** Size of the waiting reads, for the replica where it is largest. */
+  /** The size of the largest per-replica queue. */
   get largestQueueBytes(): number {
     let largest = 0
     for (const { bytes } of this.#ranges.values()) largest = Math.max(largest, bytes)
     return largest
   }
 
-  /** False: too many reads wait, and this one was not accepted. It is answered at the end of this turn at the earliest. */
+  /**
+   * Queues a read, to be served at the end of this loop iteration at the earliest. Returns false if the queue is full.
+   */
   enqueue(replica: Replica, read: PendingRead, minVersion: Version): boolean {
     let reads = this.#ranges.get(replica)
     if (reads === undefined) {
@@ -63,10 +66,7 @@ export class FollowerReads {
     return true
   }
 
-  /**
-   * Called at the end of the replica's part of a turn: answers the reads whose version is applied, and makes the log
-   * reach the others.
-   */
+  /** Serves the reads whose version is now applied, and asks for the log to be advanced for the others. */
   afterApply(replica: Replica): void {
     const reads = this.#ranges.get(replica)
     if (reads === undefined) return
@@ -78,7 +78,7 @@ export class FollowerReads {
   tick(): void {
     const nowMs = this.#deps.monotonicMs()
     for (const [replica, reads] of this.#ranges) {
-      // `serve` refuses these with DEADLINE_EXCEEDED: the leader could not be reached, or this replica lags.
+      // `serve` rejects these with DEADLINE_EXCEEDED. Either the leader is unreachable or this replica is lagging.
       for (const read of take(reads, (waiting) => waiting.read.expiresAt <= nowMs)) this.#deps.serve(replica, read)
       reads.ticksSinceRequest += 1
       // If nothing has happened after this time, the `advance` message or its answer was lost.

@@ -2,8 +2,8 @@ import type { Term } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 
 /**
- * Duration of a leader's lease, from when a round of heartbeats was sent that a majority answered: four fifths of the
- * shortest election timeout, so that clocks may run at speeds that differ by a fifth.
+ * The duration of a leader lease, counted from the sending of a heartbeat round that a majority acknowledged. It is 80%
+ * of the shortest election timeout, which tolerates clock rates that differ by 20%.
  */
 export function leaseMsOf({ electionTicksMin, tickMs }: Pick<Limits, 'electionTicksMin' | 'tickMs'>): number {
   return electionTicksMin * tickMs * 0.8
@@ -44,7 +44,10 @@ export class Lease {
     this.#leaseMs = leaseMs
   }
 
-  /** A round is about to be sent, or was confirmed. Rounds are numbered per term. `null`: this replica does not lead. */
+  /**
+   * Records the leader's latest sent and confirmed heartbeat rounds, which are numbered per term. Pass null if the
+   * replica is not the leader.
+   */
   observe(leading: { term: Term; lastRound: number; confirmedRound: number; mayLease: boolean } | null): void {
     const term = leading?.term ?? null
     if (term !== this.#term) this.#reset(term)
@@ -57,7 +60,7 @@ export class Lease {
     while (this.#unconfirmed.length > 0 && this.#unconfirmed[0]!.round <= leading.confirmedRound) this.#lastConfirmed = this.#unconfirmed.shift()!
   }
 
-  /** Reads both clocks. Call this after the frame with the read has arrived, and never keep the result. */
+  /** Whether the lease is valid right now. Call it after the read has arrived, and never cache the result. */
   isHeld(): boolean {
     if (this.#lastConfirmed === null || this.#isRevoked) return false
     return (

@@ -2,9 +2,9 @@ import type { Version } from '../../../common/base/ids.js'
 import { NO_VERSION } from '../../../common/base/ids.js'
 
 /**
- * The lowest version at which a range was read recently. The leader keeps the range's history from there on, so that a
- * long scan can finish. Reads are tracked in two intervals, the current one and the one before, so each is remembered
- * for at least `heldMs`, whatever the number of readers.
+ * Tracks the lowest version at which a range was read recently. The leader keeps the GC threshold at or below it, so
+ * that long scans can finish. Only the minimums of the current and the previous time window are stored, so each read is
+ * remembered for at least `windowMs` in constant memory.
  */
 export class OldestReadTracker {
   readonly #windowMs: number
@@ -20,14 +20,14 @@ export class OldestReadTracker {
     this.#sinceMs = monotonicMs()
   }
 
-  /** Null: no reads. 0: unknown. */
+  /** The lowest recently read version: null if there were no reads, and `NO_VERSION` if it is unknown. */
   get lowest(): Version | null {
     this.#maybeRotate()
     if (this.#previousLowest === null || this.#lowest === null) return this.#lowest ?? this.#previousLowest
     return this.#previousLowest < this.#lowest ? this.#previousLowest : this.#lowest
   }
 
-  /** False: `lowest` is null or unknown, until the next read. Does not look at the clock. */
+  /** A cheap check that reads no clock. If it is false, `lowest` stays null or unknown until the next read. */
   get mayPinHistory(): boolean {
     return this.#hasKnownRead
   }
@@ -38,7 +38,7 @@ export class OldestReadTracker {
     if (this.#lowest === null || at < this.#lowest) this.#lowest = at
   }
 
-  /** This replica has just become the leader: reads reported to the former leader are unknown here. */
+  /** Call this on a new leader, which does not know the reads that were reported to its predecessor. */
   markUnknown(): void {
     this.record(NO_VERSION)
   }

@@ -13,13 +13,14 @@ import type { StoreOutbox } from '../outbox.js'
 import type { QueueUsage } from '../queues.js'
 import type { Replica } from '../replica.js'
 import { errorReply, failure, overloaded } from '../replies.js'
-import { isSoleVoter, noStateError } from '../state/lost-state.js'
+import { isSoleVoter } from '../configuration.js'
+import { noStateError } from '../state/lost-state.js'
 import { ColdReads, type ColdReadResult } from './cold-reads.js'
 import type { PendingRead } from './read-index-queue.js'
 
 /** Estimated bytes of a row in a reply besides its key and value. */
 const ROW_OVERHEAD_BYTES = 32
-const COLD_FULL = 'as many reads wait for the disk as may'
+const COLD_FULL = 'too many reads are waiting for the disk'
 
 export interface ReadExecutorDeps {
   readonly limits: Limits
@@ -28,14 +29,14 @@ export interface ReadExecutorDeps {
   readonly routes: Routes
   readonly buggify: Buggify
   monotonicMs(): number
-  /** Schedules the next turn. */
+  /** Schedules the next loop iteration. */
   markActive(replica: Replica): void
 }
 
 interface ReadContext<T> {
   readonly request: T
   readonly sink: ReplySink
-  /** Whether the replica still has the state that was read. False: the read was started again. */
+  /** Returns true if the replica still has the state that was read. Otherwise restarts the read and returns false. */
   validateOrRetry(): boolean
 }
 
@@ -45,7 +46,9 @@ interface VersionedRead {
   readonly sink: ReplySink
 }
 
-/** Answers confirmed reads from memory or from disk. */
+/**
+ * Executes gets and scans, from memory or disk, once `ReadIndexQueue` or `FollowerReads` has found them safe to serve.
+ */
 export class ReadExecutor {
   readonly #deps: ReadExecutorDeps
   readonly #cold: ColdReads
@@ -65,12 +68,12 @@ export class ReadExecutor {
   }
 
   /**
-   * Answers a read whose index is applied. Span and generation are checked again, as a split may have been applied
-   * meanwhile.
+   * Answers a read whose index is applied. Span and generation are checked again, because a split may have been applied
+   * while it waited.
    *
-   * A read from disk uses a storage id that is deleted once the replica has a new state, no state, or no longer these
-   * keys. So its result is used only if none of that has happened (test: 'is repeated if the state that it read has
-   * been replaced').
+   * The data under a disk read can be deleted if the replica's state is replaced or invalidated, or if the keys leave
+   * the range. So the result is used only if none of that happened during the read (test: 'is repeated if the state
+   * that it read has been replaced').
    */
   serve(replica: Replica, read: PendingRead): void {
     const { request, sink, expiresAt } = read
@@ -107,7 +110,7 @@ export class ReadExecutor {
     const isAwaited = (): boolean => sink.isAwaited(request.id)
     const done = (found: ColdReadResult): void => {
       if (!validateOrRetry()) return
-      if (found === 'damaged' || (found === 'lost' && !isSoleVoter(replica))) return this.#rejectCorrupt(replica, request, sink)
+      if (found === 'corrupt' || (found === 'lost' && !isSoleVoter(replica))) return this.#rejectCorrupt(replica, request, sink)
       if (found === 'lost') return this.#rejectDataLoss(replica, request, { sink, what: 'one of these keys' })
       if (this.#rejectIfCompacted(replica, { request, at: version, sink })) return
       answer(found)
@@ -117,8 +120,8 @@ export class ReadExecutor {
   }
 
   /**
-   * Rows for the first keys, as many as fit into a reply; the client asks for the rest. `found`: the values that were
-   * not in memory, in order.
+   * Builds rows for as many keys as fit into a reply. The client requests the rest. `found` holds, in order, the values
+   * that were not cached.
    */
   #rows(
     keys: readonly Key[],
@@ -141,21 +144,24 @@ export class ReadExecutor {
   }
 
   /**
-   * Damaged data is never returned. The replica gets a new state from a snapshot, and another node may lead when the
-   * client retries.
+   * Corrupt data is never returned. The error is retryable, because the replica will be repaired and another node may
+   * take over as leader.
    */
   #rejectCorrupt(replica: Replica, request: RangeRequest, sink: ReplySink): void {
-    this.#reject(request, sink, failure('UNAVAILABLE', `range ${replica.range} found its state damaged on this node`))
+    this.#reject(request, sink, failure('UNAVAILABLE', `the replica of range ${replica.range} on this node is corrupt; retry after it has been repaired`))
     this.#deps.markActive(replica)
   }
 
   #rejectDataLoss(replica: Replica, request: RangeRequest, { sink, what }: { sink: ReplySink; what: string }): void {
-    const message = `of range ${replica.range} a part is damaged that no other node has: it may have held ${what}`
+    const message = `part of range ${replica.range} is corrupt and has no other copy: it may have held ${what}`
     this.#reject(request, sink, failure('DATA_LOSS', message))
     this.#deps.markActive(replica)
   }
 
-  /** Later pages of a scan name the version of the first one. The range has applied that version, and records never change. */
+  /**
+   * Reads one page. Later pages carry the first page's version, and see the same data because MVCC records never
+   * change.
+   */
   #scan(replica: Replica, { request, sink, validateOrRetry }: ReadContext<ScanRequest>): void {
     const at = request.at ?? replica.clock
     if (at > replica.clock) {
@@ -181,7 +187,7 @@ export class ReadExecutor {
     const accepted = this.#cold.scan(page, (rows, next) => {
       if (!validateOrRetry()) return
       if (rows === null && next !== null && isSoleVoter(replica)) {
-        const place = `keys up to ${formatKey(next)}, from where a scan can go on`
+        const place = `keys up to ${formatKey(next)}, where a scan can resume`
         return this.#rejectDataLoss(replica, request, { sink, what: place })
       }
       if (rows === null) return this.#rejectCorrupt(replica, request, sink)
@@ -194,8 +200,8 @@ export class ReadExecutor {
   }
 
   /**
-   * Whether the collection floor has risen above the read's version while it waited for the disk: records that it
-   * should see may have been deleted. If the client did not choose the version, it can retry at a newer one.
+   * Rejects the read and returns true if the GC threshold passed its version while it waited for the disk, because
+   * records that it should see may be gone. The error is retryable unless the client chose the version.
    */
   #rejectIfCompacted(replica: Replica, read: VersionedRead): boolean {
     if (read.at >= replica.machine.bookkeeping.collectionFloor) return false
@@ -213,7 +219,7 @@ export class ReadExecutor {
 
   #rejectCompacted(replica: Replica, { request, at, sink }: VersionedRead): void {
     const { collectionFloor } = replica.machine.bookkeeping
-    const message = `version ${at} lies below ${collectionFloor}: what it would show may have been deleted`
+    const message = `version ${at} is below the GC threshold ${collectionFloor}, so its data may have been deleted; read at a newer version`
     this.#reject(request, sink, failure('COMPACTED', message))
   }
 

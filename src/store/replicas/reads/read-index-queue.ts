@@ -12,8 +12,8 @@ export interface PendingRead {
 }
 
 /**
- * Linearizable reads of one range (thesis 6.4). All reads of a turn share one context; the core confirms it with the index
- * that must be applied before they are answered.
+ * Queues the linearizable reads of one range (ReadIndex, thesis 6.4). All reads of a loop iteration share one context
+ * number. The Raft core confirms that context with the index that must be applied before the reads are served.
  */
 export class ReadIndexQueue {
   readonly #limits: Limits
@@ -43,7 +43,7 @@ export class ReadIndexQueue {
     return this.#arrived.length > 0
   }
 
-  /** False: too many reads wait, and this one was not accepted. */
+  /** Queues a read for the next round. Returns false if the queue is full. */
   enqueue(read: PendingRead): boolean {
     if (this.#limits.exceeds('rangeReadBytesMax', this.#bytes + read.bytes)) return false
     this.#bytes += read.bytes
@@ -53,9 +53,8 @@ export class ReadIndexQueue {
   }
 
   /**
-   * Starts to confirm the reads that arrived. `ask` is the core's readIndex; reads that it refuses are returned. Reads
-   * with `leaderLease` need no round as long as `leaseAt`, which is called only for them, returns the index that they
-   * may see.
+   * Starts a ReadIndex round for the newly queued reads, and returns them if the Raft core rejects it. `leaderLease`
+   * reads skip the round if `leaseAt` returns an index. `leaseAt` is called only if there are such reads.
    */
   begin(readIndex: (context: number) => boolean, leaseAt: () => LogIndex | null): PendingRead[] {
     if (this.#arrived.length === 0) return []
@@ -85,8 +84,8 @@ export class ReadIndexQueue {
   }
 
   /**
-   * The core can no longer confirm these reads, as this node lost leadership. Reads that are already confirmed stay and
-   * are served once applied.
+   * Removes and returns the reads of a round that failed because leadership was lost. Reads that were already confirmed
+   * stay queued, and are served once their index is applied.
    */
   fail(context: number): PendingRead[] {
     const reads = this.#confirming.get(context) ?? []
@@ -107,7 +106,7 @@ export class ReadIndexQueue {
     return this.#release(servable)
   }
 
-  /** Removes and returns all reads: the node stops. */
+  /** Removes and returns all reads, so that the caller can reject them. */
   takeAll(): PendingRead[] {
     const confirmed = this.#confirmed.flatMap(({ reads }) => reads)
     const all = [...this.#arrived, ...[...this.#confirming.values()].flat(), ...confirmed]

@@ -8,17 +8,18 @@ import type { Replica } from '../replica.js'
 import { changeLogAbove, changeLogStart, NO_PROGRESS } from './plan.js'
 
 /**
- * The version up to which this node already has the journals that a range inherits from those it was split from. They
- * need not be sent again: a node that gets n ranges split one from another would receive n²/2 of them (test: 'receives
- * each journal only a few times if its ranges were split one from another, and remembers all requests').
+ * Returns the version up to which this node already has the change logs that a range inherits from its ancestors, so
+ * that a snapshot can omit them. Otherwise a node that receives a chain of n split ranges would be sent n²/2 change
+ * logs (tested in test/sim/snapshots.test.ts).
  *
- * They are those of another replica here. A range is split off only once, so two ranges with a common ancestor have the
- * same past up to there. The other replica has all of it above its floors, which must not be above those of this range.
+ * The local copy belongs to a related replica. A range is split off only once, so two ranges with a common ancestor
+ * share their history up to that point. The related replica has all of it above its own thresholds, so these must not
+ * be higher than the incoming range's.
  *
- * They stay here even if the other replica leaves, because `SnapshotReceiver.needs` has this range's bookkeeping
- * already, and the collector checks that directly before each delete. A delete in progress was allowed while the other
- * replica needed them, and so concerns only what is below its floors. If the journals are damaged after this call, the
- * snapshot is not installed (see Lifecycle).
+ * The records survive even if that replica is removed. `SnapshotReceiver.pinnedStates` already includes the incoming
+ * range, and the garbage collector checks it right before each delete. A delete that is already running was approved
+ * while the related replica existed, so it only affects records below that replica's thresholds. If the change logs are
+ * found corrupt after this call, the snapshot is not installed (see `ReplicaLifecycle`).
  */
 export function localAncestorLogEnd(
   bookkeeping: Bookkeeping,
@@ -33,21 +34,24 @@ export function localAncestorLogEnd(
       upTo = maxVersion(upTo, sharedHistoryEnd(ends, machine.bookkeeping))
     if (upTo === splitVersion) break
   }
-  const pieces = changeLogAbove(bookkeeping, changeLogStart(bookkeeping, NO_PROGRESS)).filter(({ from }) => from < upTo)
-  return pieces.some((piece) => state.hasChangeLogGap(piece)) ? NO_VERSION : upTo
+  const slices = changeLogAbove(bookkeeping, changeLogStart(bookkeeping, NO_PROGRESS)).filter(({ from }) => from < upTo)
+  return slices.some((slice) => state.hasChangeLogGap(slice)) ? NO_VERSION : upTo
 }
 
-/** Whether another range keeps its journals at least as long as this one. */
+/** Whether another range keeps its change logs at least as long as this one. */
 function retainsAtLeast({ sessionFloor, collectionFloor }: Bookkeeping, other: Bookkeeping): boolean {
   return other.sessionFloor <= sessionFloor && other.collectionFloor <= collectionFloor
 }
 
-/** Up to which version another range has the same past as one whose ancestors end at `ends`. */
+/**
+ * The version up to which a range shares its history with the incoming range. `ends` maps each ancestor of the incoming
+ * range to the version of its split.
+ */
 function sharedHistoryEnd(ends: ReadonlyMap<RangeId, Version>, { descriptor, clock, lineage }: Bookkeeping): Version {
   const own: Lineage = { range: descriptor.range, to: clock, before: lineage }
-  for (let piece: Lineage | null = own; piece !== null; piece = piece.before) {
-    const end = ends.get(piece.range)
-    if (end !== undefined) return end < piece.to ? end : piece.to
+  for (let slice: Lineage | null = own; slice !== null; slice = slice.before) {
+    const end = ends.get(slice.range)
+    if (end !== undefined) return end < slice.to ? end : slice.to
   }
   return NO_VERSION
 }

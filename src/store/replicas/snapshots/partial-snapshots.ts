@@ -14,8 +14,8 @@ import { canResumeFrom } from './plan.js'
 export interface SnapshotTarget {
   readonly storages: Checkpoint['storages']
   /**
-   * Incarnation of the replica's own state, if the records are added to that. Null: they are written beside it, as a
-   * new state.
+   * For an incremental snapshot, the epoch of the state that it extends. Null for a full snapshot, which is written to
+   * a new storage.
    */
   readonly stateEpoch: number | null
 }
@@ -25,22 +25,22 @@ export interface PartialSnapshot {
   readonly replica: Replica
   readonly target: SnapshotTarget
   readonly progress: SnapshotProgress
-  /** Of the newest snapshot that contributed to it. */
+  /** The bookkeeping of the newest snapshot that contributed data. */
   readonly bookkeeping: Bookkeeping
-  /** Only if records are added to the replica's own state. Null for a new state, which lacks what was collected before. */
+  /** Null for a full snapshot, whose digest cannot be recomputed because it lacks the garbage-collected records. */
   readonly digests: RunningDigests | null
 }
 
 /**
- * Digests of everything that the replica has written (see Bookkeeping.digest): up to `held`, and including the part of
- * the following entry that has arrived.
+ * Digests of the replica's state plus the received records (see `Bookkeeping.digest`). `upTo` covers the versions up to
+ * `progress.upTo`. `withNext` also covers the received part of the following entry.
  */
 interface RunningDigests {
   readonly upTo: number
   readonly withNext: number
 }
 
-/** The result of adding a chunk with these records, which leads to `held`. */
+/** Returns the partial snapshot after adding a chunk with these records. */
 export function withChunk(
   partial: PartialSnapshot,
   { progress, records }: { progress: SnapshotProgress; records: readonly StateRecord[] },
@@ -62,9 +62,9 @@ interface RetainedSnapshot {
 }
 
 /**
- * The data of snapshots that ended early. The next snapshot continues from it, whichever node sends it. It is kept as
- * long as other replicas keep old versions, since afterwards nobody could tell what was written since. It does not
- * survive a restart.
+ * Retains the data of interrupted snapshots, so that the next snapshot can resume from it, whichever node sends it. The
+ * data expires after the MVCC retention period, when no sender could supply the changes since then. It does not survive
+ * a restart.
  */
 export class PartialSnapshots {
   readonly #limits: Limits
@@ -80,7 +80,7 @@ export class PartialSnapshots {
     return this.#retained.size
   }
 
-  /** Their journals must not be collected. */
+  /** The bookkeeping of retained snapshots, which protects their change logs from garbage collection. */
   get pinnedStates(): readonly Bookkeeping[] {
     return [...this.#retained.values()].map(({ partial }) => partial.bookkeeping)
   }
@@ -94,14 +94,15 @@ export class PartialSnapshots {
     return this.#retained.get(range)?.partial ?? null
   }
 
-  /** What the offered snapshot can continue from; null if there is nothing. */
+  /** Removes and returns the partial snapshot that the offer can resume, or null. An unusable one is deleted. */
   take({ range, bookkeeping }: SnapshotOfferMessage): PartialSnapshot | null {
     const retained = this.#retained.get(range)
     if (retained === undefined) return null
     this.#retained.delete(range)
     const { partial } = retained
     const isSplit = partial.bookkeeping.descriptor.generation !== bookkeeping.descriptor.generation
-    // The digest of a replica's own state also covers the keys that the range has lost.
+    // An incremental snapshot cannot resume across a split, because its digest also covers the keys that were split
+    // off.
     if (!isAhead(partial) || !canResumeFrom(partial.progress, bookkeeping) || (isSplit && partial.digests !== null)) {
       this.drop(partial)
       return null
@@ -113,8 +114,8 @@ export class PartialSnapshots {
   }
 
   /**
-   * The range was split, and only has the keys in `span` now. What has come of the others is deleted: the new range could
-   * use it, but then two incomplete states would share a storage id, and each is deleted as a whole if it fails.
+   * Deletes the received keys that a split has moved out of `span`. The child range could use them, but two partial
+   * snapshots would then share a storage id, and a failed snapshot deletes its whole storage.
    */
   #clipToSpan(target: SnapshotTarget, span: Span): SnapshotTarget {
     for (const { storage, span: oldSpan } of target.storages) {
@@ -123,7 +124,7 @@ export class PartialSnapshots {
     return { ...target, storages: clipStorages(target.storages, span) }
   }
 
-  /** Call this regularly. */
+  /** Deletes expired and obsolete partial snapshots. Call it regularly. */
   poll(nowMs: number): void {
     for (const [range, { partial, untilMs }] of this.#retained) {
       if (nowMs < untilMs && isAhead(partial)) continue
@@ -132,7 +133,7 @@ export class PartialSnapshots {
     }
   }
 
-  /** The replica is gone. */
+  /** Deletes the partial snapshot of a removed replica. */
   forget(replica: Replica): void {
     const retained = this.#retained.get(replica.range)
     if (retained?.partial.replica !== replica) return
@@ -146,7 +147,10 @@ export class PartialSnapshots {
   }
 }
 
-/** The replica has not reached the same position through its log, and the state that the data was added to is still its own. */
+/**
+ * Whether the partial snapshot is still useful: the replica has not caught up through its log, and any state that the
+ * snapshot extends is still current.
+ */
 function isAhead({ replica, target, progress, bookkeeping }: PartialSnapshot): boolean {
   if (target.stateEpoch === null) return !replica.hasState || replica.clock < bookkeeping.clock
   return target.stateEpoch === replica.stateEpoch && replica.clock < progress.upTo

@@ -6,31 +6,31 @@ import type { Bookkeeping } from '../../kv/types.js'
 import type { Checkpoint, SnapshotPosition, StateSlice } from '../../storage/types.js'
 import type { SnapshotProgress } from '../ports.js'
 
-export type ChangeLogPiece = StateSlice & { readonly kind: 'changeLog' }
+export type ChangeLogSlice = StateSlice & { readonly kind: 'changeLog' }
 
 /**
- * The journal records from which a range's sessions are rebuilt: its own and those of the ranges it was split from,
- * above the session floor.
+ * The change log records from which a range's sessions are rebuilt: its own and those of the ranges it was split from,
+ * above the session expiry threshold.
  */
-export function sessionChangeLog(bookkeeping: Bookkeeping): readonly ChangeLogPiece[] {
+export function sessionChangeLog(bookkeeping: Bookkeeping): readonly ChangeLogSlice[] {
   return changeLogAbove(bookkeeping, below(bookkeeping.sessionFloor))
 }
 
-/** An outcome exactly at the floor is still remembered. */
+/** Converts a threshold to an exclusive lower bound, because a record exactly at the threshold is retained. */
 function below(threshold: Version): Version {
   return Math.max(threshold - 1, NO_VERSION) as Version
 }
 
-/** The journal records after `above` of the range and of those it was split from, oldest first. */
-export function changeLogAbove(bookkeeping: Bookkeeping, above: Version): readonly ChangeLogPiece[] {
+/** The change log slices above version `above`, of the range's ancestors and the range itself, oldest first. */
+export function changeLogAbove(bookkeeping: Bookkeeping, above: Version): readonly ChangeLogSlice[] {
   const { descriptor, clock } = bookkeeping
-  const pieces: ChangeLogPiece[] = []
+  const slices: ChangeLogSlice[] = []
   let from = above
   for (const { range, to } of [...pastOf(bookkeeping), { range: descriptor.range, to: clock }]) {
-    if (to > from) pieces.push({ kind: 'changeLog', range, from, to })
+    if (to > from) slices.push({ kind: 'changeLog', range, from, to })
     from = maxVersion(from, to)
   }
-  return pieces
+  return slices
 }
 
 /** Sorts before all keys, as those start with a key space. */
@@ -47,20 +47,21 @@ export function isSameProgress(a: SnapshotProgress, b: SnapshotProgress): boolea
 }
 
 /**
- * Whether a replica that has `held` can be brought to this state by sending only what was written since. That needs all
- * versions above `held.upTo`, tombstones included; they are complete if the collection floor is not above it.
+ * Whether an incremental snapshot can bring a receiver from `progress` to this state. That takes every version above
+ * `progress.upTo`, including tombstones, and these exist as long as the GC threshold has not passed it.
  */
 export function canResumeFrom(progress: SnapshotProgress, { collectionFloor, clock }: Bookkeeping): boolean {
   return progress.upTo <= clock && (progress.upTo >= collectionFloor || !includesKeys(progress))
 }
 
 /**
- * The parts of a replica's state, as of the bookkeeping's clock, that a receiver with `held` lacks, in the order in
- * which they are read: the journal, with the records that it names for keys in `held`, and then all other keys. The
- * journal is sent as far back as old versions are kept, not only as sessions need it: so the receiver can later send
- * others only what was written since.
+ * The slices of a range's state that a receiver at `progress` still needs, in sending order. The change log comes
+ * first, together with the new records of keys that the receiver already has. All other keys follow.
+ *
+ * The change log is sent back to the GC threshold, even if sessions need less, so that the receiver can later send
+ * incremental snapshots itself.
  */
-export function snapshotPieces(
+export function snapshotSlices(
   bookkeeping: Bookkeeping,
   storages: Checkpoint['storages'],
   progress: SnapshotProgress,
@@ -70,7 +71,7 @@ export function snapshotPieces(
   return progress.after === null ? changeLog : [...changeLog, ...records]
 }
 
-/** The journal is sent from after this version on. */
+/** The version above which the change log is sent. */
 export function changeLogStart(
   { sessionFloor, collectionFloor }: Pick<Bookkeeping, 'sessionFloor' | 'collectionFloor'>,
   { upTo }: SnapshotProgress,

@@ -3,15 +3,15 @@ import { contains, isBefore } from '../../../common/base/span.js'
 import type { Bookkeeping, JournalRecord } from '../../kv/types.js'
 import type { Checkpoint, RecordId, SnapshotPosition, StateChunk, StateSlice, StateStore } from '../../storage/types.js'
 import type { SnapshotProgress } from '../ports.js'
-import { includesKeys, type ChangeLogPiece, snapshotPieces } from './plan.js'
+import { includesKeys, type ChangeLogSlice, snapshotSlices } from './plan.js'
 
-/** A position in a snapshot: a piece, and the last record or journal record that was read. */
+/** A position in a snapshot: a slice, and the last record or change log record that was read. */
 export interface SnapshotCursor {
-  readonly piece: number
-  /** The last key and version read; null: all records were read. */
+  readonly slice: number
+  /** The last key and version read, or null if all records were read. */
   readonly after: SnapshotPosition | null
   readonly afterChangeLog: Version | null
-  /** Number of records read that the next journal record names. */
+  /** How many of the MVCC records that the next change log record refers to have been read already. */
   readonly recordsRead: number
 }
 
@@ -29,60 +29,67 @@ interface ReadStep {
   readonly position: SnapshotCursor
 }
 
-/** The share of a chunk for journal records if the records they name are sent too: most values are larger than their keys. */
+/**
+ * The fraction of a chunk used for change log records when their MVCC records are sent too. Most values are larger than
+ * their keys.
+ */
 const CHANGE_LOG_SHARE = 1 / 8
 
 /**
- * Reads a snapshot in chunks of limited size, each with its own iterators. That is consistent without a LevelDB
- * snapshot: records are written once, newer ones are above the bookkeeping's clock, and nothing above its floors is
- * collected. But a deletion that had started before may still take effect, so reading a chunk again may give a
- * different result: each chunk is read only once.
+ * Reads a snapshot in bounded chunks, each with its own iterators. The result is consistent without a LevelDB snapshot:
+ * records are immutable, newer ones are above the snapshot's clock, and nothing above its thresholds is garbage
+ * collected. However, a deletion that started earlier may still take effect, so reading a chunk twice can give
+ * different results. Read each chunk only once.
  */
 export class SnapshotReader {
   readonly #state: Pick<StateStore, 'readSnapshot' | 'readChangeLog' | 'readRecordsById'>
   readonly #storages: Checkpoint['storages']
-  readonly #pieces: readonly StateSlice[]
+  readonly #slices: readonly StateSlice[]
   readonly #upTo: Version
   readonly #bytesMax: () => number
   readonly #isIncremental: boolean
-  /** What the receiver had at the start. */
+  /** What the receiver had when the transfer began. */
   readonly since: SnapshotProgress
   readonly start: SnapshotCursor
 
   constructor(
     state: Pick<StateStore, 'readSnapshot' | 'readChangeLog' | 'readRecordsById'>,
-    what: { bookkeeping: Bookkeeping; storages: Checkpoint['storages']; progress: SnapshotProgress; bytesMax(): number },
+    source: { bookkeeping: Bookkeeping; storages: Checkpoint['storages']; progress: SnapshotProgress; bytesMax(): number },
   ) {
-    const { bookkeeping, storages, progress } = what
+    const { bookkeeping, storages, progress } = source
     this.#state = state
     this.#storages = storages
-    this.#pieces = snapshotPieces(bookkeeping, storages, progress)
+    this.#slices = snapshotSlices(bookkeeping, storages, progress)
     this.#upTo = bookkeeping.clock
-    this.#bytesMax = what.bytesMax
-    // The journal from before the range's split may be that of a relative (see `localAncestorLogEnd`).
+    this.#bytesMax = source.bytesMax
+    // Having only ancestors' change logs does not count, because they may belong to a related range (see
+    // `localAncestorLogEnd`).
     this.#isIncremental = includesKeys(progress) || progress.upTo > (bookkeeping.lineage?.to ?? NO_VERSION)
     this.since = progress
-    this.start = { piece: 0, after: progress.after, afterChangeLog: null, recordsRead: 0 }
+    this.start = { slice: 0, after: progress.after, afterChangeLog: null, recordsRead: 0 }
   }
 
-  /** Null: part of it is damaged. Empty pieces are skipped. */
+  /** Reads the chunk at `cursor`, skipping empty slices. `done` gets null if the data is corrupt. */
   read(cursor: SnapshotCursor, done: Done): void {
-    const piece = this.#pieces[cursor.piece]
-    if (piece === undefined) return done({ chunk: { records: [], changeLogs: [] }, next: cursor, last: true })
-    if (piece.kind === 'records') this.#readRecords(piece, cursor, done)
-    else this.#readChangeLog(piece, cursor, done)
+    const slice = this.#slices[cursor.slice]
+    if (slice === undefined) return done({ chunk: { records: [], changeLogs: [] }, next: cursor, last: true })
+    if (slice.kind === 'records') this.#readRecords(slice, cursor, done)
+    else this.#readChangeLog(slice, cursor, done)
   }
 
-  /** Whether the cursor is in the journal behind what the receiver has of an earlier state or snapshot. */
-  isInChanges({ piece }: SnapshotCursor): boolean {
-    return this.#isIncremental && this.#pieces[piece]?.kind === 'changeLog'
+  /**
+   * Whether the cursor is in the catch-up phase of an incremental snapshot, which sends the changes since the
+   * receiver's earlier state.
+   */
+  isInChanges({ slice }: SnapshotCursor): boolean {
+    return this.#isIncremental && this.#slices[slice]?.kind === 'changeLog'
   }
 
-  /** What a receiver has once it has everything before the cursor. */
-  progressAt({ piece: at, after, afterChangeLog }: SnapshotCursor): SnapshotProgress {
-    const piece = this.#pieces[at]
-    if (piece === undefined) return { upTo: this.#upTo, after: null }
-    return { upTo: piece.kind === 'changeLog' ? (afterChangeLog ?? piece.from) : this.#upTo, after }
+  /** The progress of a receiver that has everything before the cursor. */
+  progressAt({ slice: at, after, afterChangeLog }: SnapshotCursor): SnapshotProgress {
+    const slice = this.#slices[at]
+    if (slice === undefined) return { upTo: this.#upTo, after: null }
+    return { upTo: slice.kind === 'changeLog' ? (afterChangeLog ?? slice.from) : this.#upTo, after }
   }
 
   #readRecords({ storage, span }: StateSlice & { kind: 'records' }, cursor: SnapshotCursor, done: Done): void {
@@ -100,10 +107,10 @@ export class SnapshotReader {
   }
 
   /**
-   * Reads as many journal records as there is room for with the records that they name. A journal record is sent with
-   * the last of its records.
+   * Reads as many change log records as fit into a chunk together with the MVCC records that they refer to. A change
+   * log record is sent in the same chunk as the last of its MVCC records.
    */
-  #readChangeLog({ range, from, to }: ChangeLogPiece, cursor: SnapshotCursor, done: Done): void {
+  #readChangeLog({ range, from, to }: ChangeLogSlice, cursor: SnapshotCursor, done: Done): void {
     const bytesMax = Math.ceil(this.#bytesMax() * (includesKeys(this.since) ? CHANGE_LOG_SHARE : 1))
     const page = { range, from: cursor.afterChangeLog ?? from, to, bytesMax }
     this.#state.readChangeLog(page, (found, more) => {
@@ -125,7 +132,10 @@ export class SnapshotReader {
     })
   }
 
-  /** Names only records of keys that the receiver has: the other keys are sent completely. */
+  /**
+   * The MVCC records to send with a change log record. Keys that the receiver does not have yet are left out, because
+   * all their versions follow later.
+   */
   #referencedRecords({ changes }: JournalRecord, after: SnapshotPosition | null): readonly RecordId[] {
     return changes.flatMap(({ key, version }) => {
       const storage = after === null || key <= after.key ? this.#storageOf(key) : null
@@ -138,8 +148,8 @@ export class SnapshotReader {
   }
 
   #finishStep({ chunk, more, position }: ReadStep, done: Done): void {
-    const next = more ? position : { ...position, piece: position.piece + 1, afterChangeLog: null, recordsRead: 0 }
-    const last = next.piece >= this.#pieces.length
+    const next = more ? position : { ...position, slice: position.slice + 1, afterChangeLog: null, recordsRead: 0 }
+    const last = next.slice >= this.#slices.length
     if (chunk.records.length + chunk.changeLogs.length === 0 && !last) return this.read(next, done)
     done({ chunk, next, last })
   }

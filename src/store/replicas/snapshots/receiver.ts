@@ -23,21 +23,21 @@ export interface SnapshotReceiverDeps {
   readonly throttle: Pick<SnapshotThrottle, 'hasClientLoad' | 'in' | 'backoff'>
   readonly replicas: ReadonlyMap<RangeId, Replica>
   readonly state: Pick<StateStore, 'ingest' | 'dropStorage' | 'hasChangeLogGap'>
-  /** Null: damaged on the way, or not a chunk. */
+  /** Returns null if the bytes are corrupt or are not a chunk. */
   decodeChunk(bytes: Uint8Array): StateChunk | null
-  /** The newest range version that this program supports. */
+  /** The newest range version that this binary supports. */
   readonly rangeVersion: number
-  /** Allocates a new storage id; `done` is called once our log has that durably. */
+  /** Allocates a new storage id; `done` is called once the WAL has that durably. */
   allocateStorage(done: (storage: StorageId) => void): void
   /** Another replica with a state whose span overlaps the snapshot's; null if there is none. */
   overlapping(replica: Replica, offer: SnapshotOfferMessage): Replica | null
   /** Checksum of a record's content, as the state machine computes it. */
   recordDigest(record: StateRecord): number
-  /** The replica's state differs from the others'. */
+  /** Called when the replica's state turns out to differ from the other replicas'. */
   onDivergence(replica: Replica, reason: string): void
   /**
-   * Makes the data, which is now all in LevelDB, the replica's state. `done(false)`: that was not possible, and nothing
-   * changed.
+   * Makes the received data, which is all in LevelDB, the replica's state. Calls `done(false)`, with nothing changed,
+   * if it cannot.
    */
   install(
     replica: Replica,
@@ -48,7 +48,7 @@ export interface SnapshotReceiverDeps {
   send(to: NodeId, message: PeerMessage): void
   monotonicMs(): number
   markActive(replica: Replica): void
-  /** This node has no room for writes now. */
+  /** Whether the local disk is full. */
   isFull(): boolean
   readonly buggify: Buggify
   readonly logger: Logger
@@ -59,34 +59,34 @@ interface IncomingSnapshot {
   readonly node: NodeId
   readonly offer: SnapshotOfferMessage
   readonly replica: Replica
-  /** Null while its storage id is being allocated. */
+  /** What has been received so far. Null while the storage id is being allocated. */
   partial: PartialSnapshot | null
   /** Sequence of the expected chunk, from 1. */
   sequence: number
   phase: 'allocating' | 'pulling' | 'writing' | 'installing'
-  /** The next pull waits for the pace, at most until it would be repeated. */
+  /** Whether the next pull is waiting for the throttle. It waits for at most `PULL_AGAIN_MS`. */
   isThrottled: boolean
-  /** By the cost of its last chunk: a move may have become a repair since its offer. */
+  /** Inferred from the cost of the last chunk, because a move may have become a repair since the offer. */
   isMove: boolean
-  /** The transfer ended while a chunk was being written. */
+  /** Set if the transfer was aborted while a chunk was being written. */
   isAborted: boolean
   lastActivityMs: number
   pulledMs: number
 }
 
 /**
- * Receives snapshots, a few at once (`hasSlot`), chunk by chunk: the next one is requested when the one before
- * is in LevelDB.
+ * Receives snapshots, a few at a time (see `hasSlot`). It pulls each chunk once the previous one is in LevelDB. There
+ * are two kinds of snapshot.
  *
- * If the replica has a state, and the sender still has all that was written since, only that is sent and added to the
- * replica's own state. The new records have versions above what the replica has applied, so nobody reads them yet, as
- * after a crash, when LevelDB has records that replay has not reached. If the replica meanwhile applies entries of its
- * own log, the transfer ends: applied versions may be collected, and a late chunk could then bring deleted data back.
+ * An incremental snapshot is used if the replica has a state and the sender still has everything written since. Its
+ * records are added to the live state. Their versions are above the replica's clock, so no read sees them yet, just as
+ * when LevelDB is ahead of replay after a crash. The transfer is aborted if the replica overtakes it by applying its
+ * own log: applied versions can be garbage collected, and a late chunk could then resurrect deleted data.
  *
- * Otherwise the snapshot is written under a new storage id, beside the replica's present state. So half a snapshot does
- * no harm, and the next one may continue it. Only the journal has the same place as before. Records that the snapshot
- * does not contain are deleted from it: if the replica had diverged, it would otherwise remember requests that were
- * never executed (test: 'remembers nothing afterwards of a request that it alone executed').
+ * A full snapshot is written under a new storage id, beside the current state. A partial one is therefore harmless, and
+ * the next transfer can resume it. Only the change log is written in place. Change log records that the snapshot does
+ * not contain are deleted, or a diverged replica would remember requests that the range never executed (tested in
+ * test/sim/divergence.test.ts).
  */
 export class SnapshotReceiver {
   readonly #deps: SnapshotReceiverDeps
@@ -111,7 +111,10 @@ export class SnapshotReceiver {
     return false
   }
 
-  /** Call this at every tick while `isHeldBack`. Each sender keeps its own pace, but two may send at once. */
+  /**
+   * Call this at every tick while `isThrottled`. Senders throttle themselves, but several may be sending to this node
+   * concurrently.
+   */
   resumeThrottled(): void {
     for (const incoming of this.#incoming.values())
       if (incoming.isThrottled && this.#isDue(incoming)) this.#pull(incoming)
@@ -126,9 +129,9 @@ export class SnapshotReceiver {
   }
 
   /**
-   * The bookkeeping of incoming states, whose journals must not be collected. Before the installation no replica here
-   * needs those journals, so the floor of another replica would allow their deletion, and outcomes of this range's
-   * sessions would be lost.
+   * The bookkeeping of incoming snapshots, which protects their change logs from garbage collection. No local replica
+   * needs those change logs before the snapshot is installed, so they could otherwise be deleted, and the range's
+   * session outcomes with them.
    */
   get pinnedStates(): readonly Bookkeeping[] {
     return [...[...this.#incoming.values()].map(({ offer }) => offer.bookkeeping), ...this.#partials.pinnedStates]
@@ -169,36 +172,37 @@ export class SnapshotReceiver {
     else this.#pull(incoming)
   }
 
-  /** Why the offer is refused, or null. A newer snapshot replaces one that is still being transferred. */
+  /** Why the offer is rejected, or null. A newer snapshot replaces one that is still being transferred. */
   #rejectionReason(offer: SnapshotOfferMessage, existing: IncomingSnapshot | undefined): string | null {
     const replica = this.#deps.replicas.get(offer.range)
-    if (replica === undefined || replica.id !== offer.to) return 'there is no such replica here'
+    if (replica === undefined || replica.id !== offer.to) return 'the receiver has no such replica'
     const { rangeVersion } = offer.bookkeeping
     if (rangeVersion > this.#deps.rangeVersion) {
-      return `its program knows range versions up to ${this.#deps.rangeVersion}, not ${rangeVersion}: start a newer one there`
+      return `the receiver's binary supports range versions up to ${this.#deps.rangeVersion}, not ${rangeVersion}: upgrade that node`
     }
-    if (replica.hasState && offer.index <= replica.applied) return 'the replica has applied as much'
-    if (replica.mustApplyLogBefore(offer)) return 'its own log comes first'
-    // Afterwards it needs only what was written since.
-    if (replica.isBeingRepaired) return 'its missing records are being fetched'
-    // Without an answer it would keep the sender from sending others, to nodes that have room.
-    if (this.#deps.isFull()) return 'its disk is full'
-    if (existing !== undefined && existing.phase === 'installing') return 'another one is being installed'
+    if (replica.hasState && offer.index <= replica.applied) return 'the replica has already applied the snapshot index'
+    if (replica.mustApplyLogBefore(offer)) return 'the replica must apply its own log first'
+    // After the repair, an incremental snapshot will be enough.
+    if (replica.isBeingRepaired) return 'the replica is being repaired'
+    // Reject instead of stalling, which would occupy a slot that the sender could use for another node.
+    if (this.#deps.isFull()) return "the receiver's disk is full"
+    if (existing !== undefined && existing.phase === 'installing') return 'another snapshot is being installed'
     const { limits } = this.#deps
-    // Also if it would end another one: that is to continue at once.
+    // The offer needs a free slot even if it would abort an overlapping transfer, because that range will resume
+    // immediately.
     if (existing === undefined && !hasSlot(offer.urgency, this.#incoming, { limits, limit: 'snapshotsInMax' }))
       return 'the node is busy with other snapshots'
     if (this.#overlappingTransfers(offer).some((each) => !isEarlier(each, offer)))
-      return 'part of it is arriving with another range'
+      return 'an overlapping snapshot of another range is being received'
     const partial = existing?.partial ?? this.#partials.of(offer.range)
-    if (partial != null && partial.bookkeeping.clock > offer.bookkeeping.clock) return 'what has come of it is newer'
+    if (partial != null && partial.bookkeeping.clock > offer.bookkeeping.clock) return 'the receiver has part of a newer snapshot'
     const other = this.#deps.overlapping(replica, offer)
-    return other === null ? null : `range ${other.range} lies there still`
+    return other === null ? null : `the snapshot overlaps the receiver's replica of range ${other.range}`
   }
 
   /**
-   * Incoming snapshots of other ranges with some of the same keys: a split lies between the two. Only one of them could
-   * be installed.
+   * Incoming snapshots of other ranges that overlap the offer, because one predates a split. Only one of two
+   * overlapping snapshots can be installed.
    */
   #overlappingTransfers({ range, bookkeeping }: SnapshotOfferMessage): readonly IncomingSnapshot[] {
     const { span } = bookkeeping.descriptor
@@ -211,8 +215,8 @@ export class SnapshotReceiver {
   }
 
   /**
-   * What an unfinished snapshot has brought, or the replica's own state, if the new snapshot can continue from it. The
-   * meta range is always sent whole: it is small, and its index is built from the installed records.
+   * Returns what the offered snapshot can build on: a partial snapshot, or else the replica's own state. The meta range
+   * never builds on its own state, because it is small and its index is rebuilt from the installed records.
    */
   #resumePoint(replica: Replica, offer: SnapshotOfferMessage): PartialSnapshot | null {
     const unfinished = this.#partials.take(offer)
@@ -235,7 +239,8 @@ export class SnapshotReceiver {
     this.#deps.allocateStorage((storage) => {
       if (!this.#isActive(incoming)) return this.#deps.state.dropStorage(storage)
       const target = { storages: [{ span: bookkeeping.descriptor.span, storage }], stateEpoch: null }
-      // A state that was given up may have diverged before a split: then its relatives here have diverged, too.
+      // Reuse ancestors' change logs only for a new replica. An invalidated state may have diverged before a split, and
+      // then the related local ranges have diverged too.
       const upTo = replica.referencedStorages.length > 0 ? NO_VERSION : localAncestorLogEnd(bookkeeping, this.#deps)
       incoming.partial = { replica, target, progress: { ...NO_PROGRESS, upTo }, bookkeeping, digests: null }
       incoming.phase = 'pulling'
@@ -267,11 +272,11 @@ export class SnapshotReceiver {
     if (incoming === undefined || incoming.node !== from || incoming.offer.id !== message.id) return
     if (incoming.phase !== 'pulling' || message.sequence !== incoming.sequence) return
     const { partial } = incoming
-    assert(partial !== null, 'a chunk was pulled before there was a place for it', message.range)
-    // The sender continues an earlier transfer, but what that had brought is gone. The next pull tells the sender so.
+    assert(partial !== null, 'a chunk was pulled before its storage was allocated', message.range)
+    // The sender is resuming from progress that this node no longer has. The next pull will tell it so.
     if (message.sequence === 1 && !isSameProgress(message.since, partial.progress)) return
     const chunk = this.#deps.decodeChunk(message.bytes)
-    // Damaged on the way: the next pull asks for it again.
+    // The chunk was corrupted in transit. The next pull requests it again.
     if (chunk === null) return
     this.#deps.metrics.count('snapshot_bytes_total', message.bytes.length, 'in')
     if (isSuperseded(partial)) {
@@ -296,8 +301,9 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Records that are added to a replica's own state come with the range's digest, which would hide any difference
-   * between the two from later comparisons. So the digest over both together is compared first.
+   * Installs a complete snapshot. That replaces the replica's digest with the sender's, which after an incremental
+   * snapshot would hide any earlier divergence from consistency checks. So the digest of the old state plus the
+   * received records is verified first.
    */
   #install(incoming: IncomingSnapshot, partial: PartialSnapshot): void {
     const { replica, offer } = incoming
@@ -315,18 +321,18 @@ export class SnapshotReceiver {
       if (!installed) {
         this.#count('failed')
         this.#partials.drop(partial)
-        return this.#reject(incoming.node, incoming.offer, 'it was overtaken')
+        return this.#reject(incoming.node, incoming.offer, 'the snapshot became unusable before it was installed')
       }
       this.#count('done')
       // A pull for the chunk after the last one tells the sender that everything is durable.
       this.#pull(incoming)
       const { range, index } = incoming.offer
-      const isWhole = partial.target.stateEpoch === null
-      this.#deps.logger.log('info', 'snapshot installed', { range, index, from: incoming.node, isWhole })
+      const isFullSnapshot = partial.target.stateEpoch === null
+      this.#deps.logger.log('info', 'snapshot installed', { range, index, from: incoming.node, isFullSnapshot })
     })
   }
 
-  /** The sender has given up. */
+  /** Handles the sender's abort of a transfer. */
   onRejected(from: NodeId, message: SnapshotRejectedMessage): void {
     const incoming = this.#incoming.get(message.range)
     if (incoming === undefined || incoming.node !== from || incoming.offer.id !== message.id) return
@@ -344,14 +350,14 @@ export class SnapshotReceiver {
     }
   }
 
-  /** The replica is gone. */
+  /** Discards the transfer and partial snapshot of a removed replica. */
   drop(replica: Replica): void {
     this.#partials.forget(replica)
     const incoming = this.#incoming.get(replica.range)
     if (incoming?.replica === replica) this.#abort(incoming)
   }
 
-  /** Ends a transfer unless all of it has arrived. A chunk that is being written is finished first. */
+  /** Aborts a transfer, unless it is already being installed. A chunk write in progress finishes first. */
   #abort(incoming: IncomingSnapshot): void {
     if (incoming.phase === 'installing') return
     incoming.isAborted = true
@@ -369,20 +375,26 @@ export class SnapshotReceiver {
   }
 }
 
-/** The snapshot is from before the split that led to the offered one, and can still be ended. */
+/** Whether the incoming snapshot predates a split that the offered one includes, and can still be aborted. */
 function isEarlier({ phase, offer }: IncomingSnapshot, { bookkeeping }: SnapshotOfferMessage): boolean {
   return phase !== 'installing' && offer.bookkeeping.descriptor.generation < bookkeeping.descriptor.generation
 }
 
-/** The snapshot is being added to a state that has meanwhile advanced by itself, or that the replica no longer has. */
+/**
+ * Whether the state that an incremental snapshot extends has been replaced, or has passed the snapshot by applying its
+ * own log.
+ */
 function isSuperseded({ replica, target, progress }: PartialSnapshot): boolean {
   if (target.stateEpoch === null) return false
   return target.stateEpoch !== replica.stateEpoch || replica.clock > progress.upTo
 }
 
-/** The part of the range's journal that is complete with this chunk, which leads from `taken` to `held`. Null: none. */
+/**
+ * The span of the range's own change log that a chunk of a full snapshot completes, or null. Other local records in
+ * that span are deleted.
+ */
 function completedChangeLogSpan({ range, bookkeeping }: SnapshotOfferMessage, partial: PartialSnapshot, { upTo }: SnapshotProgress): ChangeLogSpan | null {
-  // What lies before its split is in the journals of other ranges.
+  // History from before the range was split off is in its ancestors' change logs.
   const from = maxVersion(changeLogStart(bookkeeping, partial.progress), bookkeeping.lineage?.to ?? NO_VERSION)
   return partial.target.stateEpoch === null && from < upTo ? { range, from, to: upTo } : null
 }
@@ -390,7 +402,7 @@ function completedChangeLogSpan({ range, bookkeeping }: SnapshotOfferMessage, pa
 function batchOf({ records, changeLogs }: StateChunk, { storages }: SnapshotTarget): StateBatch {
   const storageOf = (key: StateChunk['records'][number]['key']) => {
     const found = storages.find(({ span }) => contains(span, key))
-    assert(found !== undefined, 'a snapshot brings a key of another range')
+    assert(found !== undefined, 'a snapshot contains a key outside its range')
     return found.storage
   }
   return { records: records.map((record) => ({ storage: storageOf(record.key), record })), changeLogs }

@@ -20,23 +20,28 @@ import { TokenBucket } from './token-bucket.js'
 import { hasSlot, URGENCY, urgencyOf } from './urgency.js'
 
 /**
- * An offer that gets no answer is repeated after this time. The same holds after the last chunk, as the receiver
- * reports only once that it is done, and that message may be lost. It refuses a snapshot that it has installed, and
- * pulls again what it lacks.
+ * An unanswered offer is repeated after this time. It is also repeated after the last chunk, because the receiver's
+ * single completion message may be lost. The receiver then rejects a snapshot that it has installed, or pulls what it
+ * still lacks.
  */
 const OFFER_AGAIN_MS = 1_000
-/** After a snapshot was installed, the log after it is kept for this long, counted from the replica's last progress with it. */
+/**
+ * After a snapshot is installed, the Raft log that follows it is retained until the receiver has made no progress for
+ * this long.
+ */
 const CATCH_UP_MS = 10_000
 /**
  * After the last chunk the receiver has to make everything durable before it answers, so it gets this many times the
  * usual timeout.
  */
 const LAST_CHUNK_TIMEOUT_FACTOR = 6
-/** A range that has not committed its open entries for this long may be waiting for the receiver. */
+/**
+ * If pending entries have not been committed for this long, the range may need the receiver for its quorum, so
+ * throttling stops.
+ */
 const STALLED_MS = 1_000
 
 export interface SnapshotSenderDeps {
-  /** Identifies this start of the node. */
   readonly incarnation: IncarnationId
   readonly state: Pick<StateStore, 'readSnapshot' | 'readChangeLog' | 'readRecordsById'>
   encodeChunk(chunk: StateChunk): Uint8Array
@@ -49,33 +54,39 @@ export interface SnapshotSenderDeps {
   readonly throttle: SnapshotThrottle
 }
 
-/** A snapshot that is being sent. The receiver pulls it: each chunk is read when it is requested, and only one is in memory. */
+/**
+ * A snapshot that is being sent. The receiver pulls it: each chunk is read when it is requested, and only one is in
+ * memory.
+ */
 interface OutgoingSnapshot {
   readonly replica: Replica
   readonly to: ReplicaId
   readonly node: NodeId
   readonly offer: SnapshotOfferMessage
   readonly storages: Checkpoint['storages']
-  /** Null: the receiver has not reported yet what it has. */
+  /** Null until the receiver's first pull has reported its progress. */
   reader: SnapshotReader | null
   readonly startedMs: number
   lastActivityMs: number
   offeredMs: number
   /**
-   * The last chunk that was read, kept for repeated pulls. It must not be read again: a deletion that started earlier
-   * may take effect between the two reads, and the receiver continues after the first version. Null: none was read.
+   * The last chunk that was read, cached for repeated pulls. Reading it again could give a different result (see
+   * `SnapshotReader`), and the receiver may have written the first one.
    */
   chunk: SnapshotChunkMessage | null
-  /** Start of the following chunk; null: the beginning. */
+  /** The position of the next chunk, or null before the first. */
   next: SnapshotCursor | null
   /** Sequence of a pull that waits for the rate limit. */
   pendingPull: number | null
-  /** When a pull was last taken up. */
+  /** When a pull was last served. */
   servedMs: number
   receiverHasClientLoad: boolean
-  /** Since when the range is seen with open entries at this commit index. */
+  /** The commit index at which the range has uncommitted entries, and since when. Null if everything is committed. */
   uncommitted: { readonly commit: LogIndex; readonly sinceMs: number } | null
-  /** Decided only in `look`: on an overloaded node two looks may be more than STALLED_MS apart. */
+  /**
+   * Updated only in `poll`. On an overloaded node polls may be more than `STALLED_MS` apart, so an old `uncommitted`
+   * alone proves nothing.
+   */
   isStalled: boolean
 }
 
@@ -90,13 +101,14 @@ interface CatchingUp {
 }
 
 /**
- * Sends snapshots of this node's replicas to other nodes: one chunk at a time, a few snapshots at once
- * (`hasSlot`), with a common limit for bytes per second. The state at index A is everything with a version up to the clock at
- * A, and the bookkeeping of the turn in which A was the applied index. Records are written once, so it can be read over
- * a long time.
+ * Sends snapshots of local replicas to other nodes, a few at a time (see `hasSlot`) and under a shared rate limit. The
+ * sender offers a snapshot, and the receiver pulls it chunk by chunk.
  *
- * A snapshot does not stay at one version for ever, as this would hold up collection and log truncation. After
- * `snapshotMsMax` one of the current state takes its place, and continues from what the receiver has.
+ * The snapshot at an index consists of the range's bookkeeping at that index and all records up to its clock. Records
+ * are immutable, so a snapshot can be read slowly while writes continue.
+ *
+ * A snapshot holds back garbage collection and log truncation. So after `snapshotMsMax` it is replaced by a snapshot of
+ * the current state, which resumes from the receiver's progress.
  */
 export class SnapshotSender {
   readonly #deps: SnapshotSenderDeps
@@ -106,8 +118,8 @@ export class SnapshotSender {
   readonly #bucket: TokenBucket
   #catchingUp: CatchingUp[] = []
   /**
-   * Starts at another number after each restart: otherwise chunks could be taken for those of an offer from before it,
-   * which was for another index.
+   * Seeded from the incarnation, so that chunks are not mistaken for those of an offer made before a restart, at
+   * another index.
    */
   #nextId: number
 
@@ -129,13 +141,13 @@ export class SnapshotSender {
     return this.#outgoing.size + this.#catchingUp.length > 0
   }
 
-  /** A pull waits for a rate limit. */
+  /** Whether any pull is waiting for a rate limit. */
   get isThrottled(): boolean {
     for (const { pendingPull } of this.#outgoing.values()) if (pendingPull !== null) return true
     return false
   }
 
-  /** Call this at every tick while `isHeldBack`, so that chunks leave evenly. */
+  /** Call this at every tick while `isThrottled`, so that chunks leave evenly. */
   resumeThrottled(): void {
     for (const outgoing of this.#outgoing.values()) this.#maybeSendNext(outgoing)
   }
@@ -145,22 +157,22 @@ export class SnapshotSender {
     return this.#inUse.flatMap(({ storages }) => storages)
   }
 
-  /** The bookkeeping of the states that are being sent: what they need must not be collected. */
+  /** The bookkeeping of outgoing snapshots, which protects their data from garbage collection. */
   get pinnedStates(): readonly Bookkeeping[] {
     return this.#inUse.map(({ offer }) => offer.bookkeeping)
   }
 
   /**
-   * Includes snapshots that have ended while a chunk is still being read: a record that is named in the journal but
-   * missing would count as damage.
+   * Includes ended snapshots with a chunk read still in progress. If their data were deleted, that read would report
+   * the missing records as corruption.
    */
   get #inUse(): readonly OutgoingSnapshot[] {
     return [...new Set([...this.#outgoing.values(), ...this.#reading])]
   }
 
   /**
-   * The core of `replica` asks for a snapshot for `to`. If it can't be started now, the core learns that at once and
-   * asks again later.
+   * Starts a snapshot for follower `to`. If that is not possible now, the Raft core is told immediately and asks again
+   * later.
    */
   start(replica: Replica, to: ReplicaId): void {
     this.#supersede(replica, to)
@@ -172,14 +184,15 @@ export class SnapshotSender {
   }
 
   /**
-   * The new offer is sent instead of the next chunk, so it finds the receiver waiting, and takes over the slot at both ends.
-   * If it had to queue up again, what has arrived could be too old to continue by its turn.
+   * Replaces a long-running snapshot with one of the current state. The new offer is sent in place of the next chunk,
+   * so it inherits the slot on both nodes. If it had to queue again, the receiver's progress could become too old to
+   * resume from.
    */
   #renew({ replica, to, node, offer }: OutgoingSnapshot): void {
     const peer = progressOf(replica, to)
     const isWanted = peer?.state === 'snapshot' || peer?.needsSnapshot
     if (!isWanted || replica.raft.term !== offer.term || !replica.hasState) return this.#end(offer.id, 'failed')
-    // It may have an extra slot that it no longer deserves.
+    // The urgency has dropped, so the snapshot may hold an extra slot for which it no longer qualifies.
     if (urgencyOf(replica, to, this.#deps.limits) < offer.urgency) return this.#end(offer.id, 'failed')
     this.#supersede(replica, to)
     this.#offer(replica, to, node)
@@ -225,9 +238,9 @@ export class SnapshotSender {
   }
 
   /**
-   * A core that has lost and regained leadership does not know the stream that it had asked for before. The result of
-   * that stream must not reach it: it would be taken for the end of the new one, whose successor would then replace it
-   * at the receiver, and so on for ever.
+   * Drops any earlier snapshot to the same follower without notifying the Raft core. A core that lost and regained
+   * leadership has forgotten that snapshot, and would mistake its result for the new one's. It would then start a
+   * third, which would displace the second at the receiver, and so on forever.
    */
   #supersede(replica: Replica, to: ReplicaId): void {
     for (const [id, outgoing] of this.#outgoing) {
@@ -243,7 +256,7 @@ export class SnapshotSender {
     const { sequence } = message
     const last = sequenceOf(outgoing)
     if (sequence === 1 && last > 1 && isAllRead(outgoing)) {
-      this.#reject(from, message, 'the receiver lost what it had of it')
+      this.#reject(from, message, 'the receiver lost its partial snapshot')
       return this.#end(message.id, 'failed')
     }
     outgoing.lastActivityMs = this.#deps.monotonicMs()
@@ -258,15 +271,15 @@ export class SnapshotSender {
   }
 
   /**
-   * If what the receiver has differs from what it reported first, it lost it or got more. Then this snapshot ends, and
-   * a new one starts from there.
+   * Handles the first pull by creating the reader. Aborts the snapshot and returns false if it cannot resume from the
+   * receiver's progress, or if a repeated pull reports different progress. A new snapshot then starts from there.
    */
   #maybeBegin(outgoing: OutgoingSnapshot, pull: SnapshotPullMessage): boolean {
     const { offer, storages, reader } = outgoing
     const { bookkeeping } = offer
     const progress = pull.held ?? NO_PROGRESS
     if (reader === null ? !canResumeFrom(progress, bookkeeping) : !isSameProgress(progress, reader.since)) {
-      this.#reject(outgoing.node, pull, 'it does not go on from what the receiver has')
+      this.#reject(outgoing.node, pull, "the snapshot cannot resume from the receiver's progress")
       this.#end(offer.id, 'failed')
       return false
     }
@@ -283,7 +296,7 @@ export class SnapshotSender {
 
   onRejected(from: NodeId, message: SnapshotRejectedMessage): void {
     if (this.#find(from, message) === null) return
-    this.#deps.logger.log('info', 'snapshot refused', { range: message.range, to: from, reason: message.reason })
+    this.#deps.logger.log('info', 'snapshot rejected', { range: message.range, to: from, reason: message.reason })
     this.#end(message.id, 'refused')
   }
 
@@ -313,14 +326,15 @@ export class SnapshotSender {
       if (!this.#outgoing.has(outgoing.offer.id)) return
       const { range, from, to, id } = outgoing.offer
       if (read === null) {
-        // An only copy is offered again and again, and would keep its slot at the receiver for ever.
+        // Notify the receiver. A corrupt sole copy is offered repeatedly, and would otherwise occupy its slot there
+        // forever.
         this.#deps.send(outgoing.node, {
           type: 'snapshotRefused',
           range,
           from,
           to,
           id,
-          reason: 'its state is damaged',
+          reason: "the sender's state is corrupt",
         })
         return this.#end(id, 'failed')
       }
@@ -346,14 +360,17 @@ export class SnapshotSender {
     })
   }
 
-  /** Changes are never paced: they must be sent faster than they are written, or the receiver would never catch up. */
+  /**
+   * The catch-up phase is never throttled: changes must be sent faster than they are written, or the receiver would
+   * never catch up.
+   */
   #shouldThrottle({ offer, reader, next, receiverHasClientLoad, isStalled }: OutgoingSnapshot): boolean {
     const { throttle } = this.#deps
     if (reader?.isInChanges(next ?? reader.start) || isStalled) return false
     return offer.urgency < URGENCY.outage && (throttle.hasClientLoad || receiverHasClientLoad)
   }
 
-  /** Asked for each chunk: a move becomes a repair when another replica is lost meanwhile. */
+  /** Evaluated for each chunk, because a move becomes a repair if another replica fails meanwhile. */
   #isRepair({ replica, to }: OutgoingSnapshot): boolean {
     return urgencyOf(replica, to, this.#deps.limits) > URGENCY.move
   }
@@ -365,7 +382,10 @@ export class SnapshotSender {
     this.#deps.markActive(outgoing.replica)
   }
 
-  /** Call this regularly: repeats offers, continues when the rate limit allows it, and ends snapshots that make no progress. */
+  /**
+   * Call this regularly: repeats offers, continues when the rate limit allows it, and ends snapshots that make no
+   * progress.
+   */
   poll(): void {
     const nowMs = this.#deps.monotonicMs()
     const { limits } = this.#deps
@@ -407,14 +427,14 @@ export class SnapshotSender {
     for (const [id, outgoing] of this.#outgoing) if (outgoing.node === node) this.#end(id, 'failed')
   }
 
-  /** The replica is gone or has a new state: what is being read may be deleted. */
+  /** Aborts the snapshots of a replica that was removed or got a new state, because their data may be deleted. */
   drop(replica: Replica): void {
     for (const [id, outgoing] of this.#outgoing) if (outgoing.replica === replica) this.#end(id, 'failed')
   }
 
   /**
-   * The lowest index at which a snapshot of the replica was or is being sent: the receivers need the log after it.
-   * Null: there is none.
+   * The lowest index above which current or recent snapshot receivers need the replica's Raft log, or null if there are
+   * none.
    */
   oldestIndex(replica: Replica): LogIndex | null {
     let oldest: LogIndex | null = null
@@ -443,7 +463,7 @@ function shouldRepeatOffer({ chunk, offeredMs, lastActivityMs }: OutgoingSnapsho
   return nowMs - Math.max(offeredMs, lastActivityMs) >= OFFER_AGAIN_MS
 }
 
-/** The receiver's match index shows that it has installed the snapshot, though the pull that reports this has not arrived. */
+/** Whether the receiver's match index shows that it has installed the snapshot, even if its final pull was lost. */
 function isInstalled({ replica, to, offer }: OutgoingSnapshot): boolean {
   return matchOf(replica, to) >= offer.index
 }
@@ -462,7 +482,7 @@ function matchOf(replica: Replica, to: ReplicaId): LogIndex {
   return progressOf(replica, to)?.match ?? NO_INDEX
 }
 
-/** Undefined unless it leads. */
+/** The follower's Raft progress, or undefined if this replica is not the leader. */
 function progressOf({ raft }: Replica, to: ReplicaId) {
   return raft.status().progress.find(({ replica }) => replica === to)
 }

@@ -3,24 +3,27 @@ import type { Backoff } from '../../../common/base/overload.js'
 import type { StateChunk } from '../../storage/types.js'
 import { TokenBucket } from './token-bucket.js'
 
-/** With fewer calls a second, few of them meet a chunk. */
+/** Below this request rate, few requests would be delayed by a chunk, so snapshots are not throttled. */
 const CALLS_PER_SECOND_MIN = 50
 const WINDOW_MS = 1_000
-/** A record costs both nodes about as much as this many bytes more. */
+/** The processing overhead of one record, expressed in bytes. */
 const RECORD_BYTES = 512
-/** Each chunk costs both nodes a few turns, whatever its size. */
+/** Bounds the chunk rate, because each chunk costs both nodes a few loop iterations regardless of its size. */
 const CHUNKS_PER_SECOND = 20
-/** A repair goes this many times as fast as a move: callers may notice it, but another loss would stop the range. */
+/**
+ * Repairs run this many times faster than moves. Clients may notice, but one more failure would make the range
+ * unavailable.
+ */
 const REPAIR_SPEED = 4
 
-/** Slows down all snapshots that a node sends, and all that it receives, while callers would notice them (decision 0037). */
+/** Throttles a node's outgoing and incoming snapshots while it is serving client traffic (decision 0037). */
 export class SnapshotThrottle {
   readonly #limits: Limits
   readonly #tick: () => number
   readonly out: TokenBucket
-  /** Apart from `out`: what others send must not keep this node from sending. */
+  /** Separate from `out`, so that incoming snapshots cannot starve outgoing ones. */
   readonly in: TokenBucket
-  /** For the paced chunks of moves. Repairs don't give way. */
+  /** Further delays the throttled chunks of moves when the node is overloaded. Repairs do not back off. */
   readonly backoff: Backoff
   #calls = 0
   #countedSinceMs = 0
@@ -36,7 +39,10 @@ export class SnapshotThrottle {
     this.in = new TokenBucket(rate)
   }
 
-  /** Counts reads, and commands that are applied here. How busy the node is would include the snapshots themselves. */
+  /**
+   * Counts reads and applied commands as client load. CPU usage would be a poor measure, because it includes the
+   * snapshots themselves.
+   */
   countRequests(calls: number): void {
     const nowMs = this.#tick() * this.#limits.tickMs
     if (nowMs - this.#countedSinceMs >= WINDOW_MS) {
@@ -51,7 +57,7 @@ export class SnapshotThrottle {
     return this.#tick() * this.#limits.tickMs < this.#clientLoadUntilMs
   }
 
-  /** Small, as a call may have to wait for a whole chunk at either end. */
+  /** The size of a throttled chunk. It is small because a request on either node may have to wait for a whole chunk. */
   chunkBytes(isRepair: boolean): number {
     const { snapshotChunkBytes, snapshotThrottledBytesPerSecond } = this.#limits
     const perSecond = snapshotThrottledBytesPerSecond * speedOf(isRepair)
@@ -59,7 +65,7 @@ export class SnapshotThrottle {
   }
 }
 
-/** What a chunk that is encoded in `bytes` counts against the pace of both nodes, in bytes. */
+/** The bytes that a chunk is charged against both nodes' throttles. `bytes` is its encoded size. */
 export function chunkCost({ records, changeLogs }: StateChunk, bytes: number, isRepair: boolean): number {
   return Math.ceil((bytes + RECORD_BYTES * (records.length + changeLogs.length)) / speedOf(isRepair))
 }

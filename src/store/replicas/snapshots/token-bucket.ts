@@ -1,11 +1,14 @@
-/** Limits the average number of bytes per second. A single `take` may exceed what is available; the next one then has to wait. */
+/**
+ * Limits the average number of bytes per second. A single `take` may exceed what is available; the next one then has to
+ * wait.
+ */
 export class TokenBucket {
   readonly #perSecond: number
   readonly #capacity: number
   #tokens: number
   #atMs: number
 
-  /** Starts full, with the bytes of `burstMs`. */
+  /** The bucket starts full, and holds `burstMs` worth of bytes. */
   constructor({ perSecond, burstMs, nowMs }: { perSecond: number; burstMs: number; nowMs: number }) {
     this.#perSecond = perSecond
     this.#capacity = (perSecond * burstMs) / 1_000
@@ -20,7 +23,7 @@ export class TokenBucket {
     return this.#tokens > 0
   }
 
-  /** The next one has to wait for at most `waitMsMax`: the rest of the debt is dropped. */
+  /** Consumes tokens. The debt is capped so that the next caller waits for at most `waitMsMax`. */
   take(bytes: number, waitMsMax = Number.POSITIVE_INFINITY): void {
     this.#tokens = Math.max(this.#tokens - bytes, (-this.#perSecond * waitMsMax) / 1_000)
   }

@@ -4,12 +4,15 @@ import { isUnderReplicated } from '../../../common/base/placement.js'
 import type { SnapshotOfferMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
 
-/** What a range lacks without a snapshot: nothing, a copy, or its majority. The numbers are on the wire. */
+/**
+ * Snapshot priorities. For a `move` the range is healthy, for a `repair` it is under-replicated, and in an `outage` it
+ * has no quorum without the receiver. The numbers are part of the wire protocol.
+ */
 export const URGENCY = { move: 0, repair: 1, outage: 2 } as const
-/** By how many the open snapshots may exceed their limit: see `hasSlot`. */
+/** How many urgent snapshots may run beyond the concurrency limit (see `hasSlot`). */
 export const EXTRA_SLOTS = URGENCY.outage
 
-/** Of a snapshot that this leader sends to `to`. */
+/** The urgency of a snapshot from this leader to follower `to`. */
 export function urgencyOf({ id, raft }: Replica, to: ReplicaId, { electionTicksMin }: Limits): number {
   const { progress, configuration } = raft.status()
   const { voters, outgoing } = configuration
@@ -24,7 +27,10 @@ export function urgencyOf({ id, raft }: Replica, to: ReplicaId, { electionTicksM
   return isUnderReplicated({ live: 1 + copies.length, voters: voters.length }) ? URGENCY.repair : URGENCY.move
 }
 
-/** Paced snapshots keep their slots for minutes. So one that is more urgent than all open ones gets an extra slot. */
+/**
+ * Whether another snapshot may start. Throttled snapshots hold their slots for minutes, so one that is more urgent than
+ * all running ones gets an extra slot.
+ */
 export function hasSlot(
   urgency: number,
   open: ReadonlyMap<unknown, { readonly offer: SnapshotOfferMessage }>,

@@ -8,7 +8,7 @@ import type { Entry } from '../../raft/types.js'
 import { contains } from '../../../common/range/span.js'
 import type { Checkpoint } from '../../storage/types.js'
 import type { ReplicaHost, ReplicaInit, StagedState } from '../replica-types.js'
-import { isSoleVoter } from './lost-state.js'
+import { isSoleVoter } from '../configuration.js'
 import { clipStorages } from './storages.js'
 
 const NONE: ReadonlyMap<Key, Version> = new Map()
@@ -20,8 +20,9 @@ interface Lookup {
 }
 
 /**
- * The applied state of a replica: its state machine, the storages of its records, and the fetching of records that the
- * next entry needs.
+ * A replica's applied state: its state machine and the storages that hold its records. The state machine is
+ * synchronous, so this class fetches the records that an entry reads before applying it, and then writes the results to
+ * the state store.
  */
 export class AppliedState {
   readonly #range: RangeId
@@ -33,15 +34,18 @@ export class AppliedState {
   #invalidatedStorages: Checkpoint['storages']
   #isRepairable: boolean
   #applied: { readonly index: LogIndex; readonly term: Term }
-  /** Incremented with each new state: results read from an earlier one, and checkpoints made of it, are void. */
+  /**
+   * Incremented whenever the state is replaced or invalidated. Reads and checkpoints from an earlier epoch must be
+   * discarded.
+   */
   #stateEpoch = 0
   #fetching = false
   /** All records that the next entry reads, once they are complete. */
   #prefetched: ReadonlyMap<Key, Stored | null> | null = null
-  /** Those of its keys that are lost for good, and up to which version. */
+  /** The keys that the next entry reads and that are permanently lost, each with the version up to which it is lost. */
   #lost: ReadonlyMap<Key, Version> = NONE
 
-  /** `onFetched`: the records that the next entry needs are in memory. */
+  /** `onFetched` is called when the records that the next entry needs have been read from disk. */
   constructor(host: ReplicaHost, deps: ReplicaInit, onFetched: () => void) {
     this.#host = host
     this.#self = { id: deps.id, raft: deps.raft }
@@ -59,17 +63,17 @@ export class AppliedState {
     return this.#machine
   }
 
-  /** Empty: the replica has no state. */
+  /** The storages that hold the range's records. Empty if the replica has no state. */
   get storages(): Checkpoint['storages'] {
     return this.#storages
   }
 
-  /** The storages of a damaged state that no other one has replaced yet. */
+  /** The storages of a corrupt state that has not been repaired or replaced yet. */
   get invalidatedStorages(): Checkpoint['storages'] {
     return this.#invalidatedStorages
   }
 
-  /** That state only lacks records, at places that the state database knows. */
+  /** Whether the invalidated state only has known gaps, which can be fetched from other replicas. */
   get isRepairable(): boolean {
     return this.#isRepairable
   }
@@ -82,7 +86,7 @@ export class AppliedState {
     return this.#stateEpoch
   }
 
-  /** The next entry waits for the disk. */
+  /** Whether the next entry is waiting for a disk read. */
   get isFetching(): boolean {
     return this.#fetching
   }
@@ -120,9 +124,9 @@ export class AppliedState {
   }
 
   /**
-   * Applies the next entry. Null: it needs records from disk; call again after `onFetched`. Records found in memory are
-   * kept as well until then, as the cache may evict them meanwhile. They can't become outdated, as only this method
-   * writes the range's keys.
+   * Applies the next entry. Returns null if it needs records from disk, in which case call again after `onFetched`.
+   * Records found in memory are held until then, because the cache may evict them. They cannot become stale, because
+   * only this method writes the range's keys.
    */
   apply(entry: Entry, commands: readonly Command[]): AppliedEntry | null {
     assert(entry.index === this.#applied.index + 1, 'entries apply in order', this.#range, entry.index)
@@ -160,7 +164,7 @@ export class AppliedState {
         const others = missing.filter(({ key }) => !this.#lost.has(key))
         return this.#fetch(prefetched, others)
       }
-      // Damaged: this state is given up as soon as the damage is reported.
+      // A record is corrupt. The state store reports that separately, and the state is then invalidated.
       if (found === null) return
       this.#fetching = false
       missing.forEach(({ key }, at) => {
@@ -172,9 +176,9 @@ export class AppliedState {
   }
 
   /**
-   * The outcome of the command depends on lost data. It may have been applied and answered before the loss was noticed,
-   * so now the keys that it writes count as lost too (test: 'does not report an earlier write as done if data that its
-   * condition needed is lost'). Returns them: the journal must name them, or watchers would skip the command.
+   * Handles a command whose outcome depends on lost data. It may have been applied and acknowledged before the loss, so
+   * the keys that it writes are marked as lost too (tested in test/sim/one-node.test.ts). Returns those keys, which
+   * must go into the change log so that watchers do not silently skip the command.
    */
   #markWritesLost(command: Command): JournalRecord['changes'] {
     const { version } = command
@@ -185,7 +189,7 @@ export class AppliedState {
 
   #latest(key: Key): Stored | null {
     const stored = this.#prefetched?.get(key)
-    assert(stored !== undefined, 'apply reads only what it named', this.#range)
+    assert(stored !== undefined, 'apply read a key that was not prefetched', this.#range)
     return stored
   }
 
@@ -204,7 +208,7 @@ export class AppliedState {
   }
 
   install({ machine, storages, applied }: StagedState): void {
-    assert(machine.bookkeeping.descriptor.range === this.#range, 'a state of another range', this.#range)
+    assert(machine.bookkeeping.descriptor.range === this.#range, 'cannot install the state of another range', this.#range)
     this.#nextEpoch()
     this.#machine = machine
     this.#storages = storages
@@ -213,7 +217,7 @@ export class AppliedState {
     this.#applied = applied
   }
 
-  /** The state is not read any more, but kept until it is repaired or another one is installed. */
+  /** Stops using the state. Its data is kept until it is repaired or replaced. */
   invalidate({ isRepairable }: { readonly isRepairable: boolean }): void {
     this.#nextEpoch()
     this.#invalidatedStorages = [...this.#invalidatedStorages, ...this.#storages]
@@ -221,7 +225,7 @@ export class AppliedState {
     this.#storages = []
   }
 
-  /** Results of reads in progress are void. */
+  /** Starts a new state epoch, which discards the results of fetches in progress. */
   #nextEpoch(): void {
     this.#stateEpoch++
     this.#fetching = false

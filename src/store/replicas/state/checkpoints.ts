@@ -13,14 +13,17 @@ interface LogPosition {
 
 const START: LogPosition = { index: NO_INDEX, term: NO_TERM }
 
-/** A replica's checkpoints in our log, and where its log begins. */
+/**
+ * Tracks a replica's checkpoints in the WAL, and the truncation point of its Raft log. `StateSync` writes the
+ * checkpoints.
+ */
 export class Checkpoints {
   #truncated: LogPosition
-  /** The one that a start would find now. */
+  /** The checkpoint that a restart would recover from. */
   #durableCheckpoint: Checkpoint | null
-  /** The one that is being written to our log, or the last one written. */
+  /** The checkpoint that is being written, or else the last one written. */
   #newest: Checkpoint | null
-  /** False: they belong to an earlier state than the current one. */
+  /** False if there is no durable checkpoint, or if it describes a state that a snapshot has since replaced. */
   #coversCurrentState: boolean
   #vacated: VacatedSpan | null
   /** The log may be truncated up to here, even if other replicas need it. */
@@ -49,12 +52,12 @@ export class Checkpoints {
     return this.#coversCurrentState
   }
 
-  /** The storages of the state that a start would find, now or after the write in progress. */
+  /** The storages that a restart would need, either now or after the checkpoint write in progress. */
   get storages(): Checkpoint['storages'] {
     return [...(this.#durableCheckpoint?.storages ?? []), ...(this.#newest?.storages ?? [])]
   }
 
-  /** The newest checkpoint, from now on marked as having a damaged state. */
+  /** Flags the newest checkpoint as having a corrupt state, and returns it. */
   markInvalidated(flags: Pick<Checkpoint, 'isInvalidated' | 'isRepairable'>): Checkpoint | null {
     if (this.#newest !== null) {
       const { isRepairable: _, ...newest } = this.#newest
@@ -72,7 +75,10 @@ export class Checkpoints {
     this.#logSize.append(entries)
   }
 
-  /** Entries up to here are damaged and already applied, so other replicas can't get them from this log either. */
+  /**
+   * Allows truncation up to an applied entry that is corrupt. Lagging replicas could not catch up past it from this log
+   * anyway.
+   */
   allowTruncationTo(index: LogIndex): void {
     if (index > this.#forcedTruncationIndex) this.#forcedTruncationIndex = index
   }
@@ -90,20 +96,21 @@ export class Checkpoints {
   /** The truncation point for a new checkpoint: `to`, or the present one if that is higher. */
   truncation(to: LogIndex, applied: LogPosition, termAt: (index: LogIndex) => Term): LogPosition {
     if (to <= this.#truncated.index) return this.#truncated
-    assert(to <= applied.index, 'the log goes no further than what is applied', to, applied.index)
+    assert(to <= applied.index, 'cannot truncate the Raft log beyond the applied index', to, applied.index)
     return to === applied.index ? applied : { index: to, term: termAt(to) }
   }
 
   /**
-   * A checkpoint is being written to our log. Later checkpoints must not have a lower truncation point, even if this
-   * one is void by the time it is durable (test: 'while a checkpoint that truncates its log is being written').
+   * Records that a checkpoint is being written. Later checkpoints must not have a lower truncation point, even if this
+   * one is obsolete by the time it is durable (test: 'keeps the truncation point of a checkpoint that is being
+   * written').
    */
   beginWrite(checkpoint: Checkpoint): void {
     this.#truncated = checkpoint.truncated
     this.#newest = checkpoint
   }
 
-  /** The checkpoint is durable in our log. */
+  /** The checkpoint is durable in the WAL. */
   finishWrite(checkpoint: Checkpoint): void {
     this.#durableCheckpoint = checkpoint
     this.#coversCurrentState = true
@@ -111,12 +118,15 @@ export class Checkpoints {
     this.#logSize.truncated(checkpoint.truncated.index)
   }
 
-  /** The span before the first snapshot that skipped a split. All ranges split off and skipped later are within it. */
+  /** The replica's span before the first snapshot that skipped a split. It also covers all splits skipped later. */
   get vacated(): VacatedSpan | null {
     return this.#vacated
   }
 
-  /** Another state was installed, which may have `vacated` a span; it has no durable checkpoint yet. */
+  /**
+   * Records that a snapshot was installed. The new state has no durable checkpoint yet. `vacated` is set if the
+   * snapshot may have skipped a split.
+   */
   onStateInstalled(truncated: LogPosition, vacated: VacatedSpan | null): void {
     this.#truncated = truncated
     this.#coversCurrentState = false

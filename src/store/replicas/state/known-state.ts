@@ -4,16 +4,17 @@ import { maxVersion } from '../../../common/base/version.js'
 import { journalsOf } from '../../kv/lineage.js'
 import type { Wal } from '../../storage/types.js'
 
-/** What our log says about the state store that belongs to it. */
+/** What the WAL implies about the contents of the state store. */
 export interface KnownState {
   /** The highest version of any entry: no record can have a higher one. */
   readonly newestVersion: Version
-  /** Ranges whose journals may be needed. */
+  /** Ranges whose change logs may be needed. */
   readonly changeLogs: readonly RangeId[]
-  /** Every replica has an undamaged state. */
+  /** Whether every replica has an intact state. */
   readonly isComplete: boolean
 }
 
+/** Summarizes the recovered WAL for the state store's startup checks. */
 export function knownState({ recovered }: Pick<Wal, 'recovered'>): KnownState {
   const ranges = [...recovered.values()]
   const checkpoints = ranges.flatMap(({ checkpoint }) => checkpoint ?? [])

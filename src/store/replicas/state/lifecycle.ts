@@ -10,7 +10,7 @@ import type { SplitEffect } from '../../kv/types.js'
 import type { Row } from '../../../common/protocol/rows.js'
 import type { Ready } from '../../raft/types.js'
 import type { Checkpoint, WalItem, Wal, StateCorruption, StateSlice, StateStore } from '../../storage/types.js'
-import { configurationOf } from '../configuration.js'
+import { configurationOf, isSoleVoter } from '../configuration.js'
 import { EMPTY_RAFT_STATE, LOG_START, type ReplicaFactory, placeholderBookkeeping } from '../factory.js'
 import { readIndex } from '../index/index-rows.js'
 import type { MetaIndex } from '../index/meta-index.js'
@@ -18,12 +18,12 @@ import type { WalWriter } from '../log/wal-writer.js'
 import { vacatedByRemoval } from '../membership/skipped-splits.js'
 import type { SnapshotOfferMessage } from '../ports.js'
 import type { Replica } from '../replica.js'
-import { NO_PROGRESS, snapshotPieces } from '../snapshots/plan.js'
+import { NO_PROGRESS, snapshotSlices } from '../snapshots/plan.js'
 import type { SnapshotTarget } from '../snapshots/partial-snapshots.js'
 import { OrphanedData } from './orphaned-data.js'
 import { LostOutcomes } from './lost-outcomes.js'
-import { isSoleVoter, logUnrepairableState, logLostState } from './lost-state.js'
-import { piecesNeededBy, replayedChangeLog } from './needed-pieces.js'
+import { logUnrepairableState, logLostState } from './lost-state.js'
+import { slicesNeededBy, replayedChangeLog } from './needed-slices.js'
 import { restoreSessions } from './sessions-restore.js'
 import type { StateSync } from './state-sync.js'
 
@@ -39,9 +39,12 @@ export interface ReplicaLifecycleDeps {
   readonly codec: Omit<MachinePorts, 'limits'>
   readonly logger: Logger
   markActive(replica: Replica): void
-  /** The state is no longer available: refuse requests that wait at the replica, and stop everything else that uses the state. */
+  /**
+   * Called when the state becomes unavailable. It must reject the replica's waiting requests and stop all other users
+   * of the state.
+   */
   onStateGone(replica: Replica): void
-  /** A state was given up only because records are missing. */
+  /** Called when a state was invalidated only because of gaps that can be repaired. */
   onRepairable(replica: Replica): void
   /** A split was applied and has created this replica. */
   onChild(replica: Replica): void
@@ -68,19 +71,20 @@ interface PendingSwitch {
 }
 
 /**
- * Creates, replaces and removes replicas on this node. Replacing or removing a state is a switch recorded in our log,
- * always in this order:
+ * Creates, replaces and removes the replicas of this node. Replacing or removing a state is an atomic switch in the
+ * WAL. It is crash-safe because it always follows this order:
  *
- * 1. The storage id of a new state is durable in our log before the first key is written under it, so that it is not
- *    reused after a crash.
- * 2. A state sync makes everything durable that the switch needs: the new state, and the checkpoints of ranges that
- *    were split from this one. Without a checkpoint those would be recreated by replaying the log that is about to be
- *    dropped (test: 'a split's child outlives the log of its parent').
- * 3. The switch is one log batch, with the list of storages, the applied index and the log's start, or with a
- *    tombstone. Until the batch is synced, the old state, log and replica id are all in effect; afterwards, the new
- *    ones. There is nothing in between.
- * 4. Only then is it acknowledged, and data that is no longer referenced is deleted (see Leftovers). A damaged state is
- *    kept until then too: its intact part may be the last copy (test: 'is kept until another one has replaced it').
+ * 1. A new state's storage id is made durable in the WAL before any key is written under it, so that the id is not
+ *   reused after a crash.
+ * 2. A state sync makes the new state durable, and checkpoints the ranges that were split from this one. Without a
+ *   checkpoint, they could only be recreated from the Raft log that is about to be dropped (test: 'waits until every
+ *   range split from this one has a checkpoint').
+ * 3. One WAL batch performs the switch. It holds either a checkpoint (storages, applied index and truncation point) or
+ *   a tombstone. Until the batch is synced, the old state, log and replica id are all in effect. Afterwards the new
+ *   ones are.
+ * 4. Only then is the switch acknowledged and unreferenced data deleted (see `OrphanedData`). Even a corrupt state is
+ *   kept until this point, because its intact part may be the last copy (test: 'is kept until another one has replaced
+ *   it').
  */
 export class ReplicaLifecycle {
   readonly #deps: ReplicaLifecycleDeps
@@ -91,21 +95,16 @@ export class ReplicaLifecycle {
   readonly #orphanedData: OrphanedData
   readonly #lostOutcomes: LostOutcomes
   /**
-   * Damaged storages that belonged to no replica when the damage was reported. A snapshot may be arriving under one of
-   * them, and damage is reported only once.
+   * Corrupt storages that belonged to no replica when the corruption was reported. An incoming snapshot may be staged
+   * in one of them, and must not be installed. They are remembered here because corruption is reported only once.
    */
   readonly #corruptStagingStorages = new Set<StorageId>()
   /**
-   * Damaged journals, and the next free storage id at that time: a snapshot with a lower one may have written its
-   * journal before the damage.
+   * Maps each corrupt change log to the next free storage id at the time of the report. A snapshot with a lower storage
+   * id started earlier, so the change log records that it wrote may be affected.
    */
   readonly #corruptChangeLogs = new Map<RangeId, StorageId>()
 
-  /**
-   * Replicas that have lost their state, which our log does not say yet: that has to wait for a checkpoint of their
-   * child ranges.
-   */
-  readonly #invalidating = new Set<Replica>()
   #addedCount = 0
 
   constructor(deps: ReplicaLifecycleDeps) {
@@ -116,23 +115,23 @@ export class ReplicaLifecycle {
   }
 
   /**
-   * Replicas of the range with a lower id can't come back. While a replica is being removed, no other one may be
-   * created: the tombstone yet to be written drops everything that the log has on the range, including votes of a new
-   * replica (test: 'writes its tombstone before another one is created').
+   * The lowest replica id that this node may create for the range. It is infinite while a removal is in progress,
+   * because the pending tombstone will drop everything that the WAL holds for the range, including a new replica's
+   * votes (test: 'writes its tombstone before another one is created').
    */
   minReplicaId(range: RangeId): ReplicaId {
     if (this.#removing.has(range)) return Number.POSITIVE_INFINITY as ReplicaId
     return this.#minReplicaIds.get(range) ?? (0 as ReplicaId)
   }
 
-  // ---- placement ----
+  // ---- creating and removing replicas ----
 
   /**
-   * Creates an empty replica, after a durable tombstone for older ids: their terms and votes in our log must not be
-   * taken for those of the new replica.
+   * Creates an uninitialized replica. A tombstone for older ids is made durable first, so that their terms and votes in
+   * the WAL are not mistaken for the new replica's.
    */
   create(range: RangeId, id: ReplicaId): void {
-    assert(id >= this.minReplicaId(range), 'a replica id that is out comes back', range, id)
+    assert(id >= this.minReplicaId(range), 'cannot recreate a removed replica id', range, id)
     this.#minReplicaIds.set(range, id)
     this.#deps.writer.writeTombstone({ range, minReplicaId: id }, () => {
       if (this.#deps.replicas.has(range) || this.minReplicaId(range) !== id) return
@@ -144,17 +143,16 @@ export class ReplicaLifecycle {
   }
 
   /**
-   * Creates the voter that a split would have created here, if a snapshot had not skipped the split (see
-   * SkippedSplits). It has no state, but a checkpoint that says so. Through this, our log knows the range before the
-   * first vote, and the next start restores the replica with its votes. Otherwise a start would find votes of an
-   * unknown replica, and the id would have to be replaced as after the loss of a disk (test: 'still has its vote after
-   * a crash before its snapshot arrived').
+   * Creates the voter that a split would have created, had this node not skipped the split (see `SkippedSplits`). A
+   * checkpoint without state is written before the replica can vote, so that a restart restores it together with its
+   * votes. Otherwise a restart would find the votes of an unknown replica, and the range would have to replace it as
+   * after a disk loss (test: 'still has its vote after a crash before its snapshot arrived').
    */
   createSplitVoter({ range, span }: Descriptor, id: ReplicaId): void {
     const { replicas, factory, writer, logger, markActive } = this.#deps
     assert(
       !replicas.has(range) && this.minReplicaId(range) === 0,
-      'a range that had a replica here is created again',
+      'cannot create a split voter for a range that already had a replica on this node',
       range,
       id,
     )
@@ -169,7 +167,10 @@ export class ReplicaLifecycle {
     })
   }
 
-  /** A split was applied: creates the child's replica, unless the range already has or had one here. */
+  /**
+   * Creates the child replica of a split that was just applied. Returns false if this node has it already or must not
+   * run it.
+   */
   split(parent: Replica, effect: SplitEffect, storages: Checkpoint['storages']): boolean {
     const { range } = effect.bookkeeping.descriptor
     if (this.#deps.replicas.has(range)) return false
@@ -179,10 +180,11 @@ export class ReplicaLifecycle {
     const { generation } = parent.descriptor
     this.#deps.logger.log('info', 'split', { range: parent.range, child: range, generation })
     this.add(child)
-    // If a start replays the split, our log may already have entries of the child, and some may be damaged.
+    // If the split is being replayed after a restart, the WAL may already hold entries of the child, and some may be
+    // corrupt.
     this.#deps.onChild(child)
     this.#deps.stateSync.requestForChild()
-    // The child can be elected only where the split is applied.
+    // Followers can vote in the child's election only after applying the split, so send them the commit index now.
     parent.raft.announceCommit()
     this.#deps.markActive(parent)
     this.#deps.markActive(child)
@@ -190,8 +192,9 @@ export class ReplicaLifecycle {
   }
 
   /**
-   * The replica was removed from its range. It sends nothing from now on and leaves a tombstone. `heirs` take over its
-   * records: their items are in the tombstone's batch, and they are opened before anything is deleted.
+   * Removes a replica. It stops sending immediately and leaves a tombstone. In a loss-of-quorum recovery, `successors`
+   * take over its records: their WAL items are written in the tombstone's batch, and they are opened before any data is
+   * deleted.
    */
   remove(replica: Replica, successors?: { readonly items: readonly WalItem[]; open(): void }): void {
     const { range, id } = replica
@@ -217,17 +220,17 @@ export class ReplicaLifecycle {
     })
   }
 
-  // ---- damage ----
+  // ---- corruption ----
 
   /**
-   * The replica's state is damaged. The replica keeps its id, term, vote and log, and waits for a snapshot, also after
-   * a restart. If there is no other replica that could send one, the intact part of the state is still served.
-   * `isRepairable`: only records are missing, at places that the state database knows, so they are fetched instead.
+   * Invalidates a replica's corrupt state. The replica keeps its id, term, vote and Raft log, and waits for a snapshot,
+   * even across restarts. If `isRepairable` is set, the state only has known gaps, and these are fetched instead. A
+   * sole voter has no other copy to recover from, so it keeps serving the intact part.
    */
   quarantine(replica: Replica, reason: string, { isRepairable = false } = {}): void {
     if (!replica.hasState || this.#deps.replicas.get(replica.range) !== replica) return
     if (isSoleVoter(replica)) return logUnrepairableState(this.#deps.logger, replica, reason)
-    logLostState(this.#deps.logger, replica, { what: reason, isRepairable })
+    logLostState(this.#deps.logger, replica, { reason, isRepairable })
     replica.invalidateState({ isRepairable })
     this.#deps.onStateGone(replica)
     if (isRepairable) this.#deps.onRepairable(replica)
@@ -242,22 +245,21 @@ export class ReplicaLifecycle {
   }
 
   /**
-   * Writes to our log that the state is damaged. A child range without a checkpoint is recreated from its parent's
-   * state at a start, so the parent's state must count as intact until the child has one.
+   * Records the invalidation in the WAL. At startup, a child range without a checkpoint is recreated from its parent's
+   * state, so the WAL must show the parent as intact until the child has one.
    */
   #persistInvalidation(replica: Replica): void {
     const { replicas, stateSync, writer } = this.#deps
-    this.#invalidating.delete(replica)
     // A snapshot has replaced the state meanwhile.
     if (replica.hasState || replicas.get(replica.range) !== replica) return
     if (this.hasUncheckpointedChild(replica) || !replica.isCheckpointed) {
-      this.#invalidating.add(replica)
       return stateSync.start(() => this.#persistInvalidation(replica))
     }
     const checkpoint = replica.invalidatedCheckpoint()
     if (checkpoint !== null) writer.writeCheckpoints([{ range: replica.range, checkpoint }], () => {})
   }
 
+  /** Quarantines every replica whose records or change logs are affected by the corruption. */
   onCorruption({ reason, storages, changeLogs, gaps }: StateCorruption): void {
     const isAffected = (replica: Replica) =>
       replica.storages.some(({ storage }) => storages.includes(storage)) ||
@@ -265,7 +267,7 @@ export class ReplicaLifecycle {
     const { state } = this.#deps
     const used = new Set([...this.#deps.replicas.values()].flatMap(({ referencedStorages }) => referencedStorages.map((each) => each.storage)))
     for (const storage of storages) if (!used.has(storage)) this.#corruptStagingStorages.add(storage)
-    for (const journal of changeLogs) this.#corruptChangeLogs.set(journal, this.#deps.writer.nextStorage)
+    for (const range of changeLogs) this.#corruptChangeLogs.set(range, this.#deps.writer.nextStorage)
     for (const replica of [...this.#deps.replicas.values()]) {
       if (!isAffected(replica)) continue
       const isRepairable = gaps.length > 0 && !replica.storages.some(({ storage }) => state.gaps.lacksAll(storage))
@@ -274,25 +276,30 @@ export class ReplicaLifecycle {
     }
   }
 
-  /** Some of the journal from which the replica's sessions are rebuilt is missing. */
+  /**
+   * Handles the loss of change log records from which the session table is rebuilt. Only a sole voter has to carry on
+   * without them.
+   */
   onOutcomesLost(replica: Replica): void {
     if (replica.hasState && isSoleVoter(replica)) this.#lostOutcomes.add(replica)
   }
 
-  /** The replica has become the leader. */
   onBecameLeader(replica: Replica): void {
     this.#lostOutcomes.onBecameLeader(replica)
   }
 
   // ---- snapshots ----
 
-  /** Allocates a new storage id; `done` is called once our log has that durably. */
+  /** Allocates a new storage id; `done` is called once the WAL has that durably. */
   allocateStorage(done: (storage: StorageId) => void): void {
     const storage = this.#deps.writer.allocateStorage()
     this.#deps.writer.whenDurable(() => done(storage))
   }
 
-  /** Makes a received snapshot the replica's state. `done(false)`: that was not possible, and nothing changed. */
+  /**
+   * Makes a fully received snapshot the replica's state. Calls `done(false)`, with nothing changed, if it can no longer
+   * be installed.
+   */
   install(
     replica: Replica,
     offer: SnapshotOfferMessage,
@@ -326,7 +333,7 @@ export class ReplicaLifecycle {
     if (storages.some(({ storage }) => this.#corruptStagingStorages.delete(storage))) return done(false)
     if (stateEpoch === null && this.#hasCorruptChangeLog(offer, storages)) return done(false)
     if (stateEpoch !== null && stateEpoch !== replica.stateEpoch) return done(false)
-    // The replica may have learned of such entries while the snapshot was being received.
+    // Check again: more of the replica's own log may have become committed during the transfer.
     if (replica.mustApplyLogBefore(offer)) return done(false)
     const { index, entryTerm: term, timestamp, bookkeeping } = offer
     const configuration = configurationOf(bookkeeping.descriptor.replicas)
@@ -336,7 +343,7 @@ export class ReplicaLifecycle {
     if (!replica.raft.restore({ index, term, timestamp, configuration })) return done(false)
     if (replica.hasState) this.#deps.onStateGone(replica)
     replica.install({ machine, storages, applied: { index, term } })
-    // In the same step as the installation, as entries applied from now on build on it.
+    // Replace the meta index in the same step, because entries applied from now on update it.
     if (replica.range === META_RANGE) this.#deps.index.replace(staged.indexRows)
     this.add(replica)
     this.#switches.set(replica, { checkpoint: replica.checkpoint(), done })
@@ -344,8 +351,8 @@ export class ReplicaLifecycle {
   }
 
   /**
-   * Whether part of the journal was damaged after the snapshot had started to write to these storages: its sessions
-   * would be incomplete.
+   * Whether a change log that the snapshot needs was found corrupt after the transfer began. The session table would
+   * then be incomplete.
    */
   #hasCorruptChangeLog({ bookkeeping }: SnapshotOfferMessage, storages: Checkpoint['storages']): boolean {
     const firstSafeStorages = journalsOf(bookkeeping).map((range) => this.#corruptChangeLogs.get(range) ?? 0)
@@ -361,8 +368,8 @@ export class ReplicaLifecycle {
   }
 
   /**
-   * Another replica whose span overlaps the snapshot's, with a state or soon to have it again. With both, a key would
-   * belong to two ranges.
+   * Finds another local replica that overlaps the snapshot's span and has a state or is being repaired. Installing the
+   * snapshot beside it would put a key into two ranges.
    */
   overlapping(replica: Replica, { bookkeeping }: Pick<SnapshotOfferMessage, 'bookkeeping'>): Replica | null {
     for (const other of this.#deps.replicas.values()) {
@@ -372,39 +379,45 @@ export class ReplicaLifecycle {
     return null
   }
 
-  /** The core's Ready contains the move to the snapshot: the checkpoint must be in the same log batch. */
+  /**
+   * Writes an installed snapshot's checkpoint. Call it when the `Ready` reports the restore, so that both go into the
+   * same WAL batch.
+   */
   persistSwitch(replica: Replica, restored: NonNullable<Ready['restored']>): void {
     const pending = this.#switches.get(replica)
-    assert(pending?.checkpoint.applied.index === restored.index, 'the core was moved by somebody else', restored.index)
+    assert(pending?.checkpoint.applied.index === restored.index, 'the Raft core was restored without a matching snapshot switch', restored.index)
     this.#switches.delete(replica)
     const { checkpoint, done } = pending
     replica.beginCheckpointWrite(checkpoint)
     this.#deps.writer.writeCheckpoints([{ range: replica.range, checkpoint }], () => {
       replica.finishCheckpointWrite(checkpoint)
-      // It brought the journals down to its own floors; ranges split from this one may need more.
+      // The snapshot supplied change logs only down to its own thresholds. Child ranges may still need older records.
       const { bookkeeping } = checkpoint
-      if (replica.hasState) this.clearGaps(replica, snapshotPieces(bookkeeping, [], NO_PROGRESS), bookkeeping.clock)
+      if (replica.hasState) this.clearGaps(replica, snapshotSlices(bookkeeping, [], NO_PROGRESS), bookkeeping.clock)
       this.#orphanedData.deleteUnreferenced()
       done(true)
     })
   }
 
   /**
-   * These parts of the replica's state were lost and written again, and that is durable. What no replica here needs does
-   * not count as missing any more either. `clock`: of that state; the replica may have applied more since.
+   * Tells the state store that these lost slices have been durably rewritten. Gaps that no local replica needs are
+   * cleared too. `clock` is the version of the rewritten state, which the replica may since have passed.
    */
-  clearGaps(replica: Replica, pieces: readonly StateSlice[], clock = replica.clock): void {
+  clearGaps(replica: Replica, slices: readonly StateSlice[], clock = replica.clock): void {
     const { state, inUse } = this.#deps
     if (state.gaps.isEmpty) return
-    const read = inUse().map((piece) => ({ kind: 'records' as const, ...piece }))
-    const byOthers = piecesNeededBy(this.all.filter((each) => each !== replica))
+    const read = inUse().map((slice) => ({ kind: 'records' as const, ...slice }))
+    const byOthers = slicesNeededBy(this.all.filter((each) => each !== replica))
     const replayed = replayedChangeLog(replica.range, clock, byOthers)
-    state.gaps.markFilled([...pieces, replayed], [...byOthers, ...piecesNeededBy([replica]), ...read])
+    state.gaps.markFilled([...slices, replayed], [...byOthers, ...slicesNeededBy([replica]), ...read])
   }
 
-  // ---- what is needed ----
+  // ---- references, for garbage collection ----
 
-  /** Counts new replicas and installed snapshots: nothing else makes replicas need more of the journals than before. */
+  /**
+   * Counts new replicas and installed snapshots, the only events that can increase how much of the change logs is
+   * needed.
+   */
   get addedCount(): number {
     return this.#addedCount
   }
@@ -414,18 +427,25 @@ export class ReplicaLifecycle {
     this.#addedCount++
   }
 
-  /** The replicas here, and those that a start would still find, as their tombstone is not durable yet. */
+  /**
+   * All local replicas, including removed ones that a restart would restore because their tombstone is not durable yet.
+   */
   get all(): readonly Replica[] {
     return [...this.#deps.replicas.values(), ...this.#removing.values()]
   }
 
-  /** Our log has entries of the range, but there is no replica yet: replaying its parent's log up to the split will create it. */
+  /**
+   * Whether the WAL has entries of a range whose replica does not exist yet. Replaying the parent's split will create
+   * it.
+   */
   awaitsSplitReplay(range: RangeId): boolean {
     const known = this.#deps.wal.recovered.get(range)
     return known?.checkpoint === null && !this.#deps.replicas.has(range) && this.minReplicaId(range) === 0
   }
 
-  /** All replicas were restored. Whatever else is in the state store was left by a crash. */
+  /**
+   * Call this once all replicas are restored. Any other data in the state store was left by a crash, and is deleted.
+   */
   onStartup(): void {
     this.#orphanedData.onStartup(storagesBelow(this.#deps.writer.nextStorage))
   }

@@ -1,10 +1,8 @@
 import type { RangeId } from '../../../common/base/ids.js'
-import { NO_VERSION } from '../../../common/base/ids.js'
 import type { StateStore } from '../../storage/types.js'
 import type { Replica } from '../replica.js'
 import type { StateSync } from './state-sync.js'
-
-const THRESHOLD_COMMAND_BYTES = 64
+import { INTERNAL_PROPOSAL } from '../writes/proposals.js'
 
 interface LostOutcomesDeps {
   readonly replicas: ReadonlyMap<RangeId, Replica>
@@ -14,10 +12,11 @@ interface LostOutcomesDeps {
 }
 
 /**
- * Replicas that have lost some of the journal from which their sessions are rebuilt, and that no other replica can
- * replace. As soon as one of them leads it raises its session floor, before it accepts a write: then a request that may
- * already have been answered is refused instead of executed twice. It raises its collection floor, too, so that no
- * watcher skips the lost changes. Afterwards the lost part of the journal is not needed any more.
+ * Recovers sole voters that have lost part of their change log, and with it the outcomes that deduplicate retries. As
+ * soon as such a replica leads, and before it accepts a write, it raises its session expiry threshold. A request that
+ * may already have been answered is then rejected instead of executed twice. The replica also raises its GC threshold,
+ * so that watchers get an error instead of skipping the lost changes. After that, the lost records are no longer
+ * needed.
  */
 export class LostOutcomes {
   readonly #deps: LostOutcomesDeps
@@ -45,10 +44,7 @@ export class LostOutcomes {
       settle: ({ kind }) => {
         if (kind === 'done') done()
       },
-      bytes: THRESHOLD_COMMAND_BYTES,
-      seen: NO_VERSION,
-      expiresAt: Number.POSITIVE_INFINITY,
-      endsEntry: false,
+      ...INTERNAL_PROPOSAL,
     })
     this.#deps.markActive(replica)
   }

@@ -30,7 +30,7 @@ interface OpenReplicasDeps {
 }
 
 const LOST_VOTES_MESSAGE =
-  'the log may have lost votes or acknowledgements of a replica, so it is not started: its range replaces it'
+  'the WAL may have lost votes or acknowledgements of a replica, so it is not started: its range will replace it'
 
 interface RecoveredReplica {
   readonly recovered: Omit<RecoveredRange, 'checkpoint'>
@@ -38,17 +38,22 @@ interface RecoveredReplica {
 }
 
 /**
- * Restores a node's replicas at its start. The ranges that a new cluster starts with get a checkpoint, which contains
- * the storage id of their state, before anything is written under that id. A range that is in the log but has no
- * checkpoint was created by a split: replaying the parent's log will create its replica. If a range's log may have lost
- * votes or acknowledgements, its replica is not restored, and the range replaces it by one with a new id.
+ * Restores a node's replicas at startup.
  *
- * If the state store has lost data that a checkpoint refers to, a new checkpoint records that durably before the node
- * sends anything. Such a replica keeps its term, vote and log, and waits for the missing records or a snapshot, also
- * after further restarts.
+ * - The initial ranges of a new cluster get a checkpoint, which records their storage id, before anything is written
+ *   under that id.
+ * - A range that is in the WAL but has no checkpoint was created by a split. Replaying the parent's log will recreate
+ *   its replica.
+ * - If the WAL may have lost a replica's votes or acknowledgements, the replica is not restored. Its range replaces it
+ *   under a new id.
+ * - If the state store has lost data that a checkpoint refers to, a new checkpoint records that durably before the node
+ *   sends anything. The replica keeps its term, vote and log, and waits for a repair or a snapshot, even across further
+ *   restarts.
+ *
+ * `done` also gets the `broken` replicas, whose session table or meta index could not be fully rebuilt.
  *
  * @throws HoldfastError PERMISSION_DENIED, before anything is written, if a range has a newer range version than this
- * program supports.
+ * binary supports.
  */
 export function openReplicas(
   deps: OpenReplicasDeps,
@@ -75,7 +80,9 @@ export function openReplicas(
   deps.writer.writeCheckpoints(toWrite, () => restoreAll(deps, found, done))
 }
 
-/** The checkpoint, changed if the state that it refers to was lost. */
+/**
+ * Returns the checkpoint unchanged if its state is usable, and otherwise a copy that records the loss or corruption.
+ */
 function applyVerdict(
   checkpoint: Checkpoint,
   { state, stateVerdict: verdict }: Pick<OpenReplicasDeps, 'state' | 'stateVerdict'>,
@@ -115,9 +122,9 @@ function restoreAll(
     const replica = deps.factory.fromCheckpoint(range, recovered, checkpoint)
     replicas.push(replica)
     const wasInitialized = replica.descriptor.replicas.length > 0
-    const what = describeLoss(deps.stateVerdict)
-    if (!replica.hasState && wasInitialized) logLostState(deps.logger, replica, { what, isRepairable: replica.isRepairable })
-    else if (isAffected(deps.stateVerdict, checkpoint)) logUnrepairableState(deps.logger, replica, what)
+    const reason = describeLoss(deps.stateVerdict)
+    if (!replica.hasState && wasInitialized) logLostState(deps.logger, replica, { reason, isRepairable: replica.isRepairable })
+    else if (isAffected(deps.stateVerdict, checkpoint)) logUnrepairableState(deps.logger, replica, reason)
   }
   const withState = replicas.filter(({ hasState }) => hasState)
   const machines = withState.map(({ machine }) => machine)
@@ -138,7 +145,7 @@ function bootstrapCheckpoints(deps: OpenReplicasDeps): { range: RangeId; checkpo
   const initial: { range: RangeId; checkpoint: Checkpoint }[] = []
   for (const descriptor of bootstrap.ranges) {
     const own = descriptor.replicas.find((each) => each.node === self.node)
-    // Created only once: a range that is in our log existed before, or was removed.
+    // Bootstrap a range only once. If the WAL knows it, the replica already exists or was removed.
     if (own === undefined || wal.recovered.has(descriptor.range) || wal.tombstones.has(descriptor.range)) continue
     const storage = (wal.node.nextStorage + initial.length) as StorageId
     const bookkeeping = initialBookkeeping(descriptor)
@@ -151,7 +158,7 @@ function bootstrapCheckpoints(deps: OpenReplicasDeps): { range: RangeId; checkpo
   return initial
 }
 
-/** Rebuilds the meta index as of the checkpoint. `done(false)`: some of the data for it is damaged. */
+/** Rebuilds the meta index as of the checkpoint. Calls `done(false)` if any of its records is corrupt. */
 function restoreIndex(deps: OpenReplicasDeps, meta: Replica | undefined, done: (isIntact: boolean) => void): void {
   if (meta === undefined) return done(true)
   const { span } = meta.descriptor

@@ -9,15 +9,17 @@ const EVERYTHING: Span = { start: '' as Key, end: null }
 type SpansByStorage = ReadonlyMap<StorageId, readonly Span[]>
 
 /**
- * Deletes from the state store what no replica needs any more (see Replica.held): states that were replaced, and the
- * remains of snapshots after a crash. The two halves of a split share a storage id; if one half gets a new state, only
- * its keys are deleted. Data that is not needed once is never needed again: storage ids are not reused, and the keys
- * held under one only become fewer.
+ * Deletes data that no replica references any more (see `Replica.referencedStorages`): replaced states, and partial
+ * snapshots left by a crash. The two ranges of a split share a storage id, so if one of them gets a new state, only its
+ * span is deleted.
+ *
+ * Unreferenced data can never be referenced again, because storage ids are not reused and the spans under an id only
+ * shrink.
  */
 export class OrphanedData {
   readonly #state: Pick<StateStore, 'dropStorage'>
   readonly #replicas: () => Iterable<Pick<Replica, 'referencedStorages'>>
-  /** As of the last call of look(). */
+  /** The spans that were referenced at the last call of `deleteUnreferenced`. */
   #referenced: SpansByStorage = new Map()
   #listed: Replica['referencedStorages'] | null = null
 
@@ -26,7 +28,7 @@ export class OrphanedData {
     this.#replicas = replicas
   }
 
-  /** Call this at the start of the node: any of these storages may have records left by a crash. */
+  /** Deletes whatever a crash may have left in any of these storages. */
   onStartup(storages: readonly StorageId[]): void {
     this.#referenced = new Map(storages.map((storage) => [storage, [EVERYTHING]]))
     this.#listed = null
@@ -35,8 +37,8 @@ export class OrphanedData {
 
   deleteUnreferenced(): void {
     const listed = [...this.#replicas()].flatMap(({ referencedStorages: referenced }) => referenced)
-    // Sorting the spans of ten thousand idle ranges would stop the node for a tenth of a second.
-    if (listed.length === this.#listed?.length && this.#listed.every((piece, at) => piece === listed[at])) return
+    // Return early if nothing changed. Sorting the spans of 10,000 ranges would block the node for about 100 ms.
+    if (listed.length === this.#listed?.length && this.#listed.every((slice, at) => slice === listed[at])) return
     this.#listed = listed
     const referenced = groupByStorage(listed)
     for (const [storage, spans] of this.#referenced) {
@@ -49,16 +51,19 @@ export class OrphanedData {
 }
 
 function groupByStorage(listed: Replica['referencedStorages']): SpansByStorage {
-  const pieces = new Map<StorageId, Span[]>()
+  const slices = new Map<StorageId, Span[]>()
   for (const { storage, span } of listed) {
-    const spans = pieces.get(storage)
-    if (spans === undefined) pieces.set(storage, [span])
+    const spans = slices.get(storage)
+    if (spans === undefined) slices.set(storage, [span])
     else spans.push(span)
   }
-  return new Map([...pieces].map(([storage, spans]) => [storage, mergeSpans(spans)]))
+  return new Map([...slices].map(([storage, spans]) => [storage, mergeSpans(spans)]))
 }
 
-/** Ranges that move away can leave thousands of spans under one storage id, of which few change at a time. */
+/**
+ * The parts of `before` that `now` does not cover. Unchanged spans are skipped cheaply, because one storage id can have
+ * thousands.
+ */
 function releasedSpans(before: readonly Span[], now: readonly Span[]): readonly Span[] {
   const ends = new Map(now.map(({ start, end }) => [start, end]))
   return before.flatMap((span) => (ends.get(span.start) === span.end ? [] : difference(span, now)))

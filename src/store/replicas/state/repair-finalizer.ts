@@ -12,7 +12,7 @@ import { readIndex } from '../index/index-rows.js'
 import type { MetaIndex } from '../index/meta-index.js'
 import type { WalWriter } from '../log/wal-writer.js'
 import type { Replica } from '../replica.js'
-import { NO_PROGRESS, snapshotPieces } from '../snapshots/plan.js'
+import { NO_PROGRESS, snapshotSlices } from '../snapshots/plan.js'
 import type { ReplicaLifecycle } from './lifecycle.js'
 import { restoreSessions } from './sessions-restore.js'
 import type { StateSync } from './state-sync.js'
@@ -29,29 +29,30 @@ export interface RepairFinalizerDeps {
 
 interface FetchedRepair {
   readonly replica: Replica
-  /** What was missing and has been written again. */
-  readonly pieces: readonly StateSlice[]
+  /** The slices that were missing and have been rewritten. */
+  readonly slices: readonly StateSlice[]
   /** Reads below this version may lack records. At most the replica's clock. */
   readonly gcThreshold: Version
-  /** False: it was given up again, replaced or removed, or more records are missing. */
+  /** Gets false if the state was invalidated again, replaced or removed, or if more records went missing. */
   done(isRepaired: boolean): void
 }
 
 /**
- * Makes a given up state, whose missing records were written again, the replica's state. It is as of the same entry as
- * when it was given up, and the replica applies its log from there on. Always in this order:
+ * Puts an invalidated state back into use after `StateRepair` has rewritten its missing records. The state is at the
+ * same applied index as before, and the replica resumes applying its log from there. The order of the steps matters:
  *
- * 1. A state sync makes the records durable, and gives a checkpoint to ranges that were split from this one (see
- *    Lifecycle).
- * 2. A checkpoint in our log says that the state is intact, with a collection floor at least as high as where the
- *    records came from: older versions that were collected there are missing now.
- * 3. The gaps are removed from the record. After a crash before that, the next start finds them, and everything begins
- *    anew. If 3 came before 2, that start could trust the state down to its old floor, and a read at an old version
- *    could miss a key.
- * 4. What is kept in memory is rebuilt, and the cache emptied: from before the damage was noticed, it may know a missing
- *    key as absent.
+ * 1. A state sync makes the records durable, and checkpoints the ranges that were split from this one (see
+ *   `ReplicaLifecycle`).
+ * 2. A checkpoint marks the state as intact. Its GC threshold is at least that of the replicas which supplied the
+ *   records, because versions that they had collected are now missing here too.
+ * 3. The state store clears the gaps. After a crash before this step, the next startup finds the gaps and repeats the
+ *   repair. If this step came before step 2, that startup could trust the state down to its old GC threshold, and a
+ *   read at an old version could miss a key.
+ * 4. The in-memory state is rebuilt. The cache is cleared, because it may have recorded a missing key as absent before
+ *   the corruption was detected.
  *
- * The entries do not depend on the collection floor, so a replica may have a higher one than others at the same entry.
+ * The result of applying an entry does not depend on the GC threshold, so replicas at the same index may have different
+ * thresholds.
  */
 export class RepairFinalizer {
   readonly #deps: RepairFinalizerDeps
@@ -60,15 +61,17 @@ export class RepairFinalizer {
     this.#deps = deps
   }
 
-  /** What the replica's given up state lacks. */
+  /** The slices that are missing from the replica's invalidated state. */
   missing(replica: Replica): readonly StateSlice[] {
-    return this.#deps.state.gaps.missing(snapshotPieces(replica.machine.bookkeeping, replica.readableStorages, NO_PROGRESS))
+    return this.#deps.state.gaps.missing(snapshotSlices(replica.machine.bookkeeping, replica.readableStorages, NO_PROGRESS))
   }
 
   /**
-   * Whether the state must be replaced by a snapshot. Its keys may have become part of another range here that was not
-   * split from this one. Or they are also those of a range that was split from it later than the state: what that range
-   * has collected since would be missing when the log is replayed.
+   * Whether the state cannot be repaired and must be replaced by a snapshot. There are two cases:
+   *
+   * - Some of its keys now belong to another local range that was not split from this one.
+   * - It shares stored keys with a child range that was split off after its applied index. Replaying the log could need
+   *   versions that the child has garbage collected since.
    */
   requiresSnapshot(replica: Replica): boolean {
     const { all } = this.#deps.lifecycle
@@ -82,7 +85,7 @@ export class RepairFinalizer {
   }
 
   #afterSync(repair: FetchedRepair, stateEpoch: number): void {
-    const { replica, pieces, gcThreshold, done } = repair
+    const { replica, slices, gcThreshold, done } = repair
     const isCurrent = (): boolean => replica.isRepairable && replica.stateEpoch === stateEpoch
     if (!isCurrent() || this.requiresSnapshot(replica)) return done(false)
     const { lifecycle, stateSync, writer } = this.#deps
@@ -95,15 +98,15 @@ export class RepairFinalizer {
     writer.writeCheckpoints([{ range: replica.range, checkpoint }], () => {
       if (!isCurrent()) return done(false)
       replica.finishCheckpointWrite(checkpoint)
-      // More was damaged, perhaps even what was just written.
-      if (!isSame(this.missing(replica), pieces)) return done(false)
-      lifecycle.clearGaps(replica, pieces)
+      // More corruption was found, possibly in the records that were just written.
+      if (!isSame(this.missing(replica), slices)) return done(false)
+      lifecycle.clearGaps(replica, slices)
       this.#resetCache(replica, () =>
         this.#restore(bookkeeping, replica, (machine, rows) => {
-          // More may have been found damaged meanwhile. It is reported only once, so nobody would notice it later.
+          // Check for new gaps once more. Corruption is reported only once, so it would go unnoticed later.
           if (machine === null || !isCurrent() || this.missing(replica).length > 0) return done(false)
           replica.resume(machine)
-          // In the same step, as entries applied from now on build on it.
+          // Replace the meta index in the same step, because entries applied from now on update it.
           if (replica.range === META_RANGE) this.#deps.index.replace(rows)
           done(true)
         }),
@@ -111,7 +114,9 @@ export class RepairFinalizer {
     })
   }
 
-  /** Earlier writes of the replica may have to reach LevelDB first. */
+  /**
+   * Clears the cached records of the replica's storages. Its buffered writes may have to be synced to LevelDB first.
+   */
   #resetCache(replica: Replica, done: () => void): void {
     const { state, stateSync } = this.#deps
     if (state.tryActivateIngested(replica.readableStorages)) done()
@@ -137,7 +142,7 @@ export class RepairFinalizer {
   }
 }
 
-/** Whether another replica here has some of its keys in the same storage. */
+/** Whether another local replica has an overlapping span in the same storage. */
 export function sharesKeys(replica: Replica, all: Iterable<Replica>): boolean {
   for (const other of all) {
     if (other === replica) continue

@@ -14,22 +14,24 @@ interface PendingCheckpoint {
 }
 
 /**
- * Writes checkpoints. A range's last checkpoint contains D, the index up to which its state is durable in the state
- * store and after which replay starts.
+ * Syncs the state store and writes checkpoints. A range's checkpoint records the index up to which its state is
+ * durable, and replay after a restart begins there. The order of the steps makes this safe:
  *
- * The order is what makes this safe. (1) In one turn, record the bookkeeping of every range at its applied index. (2)
- * Sync the state store: everything written to it before that turn becomes durable. (3) Only then write the recorded
- * checkpoints to our log, all in one batch. (4) Only when that is synced may the entries below D be dropped. If (3)
- * came before (2), a power cut could leave a D above a gap in LevelDB, and acknowledged writes would be lost (test:
- * 'replays the entries that a power cut removed from the state'). All ranges are in one batch, as the child of a split
- * must have a checkpoint when its parent's D passes the split.
+ * 1. In one loop iteration, capture the bookkeeping of every range at its applied index.
+ * 2. Sync the state store, which makes everything applied so far durable.
+ * 3. Write the captured checkpoints to the WAL. They share one batch, because a split's child must have a checkpoint as
+ *   soon as its parent's checkpoint is past the split.
+ * 4. Once that batch is synced, the entries below the checkpoints may be dropped.
  *
- * A start recreates a child without a checkpoint by replay, which writes all of its journal again. So damage found at
- * that start hides none of it any more once there is a checkpoint.
+ * If step 3 came before step 2, a power failure could leave a checkpoint that covers data which LevelDB has lost, and
+ * acknowledged writes would disappear (test: 'replays the entries that a power failure removed from the state').
  *
- * A replica that was removed or got a new state during the sync is left out, as its checkpoint would refer to a state
- * that our log has already replaced (test: 'a checkpoint taken before a snapshot was installed is not written after
- * it').
+ * A child range without a checkpoint is recreated by replay, which rewrites its whole change log. Its first checkpoint
+ * therefore clears any gaps that were recorded for that change log.
+ *
+ * A replica that was removed or got a new state during the sync is skipped, because its checkpoint would describe a
+ * state that the WAL has already replaced (test: 'skips the checkpoint of a replica that was replaced or removed during
+ * the sync').
  */
 export class StateSync {
   readonly #wal: Wal
@@ -81,24 +83,30 @@ export class StateSync {
     return true
   }
 
-  /** Counts applied commands, those of a replay included: every start replays them until a checkpoint covers them. */
+  /**
+   * Counts applied commands. Replayed ones count too, because every restart replays them until a checkpoint covers
+   * them.
+   */
   countApplied(commands: number): void {
     this.#appliedCommands += commands
   }
 
-  /** Whether replay would delay a start. Check this at intervals: under load it is soon true again, and each sync costs an fsync. */
+  /**
+   * Whether a restart would have too many commands to replay. Poll this at intervals: under load it soon becomes true
+   * again, and each sync costs an fsync.
+   */
   get isReplayLong(): boolean {
     return this.#limits.exceeds('replayCommandsTarget', this.#appliedCommands)
   }
 
-  /** Makes the next turn start a sync, however little was logged. */
+  /** Makes the next loop iteration start a sync, however little was logged. */
   request(): void {
     this.#isRequested = true
   }
 
   /**
-   * A split was applied. The child has no checkpoint before the next sync. Until then its votes and log on this node
-   * are usable only as long as the parent's state exists, from which a start would recreate it.
+   * Requests a sync to give a split's child its first checkpoint. Until then, the child's votes and log are usable only
+   * while the parent's state exists, because a restart would recreate the child from it.
    */
   requestForChild(): void {
     this.#isRequested ||= !this.#buggify('late checkpoint')
@@ -177,7 +185,7 @@ export class StateSync {
   }
 }
 
-/** Its log is empty, and its checkpoint says so: true of most ranges at rest. */
+/** Whether the Raft log is empty and the checkpoint is up to date, as it is for most quiescent ranges. */
 function isFullyCheckpointed(replica: Replica): boolean {
   return !replica.needsCheckpoint(replica.truncated) && replica.truncated === replica.raft.lastIndex
 }

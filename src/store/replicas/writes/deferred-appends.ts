@@ -2,7 +2,7 @@ import { type LogIndex, NO_INDEX } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Raft } from '../../raft/raft.js'
 
-/** Among many, a range is looked at only in one of this many rounds. */
+/** When many ranges have deferred appends, they are checked only once in this many rounds. */
 const ROUNDS_PER_CHECK = 3
 
 interface Leader {
@@ -10,12 +10,13 @@ interface Leader {
 }
 
 /**
- * The leaders that have kept entries back from the peers that a commit does not need (decision 0026). A few send them in
- * the next round. If writes are spread over many ranges, that would still be a message for each entry: those leave it to
- * their next heartbeat, unless a commit is overdue.
+ * Tracks the leaders that have deferred their appends to followers which are not needed for a quorum (decision 0026).
+ * If there are few such leaders, they send the appends in the next round, a few milliseconds later. If writes are
+ * spread over many ranges, that would still cost one message per entry. The leaders then wait for their next heartbeat,
+ * unless a commit is overdue.
  */
 export class DeferredAppends<T extends Leader> {
-  /** Each with the end of its log at the last look. */
+  /** Maps each leader to its last log index at the previous check. */
   readonly #leaders = new Map<T, LogIndex>()
   readonly #limits: Limits
   #rounds = 0
@@ -32,7 +33,9 @@ export class DeferredAppends<T extends Leader> {
     if (!this.#leaders.has(leader)) this.#leaders.set(leader, NO_INDEX)
   }
 
-  /** A round, every few milliseconds. Returns those that have to send now. */
+  /**
+   * Runs one round, and returns the leaders that must send their deferred appends now. Call it every few milliseconds.
+   */
   takeDue(): T[] {
     const areMany = this.#limits.exceeds('promptDeferralsMax', this.#leaders.size)
     const due: T[] = []
@@ -40,7 +43,7 @@ export class DeferredAppends<T extends Leader> {
     for (const [leader, previousLastIndex] of this.#leaders) {
       const { commit, lastIndex } = leader.raft
       if (!areMany || commit < previousLastIndex) due.push(leader)
-      // It is added again with its next entry.
+      // A leader that is dropped here is added again when it defers another entry.
       if (!areMany || commit < previousLastIndex || lastIndex === previousLastIndex) this.#leaders.delete(leader)
       else this.#leaders.set(leader, lastIndex)
     }

@@ -27,7 +27,7 @@ export interface LeaderTransfersDeps {
   readonly routes: Routes
   readonly diskSpace: Pick<DiskSpace, 'isFull'>
   readonly outbox: { reply(sink: ReplySink, reply: Reply): void }
-  /** Placement is to leave the lead on that node. */
+  /** Tells the allocator to leave the range's leadership on node `to`. */
   pin(replica: Replica, to: NodeId): void
   monotonicMs(): number
   markActive(replica: Replica): void
@@ -51,10 +51,13 @@ export class LeaderTransfers {
   }
 
   get queue(): QueueUsage {
-    return { name: 'transfers of leads', length: this.#waiting.length, bound: this.#deps.limits.transfersWaitingMax }
+    return { name: 'leadership transfers', length: this.#waiting.length, bound: this.#deps.limits.transfersWaitingMax }
   }
 
-  /** `replica` must lead. Answers at once if there is nothing to wait for. */
+  /**
+   * Handles a client's transfer request. `replica` must be the leader. Replies immediately if there is nothing to wait
+   * for.
+   */
   begin(replica: Replica, request: TransferRequest, sink: ReplySink): void {
     const { monotonicMs, outbox, markActive } = this.#deps
     this.#deps.pin(replica, request.to)
@@ -66,14 +69,14 @@ export class LeaderTransfers {
     markActive(replica)
   }
 
-  /** null: the transfer was started. */
+  /** Starts a transfer to node `to`. Returns null if it was started, and otherwise the reason why not. */
   tryTransfer(replica: Replica, to: NodeId): ReplyError | null {
     const { range, raft } = replica
     const voters = raft.configuration.voters
     const target = voters.find((id) => replica.nodeOf(id) === to)
     if (target === undefined) {
       const nodes = voters.map((id) => replica.nodeOf(id)).join(', ')
-      return failure('INVALID_ARGUMENT', `node ${to} holds no voter of range ${range}; those are on nodes ${nodes}`)
+      return failure('INVALID_ARGUMENT', `node ${to} holds no voter of range ${range}; its voters are on nodes ${nodes}`)
     }
     replica.syncTicks()
     if (!replica.isLeader) return this.#deps.routes.notLeader(replica)
@@ -96,14 +99,14 @@ export class LeaderTransfers {
     })
   }
 
-  /** null: the result is not known yet. */
+  /** The reply to a pending transfer, or null if its result is not known yet. */
   #replyIfFinished({ replica, request, expiresAt }: PendingTransfer, nowMs: number): Reply | null {
     const { leaderNode, isLeader, raft, range } = replica
     if (leaderNode === request.to) return transferredReply(request)
     if (!isLeader && leaderNode !== null) return errorReply(request.id, this.#deps.routes.notLeader(replica))
     if ((!isLeader || raft.isTransferring) && nowMs < expiresAt) return null
     const leaderStatus = isLeader ? `node ${leaderNode} still leads` : 'its leader is unknown'
-    // The request to campaign was sent: a voter that has received it campaigns without asking again.
+    // The outcome is unknown because the target may already have been told to campaign, and that cannot be revoked.
     const message = `node ${request.to} has not become the leader of range ${range} in time: ${leaderStatus}, but it may still be elected`
     return errorReply(request.id, failure('OUTCOME_UNKNOWN', message))
   }
@@ -125,7 +128,7 @@ function transferredReply({ id }: TransferRequest): Reply {
 /** Why a voter can't take over leadership now; null if no reason is known. */
 function transferObstacle(replica: Replica, target: ReplicaId, quietTicksMax: number): string | null {
   const progress = replica.raft.status().progress.find((each) => each.replica === target)
-  if (progress === undefined || progress.quietTicks > quietTicksMax) return 'it does not answer'
+  if (progress === undefined || progress.quietTicks > quietTicksMax) return 'it is not responding'
   if (progress.forgotten) return 'its replica has lost data and is being replaced'
   return progress.state === 'replicate' ? null : 'it is still catching up'
 }

@@ -1,5 +1,5 @@
 import { assert } from '../../../common/base/assert.js'
-import type { LogIndex, Term, Version } from '../../../common/base/ids.js'
+import { NO_VERSION, type LogIndex, type Term, type Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import { maxVersion, nextVersion } from '../../../common/base/version.js'
 import type { Command } from '../../kv/types.js'
@@ -13,11 +13,14 @@ export interface Proposal {
   readonly bytes: number
   /** The command's version must be higher than this one. */
   readonly seen: Version
-  /** In milliseconds of the monotonic clock. After this time the proposal is refused instead of proposed. */
+  /** In milliseconds of the monotonic clock. After this time the proposal is rejected instead of proposed. */
   readonly expiresAt: number
-  /** Must be the last command of its entry; for splits. */
+  /** Whether the command must be the last one in its entry, as a split must. */
   readonly endsEntry: boolean
 }
+
+/** The fields shared by the small commands that the store proposes itself, which have no client and no deadline. */
+export const INTERNAL_PROPOSAL = { bytes: 64, seen: NO_VERSION, expiresAt: Number.POSITIVE_INFINITY, endsEntry: false }
 
 /** The commands of an entry proposed by this node, in order, with their callers. */
 export interface ProposedEntry {
@@ -61,7 +64,7 @@ export class Proposals {
     return this.#bytes
   }
 
-  /** False: the limit is reached, and the proposal was not accepted. */
+  /** Queues a proposal. Returns false, and never settles it, if the queue is full. */
   offer(proposal: Proposal): boolean {
     if (this.#limits.exceeds('rangeProposalBytesMax', this.#bytes + proposal.bytes)) return false
     this.#bytes += proposal.bytes
@@ -125,19 +128,19 @@ export class Proposals {
     this.#inFlight.delete(at.index)
     this.#bytes -= entry.bytes
     if (entry.term === at.term) return entry
-    const error = failure('NOT_LEADER', 'another leader has written this log index')
+    const error = failure('NOT_LEADER', 'the write was not committed because a new leader overwrote its log entry')
     for (const proposal of entry.proposals) proposal.settle(failed(error))
     return null
   }
 
   /**
-   * This node lost leadership: waiting proposals were never in the log, but those in flight may still be committed by
-   * the next leader.
+   * Settles all proposals after a loss of leadership. The results differ because waiting proposals never reached the
+   * log, whereas the next leader may still commit those in flight.
    */
   onLeadershipLost(settleWaiting: ProposalResult, settleInFlight: ProposalResult): void {
     const waiting = this.#waiting
     const inFlight = [...this.#inFlight.values()].flatMap((entry) => entry.proposals)
-    // `settle` may offer new proposals at once.
+    // Reset first, because a `settle` callback may offer new proposals.
     this.#waiting = []
     this.#inFlight.clear()
     this.#bytes = 0

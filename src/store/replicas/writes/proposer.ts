@@ -64,19 +64,19 @@ export class Proposer {
     const timestamp = commands.at(-1)!.version
     const payload = this.#host.codec.encodeCommands(commands)
     const at = this.#raft.propose({ kind: 'commands', timestamp, payload })
-    assert(at !== null, 'a leader takes proposals', this.#descriptor.range)
+    assert(at !== null, 'a leader that can propose must accept the entry', this.#descriptor.range)
     this.#lastProposed = timestamp
     this.#proposals.proposed(at.index, { term: at.term, commands, proposals, bytes })
     this.#state.prefetch(commands)
   }
 
-  /** Whether a membership change may be proposed: the last one is applied, and the core would accept one. */
+  /** Whether a membership change may be proposed: the last one is applied, and the Raft core would accept one. */
   get mayChangeReplicas(): boolean {
     if (this.#state.storages.length === 0 || !this.#raft.canChangeConfiguration()) return false
     return isSameConfiguration(configurationOf(this.#descriptor.replicas), this.#raft.configuration)
   }
 
-  /** Proposes a membership change in an entry of its own. False: not possible now. */
+  /** Proposes a membership change as a separate entry. Returns false if that is not possible now. */
   proposeReplicas(change: { replicas: readonly ReplicaDescriptor[]; nextReplica: ReplicaId }): boolean {
     if (!this.mayChangeReplicas) return false
     const above = maxVersion(maxVersion(this.#lastProposed, this.#raft.lastTimestamp), this.#clock)
@@ -89,19 +89,22 @@ export class Proposer {
     return true
   }
 
-  /** Timestamp for an entry that the core itself writes, such as the no-op of a new term. */
+  /** Timestamp for an entry that the Raft core itself writes, such as the no-op of a new term. */
   timestampAbove(above: Version): Version {
     const highest = maxVersion(maxVersion(above, this.#lastProposed), this.#clock)
     this.#lastProposed = maxVersion(nextVersion(highest), this.#host.now())
     return this.#lastProposed
   }
 
-  /** Makes the log's timestamps reach `version`, with an empty entry unless one is in flight: the replicas' clocks follow. */
+  /**
+   * Advances the Raft log, and so every replica's clock, to `version`. Proposes an empty entry unless the last entry
+   * already reaches it.
+   */
   advanceTo(version: Version): void {
     if (!this.#raft.canPropose() || this.#raft.lastTimestamp >= version) return
     const timestamp = maxVersion(this.timestampAbove(this.#raft.lastTimestamp), version)
     this.#lastProposed = timestamp
     const at = this.#raft.propose({ kind: 'noop', timestamp, payload: NO_PAYLOAD })
-    assert(at !== null, 'a leader takes proposals', this.#descriptor.range)
+    assert(at !== null, 'a leader that can propose must accept the entry', this.#descriptor.range)
   }
 }

@@ -4,14 +4,14 @@ import { type Random, randomBelow } from '../../../common/base/ports.js'
 import type { ReplyError } from '../../../common/protocol/requests.js'
 import { failure } from '../replies.js'
 
-/** Ids requested at once, unless more splits wait. Ids that a node has not used when it stops are lost. */
+/** The minimum number of ids per request. Ids that are unused when the node stops are never reused. */
 const IDS_PER_REQUEST = 4
 /** Ticks after which an unanswered request is repeated. */
 const REPEAT_TICKS = 25
-/** Limit for the requests whose answers are still accepted. */
+/** The number of outstanding requests whose replies are still accepted. */
 const UNANSWERED_MAX = 64
 
-/** Exactly one of the two is called, once. */
+/** A split that is waiting for a range id. Either `use` or `reject` is called, exactly once. */
 export interface IdWaiter {
   use(id: RangeId): void
   reject(error: ReplyError): void
@@ -45,7 +45,7 @@ export class RangeIdPool {
     return this.#ids
   }
 
-  /** False: too many requests wait, and this one was not accepted. */
+  /** Passes an id to the waiter, now or when one arrives. Returns false if too many splits are already waiting. */
   take(waiter: IdWaiter): boolean {
     if (this.#limits.exceeds('splitsWaitingMax', this.#waiting.length + 1)) return false
     const id = this.#ids.shift()
@@ -64,8 +64,8 @@ export class RangeIdPool {
   }
 
   /**
-   * Answers to older requests are used too, as their ids belong to this node. A node that can't allocate ids may answer
-   * before the one that can.
+   * Handles a reply. Replies to earlier requests count too, because their ids belong to this node. A negative reply is
+   * ignored, because the meta range's leader may still answer the same request.
    */
   onAllocated(request: number, first: number | null): void {
     const count = this.#unanswered.get(request)

@@ -22,9 +22,9 @@ const descriptor: Descriptor = {
   nextReplica: id(9),
 }
 
-function replicaOf(of: number, parts: { id: number; hasState: boolean; from?: string; to?: string }): Replica {
-  const span = { start: k(parts.from ?? 'a'), end: k(parts.to ?? 'm') }
-  const fake = { range: of, ...parts, overlaps: (other: Descriptor['span']) => overlaps(span, other) }
+function replicaOf(of: number, options: { id: number; hasState: boolean; from?: string; to?: string }): Replica {
+  const span = { start: k(options.from ?? 'a'), end: k(options.to ?? 'm') }
+  const fake = { range: of, ...options, overlaps: (other: Descriptor['span']) => overlaps(span, other) }
   return fake as unknown as Replica
 }
 
@@ -35,7 +35,7 @@ function node(lowest = 0, isSkipped = false) {
   const created: number[] = []
   const voters: number[] = []
   const discarded: Replica[] = []
-  const placement = new ReplicaCreator({
+  const creator = new ReplicaCreator({
     replicas,
     random: new SeededRandom(1),
     minReplicaId: () => id(lowest),
@@ -49,9 +49,9 @@ function node(lowest = 0, isSkipped = false) {
     send: (_, message) => sent.push(message),
   })
   const append = (to: number, type: Message['type'] = 'append') =>
-    placement.onUnknownReplica(leader, { type, range, to } as unknown as Message)
+    creator.onUnknownReplica(leader, { type, range, to } as unknown as Message)
   const place = (replica: number, nonce: number | null, by = descriptor) =>
-    placement.onPlace(leader, { type: 'place', replica: id(replica), descriptor: by, nonce })
+    creator.onPlace(leader, { type: 'place', replica: id(replica), descriptor: by, nonce })
   const nonce = () => sent.flatMap((message) => (message.type === 'vacant' ? [message.nonce] : [])).at(-1)!
   return { replicas, sent, created, voters, discarded, append, place, nonce }
 }
@@ -67,7 +67,7 @@ describe('a node without the requested replica', () => {
     expect(sent).toEqual(new Array(2).fill({ type: 'absent', range, replica: 1 }))
   })
 
-  it('creates nothing below its tombstone, but reports it: the range may still count on that id', () => {
+  it('reports a tombstoned id as vacant, but never recreates it', () => {
     const { append, place, nonce, sent, created } = node(5)
     append(4)
     place(4, null)
@@ -80,12 +80,12 @@ describe('a node without the requested replica', () => {
     place(4, 12_345)
     place(4, null)
     expect(created).toEqual([])
-    const given = nonce()
-    place(4, given)
-    place(4, given)
+    const issued = nonce()
+    place(4, issued)
+    place(4, issued)
     expect(created).toEqual([4])
     place(5, null)
-    expect(nonce()).not.toBe(given)
+    expect(nonce()).not.toBe(issued)
   })
 
   it('does not report a replica as vacant while it is being created, as it would be replaced immediately', () => {

@@ -11,7 +11,7 @@ import { RangeIdPool } from '../../../src/store/replicas/writes/range-id-pool.js
 import { SimProcess } from '../../../src/testing/simulator/world/process.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { Scheduler } from '../../../src/testing/simulator/world/scheduler.js'
-import { Bench } from './bench.js'
+import { StoreHarness } from './harness.js'
 import { Followers } from './followers.js'
 import { Client, DATA, k } from './requests.js'
 
@@ -24,7 +24,7 @@ function process() {
 }
 
 describe('ticks', () => {
-  it('are at most one per turn, however late the turn is', async () => {
+  it('are at most one per loop iteration, however late the loop iteration is', async () => {
     const { scheduler, process: own } = process()
     const ticker = new Ticker(own.clock, limits, { isIdle: () => false, wake: () => {} })
     ticker.start()
@@ -60,14 +60,14 @@ describe('ticks', () => {
     expect(await run(limits.heartbeatTicks - 1)).toBe(0)
   })
 
-  it('are counted without a turn while no timeout expires', async () => {
+  it('are counted without a loop iteration while no timeout expires', async () => {
     const { scheduler, process: own } = process()
-    let turns = 0
-    const ticker = new Ticker(own.clock, limits, { isIdle: (tick) => tick < 10, wake: () => turns++ })
+    let iterations = 0
+    const ticker = new Ticker(own.clock, limits, { isIdle: (tick) => tick < 10, wake: () => iterations++ })
     ticker.start()
     await scheduler.runUntil(limits.tickMs * 9 + 1)
     ticker.catchUp()
-    expect({ ticks: ticker.now, turns }).toEqual({ ticks: 9, turns: 0 })
+    expect({ ticks: ticker.now, turns: iterations }).toEqual({ ticks: 9, turns: 0 })
   })
 
   it('that share a timer are counted before an input, not after it', async () => {
@@ -90,7 +90,7 @@ describe('ticks', () => {
     expect(ticker.take()).toBe(true)
   })
 
-  it('that share a timer do not count if the process has stood still', async () => {
+  it('that share a timer do not count if the process has stalled', async () => {
     const { scheduler, process: own } = process()
     const ticker = new Ticker(own.clock, limits, { isIdle: () => true, wake: () => {} })
     ticker.start()
@@ -102,14 +102,14 @@ describe('ticks', () => {
     expect(ticker.now).toBe(1)
   })
 
-  it('a tick with an expiring timeout runs in a turn after the received frames, and no later tick before it', async () => {
+  it('a tick with an expiring timeout runs in a loop iteration after the received frames, and no later tick before it', async () => {
     const { scheduler, process: own } = process()
-    let turns = 0
-    const ticker = new Ticker(own.clock, limits, { isIdle: (tick) => tick !== 3, wake: () => turns++ })
+    let iterations = 0
+    const ticker = new Ticker(own.clock, limits, { isIdle: (tick) => tick !== 3, wake: () => iterations++ })
     ticker.start()
     await scheduler.runUntil(limits.tickMs * 8 + 1)
     expect(ticker.now).toBe(2)
-    expect(turns).toBeGreaterThan(0)
+    expect(iterations).toBeGreaterThan(0)
     expect(ticker.take()).toBe(true)
     expect(ticker.now).toBe(3)
     await scheduler.runUntil(limits.tickMs * 10 + 1)
@@ -117,7 +117,7 @@ describe('ticks', () => {
     expect(ticker.now).toBe(5)
   })
 
-  it('end when it is stopped', async () => {
+  it('end when the ticker is stopped', async () => {
     const { scheduler, process: own } = process()
     const ticker = new Ticker(own.clock, limits, { isIdle: () => false, wake: () => {} })
     ticker.start()
@@ -129,24 +129,24 @@ describe('ticks', () => {
 
 describe('the pool of range ids', () => {
   function pool(own: Partial<LimitValues> = {}) {
-    const asked: number[] = []
-    const ids = new RangeIdPool(new SeededRandom('ids'), { ...limits, ...own }, (request) => asked.push(request))
-    const got: (number | string)[] = []
+    const requests: number[] = []
+    const ids = new RangeIdPool(new SeededRandom('ids'), { ...limits, ...own }, (request) => requests.push(request))
+    const results: (number | string)[] = []
     const take = (expiresAt = 1_000) =>
-      ids.take({ expiresAt, use: (id) => got.push(id), reject: ({ code }) => got.push(code) })
-    return { ids, asked, got, take }
+      ids.take({ expiresAt, use: (id) => results.push(id), reject: ({ code }) => results.push(code) })
+    return { ids, requests, results, take }
   }
 
   it('sends one request for all waiting splits, and uses each id once', () => {
-    const { ids, asked, got, take } = pool()
+    const { ids, requests, results, take } = pool()
     for (let i = 0; i < 3; i++) take()
-    expect(asked).toHaveLength(1)
-    ids.onAllocated(asked[0]!, 10)
-    expect(got).toEqual([10, 11, 12])
+    expect(requests).toHaveLength(1)
+    ids.onAllocated(requests[0]!, 10)
+    expect(results).toEqual([10, 11, 12])
     take()
-    expect(got).toEqual([10, 11, 12, 13])
+    expect(results).toEqual([10, 11, 12, 13])
     take()
-    expect(asked).toHaveLength(2)
+    expect(requests).toHaveLength(2)
   })
 
   it('limits the number of waiting splits', () => {
@@ -155,52 +155,52 @@ describe('the pool of range ids', () => {
   })
 
   it('accepts an answer once, and none without a request', () => {
-    const { ids, asked, got, take } = pool()
+    const { ids, requests, results, take } = pool()
     for (let i = 0; i < 6; i++) take()
-    ids.onAllocated(asked[0]!, 10)
-    ids.onAllocated(asked[0]!, 10)
-    ids.onAllocated(asked[0]! + 1_000, 90)
-    expect(got).toEqual([10, 11, 12, 13])
+    ids.onAllocated(requests[0]!, 10)
+    ids.onAllocated(requests[0]!, 10)
+    ids.onAllocated(requests[0]! + 1_000, 90)
+    expect(results).toEqual([10, 11, 12, 13])
   })
 
   it('repeats the request until there is an answer with ids, and accepts late ones', () => {
-    const { ids, asked, got, take } = pool()
+    const { ids, requests, results, take } = pool()
     take()
     for (let tick = 0; tick < 25; tick++) ids.tick(0)
-    expect(asked).toHaveLength(2)
-    ids.onAllocated(asked[1]!, null)
-    expect(got).toEqual([])
-    ids.onAllocated(asked[0]!, 10)
-    expect(got).toEqual([10])
+    expect(requests).toHaveLength(2)
+    ids.onAllocated(requests[1]!, null)
+    expect(results).toEqual([])
+    ids.onAllocated(requests[0]!, 10)
+    expect(results).toEqual([10])
     for (let tick = 0; tick < 100; tick++) ids.tick(0)
-    expect(asked).toHaveLength(2)
+    expect(requests).toHaveLength(2)
   })
 
   it('accepts the answer of the node that has ids, even if another one answered first that it has none', () => {
-    const { ids, asked, got, take } = pool()
+    const { ids, requests, results, take } = pool()
     take()
-    ids.onAllocated(asked[0]!, null)
-    ids.onAllocated(asked[0]!, 10)
-    expect(got).toEqual([10])
+    ids.onAllocated(requests[0]!, null)
+    ids.onAllocated(requests[0]!, 10)
+    expect(results).toEqual([10])
   })
 
-  it('refuses splits after their deadline, and new ones above the limit', () => {
-    const { ids, asked, got, take } = pool()
+  it('rejects splits after their deadline, and new ones above the limit', () => {
+    const { ids, requests, results, take } = pool()
     take(50)
     for (let i = 0; i < 999; i++) expect(take(1_000)).toBe(true)
     expect(take()).toBe(false)
     ids.tick(50)
-    expect(got).toEqual(['DEADLINE_EXCEEDED'])
+    expect(results).toEqual(['DEADLINE_EXCEEDED'])
     expect(take()).toBe(true)
     ids.rejectAll(failure('UNAVAILABLE', ''))
-    expect(got).toHaveLength(1_001)
-    expect(got.at(-1)).toBe('UNAVAILABLE')
-    ids.onAllocated(asked[0]!, 10)
-    expect(got).toHaveLength(1_001)
+    expect(results).toHaveLength(1_001)
+    expect(results.at(-1)).toBe('UNAVAILABLE')
+    ids.onAllocated(requests[0]!, 10)
+    expect(results).toHaveLength(1_001)
   })
 })
 
-function descriptor(range: number, parts: Partial<Descriptor> = {}): Descriptor {
+function descriptor(range: number, options: Partial<Descriptor> = {}): Descriptor {
   const replicas = [{ replica: 1 as ReplicaId, node: 1 as NodeId, role: 'voter' as const }]
   const span = { start: k('a'), end: k('m') }
   return {
@@ -210,7 +210,7 @@ function descriptor(range: number, parts: Partial<Descriptor> = {}): Descriptor 
     epoch: 0,
     replicas,
     nextReplica: 2 as ReplicaId,
-    ...parts,
+    ...options,
   }
 }
 
@@ -268,71 +268,71 @@ describe('the meta index', () => {
 })
 
 describe('joining', () => {
-  async function join(bench: Bench, token: string): Promise<JoinResult> {
+  async function join(harness: StoreHarness, token: string): Promise<JoinResult> {
     const results: JoinResult[] = []
-    bench.store.join({ token, clientAddress: 'new:7400', peerAddress: 'new:7500', pid: 1 }, (result) =>
+    harness.store.join({ token, clientAddress: 'new:7400', peerAddress: 'new:7500', pid: 1 }, (result) =>
       results.push(result),
     )
-    await bench.runWhile(() => results.length === 0)
+    await harness.runWhile(() => results.length === 0)
     return results[0]!
   }
 
   it('the same token gets the same node id, even after a restart; others get other ids, and none is an initial one', async () => {
-    const bench = await Bench.open()
-    await bench.leads(1)
-    await bench.runFor(2_000)
-    const first = await join(bench, 'token a')
+    const harness = await StoreHarness.open()
+    await harness.waitForLeadership(1)
+    await harness.runFor(2_000)
+    const first = await join(harness, 'token a')
     expect(first).toMatchObject({ kind: 'joined' })
-    const second = await join(bench, 'token b')
-    expect(await join(bench, 'token a')).toEqual(first)
+    const second = await join(harness, 'token b')
+    expect(await join(harness, 'token a')).toEqual(first)
     expect(second).not.toEqual(first)
     expect([first, second].map((result) => result.kind === 'joined' && result.node > 1)).toEqual([true, true])
-    await bench.runFor(100)
-    expect(bench.store.node(first.kind === 'joined' ? first.node : (0 as NodeId))?.peerAddress).toBe('new:7500')
-    bench.crash()
-    await bench.start()
-    await bench.leads(1)
-    expect(await join(bench, 'token a')).toEqual(first)
+    await harness.runFor(100)
+    expect(harness.store.node(first.kind === 'joined' ? first.node : (0 as NodeId))?.peerAddress).toBe('new:7500')
+    harness.crash()
+    await harness.start()
+    await harness.waitForLeadership(1)
+    expect(await join(harness, 'token a')).toEqual(first)
   })
 
-  it('is referred to another node by one that does not lead the meta range', async () => {
-    const bench = await Bench.open({ nodes: 3 })
-    expect(await join(bench, 'token')).toEqual({ kind: 'redirect', leader: null })
+  it('is redirected by a node that does not lead the meta range', async () => {
+    const harness = await StoreHarness.open({ nodes: 3 })
+    expect(await join(harness, 'token')).toEqual({ kind: 'redirect', leader: null })
   })
 
   it('the address announced by a node is preferred to an older one in the index', async () => {
     const indexed: string[] = []
-    const bench = await Bench.open({
+    const harness = await StoreHarness.open({
       nodes: 3,
       onApplied: (_, { records }) => void indexed.push(...records.map(({ key }) => key)),
     })
-    new Followers(bench)
+    new Followers(harness)
     const moved = { ...info(2), peerAddress: 'elsewhere:7500' }
-    bench.store.nodeSeen(moved)
-    await bench.runWhile(() => !indexed.includes(nodeKey(2 as NodeId)))
-    expect(bench.store.node(2 as NodeId)).toEqual(moved)
+    harness.store.nodeSeen(moved)
+    await harness.runWhile(() => !indexed.includes(nodeKey(2 as NodeId)))
+    expect(harness.store.node(2 as NodeId)).toEqual(moved)
   })
 
   it('nodes in the index are known after a restart, before they send anything', async () => {
-    const bench = await Bench.open()
-    await bench.leads(1)
-    await bench.runFor(2_000)
-    const joined = await join(bench, 'token')
-    await bench.runFor(100)
-    await bench.stop()
-    await bench.start()
-    expect(bench.store.node(joined.kind === 'joined' ? joined.node : (0 as NodeId))).toMatchObject({ pid: 1 })
+    const harness = await StoreHarness.open()
+    await harness.waitForLeadership(1)
+    await harness.runFor(2_000)
+    const joined = await join(harness, 'token')
+    await harness.runFor(100)
+    await harness.stop()
+    await harness.start()
+    expect(harness.store.node(joined.kind === 'joined' ? joined.node : (0 as NodeId))).toMatchObject({ pid: 1 })
   })
 })
 
 describe('routes', () => {
   it('a node reports the leaders of its own ranges, and uses the index for others', async () => {
-    const bench = await Bench.open({ nodes: 3, splitAt: ['g', 'p'] })
-    new Followers(bench)
-    for (const range of [1, DATA, 3, 4]) await bench.leads(range)
+    const harness = await StoreHarness.open({ nodes: 3, splitAt: ['g', 'p'] })
+    new Followers(harness)
+    for (const range of [1, DATA, 3, 4]) await harness.waitForLeadership(range)
     const client = new Client()
     const request = { kind: 'routes', id: 1, deadlineMs: 1_000, from: k('h'), limit: 10 } as const
-    await bench.ask(client, request)
+    await harness.submitAndWait(client, request)
     const reply = client.reply(request)
     const routes = reply?.kind === 'routes' ? reply.routes : []
     expect(routes.map(({ descriptor: { range }, leader }) => [range, leader])).toEqual([
@@ -341,7 +341,7 @@ describe('routes', () => {
     ])
     expect(reply?.kind === 'routes' && reply.nodes.map(({ node }) => node)).toEqual([1, 2, 3])
     const one = { ...request, id: 2, from: k('a'), limit: 1 }
-    await bench.ask(client, one)
+    await harness.submitAndWait(client, one)
     expect(client.reply(one)).toMatchObject({ routes: [{ descriptor: { range: DATA } }] })
   })
 })

@@ -4,7 +4,7 @@ import { limits } from '../../../src/common/base/limits.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
 import type { Lineage } from '../../../src/store/kv/types.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
-import { piecesNeededBy } from '../../../src/store/replicas/state/needed-pieces.js'
+import { slicesNeededBy } from '../../../src/store/replicas/state/needed-slices.js'
 import { StateRepair, type StateRepairDeps } from '../../../src/store/replicas/maintenance/state-repair.js'
 import { v } from './requests.js'
 
@@ -13,16 +13,16 @@ function chain(count: number): readonly Replica[] {
   let lineage: Lineage | null = null
   return Array.from({ length: count }, (_, at) => {
     const range = (at + 2) as RangeId
-    const floor = v(10 - at)
-    const bookkeeping = { descriptor: { range }, clock: v(99), sessionFloor: floor, collectionFloor: floor, lineage }
+    const threshold = v(10 - at)
+    const bookkeeping = { descriptor: { range }, clock: v(99), sessionFloor: threshold, collectionFloor: threshold, lineage }
     lineage = { range, to: v(20 + at), before: lineage }
-    const rest = { held: [], readable: [], durable: null, isRepairable: true, isCheckpointed: false }
+    const rest = { referencedStorages: [], readableStorages: [], durable: null, isRepairable: true, isCheckpointed: false }
     return { range, machine: { bookkeeping }, ...rest } as unknown as Replica
   })
 }
 
-it('what many ranges need of the journal of a common ancestor is listed once, as far as it overlaps', () => {
-  expect(piecesNeededBy(chain(3))).toEqual([
+it("overlapping slices of a common ancestor's change log are merged", () => {
+  expect(slicesNeededBy(chain(3))).toEqual([
     { kind: 'changeLog', range: 2, from: 7, to: 99 },
     { kind: 'changeLog', range: 3, from: 20, to: 99 },
     { kind: 'changeLog', range: 4, from: 21, to: 99 },
@@ -31,20 +31,20 @@ it('what many ranges need of the journal of a common ancestor is listed once, as
   const { bookkeeping } = first!.machine
   const late = { ...first!, machine: { bookkeeping: { ...bookkeeping, sessionFloor: v(50), collectionFloor: v(50) } } }
   expect(
-    piecesNeededBy([third!, late as unknown as Replica]).filter((piece) => 'range' in piece && piece.range === 2),
+    slicesNeededBy([third!, late as unknown as Replica]).filter((slice) => 'range' in slice && slice.range === 2),
   ).toEqual([
     { kind: 'changeLog', range: 2, from: 7, to: 20 },
     { kind: 'changeLog', range: 2, from: 49, to: 99 },
   ])
 })
 
-it('replicas that wait for their repair are not compared with all others again and again', () => {
+it('queued repairs skip the scan of all replicas', () => {
   const replicas = chain(20)
   let compared = 0
-  const mending = { requiresSnapshot: () => ++compared < 0 }
-  const parts = { limits, mending, replicas: new Map(replicas.map((each) => [each.range, each])) }
-  const rest = { boot: 1 as IncarnationId, monotonicMs: () => 0, logger: silentLogger }
-  const repair = new StateRepair({ ...parts, ...rest } as unknown as StateRepairDeps)
+  const finalizer = { requiresSnapshot: () => ++compared < 0 }
+  const deps = { limits, finalizer, replicas: new Map(replicas.map((each) => [each.range, each])) }
+  const rest = { incarnation: 1 as IncarnationId, monotonicMs: () => 0, logger: silentLogger }
+  const repair = new StateRepair({ ...deps, ...rest } as unknown as StateRepairDeps)
   for (const replica of replicas) repair.watch(replica)
   repair.poll()
   expect(compared).toBe(limits.repairsMax)

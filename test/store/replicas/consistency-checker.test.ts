@@ -13,8 +13,8 @@ const replicas: readonly ReplicaDescriptor[] = [1, 2, 3].map((id) => ({
   role: 'voter',
 }))
 
-/** The digests of replica 1, with the messages that it sent and whether it gave up its state. */
-function first() {
+/** The consistency checker of replica 1, with the messages that it sent and the divergences that it reported. */
+function createFixture() {
   const sent: { to: NodeId; message: PeerMessage }[] = []
   const diverged: string[] = []
   const replica = { range, id: 1, applied: 7, hasState: true, descriptor: { replicas } } as unknown as Replica
@@ -25,14 +25,14 @@ function first() {
     markActive: () => {},
     onDivergence: (_, what) => diverged.push(what),
   })
-  const told = (from: number, digest: number, index = 7): void =>
+  const receiveDigest = (from: number, digest: number, index = 7): void =>
     digests.onDigest({ type: 'digest', range, from, to: 1, index, digest } as unknown as DigestMessage)
-  return { digests, replica, sent, diverged, told }
+  return { digests, replica, sent, diverged, receiveDigest }
 }
 
 describe('replicas that compare their digests', () => {
   it('send their digest at that entry to all others', () => {
-    const { digests, replica, sent } = first()
+    const { digests, replica, sent } = createFixture()
     digests.applied(replica, 42)
     const message = { type: 'digest', range, from: 1, index: 7 as LogIndex, digest: 42 }
     expect(sent).toEqual([
@@ -41,30 +41,30 @@ describe('replicas that compare their digests', () => {
     ])
   })
 
-  it('give up their state if a majority contradicts them, whoever reports first', () => {
-    const { digests, replica, told, diverged } = first()
-    told(2, 43)
+  it('report divergence if a majority contradicts them, whichever digest arrives first', () => {
+    const { digests, replica, receiveDigest, diverged } = createFixture()
+    receiveDigest(2, 43)
     digests.applied(replica, 42)
     expect(diverged).toHaveLength(0)
-    told(3, 43)
+    receiveDigest(3, 43)
     expect(diverged).toHaveLength(1)
   })
 
-  it('keep it if only one contradicts, if all three differ, or for another entry', () => {
-    const { digests, replica, told, diverged } = first()
+  it('report nothing if only one disagrees, all three differ, or the digest is for another entry', () => {
+    const { digests, replica, receiveDigest, diverged } = createFixture()
     digests.applied(replica, 42)
-    told(2, 43)
-    told(2, 43)
-    told(3, 44)
-    told(3, 43, 6)
+    receiveDigest(2, 43)
+    receiveDigest(2, 43)
+    receiveDigest(3, 44)
+    receiveDigest(3, 43, 6)
     expect(diverged).toHaveLength(0)
   })
 
-  it('a majority that agrees is no divergence', () => {
-    const { digests, replica, told, diverged } = first()
+  it('report nothing if they are in the majority', () => {
+    const { digests, replica, receiveDigest, diverged } = createFixture()
     digests.applied(replica, 42)
-    told(2, 42)
-    told(3, 43)
+    receiveDigest(2, 42)
+    receiveDigest(3, 43)
     expect(diverged).toHaveLength(0)
   })
 })

@@ -13,12 +13,12 @@ function roundsOf(commits: readonly number[]) {
   return rounds
 }
 
-describe('deferred entries', () => {
-  it('of a few ranges are sent in the next round', () => {
+describe('deferred appends', () => {
+  it('are sent in the next round if few ranges have any', () => {
     expect(roundsOf([4, 5])).toEqual([[4, 5], [], [], [], [], []])
   })
 
-  it('of many are left to the heartbeat, unless their commit is overdue', () => {
+  it('wait for the heartbeat if many ranges have some, unless a commit is overdue', () => {
     expect(roundsOf([5, 4, 5])).toEqual([[], [], [], [], [], [4]])
   })
 })

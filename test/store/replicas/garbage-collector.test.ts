@@ -11,7 +11,7 @@ const range = 2 as RangeId
 /** Every sweep reads all keys. */
 const limits = { ...usual, gcPassKeysMax: 0 }
 
-describe('collection', () => {
+describe('garbage collection', () => {
   type State = ConstructorParameters<typeof GarbageCollector>[0]['state']
   const idle: State = {
     gc: (_, done) => done({ read: 0, deleted: 0, next: null, deferredKeys: [] }),
@@ -21,7 +21,7 @@ describe('collection', () => {
     changeLogs: new Set(),
   }
 
-  it('of a journal stops if a new replica may need the rest', () => {
+  it('stops deleting a change log if a new replica may need the rest', () => {
     const durable = { collectionFloor: v(90), sessionFloor: v(90), clock: v(99) }
     const parent = { range, stateEpoch: 0, durable, lineage: null, hasState: true, storages: [] }
     const replicas = new Map([[range, parent as unknown as Replica]])
@@ -57,12 +57,12 @@ describe('collection', () => {
   interface Fake {
     readonly range: number
     readonly durable: { collectionFloor: number; sessionFloor: number; clock: number } | null
-    readonly cutFrom?: { readonly range: number; readonly to: number }
+    readonly splitFrom?: { readonly range: number; readonly to: number }
     readonly storages?: readonly number[]
   }
 
-  /** `left`: ranges of which only the journal exists here. */
-  function collecting(fakes: readonly Fake[], left: readonly number[] = []) {
+  /** Creates a collector over fake replicas. `left` lists ranges that have only a change log on this node. */
+  function createCollector(fakes: readonly Fake[], left: readonly number[] = []) {
     const span = { start: k('a'), end: k('z') }
     const snapshots: Bookkeeping[] = []
     const replicas = fakes.map((fake) => ({
@@ -70,13 +70,13 @@ describe('collection', () => {
       stateEpoch: 0,
       hasState: true,
       storages: (fake.storages ?? [fake.range]).map((storage) => ({ span, storage })),
-      lineage: fake.cutFrom === undefined ? null : { ...fake.cutFrom, before: null },
+      lineage: fake.splitFrom === undefined ? null : { ...fake.splitFrom, before: null },
     }))
     const clock = { nowMs: 0 }
     const passes: string[] = []
-    const journals: string[] = []
+    const changeLogs: string[] = []
     const present = new Set<RangeId>()
-    const held = { isSo: false }
+    const hasMore = { value: false }
     /** Storage ids for which the next pass leaves some records. */
     const tombstones = new Set<number>()
     const syncs: (() => void)[] = []
@@ -87,9 +87,9 @@ describe('collection', () => {
         done({ read: 2, deleted: 1, next: part.start === span.start ? k('m') : null, deferredKeys })
       },
       gcChangeLog: ({ range: of, upTo }, done) => {
-        journals.push(`${of} up to ${upTo === LAST_VERSION ? 'the end' : upTo}`)
-        if (!held.isSo) present.delete(of)
-        done(0, held.isSo)
+        changeLogs.push(`${of} up to ${upTo === LAST_VERSION ? 'the end' : upTo}`)
+        if (!hasMore.value) present.delete(of)
+        done(0, hasMore.value)
       },
       readChangeLog: (_, done) => done(null, false),
       discoverChangeLogs: (done) => {
@@ -111,11 +111,11 @@ describe('collection', () => {
       sync,
       monotonicMs,
     })
-    return { collector, snapshots, passes, journals, replicas, held, tombstones, syncs, clock }
+    return { collector, snapshots, passes, changeLogs, replicas, hasMore, tombstones, syncs, clock }
   }
 
-  it('uses the floor of the last checkpoint, in passes of limited size to the end of the span, once per floor', () => {
-    const { collector, passes } = collecting([
+  it('uses the threshold of the last checkpoint, in passes of limited size to the end of the span, once per threshold', () => {
+    const { collector, passes } = createCollector([
       { range: 2, durable: { collectionFloor: 7, sessionFloor: 0, clock: 9 } },
       { range: 3, durable: null },
     ])
@@ -124,9 +124,9 @@ describe('collection', () => {
     expect(passes).toEqual(['2 from a below 7 as of 9', '2 from m below 7 as of 9'])
   })
 
-  it('of a large range pauses in proportion to its size, however often the floor rises, and completes when it stops rising', () => {
+  it("cools down in proportion to the range's size, and catches up when the threshold stops rising", () => {
     const durable = { collectionFloor: 1, sessionFloor: 0, clock: 99 }
-    const { collector, passes, clock } = collecting([{ range: 2, durable }])
+    const { collector, passes, clock } = createCollector([{ range: 2, durable }])
     for (; clock.nowMs < 2_000; clock.nowMs += 10) {
       if (clock.nowMs < 1_200) durable.collectionFloor++
       collector.poll()
@@ -136,7 +136,7 @@ describe('collection', () => {
     expect(passes.at(-1)).toContain(`below ${durable.collectionFloor} `)
   })
 
-  it('the journals are reached although the floors rise all the time', () => {
+  it('reaches the change logs even if the thresholds keep rising', () => {
     const replica = {
       range,
       hasState: true,
@@ -148,17 +148,17 @@ describe('collection', () => {
     const moving = Object.defineProperty(replica, 'durable', {
       get: () => ({ collectionFloor: v(++floor), sessionFloor: v(floor), clock: v(99) }),
     }) as unknown as Replica
-    const turns: string[] = []
+    const steps: string[] = []
     let nowMs = 0
     const collector = new GarbageCollector({
       limits,
       state: {
         ...idle,
         gc: (_, done) => {
-          if (turns.push('values') < 99) done({ read: 2, deleted: 1, next: null, deferredKeys: [] })
+          if (steps.push('values') < 99) done({ read: 2, deleted: 1, next: null, deferredKeys: [] })
         },
         gcChangeLog: (_, done) => {
-          turns.push('journal')
+          steps.push('journal')
           done(1, false)
         },
       },
@@ -170,11 +170,11 @@ describe('collection', () => {
     })
     collector.poll()
     collector.poll()
-    expect(turns).toEqual(['values', 'journal', 'values', 'journal'])
+    expect(steps).toEqual(['values', 'journal', 'values', 'journal'])
   })
 
-  it('returns to tombstones that waited for a sync, even if the range is pausing', () => {
-    const { collector, passes, tombstones, syncs, clock } = collecting([
+  it('revisits deferred tombstones after a sync, even if the range is idle', () => {
+    const { collector, passes, tombstones, syncs, clock } = createCollector([
       { range: 2, durable: { collectionFloor: 7, sessionFloor: 0, clock: 9 } },
     ])
     tombstones.add(2)
@@ -188,8 +188,8 @@ describe('collection', () => {
     expect([passes.length, syncs.length]).toEqual([4, 1])
   })
 
-  it('processes a state from a snapshot although the previous one was done at the same floor', () => {
-    const { collector, passes, replicas } = collecting([
+  it('sweeps a newly installed snapshot even if the threshold is unchanged', () => {
+    const { collector, passes, replicas } = createCollector([
       { range: 2, durable: { collectionFloor: 7, sessionFloor: 0, clock: 9 } },
     ])
     collector.poll()
@@ -199,58 +199,58 @@ describe('collection', () => {
     expect(passes.map((pass) => pass[0])).toEqual(['2', '2', '5', '5'])
   })
 
-  it('of a journal ends where sessions of its range or of one split from it need it', () => {
-    const { collector, journals } = collecting([
+  it('keeps the change log that the sessions of a range or its children need', () => {
+    const { collector, changeLogs } = createCollector([
       { range: 2, durable: { collectionFloor: 50, sessionFloor: 40, clock: 60 } },
-      { range: 3, durable: { collectionFloor: 50, sessionFloor: 30, clock: 60 }, cutFrom: { range: 2, to: 35 } },
+      { range: 3, durable: { collectionFloor: 50, sessionFloor: 30, clock: 60 }, splitFrom: { range: 2, to: 35 } },
     ])
     collector.poll()
-    expect(journals).toEqual(['3 up to 29', '2 up to 29'])
-    const young = collecting([
+    expect(changeLogs).toEqual(['3 up to 29', '2 up to 29'])
+    const young = createCollector([
       { range: 2, durable: { collectionFloor: 50, sessionFloor: 40, clock: 60 } },
-      { range: 3, durable: null, cutFrom: { range: 2, to: 35 } },
+      { range: 3, durable: null, splitFrom: { range: 2, to: 35 } },
     ])
     young.collector.poll()
-    expect(young.journals).toEqual([])
+    expect(young.changeLogs).toEqual([])
   })
 
-  it('of a journal ends where an incoming snapshot needs it, even if the range has left this node', () => {
+  it('keeps the change log that an incoming snapshot needs, even if its range has left this node', () => {
     const incoming = {
       descriptor: { range: 3 },
       collectionFloor: 50,
       sessionFloor: 30,
       lineage: { range: 2, to: 35, before: null },
     }
-    const { collector, journals, snapshots } = collecting([], [2])
+    const { collector, changeLogs, snapshots } = createCollector([], [2])
     snapshots.push(incoming as unknown as Bookkeeping)
     collector.poll()
-    expect(journals).toEqual(['3 up to 29', '2 up to 29'])
+    expect(changeLogs).toEqual(['3 up to 29', '2 up to 29'])
   })
 
-  it('a pausing range does not keep journal records written after its split', () => {
-    const { collector, journals } = collecting([
+  it("does not let an idle child pin its parent's change log beyond the split", () => {
+    const { collector, changeLogs } = createCollector([
       { range: 2, durable: { collectionFloor: 50, sessionFloor: 40, clock: 60 } },
-      { range: 3, durable: { collectionFloor: 30, sessionFloor: 30, clock: 31 }, cutFrom: { range: 2, to: 20 } },
+      { range: 3, durable: { collectionFloor: 30, sessionFloor: 30, clock: 31 }, splitFrom: { range: 2, to: 20 } },
     ])
     collector.poll()
-    expect(journals).toEqual(['3 up to 29', '2 up to 39'])
+    expect(changeLogs).toEqual(['3 up to 29', '2 up to 39'])
   })
 
-  it('deletes the journal of a removed range completely when there are no snapshots, but not that of one yet to be created', () => {
+  it('deletes the whole change log of a removed range, but not that of a range awaiting split replay', () => {
     const own = { collectionFloor: 30, sessionFloor: 30, clock: 31 }
-    const { collector, journals, held } = collecting(
+    const { collector, changeLogs, hasMore } = createCollector(
       [
-        { range: 3, durable: own, cutFrom: { range: 5, to: 35 } },
-        { range: 4, durable: own, cutFrom: { range: 9, to: 25 } },
+        { range: 3, durable: own, splitFrom: { range: 5, to: 35 } },
+        { range: 4, durable: own, splitFrom: { range: 9, to: 25 } },
       ],
       [3, 4, 5, 7, 9, 13],
     )
-    held.isSo = true
+    hasMore.value = true
     collector.poll()
-    expect(journals.splice(0)).toEqual(['3 up to 29', '5 up to 29', '4 up to 29', '7 up to the end', '9 up to the end'])
-    held.isSo = false
+    expect(changeLogs.splice(0)).toEqual(['3 up to 29', '5 up to 29', '4 up to 29', '7 up to the end', '9 up to the end'])
+    hasMore.value = false
     collector.poll()
     collector.poll()
-    expect(journals).toEqual(['3 up to 29', '5 up to 29', '4 up to 29', '7 up to the end', '9 up to the end'])
+    expect(changeLogs).toEqual(['3 up to 29', '5 up to 29', '4 up to 29', '7 up to the end', '9 up to the end'])
   })
 })

@@ -9,7 +9,7 @@ import { MetaIndex } from '../../../src/store/replicas/index/meta-index.js'
 import type { Replica } from '../../../src/store/replicas/replica.js'
 import type { Proposal } from '../../../src/store/replicas/writes/proposals.js'
 import { replicaCodec } from '../../../src/store/storage/codec/replica-codec.js'
-import { Bench } from './bench.js'
+import { StoreHarness } from './harness.js'
 import { Client, k, v } from './requests.js'
 
 const node = { node: 1 as NodeId, clientAddress: 'a:1', peerAddress: 'a:2', pid: 1 }
@@ -26,8 +26,8 @@ describe('the ranges of a cluster whose keys are long', () => {
   const reportBytesMax = 10_000
 
   /** Everything that was written to the meta range's log. */
-  function publishes(bench: Bench): readonly { readonly bytes: number; readonly ranges: readonly number[] }[] {
-    const items = bench.batches.flatMap((batch) => batch.items)
+  function publishes(harness: StoreHarness): readonly { readonly bytes: number; readonly ranges: readonly number[] }[] {
+    const items = harness.batches.flatMap((batch) => batch.items)
     const entries = items.flatMap((item) => (item.kind === 'entries' && item.range === META_RANGE ? item.entries : []))
     return entries.flatMap(({ kind, payload }) => {
       if (kind !== 'commands') return []
@@ -39,46 +39,46 @@ describe('the ranges of a cluster whose keys are long', () => {
     })
   }
 
-  it('are published in portions after the initial ones, however many other nodes report at once', async () => {
-    const bench = await Bench.open({ limits: { reportBytesMax }, splitAt: [long(1), long(2)] })
-    await bench.leads(META_RANGE)
+  it('are published in bounded batches after bootstrap, however many are reported together', async () => {
+    const harness = await StoreHarness.open({ limits: { reportBytesMax }, splitAt: [long(1), long(2)] })
+    await harness.waitForLeadership(META_RANGE)
     const reported = Array.from({ length: 60 }, (_, at): Descriptor => {
       return rangeOf(100 + at, long(at + 10), long(at + 11))
     })
     for (let from = 0; from < reported.length; from += 20) {
-      bench.receive(1, { type: 'report', descriptors: reported.slice(from, from + 20), nodes: [] })
+      harness.receive(1, { type: 'report', descriptors: reported.slice(from, from + 20), nodes: [] })
     }
-    await bench.runFor(2_000)
-    const [first, ...others] = publishes(bench)
+    await harness.runFor(2_000)
+    const [first, ...others] = publishes(harness)
     expect(first!.ranges).toEqual([1, 2, 3, 4])
     expect(Math.max(...others.map(({ bytes }) => bytes))).toBeLessThan(reportBytesMax + 100)
     expect(others.flatMap(({ ranges }) => ranges)).toEqual(reported.map(({ range }) => range))
   })
 
-  it('are returned to clients in portions that fit into a reply', async () => {
-    const bench = await Bench.open({ limits: { routesMax: 3 }, splitAt: [long(1), long(2), long(3), long(4)] })
+  it('are returned to clients in pages that fit into a reply', async () => {
+    const harness = await StoreHarness.open({ limits: { routesMax: 3 }, splitAt: [long(1), long(2), long(3), long(4)] })
     const client = new Client()
     const request = { kind: 'routes', id: 1, deadlineMs: 1_000, from: k(''), limit: 100 } as const
-    await bench.ask(client, request)
+    await harness.submitAndWait(client, request)
     expect(client.reply(request)).toMatchObject({ routes: [{}, {}, {}] })
   })
 })
 
-describe('an index that could not be read at a start', () => {
-  it('is published again until that has succeeded, although nothing changes in the state', () => {
+describe('a meta index that was unreadable at startup', () => {
+  it('is republished only until that succeeds, even though no record changes', () => {
     const bootstrap = { ranges: [rangeOf(META_RANGE, '', '1'), rangeOf(2, '1', '2')], nodes: [node] }
     const settle: (() => void)[] = []
     const replicas = bootstrap.ranges.map((descriptor) => ({
-      ...{ descriptor, leads: true },
+      ...{ descriptor, isLeader: true },
       proposals: { offer: (proposal: Proposal) => settle.push(() => proposal.settle({ kind: 'done', version: v(9) })) },
     }))
-    const duties = new MetaPublisher({
+    const publisher = new MetaPublisher({
       ...{ limits, bootstrap, self: () => node, index: new MetaIndex(), others: () => [], send: () => {}, markActive: () => {} },
       isFenced: () => false,
       replicas: new Map(replicas.map((each) => [each.descriptor.range, each as unknown as Replica])),
     })
     for (let tick = 1; tick <= 10; tick++) {
-      duties.report(tick, replicas as unknown as Replica[])
+      publisher.report(tick, replicas as unknown as Replica[])
       settle.at(-1)!()
     }
     // First all initial ranges and nodes, then the node that was reported meanwhile.

@@ -23,7 +23,7 @@ import type { WalItem, Wal, StateStore } from '../../../src/store/storage/types.
 import type { Client } from './requests.js'
 import { k } from './requests.js'
 
-export interface BenchOptions {
+export interface StoreHarnessOptions {
   readonly seed?: number
   /** Number of nodes in the cluster. The store is node 1; the test plays the others. Default 1. */
   readonly nodes?: number
@@ -34,12 +34,12 @@ export interface BenchOptions {
   /** Limits that differ from production. Default: a small cache, and no automatic state sync. */
   readonly limits?: Partial<LimitValues>
   readonly clockOffsetMs?: number
-  /** Called for every applied entry, also after restarts of the node. */
+  /** Called forevery applied entry, also after restarts of the node. */
   onApplied?(replica: Replica, applied: AppliedEntry): void
 }
 
 export interface Sent {
-  readonly turn: number
+  readonly iteration: number
   readonly to: NodeId
   readonly message: PeerMessage
 }
@@ -76,60 +76,60 @@ class Gate {
 export const BOOT = 77 as IncarnationId
 
 /**
- * One store with simulated clock and disk. Both the log and the state database can be made to hang, and everything that
- * the store sends is recorded by turn.
+ * One store with simulated clock and disk. Both the log and the state store can be made to hang, and everything that
+ * the store sends is recorded by loop iteration.
  */
-export class Bench {
+export class StoreHarness {
   readonly scheduler = new Scheduler()
-  readonly logGate = new Gate()
+  readonly walGate = new Gate()
   readonly stateGate = new Gate()
   readonly sent: Sent[] = []
-  /** The items of each log batch, in order, including restarts of the node. */
-  readonly batches: { readonly turn: number; readonly items: readonly WalItem[]; durable: boolean }[] = []
+  /** The items of each WAL batch, in order, including restarts of the node. */
+  readonly batches: { readonly iteration: number; readonly items: readonly WalItem[]; durable: boolean }[] = []
   readonly failures: string[] = []
-  readonly #options: BenchOptions
+  readonly #options: StoreHarnessOptions
   readonly #random: SeededRandom
   readonly #files: MemoryFiles
   readonly #db: MemoryStateDb
-  readonly #birth: { nodes: readonly NodeInfo[]; ranges: readonly Descriptor[] }
-  #turn = 0
-  #life: { store: Store; process: SimProcess; state: StateStore; log: Wal } | null = null
+  readonly #bootstrap: { nodes: readonly NodeInfo[]; ranges: readonly Descriptor[] }
+  #iteration = 0
+  #running: { store: Store; process: SimProcess; state: StateStore; log: Wal } | null = null
   #onSent: ((to: NodeId, message: PeerMessage) => void) | null = null
 
-  private constructor(options: BenchOptions) {
+  private constructor(options: StoreHarnessOptions) {
     this.#options = options
     this.#random = new SeededRandom(options.seed ?? 1)
     const gated = (gate: Gate) => (latencyMs: number, action: () => void) => {
       const process = this.#process
       this.scheduler.schedule(latencyMs, () => gate.pass(() => process.enter(action)), true)
     }
-    this.#files = new MemoryFiles({ random: this.#random.fork('files'), schedule: gated(this.logGate) })
+    this.#files = new MemoryFiles({ random: this.#random.fork('files'), schedule: gated(this.walGate) })
     this.#db = new MemoryStateDb({
       random: this.#random.fork('db'),
       schedule: gated(this.stateGate),
       latencyMs: 0.1,
       syncLatencyMs: 1,
     })
-    this.#birth = birthOf(options.nodes ?? 1, options.splitAt ?? [])
+    this.#bootstrap = bootstrapConfig(options.nodes ?? 1, options.splitAt ?? [])
   }
 
-  static async open(options: BenchOptions = {}): Promise<Bench> {
-    const bench = new Bench(options)
-    await bench.start()
-    return bench
+  static async open(options: StoreHarnessOptions = {}): Promise<StoreHarness> {
+    const harness = new StoreHarness(options)
+    await harness.start()
+    return harness
   }
 
   get store(): Store {
-    return this.#life!.store
+    return this.#running!.store
   }
 
   get state(): StateStore {
-    return this.#life!.state
+    return this.#running!.state
   }
 
   /** Number of turns, including restarts of the node. */
-  get turns(): number {
-    return this.#turn
+  get iterations(): number {
+    return this.#iteration
   }
 
   get clock(): Clock {
@@ -185,7 +185,7 @@ export class Bench {
       logger: silentLogger,
     })
     const wal = new ObservedLog(opened, (items) => {
-      const batch = { turn: this.#turn, items, durable: false }
+      const batch = { iteration: this.#iteration, items, durable: false }
       this.batches.push(batch)
       return () => {
         batch.durable = true
@@ -211,9 +211,9 @@ export class Bench {
       site: { domains: ['host=bench'], capacityBytes: null },
       limits: own,
       cluster: '0'.repeat(32) as ClusterId,
-      self: this.#options.router ? infoOf(this.#birth.nodes.length + 1) : this.#birth.nodes[0]!,
+      self: this.#options.router ? infoOf(this.#bootstrap.nodes.length + 1) : this.#bootstrap.nodes[0]!,
       incarnation: this.#random.id() as IncarnationId,
-      bootstrap: this.#birth,
+      bootstrap: this.#bootstrap,
       roster: {
         ...{ peers: [], hasKnownPeers: false, records: [], durableRecords: [] },
         isFenced: () => false,
@@ -223,7 +223,7 @@ export class Bench {
       state,
       codec: replicaCodec,
       transport: { send: (to, messages) => this.#send(to, messages) },
-      clock: { ...process.clock, defer: (action) => process.clock.defer(() => this.#runTurn(action)) },
+      clock: { ...process.clock, defer: (action) => process.clock.defer(() => this.#runIteration(action)) },
       busyMs: () => 0,
       overload: new OverloadDetector(process.clock, own, silentMetrics),
       random: this.#random.fork('store'),
@@ -234,27 +234,27 @@ export class Bench {
       },
       ...(onApplied === undefined ? {} : { onApplied }),
     })
-    this.#life = { store, process, state, log: wal }
+    this.#running = { store, process, state, log: wal }
     return store
   }
 
-  #runTurn(action: () => void): void {
-    this.#turn++
+  #runIteration(action: () => void): void {
+    this.#iteration++
     action()
   }
 
   #send(to: NodeId, messages: readonly PeerMessage[]): void {
-    const frame = this.sent.filter((each) => each.turn === this.#turn && each.to === to)
-    if (frame.length > 0) this.failures.push(`a second frame to node ${to} in turn ${this.#turn}`)
+    const frame = this.sent.filter((each) => each.iteration === this.#iteration && each.to === to)
+    if (frame.length > 0) this.failures.push(`a second frame to node ${to} in iteration ${this.#iteration}`)
     for (const message of messages) {
-      this.sent.push({ turn: this.#turn, to, message })
+      this.sent.push({ iteration: this.#iteration, to, message })
       this.#onSent?.(to, message)
     }
   }
 
-  /** Calls `look` for every message that is sent. */
-  onSent(look: (to: NodeId, message: PeerMessage) => void): void {
-    this.#onSent = look
+  /** Calls `listener` forevery message that is sent. */
+  onSent(listener: (to: NodeId, message: PeerMessage) => void): void {
+    this.#onSent = listener
   }
 
   /** The power fails: unsynced data is lost, completely or in part. */
@@ -262,14 +262,14 @@ export class Bench {
     this.#process.end()
     this.#files.crash()
     this.#db.crash()
-    this.logGate.forget()
+    this.walGate.forget()
     this.stateGate.forget()
-    this.#life = null
+    this.#running = null
   }
 
   /** Stops the node cleanly and closes its files. */
   async stop(): Promise<void> {
-    const { store, log, state, process } = this.#life!
+    const { store, log, state, process } = this.#running!
     let done = false
     process.enter(() =>
       store.stop(() => {
@@ -280,7 +280,7 @@ export class Bench {
     await log.close()
     await state.close()
     process.end()
-    this.#life = null
+    this.#running = null
   }
 
   submit(client: Client, ...requests: readonly Request[]): void {
@@ -288,7 +288,7 @@ export class Bench {
   }
 
   /** Submits the requests and runs until all are answered. */
-  async ask(client: Client, ...requests: readonly Request[]): Promise<void> {
+  async submitAndWait(client: Client, ...requests: readonly Request[]): Promise<void> {
     this.submit(client, ...requests)
     await this.runWhile(() => requests.some((request) => client.reply(request) === undefined))
   }
@@ -316,11 +316,11 @@ export class Bench {
       this.scheduler.nowMs + limitMs,
     )
     this.#throwFailures()
-    if (!ended) throw new Error(`nothing came of it in ${limitMs} ms of virtual time`)
+    if (!ended) throw new Error(`the condition was still true after ${limitMs} ms of virtual time`)
   }
 
   /** Runs until node 1 leads the range and has applied an entry of its own term. */
-  async leads(range: number): Promise<Replica> {
+  async waitForLeadership(range: number): Promise<Replica> {
     await this.runWhile(() => {
       const replica = this.store.replica(range as RangeId)
       return !(replica?.isLeader === true && replica.appliedTerm === replica.raft.term)
@@ -337,7 +337,7 @@ function infoOf(id: number): NodeInfo {
   return { node: id as NodeId, clientAddress: `node${id}:7400`, peerAddress: `node${id}:7500`, pid: id }
 }
 
-function birthOf(count: number, splitAt: readonly string[]) {
+function bootstrapConfig(count: number, splitAt: readonly string[]) {
   const nodes = Array.from({ length: count }, (_, at) => infoOf(at + 1))
   const starts = [DATA_SPAN.start, ...splitAt.map(k)]
   const spans: Span[] = [META_SPAN, ...starts.map((start, at) => ({ start, end: starts[at + 1] ?? DATA_SPAN.end }))]

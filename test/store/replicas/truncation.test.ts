@@ -5,8 +5,8 @@ import { RaftLogSize, type Truncatable, truncationPoints } from '../../../src/st
 const at = (index: number) => index as LogIndex
 
 /** A range with `bytes` per entry. */
-function range(parts: { applied: number; all: number; bytes: number; pinned?: number }): Truncatable {
-  const { applied, all, bytes, pinned } = parts
+function range(options: { applied: number; all: number; bytes: number; pinned?: number }): Truncatable {
+  const { applied, all, bytes, pinned } = options
   return {
     applied: at(applied),
     allPersisted: at(all),
@@ -39,21 +39,21 @@ describe('the log of a range is truncated', () => {
   })
 })
 
-describe('how much log a range keeps', () => {
+describe('the size of a Raft log', () => {
   const entries = (count: number) => Array.from({ length: count }, () => ({ payload: new Uint8Array(36) }))
 
   it('is estimated from recorded positions, and decreases with truncation', () => {
-    const kept = new RaftLogSize(at(10), 500)
-    expect(kept.bytesAbove(at(10))).toBe(500)
-    kept.append(entries(10))
-    kept.mark(at(20))
-    kept.append(entries(5))
-    kept.mark(at(25))
-    expect(kept.bytesAbove(at(10))).toBe(2_000)
-    expect(kept.bytesAbove(at(20))).toBe(500)
-    expect(kept.bytesAbove(at(22))).toBe(500)
-    expect(kept.bytesAbove(at(30))).toBe(0)
-    kept.truncated(at(22))
-    expect(kept.bytesAbove(at(22))).toBe(500)
+    const size = new RaftLogSize(at(10), 500)
+    expect(size.bytesAbove(at(10))).toBe(500)
+    size.append(entries(10))
+    size.mark(at(20))
+    size.append(entries(5))
+    size.mark(at(25))
+    expect(size.bytesAbove(at(10))).toBe(2_000)
+    expect(size.bytesAbove(at(20))).toBe(500)
+    expect(size.bytesAbove(at(22))).toBe(500)
+    expect(size.bytesAbove(at(30))).toBe(0)
+    size.truncated(at(22))
+    expect(size.bytesAbove(at(22))).toBe(500)
   })
 })

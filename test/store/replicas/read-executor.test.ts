@@ -10,8 +10,8 @@ import type { Replica } from '../../../src/store/replicas/replica.js'
 import type { KeyLookup, StateStore } from '../../../src/store/storage/types.js'
 import { Client, get, scan, v } from './requests.js'
 
-/** A range at version 50 with the collection floor `floor`, and a disk that answers on request. */
-function reading(over: { state?: StateStore; replies?: Reply[]; limits?: Limits } = {}) {
+/** A range at version 50 with GC threshold 10, and a disk whose reads complete when the test says so. */
+function createFixture(over: { state?: StateStore; replies?: Reply[]; limits?: Limits } = {}) {
   const due: (() => void)[] = []
   const replies = over.replies ?? []
   /** The storage ids that were read. */
@@ -33,15 +33,15 @@ function reading(over: { state?: StateStore; replies?: Reply[]; limits?: Limits 
   const span = { start: '', end: null }
   const replica = {
     hasState: true,
-    incarnation: 1,
+    stateEpoch: 1,
     clock: v(50),
     descriptor: { span, generation: 1 },
     machine: { bookkeeping },
-    storageOf: () => replica.incarnation,
+    storageOf: () => replica.stateEpoch,
     raft: { configuration: { voters: [1, 2], outgoing: [] } },
-    retention: { readers: { read: () => {} } },
+    retention: { readers: { record: () => {} } },
   }
-  const answers = new ReadExecutor({
+  const executor = new ReadExecutor({
     limits: over.limits ?? limits,
     state: over.state ?? state,
     outbox: { reply: (_: unknown, reply: Reply) => replies.push(reply) } as unknown as StoreOutbox,
@@ -50,16 +50,16 @@ function reading(over: { state?: StateStore; replies?: Reply[]; limits?: Limits 
     monotonicMs: () => 0,
     markActive: () => {},
   })
-  const ask = (request: GetRequest | ScanRequest) =>
-    answers.serve(replica as unknown as Replica, { request, sink: new Client(), bytes: 1, expiresAt: 1 })
-  const answered = () => {
+  const serve = (request: GetRequest | ScanRequest) =>
+    executor.serve(replica as unknown as Replica, { request, sink: new Client(), bytes: 1, expiresAt: 1 })
+  const completeReads = () => {
     for (const answer of due.splice(0)) answer()
     return replies.splice(0).map((reply) => (reply.kind === 'error' ? reply.error.code : reply.kind))
   }
-  const raiseFloor = (to: Version) => {
+  const raiseGcThreshold = (to: Version) => {
     bookkeeping.collectionFloor = to
   }
-  return { ask, answered, raiseFloor, replica, read }
+  return { serve, completeReads, raiseGcThreshold, replica, read }
 }
 
 const page = (at: Version | null): ScanRequest => ({ ...scan('a', 'z'), at })
@@ -67,47 +67,47 @@ const key = get(['a'])
 
 describe('a read that waits for the disk', () => {
   it('is answered while its version is kept', () => {
-    const { ask, answered, raiseFloor } = reading()
-    for (const request of [page(v(20)), page(null), key]) ask(request)
-    raiseFloor(v(20))
-    expect(answered()).toEqual(['page', 'page', 'rows'])
+    const { serve, completeReads, raiseGcThreshold } = createFixture()
+    for (const request of [page(v(20)), page(null), key]) serve(request)
+    raiseGcThreshold(v(20))
+    expect(completeReads()).toEqual(['page', 'page', 'rows'])
   })
 
-  it('is refused when its version is no longer kept, as records may have been deleted before they were read', () => {
-    const { ask, answered, raiseFloor } = reading()
-    ask(page(v(20)))
-    raiseFloor(v(21))
-    expect(answered()).toEqual(['COMPACTED'])
+  it('is rejected when its version is no longer kept, as records may have been deleted before they were read', () => {
+    const { serve, completeReads, raiseGcThreshold } = createFixture()
+    serve(page(v(20)))
+    raiseGcThreshold(v(21))
+    expect(completeReads()).toEqual(['COMPACTED'])
     // The client did not choose the version for these, so it may repeat them at a newer one.
-    for (const request of [page(null), key]) ask(request)
-    raiseFloor(v(51))
-    expect(answered()).toEqual(['UNAVAILABLE', 'UNAVAILABLE'])
+    for (const request of [page(null), key]) serve(request)
+    raiseGcThreshold(v(51))
+    expect(completeReads()).toEqual(['UNAVAILABLE', 'UNAVAILABLE'])
   })
 
   it('is repeated if the state that it read has been replaced', () => {
-    const { ask, answered, replica, read } = reading()
-    for (const request of [page(null), key]) ask(request)
-    replica.incarnation = 2
-    expect(answered()).toEqual([])
+    const { serve, completeReads, replica, read } = createFixture()
+    for (const request of [page(null), key]) serve(request)
+    replica.stateEpoch = 2
+    expect(completeReads()).toEqual([])
     expect(read).toEqual([1, 1, 2, 2])
-    expect(answered()).toEqual(['page', 'rows'])
+    expect(completeReads()).toEqual(['page', 'rows'])
   })
 
-  it('is refused if its replica has lost its state or keys, or is gone, as the data was being deleted', () => {
-    const given = reading()
-    for (const request of [page(null), key]) given.ask(request)
-    Object.assign(given.replica, { incarnation: 2, hasState: false })
-    expect(given.answered()).toEqual(['NOT_LEADER', 'NOT_LEADER'])
-    const split = reading()
-    for (const request of [page(null), key]) split.ask(request)
+  it('is rejected if its replica has lost its state or keys, or is gone, as the data was being deleted', () => {
+    const invalidated = createFixture()
+    for (const request of [page(null), key]) invalidated.serve(request)
+    Object.assign(invalidated.replica, { stateEpoch: 2, hasState: false })
+    expect(invalidated.completeReads()).toEqual(['NOT_LEADER', 'NOT_LEADER'])
+    const split = createFixture()
+    for (const request of [page(null), key]) split.serve(request)
     split.replica.descriptor.generation = 2
-    expect(split.answered()).toEqual(['RANGE_MOVED', 'RANGE_MOVED'])
+    expect(split.completeReads()).toEqual(['RANGE_MOVED', 'RANGE_MOVED'])
   })
 
-  it('is refused immediately below the floor', () => {
-    const { ask, answered } = reading()
-    ask(page(v(9)))
-    expect(answered()).toEqual(['COMPACTED'])
+  it('is rejected immediately below the threshold', () => {
+    const { serve, completeReads } = createFixture()
+    serve(page(v(9)))
+    expect(completeReads()).toEqual(['COMPACTED'])
   })
 })
 
@@ -123,8 +123,8 @@ describe('a get whose result does not fit into a reply', () => {
         start: (done: (found: readonly (typeof stored)[]) => void) => done(lookups.map(() => stored)),
       }),
     } as unknown as StateStore
-    const { ask } = reading({ state, replies, limits: { ...limits, getBytesMax: 200 } })
-    for (const keys of [['a', 'c', 'b', 'd'], ['d', 'e'], ['a']]) ask(get(keys))
+    const { serve } = createFixture({ state, replies, limits: { ...limits, getBytesMax: 200 } })
+    for (const keys of [['a', 'c', 'b', 'd'], ['d', 'e'], ['a']]) serve(get(keys))
     expect(replies.map((reply) => reply.kind === 'rows' && reply.rows.map((row) => row?.key.slice(-1)))).toEqual([
       ['a', 'c'],
       ['d', 'e'],

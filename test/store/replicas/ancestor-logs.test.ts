@@ -9,15 +9,15 @@ import { v } from './requests.js'
 interface Fake {
   readonly range: number
   /** The ranges that it comes from, oldest first, and the versions of the splits. */
-  readonly past?: readonly (readonly [range: number, to: number])[]
+  readonly ancestors?: readonly (readonly [range: number, to: number])[]
   readonly clock?: number
   readonly sessionFloor?: number
   readonly collectionFloor?: number
   readonly hasState?: boolean
 }
 
-function bookkeepingOf({ range, past = [], clock = 99, sessionFloor = 10, collectionFloor = 10 }: Fake): Bookkeeping {
-  const lineage = past.reduce<Lineage | null>(
+function bookkeepingOf({ range, ancestors = [], clock = 99, sessionFloor = 10, collectionFloor = 10 }: Fake): Bookkeeping {
+  const lineage = ancestors.reduce<Lineage | null>(
     (before, [from, to]) => ({ range: from as RangeId, to: v(to), before }),
     null,
   )
@@ -28,14 +28,14 @@ function bookkeepingOf({ range, past = [], clock = 99, sessionFloor = 10, collec
 /** Range 5 was split from 4, that from 3, and that from 2. */
 const incoming = bookkeepingOf({
   range: 5,
-  past: [
+  ancestors: [
     [2, 20],
     [3, 30],
     [4, 40],
   ],
 })
 
-function here(fakes: readonly Fake[], hasChangeLogGap: (span: ChangeLogSpan) => boolean = () => false) {
+function endWithReplicas(fakes: readonly Fake[], hasChangeLogGap: (span: ChangeLogSpan) => boolean = () => false) {
   const replicas = fakes.map((fake) => {
     const replica = { hasState: fake.hasState ?? true, machine: { bookkeeping: bookkeepingOf(fake) } }
     return [fake.range as RangeId, replica as unknown as Replica] as const
@@ -43,15 +43,15 @@ function here(fakes: readonly Fake[], hasChangeLogGap: (span: ChangeLogSpan) => 
   return localAncestorLogEnd(incoming, { replicas: new Map(replicas), state: { hasChangeLogGap } })
 }
 
-describe('the journals that a range inherits are on a node already', () => {
+describe("the ancestors' change logs that a snapshot can omit", () => {
   it.each<[string, number, readonly Fake[]]>([
     [
-      'all, with the range that it was split from',
+      'are all of them if the parent range is local',
       40,
       [
         {
           range: 4,
-          past: [
+          ancestors: [
             [2, 20],
             [3, 30],
           ],
@@ -59,12 +59,12 @@ describe('the journals that a range inherits are on a node already', () => {
       ],
     ],
     [
-      'all, with one that was split from it',
+      'are all of them if a child range is local',
       40,
       [
         {
           range: 6,
-          past: [
+          ancestors: [
             [2, 20],
             [3, 30],
             [4, 40],
@@ -74,28 +74,28 @@ describe('the journals that a range inherits are on a node already', () => {
       ],
     ],
     [
-      'up to the split that parted them',
+      'end where the history of a local relative branches off',
       25,
       [
         {
           range: 7,
-          past: [
+          ancestors: [
             [2, 20],
             [3, 25],
           ],
         },
       ],
     ],
-    ['up to where an ancestor has arrived here', 15, [{ range: 2, clock: 15 }]],
-    ['as far as with the closest of several', 30, [{ range: 2 }, { range: 3, past: [[2, 20]] }, { range: 8 }]],
-    ['none, with ranges of another past', 0, [{ range: 8, past: [[9, 50]] }]],
+    ['end at the clock of a lagging local ancestor', 15, [{ range: 2, clock: 15 }]],
+    ['are determined by the closest local relative', 30, [{ range: 2 }, { range: 3, ancestors: [[2, 20]] }, { range: 8 }]],
+    ['are none if the local ranges are unrelated', 0, [{ range: 8, ancestors: [[9, 50]] }]],
     [
-      'none, with a replica without a state',
+      'are none if the local relative has no state',
       0,
       [
         {
           range: 4,
-          past: [
+          ancestors: [
             [2, 20],
             [3, 30],
           ],
@@ -103,20 +103,20 @@ describe('the journals that a range inherits are on a node already', () => {
         },
       ],
     ],
-    ['none, if the other one has forgotten more requests', 0, [{ range: 2, sessionFloor: 11 }]],
-    ['none, if the other one has collected more versions', 0, [{ range: 2, collectionFloor: 11 }]],
+    ['are none if the local relative has a higher session expiry threshold', 0, [{ range: 2, sessionFloor: 11 }]],
+    ['are none if the local relative has a higher GC threshold', 0, [{ range: 2, collectionFloor: 11 }]],
   ])('%s', (_, upTo, fakes) => {
-    expect(here(fakes)).toBe(upTo)
+    expect(endWithReplicas(fakes)).toBe(upTo)
   })
 
-  it('none, if one of them is damaged, but other damage does not matter', () => {
+  it('are none if one of them has a gap, while gaps elsewhere do not matter', () => {
     const spans: ChangeLogSpan[] = []
     const lacks = (range: number) => (span: ChangeLogSpan) => spans.push(span) > 0 && span.range === range
-    expect(here([{ range: 3, past: [[2, 20]] }], lacks(4))).toBe(30)
+    expect(endWithReplicas([{ range: 3, ancestors: [[2, 20]] }], lacks(4))).toBe(30)
     expect(spans).toEqual([
       { kind: 'changeLog', range: 2, from: 9, to: 20 },
       { kind: 'changeLog', range: 3, from: 20, to: 30 },
     ])
-    expect(here([{ range: 3, past: [[2, 20]] }], lacks(2))).toBe(0)
+    expect(endWithReplicas([{ range: 3, ancestors: [[2, 20]] }], lacks(2))).toBe(0)
   })
 })

@@ -12,7 +12,7 @@ class Item implements Schedulable {
   }
 }
 
-it('reports for every tick whether an item is due, and returns the due ones, even if their time has changed', () => {
+it('reports forevery tick whether an item is due, and returns the due ones, even if their time has changed', () => {
   const change = fc.record({ at: fc.nat(400), item: fc.nat(5), in: fc.integer({ min: 1, max: 150 }) })
   const run = (changes: readonly { at: number; item: number; in: number }[]) => {
     const ticks = new TimerWheel<Item>()
@@ -24,7 +24,7 @@ it('reports for every tick whether an item is due, and returns the due ones, eve
       const due = items.filter((item) => item.dueAt === tick)
       for (const ahead of [0, 1, 2, 3].map((more) => tick + more)) {
         const isDue = items.some((item) => item.dueAt === ahead)
-        if (ticks.hasDue(ahead, tick - 1) !== isDue) wrong.push(`at ${tick - 1}, tick ${ahead} is said to be otherwise`)
+        if (ticks.hasDue(ahead, tick - 1) !== isDue) wrong.push(`at tick ${tick - 1}, hasDue(${ahead}) is wrong`)
       }
       const taken = new Set(ticks.take(tick))
       for (const item of due) if (!taken.has(item)) wrong.push(`tick ${tick} leaves out item ${items.indexOf(item)}`)
@@ -46,7 +46,7 @@ it('reports for every tick whether an item is due, and returns the due ones, eve
   fc.assert(fc.property(fc.array(change, { maxLength: 200 }), run), times(300, 71))
 })
 
-it('an item that became due between the two calls is returned too', () => {
+it('take returns an item that became due after hasDue was called', () => {
   const ticks = new TimerWheel<Item>()
   const [early, late] = [new Item(5), new Item(9)]
   for (const item of [early, late]) ticks.schedule(item, 4)

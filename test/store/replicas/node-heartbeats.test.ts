@@ -1,0 +1,30 @@
+import { expect, it } from 'vitest'
+import { limits } from '../../../src/common/base/limits.js'
+import type { PeerFrame } from '../../../src/store/replicas/ports.js'
+import { NodeHeartbeats, type NodeHeartbeatsDeps } from '../../../src/store/replicas/quiescence/node-heartbeats.js'
+
+it('the last node heartbeat in a merged frame wins, and is handled outside the main loop', () => {
+  const deps = { self: 1, limits, replicas: new Map(), tick: () => 0, monotonicMs: () => 0, wake() {} }
+  const watch = new NodeHeartbeats(deps as unknown as NodeHeartbeatsDeps)
+  const messages = [[1, 3], [1]].map((hears) => ({ type: 'beat', hears }))
+  const frame = { from: 2, incarnation: 1, wallMs: 0, messages } as unknown as PeerFrame
+  expect([watch.onFrame(frame), watch.reachability.mutualHeartbeat(frame.from)?.hears]).toEqual([false, [1]])
+})
+
+it('a heartbeat that reports a reachability change is sent before the replicas are scanned', () => {
+  const [scanned, sent] = [new Set<number>(), [] as number[]]
+  const replicaOf = (range: number) => ({
+    get raft() {
+      scanned.add(range)
+      return {}
+    },
+  })
+  const replicas = new Map(Array.from({ length: 2_500 }, (_, range) => [range, replicaOf(range)]))
+  let iterations = 0
+  const outbox = { message: () => sent.push(scanned.size) }
+  const deps = { self: 1, limits, replicas, outbox, tick: () => 0, monotonicMs: () => 0, others: () => [2] }
+  const watch = new NodeHeartbeats({ ...deps, wake: () => iterations++ } as unknown as NodeHeartbeatsDeps)
+  watch.onFrame({ from: 2, incarnation: 1, messages: [{ type: 'beat', hears: [1] }] } as unknown as PeerFrame)
+  while (iterations-- > 0) watch.onIteration()
+  expect([sent, scanned.size]).toEqual([[0], 2_500])
+})
