@@ -61,7 +61,7 @@ File size of wal/0000000001.seg is 33554432 (8192 blocks of 4096 bytes)
  ext:     logical_offset:        physical_offset: length:   expected: flags:
    0:        0..       1:      34816..     34817:      2:
    1:        2..    8191:      40960..     49149:   8190:      34818: last,eof
-log/0000000001.seg: 2 extents found`
+wal/0000000001.seg: 2 extents found`
   expect(readExtents(said)).toEqual([
     { at: 34_816 * 4_096, length: 8_192 },
     { at: 40_960 * 4_096, length: 8_190 * 4_096 },

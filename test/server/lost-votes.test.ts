@@ -54,7 +54,7 @@ describe('a data directory restored from an older copy', () => {
     await old.start()
     const { code, message } = await old.ended
     expect(code).toBe('PERMISSION_DENIED')
-    expect(message).toContain('node 3 was seen here in a start that its data directory does not contain')
+    expect(message).toContain('node 3 was seen here in an incarnation that its data directory does not contain')
     expect(message).toContain(`\`holdfast node rejoin --data ${old.directory}\``)
     await old.lines.find(/error: refused by the cluster: .*node 3 was seen here/)
     await Promise.any(nodes.slice(0, 2).map(({ lines }) => lines.find(/warn: session from .*: node 3 was seen here/)))
@@ -96,7 +96,7 @@ describe('a copy of a data directory that was made while its node ran', () => {
     const { code, message } = await old.ended
     expect(code).toBe('PERMISSION_DENIED')
     expect(message).toMatch(
-      /node 3 was seen here with a log that reached batch \d+, but its next start was recorded in batch \d+/,
+      /node 3 was seen here with a WAL that reached batch \d+, but its next start was recorded in batch \d+/,
     )
     expect(message).toContain(`\`holdfast node rejoin --data ${old.directory}\``)
   })

@@ -76,7 +76,7 @@ describe('a node does not start, with a reason', () => {
     const before = await contents(node.directory)
     const { code, message } = await refusal(node.start())
     expect(code).toBe('INVALID_ARGUMENT')
-    expect(message).toContain(`${node.directory} cannot be used: it is of format 2, this binary supports up to 1`)
+    expect(message).toContain(`${node.directory} cannot be used: it has format 3, but this version of Holdfast reads only format 2`)
     expect(await contents(node.directory)).toEqual(before)
   })
 

@@ -39,7 +39,7 @@ export interface DataDirectory {
  * touch its files.
  *
  * @throws INVALID_ARGUMENT if `path` is not a directory, contains unrelated files, or has an older or newer format.
- * @throws NOT_PERMITTED if a running process holds the lock or the operating system denies access.
+ * @throws PERMISSION_DENIED if a running process holds the lock or the operating system denies access.
  */
 export async function openDataDirectory(path: string, options: OpenOptions = {}): Promise<DataDirectory> {
   const directory = await openLocked(path, options)

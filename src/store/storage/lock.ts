@@ -16,7 +16,7 @@ const OPEN_FILES = '/dev/fd'
  * opens an empty database in `lock.db/`. The file `LOCK` only shows who holds the lock, by process id and start time.
  * Returns the function that releases the lock.
  *
- * Throws PERMISSION_DENIED, with the process, if a running process holds the lock, and if the system refuses access.
+ * Throws PERMISSION_DENIED if a running process holds the lock or the operating system denies access.
  */
 export async function takeLock(directory: string): Promise<() => Promise<void>> {
   const name = join(directory, NAME)

@@ -208,13 +208,13 @@ export class PeerIncarnations {
 
   /** Throws if the incarnation that is already connected may still be running. */
   #rejectDuplicate({ node, boot, rival }: { node: NodeId; boot: IncarnationId; rival: IncarnationId }): void {
-    const onFrame = this.#lastFrames.get(node)
+    const lastFrame = this.#lastFrames.get(node)
     const nowMs = this.#clock.monotonicMs()
-    if (onFrame === undefined || onFrame.boot !== rival || nowMs - onFrame.atMs >= SILENT_MS_MAX) return
+    if (lastFrame === undefined || lastFrame.boot !== rival || nowMs - lastFrame.atMs >= SILENT_MS_MAX) return
     const known = this.#contenders.get(node)
     const claim = known?.boot === boot ? known : { boot, sinceMs: nowMs }
     this.#contenders.set(node, claim)
-    if (onFrame.atMs <= claim.sinceMs + FRAME_DELAY_MS_MAX) {
+    if (lastFrame.atMs <= claim.sinceMs + FRAME_DELAY_MS_MAX) {
       throw new HoldfastError(
         'UNAVAILABLE',
         `an earlier incarnation of node ${node} is still connected; the new one is accepted once that connection falls silent`,

@@ -125,7 +125,7 @@ export const anyOutcome = fc.oneof(
   fc.record({ kind: fc.constantFrom('invalid', 'notNow'), reason: fc.string({ unit: 'grapheme' }) }),
 ) as unknown as fc.Arbitrary<Outcome>
 
-export const anyJournal: fc.Arbitrary<JournalRecord> = fc.record({
+export const anyChangeLogRecord: fc.Arbitrary<JournalRecord> = fc.record({
   timestamp: anyVersion,
   outcomes: fc.array(fc.record({ origin: anyOrigin, outcome: anyOutcome }), { maxLength: 6 }),
   changes: fc.array(fc.record({ key: anyKey, version: anyVersion }), { maxLength: 6 }),

@@ -29,7 +29,7 @@ function edited(commands: readonly Command[], edit: (body: Uint8Array) => void):
   return payload
 }
 
-test('commands are decoded as they were encoded', () => {
+test('commands round-trip', () => {
   fc.assert(
     fc.property(fc.array(anyCommand, { maxLength: 8 }), (commands) => {
       expect(plain(decodeCommands(encodeCommands(commands)))).toEqual(plain(commands))
@@ -61,15 +61,15 @@ test('a session id is written once per entry', () => {
   expect(Buffer.from(payload).toString('latin1').split(session).length - 1).toBe(1)
 })
 
-test('every flipped byte and every truncation is refused', () => {
+test('every flipped byte and every truncation is rejected', () => {
   fc.assert(
     fc.property(
       fc.array(anyCommand, { minLength: 1, maxLength: 3 }),
       fc.nat(),
       fc.integer({ min: 1, max: 255 }),
-      (commands, place, flip) => {
+      (commands, position, flip) => {
         const payload = encodeCommands(commands)
-        const at = place % payload.length
+        const at = position % payload.length
         const flipped = payload.slice()
         flipped[at] = flipped[at]! ^ flip
         expect(() => decodeCommands(flipped)).toThrow(at === 0 ? UnknownFormatError : CorruptionError)
@@ -80,17 +80,17 @@ test('every flipped byte and every truncation is refused', () => {
   )
 })
 
-test('an unknown command kind, bit or required flag is refused, never skipped', () => {
+test('an unknown command kind or flag is rejected, never skipped', () => {
   expect(() => decodeCommands(edited([floor], (body) => body.fill(99, 8, 9)))).toThrow(/unknown command kind 99/)
   expect(() => decodeCommands(edited([floor], (body) => body.fill(1, 9, 10)))).toThrow(UnknownFormatError)
   expect(() => decodeCommands(edited([floor], (body) => body.fill(0x40, 5, 6)))).toThrow(/required flags 0x40/)
 })
 
-test('a count larger than the remaining bytes is refused before memory is allocated', () => {
+test('a count larger than the remaining bytes is rejected before memory is allocated', () => {
   expect(() => decodeCommands(edited([floor], (body) => body.fill(0x7f, 7, 8)))).toThrow(CorruptionError)
 })
 
-test('bytes after the last command are refused', () => {
+test('bytes after the last command are rejected', () => {
   expect(() => decodeCommands(edited([floor], (body) => body.fill(0, 7, 8)))).toThrow(/trailing bytes/)
 })
 

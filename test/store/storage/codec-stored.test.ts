@@ -8,7 +8,7 @@ import { decodeChangeLogRecord, encodeChangeLogRecord } from '../../../src/store
 import { decodeRecordValue, recordValueLength, writeRecordValue } from '../../../src/store/storage/codec/record.js'
 import { changeLogKey, recordKeyLength, writeRecordKey } from '../../../src/store/storage/state/keys.js'
 import { times } from '../../support/property.js'
-import { anyJournal, anyRecord } from './codec-arbitraries.js'
+import { anyChangeLogRecord, anyRecord } from './codec-arbitraries.js'
 
 const seed = 12
 const storage = 7 as StorageId
@@ -20,8 +20,8 @@ function stored(record: StateRecord): { key: Buffer; value: Buffer } {
   return { key: bytes.subarray(0, valueAt), value: bytes.subarray(valueAt) }
 }
 
-/** The same value with a head changed by `edit`, and a correct checksum. */
-function withHead(key: Uint8Array, value: Uint8Array, edit: (value: Buffer) => Buffer): Buffer {
+/** Applies `edit` to a stored value and recomputes its checksum. */
+function withEdit(key: Uint8Array, value: Uint8Array, edit: (value: Buffer) => Buffer): Buffer {
   const body = edit(Buffer.from(value.subarray(0, -4)))
   const checksum = Buffer.alloc(4)
   checksum.writeUInt32BE(crc32(body, crc32(key)))
@@ -30,25 +30,25 @@ function withHead(key: Uint8Array, value: Uint8Array, edit: (value: Buffer) => B
 
 const record: StateRecord = { key: 'a' as Key, version: 5 as Version, codec: 'json', value: Buffer.from('42') }
 
-test('a record is decoded as it was encoded, and an empty value differs from a tombstone', () => {
+test('a record round-trips, and an empty value differs from a tombstone', () => {
   fc.assert(
-    fc.property(anyRecord, (given) => {
-      const { key, value } = stored(given)
-      const back = decodeRecordValue(key, value)
-      expect(back.codec).toBe(given.codec)
-      expect(back.value && [...back.value]).toEqual(given.value && [...given.value])
+    fc.property(anyRecord, (original) => {
+      const { key, value } = stored(original)
+      const decoded = decodeRecordValue(key, value)
+      expect(decoded.codec).toBe(original.codec)
+      expect(decoded.value && [...decoded.value]).toEqual(original.value && [...original.value])
     }),
     times(1000, seed),
   )
 })
 
-test('a flipped byte of a record, in its key or its value, is refused', () => {
+test('a flipped byte in the key or value of a record is detected', () => {
   fc.assert(
-    fc.property(anyRecord, fc.nat(), fc.integer({ min: 1, max: 255 }), (given, place, flip) => {
-      const { key, value } = stored(given)
-      const whole = place % (key.length + value.length)
-      const bytes = whole < key.length ? key : value
-      const at = whole < key.length ? whole : whole - key.length
+    fc.property(anyRecord, fc.nat(), fc.integer({ min: 1, max: 255 }), (original, position, flip) => {
+      const { key, value } = stored(original)
+      const offset = position % (key.length + value.length)
+      const bytes = offset < key.length ? key : value
+      const at = offset < key.length ? offset : offset - key.length
       bytes[at] = bytes[at]! ^ flip
       expect(() => decodeRecordValue(key, value)).toThrow(CorruptionError)
     }),
@@ -56,7 +56,7 @@ test('a flipped byte of a record, in its key or its value, is refused', () => {
   )
 })
 
-test('a record under another key, or a truncated one, is refused', () => {
+test('a record is rejected if it is truncated or stored under another key', () => {
   const { key, value } = stored(record)
   expect(() => decodeRecordValue(stored({ ...record, version: 6 as Version }).key, value)).toThrow(CorruptionError)
   for (let length = 0; length < value.length; length++) {
@@ -64,9 +64,9 @@ test('a record under another key, or a truncated one, is refused', () => {
   }
 })
 
-test('an unknown format, required flag or codec of a record is refused by name', () => {
+test('an unknown format, required flag or codec is rejected with a specific error', () => {
   const { key, value } = stored(record)
-  const edit = (at: number, byte: number): Buffer => withHead(key, value, (body) => body.fill(byte, at, at + 1))
+  const edit = (at: number, byte: number): Buffer => withEdit(key, value, (body) => body.fill(byte, at, at + 1))
   expect(() => decodeRecordValue(key, edit(0, 2))).toThrow(/format 2/)
   expect(() => decodeRecordValue(key, edit(1, 2))).toThrow(UnknownFormatError)
   expect(() => decodeRecordValue(key, edit(3, 77))).toThrow(/codec 77/)
@@ -75,34 +75,34 @@ test('an unknown format, required flag or codec of a record is refused by name',
 test('unknown optional fields are skipped', () => {
   const { key, value } = stored(record)
   const fields = Buffer.from([3, 1, 2, 3, 0])
-  const newer = withHead(key, value, (body) => {
+  const newer = withEdit(key, value, (body) => {
     body[2] = 0b1000_0010
     return Buffer.concat([body.subarray(0, 3), fields, body.subarray(3)])
   })
-  const back = decodeRecordValue(key, newer)
-  expect(back.codec).toBe('json')
-  expect(Buffer.from(back.value!).toString()).toBe('42')
+  const decoded = decodeRecordValue(key, newer)
+  expect(decoded.codec).toBe('json')
+  expect(Buffer.from(decoded.value!).toString()).toBe('42')
 })
 
-test('a journal record is decoded as it was encoded, and equal records have equal bytes', () => {
+test('a change log record round-trips, and its encoding is deterministic', () => {
   fc.assert(
-    fc.property(anyJournal, (given) => {
-      const key = changeLogKey(3 as RangeId, given.timestamp)
-      const bytes = encodeChangeLogRecord(key, given)
-      expect(decodeChangeLogRecord(key, bytes)).toEqual(given)
-      expect(encodeChangeLogRecord(key, structuredClone(given))).toEqual(bytes)
+    fc.property(anyChangeLogRecord, (original) => {
+      const key = changeLogKey(3 as RangeId, original.timestamp)
+      const bytes = encodeChangeLogRecord(key, original)
+      expect(decodeChangeLogRecord(key, bytes)).toEqual(original)
+      expect(encodeChangeLogRecord(key, structuredClone(original))).toEqual(bytes)
     }),
     times(1000, seed),
   )
 })
 
-test('a flipped byte of a journal record, or another key, is refused', () => {
+test('a change log record is rejected if it has a flipped byte or is stored under another key', () => {
   fc.assert(
-    fc.property(anyJournal, fc.nat(), fc.integer({ min: 1, max: 255 }), (given, place, flip) => {
-      const key = changeLogKey(3 as RangeId, given.timestamp)
-      const bytes = encodeChangeLogRecord(key, given)
-      expect(() => decodeChangeLogRecord(changeLogKey(4 as RangeId, given.timestamp), bytes)).toThrow(CorruptionError)
-      const at = place % bytes.length
+    fc.property(anyChangeLogRecord, fc.nat(), fc.integer({ min: 1, max: 255 }), (original, position, flip) => {
+      const key = changeLogKey(3 as RangeId, original.timestamp)
+      const bytes = encodeChangeLogRecord(key, original)
+      expect(() => decodeChangeLogRecord(changeLogKey(4 as RangeId, original.timestamp), bytes)).toThrow(CorruptionError)
+      const at = position % bytes.length
       bytes[at] = bytes[at]! ^ flip
       expect(() => decodeChangeLogRecord(key, bytes)).toThrow(CorruptionError)
     }),
@@ -110,12 +110,12 @@ test('a flipped byte of a journal record, or another key, is refused', () => {
   )
 })
 
-test('a result of an unknown kind is refused', () => {
+test('a result of an unknown kind is rejected', () => {
   const origin = { session: 'x'.repeat(22) as SessionId, sequence: 1, firstSent: 1 as Version, lowest: 1 }
   const outcome = { kind: 'written', version: 5 as Version, results: [true] } as const
   const key = changeLogKey(3 as RangeId, 5 as Version)
   const bytes = encodeChangeLogRecord(key, { timestamp: 5 as Version, outcomes: [{ origin, outcome }], changes: [] })
   // The bytes before the checksum: the result, and the number of changes.
-  const newer = withHead(key, bytes, (body) => body.fill(3, body.length - 2, body.length - 1))
+  const newer = withEdit(key, bytes, (body) => body.fill(3, body.length - 2, body.length - 1))
   expect(() => decodeChangeLogRecord(key, newer)).toThrow('a result of kind 3')
 })

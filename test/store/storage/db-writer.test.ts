@@ -4,12 +4,12 @@ import { silentLogger } from '../../../src/common/base/ports.js'
 import { DbWriter } from '../../../src/store/storage/state/db-writer.js'
 import { ReadBarrier } from '../../../src/store/storage/state/read-barrier.js'
 import type { StateDb } from '../../../src/store/storage/types.js'
-import { Steps } from './steps.js'
+import { StepScheduler } from './step-scheduler.js'
 
 type Done = (error: Error | null) => void
 
-it('a write that succeeded after one on a full disk counts only when it was repeated', () => {
-  const steps = new Steps()
+it('repeats a write that succeeded after another failed on a full disk, before reporting it as done', () => {
+  const steps = new StepScheduler()
   const writer = new DbWriter({
     db: {
       reopen: (_: unknown, done: (error: Error | null, damage: null) => void) => done(null, null),
@@ -31,8 +31,7 @@ it('a write that succeeded after one on a full disk counts only when it was repe
   attempt('batch')
   attempt('sync')
   answer(Object.assign(new Error('full'), { code: 'ENOSPC' }))
-  // Half a record of the failed batch may be in front of its marker, so that it is not found when the database is
-  // opened again.
+  // The sync succeeds, but a partial record of the failed batch may hide its marker when the database is reopened.
   answer(null)
   expect([ended, writer.isFull]).toEqual([[], true])
   steps.runAll()

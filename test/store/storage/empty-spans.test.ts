@@ -9,7 +9,7 @@ import { times } from '../../support/property.js'
 
 const storage = 1 as StorageId
 const KEYS = Array.from('abcd') as Key[]
-const place = fc.constantFrom<Key | null>(...KEYS, null)
+const anyEnd = fc.constantFrom<Key | null>(...KEYS, null)
 
 const step = fc.oneof(
   fc.record({
@@ -20,21 +20,21 @@ const step = fc.oneof(
   fc.record({
     kind: fc.constant('scan' as const),
     start: fc.constantFrom(...KEYS),
-    end: place,
+    end: anyEnd,
     reverse: fc.boolean(),
     back: fc.nat(3),
-    /** The scan reads at once, and is answered later. */
+    /** Whether the scan reads when it starts, rather than when it completes. */
     isEarly: fc.boolean(),
   }),
   fc.record({ kind: fc.constant('answer' as const), scan: fc.nat(3) }),
 )
 
-test('hides no visible key from a scan, whatever is written before, during and after other scans', () => {
+test('never hides a visible key from a scan, however writes and scans interleave', () => {
   let hidden = 0
   const run = (steps: readonly (typeof step extends fc.Arbitrary<infer T> ? T : never)[]) => {
     const empty = new EmptySpans(limits)
     const records: { key: Key; version: number; isDelete: boolean }[] = []
-    const open: { readonly search: TrackedScan; readonly asked: Span; readonly read: number | null }[] = []
+    const open: { readonly scan: TrackedScan; readonly requested: Span; readonly read: number | null }[] = []
     const visible = (at: number, span: Span): Key[] =>
       KEYS.filter((key) => {
         const newest = records.findLast((each) => each.key === key && each.version <= at)
@@ -47,33 +47,33 @@ test('hides no visible key from a scan, whatever is written before, during and a
       } else if (each.kind === 'scan') {
         const { start, end, reverse } = each
         if (end !== null && end <= start) continue
-        const search = {
+        const scan = {
           storage,
           at: Math.max(0, records.length - each.back) as Version,
           reverse,
           span: { start, end },
         }
-        const rest = empty.trim(search)
-        const shown = visible(search.at, search.span)
-        expect(rest === null ? [] : visible(search.at, rest)).toEqual(shown)
+        const rest = empty.trim(scan)
+        const shown = visible(scan.at, scan.span)
+        expect(rest === null ? [] : visible(scan.at, rest)).toEqual(shown)
         if (rest === null || rest.start !== start || rest.end !== end) hidden++
-        empty.begin(search)
-        open.push({ search, asked: { start, end }, read: each.isEarly ? records.length : null })
+        empty.begin(scan)
+        open.push({ scan, requested: { start, end }, read: each.isEarly ? records.length : null })
       } else {
         // Besides the records visible at its version, a scan sees other records that exist when it reads.
         const [next] = open.splice(each.scan % Math.max(1, open.length), 1)
         if (next === undefined) continue
-        const { search, asked, read } = next
-        const { at, reverse } = search
-        const shown = visible(at, asked)
+        const { scan, requested, read } = next
+        const { at, reverse } = scan
+        const shown = visible(at, requested)
         const first = reverse ? shown.at(-1) : shown[0]
         const found = first === undefined ? null : reverse ? nextKey(first) : first
-        const passed = reverse ? { ...asked, start: found ?? asked.start } : { ...asked, end: found ?? asked.end }
+        const skipped = reverse ? { ...requested, start: found ?? requested.start } : { ...requested, end: found ?? requested.end }
         const hasNewer = records
           .slice(0, read ?? records.length)
-          .some(({ key, version }) => version > at && contains(passed, key))
-        if (hasNewer) empty.end(search)
-        else empty.markEmpty(search, found)
+          .some(({ key, version }) => version > at && contains(skipped, key))
+        if (hasNewer) empty.end(scan)
+        else empty.markEmpty(scan, found)
       }
     }
   }

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { Files, WalFile } from '../../../src/store/storage/files.js'
 import { openNodeFiles } from '../../../src/store/storage/files-node.js'
-import { memoryFiles } from './log-support.js'
+import { memoryFiles } from './wal/support.js'
 
 interface Implementation {
   readonly name: string
@@ -44,7 +44,7 @@ describe.each(implementations)('files in $name', ({ open }) => {
 
   afterEach(() => dispose())
 
-  it('creates a log file with zeros, visible only when it is complete', async () => {
+  it('creates a zero-filled WAL file and leaves no temporary file', async () => {
     const file = await files.createWalFile('wal/a.seg', 10_000)
     expect(file.size).toBe(10_000)
     expect(file.readSync({ at: 0, length: 10_000 })).toEqual(new Uint8Array(10_000))
@@ -71,7 +71,7 @@ describe.each(implementations)('files in $name', ({ open }) => {
     await file.close()
   })
 
-  it('writes shared and other memory in turns, as it is then', async () => {
+  it('writes the current contents when shared and ordinary buffers alternate', async () => {
     const file = await files.createWalFile('wal/a.seg', 4096)
     const shared = new Uint8Array(new SharedArrayBuffer(8))
     const other = new Uint8Array(16).subarray(4, 12)
@@ -85,14 +85,14 @@ describe.each(implementations)('files in $name', ({ open }) => {
     await file.close()
   })
 
-  it('returns reads in their own memory', async () => {
+  it('returns each read in its own buffer', async () => {
     const file = await files.createWalFile('wal/a.seg', 4096)
     const bytes = file.readSync({ at: 0, length: 16 })
     expect(bytes.buffer.byteLength).toBe(16)
     await file.close()
   })
 
-  it('returns less after the end of a file', async () => {
+  it('returns a short read at the end of a file', async () => {
     const file = await files.createWalFile('wal/a.seg', 4096)
     expect(file.readSync({ at: 4090, length: 100 })).toHaveLength(6)
     await file.close()
@@ -116,7 +116,7 @@ describe.each(implementations)('files in $name', ({ open }) => {
 })
 
 describe('files in a real directory', () => {
-  it('report a write that the system refuses', async () => {
+  it('pass on the error of a failed write', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'holdfast-files-'))
     const files = await openNodeFiles(directory)
     const file = await files.createWalFile('a.seg', 4096)
@@ -129,7 +129,7 @@ describe('files in a real directory', () => {
 })
 
 describe('files on a full disk', () => {
-  it('report it before they use up the remaining space', async () => {
+  it('fail with ENOSPC without using up the remaining space', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'holdfast-files-'))
     const files = await openNodeFiles(directory)
     await files.makeDirectory('wal')
@@ -141,7 +141,7 @@ describe('files on a full disk', () => {
 })
 
 describe('files in memory after a power cut', () => {
-  it('have everything that was synced, and any selection of the unsynced sectors', async () => {
+  it('keep all synced sectors and an arbitrary subset of the unsynced ones', async () => {
     const kept = new Set<string>()
     for (let seed = 1; seed <= 300; seed += 1) {
       const files = memoryFiles(seed)
@@ -158,7 +158,7 @@ describe('files in memory after a power cut', () => {
     expect(kept.size).toBe(8)
   })
 
-  it('have everything that was written if only the process ended, until the power fails', async () => {
+  it('keep unsynced writes if only the process was killed', async () => {
     const files = memoryFiles(3)
     const file = await files.createWalFile('wal/a.seg', 1024)
     file.writeAndSync({ bytes: new Uint8Array(512).fill(2), at: 0 }, () => expect.unreachable())
@@ -167,7 +167,7 @@ describe('files in memory after a power cut', () => {
     expect(() => file.readSync({ at: 0, length: 1 })).toThrow('before the crash')
   })
 
-  it('return if their removal was not synced', async () => {
+  it('reappear if their removal was not synced', async () => {
     const files = memoryFiles()
     await files.createWalFile('wal/a.seg', 512)
     await files.remove('wal/a.seg')

@@ -10,9 +10,9 @@ import {
   withIncarnation,
   writeIdentity,
 } from '../../../src/store/storage/identity.js'
-import { memoryFiles } from './log-support.js'
+import { memoryFiles } from './wal/support.js'
 
-const nobody = newIdentity('token-1')
+const fresh = newIdentity('token-1')
 const nodes = [{ node: 1 as NodeId, clientAddress: 'a:1', peerAddress: 'a:2', pid: 0 }]
 const range = {
   range: 2 as RangeId,
@@ -22,8 +22,8 @@ const range = {
   replicas: [{ replica: 1 as ReplicaId, node: 1 as NodeId, role: 'voter' as const }],
   nextReplica: 2 as ReplicaId,
 }
-const somebody: NodeIdentity = {
-  ...nobody,
+const member: NodeIdentity = {
+  ...fresh,
   cluster: '0123456789abcdef0123456789abcdef' as ClusterId,
   node: 1 as NodeId,
   incarnations: [{ counter: 1, id: 99 as IncarnationId, batch: 1 }],
@@ -37,26 +37,26 @@ const somebody: NodeIdentity = {
 }
 
 describe('the identity of a node', () => {
-  it('is null at first', async () => {
+  it('is null in a new directory', async () => {
     expect(await readIdentity(memoryFiles())).toBeNull()
   })
 
-  const { bootstrap, cluster } = somebody
+  const { bootstrap, cluster } = member
   const ballot = { round: 2, token: 'token-1' }
-  const asked = { promised: ballot, accepted: { ballot, document: { cluster: cluster!, ...bootstrap! } } }
+  const acceptor = { promised: ballot, accepted: { ballot, document: { cluster: cluster!, ...bootstrap! } } }
 
-  it.each([nobody, somebody, { ...nobody, acceptor: asked }])('is read as it was written', async (identity) => {
+  it.each([fresh, member, { ...fresh, acceptor }])('round-trips through node.json', async (identity) => {
     const files = memoryFiles()
     await writeIdentity(files, identity)
     files.crash()
     expect(await readIdentity(files)).toEqual(identity)
   })
 
-  it('contains all boots, oldest first, with ascending numbers', async () => {
+  it('lists all incarnations, oldest first, with ascending counters', async () => {
     const files = memoryFiles()
-    let identity: NodeIdentity = nobody
-    for (const boot of [7, 3, Number.MAX_SAFE_INTEGER]) {
-      identity = withIncarnation(identity, { id: boot as IncarnationId, batch: identity.incarnations.length * 10 + 1 })
+    let identity: NodeIdentity = fresh
+    for (const id of [7, 3, Number.MAX_SAFE_INTEGER]) {
+      identity = withIncarnation(identity, { id: id as IncarnationId, batch: identity.incarnations.length * 10 + 1 })
       await writeIdentity(files, identity)
     }
     files.crash()
@@ -66,23 +66,23 @@ describe('the identity of a node', () => {
     expect([nextIncarnationCounter(found), found.hasWal]).toEqual([4, true])
   })
 
-  it('after a rejoin does not recreate the initial replicas, and stays the same', () => {
-    const left = { ...somebody, token: 'new', hasWal: false, bootstrap: { ...somebody.bootstrap, ranges: [] } }
-    expect(withRejoin(nobody, { token: 'new', mark: 6 as IncarnationId })).toEqual({ ...nobody, token: 'new', rejoins: [6] })
-    expect(withRejoin(somebody, { token: 'new', mark: 6 as IncarnationId })).toEqual({ ...left, rejoins: [5, 6] })
+  it('keeps its ids but drops its bootstrap ranges after a rejoin', () => {
+    const rejoined = { ...member, token: 'new', hasWal: false, bootstrap: { ...member.bootstrap, ranges: [] } }
+    expect(withRejoin(fresh, { token: 'new', mark: 6 as IncarnationId })).toEqual({ ...fresh, token: 'new', rejoins: [6] })
+    expect(withRejoin(member, { token: 'new', mark: 6 as IncarnationId })).toEqual({ ...rejoined, rejoins: [5, 6] })
   })
 
-  it('is refused with any changed or missing byte, and the file is not changed', async () => {
+  it('is rejected if any byte is changed or missing, and the file is left untouched', async () => {
     const files = memoryFiles()
-    await writeIdentity(files, somebody)
+    await writeIdentity(files, member)
     const good = (await files.read('node.json'))!
     for (let at = 0; at < good.length; at += 1) {
       const bytes = good.slice()
       bytes[at]! ^= 0x04
       files.put('node.json', bytes)
       const found = await readIdentity(files).catch((error: Error) => error)
-      // A flipped bit between the members has no effect on the content.
-      if (!(found instanceof Error)) expect(found, `at ${at}`).toEqual(somebody)
+      // A flip that only changes whitespace is harmless.
+      if (!(found instanceof Error)) expect(found, `at ${at}`).toEqual(member)
       else expect(found.message, `at ${at}`).toMatch(/^node\.json in the data directory is corrupt/)
       expect(files.contents('node.json')).toEqual(bytes)
       if (at >= good.length - 1) continue
@@ -91,9 +91,9 @@ describe('the identity of a node', () => {
     }
   })
 
-  it('is refused with both numbers if it has a newer format', async () => {
+  it('is rejected if its format is newer, with both versions in the error', async () => {
     const files = memoryFiles()
     await files.replace('node.json', new Uint8Array(Buffer.from('{ "format": 3 }')))
-    await expect(readIdentity(files)).rejects.toThrow('it is of format 2, this binary supports up to 1')
+    await expect(readIdentity(files)).rejects.toThrow('it has format 3, but this version of Holdfast reads only format 2')
   })
 })

@@ -21,12 +21,12 @@ import { encodeBatch } from '../../../src/store/storage/state/encode-batch.js'
 import { GapIndex } from '../../../src/store/storage/state/gaps.js'
 import { endOfStorage, startOfKey } from '../../../src/store/storage/state/keys.js'
 import type { DbRow, OpenedStateDb, StateBatch, StateCorruption, StateDb } from '../../../src/store/storage/types.js'
-import { seededRandom } from './steps.js'
+import { seededRandom } from './step-scheduler.js'
 
-const DISK = 'disk 1'
+const TOKEN = 'disk 1'
 const STORAGES = [1, 2, 3] as StorageId[]
 const VALUE_BYTES = 300
-const WRITTEN = { newestVersion: LAST_VERSION, changeLogs: [9 as RangeId] }
+const EXTENT = { newestVersion: LAST_VERSION, changeLogs: [9 as RangeId] }
 
 let root: string
 let directory: string
@@ -36,15 +36,15 @@ beforeEach(async () => {
 })
 afterEach(() => rm(root, { recursive: true, force: true }))
 
-interface Asked {
+interface Options {
   readonly marker?: number
   readonly verifyAll?: boolean
   readonly directoryToken?: string
 }
 
-function opened(at = directory, { marker = 0, verifyAll = true, directoryToken = DISK }: Asked = {}): Promise<OpenedStateDb> {
+function openDb(at = directory, { marker = 0, verifyAll = true, directoryToken = TOKEN }: Options = {}): Promise<OpenedStateDb> {
   const options = { directoryToken, marker, verifyAll, nextStorage: 4 as StorageId, memtableBytes: 64 * 1024 }
-  return openStateDb(at, { ...options, ...WRITTEN })
+  return openStateDb(at, { ...options, ...EXTENT })
 }
 
 function put(storage: StorageId, i: number): DbRow {
@@ -65,26 +65,26 @@ function encoded(batch: StateBatch): DbRow {
   return encodeBatch(batch, null, Buffer.alloc).puts[0]!
 }
 
-async function written(db: StateDb, puts: readonly DbRow[]): Promise<void> {
+async function writeRows(db: StateDb, puts: readonly DbRow[]): Promise<void> {
   expect(await new Promise((resolve) => db.batch(puts, resolve))).toBeNull()
 }
 
-function synced(db: StateDb): Promise<number> {
+function syncDb(db: StateDb): Promise<number> {
   return new Promise((resolve, reject) => db.sync((error, marker) => (error ? reject(error) : resolve(marker))))
 }
 
-/** Writes one storage id after another, so that each table has few of them; then a journal. */
+/** Writes one storage id after another, so that each table spans few of them, and then a change log record. */
 async function fill(db: StateDb, perStorage = 1500): Promise<void> {
   for (const storage of STORAGES) {
     for (let i = 0; i < perStorage; i += 20) {
-      await written(
+      await writeRows(
         db,
         Array.from({ length: 20 }, (_, j) => put(storage, i + j)),
       )
     }
   }
   const record = { timestamp: 1 as Version, outcomes: [], changes: [] }
-  await written(db, [encoded({ records: [], changeLogs: [{ range: 9 as RangeId, record }] })])
+  await writeRows(db, [encoded({ records: [], changeLogs: [{ range: 9 as RangeId, record }] })])
 }
 
 async function keysOf(db: StateDb, storage: StorageId): Promise<Map<string, string>> {
@@ -97,8 +97,8 @@ async function keysOf(db: StateDb, storage: StorageId): Promise<Map<string, stri
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex')
 
-/** Checks that all missing records are reported as damaged, and returns their number. */
-async function missingOf(
+/** Checks that every missing record is reported as corrupt, closes the database, and returns how many are missing. */
+async function countMissing(
   { db, health }: OpenedStateDb,
   expected: Map<StorageId, Map<string, string>>,
 ): Promise<number> {
@@ -129,32 +129,32 @@ describe('the files of a state database', () => {
   let marker: number
   let expected: Map<StorageId, Map<string, string>>
   beforeEach(async () => {
-    const { db } = await opened()
+    const { db } = await openDb()
     await fill(db)
-    marker = await synced(db)
+    marker = await syncDb(db)
     expected = new Map()
     for (const storage of STORAGES) expected.set(storage, await keysOf(db, storage))
     await db.close()
   })
 
-  test('intact files are recognised: tables, log files and the others', async () => {
+  test('an intact database opens as intact, with all its records', async () => {
     const manifest = await readManifest(directory)
     expect(manifest!.tables.length).toBeGreaterThan(3)
-    const { db, health } = await opened(directory, { marker })
+    const { db, health } = await openDb(directory, { marker })
     expect(health).toEqual({ kind: 'intact' })
     for (const storage of STORAGES) expect(await keysOf(db, storage)).toEqual(expected.get(storage))
     await db.close()
   })
 
-  async function harmed(name: string, harm: (bytes: Buffer) => Buffer): Promise<{ verdict: string; missing: number }> {
+  async function openCorrupted(name: string, corrupt: (bytes: Buffer) => Buffer): Promise<{ health: string; missing: number }> {
     const copy = join(root, 'copy')
     await cp(directory, copy, { recursive: true })
     const bytes = await readFile(join(copy, name))
-    await writeFile(join(copy, name), harm(bytes) ?? bytes)
-    const found = await opened(copy, { marker })
-    const missing = await missingOf(found, expected)
+    await writeFile(join(copy, name), corrupt(bytes) ?? bytes)
+    const found = await openDb(copy, { marker })
+    const missing = await countMissing(found, expected)
     for (const each of await readdir(root)) if (each.startsWith('copy')) await rm(join(root, each), { recursive: true })
-    return { verdict: found.health.kind, missing }
+    return { health: found.health.kind, missing }
   }
 
   function flipped(bytes: Buffer, bit: number): Buffer {
@@ -164,7 +164,7 @@ describe('the files of a state database', () => {
 
   const tableFile = (number: number): string => `${String(number).padStart(6, '0')}.ldb`
 
-  test('a flipped bit in any of them costs nothing', async () => {
+  test('a single flipped bit in any file is corrected without data loss', async () => {
     const { tables, logNumber } = (await readManifest(directory))!
     const live = new Set([...tables.map(({ number }) => number), logNumber])
     const random = seededRandom(7)
@@ -178,69 +178,69 @@ describe('the files of a state database', () => {
       const { length } = await readFile(join(directory, name))
       const offsets = [0, 5, length >>> 1, length - 60, length - 45, length - 9, length - 1]
       for (const at of new Set(offsets.filter((offset) => offset >= 0 && offset < length))) {
-        const outcome = await harmed(name, (bytes) => flipped(bytes, at * 8 + below(8)))
-        expect({ name, at, ...outcome }).toEqual({ name, at, verdict: 'intact', missing: 0 })
+        const outcome = await openCorrupted(name, (bytes) => flipped(bytes, at * 8 + below(8)))
+        expect({ name, at, ...outcome }).toEqual({ name, at, health: 'intact', missing: 0 })
       }
     }
     expect([...kinds].sort()).toEqual(['CURRENT', 'MANIFEST', 'ldb', 'log'])
   })
 
-  test('damage to a table costs only the affected blocks, and the lost records are reported', async () => {
+  test('a corrupt table loses only the affected blocks, and the lost records are reported', async () => {
     const [table] = (await readManifest(directory))!.tables
     const name = tableFile(table!.number)
-    const middle = await harmed(name, (bytes) => bytes.fill(7, bytes.length >>> 1, (bytes.length >>> 1) + 512))
-    expect(middle.verdict).toBe('corrupt')
+    const middle = await openCorrupted(name, (bytes) => bytes.fill(7, bytes.length >>> 1, (bytes.length >>> 1) + 512))
+    expect(middle.health).toBe('corrupt')
     expect(middle.missing).toBeGreaterThan(0)
     expect(middle.missing).toBeLessThan((3 * 4096) / VALUE_BYTES)
     // Without the index, the blocks are found one after another.
-    const cut = await harmed(name, (bytes) => bytes.subarray(0, bytes.length - 4096))
+    const cut = await openCorrupted(name, (bytes) => bytes.subarray(0, bytes.length - 4096))
     expect(cut.missing).toBeLessThan((4 * 4096) / VALUE_BYTES)
   })
 
-  test('for a missing table all its records are reported, from the first key to the last', async () => {
+  test('all records of a missing table are reported as lost', async () => {
     // After opening, the content of the log files is in tables, including the last sync marker.
-    await (await opened(directory, { marker })).db.close()
+    await (await openDb(directory, { marker })).db.close()
     const { tables } = (await readManifest(directory))!
     for (const { number } of tables) {
       const copy = join(root, 'copy')
       await cp(directory, copy, { recursive: true })
       await rm(join(copy, tableFile(number)))
-      const found = await opened(copy, { marker })
+      const found = await openDb(copy, { marker })
       expect(found.health.kind, `without table ${number}`).toBe('corrupt')
-      await missingOf(found, expected)
-      // The next start must not take it for an outdated state.
-      const again = await opened(copy, { marker })
+      await countMissing(found, expected)
+      // The next start must not mistake the database for a stale copy.
+      const again = await openDb(copy, { marker })
       expect(again.health.kind).toBe('corrupt')
       await again.db.close()
       await rm(copy, { recursive: true })
     }
   })
 
-  test('losses are recorded until each of them is repaired, and the damaged blocks are kept as long', async () => {
+  test('corruption stays recorded across restarts until all of it is repaired', async () => {
     const [table] = (await readManifest(directory))!.tables
     await rm(join(directory, tableFile(table!.number)))
-    const found = await opened(directory, { marker })
+    const found = await openDb(directory, { marker })
     if (found.health.kind !== 'corrupt') return expect.fail(found.health.kind)
-    await missingOf(found, expected)
-    const again = await opened(directory, { marker })
+    await countMissing(found, expected)
+    const again = await openDb(directory, { marker })
     const { storages, changeLogs } = found.health.corruption
     expect(again.health).toMatchObject({ kind: 'corrupt', corruption: { storages, changeLogs } })
     for (const storage of storages) again.db.markRepaired({ storage })
     for (const changeLog of changeLogs) again.db.markRepaired({ changeLog })
     await again.db.close()
-    const last = await opened(directory, { marker })
+    const last = await openDb(directory, { marker })
     expect(last.health).toEqual({ kind: 'intact' })
     await last.db.close()
   })
 
-  test('a missing file that leads to others is noticed: the log, the MANIFEST, all of them', async () => {
+  test('the database is lost if its log file, its MANIFEST or all its files are missing', async () => {
     const { logNumber, name } = (await readManifest(directory))!
     const log = `${String(logNumber).padStart(6, '0')}.log`
     for (const gone of [[log], [name], await readdir(directory)]) {
       const copy = join(root, 'copy')
       await cp(directory, copy, { recursive: true })
       for (const each of gone) await rm(join(copy, each))
-      const { db, health } = await opened(copy, { marker })
+      const { db, health } = await openDb(copy, { marker })
       expect(health.kind).toBe('lost')
       expect((await keysOf(db, 1 as StorageId)).size).toBe(0)
       await db.close()
@@ -248,54 +248,54 @@ describe('the files of a state database', () => {
     }
   })
 
-  test("an older copy of the directory, or another disk's, is refused", async () => {
+  test('a stale copy, or the database of another node, counts as lost', async () => {
     const old = join(root, 'old')
     await cp(directory, old, { recursive: true })
-    const { db } = await opened()
-    await written(db, [put(3 as StorageId, 99_999)])
-    const later = await synced(db)
+    const { db } = await openDb()
+    await writeRows(db, [put(3 as StorageId, 99_999)])
+    const later = await syncDb(db)
     expect(later).toBeGreaterThan(marker)
     await db.close()
-    const back = await opened(old, { marker: later })
+    const back = await openDb(old, { marker: later })
     expect(back.health.kind).toBe('lost')
     await back.db.close()
-    const swapped = await opened(directory, { marker: later, directoryToken: 'disk 2' })
+    const swapped = await openDb(directory, { marker: later, directoryToken: 'disk 2' })
     expect(swapped.health).toMatchObject({ kind: 'lost', reason: expect.stringContaining('disk 1') })
     await swapped.db.close()
-    // From now on the new, empty database belongs to this disk.
-    const again = await opened(directory, { directoryToken: 'disk 2' })
+    // The new, empty database now has this directory's token.
+    const again = await openDb(directory, { directoryToken: 'disk 2' })
     expect(again.health).toEqual({ kind: 'intact' })
     await again.db.close()
   })
 
-  test('after a failed write it is reopened with all finished writes; if they are missing, reopening fails', async () => {
-    const { db } = await opened(directory, { marker })
+  test('reopening keeps all completed writes, and fails if any is missing', async () => {
+    const { db } = await openDb(directory, { marker })
     const once = put(3 as StorageId, 300_000)
-    const lent = { key: Uint8Array.from(once.key), value: once.value }
-    await written(db, [lent])
+    const reused = { key: Uint8Array.from(once.key), value: once.value }
+    await writeRows(db, [reused])
     // After the write the caller may reuse its memory.
-    lent.key.fill(7)
-    expect(await new Promise((resolve) => db.reopen(WRITTEN, resolve))).toBeNull()
+    reused.key.fill(7)
+    expect(await new Promise((resolve) => db.reopen(EXTENT, resolve))).toBeNull()
     expect((await keysOf(db, 3 as StorageId)).has(hex(put(3 as StorageId, 300_000).key))).toBe(true)
-    await written(db, [put(3 as StorageId, 300_001)])
+    await writeRows(db, [put(3 as StorageId, 300_001)])
     for (const name of logsIn(directory)) await truncate(join(directory, name), 0)
-    const error = await new Promise<Error | null>((resolve) => db.reopen(WRITTEN, resolve))
+    const error = await new Promise<Error | null>((resolve) => db.reopen(EXTENT, resolve))
     expect(error?.message).toMatch(/the last completed write is missing/)
     await db.close()
   })
 
-  test('reopening does not miss the last written record if it was deleted since', async () => {
-    const { db } = await opened(directory, { marker })
+  test('reopening succeeds if the last written record has since been deleted', async () => {
+    const { db } = await openDb(directory, { marker })
     const last = put(3 as StorageId, 300_000)
-    await written(db, [last])
+    await writeRows(db, [last])
     expect(await new Promise((resolve) => db.remove([last.key], resolve))).toBeNull()
-    expect(await new Promise((resolve) => db.reopen(WRITTEN, resolve))).toBeNull()
+    expect(await new Promise((resolve) => db.reopen(EXTENT, resolve))).toBeNull()
     await db.close()
   })
 
   test('after reopening to repair a table, the marker of the last sync still exists', async () => {
-    await (await opened(directory, { marker })).db.close()
-    const { db } = await opened(directory, { marker })
+    await (await openDb(directory, { marker })).db.close()
+    const { db } = await openDb(directory, { marker })
     const { tables } = (await readManifest(directory))!
     const holding = tables.find(({ largest }) => hex(largest).startsWith(hex(markerKey(marker))))
     const name = join(directory, tableFile(holding!.number))
@@ -303,27 +303,27 @@ describe('the files of a state database', () => {
     await writeFile(name, bytes.fill(7, 0, bytes.length - 60))
     const all = { gte: new Uint8Array(), lt: Uint8Array.of(0xff, 0xff, 0xff, 0xff, 0xff, 0xff) }
     expect(await new Promise((resolve) => db.findCorruptTable(all, resolve))).toBe(true)
-    await new Promise((resolve) => db.reopen(WRITTEN, resolve))
+    await new Promise((resolve) => db.reopen(EXTENT, resolve))
     await db.close()
-    const again = await opened(directory, { marker })
+    const again = await openDb(directory, { marker })
     expect(again.health.kind).toBe('corrupt')
     await again.db.close()
   })
 
-  test('if the disk becomes full while it is closed, it is opened as soon as there is room', async () => {
-    const { db } = await opened(directory, { marker })
-    await written(db, [put(3 as StorageId, 300_000)])
+  test('reopening retries if the disk fills up while the database is closed', async () => {
+    const { db } = await openDb(directory, { marker })
+    await writeRows(db, [put(3 as StorageId, 300_000)])
     const cause = new Error(`IO error: ${directory}/LOG: No space left on device`)
     const native = ClassicLevel.prototype as unknown as { _open(): Promise<void> }
     const opening = vi.spyOn(native, '_open').mockRejectedValueOnce(cause)
-    expect(await new Promise((resolve) => db.reopen(WRITTEN, resolve))).toBeNull()
+    expect(await new Promise((resolve) => db.reopen(EXTENT, resolve))).toBeNull()
     expect(opening.mock.calls.length).toBeGreaterThan(1)
     opening.mockRestore()
     expect((await keysOf(db, 3 as StorageId)).has(hex(put(3 as StorageId, 300_000).key))).toBe(true)
     await db.close()
   })
 
-  test('an unreadable sector of a table costs its block', async () => {
+  test('an unreadable sector in a table loses only the blocks in it', async () => {
     const [table] = (await readManifest(directory))!.tables
     const bad = join(directory, tableFile(table!.number))
     const unreadable = (): Promise<never> => Promise.reject(Object.assign(new Error('i/o error'), { code: 'EIO' }))
@@ -334,7 +334,7 @@ describe('the files of a state database', () => {
     vi.spyOn(promises, 'open').mockImplementation(async (path, ...options) => {
       const handle = await openFile(path, ...options)
       if (path !== bad) return handle
-      const read = handle.read.bind(handle) as (...asked: unknown[]) => Promise<never>
+      const read = handle.read.bind(handle) as (...args: unknown[]) => Promise<never>
       handle.read = ((buffer: Buffer, offset: number, length: number, position: number) =>
         position <= 9_000 && position + length > 9_000
           ? unreadable()
@@ -342,15 +342,15 @@ describe('the files of a state database', () => {
       return handle
     })
     syncBuiltinESMExports()
-    const found = await opened(directory, { marker })
+    const found = await openDb(directory, { marker })
     vi.restoreAllMocks()
     syncBuiltinESMExports()
     expect(found.health.kind).toBe('corrupt')
-    expect(await missingOf(found, expected)).toBeLessThan((4 * 4096) / VALUE_BYTES)
+    expect(await countMissing(found, expected)).toBeLessThan((4 * 4096) / VALUE_BYTES)
   })
 
   test.each(['MANIFEST-', '.log'])(
-    'an unreadable sector of a file that leads to others costs the state, but the node can start: %s',
+    'an unreadable %s file loses the database, but the node can start',
     async (name) => {
       const { readFile: read } = promises
       const { createReadStream: stream } = fs
@@ -364,7 +364,7 @@ describe('the files of a state database', () => {
         isBad(path) ? stream(path).destroy(error) : stream(path, options),
       )
       syncBuiltinESMExports()
-      const { db, health } = await opened(directory, { marker })
+      const { db, health } = await openDb(directory, { marker })
       vi.restoreAllMocks()
       syncBuiltinESMExports()
       expect(health).toMatchObject({ kind: 'lost', reason: expect.stringMatching(/cannot be read$/) })
@@ -373,10 +373,10 @@ describe('the files of a state database', () => {
     },
   )
 
-  test('it counts as busy while it is reopened, so that no delete begins', async () => {
-    const { db } = await opened(directory, { marker })
+  test('the database is busy while it reopens, so that no delete begins', async () => {
+    const { db } = await openDb(directory, { marker })
     let isOpen = false
-    const reopening = new Promise((resolve) => db.reopen(WRITTEN, resolve)).finally(() => {
+    const reopening = new Promise((resolve) => db.reopen(EXTENT, resolve)).finally(() => {
       isOpen = true
     })
     const busy: boolean[] = []
@@ -396,11 +396,11 @@ describe('the files of a state database', () => {
       syncData: (path: string) => (fails ? Promise.reject(new Error('EIO')) : realSyncer.syncData(path)),
       syncDirectory: realSyncer.syncDirectory,
     }
-    const options = { directoryToken: DISK, verifyAll: true, nextStorage: 4 as StorageId, syncer }
+    const options = { directoryToken: TOKEN, verifyAll: true, nextStorage: 4 as StorageId, syncer }
     const { db } = await openStateDb(directory, { ...options, marker })
-    const last = await synced(db)
+    const last = await syncDb(db)
     fails = true
-    for (let i = 0; i < 20; i++) await expect(synced(db)).rejects.toThrow('syncing')
+    for (let i = 0; i < 20; i++) await expect(syncDb(db)).rejects.toThrow('syncing')
     const { key } = put(3 as StorageId, 0)
     expect(await new Promise((resolve) => db.remove([key], resolve))).toBeNull()
     await db.close()
@@ -409,33 +409,33 @@ describe('the files of a state database', () => {
     await again.db.close()
   })
 
-  test('a new database is durable in its parent directory before anything in it counts', async () => {
-    const synced: string[] = []
+  test('creating a database first syncs its parent directory', async () => {
+    const syncedPaths: string[] = []
     const syncDirectory = (path: string): Promise<void> => {
-      synced.push(path)
+      syncedPaths.push(path)
       return realSyncer.syncDirectory(path)
     }
     const at = join(root, 'new', 'state')
     const syncer = { syncData: realSyncer.syncData, syncDirectory }
     await mkdir(join(root, 'new'))
-    const { db } = await openStateDb(at, { directoryToken: DISK, marker: 0, verifyAll: false, nextStorage: 1 as StorageId, syncer })
-    expect(synced[0]).toBe(join(root, 'new'))
+    const { db } = await openStateDb(at, { directoryToken: TOKEN, marker: 0, verifyAll: false, nextStorage: 1 as StorageId, syncer })
+    expect(syncedPaths[0]).toBe(join(root, 'new'))
     await db.close()
   })
 
-  test('the scrub reports new damage of an open database once; reopening loses no more than a block', async () => {
-    const { db } = await opened(directory, { marker })
-    await written(db, [put(3 as StorageId, 200_000)])
+  test('the scrub reports a corrupt table once, and reopening loses only the affected blocks', async () => {
+    const { db } = await openDb(directory, { marker })
+    await writeRows(db, [put(3 as StorageId, 200_000)])
     const [victim] = (await readManifest(directory))!.tables
     const path = join(directory, tableFile(victim!.number))
     const bytes = await readFile(path)
     await writeFile(path, bytes.fill(7, bytes.length >>> 1, (bytes.length >>> 1) + 64))
-    const told: number[] = []
+    const reported: number[] = []
     const scrub = new Scrub({
       directory,
       manifest: new ManifestTail(directory),
       verifiedTables: [],
-      onCorruptTable: (table) => told.push(table),
+      onCorruptTable: (table) => reported.push(table),
       sleep: async () => {},
     })
     for (let i = 0; i < 99; i++) await scrub.tick()
@@ -443,12 +443,12 @@ describe('the files of a state database', () => {
     vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 7 * 60 * 60 * 1_000)
     for (let i = 0; i < 99; i++) await scrub.tick()
     vi.restoreAllMocks()
-    expect(told).toEqual([victim!.number])
+    expect(reported).toEqual([victim!.number])
     const all = { gte: new Uint8Array(), lt: Uint8Array.of(0xff) }
     expect(await new Promise((resolve) => db.findCorruptTable(all, resolve))).toBe(true)
-    const damage = await new Promise<StateCorruption | null>((resolve) => db.reopen(WRITTEN, (_, lost) => resolve(lost)))
-    expect(damage?.storages).toContain(victim!.smallest[3])
-    const missing = await missingOf({ db, health: { kind: 'corrupt', corruption: damage! } }, expected)
+    const corruption = await new Promise<StateCorruption | null>((resolve) => db.reopen(EXTENT, (_, lost) => resolve(lost)))
+    expect(corruption?.storages).toContain(victim!.smallest[3])
+    const missing = await countMissing({ db, health: { kind: 'corrupt', corruption: corruption! } }, expected)
     expect(missing).toBeGreaterThan(0)
     expect(missing).toBeLessThan((3 * 4096) / VALUE_BYTES)
   })
@@ -486,7 +486,7 @@ describe('the scrub of a table of 4 MiB', () => {
     expect(sleep).toHaveBeenCalledWith(700)
   })
 
-  test('does not delay a stop by its pauses', async () => {
+  test('stops pausing once it is told to stop', async () => {
     const sleep = vi.fn((): Promise<void> => scrub.stop())
     const scrub = new Scrub({ directory, manifest: new ManifestTail(directory), verifiedTables: [], onCorruptTable: () => {}, sleep })
     await scrub.tick()
@@ -494,39 +494,39 @@ describe('the scrub of a table of 4 MiB', () => {
   })
 })
 
-test.each([1, 4, 1_000])('five nodes from id %i on fill their write buffers at different times', (first) => {
+test.each([1, 4, 1_000])('five consecutive nodes from id %i have different memtable sizes', (first) => {
   const shares = [0, 1, 2, 3, 4].map((n) => memtableBytesOf((first + n) as NodeId) / MEMTABLE_BYTES).sort()
   expect(shares[0]).toBeGreaterThan(0.75)
   expect(shares[4]).toBeLessThanOrEqual(1)
   for (let at = 1; at < 5; at++) expect(shares[at]! - shares[at - 1]!).toBeGreaterThan(0.03)
 })
 
-describe('the log files', () => {
+describe("LevelDB's log files", () => {
   async function opening(rows: number): Promise<{ db: StateDb; path: string; marker: number }> {
-    const { db } = await openStateDb(directory, { directoryToken: DISK, marker: 0, verifyAll: false, nextStorage: 4 as StorageId })
+    const { db } = await openStateDb(directory, { directoryToken: TOKEN, marker: 0, verifyAll: false, nextStorage: 4 as StorageId })
     let marker = 0
     for (let i = 0; i < rows; i++) {
-      await written(db, [put(1 as StorageId, i)])
-      if (i === rows / 2) marker = await synced(db)
+      await writeRows(db, [put(1 as StorageId, i)])
+      if (i === rows / 2) marker = await syncDb(db)
     }
     const { logNumber } = (await readManifest(directory))!
     return { db, path: join(directory, `${String(logNumber).padStart(6, '0')}.log`), marker }
   }
 
-  async function verdictOf(marker: number): Promise<string> {
-    const { db, health } = await opened(directory, { marker })
+  async function healthOf(marker: number): Promise<string> {
+    const { db, health } = await openDb(directory, { marker })
     await db.close()
     return health.kind
   }
 
-  test("a gap before the last sync is noticed, whether its bytes are zero or another batch's; a single flipped bit is corrected", async () => {
+  test('zeroed or misplaced blocks before the last sync are detected, and a single flipped bit is corrected', async () => {
     const { db, path, marker } = await opening(400)
     await db.close()
-    const whole = await readFile(path)
+    const intact = await readFile(path)
     const saved = join(root, 'saved')
     await cp(directory, saved, { recursive: true })
     const outcomes: string[] = []
-    for (const harm of [
+    for (const corrupt of [
       (bytes: Buffer) => bytes.fill(0, 32_768, 36_864),
       (bytes: Buffer) => bytes.fill(0, 0, 32_768),
       (bytes: Buffer) => bytes.writeUInt8(bytes[40_000]! ^ 1, 40_000),
@@ -536,46 +536,45 @@ describe('the log files', () => {
     ]) {
       await rm(directory, { recursive: true })
       await cp(saved, directory, { recursive: true })
-      const bytes = Buffer.from(whole)
-      harm(bytes)
+      const bytes = Buffer.from(intact)
+      corrupt(bytes)
       await writeFile(path, bytes)
-      outcomes.push(await verdictOf(marker))
+      outcomes.push(await healthOf(marker))
     }
     expect(outcomes).toEqual(['lost', 'lost', 'intact', 'lost', 'lost'])
   })
 
-  test('anything that a power cut does after the last sync is no damage: torn, zero, or missing', async () => {
+  test('torn, zeroed or missing data after the last sync is not corruption', async () => {
     const { db, path, marker } = await opening(400)
     await db.close()
-    const whole = await readFile(path)
+    const intact = await readFile(path)
     const saved = join(root, 'saved')
     await cp(directory, saved, { recursive: true })
-    const { length } = whole
+    const { length } = intact
     for (const bytes of [
-      whole.subarray(0, length - 5),
-      whole.subarray(0, Math.ceil(length * 0.6)),
-      Buffer.concat([whole.subarray(0, length - 4096), Buffer.alloc(4096)]),
-      Buffer.concat([whole.subarray(0, length - 40_000), Buffer.alloc(4096), whole.subarray(length - 35_904)]),
+      intact.subarray(0, length - 5),
+      intact.subarray(0, Math.ceil(length * 0.6)),
+      Buffer.concat([intact.subarray(0, length - 4096), Buffer.alloc(4096)]),
+      Buffer.concat([intact.subarray(0, length - 40_000), Buffer.alloc(4096), intact.subarray(length - 35_904)]),
     ]) {
       await rm(directory, { recursive: true })
       await cp(saved, directory, { recursive: true })
       await writeFile(path, bytes)
-      expect(await verdictOf(marker)).toBe('intact')
+      expect(await healthOf(marker)).toBe('intact')
     }
   })
 
   /**
-   * LevelDB creates the tables of all databases of a process on one thread. This blocks that thread with a table of
-   * another database, whose file name belongs to a pipe that nobody reads. Until the returned function is called, no
-   * memtable becomes a table.
+   * Blocks all memtable flushes until the returned function is called. LevelDB flushes every database of a process on
+   * one thread, so this makes a second database flush into a named pipe that nobody reads.
    */
-  async function holdTables(): Promise<() => Promise<void>> {
+  async function blockFlushes(): Promise<() => Promise<void>> {
     const at = join(root, 'holder')
-    const { db } = await opened(at, { verifyAll: false })
+    const { db } = await openDb(at, { verifyAll: false })
     const pipes = Array.from({ length: 30 }, (_, i) => join(at, `${String(i + 1).padStart(6, '0')}.ldb`))
     execFileSync('mkfifo', pipes)
     // The values can be compressed, so the table fits into the pipe.
-    for (let i = 0; logsIn(at).length < 2; i++) await written(db, [put(2 as StorageId, i)])
+    for (let i = 0; logsIn(at).length < 2; i++) await writeRows(db, [put(2 as StorageId, i)])
     return async () => {
       const ends = await Promise.all(pipes.map((path) => open(path, constants.O_RDONLY | constants.O_NONBLOCK)))
       await db.close()
@@ -600,21 +599,21 @@ describe('the log files', () => {
         if (path === directory && durable.size > 0) cpSync(directory, copy, { recursive: true })
       },
     }
-    const options = { directoryToken: DISK, marker: 0, verifyAll: false, nextStorage: 4 as StorageId, syncer }
+    const options = { directoryToken: TOKEN, marker: 0, verifyAll: false, nextStorage: 4 as StorageId, syncer }
     const { db } = await openStateDb(directory, { ...options, memtableBytes: 512 * 1024 })
     durable.clear()
     let count = 0
-    const release = await holdTables()
+    const release = await blockFlushes()
     let marker: number
     try {
       for (; logsIn(directory).length < 2; count += 20) {
         const from = count
-        await written(
+        await writeRows(
           db,
           Array.from({ length: 20 }, (_, j) => put(1 as StorageId, from + j)),
         )
       }
-      marker = await synced(db)
+      marker = await syncDb(db)
     } finally {
       await release()
     }
@@ -625,7 +624,7 @@ describe('the log files', () => {
     for (const name of needed) {
       await writeFile(join(copy, name), durable.get(join(directory, name)) ?? Buffer.alloc(0))
     }
-    const after = await opened(copy, { marker, verifyAll: false })
+    const after = await openDb(copy, { marker, verifyAll: false })
     expect(after.health).toEqual({ kind: 'intact' })
     expect((await keysOf(after.db, 1 as StorageId)).size).toBe(count)
     await after.db.close()

@@ -17,7 +17,7 @@ let file: Buffer
 beforeAll(async () => {
   const level = await openLevel(original, MEMTABLE_BYTES)
   for (const byte of [1, 2, 3, 1, 2, 4]) {
-    // Edits contain keys: with these they cross blocks.
+    // Edits contain keys, so long keys make them cross block boundaries.
     const key = Buffer.alloc(7_000, byte)
     await level.put(key, key)
     await level.compactRange(key, key)
@@ -49,7 +49,7 @@ test.each([3_001, BLOCK_BYTES, BLOCK_BYTES + 1])('follows a MANIFEST that grows 
   }
 })
 
-test('changes to the MANIFEST of a reopened database', async () => {
+test('switches to the new MANIFEST of a reopened database', async () => {
   const tail = new ManifestTail(directory)
   const { size } = await tail.tables()
   const level = await openLevel(directory, MEMTABLE_BYTES)
@@ -60,7 +60,7 @@ test('changes to the MANIFEST of a reopened database', async () => {
   await expectAsIfReadWhole(tail)
 })
 
-test('a flipped bit is mended in a MANIFEST whose number has seven digits', async () => {
+test('a flipped bit is corrected in a MANIFEST whose number has seven digits', async () => {
   const late = join(directory, 'MANIFEST-1000000')
   await writeFile(late, file.with(20, file[20]! ^ 1))
   await repairLogs(directory)
@@ -74,7 +74,7 @@ function filler(bytes: number): Uint8Array {
 }
 
 test.each([CHUNK_BYTES - 2 * BLOCK_BYTES, CHUNK_BYTES, 3 * CHUNK_BYTES])(
-  'edits after one of %i bytes are read, and mended',
+  'edits that follow an edit of %i bytes are read and repaired',
   async (bytes) => {
     const expected = await readManifest(directory)
     const long = Buffer.concat([filler(bytes), file])
@@ -89,7 +89,7 @@ test.each([CHUNK_BYTES - 2 * BLOCK_BYTES, CHUNK_BYTES, 3 * CHUNK_BYTES])(
   },
 )
 
-test('the scrub does not go back to the edits that it has seen', async () => {
+test('the scrub does not reread edits that it has already applied', async () => {
   const { tables } = (await readManifest(directory))!
   const scrub = new Scrub({
     directory,

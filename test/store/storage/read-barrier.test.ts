@@ -15,7 +15,7 @@ function barrierWithTimers() {
     timers,
     running: () => [...open.keys()],
     read: (name: string) => barrier.read((end) => open.set(name, end)),
-    remove: () => barrier.close((lift) => open.set('delete', lift)),
+    remove: () => barrier.close((release) => open.set('delete', release)),
     end(name: string) {
       const end = open.get(name)!
       open.delete(name)

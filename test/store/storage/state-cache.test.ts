@@ -25,7 +25,7 @@ function cacheOf(bytes: number, valueBytesMax: number): LatestCache {
 }
 
 describe('the latest-version cache', () => {
-  test('knows values, tombstones and absent keys, per storage', () => {
+  test('caches values, tombstones and absent keys per storage id', () => {
     const cache = cacheOf(10_000, 100)
     cache.set(one, 'a', stored(5, 'x'))
     cache.set(one, 'b', stored(Number.MAX_SAFE_INTEGER, null))
@@ -38,7 +38,7 @@ describe('the latest-version cache', () => {
     expect(get(cache, 0xffff_fffe as StorageId, 'a')).toEqual(stored(7, ''))
   })
 
-  test('with room for one record it holds the last one', () => {
+  test('keeps the last record when only one fits', () => {
     const cache = cacheOf(32 + 44, 100)
     for (const [i, key] of ['a', 'b', 'a', 'a', 'c'].entries()) {
       cache.set(one, key, stored(i, `value${i}`))
@@ -47,7 +47,7 @@ describe('the latest-version cache', () => {
     }
   })
 
-  test('a record that is too large removes the older one', () => {
+  test('evicts the older record when its replacement is too large to cache', () => {
     const cache = cacheOf(1000, 10)
     cache.set(one, 'a', stored(1, 'small'))
     cache.set(one, 'a', stored(2, 'larger than ten'))
@@ -56,7 +56,7 @@ describe('the latest-version cache', () => {
     expect(get(cache, one, 'k'.repeat(2000))).toBeUndefined()
   })
 
-  test('returned values are copies', () => {
+  test('returns copies of values', () => {
     const cache = cacheOf(1000, 100)
     cache.set(one, 'a', stored(1, 'first'))
     const before = get(cache, one, 'a')
@@ -64,7 +64,7 @@ describe('the latest-version cache', () => {
     expect(before).toEqual(stored(1, 'first'))
   })
 
-  test('with any size it returns the last value or nothing', () => {
+  test('never returns a stale value, whatever its size', () => {
     const change = fc.record({
       storage: fc.integer({ min: 1, max: 3 }) as unknown as fc.Arbitrary<StorageId>,
       key: fc.oneof(fc.constantFrom('', 'a', 'b', 'c', 'aa', 'ab'), anyKey),
@@ -94,7 +94,7 @@ describe('the latest-version cache', () => {
     )
   })
 
-  test('with enough room it forgets nothing', () => {
+  test('evicts nothing while it has capacity', () => {
     const cache = cacheOf(1 << 20, 100)
     for (let round = 0; round < 3; round++) {
       for (let i = 0; i < 2000; i++) cache.set(one, `key ${i}`, stored(round, `value ${round} ${i}`))

@@ -7,8 +7,11 @@ import { isFullVolume } from '../../support/volume.js'
 
 const BATCHES = isFullVolume ? 100_000 : 10_000
 
-/** The rule for deletes itself is tested in state-collect.test.ts. For three million batches run node dist/bench/store/churn.js. */
-test(`${BATCHES} batches, collected while reads are open all the time, lose no key and bring none back`, async () => {
+/**
+ * A stress test of the read barrier on real LevelDB; gc.test.ts tests its rule directly. For three million batches, run
+ * the churn benchmark.
+ */
+test(`garbage-collecting ${BATCHES} batches under constant reads neither loses nor resurrects a key`, async () => {
   const directory = await mkdtemp(join(tmpdir(), 'holdfast-churn-'))
   try {
     const checks: { batches: number; collected: number; reads: number }[] = []

@@ -14,33 +14,33 @@ import { encodeBatch } from '../../../src/store/storage/state/encode-batch.js'
 import { estimateSplit } from '../../../src/store/storage/state/split-key.js'
 import { changeLogKey } from '../../../src/store/storage/state/keys.js'
 import type { DbRow, SplitEstimate, StateDb } from '../../../src/store/storage/types.js'
-import { Steps, seededRandom } from './steps.js'
+import { StepScheduler, seededRandom } from './step-scheduler.js'
 
 const put = (key: string, value = key): DbRow => ({
   key: Buffer.from(key, 'latin1'),
   value: Buffer.from(value, 'latin1'),
 })
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1')
-const WRITTEN = { newestVersion: LAST_VERSION, changeLogs: [] }
+const EXTENT = { newestVersion: LAST_VERSION, changeLogs: [] }
 const numbered = (i: number): string => `k${String(i).padStart(5, '0')}`
 
-async function written(db: StateDb, puts: readonly DbRow[]): Promise<void> {
+async function writeRows(db: StateDb, puts: readonly DbRow[]): Promise<void> {
   const error = await new Promise((resolve) => db.batch(puts, resolve))
   expect(error).toBeNull()
 }
 
-async function synced(db: StateDb): Promise<void> {
+async function syncDb(db: StateDb): Promise<void> {
   expect(await new Promise((resolve) => db.sync(resolve))).toBeNull()
 }
 
-async function sought(db: StateDb, bounds: readonly [string, string][]): Promise<(string | null)[]> {
+async function seekKeys(db: StateDb, bounds: readonly [string, string][]): Promise<(string | null)[]> {
   const seeks = bounds.map(([gte, lt]) => ({ gte: Buffer.from(gte, 'latin1'), lt: Buffer.from(lt, 'latin1') }))
   return new Promise((resolve, reject) =>
     db.seek(seeks, (error, found) => (error ? reject(error) : resolve(found.map((row) => row && text(row.key))))),
   )
 }
 
-interface Asked {
+interface Options {
   readonly gte?: string
   readonly lt?: string
   readonly reverse?: boolean
@@ -48,9 +48,9 @@ interface Asked {
   readonly bytesMax?: number
 }
 
-async function ranged(
+async function rangeKeys(
   db: StateDb,
-  { gte = '', lt = '\xff', reverse = false, limit = 1000, bytesMax = 1 << 20 }: Asked,
+  { gte = '', lt = '\xff', reverse = false, limit = 1000, bytesMax = 1 << 20 }: Options,
 ): Promise<string[]> {
   const bounds = { gte: Buffer.from(gte, 'latin1'), lt: Buffer.from(lt, 'latin1'), reverse, limit, bytesMax }
   return new Promise((resolve, reject) =>
@@ -90,7 +90,7 @@ describe.each(implementations)('a state database (%s)', (_name, openDb) => {
   afterEach(() => db.close())
 
   test('a seek finds the first record with lower bound <= key < upper bound', async () => {
-    await written(db, [put('b'), put('d'), put('d\0'), put('\xfe')])
+    await writeRows(db, [put('b'), put('d'), put('d\0'), put('\xfe')])
     const bounds: [string, string][] = [
       ['a', 'z'],
       ['b', 'c'],
@@ -100,73 +100,73 @@ describe.each(implementations)('a state database (%s)', (_name, openDb) => {
       ['e', '\xfe'],
       ['e', '\xff'],
     ]
-    expect(await sought(db, bounds)).toEqual(['b', 'b', null, 'd', 'd\0', null, '\xfe'])
-    expect(await sought(db, [])).toEqual([])
+    expect(await seekKeys(db, bounds)).toEqual(['b', 'b', null, 'd', 'd\0', null, '\xfe'])
+    expect(await seekKeys(db, [])).toEqual([])
   })
 
   test('a range is half-open, in byte order or reversed, with a limited number of rows', async () => {
-    await written(
+    await writeRows(
       db,
       ['\xc3', 'a', 'b', 'c', '\x7f', 'a\0'].map((key) => put(key)),
     )
-    expect(await ranged(db, {})).toEqual(['a', 'a\0', 'b', 'c', '\x7f', '\xc3'])
-    expect(await ranged(db, { reverse: true })).toEqual(['\xc3', '\x7f', 'c', 'b', 'a\0', 'a'])
-    expect(await ranged(db, { gte: 'a\0', lt: 'c' })).toEqual(['a\0', 'b'])
-    expect(await ranged(db, { gte: 'a\0', lt: 'c', reverse: true, limit: 1 })).toEqual(['b'])
-    expect(await ranged(db, { limit: 2 })).toEqual(['a', 'a\0'])
-    expect(await ranged(db, { gte: 'c', lt: 'a' })).toEqual([])
+    expect(await rangeKeys(db, {})).toEqual(['a', 'a\0', 'b', 'c', '\x7f', '\xc3'])
+    expect(await rangeKeys(db, { reverse: true })).toEqual(['\xc3', '\x7f', 'c', 'b', 'a\0', 'a'])
+    expect(await rangeKeys(db, { gte: 'a\0', lt: 'c' })).toEqual(['a\0', 'b'])
+    expect(await rangeKeys(db, { gte: 'a\0', lt: 'c', reverse: true, limit: 1 })).toEqual(['b'])
+    expect(await rangeKeys(db, { limit: 2 })).toEqual(['a', 'a\0'])
+    expect(await rangeKeys(db, { gte: 'c', lt: 'a' })).toEqual([])
   })
 
   test('a range ends with the row that reaches its limit in bytes', async () => {
-    await written(
+    await writeRows(
       db,
       [0, 1, 2, 3].map((i) => put(numbered(i), 'v'.repeat(94))),
     )
-    expect(await ranged(db, { bytesMax: 1 })).toHaveLength(1)
-    expect(await ranged(db, { bytesMax: 200 })).toHaveLength(2)
-    expect(await ranged(db, { bytesMax: 201 })).toHaveLength(3)
+    expect(await rangeKeys(db, { bytesMax: 1 })).toHaveLength(1)
+    expect(await rangeKeys(db, { bytesMax: 200 })).toHaveLength(2)
+    expect(await rangeKeys(db, { bytesMax: 201 })).toHaveLength(3)
   })
 
   test('thousands of records written in any order are returned in order', async () => {
     const puts = Array.from({ length: 5000 }, (_, i) => put(numbered((i * 1237) % 5000)))
-    for (let i = 0; i < puts.length; i += 100) await written(db, puts.slice(i, i + 100))
+    for (let i = 0; i < puts.length; i += 100) await writeRows(db, puts.slice(i, i + 100))
     const all = Array.from({ length: 5000 }, (_, i) => numbered(i))
-    expect(await ranged(db, { limit: 5000 })).toEqual(all)
-    expect(await ranged(db, { gte: numbered(700), lt: numbered(1900), reverse: true, limit: 5000 })).toEqual(
+    expect(await rangeKeys(db, { limit: 5000 })).toEqual(all)
+    expect(await rangeKeys(db, { gte: numbered(700), lt: numbered(1900), reverse: true, limit: 5000 })).toEqual(
       all.slice(700, 1900).reverse(),
     )
   })
 
-  test('a record written again with the same bytes exists once', async () => {
-    await written(db, [put('a', 'x')])
-    await written(db, [put('a', 'x'), put('b')])
-    expect(await ranged(db, {})).toEqual(['a', 'b'])
+  test('writing the same row twice is idempotent', async () => {
+    await writeRows(db, [put('a', 'x')])
+    await writeRows(db, [put('a', 'x'), put('b')])
+    expect(await rangeKeys(db, {})).toEqual(['a', 'b'])
   })
 
-  test('a sync adds no record before FF FF FF FF, however often', async () => {
-    await written(db, [put('a')])
-    await synced(db)
-    await synced(db)
-    expect(await ranged(db, { lt: '\xff\xff\xff\xff' })).toEqual(['a'])
+  test('syncs write only reserved keys', async () => {
+    await writeRows(db, [put('a')])
+    await syncDb(db)
+    await syncDb(db)
+    expect(await rangeKeys(db, { lt: '\xff\xff\xff\xff' })).toEqual(['a'])
   })
 
-  test('written records exist when the database is opened again', async () => {
-    await written(db, [put('a'), put('b')])
-    await synced(db)
+  test('rows survive reopening', async () => {
+    await writeRows(db, [put('a'), put('b')])
+    await syncDb(db)
     await db.close()
     db = await openDb(directory)
-    await synced(db)
-    expect(await ranged(db, {})).toEqual(['a', 'b'])
+    await syncDb(db)
+    expect(await rangeKeys(db, {})).toEqual(['a', 'b'])
   })
 })
 
-test('LevelDB never gets the same sync marker twice, even when opened again', async () => {
+test('LevelDB never reuses a sync marker, even after reopening', async () => {
   let db = await openLevelDb(directory)
-  for (let i = 0; i < 3; i++) await synced(db)
+  for (let i = 0; i < 3; i++) await syncDb(db)
   await db.close()
   db = await openLevelDb(directory)
-  await synced(db)
-  expect(await ranged(db, { gte: '\xff\xff\xff\xff', lt: '\xff\xff\xff\xff\xff' })).toHaveLength(4)
+  await syncDb(db)
+  expect(await rangeKeys(db, { gte: '\xff\xff\xff\xff', lt: '\xff\xff\xff\xff\xff' })).toHaveLength(4)
   await db.close()
 })
 
@@ -183,14 +183,14 @@ test('a failed seek ends only when all its iterators are closed, as a delete may
     ['a', 'b'],
     ['c', 'd'],
   ]
-  await expect(sought(db, seeks)).rejects.toThrow('bad block')
+  await expect(seekKeys(db, seeks)).rejects.toThrow('bad block')
   expect(open).toBe(0)
   await db.close()
 })
 
 describe('power loss in the simulated database', () => {
   function afterCrash(seed: number): string {
-    const steps = new Steps()
+    const steps = new StepScheduler()
     const db = new MemoryStateDb({ schedule: steps.schedule, random: seededRandom(seed) })
     const write = (keys: string): void =>
       db.batch(
@@ -217,18 +217,18 @@ describe('power loss in the simulated database', () => {
   }
   const outcomes = new Set(Array.from({ length: 400 }, (_, seed) => afterCrash(seed)))
 
-  test('synced records always exist', () => {
+  test('synced rows always survive', () => {
     for (const found of outcomes) expect(found).toContain('ab')
   })
 
-  test('of the batches since then any selection is preserved, each as a whole, including one in flight', () => {
+  test('any subset of the unsynced batches may survive, each atomically, including one in flight', () => {
     expect(outcomes.size).toBe(16)
     expect(outcomes).toContain('abgh')
     expect(outcomes).toContain('abij')
   })
 
   test('losing a batch does not remove a key that a preserved one has written too', () => {
-    const steps = new Steps()
+    const steps = new StepScheduler()
     const answers = [0.1, 0.9]
     const db = new MemoryStateDb({ schedule: steps.schedule, random: { next: () => answers.pop() ?? 0 } })
     db.batch([put('a')], () => {})
@@ -243,8 +243,8 @@ describe('power loss in the simulated database', () => {
     expect(found).toEqual(['a'])
   })
 
-  test('operations in progress are never finished', () => {
-    const steps = new Steps()
+  test('operations in progress never call back', () => {
+    const steps = new StepScheduler()
     const db = new MemoryStateDb({ schedule: steps.schedule, random: seededRandom(1) })
     let finished = 0
     db.batch([put('a')], () => finished++)
@@ -256,15 +256,15 @@ describe('power loss in the simulated database', () => {
   })
 
   test('a sync does not cover a batch that was unfinished when it was called', () => {
-    const steps = new Steps()
+    const steps = new StepScheduler()
     const db = new MemoryStateDb({ schedule: steps.schedule, random: { next: () => 0.9 } })
-    let synced = false
+    let syncDb = false
     db.batch([put('a')], () => {})
     db.sync(() => {
-      synced = true
+      syncDb = true
     })
     steps.runAll()
-    expect(synced).toBe(true)
+    expect(syncDb).toBe(true)
     db.crash()
     let rows = 1
     db.range(
@@ -277,34 +277,34 @@ describe('power loss in the simulated database', () => {
     expect(rows).toBe(0)
   })
 
-  test('a record written with two different contents fails', () => {
-    const steps = new Steps()
+  test('overwriting a key with different content fails', () => {
+    const steps = new StepScheduler()
     const db = new MemoryStateDb({ schedule: steps.schedule, random: seededRandom(1) })
     db.batch([put('a', 'x')], () => {})
     db.batch([put('a', 'y')], () => {})
     expect(() => steps.runAll()).toThrow(/different contents/)
   })
 
-  test('a hidden record is reported at every opening; a damaged one perhaps only by the scrub', () => {
-    for (const harm of ['hide', 'rot'] as const) {
-      const steps = new Steps()
+  test('a missing record is reported on open, while a corrupt one may be left for the scrub', () => {
+    for (const corrupt of ['hide', 'rot'] as const) {
+      const steps = new StepScheduler()
       const db = new MemoryStateDb({ schedule: steps.schedule, random: { next: () => 0.9 } })
-      db.open({ disk: 'd', marker: 0, written: WRITTEN })
+      db.open({ disk: 'd', marker: 0, written: EXTENT })
       db.batch([put('\x00\x00\x00\x07key\x01234567')], () => {})
       steps.runAll()
       db.sync(() => {})
       steps.runAll()
       db.crash()
-      expect(db[harm](new SeededRandom(1))).toBe(true)
-      const verdict = db.open({ disk: 'd', marker: 1, written: WRITTEN })
-      if (harm === 'hide') expect(verdict).toMatchObject({ kind: 'corrupt', corruption: { storages: [7], changeLogs: [] } })
-      else expect(verdict).toEqual({ kind: 'intact' })
-      expect(db.isRotten).toBe(harm === 'rot')
+      expect(db[corrupt](new SeededRandom(1))).toBe(true)
+      const health = db.open({ disk: 'd', marker: 1, written: EXTENT })
+      if (corrupt === 'hide') expect(health).toMatchObject({ kind: 'corrupt', corruption: { storages: [7], changeLogs: [] } })
+      else expect(health).toEqual({ kind: 'intact' })
+      expect(db.isRotten).toBe(corrupt === 'rot')
     }
   })
 
-  test('a damaged record whose replacement is lost in a crash is still damaged, and can be replaced again', () => {
-    const steps = new Steps()
+  test('a record is corrupt again if a crash loses its replacement, and can be replaced again', () => {
+    const steps = new StepScheduler()
     const db = new MemoryStateDb({ schedule: steps.schedule, random: { next: () => 0.9 } })
     db.batch([put('a', 'x')], () => {})
     steps.runAll()
@@ -320,8 +320,8 @@ describe('power loss in the simulated database', () => {
     }
   })
 
-  test('a damaged record of a journal that counts as repaired can be replaced, even if a crash restores it', () => {
-    const steps = new Steps()
+  test('a corrupt record in a repaired change log can be replaced, even if a crash restores it', () => {
+    const steps = new StepScheduler()
     const db = new MemoryStateDb({ schedule: steps.schedule, random: { next: () => 0.9 } })
     const range = 2 as RangeId
     const record = { key: changeLogKey(range, 7), value: Buffer.from('x') }
@@ -330,10 +330,10 @@ describe('power loss in the simulated database', () => {
     db.sync(() => {})
     steps.runAll()
     expect(db.rot(new SeededRandom(1))).toBe(true)
-    // A snapshot of the range has brought its journal above its session floor, and this record is lower.
+    // A snapshot has replaced the change log above the range's session expiry threshold, and this record is below it.
     db.markRepaired({ changeLog: range })
     expect(db.isRotten).toBe(false)
-    // A snapshot of a range split from it, with a lower floor, writes the record again.
+    // A snapshot of a range split from it, which has a lower threshold, writes the record again.
     db.batch([record], () => {})
     steps.runAll()
     db.crash()
@@ -344,7 +344,7 @@ describe('power loss in the simulated database', () => {
   })
 })
 
-test('LevelDB knows the sizes of its tables well enough to halve a span', async () => {
+test("LevelDB's size estimates are accurate enough to find a split key", async () => {
   const storage = 1 as StorageId
   const records = Array.from({ length: 1_000 }, (_, i) => {
     return {
@@ -358,7 +358,7 @@ test('LevelDB knows the sizes of its tables well enough to halve a span', async 
     } as const
   })
   const first = await openLevelDb(directory)
-  await written(first, encodeBatch({ records, changeLogs: [] }, null).puts)
+  await writeRows(first, encodeBatch({ records, changeLogs: [] }, null).puts)
   // Opening it again writes the memtable to a table.
   await first.close()
   const db = await openLevelDb(directory)

@@ -17,7 +17,7 @@ const options = { seed, numRuns: 3000 }
 const storage = 7 as StorageId
 const compare = (a: Uint8Array, b: Uint8Array): number => Math.sign(Buffer.compare(a, b))
 
-test('the order of physical keys is the order of (key, newest version first)', () => {
+test('physical keys sort by user key, then newest version first', () => {
   fc.assert(
     fc.property(anyKey, anyVersion, anyKey, anyVersion, (a, aVersion, b, bVersion) => {
       const order = a < b ? -1 : a > b ? 1 : Math.sign(bVersion - aVersion)
@@ -56,7 +56,7 @@ test('key and version can be decoded', () => {
   )
 })
 
-test('storages are in order, after all journals', () => {
+test('storage ids sort in order, after all change logs', () => {
   const [first, second] = [1 as StorageId, 2 as StorageId]
   expect(compare(recordKey(first, '\xff\xff', 0 as Version), endOfStorage(first))).toBe(-1)
   expect(compare(endOfStorage(first), startOfKey(second, ''))).toBe(-1)
@@ -66,7 +66,7 @@ test('storages are in order, after all journals', () => {
   expect(() => endOfStorage(0xffff_ffff as StorageId)).toThrow(/out of range/)
 })
 
-test('journal records are ordered by range, then timestamp', () => {
+test('change log records sort by range, then timestamp', () => {
   fc.assert(
     fc.property(anyVersion, anyVersion, anyVersion, anyVersion, (aRange, aTime, bRange, bTime) => {
       const order = Math.sign(aRange - bRange) || Math.sign(aTime - bTime)
@@ -78,7 +78,7 @@ test('journal records are ordered by range, then timestamp', () => {
   )
 })
 
-test('bytes that are no record key are refused', () => {
+test('a malformed record key is rejected', () => {
   expect(() => decodeRecordKey(new Uint8Array())).toThrow(CorruptionError)
   const key = recordKey(storage, 'ab' as Key, 5 as Version)
   expect(() => decodeRecordKey(key.subarray(0, -1))).toThrow(CorruptionError)

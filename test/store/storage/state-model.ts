@@ -13,7 +13,7 @@ export interface ModelBatch {
   readonly requiredWalBatch: number
 }
 
-/** A simple model: a list of batches that is searched from the end. */
+/** A reference model of the state store: a plain list of batches. */
 export class StateModel {
   batches: ModelBatch[] = []
 
@@ -21,7 +21,7 @@ export class StateModel {
     return this.batches.at(-1)?.timestamp ?? (0 as Version)
   }
 
-  get logBatch(): number {
+  get walBatch(): number {
     return this.batches.at(-1)?.requiredWalBatch ?? 0
   }
 
@@ -54,7 +54,7 @@ export class StateModel {
     return reverse ? rows.reverse() : rows
   }
 
-  journal(from: Version, to: Version, count: number): JournalRecord[] {
+  changeLog(from: Version, to: Version, count: number): JournalRecord[] {
     return this.batches
       .slice(0, count)
       .flatMap(({ batch }) => batch.changeLogs.map(({ record }) => record))

@@ -18,10 +18,10 @@ import { WriteBuffer } from '../../../src/store/storage/state/write-buffer.js'
 import { openStateStore, type StateStoreOptions } from '../../../src/store/storage/state/state-store.js'
 import type { DbRow, StateGap, ScrubStatus, StateBatch, StateCorruption, StateDb, StateStore } from '../../../src/store/storage/types.js'
 import { RANGE } from './state-model.js'
-import { Steps, seededRandom } from './steps.js'
+import { StepScheduler, seededRandom } from './step-scheduler.js'
 
 const storage = 3 as StorageId
-const OPENING = { directoryToken: 'test', marker: 0, verifyAll: false, nextStorage: 100 as StorageId }
+const OPEN_OPTIONS = { directoryToken: 'test', marker: 0, verifyAll: false, nextStorage: 100 as StorageId }
 const ALL = { start: '' as Key, end: null }
 const PAGE = { storage, span: ALL, at: 9 as Version, reverse: false, limit: 10, bytesMax: 1 << 20, keysOnly: false }
 const text = (found: Stored | null | undefined): string | null | undefined =>
@@ -41,14 +41,14 @@ function batchOf(key: string, version: number, value: string | null): StateBatch
   }
 }
 
-/** Passes calls on, counts them, and can be made to fail or to return damaged data. */
-class Watched implements StateDb {
+/** Wraps a database to count calls, inject failures and corrupt the rows that it returns. */
+class SpyDb implements StateDb {
   readonly inner: StateDb
   readonly batches: number[] = []
   rowsRead = 0
   inFlight = 0
-  inFlightMost = 0
-  damage: ((put: DbRow) => DbRow) | null = null
+  inFlightMax = 0
+  corruptRow: ((put: DbRow) => DbRow) | null = null
   failure: Error | null = null
 
   constructor(inner: StateDb) {
@@ -58,7 +58,7 @@ class Watched implements StateDb {
   batch(puts: readonly DbRow[], done: (error: Error | null) => void): void {
     this.batches.push(puts.length)
     this.inFlight++
-    this.inFlightMost = Math.max(this.inFlightMost, this.inFlight)
+    this.inFlightMax = Math.max(this.inFlightMax, this.inFlight)
     this.inner.batch(puts, (error) => {
       this.inFlight--
       done(this.failure ?? error)
@@ -75,7 +75,7 @@ class Watched implements StateDb {
       this.rowsRead += found.length
       done(
         this.failure ?? error,
-        found.map((put) => put && (this.damage?.(put) ?? put)),
+        found.map((put) => put && (this.corruptRow?.(put) ?? put)),
       )
     })
   }
@@ -88,7 +88,7 @@ class Watched implements StateDb {
       this.rowsRead += rows.length
       done(
         this.failure ?? error,
-        rows.map((put) => this.damage?.(put) ?? put),
+        rows.map((put) => this.corruptRow?.(put) ?? put),
       )
     })
   }
@@ -121,20 +121,20 @@ class Watched implements StateDb {
     this.inner.onCorruptTable = action
   }
 
-  reopen(...asked: Parameters<StateDb['reopen']>): void {
-    this.inner.reopen(...asked)
+  reopen(...args: Parameters<StateDb['reopen']>): void {
+    this.inner.reopen(...args)
   }
 
-  findCorruptTable(...asked: Parameters<StateDb['findCorruptTable']>): void {
-    this.inner.findCorruptTable(...asked)
+  findCorruptTable(...args: Parameters<StateDb['findCorruptTable']>): void {
+    this.inner.findCorruptTable(...args)
   }
 
-  markCorrupt(damage: StateCorruption, done: (error: Error | null) => void): void {
-    this.inner.markCorrupt(damage, done)
+  markCorrupt(corruption: StateCorruption, done: (error: Error | null) => void): void {
+    this.inner.markCorrupt(corruption, done)
   }
 
-  markRepaired(what: { storage: StorageId } | { changeLog: RangeId }): void {
-    this.inner.markRepaired(what)
+  markRepaired(repair: { storage: StorageId } | { changeLog: RangeId }): void {
+    this.inner.markRepaired(repair)
   }
 
   close(): Promise<void> {
@@ -144,9 +144,9 @@ class Watched implements StateDb {
 
 class Fatal extends Error {}
 
-let steps: Steps
+let steps: StepScheduler
 beforeEach(() => {
-  steps = new Steps()
+  steps = new StepScheduler()
 })
 
 function openWith(
@@ -166,10 +166,10 @@ function openWith(
 }
 
 describe('the state store', () => {
-  let db: Watched
+  let db: SpyDb
   let store: StateStore
   beforeEach(() => {
-    db = new Watched(new MemoryStateDb({ schedule: steps.schedule, random: seededRandom(1) }))
+    db = new SpyDb(new MemoryStateDb({ schedule: steps.schedule, random: seededRandom(1) }))
     store = openWith(db)
   })
 
@@ -196,7 +196,7 @@ describe('the state store', () => {
     return answer!
   }
 
-  test('records are written to the database when their log batch is durable, and in order', () => {
+  test('flushes records in order, once their WAL batch is durable', () => {
     store.write(batchOf('a', 1, 'x'), 2)
     store.write(batchOf('b', 2, 'y'), 1)
     store.onWalDurable(1)
@@ -210,14 +210,14 @@ describe('the state store', () => {
     expect(store.writeBufferBytes).toBe(0)
   })
 
-  test('there is one database batch at a time; waiting ones are combined, up to about a mebibyte', () => {
+  test('writes one database batch at a time, combining queued ones up to about 1 MiB', () => {
     for (let i = 1; i <= 20; i++) store.write(batchOf(`key ${i}`, i, 'v'.repeat(100_000)), 0)
     steps.runAll()
-    expect(db.inFlightMost).toBe(1)
+    expect(db.inFlightMax).toBe(1)
     expect(db.batches).toEqual([20, 20])
   })
 
-  test('small batches go together after a while, at once where something waits for them', () => {
+  test('delays small batches to combine them, unless something is waiting for them', () => {
     const write = (at: number): void => store.write(batchOf(`key ${at}`, at, 'x'), 0)
     for (let at = 1; at <= 3; at++) write(at)
     expect(db.batches).toEqual([])
@@ -228,7 +228,7 @@ describe('the state store', () => {
     expect(db.batches).toEqual([6, 2])
   })
 
-  test('a storage id is dropped with what is not in the database yet, also behind another one', () => {
+  test('drops the buffered writes of a storage id too, even when queued behind another drop', () => {
     store.dropStorage(8 as StorageId)
     store.write(batchOf('a', 1, 'x'), 0)
     store.dropStorage(storage)
@@ -236,7 +236,7 @@ describe('the state store', () => {
     expect(scanned({ at: 9 }).rows).toEqual([])
   })
 
-  test('a journal that nobody needs is deleted with what is not in the database yet', () => {
+  test('deletes the buffered records of an unneeded change log too', () => {
     store.write(batchOf('a', 1, 'x'), 0)
     store.gcChangeLog({ range: RANGE, upTo: LAST_VERSION, canDelete: () => true }, () => {})
     steps.runAll()
@@ -251,7 +251,7 @@ describe('the state store', () => {
     expect(left).toEqual([])
   })
 
-  test('a sync is done when everything written before is in the database and synced', () => {
+  test('completes a sync only after all earlier writes are flushed', () => {
     let synced = false
     store.write(batchOf('a', 1, 'x'), 1)
     store.sync(() => {
@@ -281,7 +281,7 @@ describe('the state store', () => {
     expect(text(store.peek({ storage, key: 'a' }))).toBe('new')
   })
 
-  test('a value too large for the cache is read from the overlay, then from the database', () => {
+  test('reads a value too large for the cache from the write buffer, then from the database', () => {
     store = openWith(db, { cacheBytes: 10_000 })
     store.write(batchOf('a', 1, 'small'), 0)
     store.write(batchOf('a', 2, 'x'.repeat(101)), 1)
@@ -301,7 +301,7 @@ describe('the state store', () => {
     expect(text(store.peek({ storage, key: 'a' }))).toBe('x')
   })
 
-  test('records written above the applied version become the newest on request, but not before earlier writes are in the database', () => {
+  test('activates ingested records only after earlier writes to their span are flushed', () => {
     store = openWith(db, { cacheBytes: 10_000 })
     store.write(batchOf('a', 1, 'old'), 0)
     steps.runAll()
@@ -312,14 +312,14 @@ describe('the state store', () => {
     expect([fetched('a', 4), store.peek({ storage, key: 'a' })].map(text)).toEqual(['old', 'old'])
     expect(store.tryActivateIngested([{ storage, span: ALL }])).toBe(false)
     expect(text(store.peek({ storage, key: 'a' }))).toBe('old')
-    // The other half of a split, which shares the storage id, may write all the time.
+    // Writes to the other side of a split, which shares the storage id, must not block activation.
     expect(store.tryActivateIngested([{ storage, span: { start: 'a' as Key, end: 'b' as Key } }])).toBe(true)
     expect(store.peek({ storage, key: 'a' })).toBeUndefined()
     expect(text(fetched('a', 5))).toBe('new')
     expect(text(store.peek({ storage, key: 'b' }))).toBe('old')
   })
 
-  test('a key with thousands of versions costs a scan one read, not all of them', () => {
+  test('scans past a key with thousands of versions without reading them all', () => {
     for (let i = 1; i <= 5000; i++) store.write(batchOf('hot', i, `${i}`), 0)
     store.write(batchOf('z', 5001, 'last'), 0)
     store.write(batchOf('zz', 5002, null), 0)
@@ -341,7 +341,7 @@ describe('the state store', () => {
   })
 
   test.each([false, true])(
-    'a page costs what it shows and a budget, however much is deleted in front of that: it says where to go on',
+    'bounds the tombstones read for one page, and returns where to continue (reverse: %s)',
     (reverse) => {
       const name = (i: number) => `${i}`.padStart(5, '0')
       const count = 20_000
@@ -389,7 +389,7 @@ describe('the state store', () => {
     expect(db.rowsRead).toBeLessThan(1_000)
   })
 
-  test('a page has its limit of rows despite tombstones and old versions, and all pages together are complete', () => {
+  test('fills each page despite tombstones and old versions, and omits no row across pages', () => {
     const name = (i: number): string => `k${String(i).padStart(4, '0')}`
     for (let i = 0; i < 700; i++) {
       store.write(batchOf(name(i), 3 * i + 1, 'old'), 0)
@@ -423,14 +423,14 @@ describe('the state store', () => {
     }
   })
 
-  test.each([true, false])('a named record that is missing is damage only if it had to be kept (%s)', (isKept) => {
-    const told: StateCorruption[] = []
+  test.each([true, false])('reports a missing record as corruption only if it should have been retained (%s)', (isRetained) => {
+    const reported: StateCorruption[] = []
     const answered: unknown[] = []
-    store = openWith(db, { onCorruption: (found) => told.push(found) })
+    store = openWith(db, { onCorruption: (found) => reported.push(found) })
     const name = { storage, key: 'a' as Key, version: 1 as Version }
-    store.readRecordsById([name], { bytesMax: 999, isRetained: () => isKept }, (found) => answered.push(found))
+    store.readRecordsById([name], { bytesMax: 999, isRetained: () => isRetained }, (found) => answered.push(found))
     steps.runAll()
-    expect([answered, told.length]).toEqual(isKept ? [[null], 1] : [[[]], 0])
+    expect([answered, reported.length]).toEqual(isRetained ? [[null], 1] : [[[]], 0])
   })
 
   test.each([
@@ -438,13 +438,13 @@ describe('the state store', () => {
     ['the checksum', (put: DbRow): DbRow => ({ ...put, value: flipped(put.value, put.value.length - 1) })],
     ['the version in the key', (put: DbRow): DbRow => ({ ...put, key: flipped(put.key, put.key.length - 1) })],
   ])(
-    'a flipped byte in %s is never served: fetch, scan, snapshot and journal answer nothing and tell it',
-    (_where, damage) => {
-      const told: StateCorruption[] = []
-      store = openWith(db, { onCorruption: (found) => told.push(found) })
+    'never serves a flipped byte in %s: every kind of read fails and the corruption is reported',
+    (_where, corruptRow) => {
+      const reported: StateCorruption[] = []
+      store = openWith(db, { onCorruption: (found) => reported.push(found) })
       store.write(batchOf('a', 1, 'x'), 0)
       steps.runAll()
-      db.damage = damage
+      db.corruptRow = corruptRow
       const answered: unknown[] = []
       const answer = (found: unknown): void => void answered.push(found)
       store.fetch([{ storage, key: 'a', upTo: 9 as Version }], answer)
@@ -458,8 +458,8 @@ describe('the state store', () => {
       steps.runAll()
       expect(answered.filter((found) => found !== null && found !== false)).toEqual([])
       expect(answered).toHaveLength(7)
-      // Once for each place, and recorded for the next opening.
-      expect(told.map(({ storages, changeLogs }) => ({ storages, journals: changeLogs }))).toEqual([
+      // Each gap is reported once, and persisted for the next open.
+      expect(reported.map(({ storages, changeLogs }) => ({ storages, changeLogs }))).toEqual([
         { storages: [storage], changeLogs: [] },
         { storages: [], changeLogs: [RANGE] },
       ])
@@ -474,7 +474,7 @@ describe('the state store', () => {
         corruption: { storages: [storage], changeLogs: [RANGE] },
       })
       store.markChangeLogRepaired(RANGE)
-      db.damage = null
+      db.corruptRow = null
       store.dropStorage(storage)
       steps.runAll()
       expect(
@@ -487,21 +487,21 @@ describe('the state store', () => {
     },
   )
 
-  test("a fetch reports which keys are lost if damage can't be repaired, and each damage is reported", () => {
-    const told: StateCorruption[] = []
-    store = openWith(db, { onCorruption: (found) => told.push(found) })
+  test('tells a fetch which keys are lost, and reports each unrepairable corruption once', () => {
+    const reported: StateCorruption[] = []
+    store = openWith(db, { onCorruption: (found) => reported.push(found) })
     for (const [at, key] of ['a', 'b', 'c'].entries()) store.write(batchOf(key, at + 1, key), 0)
     steps.runAll()
     const bad = new Set<string>()
-    db.damage = (put) => (bad.has(String.fromCharCode(put.key[4]!)) ? { ...put, value: flipped(put.value, 5) } : put)
+    db.corruptRow = (put) => (bad.has(String.fromCharCode(put.key[4]!)) ? { ...put, value: flipped(put.value, 5) } : put)
     const lookups = ['a', 'b', 'c'].map((key) => ({ storage, key, upTo: 9 as Version }))
     const fetched = (): string => {
-      let said = ''
+      let summary = ''
       store.fetch(lookups, (found, lost = []) => {
-        said = found === null ? `lost ${lost.map(({ key }) => key).join()}` : found.map(text).join()
+        summary = found === null ? `lost ${lost.map(({ key }) => key).join()}` : found.map(text).join()
       })
       steps.runAll()
-      return said
+      return summary
     }
     expect(fetched()).toBe('a,b,c')
     for (const [key, all] of [
@@ -511,11 +511,11 @@ describe('the state store', () => {
       bad.add(key)
       for (let times = 0; times < 3; times++) expect(fetched()).toBe(`lost ${all}`)
     }
-    expect(told).toHaveLength(2)
+    expect(reported).toHaveLength(2)
     expect(db.gaps).toHaveLength(2)
   })
 
-  test('of a journal with missing records, everything written since can be sent', () => {
+  test('serves change log records that were written after a gap was found', () => {
     const gap = { from: changeLogKey(RANGE, 2), to: startOfStorage(storage + 1), upTo: 3 as Version }
     db.markCorrupt({ reason: '', storages: [storage], changeLogs: [RANGE], gaps: [gap] }, () => {})
     for (let version = 1; version <= 6; version++) store.write(batchOf('a', version, 'x'), 0)
@@ -533,7 +533,7 @@ describe('the state store', () => {
     ])
   })
 
-  test('a read that meets damage in several places has all of it repaired', () => {
+  test('repairs all corruption that one read hits', () => {
     const answers = new Set<string>()
     for (let seed = 1; seed <= 60; seed++) {
       const inner = new MemoryStateDb({ schedule: steps.schedule, random: seededRandom(seed) })
@@ -549,7 +549,7 @@ describe('the state store', () => {
     expect([...answers].sort()).toEqual(['a,b', 'corrupt'])
   })
 
-  test('a read for which damage was removed does not return what was hidden before', () => {
+  test('does not expose an older version after a repair drops a corrupt tombstone', () => {
     const shown = new Set<string>()
     for (let seed = 1; seed <= 12; seed++) {
       const inner = new MemoryStateDb({ schedule: steps.schedule, random: seededRandom(seed) })
@@ -568,16 +568,16 @@ describe('the state store', () => {
     expect([...shown].sort()).toEqual(['', '2 records', 'corrupt'])
   })
 
-  test('a record of an unknown format stops the node with its name', () => {
+  test('calls fatal on a record of an unknown format, naming the flag', () => {
     const unknown = Buffer.from('01020000cafe', 'hex')
     store.write(batchOf('a', 1, 'x'), 0)
     steps.runAll()
-    db.damage = ({ key }) => withChecksum(key, unknown)
+    db.corruptRow = ({ key }) => withChecksum(key, unknown)
     store.fetch([{ storage, key: 'a', upTo: 9 as Version }], () => {})
-    expect(() => steps.runAll()).toThrow(/UnknownFormatError: a state record with required flags 0x2/)
+    expect(() => steps.runAll()).toThrow(/UnknownFormatError: a state record has required flags 0x2/)
   })
 
-  test("a database that can't write, read or sync stops the node", () => {
+  test('calls fatal if the database cannot write, read or sync', () => {
     db.failure = new Error('disk full')
     store.write(batchOf('a', 1, 'x'), 0)
     expect(() => steps.runAll()).toThrow(/writing .*disk full/)
@@ -590,7 +590,7 @@ describe('the state store', () => {
     expect(() => scanned({ at: 1 })).toThrow(/scan .*disk full/)
   })
 
-  test('a value does not depend on the memory from which it came', () => {
+  test("copies written values out of the caller's buffer", () => {
     store = openWith(db, { cacheBytes: 10_000 })
     const batch = batchOf('a', 1, 'x'.repeat(50))
     store.write(batch, 1)
@@ -601,7 +601,7 @@ describe('the state store', () => {
     expect(text(fetched('a'))).toBe('x'.repeat(50))
   })
 
-  test('after close there are no answers and no writes', async () => {
+  test('makes no callbacks and no writes after close', async () => {
     store.write(batchOf('a', 1, 'x'), 0)
     steps.runAll()
     store.write(batchOf('b', 2, 'y'), 1)
@@ -616,19 +616,19 @@ describe('the state store', () => {
   })
 })
 
-test('a record that has left the overlay is not kept in memory by newer ones of its key', () => {
-  const overlay = new WriteBuffer()
+test('the write buffer unlinks a removed record from newer ones of its key', () => {
+  const buffer = new WriteBuffer()
   const records = [1, 2, 3].map((version) => {
     const { record } = batchOf('a', version, 'x').records[0]!
-    return overlay.add(storage, record, record.value)
+    return buffer.add(storage, record, record.value)
   })
-  overlay.remove(records[0]!)
-  overlay.remove(records[1]!)
+  buffer.remove(records[0]!)
+  buffer.remove(records[1]!)
   expect(records[2]!.older).toBeNull()
-  expect(overlay.upTo({ storage, key: 'a', upTo: 2 as Version })).toBeUndefined()
-  expect(overlay.latest({ storage, key: 'a' })?.version).toBe(3)
-  overlay.remove(records[2]!)
-  expect(overlay.latest({ storage, key: 'a' })).toBeUndefined()
+  expect(buffer.upTo({ storage, key: 'a', upTo: 2 as Version })).toBeUndefined()
+  expect(buffer.latest({ storage, key: 'a' })?.version).toBe(3)
+  buffer.remove(records[2]!)
+  expect(buffer.latest({ storage, key: 'a' })).toBeUndefined()
 })
 
 describe('the state store over LevelDB', () => {
@@ -638,14 +638,14 @@ describe('the state store over LevelDB', () => {
   })
   afterEach(() => rm(directory, { recursive: true, force: true }))
 
-  test('written data is found after a sync and a restart, by entry order, by version and in the journal', async () => {
-    let store = openWith((await openStateDb(directory, OPENING)).db, { cacheBytes: 10_000 })
+  test('serves fetches, scans and change log reads after a sync and a restart', async () => {
+    let store = openWith((await openStateDb(directory, OPEN_OPTIONS)).db, { cacheBytes: 10_000 })
     store.write(batchOf('a', 1, 'first'), 0)
     store.write(batchOf('a', 2, 'second'), 0)
     store.write(batchOf('b', 3, null), 0)
     await new Promise<void>((resolve) => store.sync(resolve))
     await store.close()
-    store = openWith((await openStateDb(directory, OPENING)).db, { cacheBytes: 10_000 })
+    store = openWith((await openStateDb(directory, OPEN_OPTIONS)).db, { cacheBytes: 10_000 })
     const lookups = [
       ['a', 1],
       ['a', 9],

@@ -10,13 +10,13 @@ import { openStateStore } from '../../../src/store/storage/state/state-store.js'
 import type { StateStore } from '../../../src/store/storage/types.js'
 import { PROPERTY_MS_MAX, times } from '../../support/property.js'
 import { type ModelBatch, RANGE, StateModel } from './state-model.js'
-import { Steps, seededRandom } from './steps.js'
+import { StepScheduler, seededRandom } from './step-scheduler.js'
 
 const KEYS = ['', 'a', 'a\0', 'a\0b', 'aa', 'a\xff', 'b', '\xff', '\xff\xff'] as Key[]
 
 type Step =
-  | { kind: 'write'; writes: { storage: number; key: number; value: number | null }[]; newLogBatch: boolean }
-  | { kind: 'logDurable'; back: number }
+  | { kind: 'write'; writes: { storage: number; key: number; value: number | null }[]; newWalBatch: boolean }
+  | { kind: 'walDurable'; back: number }
   | { kind: 'run'; steps: number }
   | { kind: 'fetch'; keys: number[]; storage: number }
   | { kind: 'peek' }
@@ -45,10 +45,10 @@ const anyStep: fc.Arbitrary<Step> = fc.oneof(
         maxLength: 4,
         selector: ({ storage, key }) => storage * 100 + key,
       }),
-      newLogBatch: fc.boolean(),
+      newWalBatch: fc.boolean(),
     }),
   },
-  { weight: 3, arbitrary: fc.record({ kind: fc.constant('logDurable' as const), back: nat(3) }) },
+  { weight: 3, arbitrary: fc.record({ kind: fc.constant('walDurable' as const), back: nat(3) }) },
   { weight: 4, arbitrary: fc.record({ kind: fc.constant('run' as const), steps: nat(4) }) },
   {
     weight: 3,
@@ -78,19 +78,22 @@ const anyStep: fc.Arbitrary<Step> = fc.oneof(
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('crash' as const) }) },
 )
 
-/** Compares the store with the model, also after crashes. Replays like a node: all batches after D, one after another. */
-class Twin {
+/**
+ * Runs each step on both the store and the model, and compares them. After a crash it replays the batches since the
+ * last checkpoint, as a node would.
+ */
+class ModelChecker {
   readonly model = new StateModel()
-  readonly #steps = new Steps()
+  readonly #steps = new StepScheduler()
   readonly #db: MemoryStateDb
   readonly #cacheBytes: number
   #store: StateStore
   #durable = 0
   /** Number of batches covered by a finished sync. */
-  #d = 0
+  #checkpointed = 0
   /** Number of batches written since the last start, including replayed ones. */
   #applied = 0
-  #life = 0
+  #incarnation = 0
   #open = 0
 
   constructor({ cacheBytes, seed }: { cacheBytes: number; seed: number }) {
@@ -103,8 +106,8 @@ class Twin {
     switch (step.kind) {
       case 'write':
         return this.#write(step)
-      case 'logDurable':
-        this.#durable = Math.max(this.#durable, this.model.logBatch - step.back)
+      case 'walDurable':
+        this.#durable = Math.max(this.#durable, this.model.walBatch - step.back)
         return this.#store.onWalDurable(this.#durable)
       case 'run':
         for (let i = 0; i < step.steps; i++) this.#steps.step()
@@ -119,7 +122,7 @@ class Twin {
       case 'scan':
         return this.#scan(step)
       case 'changeLog':
-        return this.#journal(step)
+        return this.#changeLog(step)
       case 'sync':
         return this.#sync()
       case 'crash':
@@ -129,7 +132,7 @@ class Twin {
 
   /** Completes all reads in progress. */
   finish(): void {
-    this.#durable = this.model.logBatch
+    this.#durable = this.model.walBatch
     this.#store.onWalDurable(this.#durable)
     this.#steps.runAll()
     expect(this.#open).toBe(0)
@@ -154,7 +157,7 @@ class Twin {
     })
   }
 
-  #write({ writes, newLogBatch }: Step & { kind: 'write' }): void {
+  #write({ writes, newWalBatch }: Step & { kind: 'write' }): void {
     const timestamp = (this.model.clock + 1) as Version
     const records = writes.map(({ storage, key, value }) => ({
       storage: (storage + 1) as StorageId,
@@ -162,12 +165,12 @@ class Twin {
         key: KEYS[key]!,
         version: timestamp,
         codec: 'bytes' as const,
-        value: value === null ? null : new Uint8Array(value).fill(timestamp + this.#life),
+        value: value === null ? null : new Uint8Array(value).fill(timestamp + this.#incarnation),
       },
     }))
     const changes = records.map(({ record }) => ({ key: record.key, version: timestamp }))
     const changeLogs = writes.length > 0 ? [{ range: RANGE, record: { timestamp, outcomes: [], changes } }] : []
-    const requiredWalBatch = this.model.logBatch + (newLogBatch ? 1 : 0)
+    const requiredWalBatch = this.model.walBatch + (newWalBatch ? 1 : 0)
     this.model.batches.push({ timestamp, requiredWalBatch, batch: { records, changeLogs } })
     this.#apply(this.model.batches.at(-1)!)
   }
@@ -182,13 +185,13 @@ class Twin {
   }
 
   /** Wraps a callback, which must be called once, and never after a crash. */
-  #asked<T extends unknown[]>(check: (...answer: T) => void): (...answer: T) => void {
-    const life = this.#life
+  #expectOnce<T extends unknown[]>(check: (...answer: T) => void): (...answer: T) => void {
+    const incarnation = this.#incarnation
     this.#open++
     let called = false
     return (...answer) => {
       expect(called).toBe(false)
-      expect(this.#life).toBe(life)
+      expect(this.#incarnation).toBe(incarnation)
       called = true
       this.#open--
       check(...answer)
@@ -200,7 +203,7 @@ class Twin {
     const expected = lookups.map((lookup) => this.model.latest(lookup, this.#applied))
     this.#store.fetch(
       lookups,
-      this.#asked((found: readonly (Stored | null)[] | null) => expect(found!.map(plain)).toEqual(expected)),
+      this.#expectOnce((found: readonly (Stored | null)[] | null) => expect(found!.map(plain)).toEqual(expected)),
     )
   }
 
@@ -222,7 +225,7 @@ class Twin {
     const expected = this.model.scan(page, this.#applied)
     this.#store.scan(
       page,
-      this.#asked((found: readonly Row[] | null, next: Key | null) => {
+      this.#expectOnce((found: readonly Row[] | null, next: Key | null) => {
         const rows = found!
         const cut = pageOf(expected, page)
         expect(rows.map((row) => ({ ...row, value: new Uint8Array(row.value) }))).toEqual(cut)
@@ -231,40 +234,40 @@ class Twin {
     )
   }
 
-  #journal({ back, length }: Step & { kind: 'changeLog' }): void {
+  #changeLog({ back, length }: Step & { kind: 'changeLog' }): void {
     const from = Math.max(0, this.#clock() - back) as Version
     const to = Math.min(this.#clock(), from + length) as Version
-    const expected = this.model.journal(from, to, this.#applied)
+    const expected = this.model.changeLog(from, to, this.#applied)
     const found: unknown[] = []
     this.#store.forEachChangeLogRecord(
       { range: RANGE, from, to },
       (record) => found.push(record),
-      this.#asked(() => expect(found).toEqual(expected)),
+      this.#expectOnce(() => expect(found).toEqual(expected)),
     )
   }
 
   #sync(): void {
     const covered = this.#applied
     this.#store.sync(
-      this.#asked(() => {
-        this.#d = Math.max(this.#d, covered)
+      this.#expectOnce(() => {
+        this.#checkpointed = Math.max(this.#checkpointed, covered)
       }),
     )
   }
 
-  /** Power loss: batches that the log had not made durable are lost, and replaced by others with the same versions. */
+  /** Simulates power loss. Batches that were not durable in the WAL are lost, and later writes reuse their versions. */
   #crash(): void {
-    this.#life++
+    this.#incarnation++
     this.#open = 0
     this.#steps.crash()
     this.#db.crash()
     this.model.batches = this.model.batches.filter(({ requiredWalBatch }) => requiredWalBatch <= this.#durable)
-    // D is written to the log too, after the entries that it covers, so it is lost with them.
-    this.#d = Math.min(this.#d, this.model.batches.length)
+    // A checkpoint follows the entries that it covers in the WAL, so it is lost with them.
+    this.#checkpointed = Math.min(this.#checkpointed, this.model.batches.length)
     this.#store = this.#openStore()
-    this.#applied = this.#d
+    this.#applied = this.#checkpointed
     this.#fetch(1 as StorageId, KEYS)
-    for (const batch of this.model.batches.slice(this.#d)) {
+    for (const batch of this.model.batches.slice(this.#checkpointed)) {
       this.#apply(batch)
       this.#peek()
       this.#fetch(1 as StorageId, KEYS)
@@ -300,32 +303,32 @@ function pageOf(rows: readonly Row[], { limit, bytesMax }: { limit: number; byte
   return page
 }
 
-/** A sync with nothing to write finishes before the log has its batch; then the power cut loses both. */
-const syncedAheadOfTheLog: Step[] = [
-  { kind: 'write', writes: [], newLogBatch: true },
+/** A sync with nothing to flush completes before its WAL batch is durable, and the power cut then loses both. */
+const syncedAheadOfWal: Step[] = [
+  { kind: 'write', writes: [], newWalBatch: true },
   { kind: 'sync' },
   { kind: 'run', steps: 1 },
   { kind: 'crash' },
-  { kind: 'write', writes: [{ storage: 0, key: 0, value: null }], newLogBatch: false },
+  { kind: 'write', writes: [{ storage: 0, key: 0, value: null }], newWalBatch: false },
   { kind: 'peek' },
 ]
 
 describe('the state store', () => {
   test.each([
     ['no cache', 0],
-    ['a cache with room for one record', 32 + 60],
-    ['a cache with room for some', 500],
-    ['a cache with room for all', 100_000],
+    ['a cache for one record', 32 + 60],
+    ['a cache for some records', 500],
+    ['a cache for all records', 100_000],
   ])(
-    'agrees with a list of batches through writes, reads, syncs, crashes and replays (%s)',
+    'matches the model through writes, reads, syncs, crashes and replays (%s)',
     (_name, cacheBytes) => {
       fc.assert(
         fc.property(fc.nat(), fc.array(anyStep, { minLength: 40, maxLength: 100 }), (seed, steps) => {
-          const twin = new Twin({ cacheBytes, seed })
-          for (const step of steps) twin.take(step)
-          twin.finish()
+          const checker = new ModelChecker({ cacheBytes, seed })
+          for (const step of steps) checker.take(step)
+          checker.finish()
         }),
-        { ...times(60, 15), endOnFailure: true, examples: [[0, syncedAheadOfTheLog]] },
+        { ...times(60, 15), endOnFailure: true, examples: [[0, syncedAheadOfWal]] },
       )
     },
     PROPERTY_MS_MAX,

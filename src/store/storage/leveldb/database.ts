@@ -402,7 +402,7 @@ async function openWhenSpaceAvailable(directory: string, memtableBytes: number):
 }
 
 /**
- * Converts errors for bad blocks and unreadable sectors to DamagedError, so that the data is fetched from another
+ * Converts errors for bad blocks and unreadable sectors to CorruptionError, so that the data is fetched from another
  * replica.
  */
 function readError(error: Error): Error {

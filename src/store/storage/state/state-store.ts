@@ -58,7 +58,7 @@ export interface StateStoreOptions {
   /** Slows garbage collection down in favour of foreground work. Off by default. */
   readonly backoff?: Backoff
   /** Called once for each newly found corruption. The affected data is never returned. */
-  readonly onCorruption: (damage: StateCorruption) => void
+  readonly onCorruption: (corruption: StateCorruption) => void
   /** Called if the database fails or has an unknown format. */
   readonly fatal: Fatal
   readonly logger: Logger

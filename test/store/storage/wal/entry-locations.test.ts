@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { EntryLocationTable } from '../../../src/store/storage/wal/entry-locations.js'
-import { times } from '../../support/property.js'
+import { EntryLocationTable } from '../../../../src/store/storage/wal/entry-locations.js'
+import { times } from '../../../support/property.js'
 
 it('behaves like an array with a moving start', () => {
   const step = fc.record({ kind: fc.constantFrom('push', 'push', 'push', 'first', 'last'), count: fc.nat(60) })
@@ -15,9 +15,9 @@ it('behaves like an array with a moving start', () => {
         for (let times = 0; times < count; times += 1) {
           if (kind === 'push') {
             seed += 1
-            const place = { segment: seed % 7, offset: seed * 4096, length: seed, term: seed * 2 ** 33 + 5 }
-            table.push(first + model.length, place)
-            model.push(place)
+            const position = { segment: seed % 7, offset: seed * 4096, length: seed, term: seed * 2 ** 33 + 5 }
+            table.push(first + model.length, position)
+            model.push(position)
           } else if (model.length > 0 && kind === 'first') {
             expect(table.popFirst()).toEqual(model.shift())
             first += 1

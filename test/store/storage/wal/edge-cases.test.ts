@@ -1,5 +1,5 @@
 import { beforeAll, describe, expect, it, vi } from 'vitest'
-import { isFullVolume } from '../../support/volume.js'
+import { isFullVolume } from '../../../support/volume.js'
 import {
   change,
   FIRST,
@@ -9,19 +9,19 @@ import {
   outcome,
   SECOND,
   SEGMENT_BYTES,
-  type Written,
+  type WrittenWal,
   write,
   zeroSector,
-} from './log-images.js'
-import { contentsOf, entriesItem, entry, nodeItem, openLog } from './log-support.js'
+} from './images.js'
+import { contentsOf, entriesItem, entry, nodeItem, openTestWal } from './support.js'
 
 // The full volume takes minutes on a busy machine.
 vi.setConfig({ testTimeout: 600_000 })
 
 const STEP = isFullVolume ? 1 : 31
 
-describe('a log that only seems to be damaged', () => {
-  let written: Written
+describe('an unusual but valid WAL', () => {
+  let written: WrittenWal
 
   beforeAll(async () => {
     written = await write([[nodeItem({}), entriesItem(1, [entry(1, 1)])], [entriesItem(1, [entry(2, 1)])]])
@@ -31,21 +31,21 @@ describe('a log that only seems to be damaged', () => {
     const payload = new Uint8Array(6000)
     payload[2000] = 1
     const sparse = await write([[entriesItem(1, [entry(1, 1)])], [entriesItem(1, [entry(2, 1, payload)])]])
-    const expected = { before: sparse.contents[0]!, whole: sparse.contents[1]! }
+    const expected = { before: sparse.contents[0]!, intact: sparse.contents[1]! }
     expect(sparse.contents[1]!.ranges[0]!.lastIndex).toBe(2)
     for (let at = 8192; at < 8192 + 12_288; at += STEP) {
       const found = await outcome(flip(sparse.images[1]!, FIRST, at), expected)
-      expect(['same', 'damaged: 1/2'], `at ${at}`).toContain(found)
+      expect(['same', 'corrupt: 1/2'], `at ${at}`).toContain(found)
     }
     const torn = zeroSector(sparse.images[1]!, FIRST, 8192 + 8192)
     expect(await outcome(torn, expected)).toBe('cut')
     // The list of sparse sectors was lost with the table, and is recreated so that no sector looks unwritten.
     const { files } = await open(flip(sparse.images[1]!, FIRST, 8192 + 8192))
     files.contents(FIRST)[8192 + 60]! ^= 1
-    expect(contentsOf(await openLog(files, SEGMENT_BYTES))).toEqual(sparse.contents[1])
+    expect(contentsOf(await openTestWal(files, SEGMENT_BYTES))).toEqual(sparse.contents[1])
   })
 
-  it('refuses a log of another format without calling it damaged', async () => {
+  it('rejects another WAL format without reporting corruption', async () => {
     const { crc32 } = await import('node:zlib')
     const newer = change(written.images[0]!, FIRST, (bytes) => {
       bytes[4] = 5
@@ -57,18 +57,18 @@ describe('a log that only seems to be damaged', () => {
 
   it('removes an incomplete segment, and keeps a complete spare one', async () => {
     const files = filesOf(new Map([...written.images[1]!, [`${SECOND}.tmp`, new Uint8Array(100).fill(7)]]))
-    await openLog(files, SEGMENT_BYTES)
+    await openTestWal(files, SEGMENT_BYTES)
     expect(files.paths()).toEqual([FIRST])
     files.put(SECOND, new Uint8Array(SEGMENT_BYTES))
     files.put('wal/0000000003.seg', new Uint8Array(SEGMENT_BYTES))
-    const log = await openLog(files, SEGMENT_BYTES)
+    const wal = await openTestWal(files, SEGMENT_BYTES)
     expect(files.paths()).toEqual([FIRST, SECOND])
-    expect(log.diskBytes).toBe(2 * SEGMENT_BYTES)
+    expect(wal.diskBytes).toBe(2 * SEGMENT_BYTES)
   })
 })
 
-describe('a log that is not opened', () => {
-  it('leaves no file of it open', async () => {
+describe('a WAL that has lost data', () => {
+  it('closes its files when opening fails', async () => {
     const { images } = await write([[nodeItem({}), entriesItem(1, [entry(1, 1)])], [entriesItem(1, [entry(2, 1)])]])
     const files = filesOf(change(images[1]!, FIRST, (bytes) => bytes.fill(0xff, 0, 8_192)))
     const openWalFile = files.openWalFile.bind(files)
@@ -83,7 +83,7 @@ describe('a log that is not opened', () => {
       }
       return file
     }
-    await expect(openLog(files, SEGMENT_BYTES)).rejects.toThrow('the WAL is corrupt')
+    await expect(openTestWal(files, SEGMENT_BYTES)).rejects.toThrow('the WAL is corrupt')
     expect(open).toBe(0)
   })
 })

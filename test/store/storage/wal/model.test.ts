@@ -1,9 +1,9 @@
 import fc from 'fast-check'
 import { describe, expect, it, vi } from 'vitest'
-import type { Entry, HardState } from '../../../src/store/raft/types.js'
-import type { MemoryFiles } from '../../../src/testing/simulator/world/files.js'
-import type { WalItem, Wal } from '../../../src/store/storage/types.js'
-import { PROPERTY_MS_MAX, times } from '../../support/property.js'
+import type { Entry, HardState } from '../../../../src/store/raft/types.js'
+import type { MemoryFiles } from '../../../../src/testing/simulator/world/files.js'
+import type { WalItem, Wal } from '../../../../src/store/storage/types.js'
+import { PROPERTY_MS_MAX, times } from '../../../support/property.js'
 import {
   append,
   checkpointItem,
@@ -13,15 +13,15 @@ import {
   hardState,
   hardStateItem,
   memoryFiles,
-  openLog,
+  openTestWal,
   rangeId,
   readAll,
   text,
   tombstoneItem,
   withSegments,
-} from './log-support.js'
+} from './support.js'
 
-/** A simple model of a range's log: an array, a hard state and a truncation point. */
+/** A simple model of a range's Raft log: an array, a hard state and a truncation point. */
 interface RangeModel {
   entries: Entry[]
   hardState: HardState | null
@@ -101,8 +101,8 @@ function perform(model: Map<number, RangeModel>, { range, kind, back, count, byt
   return entriesItem(range, entries)
 }
 
-function expectSame(log: Wal, model: Model): void {
-  const found = contentsOf(log).ranges.map((range) => ({
+function expectSame(wal: Wal, model: Model): void {
+  const found = contentsOf(wal).ranges.map((range) => ({
     range: range.range,
     hardState: range.hardState,
     truncated: range.checkpoint?.truncated ?? null,
@@ -125,29 +125,29 @@ function expectSame(log: Wal, model: Model): void {
   expect(found).toEqual(expected)
 }
 
-/** Whether the state recovered from the log equals the model. */
-function holds(log: Wal, model: Model): boolean {
+/** Whether the state recovered from the WAL equals the model. */
+function matchesModel(wal: Wal, model: Model): boolean {
   try {
-    expectSame(log, model)
+    expectSame(wal, model)
     return true
   } catch {
     return false
   }
 }
 
-/** With this limit, about every second batch must be announced. */
+/** With this lookahead, about every second batch must first raise the size limit. */
 const limits = withSegments(40 * 1024, 4 * 1024)
 // The full volume takes minutes on a busy machine.
 vi.setConfig({ testTimeout: 600_000 })
 
 class Run {
   readonly #files: MemoryFiles
-  #log: Wal
+  #wal: Wal
   #model: Model = new Map()
 
-  constructor(files: MemoryFiles, log: Wal) {
+  constructor(files: MemoryFiles, wal: Wal) {
     this.#files = files
-    this.#log = log
+    this.#wal = wal
   }
 
   async perform({ kind, changes }: Step): Promise<void> {
@@ -156,13 +156,13 @@ class Run {
     if (kind === 'powerCut') return this.#reopen(() => this.#files.crash())
     const next = new Map(this.#model)
     const items = changes.map((one) => perform(next, one))
-    this.#log.append(items, () => expect.unreachable('an append was acknowledged after the crash'))
+    this.#wal.append(items, () => expect.unreachable('an append was acknowledged after the crash'))
     // The batch may still be waiting for a segment, so that nothing of it was written: this is a valid case too.
     if (kind === 'killInFlight') this.#files.kill()
     else this.#files.crash()
-    this.#log = await openLog(this.#files.mount(), limits)
-    if (holds(this.#log, next)) this.#model = next
-    else expectSame(this.#log, this.#model)
+    this.#wal = await openTestWal(this.#files.mount(), limits)
+    if (matchesModel(this.#wal, next)) this.#model = next
+    else expectSame(this.#wal, this.#model)
     // Opening has made everything durable that it found: a power cut directly afterwards must change nothing.
     await this.#reopen(() => this.#files.crash())
   }
@@ -170,31 +170,31 @@ class Run {
   async #append(changes: readonly Change[]): Promise<void> {
     const next = new Map(this.#model)
     const items = changes.map((one) => perform(next, one))
-    await append(this.#log, items)
+    await append(this.#wal, items)
     this.#model = next
     for (const [range, { entries }] of next) {
       if (entries.length === 0) continue
-      expect(readAll(this.#log, range, entries[0]!.index, entries.at(-1)!.index)).toEqual(entries)
-      expect(this.#log.reader(rangeId(range)).term(entries.at(-1)!.index)).toBe(entries.at(-1)!.term)
+      expect(readAll(this.#wal, range, entries[0]!.index, entries.at(-1)!.index)).toEqual(entries)
+      expect(this.#wal.reader(rangeId(range)).term(entries.at(-1)!.index)).toBe(entries.at(-1)!.term)
     }
   }
 
   async #reopen(end: () => void): Promise<void> {
     end()
-    this.#log = await openLog(this.#files.mount(), limits)
-    expectSame(this.#log, this.#model)
+    this.#wal = await openTestWal(this.#files.mount(), limits)
+    expectSame(this.#wal, this.#model)
   }
 }
 
-describe('the log, compared with a model', () => {
+describe('the WAL, compared with a model', () => {
   it(
-    'holds what was acknowledged after restarts, kills and power cuts, and all or nothing of what was not',
+    'keeps acknowledged batches through restarts, kills and power cuts, and applies the others atomically or not at all',
     async () => {
       await fc.assert(
         fc.asyncProperty(fc.array(step, { minLength: 1, maxLength: 40 }), fc.integer(), async (steps, seed) => {
           term = 0
           const files = memoryFiles(seed)
-          const run = new Run(files, await openLog(files.mount(), limits))
+          const run = new Run(files, await openTestWal(files.mount(), limits))
           for (const one of steps) await run.perform(one)
         }),
         times(60, 7),

@@ -1,11 +1,11 @@
-import type { Generation, Key, LogIndex, RangeId, ReplicaId, StorageId, Term, Version } from '../../../src/common/base/ids.js'
-import { type Limits, limits } from '../../../src/common/base/limits.js'
-import { type Fatal, type Logger, type Random, silentLogger } from '../../../src/common/base/ports.js'
-import type { Entry, HardState } from '../../../src/store/raft/types.js'
-import { MemoryFiles } from '../../../src/testing/simulator/world/files.js'
-import type { Files } from '../../../src/store/storage/files.js'
-import { openWal } from '../../../src/store/storage/wal/wal.js'
-import type { Checkpoint, WalItem, Wal, RecoveredRange, VacatedSpan } from '../../../src/store/storage/types.js'
+import type { Generation, Key, LogIndex, RangeId, ReplicaId, StorageId, Term, Version } from '../../../../src/common/base/ids.js'
+import { type Limits, limits } from '../../../../src/common/base/limits.js'
+import { type Fatal, type Logger, type Random, silentLogger } from '../../../../src/common/base/ports.js'
+import type { Entry, HardState } from '../../../../src/store/raft/types.js'
+import { MemoryFiles } from '../../../../src/testing/simulator/world/files.js'
+import type { Files } from '../../../../src/store/storage/files.js'
+import { openWal } from '../../../../src/store/storage/wal/wal.js'
+import type { Checkpoint, WalItem, Wal, RecoveredRange, VacatedSpan } from '../../../../src/store/storage/types.js'
 
 /** mulberry32 (Tommy Ettinger), public domain: good enough for tests. */
 export function seeded(seed: number): Random {
@@ -24,7 +24,9 @@ export function memoryFiles(seed = 1, defer: (action: () => void) => void = setI
   return new MemoryFiles({ random: seeded(seed), schedule: (_latencyMs, action) => defer(action) })
 }
 
-/** For logs that never wait: their only timer is for a full disk, and log-space.test.ts has its own clock for that. */
+/**
+ * A clock that never fires. The WAL's only timer is for a full disk, which disk-space.test.ts tests with its own clock.
+ */
 const clock = { monotonicMs: () => 0, setTimer: () => () => {} }
 
 export const throwing: Fatal = (reason) => {
@@ -35,17 +37,17 @@ export function withSegments(walSegmentBytes: number, walLookaheadBytes = 32 * 1
   return { ...limits, walSegmentBytes, walLookaheadBytes }
 }
 
-export function openLog(
+export function openTestWal(
   files: Files,
-  given: number | Limits = 64 * 1024,
+  sizeOrLimits: number | Limits = 64 * 1024,
   fatal: Fatal = throwing,
   logger: Logger = silentLogger,
 ): Promise<Wal> {
-  return openWal({ files, limits: typeof given === 'number' ? withSegments(given) : given, clock, fatal, logger })
+  return openWal({ files, limits: typeof sizeOrLimits === 'number' ? withSegments(sizeOrLimits) : sizeOrLimits, clock, fatal, logger })
 }
 
-export function append(log: Wal, items: readonly WalItem[]): Promise<void> {
-  return new Promise((resolve) => log.append(items, resolve))
+export function append(wal: Wal, items: readonly WalItem[]): Promise<void> {
+  return new Promise((resolve) => wal.append(items, resolve))
 }
 
 export function rangeId(id: number): RangeId {
@@ -83,7 +85,7 @@ export function repairItem(range: number, repaired: Entry): WalItem {
 }
 
 export function checkpoint(range: number, truncated: { index: number; term: number }, replica = 1): Checkpoint {
-  const place = { index: truncated.index as LogIndex, term: truncated.term as Term }
+  const position = { index: truncated.index as LogIndex, term: truncated.term as Term }
   const start = '\u0000\u0000\u0000\u0001\u00ff\u0000é' as Key
   const descriptor = {
     range: rangeId(range),
@@ -97,7 +99,7 @@ export function checkpoint(range: number, truncated: { index: number; term: numb
   const lineage = { range: rangeId(range), to: clock, before: null }
   return {
     replica: replica as ReplicaId,
-    applied: place,
+    applied: position,
     bookkeeping: {
       descriptor,
       clock,
@@ -105,11 +107,11 @@ export function checkpoint(range: number, truncated: { index: number; term: numb
       collectionFloor: 0 as Version,
       rangeVersion: 1,
       lineage,
-      splits: [place],
+      splits: [position],
       digest: 2 ** 47 + 1,
     },
     storages: [{ span: { start, end: null }, storage: 3 as StorageId }],
-    truncated: place,
+    truncated: position,
   }
 }
 
@@ -122,22 +124,22 @@ export function nodeItem(node: { nextStorage?: number; directoryToken?: string; 
   return { kind: 'node', nextStorage: nextStorage as StorageId, directoryToken, incarnationCounter, stateMarker }
 }
 
-/** The result of `contentsOf` for an empty log. */
+/** The result of `contentsOf` for an empty WAL. */
 export const emptyContents: ReturnType<typeof contentsOf> = {
   node: { nextStorage: 1 as StorageId, directoryToken: '', incarnationCounter: 0, stateMarker: 0 },
   tombstones: [],
   ranges: [],
 }
 
-/** Everything that an opened log reports, as plain data for comparisons. */
-export function contentsOf(log: Wal) {
-  const ranges = [...log.recovered]
+/** Everything that an opened WAL reports, as plain data for comparisons. */
+export function contentsOf(wal: Wal) {
+  const ranges = [...wal.recovered]
     .sort(([a], [b]) => a - b)
-    .map(([range, recovered]) => rangeOf(log, range, recovered))
-  return { node: log.node, tombstones: [...log.tombstones], ranges }
+    .map(([range, recovered]) => rangeOf(wal, range, recovered))
+  return { node: wal.node, tombstones: [...wal.tombstones], ranges }
 }
 
-function rangeOf(log: Wal, range: RangeId, recovered: RecoveredRange) {
+function rangeOf(wal: Wal, range: RangeId, recovered: RecoveredRange) {
   const entries: { index: number; payload: string | null }[] = []
   const first = (recovered.checkpoint?.truncated.index ?? 0) + 1
   for (let index = first; index <= recovered.lastIndex && !recovered.hasLostData; index += 1) {
@@ -145,15 +147,15 @@ function rangeOf(log: Wal, range: RangeId, recovered: RecoveredRange) {
       entries.push({ index, payload: null })
       continue
     }
-    const [found] = readAll(log, range, index, index)
+    const [found] = readAll(wal, range, index, index)
     entries.push({ ...found!, payload: text(found!.payload) })
   }
   return { range, ...recovered, entries }
 }
 
-export function readAll(log: Wal, range: number, from: number, to: number): readonly Entry[] {
+export function readAll(wal: Wal, range: number, from: number, to: number): readonly Entry[] {
   const bounds = { from: from as LogIndex, to: to as LogIndex, bytesMax: Number.MAX_SAFE_INTEGER }
-  return log.reader(rangeId(range)).entries(bounds)
+  return wal.reader(rangeId(range)).entries(bounds)
 }
 
 export function text(payload: Uint8Array): string {

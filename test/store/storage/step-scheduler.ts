@@ -2,9 +2,9 @@
  * Virtual time for tests: scheduled actions run when the test requests it, ordered by time and then by when they were
  * scheduled.
  */
-export class Steps {
+export class StepScheduler {
   #nowMs = 0
-  #life = 0
+  #incarnation = 0
   #waiting: { readonly atMs: number; readonly action: () => void }[] = []
 
   readonly schedule = (latencyMs: number, action: () => void): void => {
@@ -17,9 +17,9 @@ export class Steps {
     monotonicMs: (): number => this.#nowMs,
     setTimer: (delayMs: number, action: () => void): (() => void) => {
       let cancelled = false
-      const life = this.#life
+      const incarnation = this.#incarnation
       this.schedule(delayMs, () => {
-        if (!cancelled && life === this.#life) action()
+        if (!cancelled && incarnation === this.#incarnation) action()
       })
       return () => {
         cancelled = true
@@ -27,12 +27,12 @@ export class Steps {
     },
   }
 
-  /** Cancels all timers of `clock`: with them, a store that has crashed would go on writing. */
+  /** Cancels all timers of `clock`, which would otherwise let a crashed store keep writing. */
   crash(): void {
-    this.#life++
+    this.#incarnation++
   }
 
-  /** Runs one action. False: there is none. */
+  /** Runs the next action. Returns false if there is none. */
   step(): boolean {
     const next = this.#waiting.shift()
     if (next === undefined) return false

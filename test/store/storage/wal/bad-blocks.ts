@@ -1,6 +1,6 @@
-import type { MemoryFiles } from '../../../src/testing/simulator/world/files.js'
-import type { Files, WalFile } from '../../../src/store/storage/files.js'
-import { BLOCK_BYTES } from '../../../src/store/storage/wal/layout.js'
+import type { MemoryFiles } from '../../../../src/testing/simulator/world/files.js'
+import type { Files, WalFile } from '../../../../src/store/storage/files.js'
+import { BLOCK_BYTES } from '../../../../src/store/storage/wal/layout.js'
 
 /** A block of a segment. */
 export interface Block {
@@ -14,9 +14,9 @@ export class BadBlocks {
   readonly files: Files
 
   constructor(memory: MemoryFiles, blocks: readonly Block[]) {
-    this.spoil(blocks)
+    this.markUnreadable(blocks)
     const files = memory.mount()
-    const openWalFile = async (path: string): Promise<WalFile> => this.#over(path, await files.openWalFile(path))
+    const openWalFile = async (path: string): Promise<WalFile> => this.#wrap(path, await files.openWalFile(path))
     const remove = (path: string): Promise<void> => {
       for (const block of this.#bad) if (block.startsWith(path)) this.#bad.delete(block)
       return files.remove(path)
@@ -25,15 +25,15 @@ export class BadBlocks {
   }
 
   /** The blocks that still can't be read. */
-  get left(): string[] {
+  get remaining(): string[] {
     return [...this.#bad]
   }
 
-  spoil(blocks: readonly Block[]): void {
+  markUnreadable(blocks: readonly Block[]): void {
     for (const { path, at } of blocks) this.#bad.add(`${path} ${at}`)
   }
 
-  #over(path: string, file: WalFile): WalFile {
+  #wrap(path: string, file: WalFile): WalFile {
     return {
       size: file.size,
       close: () => file.close(),

@@ -9,7 +9,7 @@ import { MemoryStateDb } from '../../../src/testing/simulator/world/state-db.js'
 import { keyAt, versionOf } from '../../../src/store/storage/state/keys.js'
 import { openStateStore } from '../../../src/store/storage/state/state-store.js'
 import type { StateSlice } from '../../../src/store/storage/types.js'
-import { Steps } from './steps.js'
+import { StepScheduler } from './step-scheduler.js'
 
 const storage = 3 as StorageId
 const range = 9 as RangeId
@@ -30,9 +30,9 @@ function record(key: string, version: number, value: string | null): StateRecord
   }
 }
 
-/** A state that has lost the record of this version. */
-function damaged(records: readonly StateRecord[], lost: number) {
-  const steps = new Steps()
+/** Creates a state store that has lost the record with version `lost`. */
+function storeWithGap(records: readonly StateRecord[], lost: number) {
+  const steps = new StepScheduler()
   const db = new MemoryStateDb({ schedule: steps.schedule, random: new SeededRandom(1) })
   const fatal = (reason: string): never => {
     throw new Error(reason)
@@ -61,52 +61,52 @@ function damaged(records: readonly StateRecord[], lost: number) {
   return { steps, db, state, read }
 }
 
-describe('a gap in a state', () => {
-  test('is filled with the records of another replica: others are deleted, as a missing tombstone may have hidden them', () => {
+describe('filling a gap', () => {
+  test('deletes local records that the other replica lacks, since a lost tombstone may have shadowed them', () => {
     const all = [record('b', 1, 'b'), record('k', 10, 'old'), record('k', 20, null), record('t', 2, 't')]
-    const { steps, db, state, read } = damaged(all, 20)
+    const { steps, db, state, read } = storeWithGap(all, 20)
     expect([read('b'), read('k'), read('t')]).toEqual(['b', 'corrupt', 't'])
-    const [piece, ...more] = state.gaps.missing(STATE)
+    const [slice, ...more] = state.gaps.missing(STATE)
     expect(more).toEqual([])
-    expect(piece).toEqual({ kind: 'records', storage, span: { start: 'b', end: 'k\0' } })
-    const { span } = piece as StateSlice & { kind: 'records' }
-    // The other replica has collected the tombstone with everything that it hid.
+    expect(slice).toEqual({ kind: 'records', storage, span: { start: 'b', end: 'k\0' } })
+    const { span } = slice as StateSlice & { kind: 'records' }
+    // The other replica has garbage-collected the tombstone and all older versions.
     const after = { key: span.start, version: LAST_VERSION }
     state.gaps.fill({ storage, span, after, next: null, upTo: newest, records: [all[0]!] }, () => {})
     steps.runAll()
     expect(read('k')).toBe('corrupt')
-    state.gaps.markFilled([piece!], STATE)
+    state.gaps.markFilled([slice!], STATE)
     expect([read('b'), read('k'), read('t')]).toEqual(['b', null, 't'])
     expect(db.gaps).toEqual([])
   })
 
-  test('is filled in portions, and keeps what was written later', () => {
+  test('works page by page, and keeps newer records', () => {
     const all = [1, 2, 3].map((version) => record('k', version, `${version}`))
-    const { steps, db, state } = damaged([...all, record('k', 30, 'later')], 30)
-    const [piece] = state.gaps.missing(STATE) as [StateSlice & { kind: 'records' }]
-    const part = { storage, span: piece.span, upTo: 3 as Version }
-    const place = (version: number) => ({ key: 'k' as Key, version: version as Version })
+    const { steps, db, state } = storeWithGap([...all, record('k', 30, 'later')], 30)
+    const [slice] = state.gaps.missing(STATE) as [StateSlice & { kind: 'records' }]
+    const part = { storage, span: slice.span, upTo: 3 as Version }
+    const position = (version: number) => ({ key: 'k' as Key, version: version as Version })
     state.ingest({ records: [{ storage, record: record('k', 31, 'later') }], changeLogs: [] }, () => {})
-    state.gaps.fill({ ...part, after: place(40), next: place(3), records: [all[2]!] }, () => {})
-    state.gaps.fill({ ...part, after: place(3), next: null, records: [all[0]!] }, () => {})
+    state.gaps.fill({ ...part, after: position(40), next: position(3), records: [all[2]!] }, () => {})
+    state.gaps.fill({ ...part, after: position(3), next: null, records: [all[0]!] }, () => {})
     steps.runAll()
     const versions = db.keys().filter((key) => key[3] === storage && keyAt(key) === 'k')
     expect(versions.map(versionOf)).toEqual([31, 3, 1])
   })
 
-  test('that also concerns another range is closed only where it was filled', () => {
-    const { db, state } = damaged([record('b', 1, 'b'), record('x', 2, 'x'), record('z', 3, 'z')], 2)
+  test('leaves the part of the gap that belongs to another range', () => {
+    const { db, state } = storeWithGap([record('b', 1, 'b'), record('x', 2, 'x'), record('z', 3, 'z')], 2)
     const before = state.gaps.missing([...STATE, OTHER])
     expect(before.length).toBeGreaterThan(0)
     state.gaps.markFilled(state.gaps.missing(STATE), [...STATE, OTHER])
     expect(state.gaps.missing(STATE)).toEqual([])
-    expect(state.gaps.missing([OTHER])).toEqual(before.filter((piece) => 'span' in piece && piece.span.start >= 'y'))
+    expect(state.gaps.missing([OTHER])).toEqual(before.filter((slice) => 'span' in slice && slice.span.start >= 'y'))
     state.gaps.markFilled([], STATE)
     expect(db.gaps).toEqual([])
   })
 
-  test('in a journal is closed even if the journal goes on after it', () => {
-    const { db, state } = damaged([record('b', 1, 'b'), record('k', 2, 'k'), record('t', 3, 't')], 2)
+  test('clears a change log gap even if the change log continues after it', () => {
+    const { db, state } = storeWithGap([record('b', 1, 'b'), record('k', 2, 'k'), record('t', 3, 't')], 2)
     db.markCorrupt(
       {
         reason: 'a test',
@@ -116,8 +116,8 @@ describe('a gap in a state', () => {
       },
       () => {},
     )
-    const journals = state.gaps.missing(STATE).filter(({ kind }) => kind === 'changeLog')
-    expect(journals).toEqual([{ kind: 'changeLog', range, from: 0, to: 12 }])
+    const changeLogs = state.gaps.missing(STATE).filter(({ kind }) => kind === 'changeLog')
+    expect(changeLogs).toEqual([{ kind: 'changeLog', range, from: 0, to: 12 }])
     state.gaps.markFilled(state.gaps.missing(STATE), STATE)
     expect(db.gaps).toEqual([])
   })

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
-import type { Files, WalFile } from '../../../src/store/storage/files.js'
-import { WalDataLossError } from '../../../src/store/storage/wal/data-loss-error.js'
-import { append, entriesItem, entry, hardState, hardStateItem, memoryFiles, nodeItem, openLog } from './log-support.js'
+import type { Files, WalFile } from '../../../../src/store/storage/files.js'
+import { WalDataLossError } from '../../../../src/store/storage/wal/data-loss-error.js'
+import { append, entriesItem, entry, hardState, hardStateItem, memoryFiles, nodeItem, openTestWal } from './support.js'
 
 /** Counts the open files. */
 function counting(inner: Files): { files: Files; open: () => number } {
@@ -32,24 +32,24 @@ function counting(inner: Files): { files: Files; open: () => number } {
   return { files, open: () => open.size }
 }
 
-describe('a log that cannot be opened', () => {
+describe('a WAL that fails to open', () => {
   it("leaves no file open, whether it has lost data or can't be written", async () => {
     const memory = memoryFiles()
-    const log = await openLog(memory)
-    await append(log, [nodeItem({}), entriesItem(1, [entry(1, 1)])])
-    await append(log, [hardStateItem(1, hardState(2, null, 1))])
-    await log.close()
+    const wal = await openTestWal(memory)
+    await append(wal, [nodeItem({}), entriesItem(1, [entry(1, 1)])])
+    await append(wal, [hardStateItem(1, hardState(2, null, 1))])
+    await wal.close()
     const { files, open } = counting(memory)
-    const whole = await openLog(files)
+    const intact = await openTestWal(files)
     expect(open()).toBeGreaterThan(0)
-    await whole.close()
+    await intact.close()
     expect(open()).toBe(0)
     memory.failure = new Error('EIO')
-    await expect(openLog(files)).rejects.toThrow('cannot write')
+    await expect(openTestWal(files)).rejects.toThrow('cannot write')
     expect(open()).toBe(0)
     memory.failure = null
     memory.contents('wal/0000000001.seg').fill(7, 0, 8192)
-    await expect(openLog(files)).rejects.toThrow(WalDataLossError)
+    await expect(openTestWal(files)).rejects.toThrow(WalDataLossError)
     expect(open()).toBe(0)
   })
 })
