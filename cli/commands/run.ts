@@ -3,7 +3,7 @@ import { type App, type HistoryEvent, RejectedError, type Run, type RunGraph, to
 import { invalidArgument } from '../../src/common/base/arguments.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
-import { absenceOf, changesOf, dueText, jsonOf, timeOf, tryOf } from '../../src/app/console/commit-text.js'
+import { missingHostWarning, changesOf, dueText, jsonOf, timeOf, describeAttempt } from '../../src/app/console/commit-text.js'
 import { readHosts } from '../../src/app/host/inspect/lists.js'
 import {
   type AppCommandOptions,
@@ -109,7 +109,7 @@ Examples:
           await show(context.terminal, run, options)
           if (options.json || VIEWS.some((each) => options[each])) return
           const graph = await run.graph()
-          const absent = absenceOf(graph, await readHosts(db, [stored.app], Date.now()))
+          const absent = missingHostWarning(graph, await readHosts(db, [stored.app], Date.now()))
           if (absent !== null) context.terminal.note(`\n${absent}\n`)
           if (graph.status === 'stuck')
             context.terminal.note('\nTo repair it: retry, amend an input, or complete; see --help.\n')
@@ -166,6 +166,6 @@ function graphText({ workflow, id, status, updatedAt, input, result, nodes }: Ru
 
 function entryText(entry: HistoryEvent): string {
   const { revision, timestamp, type, node = '', error = '' } = entry
-  const details = [tryOf(entry), error, 'value' in entry ? jsonOf(entry.value) : '', changesOf(entry)]
+  const details = [describeAttempt(entry), error, 'value' in entry ? jsonOf(entry.value) : '', changesOf(entry)]
   return [`${revision} ${timeOf(timestamp)} ${type} ${node}`.trim(), ...details.filter(Boolean)].map(oneLine).join('\n    ')
 }

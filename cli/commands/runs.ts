@@ -4,7 +4,7 @@ import { invalidArgument } from '../../src/common/base/arguments.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { durationMs } from '../../src/common/base/duration.js'
 import { readHosts, type StoredEntityType } from '../../src/app/host/inspect/lists.js'
-import { countRuns, RUN_STATUSES, readProblem, searchRuns } from '../../src/app/host/inspect/runs.js'
+import { countRuns, RUN_STATUSES, readStuckReason, searchRuns } from '../../src/app/host/inspect/runs.js'
 import { type AppCommandOptions, storedKind, storedKinds, withApp, withAppOptions } from '../admin/apps.js'
 import { integer } from '../input/arguments.js'
 import { type Context, withCluster } from '../context.js'
@@ -122,7 +122,7 @@ async function writeRuns(terminal: Terminal, db: Holdfast, kind: StoredEntityTyp
       terminal,
       options.json
         ? JSON.stringify({ workflow: kind.type, ...run })
-        : `${line}  ${oneLine(await readProblem(db, kind, run))}`.trimEnd(),
+        : `${line}  ${oneLine(await readStuckReason(db, kind, run))}`.trimEnd(),
     )
   }
 }

@@ -1,4 +1,4 @@
-// A host with some runs to look at and repair. Start the cluster first, by npm start, and open its console.
+// Starts a few runs to inspect and repair in the console. Start the cluster first, with `npm start`.
 import { connect } from 'holdfast'
 import { createApp } from 'holdfast/app'
 import { Counter } from '../entities/counter.js'
@@ -11,7 +11,7 @@ else {
     console.error(`${message}\nThis needs a cluster: run npm start in another terminal.`)
     process.exit(1)
   })
-  const shop = await createApp(db, { name: 'shop', modules: [sellers, Counter, totals] })
+  const shop = await createApp(db, { name: 'shop', modules: [sellers], entities: [Counter], consumers: [totals] })
   const { running, stuck, completed, terminated } = await shop.listRuns({ workflow: sellers.verifySeller }).counts()
   const first = running + stuck + completed + terminated + 1
   const verdicts = { ann: true, bob: false, 'van dam': true, eve: null }
@@ -21,6 +21,6 @@ else {
     await shop.entity(Counter, 'sellers').add(1)
   }
   console.log(
-    `s-${first + 2} gets stuck, and s-${first + 3} waits for a verdict: see http://127.0.0.1:7700/runs. Ctrl-C ends this host.`,
+    `s-${first + 2} gets stuck, and s-${first + 3} waits for a verdict: see http://127.0.0.1:7700/workflows. Ctrl-C ends this host.`,
   )
 }

@@ -2,7 +2,7 @@ import { simulate } from 'holdfast/testing'
 import { expect, it } from 'vitest'
 import * as sellers from './sellers.js'
 
-it('is repaired and replayed, whatever crashes', async () => {
+it('can be repaired and replayed after crashes', async () => {
   const cluster = simulate({ seed: 1, nodes: 3 })
   await cluster.run(async () => {
     const host = await cluster.host({ name: 'shop', modules: [sellers] })

@@ -1,4 +1,4 @@
-import { SkipBranch, NonRetryableError, task, workflow } from 'holdfast/app'
+import { NonRetryableError, SkipBranch, task, workflow } from 'holdfast/app'
 
 interface Seller {
   name: string
@@ -14,19 +14,19 @@ export const makeContract = task('make-contract', (_, seller: Seller, clause: st
 })
 
 export const approve = task('approve', (_, verdict: { ok: boolean }, contract: string) => {
-  if (!verdict.ok) throw new SkipBranch() // all that needs this result is cancelled
+  if (!verdict.ok) throw new SkipBranch() // also skips the steps that require this result
   return `signed ${contract}`
 })
 
 export const notify = task('notify', { concurrency: 10 }, (_, seller: Seller, signed: string | undefined) => {
-  if (seller.email.includes(' ')) throw new NonRetryableError(`${seller.email} is no address`) // waits for a person
+  if (seller.email.includes(' ')) throw new NonRetryableError(`invalid email address: ${seller.email}`)
   return `to ${seller.email}: ${signed ?? 'sorry'}`
 })
 
 export const verifySeller = workflow('verify-seller', { retention: '30d' }, (w, name: string) => {
   const seller = w.run(fetchSeller, name)
-  const verdict = w.waitForSignal<{ ok: boolean }>('verdict', { timeout: '3d' }) // from outside; else cancelled
-  const contract = w.run(makeContract, seller, w.replay<string>('clause')) // may be sent later
+  const verdict = w.waitForSignal<{ ok: boolean }>('verdict', { timeout: '3d' }) // skipped after 3 days
+  const contract = w.run(makeContract, seller, w.replay<string>('clause')) // the clause can be set later
   const signed = w.run(approve, verdict, contract)
-  return w.run(notify, seller, w.optional(signed)) // also if that was cancelled
+  return w.run(notify, seller, w.optional(signed)) // runs even if approve was skipped
 })

@@ -10,9 +10,9 @@ import { realClock } from '../client/real-ports.js'
 import type { Holdfast } from '../client/types.js'
 import { definitionsIn, listedDefinitions } from './entity/definition.js'
 import { appLimits } from './entity/limits.js'
-import { Front, frontAddress, type HttpOptions } from './http/front.js'
-import { FrontGuard } from './http/guard.js'
-import { frontLimits } from './http/limits.js'
+import { HttpGateway, gatewayAddress, type HttpOptions } from './http/gateway.js'
+import { GatewayGuard } from './http/guard.js'
+import { gatewayLimits } from './http/limits.js'
 import { APP_OPTION_TYPES, openApp } from './host/app.js'
 import { noWatchdog } from './host/ports.js'
 import type { App, AppOptions } from './host/types.js'
@@ -86,7 +86,7 @@ export async function createApp(db: Holdfast, options: CreateAppOptions): Promis
   const modules = listedDefinitions(options)
   const { timeout, logger = consoleLogger } = options
   const { advertisedHost, ...listening } = resolveListenAddress(options, hasTls)
-  const httpAddress = frontAddress(options, hasTls)
+  const httpAddress = gatewayAddress(options, hasTls)
   const hosts = modules.length > 0 ? [advertisedHost] : httpAddress && []
   // Anybody who reaches a port can cause a refusal.
   const throttledLogger = new NodeLogger(logger, () => null, realClock)
@@ -113,17 +113,17 @@ export async function createApp(db: Holdfast, options: CreateAppOptions): Promis
     await watchdog?.close()
     throw error
   })
-  const guard = security.tls && httpAddress && new FrontGuard({ ...security, tls: security.tls }, options, httpAddress)
-  const front = httpAddress && new Front({ app, guard, clock: realClock, logger, limits: frontLimits }, options)
+  const guard = security.tls && httpAddress && new GatewayGuard({ ...security, tls: security.tls }, options, httpAddress)
+  const gateway = httpAddress && new HttpGateway({ app, guard, clock: realClock, logger, limits: gatewayLimits }, options)
   const closeApp = app.close.bind(app)
   const close = async () => {
-    await front?.close()
+    await gateway?.close()
     await closeApp()
     await watchdog?.close()
     removeSigtermHandler?.()
   }
-  const removeSigtermHandler = app.host === null && front === null ? null : closeOnSigterm(close)
-  const url = await front?.listen(httpAddress!).catch(async (error) => {
+  const removeSigtermHandler = app.host === null && gateway === null ? null : closeOnSigterm(close)
+  const url = await gateway?.listen(httpAddress!).catch(async (error) => {
     await close()
     throw error
   })

@@ -36,7 +36,7 @@ export type {
   WorkflowOptions,
 } from './workflow/types.js'
 export { workflow } from './workflow/workflow.js'
-export type { HttpOptions } from './http/front.js'
+export type { HttpOptions } from './http/gateway.js'
 export { type CheckedEntity, type CheckOptions, type CheckResult, check } from './host/inspect/check.js'
 export type { RunSummary, Run, RunCounts, RunFilter, RunList, StartOptions, WorkflowClient } from './host/run-types.js'
 export type { App, AppDefinitions, AppOptions, Handle, HandleMethods, HandleOptions, WatchOptions } from './host/types.js'

@@ -1,4 +1,4 @@
-/** Steps of entities and runs in words, for pages and for the command line. */
+/** Formats entity commits and run history as text, for the console and the CLI. */
 import { valueToJson } from '../../client/data/value-json.js'
 import type { Commit, HostRow } from '../entity/rows.js'
 import { isFinished } from '../workflow/run.js'
@@ -7,7 +7,7 @@ import type { HistoryEvent, GraphNode, RunGraph } from '../workflow/types.js'
 export function causeOf({ call, fired, settled }: Commit): string {
   if (call !== undefined) return `call ${call.name}${call.caller === null ? '' : ` by ${call.caller}`}`
   if (fired !== undefined) return `timer ${fired}`
-  return settled === undefined ? 'upkeep' : `answer to ${settled}`
+  return settled === undefined ? 'maintenance' : `reply to ${settled}`
 }
 
 export function* effectsOf({ events = [], timers = [], sends = [], outcome = {} }: Commit): Generator<string> {
@@ -16,7 +16,7 @@ export function* effectsOf({ events = [], timers = [], sends = [], outcome = {} 
   for (const { type, to, name, args } of sends) yield `send ${name} ${jsonOf(args)} to ${type}/${to}`
   if ('reply' in outcome) yield `reply ${jsonOf(outcome.reply)}`
   if ('rejected' in outcome)
-    yield `refused ${outcome.rejected}${'details' in outcome ? ` ${jsonOf(outcome.details)}` : ''}`
+    yield `rejected ${outcome.rejected}${'details' in outcome ? ` ${jsonOf(outcome.details)}` : ''}`
   if ('failed' in outcome) yield `${outcome.failed}: ${outcome.message}`
 }
 
@@ -28,25 +28,28 @@ export function timeOf(ms: number): string {
   return new Date(ms).toISOString()
 }
 
-/** Empty, unless a worker has caused the entry. */
-export function tryOf({ host, durationMs, execution, attempt: tried }: HistoryEvent): string {
-  const parts = [execution && `execution ${execution}`, tried && `try ${tried}`, host && `${durationMs} ms on ${host}`]
+/** Describes an event's execution number, attempt and host, as far as it has them. */
+export function describeAttempt({ host, durationMs, execution, attempt }: HistoryEvent): string {
+  const parts = [execution && `execution ${execution}`, attempt && `attempt ${attempt}`, host && `${durationMs} ms on ${host}`]
   return parts.filter(Boolean).join(', ')
 }
 
 export function changesOf({ node, type, changes }: HistoryEvent): string {
-  const news = Object.entries(changes).filter(([name, is]) => name !== node || is !== type)
-  return news.map(([name, is]) => `${name} → ${is}`).join(', ')
+  const relevant = Object.entries(changes).filter(([name, status]) => name !== node || status !== type)
+  return relevant.map(([name, status]) => `${name} → ${status}`).join(', ')
 }
 
-/** What happens at `dueMs`. */
+/** Returns the label for a node's `dueAt`. */
 export function dueText(node: GraphNode): string {
-  if (node.type === 'task') return 'next try at'
+  if (node.type === 'task') return 'next attempt at'
   return node.type === 'signal' && !node.isScheduled ? 'expires at' : 'due at'
 }
 
-/** What an open run needs now and no host runs; null: nothing. The run itself can't know that without an owner. */
-export function absenceOf(
+/**
+ * Returns a warning if an open run needs a workflow or task that no live host has, otherwise null. A run without an
+ * owner cannot record this itself.
+ */
+export function missingHostWarning(
   { workflow, status, nodes }: RunGraph,
   hosts: readonly (Pick<HostRow, 'entityTypes' | 'tasks'> & { up: boolean })[],
 ) {
@@ -58,5 +61,5 @@ export function absenceOf(
     ...nodes.flatMap((node) => (node.status === 'running' && !node.hasNoWorker ? node.task! : [])),
   ])
   const absent = [...needed].filter((name) => !hosted.includes(name))
-  return absent.length === 0 || isFinished(status) ? null : `No host runs ${absent.join(', ')} now.`
+  return absent.length === 0 || isFinished(status) ? null : `No running host has the code of ${absent.join(', ')}.`
 }

@@ -1,52 +1,55 @@
-/** The console: pages that are rendered here, with forms and without scripts. */
+/** The web console's server. Pages are rendered on the server and use plain forms, without scripts. */
 
 import { randomUUID } from 'node:crypto'
-import { once } from 'node:events'
-import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
-import type { AddressInfo } from 'node:net'
-import { text as readText } from 'node:stream/consumers'
+import type { HttpBindings } from '@hono/node-server'
+import { type Context, Hono, type HonoRequest } from 'hono'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Holdfast } from '../../client/types.js'
 import { messageOf, RejectedError } from '../entity/outcome.js'
-import { frontLimits } from '../http/limits.js'
-import { HttpError, problemOf } from '../http/problems.js'
-import { refuseForeign } from '../http/request.js'
+import { gatewayLimits } from '../http/limits.js'
+import { HttpError, toErrorResponse } from '../http/errors.js'
+import { rejectCrossOrigin } from '../http/request.js'
+import { createHonoServer, listenOn } from '../http/server.js'
 import type { ListenerTls } from '../../common/security/acceptor.js'
 import type { Login } from '../../common/security/credentials.js'
 import { CHALLENGE, withTls } from '../../common/security/http.js'
-import { formatAddress, isLoopback, parseAddress } from '../../common/process/addresses.js'
+import { isLoopback, parseAddress } from '../../common/process/addresses.js'
 import type { Html } from './html.js'
-import { documentOf, note, type Page, type Section } from './layout.js'
+import { renderDocument, note, PATHS, type Page, type Section } from './layout.js'
 import { clusterPage, hostsPage } from './pages/cluster.js'
 import { consumersPage, repairConsumer } from './pages/consumers.js'
 import { dataPage } from './pages/data.js'
-import { entitiesPage, entityPage, unpark } from './pages/entities.js'
+import { entitiesPage, entityPage, entityTypesPage, resumeEntity } from './pages/entities.js'
 import { placementPage, rangePage } from './pages/placement.js'
 import { graphFile, repairRun, runPage } from './pages/run.js'
-import { retryRuns, runsPage } from './pages/runs.js'
-import { type ConsolePorts, Visit } from './visit.js'
-import { Visitors } from './visitors.js'
+import { retryRuns, runsPage, workflowsPage } from './pages/runs.js'
+import { type ConsolePorts, ConsoleRequest } from './request.js'
+import { ConsoleSessions } from './sessions.js'
+
+type ConsoleContext = Context<{ Bindings: HttpBindings }>
 
 interface Route {
   readonly section: Section
-  /** The browser loads it again every second, also after an error. */
+  /** The browser reloads the page every second, even after an error. */
   readonly isLive?: true
-  get(visit: Visit): Promise<Page | { type: string; text: string }>
-  /** Returns what it has done, as a sentence. */
-  post?(visit: Visit): Promise<string>
+  get(request: ConsoleRequest): Promise<Page | { type: string; text: string }>
+  /** Performs a form's action, and returns a confirmation message. */
+  post?(request: ConsoleRequest): Promise<string>
 }
 
 export const routes = new Map<string, Route>([
   ['/', { section: 'cluster', get: clusterPage }],
   ['/cluster', { section: 'cluster', get: clusterPage }],
   ['/placement', { section: 'placement', get: placementPage, isLive: true }],
-  ['/range', { section: 'placement', get: rangePage }],
+  [PATHS.range, { section: 'placement', get: rangePage }],
   ['/hosts', { section: 'hosts', get: hostsPage }],
-  ['/runs', { section: 'runs', get: runsPage, post: retryRuns }],
-  ['/run', { section: 'runs', get: runPage, post: repairRun }],
-  ['/graph', { section: 'runs', get: graphFile }],
-  ['/entities', { section: 'entities', get: entitiesPage }],
-  ['/entity', { section: 'entities', get: entityPage, post: unpark }],
+  ['/workflows', { section: 'workflows', get: workflowsPage }],
+  [PATHS.runs, { section: 'workflows', get: runsPage, post: retryRuns }],
+  [PATHS.run, { section: 'workflows', get: runPage, post: repairRun }],
+  [PATHS.graph, { section: 'workflows', get: graphFile }],
+  ['/entities', { section: 'entities', get: entityTypesPage }],
+  [PATHS.entities, { section: 'entities', get: entitiesPage }],
+  [PATHS.entity, { section: 'entities', get: entityPage, post: resumeEntity }],
   ['/consumers', { section: 'consumers', get: consumersPage, post: repairConsumer }],
   ['/data', { section: 'data', get: dataPage }],
 ])
@@ -65,113 +68,117 @@ export interface RunningConsole {
   close(): void
 }
 
-/** For a cluster with TLS. */
+/** How the console serves HTTPS and logs users in, in a cluster with TLS. */
 export interface ConsoleSecurity {
-  /** Null: plain HTTP, on loopback. */
+  /** Null means plain HTTP, which is allowed only on loopback. */
   readonly tls: ListenerTls | null
   connect(login: Login): Promise<Holdfast>
 }
 
-/** @throws HoldfastError PERMISSION_DENIED, for an address outside loopback without TLS; UNAVAILABLE, if it is in use. */
+/**
+ * Starts the console on `listen` (host:port).
+ *
+ * @throws HoldfastError `PERMISSION_DENIED` for a non-loopback address without TLS, or `UNAVAILABLE` if the address is
+ * in use.
+ */
 export async function startConsole(
   ports: ConsolePorts,
   listen: string,
   security?: ConsoleSecurity,
 ): Promise<RunningConsole> {
-  const { host, port } = parseAddress('the address of the console', listen)
-  if (!isLoopback(host) && !security?.tls) {
+  const address = parseAddress('the address of the console', listen)
+  if (!isLoopback(address.host) && !security?.tls) {
     const problem = `${listen} is outside loopback, and whoever reaches the console can read all data and change runs`
     throw new HoldfastError(
       'PERMISSION_DENIED',
       `${problem}; use 127.0.0.1, and an SSH tunnel from elsewhere, or --certs with the certificate of a host`,
     )
   }
-  const visitors = security && new Visitors(security.connect)
-  const pages = new Pages(ports, visitors)
-  const server = createServer(
-    { requestTimeout: frontLimits.stallMs },
-    (request, response) => void pages.attend(request, response),
-  )
-  const secured = withTls(server, security?.tls)
-  server.maxConnections = CONNECTIONS_MAX
-  await once(server.listen(port, host), 'listening').catch((cause: unknown) => {
-    throw new HoldfastError('UNAVAILABLE', `the console: ${messageOf(cause)}; choose another address`, { cause })
-  })
+  const sessions = security && new ConsoleSessions(security.connect)
+  const { router } = new ConsoleHandler(ports, sessions)
+  const server = createHonoServer(router.fetch, { ...gatewayLimits, connectionsMax: CONNECTIONS_MAX })
+  const tlsAcceptor = withTls(server, security?.tls)
   return {
-    url: `${secured ? 'https' : 'http'}://${formatAddress({ host, port: (server.address() as AddressInfo).port })}`,
+    url: `${tlsAcceptor ? 'https' : 'http'}://${await listenOn(server, address, 'the console')}`,
     close() {
       server.close().closeAllConnections()
-      secured?.close()
-      visitors?.close()
+      tlsAcceptor?.close()
+      sessions?.close()
     },
   }
 }
 
-class Pages {
+/** Serves `routes`, with admission control, logins and error pages. */
+class ConsoleHandler {
+  readonly router = new Hono<{ Bindings: HttpBindings }>()
   readonly #ports: ConsolePorts
-  /** How the last actions ended, until the pages after them are fetched. Not in the URL, which anybody can make up. */
+  readonly #sessions: ConsoleSessions | undefined
+  /** The outcomes of recent actions, each shown once. URLs carry only a random key, so a link cannot forge a notice. */
   readonly #notices = new Map<string, Html>()
-  readonly #visitors: Visitors | undefined
-  #open = 0
+  #activeRequests = 0
 
-  constructor(ports: ConsolePorts, visitors: Visitors | undefined) {
-    this.#visitors = visitors
+  constructor(ports: ConsolePorts, sessions: ConsoleSessions | undefined) {
     this.#ports = ports
+    this.#sessions = sessions
+    for (const [path, route] of routes) this.router.all(path, (context) => this.#handle(context, route))
+    this.router.notFound((context) => this.#handle(context))
   }
 
-  async attend(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const [, path = '', query] = /^([^?]*)(.*)$/.exec(request.url ?? '') ?? []
-    const route = routes.get(path)
-    const params = new URLSearchParams(query)
-    const notice = this.#notices.get(params.get('notice') ?? '')
-    this.#notices.delete(params.get('notice') ?? '')
-    const send = (status: number, made: Awaited<ReturnType<Route['get']>>) => {
+  async #handle(context: ConsoleContext, route?: Route): Promise<Response> {
+    const { req, env } = context
+    const noticeKey = req.query('notice') ?? ''
+    const notice = this.#notices.get(noticeKey)
+    this.#notices.delete(noticeKey)
+    const headers = new Headers({ ...HEADERS, ...(route?.isLive && { Refresh: '1' }) })
+    const respond = (status: number, content: Awaited<ReturnType<Route['get']>>) => {
       const { type, text } =
-        'text' in made ? made : { type: 'text/html', text: documentOf(made, route?.section, notice) }
-      if (route?.isLive) response.setHeader('Refresh', 1)
-      response.writeHead(status, { ...HEADERS, 'Content-Type': `${type}; charset=utf-8` }).end(text)
+        'text' in content ? content : { type: 'text/html', text: renderDocument(content, route?.section, notice) }
+      headers.set('Content-Type', `${type}; charset=utf-8`)
+      return new Response(text, { status, headers })
     }
     try {
-      if (++this.#open > REQUESTS_MAX) throw new HoldfastError('OVERLOADED', 'too many pages are loading; try again')
-      refuseForeign(request)
+      if (++this.#activeRequests > REQUESTS_MAX) throw new HoldfastError('OVERLOADED', 'too many pages are loading; try again')
+      rejectCrossOrigin(env.incoming)
       if (route === undefined) throw new HttpError(404, 'INVALID_ARGUMENT', 'there is no such page')
-      if (request.method === 'GET' || request.method === 'HEAD')
-        return send(200, await this.#asVisitor(request, (ports) => route.get(new Visit(ports, params))))
-      if (request.method !== 'POST' || route.post === undefined)
-        throw new HttpError(405, 'INVALID_ARGUMENT', 'expected GET')
-      const act = async (ports: ConsolePorts) =>
-        this.#act(route.post!, new Visit(ports, new URLSearchParams([...params, ...(await readForm(request))])))
-      params.set('notice', await this.#asVisitor(request, act))
-      // So that loading the page again does not repeat the action.
-      response.writeHead(303, { Location: `${path}?${params}` }).end()
+      if (req.method === 'GET' || req.method === 'HEAD') return respond(200, await this.#asUser(req, route.get))
+      if (req.method === 'POST' && route.post !== undefined) return await this.#submit(context, route.post)
+      throw new HttpError(405, 'INVALID_ARGUMENT', 'expected GET')
     } catch (error) {
-      const status = error instanceof RejectedError ? 404 : error instanceof HoldfastError ? problemOf(error).status : 500
-      if (status === 401) response.setHeader(...CHALLENGE)
-      send(status, { title: "This can't be shown", body: noteOf(error) })
+      const status = error instanceof RejectedError ? 404 : error instanceof HoldfastError ? toErrorResponse(error).status : 500
+      if (status === 401) headers.set(...CHALLENGE)
+      return respond(status, { title: 'Cannot show this page', body: errorNote(error) })
     } finally {
-      this.#open--
+      this.#activeRequests--
     }
   }
 
-  #asVisitor<T>({ headers }: IncomingMessage, action: (ports: ConsolePorts) => Promise<T>): Promise<T> {
-    return this.#visitors?.as(headers.authorization, (db) => action({ ...this.#ports, db })) ?? action(this.#ports)
-  }
-
-  /** Returns the key of its notice. */
-  async #act(post: NonNullable<Route['post']>, visit: Visit): Promise<string> {
+  /** Runs a form's action and redirects back to its page, so that reloading does not repeat the action. */
+  async #submit(context: ConsoleContext, action: NonNullable<Route['post']>): Promise<Response> {
+    const notice = await this.#asUser(context.req, (request) => action(request).then((text) => note('good', text), errorNote))
     const key = randomUUID()
-    this.#notices.set(key, await post(visit).then((done) => note('good', done), noteOf))
+    this.#notices.set(key, notice)
     if (this.#notices.size > REQUESTS_MAX) this.#notices.delete(this.#notices.keys().next().value!)
-    return key
+    const url = new URL(context.req.url)
+    url.searchParams.set('notice', key)
+    return context.redirect(url.pathname + url.search, 303)
+  }
+
+  /** Calls a handler with the logged-in user's client. The body is read only after the login has succeeded. */
+  #asUser<T>(req: HonoRequest, handler: (request: ConsoleRequest) => Promise<T>): Promise<T> {
+    const run = async (db: Holdfast) => {
+      const form = req.method === 'POST' ? await readForm(req) : {}
+      return handler(new ConsoleRequest({ ...this.#ports, db }, { ...form, ...req.query(), ...req.param() }))
+    }
+    return this.#sessions?.withClient(req.header('authorization'), run) ?? run(this.#ports.db)
   }
 }
 
-async function readForm(request: IncomingMessage): Promise<URLSearchParams> {
-  if (Number(request.headers['content-length']) <= frontLimits.bodyBytesMax)
-    return new URLSearchParams(await readText(request))
-  throw new HoldfastError('TOO_LARGE', `expected a form with a Content-Length of at most ${frontLimits.bodyBytesMax}`)
+async function readForm(req: HonoRequest): Promise<Record<string, string>> {
+  const { bodyBytesMax } = gatewayLimits
+  if (Number(req.header('content-length')) <= bodyBytesMax) return Object.fromEntries(new URLSearchParams(await req.text()))
+  throw new HoldfastError('TOO_LARGE', `expected a form with a Content-Length of at most ${bodyBytesMax}`)
 }
 
-function noteOf(error: unknown): Html {
+function errorNote(error: unknown): Html {
   return note('bad', error instanceof HoldfastError ? `${error.code}: ${error.message}` : messageOf(error))
 }

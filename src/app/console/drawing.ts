@@ -2,7 +2,7 @@ import { invalidArgument } from '../../common/base/arguments.js'
 import type { GraphNode, RunGraph } from '../workflow/types.js'
 import { html } from './html.js'
 
-/** Fill and line. The status is also written out. */
+/** The fill and stroke colour of each status. */
 const COLORS: Readonly<Record<GraphNode['status'], readonly [string, string]>> = {
   pending: ['#ffffff', '#8c959f'],
   running: ['#ddf4ff', '#0969da'],
@@ -15,7 +15,10 @@ const COLORS: Readonly<Record<GraphNode['status'], readonly [string, string]>> =
 
 const BOX = { height: 46, padding: 28, character: 7.9 }
 const GAP = { x: 56, y: 18, margin: 8 }
-/** The time of a layout grows with the square of the edges, counted once for each column that they cross. */
+/**
+ * The largest graph laid out with dagre, whose time is quadratic in this size: the nodes, plus each edge once per
+ * column that it crosses.
+ */
 const LAYOUT_SIZE_MAX = 400
 
 interface Point {
@@ -24,26 +27,26 @@ interface Point {
 }
 
 interface Layout {
-  /** Centres, in the order of the nodes. */
+  /** The centre of each node's box, in node order. */
   readonly boxes: readonly Point[]
-  /** The points that an edge passes on its way. */
+  /** The intermediate points of an edge. */
   bends(from: number, to: number): readonly Point[]
 }
 
-/** The graph of a run as a Mermaid flowchart, in the colours of its statuses. Optional inputs are dotted. */
+/** Renders the result of `run.graph()` as a Mermaid flowchart, coloured by status. Optional inputs are dotted. */
 export function toMermaid(graph: RunGraph): string {
   const boxes = nodesOf(graph).map((node, at) => {
     const label = `"${node.name.replace(/[^\w.-]/g, (char) => `#${char.charCodeAt(0)};`)}<br>${statusOf(node)}"`
     return `n${at}${node.type === 'task' ? `[${label}]` : `([${label}])`}:::${colorOf(node)}`
   })
   const edges = edgesOf(graph).map(({ from, to, isOptional }) => `n${from} ${isOptional ? '-.->' : '-->'} n${to}`)
-  const styles = [...new Set(graph.nodes.map(colorOf))].map((is) => {
-    return `classDef ${is} fill:${COLORS[is][0]},stroke:${COLORS[is][1]},color:#1f2328`
+  const styles = [...new Set(graph.nodes.map(colorOf))].map((status) => {
+    return `classDef ${status} fill:${COLORS[status][0]},stroke:${COLORS[status][1]},color:#1f2328`
   })
   return `${['flowchart LR', ...boxes, ...edges, ...styles].join('\n  ')}\n`
 }
 
-/** The same as an SVG document. */
+/** Renders the result of `run.graph()` as an SVG document, coloured by status. Optional inputs are dashed. */
 export async function toSvg(graph: RunGraph): Promise<string> {
   const nodes = nodesOf(graph)
   const widths = nodes.map((node) => BOX.padding + BOX.character * Math.max(node.name.length, statusOf(node).length))
@@ -57,10 +60,10 @@ export async function toSvg(graph: RunGraph): Promise<string> {
   })
   const shapes = nodes.map((node, at) => shapeOf(node, boxes[at]!, widths[at]!))
   const extent = [...routes.flat(), ...nodes.map((_, at) => side(at, 1))]
-  const width = Math.ceil(extent.reduce((most, { x }) => Math.max(most, x), 0) + GAP.margin)
-  const height = Math.ceil(extent.reduce((most, { y }) => Math.max(most, y), 0) + BOX.height / 2 + GAP.margin)
+  const width = Math.ceil(extent.reduce((max, { x }) => Math.max(max, x), 0) + GAP.margin)
+  const height = Math.ceil(extent.reduce((max, { y }) => Math.max(max, y), 0) + BOX.height / 2 + GAP.margin)
   // Edges may pass above the first box.
-  const top = Math.floor(extent.reduce((least, { y }) => Math.min(least, y - GAP.margin), 0))
+  const top = Math.floor(extent.reduce((min, { y }) => Math.min(min, y - GAP.margin), 0))
   return html`<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height - top}" viewBox="0 ${top} ${width} ${height - top}" role="img" aria-label="The graph of this run" font-family="ui-monospace, monospace" font-size="13" text-anchor="middle">
 <marker id="arrow" markerWidth="7" markerHeight="6" refX="7" refY="3" orient="auto"><path d="M0 0L7 3L0 6z" fill="#8c959f"/></marker>
 <g fill="none" stroke="#8c959f" stroke-width="1.3">${arrows}</g>
@@ -77,7 +80,7 @@ function shapeOf(node: GraphNode, { x, y }: Point, width: number) {
 `
 }
 
-/** By dagre (Gansner et al. 1993); large graphs in plain columns. */
+/** Positions the nodes with dagre (Gansner et al. 1993), or in plain columns if the graph is too large for that. */
 async function layOut(widths: readonly number[], edges: readonly { from: number; to: number }[]): Promise<Layout> {
   const columns = widths.map(() => 0)
   for (const { from, to } of edges) columns[to] = Math.max(columns[to]!, columns[from]! + 1)
@@ -125,7 +128,7 @@ function edgesOf({ nodes }: RunGraph) {
 }
 
 function statusOf({ status, execution, hasNoWorker }: GraphNode): string {
-  return (hasNoWorker ? 'no host runs it' : status) + (execution > 0 ? `, execution ${execution}` : '')
+  return (hasNoWorker ? 'no worker' : status) + (execution > 0 ? `, execution ${execution}` : '')
 }
 
 function colorOf({ status, hasNoWorker }: GraphNode): GraphNode['status'] {

@@ -1,4 +1,4 @@
-/** Markup, as opposed to text. */
+/** Trusted markup, which `html` inserts without escaping. */
 export class Html {
   readonly text: string
 
@@ -9,7 +9,7 @@ export class Html {
 
 export type Content = Html | string | number | false | null | undefined | readonly Content[]
 
-/** A template in which all that is not `Html` is escaped. Attributes have to be quoted. */
+/** A template tag that escapes every value except `Html`. Attribute values must be quoted in the template. */
 export function html(parts: TemplateStringsArray, ...values: readonly Content[]): Html {
   return new Html(parts.map((part, at) => part + textOf(values[at])).join(''))
 }

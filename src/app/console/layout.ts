@@ -1,4 +1,4 @@
-/** The frame of all pages, and the parts that they are made of. */
+/** The page frame, style sheet and HTML components shared by all console pages. */
 import { valueToJson } from '../../client/data/value-json.js'
 import { type Content, Html, html } from './html.js'
 
@@ -9,11 +9,21 @@ export interface Page {
   readonly body: Content
 }
 
-export const SECTIONS = ['cluster', 'placement', 'hosts', 'runs', 'entities', 'consumers', 'data'] as const
+export const SECTIONS = ['cluster', 'placement', 'hosts', 'workflows', 'entities', 'consumers', 'data'] as const
 export type Section = (typeof SECTIONS)[number]
 
-const SHORT = 90
-const SHOWN_MAX = 20_000
+/** Route patterns with parameters. Entity and run ids go in the query string, since an id such as `..` cannot be a path segment. */
+export const PATHS = {
+  range: '/ranges/:id',
+  runs: '/workflows/:app/:type',
+  run: '/workflows/:app/:type/run',
+  graph: '/workflows/:app/:type/graph',
+  entities: '/entities/:app/:type',
+  entity: '/entities/:app/:type/entity',
+} as const
+
+const INLINE_LENGTH_MAX = 90
+const VALUE_LENGTH_MAX = 20_000
 
 const STYLE = new Html(`
 :root { color-scheme: light dark; --line: #8884; --dim: light-dark(#59636e, #9198a1); --link: light-dark(#0969da, #4493f8) }
@@ -32,7 +42,8 @@ form { display: flex; flex-wrap: wrap; gap: 8px; align-items: center; margin: 8p
 textarea { width: 28em; max-width: 90%; max-height: 12em; field-sizing: content }
 input, textarea, select, button { font: inherit; padding: 4px 10px; border: 1px solid #888a; border-radius: 6px }
 button, summary { cursor: pointer } button.bad { border-color: #cf222e }
-.scroll { overflow: auto } .graph { max-height: 70vh }
+.scroll { overflow: auto } .graph { max-height: 70vh; margin: 14px 0; padding: 20px; border: 1px solid var(--line); border-radius: 8px; background: #8888880d }
+.graph svg { display: block; margin: auto }
 .badge { padding: 1px 9px; border-radius: 1em; background: #8883; white-space: nowrap }
 .good { background: #2da44e38 } .busy { background: #218bff38 } .warn { background: #d4a72c55 } .bad { background: #fa454938 }
 .note { padding: 10px 14px; border-radius: 6px; overflow-wrap: anywhere }
@@ -42,10 +53,10 @@ const TONES = {
   good: ['up', 'completed', 'triggered'],
   busy: ['running', 'joining'],
   warn: ['retrying', 'failed', 'discarded', 'rejected', 'reassigned', 'suspect', 'draining', 'decommissioning'],
-  bad: ['stuck', 'sidelined', 'noWorker', 'gone', 'no answer', 'no leader', 'dead'],
+  bad: ['stuck', 'sidelined', 'noWorker', 'down', 'unreachable', 'no leader', 'dead'],
 }
 
-export function documentOf({ title, body }: Page, section: Section | undefined, notice: Content): string {
+export function renderDocument({ title, body }: Page, section: Section | undefined, notice: Content): string {
   const tab = (name: Section) => html`<a href="/${name}"${name === section && html` aria-current="page"`}>${name}</a>`
   return html`<!doctype html>
 <html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">
@@ -54,9 +65,15 @@ export function documentOf({ title, body }: Page, section: Section | undefined, 
 <main><h1>${title}</h1>${notice}${body}</main></html>`.text
 }
 
-export function urlOf(path: string, params: Params): string {
-  const given = Object.entries(params).filter(([, each]) => each !== undefined)
-  return `${path}?${new URLSearchParams(given.map(([name, each]): [string, string] => [name, String(each)]))}`
+/** Fills in the `:name` parameters of a route pattern, and appends the other parameters as a query string. */
+export function urlOf(pattern: string, params: Params): string {
+  const query = new URLSearchParams()
+  for (const [name, each] of Object.entries(params)) if (each !== undefined) query.set(name, String(each))
+  const path = pattern.replace(/:(\w+)/g, (_, name: string) => {
+    query.delete(name)
+    return encodeURIComponent(params[name]!)
+  })
+  return query.size === 0 ? path : `${path}?${query}`
 }
 
 export function link(path: string, params: Params, text: Content): Html {
@@ -90,39 +107,43 @@ export function count(number: number): string {
   return number.toLocaleString('en')
 }
 
-/** As JSON; a long one is folded. */
-export function value(of: unknown, { isOpen = false } = {}): Content {
-  if (of === undefined) return null
-  const json = valueToJson(of)
+/** Renders a value as JSON. Long values are collapsed unless `isOpen` is set. */
+export function value(data: unknown, { isOpen = false } = {}): Content {
+  if (data === undefined) return null
+  const json = valueToJson(data)
   const line = JSON.stringify(json)
-  if (line.length <= SHORT) return html`<code>${line}</code>`
+  if (line.length <= INLINE_LENGTH_MAX) return html`<code>${line}</code>`
   const text =
-    line.length > SHOWN_MAX
-      ? `${line.slice(0, SHOWN_MAX)}… (the command line prints all)`
+    line.length > VALUE_LENGTH_MAX
+      ? `${line.slice(0, VALUE_LENGTH_MAX)}… (truncated; use the CLI to see everything)`
       : JSON.stringify(json, null, 2)
   if (isOpen) return html`<pre>${text}</pre>`
-  return html`<details><summary><code>${line.slice(0, SHORT)}…</code></summary><pre>${text}</pre></details>`
+  return html`<details><summary><code>${line.slice(0, INLINE_LENGTH_MAX)}…</code></summary><pre>${text}</pre></details>`
 }
 
-/** A form that leads to another page. */
+/** Renders a GET form that opens `path` with the `fixed` parameters and the form's fields. */
 export function search(path: string, fixed: Params, fields: Content, label: string): Html {
-  const hidden = Object.entries(fixed).map(([name, each]) => html`<input type="hidden" name="${name}" value="${each}">`)
-  return html`<form action="${path}">${hidden}${fields}<button>${label}</button></form>`
+  const [target, query] = urlOf(path, fixed).split('?')
+  const hidden = [...new URLSearchParams(query)].map(([name, each]) => html`<input type="hidden" name="${name}" value="${each}">`)
+  return html`<form action="${target}">${hidden}${fields}<button>${label}</button></form>`
 }
 
-export function field(label: string, name: string, given: string | number | undefined, type = 'text'): Html {
-  return html`<label>${label} <input type="${type}" name="${name}" value="${given}"></label>`
+export function field(label: string, name: string, initial: string | number | undefined, type = 'text'): Html {
+  return html`<label>${label} <input type="${type}" name="${name}" value="${initial}"></label>`
 }
 
-/** A button that changes something; its label says what. `data` names a field for JSON. `isFinal`: it can't be undone. */
+/**
+ * Renders a POST form with one button. `data` labels a JSON field, prefilled with `initial`. `isIrreversible` adds a
+ * confirmation checkbox.
+ */
 export function action(
   url: string,
   label: string,
-  { data, given, isFinal }: { data?: string; given?: unknown; isFinal?: true } = {},
+  { data, initial, isIrreversible }: { data?: string; initial?: unknown; isIrreversible?: true } = {},
 ): Html {
   const input =
     data &&
-    html`<textarea name="data" aria-label="${data}" placeholder="${data}, as JSON" required>${given !== undefined && JSON.stringify(valueToJson(given))}</textarea>`
-  const sure = isFinal && html`<label><input type="checkbox" required> This can't be undone</label>`
-  return html`<form method="post" action="${url}">${input}<button class="${isFinal && 'bad'}">${label}</button>${sure}</form>`
+    html`<textarea name="data" aria-label="${data}" placeholder="${data}, as JSON" required>${initial !== undefined && JSON.stringify(valueToJson(initial))}</textarea>`
+  const confirmation = isIrreversible && html`<label><input type="checkbox" required> This can't be undone</label>`
+  return html`<form method="post" action="${url}">${input}<button class="${isIrreversible && 'bad'}">${label}</button>${confirmation}</form>`
 }

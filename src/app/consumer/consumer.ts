@@ -1,14 +1,14 @@
 import { durationMs, timeoutMs } from '../../common/base/duration.js'
 import { expectArgument, expectOptions, invalidArgument } from '../../common/base/arguments.js'
 import { type EntityDefinition, definitionOf, type Handler } from '../entity/definition.js'
-import { partDefinition } from './part.js'
+import { partitionDefinition } from './partition.js'
 import type { ConsumedCommit, Consumer, ConsumerOptions, ConsumerContext } from './types.js'
 
 const MiB = 1024 * 1024
-const PARTS_DEFAULT = 4
-const PARTS_MAX = 1_024
+const PARTITIONS_DEFAULT = 4
+const PARTITIONS_MAX = 1_024
 /** A partition stores its position in each of its source shards, and all positions must fit into one row. */
-const PART_GROUPS_MAX = 4_096
+const SHARDS_PER_PARTITION_MAX = 4_096
 
 /** The internal form of a `Consumer`, validated and with defaults applied. */
 export interface ConsumerDefinition extends EntityDefinition {
@@ -37,10 +37,10 @@ export interface ConsumerDefinition extends EntityDefinition {
 export function consumer<E>(
   name: string,
   options: ConsumerOptions<E>,
-  handler: (batch: readonly ConsumedCommit<E>[], out: ConsumerContext) => unknown,
+  handler: (batch: readonly ConsumedCommit<E>[], ctx: ConsumerContext) => unknown,
 ): Consumer {
   const count = 'a whole number from 1 or nothing'
-  const duration = 'a string or a number or nothing'
+  const duration = 'a duration or nothing'
   expectOptions(options, {
     source: 'an object',
     from: 'a string or nothing',
@@ -54,16 +54,16 @@ export function consumer<E>(
   const source = definitionOf(options.source, 'source')
   const { from = 'earliest', maxAttempts = 3, timeout = '1m' } = options
   const { maxSize = 500, maxBytes = MiB, linger = 0 } = options.batch ?? {}
-  const partsMax = Math.min(PARTS_MAX, source.shards)
-  const partsMin = Math.ceil(source.shards / PART_GROUPS_MAX)
-  const { partitions = Math.max(partsMin, Math.min(PARTS_DEFAULT, partsMax)) } = options
+  const partitionsMax = Math.min(PARTITIONS_MAX, source.shards)
+  const partitionsMin = Math.ceil(source.shards / SHARDS_PER_PARTITION_MAX)
+  const { partitions = Math.max(partitionsMin, Math.min(PARTITIONS_DEFAULT, partitionsMax)) } = options
   if (source.category !== 'entity') throw invalidArgument('source', source.type, `an entity type, not a ${source.category}`)
   if (from !== 'earliest' && from !== 'now') throw invalidArgument('from', from, "'earliest' or 'now'")
-  if (partitions < partsMin || partitions > partsMax)
-    throw invalidArgument('partitions', partitions, `${partsMin} to ${partsMax}, given the number of shards of ${source.type}`)
+  if (partitions < partitionsMin || partitions > partitionsMax)
+    throw invalidArgument('partitions', partitions, `${partitionsMin} to ${partitionsMax}, given the number of shards of ${source.type}`)
   if (maxBytes > 4 * MiB) throw invalidArgument('batch.maxBytes', maxBytes, `at most ${4 * MiB}`)
   const definition: ConsumerDefinition = {
-    ...partDefinition(name, partitions),
+    ...partitionDefinition(name, partitions),
     category: 'consumer',
     source,
     isFromNow: from === 'now',

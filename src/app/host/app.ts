@@ -10,7 +10,7 @@ import { ConsumerClient } from './caller/consumer.js'
 import { EntityHandle, callTimeoutMs, type HandleSettings } from './caller/handle.js'
 import { RequestTracker } from './caller/requests.js'
 import { RunHandle, startRun } from './caller/run.js'
-import { RunSet } from './caller/runs.js'
+import { RunQuery } from './caller/runs.js'
 import type { EntityAddress } from './messages.js'
 import { ShardOwner } from './owner/owner.js'
 import type { AppPorts, HostListener } from './ports.js'
@@ -129,8 +129,8 @@ class AppImpl implements App {
       every(ports.clock, TICK_MS, () => {
         router.tick()
         this.#hosting?.inbound.tick()
-        this.#hosting?.owner.worker.beat()
-        this.#hosting?.owner.dispatcher.beat()
+        this.#hosting?.owner.worker.tick()
+        this.#hosting?.owner.dispatcher.tick()
       }),
     )
   }
@@ -148,7 +148,7 @@ class AppImpl implements App {
   }
 
   listRuns(filter: RunFilter): RunList {
-    return new RunSet(this.#context, filter)
+    return new RunQuery(this.#context, filter)
   }
 
   consumer(of: unknown): ConsumerHandle {
@@ -207,7 +207,7 @@ class AppImpl implements App {
     const { owner, listener } = this.#hosting
     const entityTypes = [...owner.definitions.values()].map(({ type, schemaVersion }) => ({ type, schemaVersion }))
     const sizes = { shards: owner.shards.size, activations: owner.memory.activations }
-    const work = { tasks: owner.worker.offers, queued: owner.dispatcher.queued }
+    const work = { tasks: owner.worker.taskStats, queued: owner.dispatcher.queued }
     await this.#router.directory.publish(owner.name, { address: listener.address, entityTypes, ...sizes, ...work })
   }
 

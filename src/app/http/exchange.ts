@@ -1,34 +1,37 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Clock } from '../../common/base/ports.js'
-import type { FrontLimits } from './limits.js'
+import type { GatewayLimits } from './limits.js'
 
-/** What the exchanges of one front share. */
-export interface Shared {
+/** State shared by all requests of one gateway, including their total memory use. */
+export interface GatewayState {
   readonly clock: Clock
-  readonly limits: FrontLimits
+  readonly limits: GatewayLimits
   heldBytes: number
   nowMs(): number
 }
 
-/** One request and its answer, within the bounds on memory and time. */
+/**
+ * One HTTP request and its response. Bodies are read and written here and not by Hono, because every buffered byte
+ * counts toward the gateway's memory limit until the socket has taken it, and stalled clients must be disconnected.
+ */
 export class Exchange {
   readonly request: IncomingMessage
   readonly response: ServerResponse
-  /** Resolves when the answer is out, or the connection is gone. */
+  /** Resolves when the response has been written or the connection has closed. */
   readonly closed: Promise<void>
-  readonly #shared: Shared
+  readonly #shared: GatewayState
   readonly #interrupted = new AbortController()
   #heldBytes = 0
-  /** Ends the wait of the open write. */
+  /** Resolves the write in progress. */
   #onWritten: (() => void) | null = null
 
-  constructor(shared: Shared, request: IncomingMessage, response: ServerResponse) {
+  constructor(shared: GatewayState, request: IncomingMessage, response: ServerResponse) {
     this.#shared = shared
     this.request = request
     this.response = response
-    this.hold(shared.limits.requestBytes)
-    this.#stamp()
+    this.trackMemory(shared.limits.requestBytes)
+    this.#setTimeHeader()
     const { socket } = request
     this.closed = new Promise((resolve) => {
       const onClose = () => {
@@ -37,13 +40,13 @@ export class Exchange {
         this.#onWritten?.()
         resolve()
       }
-      // The response to a pipelined request does not learn of the end of its connection.
+      // The response to a pipelined request emits no 'close' when its connection closes, so watch the socket too.
       socket.setMaxListeners(0).on('close', onClose)
       response.on('close', onClose)
     })
   }
 
-  /** Aborted when the client has gone, or the front closes. */
+  /** Aborted when the client disconnects or the gateway closes. */
   get signal(): AbortSignal {
     return this.#interrupted.signal
   }
@@ -52,24 +55,31 @@ export class Exchange {
     this.#interrupted.abort(null)
   }
 
-  /** Counts memory until `release`, or until it is taken back by a negative number. */
-  hold(bytes: number): void {
+  /** Counts `bytes` toward the gateway's memory limit until `release`. A negative number gives memory back earlier. */
+  trackMemory(bytes: number): void {
     this.#heldBytes += bytes
     this.#shared.heldBytes += bytes
   }
 
   release(): void {
-    this.hold(-this.#heldBytes)
+    this.trackMemory(-this.#heldBytes)
   }
 
-  /** @throws HoldfastError OVERLOADED, UNAVAILABLE: nothing new may begin. */
+  /**
+   * Checks that the request may start more work.
+   *
+   * @throws HoldfastError `OVERLOADED` above the memory limit, or `UNAVAILABLE` if the exchange was interrupted.
+   */
   admit(): void {
     const { heldBytes, limits } = this.#shared
     if (this.signal.aborted) throw new HoldfastError('UNAVAILABLE', 'the server is stopping; try again')
     if (heldBytes > limits.heldBytesMax) throw new HoldfastError('OVERLOADED', 'too many requests are open; try again')
   }
 
-  /** After a failure the rest is read and dropped: closing the connection could destroy the answer on its way. */
+  /**
+   * Reads the body within the size and memory limits. On failure the rest is read and discarded, because closing the
+   * connection could lose the error response.
+   */
   readBody(): Promise<Buffer> {
     const { bodyBytesMax } = this.#shared.limits
     const chunks: Buffer[] = []
@@ -78,56 +88,58 @@ export class Exchange {
     return new Promise((resolve, reject) => {
       const check = () => {
         try {
-          if (bytes > bodyBytesMax) throw new HoldfastError('TOO_LARGE', `a body has at most ${bodyBytesMax} bytes`)
+          if (bytes > bodyBytesMax) throw new HoldfastError('TOO_LARGE', `the request body exceeds the limit of ${bodyBytesMax} bytes`)
           this.admit()
         } catch (error) {
-          this.request.off('data', take)
+          this.request.off('data', onData)
           chunks.length = 0
           reject(error)
         }
       }
-      const take = (chunk: Buffer) => {
+      const onData = (chunk: Buffer) => {
         chunks.push(chunk)
         bytes += chunk.length
-        this.hold(chunk.length)
+        this.trackMemory(chunk.length)
         check()
       }
       this.signal.addEventListener('abort', check)
-      this.request.on('data', take).on('end', () => resolve(Buffer.concat(chunks)))
+      this.request.on('data', onData).on('end', () => resolve(Buffer.concat(chunks)))
     })
   }
 
-  begin(status: number, type: string): void {
-    this.#stamp()
+  writeHead(status: number, type: string): void {
+    this.#setTimeHeader()
     if (this.signal.aborted) this.response.setHeader('Connection', 'close')
     if (status === 503) this.response.setHeader('Retry-After', 1)
     const headers = { 'Content-Type': type, 'Cache-Control': 'no-store', 'X-Content-Type-Options': 'nosniff' }
     this.response.writeHead(status, headers)
   }
 
-  answer(status: number, json: unknown): Promise<void> {
+  sendJson(status: number, json: unknown): Promise<void> {
     const text = `${JSON.stringify(json)}\n`
     this.response.setHeader('Content-Length', Buffer.byteLength(text))
-    this.begin(status, 'application/json')
+    this.writeHead(status, 'application/json')
     return this.send('end', text)
   }
 
-  /** Resolves when the system has taken the text, or the connection is gone. One at a time. */
-  async send(how: 'write' | 'end', text: string): Promise<void> {
+  /**
+   * Writes `text`, and resolves when the kernel has accepted it or the connection has closed. Calls must not overlap.
+   */
+  async send(method: 'write' | 'end', text: string): Promise<void> {
     const { clock, limits } = this.#shared
     const { socket } = this.request
     if (socket.destroyed) return this.interrupt()
     const cancel = clock.setTimer(limits.stallMs, () => socket.destroy())
-    this.hold(text.length)
+    this.trackMemory(text.length)
     await new Promise<void>((resolve) => {
       this.#onWritten = resolve
-      this.response[how](text, () => resolve())
+      this.response[method](text, () => resolve())
     })
-    this.hold(-text.length)
+    this.trackMemory(-text.length)
     cancel()
   }
 
-  #stamp(): void {
+  #setTimeHeader(): void {
     this.response.setHeader('Holdfast-Time', this.#shared.nowMs())
   }
 }

@@ -8,17 +8,19 @@ import type { ListenerTls } from '../../common/security/acceptor.js'
 import { type Authenticate, NO_CREDENTIALS, unauthenticated } from '../../common/security/credentials.js'
 import { credentialsOf } from '../../common/security/http.js'
 import { type HostPort, isLoopback } from '../../common/process/addresses.js'
-import type { Route } from './request.js'
+import type { EntityRoute } from './request.js'
 
-/** The right that each method needs over the kind in its path. */
-export const FRONT_RIGHTS = { GET: 'view', HEAD: 'view', POST: 'call' } as const
+/** The permission that each HTTP method requires on the entity type in the path. */
+export const GATEWAY_PERMISSIONS = { GET: 'view', HEAD: 'view', POST: 'call' } as const
 
-/** Who may use the front of a cluster with TLS. */
-export class FrontGuard {
+/** Authenticates, authorizes and audits the HTTP gateway's requests in a cluster with TLS. */
+export class GatewayGuard {
   readonly tls: ListenerTls
   readonly #admit: Authenticate
   readonly #app: string
-  /** The app has logins of its own, to which the header Authorization belongs. */
+  /**
+   * Whether the app has an `authenticate` option. If so, the Authorization header is the app's and not a cluster login.
+   */
   readonly #hasOwnLogins: boolean
   readonly #isInsecure: boolean
 
@@ -27,7 +29,7 @@ export class FrontGuard {
     options: { name: string; authenticate?: unknown },
     { host }: HostPort,
   ) {
-    // For a proxy on the same machine, whose certificate browsers trust.
+    // Accept plain HTTP on loopback, for a local reverse proxy that has a certificate which browsers trust.
     this.tls = { ...security.tls, allowsPlaintext: isLoopback(host) }
     this.#admit = security.admit
     this.#isInsecure = security.tls.allowsPlaintext
@@ -35,39 +37,46 @@ export class FrontGuard {
     this.#hasOwnLogins = options.authenticate !== undefined
   }
 
-  /** @throws HoldfastError UNAUTHENTICATED, PERMISSION_DENIED, UNAVAILABLE */
-  async admit(request: IncomingMessage, kind: string): Promise<Principal> {
+  /**
+   * Identifies the client and checks its permission on the entity type.
+   *
+   * @throws HoldfastError `UNAUTHENTICATED`, `PERMISSION_DENIED` or `UNAVAILABLE`.
+   */
+  async admit(request: IncomingMessage, type: string): Promise<Principal> {
     const principal = await this.#identify(request)
-    principal.requireApp(FRONT_RIGHTS[request.method as keyof typeof FRONT_RIGHTS], this.#app, kind)
+    principal.requireApp(GATEWAY_PERMISSIONS[request.method as keyof typeof GATEWAY_PERMISSIONS], this.#app, type)
     return principal
   }
 
-  /** The front calls as its host, so the owner of the entity does not learn who it is. */
-  async audited<Reply>(principal: Principal, { kind, id, name }: Route, call: () => Promise<Reply>): Promise<Reply> {
+  /**
+   * Makes a call and writes its audit record. The entity's host cannot do that, because it sees only the gateway's
+   * identity.
+   */
+  async audited<Reply>(principal: Principal, { type, id, name }: EntityRoute, call: () => Promise<Reply>): Promise<Reply> {
     if (!principal.isAudited) return call()
-    const tell = (outcome: string) =>
-      principal.logChange('call', outcome, { app: this.#app, type: kind, idHash: hash(id), command: name })
+    const audit = (outcome: string) =>
+      principal.logChange('call', outcome, { app: this.#app, type, idHash: hash(id), command: name })
     const reply = await call().catch((error: unknown) => {
-      tell(error instanceof RejectedError ? 'REFUSED' : (error as HoldfastError).code)
+      audit(error instanceof RejectedError ? 'REJECTED' : (error as HoldfastError).code)
       throw error
     })
-    tell('OK')
+    audit('OK')
     return reply
   }
 
-  /** Ends a stream as soon as an update is no longer allowed. */
-  async *watch<Update>(principal: Principal, kind: string, updates: AsyncIterable<Update>): AsyncIterable<Update> {
+  /** Rechecks the permission before each update, so that revoking it ends the stream. */
+  async *watch<Update>(principal: Principal, type: string, updates: AsyncIterable<Update>): AsyncIterable<Update> {
     for await (const update of updates) {
       await principal.identity.renew?.()
-      principal.requireApp('view', this.#app, kind)
+      principal.requireApp('view', this.#app, type)
       yield update
     }
   }
 
   #identify(request: IncomingMessage): Promise<Principal> {
-    const shown = { ...credentialsOf(request), ...(this.#hasOwnLogins && { authorization: null }) }
-    if (this.#isInsecure || shown.subject !== null || shown.authorization !== null) return this.#admit(shown)
-    return this.#admit({ ...shown, subject: { kind: 'user', name: ANONYMOUS } }).catch((error: HoldfastError) => {
+    const credentials = { ...credentialsOf(request), ...(this.#hasOwnLogins && { authorization: null }) }
+    if (this.#isInsecure || credentials.subject !== null || credentials.authorization !== null) return this.#admit(credentials)
+    return this.#admit({ ...credentials, subject: { kind: 'user', name: ANONYMOUS } }).catch((error: HoldfastError) => {
       throw error.code === 'UNAUTHENTICATED' ? unauthenticated(NO_CREDENTIALS) : error
     })
   }

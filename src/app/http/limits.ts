@@ -1,18 +1,21 @@
 const KiB = 1024
 const MiB = 1024 * KiB
 
-export const frontLimits = {
-  /** Room for the largest arguments of a call in base64. */
+export const gatewayLimits = {
+  /** Large enough for the largest arguments of a call, encoded in base64. */
   bodyBytesMax: 2 * MiB,
-  /** Further connections are closed at once. */
+  /** Connections beyond this number are closed immediately. */
   connectionsMax: 10_000,
-  /** What open requests hold together: bodies, unread answers, the bases of deltas, and `requestBytes` each. */
+  /**
+   * The total memory of open requests: bodies, unsent responses, the last value of each patch stream, and
+   * `requestBytes` of overhead each.
+   */
   heldBytesMax: 256 * MiB,
   requestBytes: 8 * KiB,
-  /** A connection is closed if a request takes this long to arrive, or an answer or event to be taken. */
+  /** A connection is closed if the client takes this long to send a request, or to read a response or event. */
   stallMs: 10_000,
-  /** Streams get a comment this often, or proxies would close them. */
+  /** The interval of keepalive comments, without which proxies would close idle streams. */
   keepAliveMs: 15_000,
 }
 
-export type FrontLimits = Readonly<typeof frontLimits>
+export type GatewayLimits = Readonly<typeof gatewayLimits>

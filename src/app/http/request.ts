@@ -7,47 +7,43 @@ import { valueFromJson } from '../../client/data/value-json.js'
 import { messageOf } from '../entity/outcome.js'
 import { isLoopback } from '../../common/process/addresses.js'
 
-/** They are spread onto the stack. */
+/** Arguments are spread into a function call, so too many would overflow the stack. */
 const ARGUMENTS_MAX = 256
 
-export interface Route {
-  readonly kind: string
+export interface EntityRoute {
+  readonly type: string
   readonly id: string
-  /** Of the command or the view. */
+  /** The name of the command or view. */
   readonly name: string
-  readonly query: URLSearchParams
 }
 
 /**
- * Any page in a browser can send requests to loopback: under its own Origin, or under its own Host, if its name is
- * made to resolve to this machine (DNS rebinding). With TLS the certificate rules out the latter.
+ * Rejects requests made by other websites. Any page in a browser can send requests to loopback, either with its own
+ * Origin, or with its own Host if its name is made to resolve to this machine (DNS rebinding). With TLS, the
+ * certificate rules out the latter.
  */
-export function refuseForeign({ headers: { host = '', origin }, socket }: IncomingMessage): void {
+export function rejectCrossOrigin({ headers: { host = '', origin }, socket }: IncomingMessage): void {
   const scheme = 'encrypted' in socket ? 'https' : 'http'
   const name = host.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1')
   if (scheme === 'http' && !isLoopback(name.toLowerCase())) {
-    throw new HoldfastError('PERMISSION_DENIED', `the Host ${formatArgument(host)} is foreign; use 127.0.0.1 or localhost`)
+    throw new HoldfastError('PERMISSION_DENIED', `the Host ${formatArgument(host)} is not allowed; use 127.0.0.1 or localhost`)
   }
   if (origin !== undefined && origin !== `${scheme}://${host}`) {
-    throw new HoldfastError('PERMISSION_DENIED', `the Origin ${formatArgument(origin)} is foreign; serve the page from ${host}`)
+    throw new HoldfastError('PERMISSION_DENIED', `the Origin ${formatArgument(origin)} is not allowed; serve the page from ${host}`)
   }
 }
 
-/** Null, unless the path is /kind/id/name. With a dot in the name it is that of a file. */
-export function routeOf({ url = '' }: IncomingMessage): Route | null {
-  const match = /^\/([^/?]+)\/([^/?]+)\/([^/?.]+)(\?.*)?$/.exec(url)
-  if (match === null) return null
+/** Rejects malformed percent-encoding, which the router would silently pass through. */
+export function expectWellFormedUrl({ url = '' }: IncomingMessage): void {
   try {
-    // Also the query, in which URLSearchParams would silently replace what is malformed.
-    const [kind, id, name] = match.slice(1).map((part = '') => decodeURIComponent(part)) as [string, string, string]
-    return { kind, id, name, query: new URLSearchParams(match[4]) }
+    decodeURIComponent(url)
   } catch {
-    throw invalidArgument('the URL', url, 'parts as encodeURIComponent makes them')
+    throw invalidArgument('the URL', url, 'valid percent-encoding, as produced by encodeURIComponent')
   }
 }
 
-/** The values in a JSON array; none in an empty text. `what` names it in errors. */
-export function argumentsIn(what: string, text: string | Buffer): unknown[] {
+/** Parses a JSON array of arguments. Empty text means no arguments. `what` names the text in error messages. */
+export function parseArguments(what: string, text: string | Buffer): unknown[] {
   if (text.length === 0) return []
   let args: unknown
   try {

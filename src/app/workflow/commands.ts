@@ -16,16 +16,16 @@ import { checkGraph, type Graph } from './graph.js'
 import {
   hasFailed,
   isFinished,
-  type Node,
-  type Run,
+  type NodeState,
+  type RunState,
   type reducers,
-  type State,
-  takersOf,
+  type RunEntityState,
+  dependentTasks,
   VALUES_BYTES_MAX,
-  type Valued,
+  type SizedValue,
 } from './run.js'
 
-export type RunTurn = Context<State, typeof reducers>
+export type RunContext = Context<RunEntityState, typeof reducers>
 
 const REPLAYS_MAX = 5
 const NAMES_SHOWN = 20
@@ -36,109 +36,109 @@ const TIME_MS_MAX = 32e12
  * Starts the run, or does nothing if it was already started with an equal input. `build` supplies the graph, and is
  * called only for a new run.
  */
-export function start(t: RunTurn, input: unknown, fairnessKey: string, build: () => Graph): void {
-  if (t.state.run !== undefined) {
-    if (isEqual(t.state.run.input, input)) return
-    const problem = `run ${t.id} was already started with an input other than ${formatArgument(input)}`
-    throw refusal('ALREADY_STARTED', `${problem}; use another id`)
+export function start(ctx: RunContext, input: unknown, fairnessKey: string, build: () => Graph): void {
+  if (ctx.state.run !== undefined) {
+    if (isEqual(ctx.state.run.input, input)) return
+    const problem = `run ${ctx.id} was already started with an input other than ${formatArgument(input)}`
+    throw rejection('ALREADY_STARTED', `${problem}; use another id`)
   }
   if (fairnessKey !== '') expectId('fairnessKey', fairnessKey)
   const graph = build()
   checkGraph(graph)
   const bytes = sizeOf('the graph and input', [graph, input])
-  t.emit('started', { at: t.nowMs, graph, fairnessKey, value: input, bytes })
+  ctx.emit('started', { at: ctx.nowMs, graph, fairnessKey, value: input, bytes })
 }
 
 export const commands = {
-  signal(t: RunTurn, name: string, value: unknown, atMs?: number): void {
+  signal(ctx: RunContext, name: string, value: unknown, atMs?: number): void {
     expectArgument('at', atMs, 'a whole number or nothing')
-    const { run, node, about } = find(t, name, ['signal'])
+    const { run, node, about: baseEvent } = findNode(ctx, name, ['signal'])
     if (node.bytes > 0 && node.status !== 'skipped' && isEqual(node.value, value)) return
-    expectOpen(t, run, `signal ${name} = ${formatArgument(value)} is too late`)
-    if (node.bytes > 0) throw refusal('ALREADY_SIGNALED', `signal ${name} was already sent with a different value; use override to change it`)
-    const dueAt = atMs !== undefined && atMs > t.nowMs ? atMs : null
+    expectOpen(ctx, run, `signal ${name} = ${formatArgument(value)} is too late`)
+    if (node.bytes > 0) throw rejection('ALREADY_SIGNALED', `signal ${name} was already sent with a different value; use override to change it`)
+    const dueAt = atMs !== undefined && atMs > ctx.nowMs ? atMs : null
     if (node.status === 'skipped' || (dueAt !== null && dueAt > (node.dueAt ?? TIME_MS_MAX))) {
-      throw refusal('EXPIRED', `signal ${name} = ${formatArgument(value)} would arrive after its timeout`)
+      throw rejection('EXPIRED', `signal ${name} = ${formatArgument(value)} would arrive after its timeout`)
     }
-    t.emit('signaled', { ...about, ...fitted(run, node, value), ...(dueAt !== null && { dueAt }) })
+    ctx.emit('signaled', { ...baseEvent, ...checkedValue(run, node, value), ...(dueAt !== null && { dueAt }) })
   },
 
-  override(t: RunTurn, name: string, value: unknown): void {
-    const { run, node, about } = find(t, name, ['signal', 'task', 'replay'])
-    expectOpen(t, run, `${name} cannot be overridden`)
+  override(ctx: RunContext, name: string, value: unknown): void {
+    const { run, node, about: baseEvent } = findNode(ctx, name, ['signal', 'task', 'replay'])
+    expectOpen(ctx, run, `${name} cannot be overridden`)
     if (node.bytes === 0)
-      throw refusal(
+      throw rejection(
         'INVALID_STATE',
         `${name} is ${node.status} and has no value to override; override one of its inputs, or use signal or complete`,
       )
-    const takers = takersOf(run, about.node)
-    const running = takers.find(({ status }) => status === 'running')
-    if (running !== undefined) throw refusal('INVALID_STATE', `${running.name} is running with the value of ${name}; wait until it finishes`)
-    if (node.status !== 'pending' && !takers.some((taker) => taker.status === 'pending' || hasFailed(taker))) {
-      throw refusal('INVALID_STATE', `overriding ${name} would have no effect: no pending or failed task depends on it`)
+    const dependents = dependentTasks(run, baseEvent.node)
+    const running = dependents.find(({ status }) => status === 'running')
+    if (running !== undefined) throw rejection('INVALID_STATE', `${running.name} is running with the value of ${name}; wait until it finishes`)
+    if (node.status !== 'pending' && !dependents.some((dependent) => dependent.status === 'pending' || hasFailed(dependent))) {
+      throw rejection('INVALID_STATE', `overriding ${name} would have no effect: no pending or failed task depends on it`)
     }
-    t.emit('overridden', { ...about, ...fitted(run, node, value) })
+    ctx.emit('overridden', { ...baseEvent, ...checkedValue(run, node, value) })
   },
 
-  replay(t: RunTurn, name: string, value: unknown): void {
-    const { run, node, about } = find(t, name, ['replay'])
-    if (run.status === 'terminated') expectOpen(t, run, "it can't be replayed")
-    const task = takersOf(run, about.node)[0]!
+  replay(ctx: RunContext, name: string, value: unknown): void {
+    const { run, node, about: baseEvent } = findNode(ctx, name, ['replay'])
+    if (run.status === 'terminated') expectOpen(ctx, run, "it can't be replayed")
+    const task = dependentTasks(run, baseEvent.node)[0]!
     if (task.status !== 'completed' && !hasFailed(task)) {
-      throw refusal('INVALID_STATE', `${task.name} is ${task.status}; only a completed, retrying or sidelined task can be replayed`)
+      throw rejection('INVALID_STATE', `${task.name} is ${task.status}; only a completed, retrying or sidelined task can be replayed`)
     }
-    if (node.count === REPLAYS_MAX) throw refusal('TOO_MANY_REPLAYS', `${name} has reached the limit of ${REPLAYS_MAX} replays; start a new run`)
-    t.emit('replayed', { ...about, ...fitted(run, node, value) })
+    if (node.count === REPLAYS_MAX) throw rejection('TOO_MANY_REPLAYS', `${name} has reached the limit of ${REPLAYS_MAX} replays; start a new run`)
+    ctx.emit('replayed', { ...baseEvent, ...checkedValue(run, node, value) })
   },
 
   /** Retries the named task, or all failed tasks. Returns how many were retried. */
-  retry(t: RunTurn, name?: string): number {
-    const { nodes } = runOf(t)
-    const failed = name === undefined ? nodes.filter(hasFailed) : [find(t, name, ['task']).node]
+  retry(ctx: RunContext, name?: string): number {
+    const { nodes } = requireRun(ctx)
+    const failed = name === undefined ? nodes.filter(hasFailed) : [findNode(ctx, name, ['task']).node]
     for (const node of failed) {
-      if (!hasFailed(node)) throw refusal('INVALID_STATE', `${name} is ${node.status}; only a retrying or sidelined task can be retried`)
-      t.emit('retried', { at: t.nowMs, node: nodes.indexOf(node) })
+      if (!hasFailed(node)) throw rejection('INVALID_STATE', `${name} is ${node.status}; only a retrying or sidelined task can be retried`)
+      ctx.emit('retried', { at: ctx.nowMs, node: nodes.indexOf(node) })
     }
     return failed.length
   },
 
-  complete(t: RunTurn, name: string, value: unknown): void {
-    const { run, node, about } = find(t, name, ['task'])
+  complete(ctx: RunContext, name: string, value: unknown): void {
+    const { run, node, about: baseEvent } = findNode(ctx, name, ['task'])
     if (!hasFailed(node) && !node.hasNoWorker) {
-      throw refusal('INVALID_STATE', `${name} is ${node.status}; only a task that has failed or has no worker can be completed manually`)
+      throw rejection('INVALID_STATE', `${name} is ${node.status}; only a task that has failed or has no worker can be completed manually`)
     }
-    t.emit('completed', { ...about, ...fitted(run, node, value) })
+    ctx.emit('completed', { ...baseEvent, ...checkedValue(run, node, value) })
   },
 
-  terminate(t: RunTurn): void {
-    const run = runOf(t)
+  terminate(ctx: RunContext): void {
+    const run = requireRun(ctx)
     if (run.status === 'terminated') return
-    expectOpen(t, run, 'it cannot be terminated')
-    t.emit('terminated', { at: t.nowMs })
+    expectOpen(ctx, run, 'it cannot be terminated')
+    ctx.emit('terminated', { at: ctx.nowMs })
   },
 }
 
 /**
  * Handles the run's entity timer. All sleeps, retry delays, scheduled signals and signal timeouts share that one timer.
  */
-export function onDue(t: RunTurn): void {
-  const run = runOf(t)
-  for (let dueMs = nextDueMs(t.state as State); dueMs !== null && dueMs <= t.nowMs; dueMs = nextDueMs({ run })) {
-    t.emit('timerFired', { at: t.nowMs, node: run.nodes.findIndex((node) => node.dueAt === dueMs) })
+export function fireDueTimers(ctx: RunContext): void {
+  const run = requireRun(ctx)
+  for (let dueMs = nextDueMs(ctx.state as RunEntityState); dueMs !== null && dueMs <= ctx.nowMs; dueMs = nextDueMs({ run })) {
+    ctx.emit('timerFired', { at: ctx.nowMs, node: run.nodes.findIndex((node) => node.dueAt === dueMs) })
   }
 }
 
 /** Runs `step`, then moves the run's timer to the earliest `dueAt` of any node if that has changed. */
-export function timed<T>(t: RunTurn, step: () => T, beforeMs = nextDueMs(t.state as State)): T {
+export function withTimerUpdate<T>(ctx: RunContext, step: () => T, beforeMs = nextDueMs(ctx.state as RunEntityState)): T {
   const result = step()
-  const dueMs = nextDueMs(t.state as State)
+  const dueMs = nextDueMs(ctx.state as RunEntityState)
   if (dueMs === beforeMs) return result
-  if (dueMs === null) t.cancelTimer('due')
-  else t.setTimer('due', dueMs - t.nowMs)
+  if (dueMs === null) ctx.cancelTimer('due')
+  else ctx.setTimer('due', dueMs - ctx.nowMs)
   return result
 }
 
-function nextDueMs({ run }: State): number | null {
+function nextDueMs({ run }: RunEntityState): number | null {
   if (run === undefined || isFinished(run.status)) return null
   let first: number | null = null
   for (const { dueAt } of run.nodes) if (dueAt !== null && (first === null || dueAt < first)) first = dueAt
@@ -168,48 +168,48 @@ const UNBOUNDED = { ...appLimits, rowBytesMax: Number.POSITIVE_INFINITY }
 /**
  * Returns a `TOO_LARGE` error if giving `node` a value of this size would exceed the run's size limit, otherwise null.
  */
-export function lackOfRoom(run: Run, node: Node, bytes: number): HoldfastError | null {
-  const left = run.nodes.reduce((sum, each) => sum - each.bytes, VALUES_BYTES_MAX - run.bytes + node.bytes)
-  return bytes > left ? tooLarge(`the value of ${node.name}`, bytes, left) : null
+export function sizeLimitError(run: RunState, node: NodeState, bytes: number): HoldfastError | null {
+  const availableBytes = run.nodes.reduce((sum, each) => sum - each.bytes, VALUES_BYTES_MAX - run.bytes + node.bytes)
+  return bytes > availableBytes ? tooLarge(`the value of ${node.name}`, bytes, availableBytes) : null
 }
 
-function tooLarge(what: string, bytes: number, left: number): HoldfastError {
+function tooLarge(what: string, bytes: number, availableBytes: number): HoldfastError {
   const advice = 'keep large data in the store or elsewhere, and pass its key'
-  return new HoldfastError('TOO_LARGE', `${what} takes ${bytes} bytes, but only ${left} are available in this run; ${advice}`)
+  return new HoldfastError('TOO_LARGE', `${what} takes ${bytes} bytes, but only ${availableBytes} are available in this run; ${advice}`)
 }
 
-function fitted(run: Run, node: Node, value: unknown): Valued {
+function checkedValue(run: RunState, node: NodeState, value: unknown): SizedValue {
   const bytes = sizeOf(`the value of ${node.name}`, value)
-  const lack = lackOfRoom(run, node, bytes)
-  if (lack !== null) throw lack
+  const sizeError = sizeLimitError(run, node, bytes)
+  if (sizeError !== null) throw sizeError
   return { value, bytes }
 }
 
-export function refusal(code: string, sentence: string): RejectedError {
-  return new RejectedError(code, sentence.toWellFormed())
+export function rejection(code: string, message: string): RejectedError {
+  return new RejectedError(code, message.toWellFormed())
 }
 
-export function notFound(id: string): RejectedError {
-  return refusal('NOT_FOUND', `run ${id} was never started, or was deleted after its retention period`)
+export function runNotFound(id: string): RejectedError {
+  return rejection('NOT_FOUND', `run ${id} was never started, or was deleted after its retention period`)
 }
 
-export function runOf(t: RunTurn): Run {
-  if (t.state.run === undefined) throw notFound(t.id)
-  return t.state.run as Run
+export function requireRun(ctx: RunContext): RunState {
+  if (ctx.state.run === undefined) throw runNotFound(ctx.id)
+  return ctx.state.run as RunState
 }
 
-function find(t: RunTurn, name: string, types: readonly Node['spec']['type'][]) {
-  const run = runOf(t)
+function findNode(ctx: RunContext, name: string, types: readonly NodeState['spec']['type'][]) {
+  const run = requireRun(ctx)
   const candidates = run.nodes.filter(({ spec }) => types.includes(spec.type))
   const node = candidates.find((each) => each.name === name)
-  if (node !== undefined) return { run, node, about: { at: t.nowMs, node: run.nodes.indexOf(node) } }
+  if (node !== undefined) return { run, node, about: { at: ctx.nowMs, node: run.nodes.indexOf(node) } }
   const names = candidates.slice(0, NAMES_SHOWN).map((each) => each.name)
   const what = types.join(' or ').replace('replay', 'replay input')
-  throw refusal('UNKNOWN_NAME', `${t.id} has no ${what} ${formatArgument(name)}; it has ${names.join(', ') || 'none'}`)
+  throw rejection('UNKNOWN_NAME', `${ctx.id} has no ${what} ${formatArgument(name)}; it has ${names.join(', ') || 'none'}`)
 }
 
-function expectOpen(t: RunTurn, { status }: Run, consequence: string): void {
-  if (isFinished(status)) throw refusal('FINISHED', `${t.id} is ${status}, so ${consequence}`)
+function expectOpen(ctx: RunContext, { status }: RunState, consequence: string): void {
+  if (isFinished(status)) throw rejection('FINISHED', `${ctx.id} is ${status}, so ${consequence}`)
 }
 
 function isEqual(a: unknown, b: unknown): boolean {

@@ -22,13 +22,13 @@ export interface Edge {
   readonly after?: true
 }
 
-export type Input = Edge | { readonly value: unknown }
+export type NodeInput = Edge | { readonly value: unknown }
 
 export interface NodeSpec {
   readonly type: 'task' | 'signal' | 'replay' | 'timer'
   /** `name@version` for a task, the name of a signal or replay input, or 'sleep' for a timer. */
-  readonly of: string
-  readonly inputs: readonly Input[]
+  readonly target: string
+  readonly inputs: readonly NodeInput[]
   /** The duration of a timer, or the timeout of a signal. */
   readonly ms?: number
 }
@@ -37,7 +37,7 @@ export interface Graph {
   readonly version: number
   /** In topological order: every node comes after its inputs, so there are no cycles. */
   readonly nodes: readonly NodeSpec[]
-  readonly result: Input
+  readonly result: NodeInput
 }
 
 class Ref {
@@ -74,24 +74,24 @@ export function buildGraph(build: Handler, version: number, input: unknown): Gra
   const edgeOf = (ref: unknown): Edge => {
     if (!(ref instanceof Ref)) throw invalidArgument('the argument', ref, 'a Ref, as returned by w.run or w.waitForSignal')
     if (ref.nodes === nodes) return ref.edge
-    throw invalid(`the input ${ref.nodes[ref.edge.node]!.of} is a Ref of another run; create it with this run's builder`)
+    throw invalid(`the input ${ref.nodes[ref.edge.node]!.target} is a Ref of another run; create it with this run's builder`)
   }
-  const inputOf = (value: unknown): Input => (value instanceof Ref ? edgeOf(value) : { value: withoutRefs(value) })
+  const inputOf = (value: unknown): NodeInput => (value instanceof Ref ? edgeOf(value) : { value: withoutRefs(value) })
   const steps = (after: readonly Edge[]) => ({
     run(task: unknown, ...inputs: unknown[]) {
       if (!isTask(task)) throw invalidArgument('the first argument of w.run', task, 'a task defined with task()')
-      return add({ type: 'task', of: task.id, inputs: [...inputs.map(inputOf), ...after] })
+      return add({ type: 'task', target: task.id, inputs: [...inputs.map(inputOf), ...after] })
     },
-    sleep: (time: Duration) => add({ type: 'timer', of: 'sleep', inputs: after, ms: durationMs('the duration of w.sleep', time) }),
+    sleep: (time: Duration) => add({ type: 'timer', target: 'sleep', inputs: after, ms: durationMs('the duration of w.sleep', time) }),
   })
   const builder = {
     ...steps([]),
-    waitForSignal(of: string, options: { timeout?: Duration } = {}) {
-      expectOptions(options, { timeout: 'a string or a number or nothing' })
+    waitForSignal(target: string, options: { timeout?: Duration } = {}) {
+      expectOptions(options, { timeout: 'a duration or nothing' })
       const { timeout } = options
-      return add({ type: 'signal', of, inputs: [], ...(timeout !== undefined && { ms: durationMs('timeout', timeout) }) })
+      return add({ type: 'signal', target, inputs: [], ...(timeout !== undefined && { ms: durationMs('timeout', timeout) }) })
     },
-    replay: (of: string) => add({ type: 'replay', of, inputs: [] }),
+    replay: (target: string) => add({ type: 'replay', target, inputs: [] }),
     optional: (ref: unknown) => new Ref(nodes, { ...edgeOf(ref), optional: true }),
     after: (...refs: unknown[]) => steps(refs.map((ref) => ({ ...edgeOf(ref), after: true }))),
   }
@@ -111,37 +111,37 @@ export function buildGraph(build: Handler, version: number, input: unknown): Gra
 export function checkGraph({ nodes, result }: Graph): void {
   if (nodes.length > NODES_MAX) throw tooMany()
   const replayed = new Map<number, string>()
-  const names = namesOf(nodes)
+  const names = nodeNames(nodes)
   const sourceOf = (name: string, { node }: Edge): NodeSpec => {
     if (Number.isInteger(node) && nodes[node] !== undefined) return nodes[node]
     throw invalid(`${name} has an input that is not in the graph`)
   }
-  for (const [at, { type, of, inputs }] of nodes.entries()) {
-    const name = names[at]!
-    if (type === 'signal' || type === 'replay') expectName('the name of a signal or replay input', of)
-    if (name !== of && (type === 'signal' || type === 'replay')) {
-      throw invalid(`the name ${of} is used twice; each signal and replay input needs a unique name`)
+  for (const [index, { type, target, inputs }] of nodes.entries()) {
+    const name = names[index]!
+    if (type === 'signal' || type === 'replay') expectName('the name of a signal or replay input', target)
+    if (name !== target && (type === 'signal' || type === 'replay')) {
+      throw invalid(`the name ${target} is used twice; each signal and replay input needs a unique name`)
     }
     if (inputs.length > REPEATS_MAX) checkRepeats(name, inputs, names)
-    let own: number | undefined
+    let ownReplayInput: number | undefined
     for (const edge of inputs.filter(isEdge)) {
       const source = sourceOf(name, edge)
-      if (edge.node >= at) throw invalid(`${name} needs ${names[edge.node]}, which does not precede it; a graph cannot have a cycle`)
-      if (source.type !== 'replay' || own === edge.node) continue
+      if (edge.node >= index) throw invalid(`${name} needs ${names[edge.node]}, which does not precede it; a graph cannot have a cycle`)
+      if (source.type !== 'replay' || ownReplayInput === edge.node) continue
       const other = replayed.get(edge.node)
-      if (type !== 'task') throw invalid(`the replay input ${source.of} belongs to a timer; expected a task`)
-      if (other) throw invalid(`the replay input ${source.of} belongs to ${other} and ${name}; expected one task`)
-      if (own !== undefined) throw invalid(`${name} has the replay inputs ${names[own]} and ${source.of}; expected one`)
-      own = edge.node
-      replayed.set(own, name)
+      if (type !== 'task') throw invalid(`the replay input ${source.target} belongs to a timer; expected a task`)
+      if (other) throw invalid(`the replay input ${source.target} belongs to ${other} and ${name}; expected one task`)
+      if (ownReplayInput !== undefined) throw invalid(`${name} has the replay inputs ${names[ownReplayInput]} and ${source.target}; expected one`)
+      ownReplayInput = edge.node
+      replayed.set(ownReplayInput, name)
     }
   }
   if (isEdge(result)) sourceOf('the result', result)
-  const unused = nodes.find(({ type }, at) => type === 'replay' && !replayed.has(at))
-  if (unused !== undefined) throw invalid(`the replay input ${unused.of} belongs to no task; pass it to one`)
+  const unused = nodes.find(({ type }, index) => type === 'replay' && !replayed.has(index))
+  if (unused !== undefined) throw invalid(`the replay input ${unused.target} belongs to no task; pass it to one`)
 }
 
-function checkRepeats(name: string, inputs: readonly Input[], names: readonly string[]): void {
+function checkRepeats(name: string, inputs: readonly NodeInput[], names: readonly string[]): void {
   const uses = new Uint8Array(names.length)
   for (const { node, after } of inputs.filter(isEdge)) {
     if (!after && ++uses[node]! > REPEATS_MAX) {
@@ -151,17 +151,17 @@ function checkRepeats(name: string, inputs: readonly Input[], names: readonly st
 }
 
 /** Gives each node a unique name: `price`, `price#2` and so on. */
-export function namesOf(nodes: readonly NodeSpec[]): string[] {
+export function nodeNames(nodes: readonly NodeSpec[]): string[] {
   const uses = new Map<string, number>()
-  return nodes.map(({ type, of }) => {
-    const name = type === 'task' ? of.slice(0, of.lastIndexOf('@')) : of
+  return nodes.map(({ type, target }) => {
+    const name = type === 'task' ? target.slice(0, target.lastIndexOf('@')) : target
     const use = (uses.get(name) ?? 0) + 1
     uses.set(name, use)
     return use === 1 ? name : `${name}#${use}`
   })
 }
 
-export function isEdge(input: Input): input is Edge {
+export function isEdge(input: NodeInput): input is Edge {
   return 'node' in input
 }
 

@@ -2,15 +2,15 @@
  * Turns the reports of workers into events of a run. A job is one attempt at a task. After a failover, several workers
  * may be running copies of the same job, and only one result is accepted.
  */
-import { lackOfRoom, type RunTurn, runOf, timed } from './commands.js'
-import { inputValue, type Node, type Run, type Valued } from './run.js'
+import { sizeLimitError, type RunContext, requireRun, withTimerUpdate } from './commands.js'
+import { inputValue, type NodeState, type RunState, type SizedValue } from './run.js'
 
-const PAUSE_MS = { first: 1_000, last: 60_000 }
+const RETRY_DELAY_MS = { first: 1_000, last: 60_000 }
 /**
  * How often a job is reassigned before its task is sidelined. Otherwise a task that crashes its process would kill
  * hosts forever.
  */
-const LOSSES_MAX = 10
+const REASSIGNMENTS_MAX = 10
 
 /** Identifies a job within a run. `startedAt` distinguishes the run from deleted earlier runs with the same id. */
 export interface JobId {
@@ -20,26 +20,26 @@ export interface JobId {
   readonly execution: number
 }
 
-export type Ending =
-  | ({ readonly type: 'completed' } & Valued)
+export type JobOutcome =
+  | ({ readonly type: 'completed' } & SizedValue)
   /** The handler returned after it had timed out or been aborted. */
-  | ({ readonly type: 'late'; readonly error: string } & Valued)
+  | ({ readonly type: 'late'; readonly error: string } & SizedValue)
   | { readonly type: 'failed'; readonly error: string; readonly maxAttempts: number }
   | { readonly type: 'skipped'; readonly error: string }
 
-export interface Report {
+export interface JobReport {
   readonly jobId: JobId
   readonly host: string
   readonly durationMs: number
-  readonly ending: Ending
+  readonly outcome: JobOutcome
 }
 
 /** Whether the run is still waiting for this job. */
-export function isWanted(run: Run | undefined, { startedAt, node, jobNumber }: JobId): boolean {
+export function isCurrentJob(run: RunState | undefined, { startedAt, node, jobNumber }: JobId): boolean {
   return run?.startedAt === startedAt && run.nodes[node]?.status === 'running' && run.nodes[node].jobNumber === jobNumber
 }
 
-export function argumentsOf(run: Run, { spec }: Node): unknown[] {
+export function argumentsOf(run: RunState, { spec }: NodeState): unknown[] {
   return spec.inputs.filter((input) => !('after' in input)).map((input) => inputValue(run, input))
 }
 
@@ -47,33 +47,33 @@ export function argumentsOf(run: Run, { spec }: Node): unknown[] {
  * Whether a report should be committed. Failures of obsolete jobs are ignored, and so are duplicates of the report that
  * completed the task.
  */
-export function isNews(run: Run | undefined, { jobId, ending }: Report): boolean {
+export function shouldRecordReport(run: RunState | undefined, { jobId, outcome }: JobReport): boolean {
   const node = run?.startedAt === jobId.startedAt ? run.nodes[jobId.node] : undefined
   if (node === undefined) return false
-  if (ending.type === 'late' || isWanted(run, jobId)) return true
-  return ending.type === 'completed' && (node.jobNumber !== jobId.jobNumber || node.status !== 'completed')
+  if (outcome.type === 'late' || isCurrentJob(run, jobId)) return true
+  return outcome.type === 'completed' && (node.jobNumber !== jobId.jobNumber || node.status !== 'completed')
 }
 
 /** Emits the event for a job's outcome, and schedules a retry if the task failed and has attempts left. */
-export function takeReport(t: RunTurn, { jobId, host, durationMs, ending }: Report): void {
-  const run = runOf(t)
+export function recordReport(ctx: RunContext, { jobId, host, durationMs, outcome }: JobReport): void {
+  const run = requireRun(ctx)
   const node = run.nodes[jobId.node]!
-  const about = { at: t.nowMs, node: jobId.node, host, durationMs }
-  timed(t, () => {
-    if (ending.type === 'skipped') return t.emit('skipped', { ...about, ...(ending.error && { error: ending.error }) })
-    if (ending.type === 'failed') {
-      const pauseMs = Math.min(PAUSE_MS.last, PAUSE_MS.first * 2 ** node.count)
-      const dueAt = node.count + 1 < ending.maxAttempts ? t.nowMs + pauseMs : null
-      return t.emit('failed', { ...about, error: ending.error, dueAt })
+  const baseEvent = { at: ctx.nowMs, node: jobId.node, host, durationMs }
+  withTimerUpdate(ctx, () => {
+    if (outcome.type === 'skipped') return ctx.emit('skipped', { ...baseEvent, ...(outcome.error && { error: outcome.error }) })
+    if (outcome.type === 'failed') {
+      const delayMs = Math.min(RETRY_DELAY_MS.last, RETRY_DELAY_MS.first * 2 ** node.count)
+      const dueAt = node.count + 1 < outcome.maxAttempts ? ctx.nowMs + delayMs : null
+      return ctx.emit('failed', { ...baseEvent, error: outcome.error, dueAt })
     }
-    const { value, bytes } = ending
-    if (ending.type === 'late' || !isWanted(run, jobId)) {
-      const error = ending.type === 'late' ? ending.error : 'the result is no longer needed'
-      return t.emit('discarded', { ...about, execution: jobId.execution, value, error })
+    const { value, bytes } = outcome
+    if (outcome.type === 'late' || !isCurrentJob(run, jobId)) {
+      const error = outcome.type === 'late' ? outcome.error : 'the result is no longer needed'
+      return ctx.emit('discarded', { ...baseEvent, execution: jobId.execution, value, error })
     }
-    const lack = lackOfRoom(run, node, bytes)
-    if (lack === null) t.emit('completed', { at: t.nowMs, node: jobId.node, host, durationMs, value, bytes })
-    else t.emit('failed', { ...about, error: `${lack.code}: ${lack.message}`, dueAt: null })
+    const sizeError = sizeLimitError(run, node, bytes)
+    if (sizeError === null) ctx.emit('completed', { at: ctx.nowMs, node: jobId.node, host, durationMs, value, bytes })
+    else ctx.emit('failed', { ...baseEvent, error: `${sizeError.code}: ${sizeError.message}`, dueAt: null })
   })
 }
 
@@ -81,17 +81,17 @@ export function takeReport(t: RunTurn, { jobId, host, durationMs, ending }: Repo
  * Records that a job which may already have started is being dispatched again, or sidelines its task if that has
  * happened too often.
  */
-export function reassign(t: RunTurn, node: number, why: string): void {
-  const about = { at: t.nowMs, node }
-  if (runOf(t).nodes[node]!.losses < LOSSES_MAX) return t.emit('reassigned', { ...about, error: why })
-  const error = `the task was lost with its host more than ${LOSSES_MAX} times; check whether it crashes or blocks the process`
-  t.emit('failed', { ...about, error, dueAt: null })
+export function reassign(ctx: RunContext, node: number, reason: string): void {
+  const baseEvent = { at: ctx.nowMs, node }
+  if (requireRun(ctx).nodes[node]!.reassignments < REASSIGNMENTS_MAX) return ctx.emit('reassigned', { ...baseEvent, error: reason })
+  const error = `the task was lost with its host more than ${REASSIGNMENTS_MAX} times; check whether it crashes or blocks the process`
+  ctx.emit('failed', { ...baseEvent, error, dueAt: null })
 }
 
-export function markUnserved(t: RunTurn, node: number): void {
-  t.emit('noWorker', { at: t.nowMs, node, error: unservedText(runOf(t).nodes[node]!) })
+export function markNoWorker(ctx: RunContext, node: number): void {
+  ctx.emit('noWorker', { at: ctx.nowMs, node, error: noWorkerMessage(requireRun(ctx).nodes[node]!) })
 }
 
-export function unservedText({ spec }: Node): string {
-  return `no worker for task ${spec.of}; the run continues once a host lists it in createApp(db, { tasks })`
+export function noWorkerMessage({ spec }: NodeState): string {
+  return `no worker for task ${spec.target}; the run continues once a host lists it in createApp(db, { tasks })`
 }

@@ -5,7 +5,7 @@
  * record a result and lose the tasks that this result unblocks.
  */
 import type { Listing } from '../entity/definition.js'
-import { type Graph, type Input, isEdge, type NodeSpec, namesOf } from './graph.js'
+import { type Graph, type NodeInput, isEdge, type NodeSpec, nodeNames } from './graph.js'
 import type { SignalStatus, RunStatus, TaskStatus } from './types.js'
 
 /**
@@ -15,7 +15,7 @@ import type { SignalStatus, RunStatus, TaskStatus } from './types.js'
 export const VALUES_BYTES_MAX = 512 * 1024
 const ERRORS_LENGTH_MAX = 30_000
 
-export interface Node {
+export interface NodeState {
   readonly spec: NodeSpec
   readonly name: string
   status: TaskStatus | SignalStatus
@@ -29,7 +29,7 @@ export interface Node {
   /** For a task, the number of failed attempts. For a replay input, the number of replays. */
   count: number
   /** How often the current job has been reassigned. */
-  losses: number
+  reassignments: number
   /** The task is ready, but no host has its code. */
   hasNoWorker: boolean
   dueAt: number | null
@@ -39,85 +39,85 @@ export interface Node {
   error: string | null
 }
 
-export interface Run {
+export interface RunState {
   readonly version: number
   readonly input: unknown
   readonly fairnessKey: string
   readonly startedAt: number
   /** The encoded size of the input and the graph. */
   readonly bytes: number
-  readonly nodes: readonly Node[]
-  readonly result: Input
+  readonly nodes: readonly NodeState[]
+  readonly result: NodeInput
   status: RunStatus
   updatedAt: number
   replays: number
 }
 
 /** The state of the entity that holds a run. It is empty until the run is started. */
-export interface State {
-  run?: Run
+export interface RunEntityState {
+  run?: RunState
 }
 
-interface About {
+interface NodeEvent {
   readonly at: number
   readonly node: number
 }
 
-export interface Valued {
+export interface SizedValue {
   readonly value: unknown
   readonly bytes: number
 }
 
-interface Tried {
+interface AttemptInfo {
   readonly host?: string
   readonly durationMs?: number
 }
 
 export const reducers = {
-  started(state: State, e: { at: number; graph: Graph; fairnessKey: string } & Valued): void {
+  started(state: RunEntityState, e: { at: number; graph: Graph; fairnessKey: string } & SizedValue): void {
     const { at, graph, fairnessKey, value: input, bytes } = e
-    const names = namesOf(graph.nodes)
+    const names = nodeNames(graph.nodes)
     const nodes = graph.nodes.map((spec, position) => newNode(spec, names[position]!, at))
     const { version, result } = graph
     state.run = { version, input, fairnessKey, startedAt: at, bytes, nodes, result, status: 'running', updatedAt: at, replays: 0 }
     advance(state.run, at)
   },
   /** A signal was sent. If `dueAt` is set, the signal stays pending until then. */
-  signaled: reducer((node, e: About & Valued & { dueAt?: number }) => {
-    become(node, e.dueAt === undefined ? 'triggered' : 'pending', e.at, e)
+  signaled: reducer((node, e: NodeEvent & SizedValue & { dueAt?: number }) => {
+    setStatus(node, e.dueAt === undefined ? 'triggered' : 'pending', e.at, e)
     node.dueAt = e.dueAt ?? null
   }),
-  timerFired: reducer((node, { at }: About) => {
-    if (node.status === 'retrying') owe(node, at)
-    else become(node, node.spec.type === 'timer' || node.bytes > 0 ? 'triggered' : 'skipped', at)
+  timerFired: reducer((node, { at }: NodeEvent) => {
+    if (node.status === 'retrying') startJob(node, at)
+    else setStatus(node, node.spec.type === 'timer' || node.bytes > 0 ? 'triggered' : 'skipped', at)
   }),
-  completed: reducer((node, e: About & Valued & Tried) => become(node, 'completed', e.at, e)),
+  completed: reducer((node, e: NodeEvent & SizedValue & AttemptInfo) => setStatus(node, 'completed', e.at, e)),
   /** An attempt failed. The task is retried at `dueAt`, or sidelined if that is null. */
-  failed: reducer((node, e: About & Tried & { error: string; dueAt: number | null }, { nodes }) => {
-    become(node, e.dueAt === null ? 'sidelined' : 'retrying', e.at)
+  failed: reducer((node, e: NodeEvent & AttemptInfo & { error: string; dueAt: number | null }, { nodes }) => {
+    setStatus(node, e.dueAt === null ? 'sidelined' : 'retrying', e.at)
     node.count++
     node.dueAt = e.dueAt
     node.error = e.error.slice(0, ERRORS_LENGTH_MAX / nodes.length).toWellFormed()
   }),
-  /** By `SkipBranch`. */
-  skipped: reducer((node, { at }: About & Tried & { error?: string }) => become(node, 'skipped', at)),
-  reassigned: reducer((node, _: About & { error: string }) => {
-    node.losses++
+  /** The task threw `SkipBranch`. */
+  skipped: reducer((node, { at }: NodeEvent & AttemptInfo & { error?: string }) => setStatus(node, 'skipped', at)),
+  reassigned: reducer((node, _: NodeEvent & { error: string }) => {
+    node.reassignments++
     node.hasNoWorker = false
   }),
-  noWorker: reducer((node, _: About & { error: string }) => {
+  noWorker: reducer((node, _: NodeEvent & { error: string }) => {
     node.hasNoWorker = true
   }),
   /** A result arrived too late. It appears in the history and changes nothing. */
-  discarded(_state: State, _: About & Tried & { execution: number; value: unknown; error: string }): void {},
-  retried: reducer((node, { at }: About) => reset(node, at)),
-  overridden: reducer((node, e: About & Valued, run) => {
+  discarded(_state: RunEntityState, _: NodeEvent & AttemptInfo & { execution: number; value: unknown; error: string }): void {},
+  retried: reducer((node, { at }: NodeEvent) => reset(node, at)),
+  overridden: reducer((node, e: NodeEvent & SizedValue, run) => {
     node.value = e.value
     node.bytes = e.bytes
-    for (const each of takersOf(run, e.node)) if (hasFailed(each)) reset(each, e.at)
+    for (const each of dependentTasks(run, e.node)) if (hasFailed(each)) reset(each, e.at)
   }),
-  replayed: reducer((event, e: About & Valued, run) => {
-    become(event, 'triggered', e.at, e)
+  replayed: reducer((event, e: NodeEvent & SizedValue, run) => {
+    setStatus(event, 'triggered', e.at, e)
     event.count++
     event.execution = ++run.replays
     for (const node of run.nodes) {
@@ -126,14 +126,14 @@ export const reducers = {
       reset(node, e.at)
     }
   }),
-  terminated({ run }: State, { at }: { at: number }): void {
-    for (const node of run!.nodes) if (!isSettled(node)) become(node, 'skipped', at)
+  terminated({ run }: RunEntityState, { at }: { at: number }): void {
+    for (const node of run!.nodes) if (!isSettled(node)) setStatus(node, 'skipped', at)
     setRunStatus(run!, 'terminated', at)
   },
 }
 
-function reducer<E extends About>(change: (node: Node, event: E, run: Run) => void) {
-  return ({ run }: State, event: E): void => {
+function reducer<E extends NodeEvent>(change: (node: NodeState, event: E, run: RunState) => void) {
+  return ({ run }: RunEntityState, event: E): void => {
     change(run!.nodes[event.node]!, event, run!)
     advance(run!, event.at)
   }
@@ -143,16 +143,16 @@ function reducer<E extends About>(change: (node: Node, event: E, run: Run) => vo
  * Starts or skips every pending node whose inputs allow it, and updates the run's status. One pass is enough, because
  * nodes are in topological order.
  */
-function advance(run: Run, at: number): void {
+function advance(run: RunState, at: number): void {
   let isOpen = false
   let isStuck = false
   for (const node of run.nodes) {
     const { type, ms } = node.spec
-    const waits = node.status === 'pending' && (type === 'task' || (type === 'timer' && node.dueAt === null))
-    const inputs = waits ? readiness(run, node.spec.inputs) : 'missing'
-    if (inputs === 'skipped') become(node, 'skipped', at)
+    const isWaiting = node.status === 'pending' && (type === 'task' || (type === 'timer' && node.dueAt === null))
+    const inputs = isWaiting ? readiness(run, node.spec.inputs) : 'missing'
+    if (inputs === 'skipped') setStatus(node, 'skipped', at)
     else if (inputs === 'ready' && type === 'timer') node.dueAt = at + ms!
-    else if (inputs === 'ready') owe(node, at)
+    else if (inputs === 'ready') startJob(node, at)
     isOpen ||= (type === 'task' || type === 'timer') && !isSettled(node)
     isStuck ||= node.status === 'sidelined' || node.hasNoWorker
   }
@@ -161,7 +161,7 @@ function advance(run: Run, at: number): void {
   if (status !== run.status) setRunStatus(run, status, at)
 }
 
-function setRunStatus(run: Run, status: RunStatus, at: number): void {
+function setRunStatus(run: RunState, status: RunStatus, at: number): void {
   run.status = status
   run.updatedAt = at
 }
@@ -170,7 +170,7 @@ function setRunStatus(run: Run, status: RunStatus, at: number): void {
  * Whether a node with these inputs can start. Plain values are always ready, and replay inputs are ignored. The node is
  * skipped if a required input was skipped, or if all of its inputs were.
  */
-function readiness({ nodes }: Run, inputs: readonly Input[]): 'ready' | 'missing' | 'skipped' {
+function readiness({ nodes }: RunState, inputs: readonly NodeInput[]): 'ready' | 'missing' | 'skipped' {
   let [ready, missing, skipped] = [0, 0, 0]
   for (const input of inputs) {
     const source = isEdge(input) ? nodes[input.node]! : null
@@ -184,7 +184,7 @@ function readiness({ nodes }: Run, inputs: readonly Input[]): 'ready' | 'missing
   return skipped > 0 && ready === 0 ? 'skipped' : 'ready'
 }
 
-function newNode(spec: NodeSpec, name: string, updatedAt: number): Node {
+function newNode(spec: NodeSpec, name: string, updatedAt: number): NodeState {
   return {
     spec,
     name,
@@ -193,7 +193,7 @@ function newNode(spec: NodeSpec, name: string, updatedAt: number): Node {
     execution: 0,
     jobNumber: 0,
     count: 0,
-    losses: 0,
+    reassignments: 0,
     hasNoWorker: false,
     dueAt: spec.type === 'signal' && spec.ms !== undefined ? updatedAt + spec.ms : null,
     value: undefined,
@@ -202,7 +202,7 @@ function newNode(spec: NodeSpec, name: string, updatedAt: number): Node {
   }
 }
 
-function become(node: Node, status: Node['status'], at: number, { value, bytes }: Valued = node): void {
+function setStatus(node: NodeState, status: NodeState['status'], at: number, { value, bytes }: SizedValue = node): void {
   node.status = status
   node.updatedAt = at
   node.value = value
@@ -212,22 +212,22 @@ function become(node: Node, status: Node['status'], at: number, { value, bytes }
   if (status !== 'running') node.error = null
 }
 
-function owe(node: Node, at: number): void {
-  become(node, 'running', at)
+function startJob(node: NodeState, at: number): void {
+  setStatus(node, 'running', at)
   node.jobNumber++
-  node.losses = 0
+  node.reassignments = 0
 }
 
-function reset(node: Node, at: number): void {
-  become(node, 'pending', at, { value: undefined, bytes: 0 })
+function reset(node: NodeState, at: number): void {
+  setStatus(node, 'pending', at, { value: undefined, bytes: 0 })
   node.count = 0
 }
 
-export function isSettled({ status }: Node): boolean {
+export function isSettled({ status }: NodeState): boolean {
   return status === 'completed' || status === 'triggered' || status === 'skipped'
 }
 
-export function hasFailed({ status }: Node): boolean {
+export function hasFailed({ status }: NodeState): boolean {
   return status === 'retrying' || status === 'sidelined'
 }
 
@@ -236,11 +236,11 @@ export function isFinished(status: string): boolean {
 }
 
 /** The tasks that have this node as an input. */
-export function takersOf({ nodes }: Run, node: number): Node[] {
+export function dependentTasks({ nodes }: RunState, node: number): NodeState[] {
   return nodes.filter(({ spec }) => spec.type === 'task' && spec.inputs.some((it) => isEdge(it) && it.node === node))
 }
 
-export function inputValue({ nodes }: Run, input: Input): unknown {
+export function inputValue({ nodes }: RunState, input: NodeInput): unknown {
   return isEdge(input) ? nodes[input.node]!.value : input.value
 }
 
@@ -248,10 +248,10 @@ export function inputValue({ nodes }: Run, input: Input): unknown {
 export const ABSENT = 'absent'
 
 /** Describes how a run appears in its shard's indexes and counters. */
-export function listingOf({ run }: State, createdMs: number): Listing {
+export function listingOf({ run }: RunEntityState, createdMs: number): Listing {
   if (run === undefined) return { status: ABSENT, updatedAt: createdMs, busyKey: null, tags: () => [] }
   const { status, updatedAt, fairnessKey, nodes } = run
-  const needs = () => new Set(nodes.filter(({ spec }) => spec.type === 'task').map(({ spec }) => spec.of))
+  const requiredTasks = () => new Set(nodes.filter(({ spec }) => spec.type === 'task').map(({ spec }) => spec.target))
   const busyKey = nodes.some((node) => node.status === 'running') ? fairnessKey : null
-  return { status, updatedAt, busyKey, tags: isFinished(status) ? () => [] : needs }
+  return { status, updatedAt, busyKey, tags: isFinished(status) ? () => [] : requiredTasks }
 }

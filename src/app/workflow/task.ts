@@ -50,7 +50,7 @@ export function task(name: string, ...rest: unknown[]): Task {
   expectName('the name of the task', name)
   expectOptions(options, {
     version: 'a whole number from 1 or nothing',
-    timeout: 'a string or a number or nothing',
+    timeout: 'a duration or nothing',
     maxAttempts: 'a whole number from 1 or nothing',
     concurrency: 'a whole number from 1 or nothing',
   })
@@ -70,6 +70,6 @@ export function isTask(value: unknown): value is TaskDefinition {
 }
 
 /** The tasks in a list of definitions and of modules that export some, by id. */
-export function tasksIn(runs: readonly object[]): ReadonlyMap<string, TaskDefinition> {
-  return exportedBy(runs, isTask, ({ id }) => id)
+export function tasksIn(modules: readonly object[]): ReadonlyMap<string, TaskDefinition> {
+  return exportedBy(modules, isTask, ({ id }) => id)
 }

@@ -118,11 +118,11 @@ export interface WorkflowOptions {
 /** The messages that entities and consumers can `send` to a run. */
 export interface RunCommands<Input> {
   /** Starts the run, like `app.start`. */
-  start(turn: never, input: Input, fairnessKey?: string): void
+  start(ctx: never, input: Input, fairnessKey?: string): void
   /** Sends a signal, like `run.signal`. */
-  signal(turn: never, name: string, data?: unknown): void
+  signal(ctx: never, name: string, data?: unknown): void
   /** Terminates the run, like `run.terminate`. */
-  terminate(turn: never): void
+  terminate(ctx: never): void
 }
 
 /** A workflow definition, as returned by {@link workflow}. */

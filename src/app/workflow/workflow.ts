@@ -2,9 +2,9 @@ import { expectArgument, expectOptions, invalidArgument } from '../../common/bas
 import { builtInEntity, type EntityDefinition, definitionOf, retentionMs } from '../entity/definition.js'
 import { appLimits } from '../entity/limits.js'
 import { decode, encodeChecked } from '../entity/values.js'
-import { commands, onDue, type RunTurn, start, timed } from './commands.js'
+import { commands, fireDueTimers, type RunContext, start, withTimerUpdate } from './commands.js'
 import { buildGraph, type Graph } from './graph.js'
-import { listingOf, reducers, type State } from './run.js'
+import { listingOf, reducers, type RunEntityState } from './run.js'
 import { optionsAndFunction } from './task.js'
 import type { WorkflowBuilder, Ref, Workflow, WorkflowOptions } from './types.js'
 
@@ -12,7 +12,7 @@ const SHARDS_DEFAULT = 16
 
 /** The internal form of a `Workflow`: an entity type whose commands and reducers are built in. */
 export interface WorkflowDefinition extends EntityDefinition {
-  readonly keepMs: number
+  readonly retentionMs: number
   /** Calls the user's workflow function. The caller must validate the result with `checkGraph`. */
   graphOf(input: unknown): Graph
 }
@@ -43,29 +43,29 @@ export function workflow(name: string, ...rest: unknown[]): Workflow {
   const [options, build] = optionsAndFunction<WorkflowOptions>(rest)
   expectOptions(options, {
     version: 'a whole number from 1 or nothing',
-    retention: 'a string or a number or nothing',
+    retention: 'a duration or nothing',
     shards: 'a whole number from 1 or nothing',
   })
   expectArgument('the workflow function', build, 'a function')
   const { version = 1, retention = '30d', shards = SHARDS_DEFAULT } = options
   const graphOf = (input: unknown) => buildGraph(build, version, copyOf('the input', input))
-  const all: Record<string, (t: RunTurn, ...args: never[]) => unknown> = {
+  const all: Record<string, (ctx: RunContext, ...args: never[]) => unknown> = {
     ...commands,
-    start: (t, input: unknown, key: string = '', graph?: Graph) =>
-      start(t, input, key, () => graph ?? copyOf('the graph', graphOf(input))),
+    start: (ctx, input: unknown, key: string = '', graph?: Graph) =>
+      start(ctx, input, key, () => graph ?? copyOf('the graph', graphOf(input))),
   }
   const timedCommands = Object.entries(all).map(([command, handler]) => {
-    return [command, (t: RunTurn, ...args: never[]) => timed(t, () => handler(t, ...args))] as const
+    return [command, (ctx: RunContext, ...args: never[]) => withTimerUpdate(ctx, () => handler(ctx, ...args))] as const
   })
   const definition: WorkflowDefinition = {
     ...builtInEntity(
       'workflow',
       name,
-      { shards, retention: 'forever', initialState: (): State => ({}), events: reducers },
-      { commands: Object.fromEntries(timedCommands), timers: { due: (t) => timed(t, () => onDue(t), null) } },
+      { shards, retention: 'forever', initialState: (): RunEntityState => ({}), events: reducers },
+      { commands: Object.fromEntries(timedCommands), timers: { due: (ctx) => withTimerUpdate(ctx, () => fireDueTimers(ctx), null) } },
     ),
     listing: listingOf as NonNullable<EntityDefinition['listing']>,
-    keepMs: retentionMs('retention', typeof retention === 'number' ? `${retention}ms` : retention),
+    retentionMs: retentionMs('retention', retention),
     graphOf,
   }
   return definition
@@ -83,7 +83,7 @@ function copyOf<T>(what: string, value: T): T {
  * Returns a definition that can load any workflow's stored runs without its code, since all workflows share their
  * reducers.
  */
-export function anyWorkflow(name: string): EntityDefinition {
+export function genericWorkflow(name: string): EntityDefinition {
   return definitionOf(workflow(name, () => {}))
 }
 

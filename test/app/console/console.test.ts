@@ -12,8 +12,9 @@ import { type RunningConsole, startConsole } from '../../../src/app/console/cons
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
 import { CliHarness } from '../../cli/harness.js'
 import { errorOf, upTo } from '../host/fixtures.js'
+import * as orders from './checkout.js'
 
-const PATIENT = { timeout: 120_000 }
+const LONG_WAIT = { timeout: 120_000 }
 const executablePath = process.env.PATH?.split(delimiter)
   .map((folder) => join(folder, 'chromium'))
   .find(existsSync)
@@ -24,11 +25,11 @@ const picky = consumer('picky', { source: Counter, partitions: 1, maxAttempts: 1
 let cluster: LocalCluster
 let shop: App
 let running: RunningConsole
-const ports = () => ({ db: cluster.db, open: (name: string) => createApp(cluster.db, { name, timeout: PATIENT.timeout }) })
+const ports = () => ({ db: cluster.db, open: (name: string) => createApp(cluster.db, { name, timeout: LONG_WAIT.timeout }) })
 beforeAll(async () => {
   cluster = await startLocalCluster()
-  const settings = { deadlineMs: PATIENT.timeout, watchdogTimeout: 0, logger: silentLogger }
-  shop = await createApp(cluster.db, { name: 'shop', modules: [sellers, Counter, totals, picky], ...settings })
+  const settings = { deadlineMs: LONG_WAIT.timeout, watchdogTimeout: 0, logger: silentLogger }
+  shop = await createApp(cluster.db, { name: 'shop', modules: [sellers, orders, Counter, totals, picky], ...settings })
   running = await startConsole(ports(), '127.0.0.1:0')
 })
 afterAll(async () => {
@@ -43,15 +44,15 @@ async function verify(id: string, name: string): Promise<void> {
   await Promise.all([run.signal('verdict', { ok: true }), errorOf(run.result())])
 }
 
-const setAside = async () => (await shop.consumer(picky).status()).deadLetters.length
+const deadLetters = async () => (await shop.consumer(picky).status()).deadLetters.length
 
 describe.skipIf(executablePath === undefined)('the console in a browser (needs chromium)', () => {
   let browser: Browser
   let page: Page
   beforeAll(async () => {
-    browser = await chromium.launch({ executablePath: executablePath!, ...PATIENT })
-    page = await browser.newPage({ viewport: { width: 1_100, height: 400 } })
-    page.setDefaultTimeout(PATIENT.timeout)
+    browser = await chromium.launch({ executablePath: executablePath!, ...LONG_WAIT })
+    page = await browser.newPage({ viewport: { width: 1_100, height: 400 }, deviceScaleFactor: 2 })
+    page.setDefaultTimeout(LONG_WAIT.timeout)
     await page.goto(running.url)
   })
   afterAll(() => browser.close())
@@ -67,24 +68,24 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
       .getByLabel(field)
       .fill(value)
       .then(() => click('button', button))
-  const picture = async (name: string) => {
-    const folder = process.env.HOLDFAST_PICTURES
-    if (folder !== undefined) await page.screenshot({ path: join(folder, `${name}.png`), fullPage: true })
+  const screenshot = async (name: string, options: Parameters<Page['screenshot']>[0] = {}) => {
+    const folder = process.env.HOLDFAST_SCREENSHOTS
+    if (folder !== undefined) await page.screenshot({ path: join(folder, `${name}.png`), fullPage: true, ...options })
   }
 
   it('shows nodes, ranges and hosts', async () => {
-    expect(await text()).toMatch(/nodes answer.*the meta range/s)
+    expect(await text()).toMatch(/nodes are up.*the meta range/s)
     await follow('hosts')
     expect(await text()).toMatch(new RegExp(`${shop.host}.*verify-seller.*notify@1: 0 of 10`, 's'))
   })
 
   it('refreshes the placement page automatically, and explains a range', async () => {
     await follow('placement')
-    await cluster.db.cluster.configure({ deadAfter: 777_000 }, { timeout: PATIENT.timeout })
+    await cluster.db.cluster.configure({ deadAfter: 777_000 }, { timeout: LONG_WAIT.timeout })
     await page.getByText('dead after 777 s').waitFor()
     // Navigate by URL, because a click could race with the automatic refresh.
     await expect
-      .poll(() => page.goto(`${running.url}/range?id=2`).then(() => text()), PATIENT)
+      .poll(() => page.goto(`${running.url}/ranges/2`).then(() => text()), LONG_WAIT)
       .toMatch(/range 2: .*voters/)
   })
 
@@ -96,8 +97,8 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
       shop.start(sellers.verifySeller, 'eve', { id: 's-4' }),
     ])
     const run = shop.getRun(sellers.verifySeller, 's-3')
-    await follow('runs', 'verify-seller')
-    await picture('runs')
+    await follow('workflows', 'verify-seller')
+    await screenshot('runs')
     await page.getByLabel('Status').selectOption('stuck')
     await click('button', 'Search')
     expect((await text()).match(/\bs-\d/g)).toEqual(['s-3'])
@@ -106,26 +107,38 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     await errorOf(run.result())
     await page.reload()
     await follow('s-3')
-    await picture('run')
+    await screenshot('run')
     expect(await page.locator('[data-node=notify] rect').getAttribute('stroke')).toBe('#cf222e')
-    expect(await text('[role=alert]')).toMatch(/^notify: .* is no address/)
-    await submit('New value of fetch-seller', '{oops', 'Amend fetch-seller, and try notify again')
+    expect(await text('[role=alert]')).toMatch(/^notify: .*invalid email address/)
+    await submit('New value of fetch-seller', '{oops', 'Override fetch-seller and retry notify')
     expect(await text()).toMatch(/data is "{oops"; expected JSON/)
-    await submit('New value of fetch-seller', '{"name":"v","email":"v@x"}', 'Amend fetch-seller')
+    await submit('New value of fetch-seller', '{"name":"v","email":"v@x"}', 'Override fetch-seller')
     expect(await run.result()).toMatch(/^to v@x/)
-    await submit('Data of clause', '"no fees"', 'Replay: run make-contract and all behind it again')
+    await submit('Data of clause', '"no fees"', 'Replay from make-contract')
     await run.result()
     await page.reload()
     expect(await text()).toMatch(/^verify-seller\/s-3\s+completed.*Result: .*no fees.*overridden.*replayed/s)
     expect((await run.history()).filter(({ type }) => type === 'replayed')).toHaveLength(1)
   })
 
+  it('draws every step of a run with its status', async () => {
+    const run = await shop.start(orders.checkout, { customer: 'ann', items: ['kettle', 'teapot'] }, { id: 'order-1042' })
+    await run.signal('approval', { by: 'bob' })
+    await follow('workflows', 'checkout', run.id)
+    await expect
+      .poll(() => page.reload().then(() => text('.graph')), LONG_WAIT)
+      .toMatch(/gift-wrap\s+skipped.*send-invoice\s+retrying\s+pack-parcel\s+running\s+ship\s+pending/s)
+    const { y } = (await page.getByRole('heading', { name: 'Actions' }).boundingBox())!
+    await screenshot('workflow-graph', { clip: { x: 0, y: 0, width: page.viewportSize()!.width, height: y - 4 } })
+    await run.terminate()
+  })
+
   it('terminates a run, shows a late signal as rejected, and escapes markup in data', async () => {
     const id = '"><b id=x>&/?#'
     const run = await shop.start(sellers.verifySeller, id, { id })
-    await follow('runs', 'verify-seller', id)
+    await follow('workflows', 'verify-seller', id)
     await page.getByLabel("This can't be undone").check()
-    await click('button', 'Cancel the run')
+    await click('button', 'Terminate run')
     await errorOf(run.signal('verdict', id))
     await page.reload()
     expect([await text('#status'), await page.locator('#x').count()]).toEqual(['terminated', 0])
@@ -136,20 +149,20 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     for (const amount of [5, 10, 20]) await shop.entity(Counter, 'visits').as('ann').add(amount)
     await follow('entities', 'counter', 'visits')
     expect(await text('#state')).toBe('{"count":35}')
-    await follow('Before')
+    await follow('Previous')
     expect(await text('#state')).toBe('{"count":15}')
-    await picture('entity')
-    await expect.poll(() => shop.entity(Counter, 'all').query('count'), PATIENT).toBe(35)
+    await screenshot('entity')
+    await expect.poll(() => shop.entity(Counter, 'all').query('count'), LONG_WAIT).toBe(35)
   })
 
   it('skips a dead letter', async () => {
     await shop.entity(Counter, 'odd').add(1)
-    await expect.poll(setAside, PATIENT).toBe(1)
+    await expect.poll(deadLetters, LONG_WAIT).toBe(1)
     await follow('consumers')
     expect(await text()).toMatch(/counter\/odd\s+Error: not this one/)
     await page.getByLabel("This can't be undone").check()
-    await click('button', 'Go on without commit 1')
-    await expect.poll(setAside, PATIENT).toBe(0)
+    await click('button', 'Skip revision 1')
+    await expect.poll(deadLetters, LONG_WAIT).toBe(0)
   })
 
   it('pages through data', async () => {
@@ -158,7 +171,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
       { put: ['v'], value: 'u0' },
     ])
     await follow('data')
-    await submit('Keys that begin with', '["user"]', 'Show')
+    await submit('Key prefix', '["user"]', 'Show')
     await follow('More keys')
     expect((await text()).match(/u\d+/g)).toEqual(['u51', 'u52'])
   })
@@ -166,11 +179,26 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
 
 it('the console accepts only loopback addresses and its own origin, and rejects invalid requests', async () => {
   const status = async (path: string, init = {}) => (await fetch(running.url + path, init)).status
-  const run = '/run?app=shop&kind=verify-seller&id=nobody'
+  const run = '/workflows/shop/verify-seller/run?id=nobody'
   expect(await errorOf(startConsole(ports(), '0.0.0.0:0'))).toMatch(/^PERMISSION_DENIED/)
-  expect(await status(`${run}&do=cancel`, { method: 'POST', headers: { origin: 'http://example.com' } })).toBe(403)
-  const paths = [run, '/nowhere', '/run?app=shop', '/data?prefix=[', '/data?prefix=[]']
+  expect(await status(`${run}&action=terminate`, { method: 'POST', headers: { origin: 'http://example.com' } })).toBe(403)
+  const paths = [run, '/nowhere', '/workflows/shop/verify-seller/run', '/data?prefix=[', '/data?prefix=[]']
   expect(await Promise.all(paths.map((path) => status(path)))).toEqual([404, 404, 400, 400, 200])
+})
+
+it('the Data page lists string and tuple keys across pages, without the internal rows of apps', async () => {
+  await shop.entity(Counter, 'hidden').add(1)
+  await cluster.db.batch(upTo(60).map((n) => ({ put: `text-${n}`, value: n })))
+  await cluster.db.put(['user', 42, 'cart'], [])
+  let pages = ''
+  for (let path: string | undefined = '/data'; path !== undefined; ) {
+    const page: string = await (await fetch(running.url + path)).text()
+    pages += page.replaceAll('&#34;', '"')
+    path = /href="([^"]*)">More keys/.exec(page)?.[1]
+  }
+  expect(pages.match(/"text-\d+"/g)).toHaveLength(60)
+  expect(pages).toContain('["user",42,"cart"]')
+  expect(pages).not.toContain('"shop"')
 })
 
 it('the command line does the same', async () => {
@@ -184,7 +212,7 @@ it('the command line does the same', async () => {
     err: expect.stringMatching(/^refused: STUCK: notify/),
   })
   expect((await holdfast('runs --is stuck --since 1h')).out).toMatch(
-    /^\S+ +stuck +verify-seller\/c-1 +notify: .* no address\n$/,
+    /^\S+ +stuck +verify-seller\/c-1 +notify: .*invalid email address.*\n$/,
   )
   expect((await holdfast('runs')).out).toMatch(/shop +verify-seller +\d +1 /)
   expect((await holdfast('runs --needs')).out).toContain('notify@1')
@@ -194,8 +222,8 @@ it('the command line does the same', async () => {
   expect((await run('--svg')).out).toMatch(/^<svg /)
   await shop.entity(Counter, 'odd#2').add(1)
   await expect
-    .poll(async () => (await holdfast('consumers')).out, PATIENT)
+    .poll(async () => (await holdfast('consumers')).out, LONG_WAIT)
     .toMatch(/picky +odd#2#1 +Error: not this one/)
   await holdfast('consumers picky --skip odd#2#1')
-  await expect.poll(setAside, PATIENT).toBe(0)
+  await expect.poll(deadLetters, LONG_WAIT).toBe(0)
 })

@@ -6,17 +6,17 @@ import { simulate } from '../../../src/testing/index.js'
 import { errorOf, List, listEntity, scenario, take, upTo } from '../host/fixtures.js'
 
 /** Defines a consumer of `List` entities that records the items of each successful batch. */
-function noting(
+function recordingConsumer(
   options: Partial<ConsumerOptions<unknown>> = {},
-  each: (item: unknown, out: ConsumerContext) => unknown = () => {},
+  each: (item: unknown, ctx: ConsumerContext) => unknown = () => {},
 ) {
   const batches: unknown[][] = []
   const notes = consumer(
     'notes',
     { partitions: 1, ...options, source: (options.source ?? List) as typeof List },
-    async (batch, out) => {
+    async (batch, ctx) => {
       const items = batch.map(({ events }) => events[0]![1])
-      for (const item of items) await each(item, out)
+      for (const item of items) await each(item, ctx)
       batches.push(items)
     },
   )
@@ -29,7 +29,7 @@ describe('a consumer', () => {
     ['now', [2, 3]],
   ] as const)('starts from %s, resumes after a crash, and reports its lag', (from, items) =>
     scenario({}, async ({ app, cluster }) => {
-      const { notes, batches } = noting({ from, partitions: 3 })
+      const { notes, batches } = recordingConsumer({ from, partitions: 3 })
       const list = app.entity(List, 'a')
       await list.add(1)
       const host = await cluster.host({ name: 'test', modules: [notes] })
@@ -45,7 +45,7 @@ describe('a consumer', () => {
   )
 
   it('limits batches by count, bytes and linger time', () => {
-    const { notes, batches } = noting({ batch: { maxSize: 4, maxBytes: 2_500, linger: 2_000 } })
+    const { notes, batches } = recordingConsumer({ batch: { maxSize: 4, maxBytes: 2_500, linger: 2_000 } })
     return scenario({ modules: [List, notes] }, async ({ app, cluster }) => {
       const sizesAfter = async (ms: number, items: unknown[]) => {
         await Promise.all([cluster.clock.sleep(ms), ...items.map((item) => app.entity(List, 'a').add(item))])
@@ -60,30 +60,30 @@ describe('a consumer', () => {
 
   it('dead-letters a failing commit and its successors, continues with other entities, and can be repaired', () => {
     const bad = new Set<unknown>(['a2', 'a3'])
-    const { notes, batches } = noting({ maxAttempts: 1, timeout: '100ms' }, (item, out) => {
-      out.put([item as string], true)
+    const { notes, batches } = recordingConsumer({ maxAttempts: 1, timeout: '100ms' }, (item, ctx) => {
+      ctx.put([item as string], true)
       if (bad.has(item)) return item === 'a2' ? Promise.reject(new Error('no')) : new Promise(() => {})
       return undefined
     })
     return scenario({ modules: [List, notes] }, async ({ app, cluster }) => {
       const handle = app.consumer(notes)
-      const setAside = () => cluster.clock.sleep(800).then(async () => (await handle.status()).deadLetters)
+      const deadLetters = () => cluster.clock.sleep(800).then(async () => (await handle.status()).deadLetters)
       await Promise.all(['a1', 'a2', 'a3', 'a4', 'b1'].map((item) => app.entity(List, item[0]!).add(item)))
-      expect(await setAside()).toEqual([{ id: 'a', revision: 2, commits: 3, error: 'Error: no' }])
+      expect(await deadLetters()).toEqual([{ id: 'a', revision: 2, commits: 3, error: 'Error: no' }])
       expect(batches.splice(0).flat().sort()).toEqual(['a1', 'b1'])
       expect(await errorOf(handle.skip('b', 1))).toMatch(/^NOT_FOUND/)
       expect(await errorOf(handle.skip('a', 1))).toMatch(/first dead letter of a is revision 2, not 1/)
       await handle.skip('a', 2)
-      expect(await setAside()).toEqual([{ id: 'a', revision: 3, commits: 2, error: 'the handler timed out after 100 ms' }])
+      expect(await deadLetters()).toEqual([{ id: 'a', revision: 3, commits: 2, error: 'the handler timed out after 100 ms' }])
       bad.clear()
       await cluster.clock.sleep(5_000)
-      expect([await setAside(), batches.flat()]).toEqual([[], ['a3', 'a4']])
+      expect([await deadLetters(), batches.flat()]).toEqual([[], ['a3', 'a4']])
       expect((await take(9, handle.rows())).flatMap(({ key }) => key)).toEqual(['a1', 'a3', 'a4', 'b1'])
     })
   })
 
   it('bisects a batch that writes more rows than fit into one commit', () => {
-    const { notes } = noting({}, (count, out) => upTo(count as number).map((n) => out.put([count as number, n], n)))
+    const { notes } = recordingConsumer({}, (count, ctx) => upTo(count as number).map((n) => ctx.put([count as number, n], n)))
     return scenario({ modules: [List, notes] }, async ({ app, cluster }) => {
       await Promise.all([500, 501, 901].map((count) => app.entity(List, 'a').add(count)))
       await cluster.clock.sleep(2_000)
@@ -96,7 +96,7 @@ describe('a consumer', () => {
 
   it('reports a gap where retention has deleted commits', () => {
     const Short = listEntity({ retention: '1s' })
-    const { notes, batches } = noting({ source: Short })
+    const { notes, batches } = recordingConsumer({ source: Short })
     return scenario({ modules: [Short], limits: { snapshotAfterBytes: 1 } }, async ({ app, cluster }) => {
       for (const n of upTo(12)) await Promise.all([app.entity(Short, 'a').add(n), cluster.clock.sleep(400)])
       const host = await cluster.host({ name: 'test', modules: [notes] })
@@ -108,7 +108,7 @@ describe('a consumer', () => {
 
   it('keeps consuming while retries of dead letters hang', () => {
     let mustHang = false
-    const { notes, batches } = noting({ maxAttempts: 1, timeout: '2s' }, (item) => {
+    const { notes, batches } = recordingConsumer({ maxAttempts: 1, timeout: '2s' }, (item) => {
       return item === 'bad' && (mustHang ? new Promise(() => {}) : Promise.reject(new Error('no')))
     })
     return scenario({ modules: [List, notes] }, async ({ app, cluster }) => {
@@ -124,7 +124,7 @@ describe('a consumer', () => {
 
   it('resumes in the middle of a store batch after its watch cursor has expired', async () => {
     let isStuck = true
-    const { notes, batches } = noting({ batch: { maxSize: 1 } }, (item) => isStuck && item === 3 && new Promise(() => {}))
+    const { notes, batches } = recordingConsumer({ batch: { maxSize: 1 } }, (item) => isStuck && item === 3 && new Promise(() => {}))
     const cluster = simulate({ seed: 1, nodes: 1 })
     const run = async () => {
       const host = await cluster.host({ name: 'test', modules: [List, notes] })
@@ -148,16 +148,16 @@ describe('a consumer', () => {
 
   it('requires enough partitions for each offset to fit into a row', () => {
     const source = listEntity({ shards: 65_536 })
-    expect(() => noting({ source })).toThrow(/partitions is 1; expected 16 to 1024/)
+    expect(() => recordingConsumer({ source })).toThrow(/partitions is 1; expected 16 to 1024/)
     expect(consumer('notes', { source }, () => {})).toMatchObject({ shards: 16 })
   })
 
   it('ignores the starting offsets of a failed registration with a different partition count', () =>
     scenario({}, async ({ app, cluster }) => {
       const addToAll = (item: string) => Promise.all(upTo(8).map((n) => app.entity(List, `${n}`).add(item)))
-      const { notes, batches } = noting({ from: 'now' })
+      const { notes, batches } = recordingConsumer({ from: 'now' })
       await addToAll('old')
-      await writeOrigins(cluster.db, 'test', noting({ from: 'now', partitions: 4 }).notes as ConsumerDefinition)
+      await writeOrigins(cluster.db, 'test', recordingConsumer({ from: 'now', partitions: 4 }).notes as ConsumerDefinition)
       await cluster.host({ name: 'test', modules: [notes] })
       await Promise.all([addToAll('new'), cluster.clock.sleep(1_000)])
       expect(batches.flat()).toEqual(Array(8).fill('new'))
@@ -165,7 +165,7 @@ describe('a consumer', () => {
 
   it('does not commit after another host has advanced its partition', () => {
     let onCall = (): unknown => Promise.reject(new Error('no'))
-    const { notes } = noting({ maxAttempts: 1 }, () => onCall())
+    const { notes } = recordingConsumer({ maxAttempts: 1 }, () => onCall())
     return scenario({}, async ({ app, cluster }) => {
       const first = await cluster.host({ name: 'test', modules: [notes], limits: { idleMs: 1, recentCallsMs: 100 } })
       await app.entity(List, 'a').add(1)
@@ -187,8 +187,8 @@ describe('a consumer', () => {
   })
 
   it('rejects a change of its partition count', () =>
-    scenario({ modules: [noting().notes] }, async ({ cluster }) => {
-      expect(await errorOf(cluster.host({ name: 'test', modules: [noting({ partitions: 2 }).notes] }))).toMatch(
+    scenario({ modules: [recordingConsumer().notes] }, async ({ cluster }) => {
+      expect(await errorOf(cluster.host({ name: 'test', modules: [recordingConsumer({ partitions: 2 }).notes] }))).toMatch(
         /say partitions: 1/,
       )
     }))

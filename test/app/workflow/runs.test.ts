@@ -79,8 +79,8 @@ describe('a run', () => {
 
   it('retries a task after 1, 2 and 4 s with one idempotency key, sidelines it, and continues after retry()', () => {
     const keys: string[] = []
-    const flaky = task('flaky', { maxAttempts: 4 }, ({ idempotencyKey, attempt: tried }) => {
-      if (keys.push(idempotencyKey) < 5) throw new Error(`down at attempt ${tried}`, { cause: { status: 503 } })
+    const flaky = task('flaky', { maxAttempts: 4 }, ({ idempotencyKey, attempt }) => {
+      if (keys.push(idempotencyKey) < 5) throw new Error(`down at attempt ${attempt}`, { cause: { status: 503 } })
     })
     const flow = workflow('flow', (w) => w.run(flaky))
     return scenario({ modules: [flaky, flow] }, async ({ app }) => {
@@ -127,7 +127,7 @@ describe('a run', () => {
     const Starter = entity(
       'starter',
       { initialState: () => ({}), events: {} },
-      { commands: { go: (t) => t.send(chain, 'sent').start(1) } },
+      { commands: { go: (ctx) => ctx.send(chain, 'sent').start(1) } },
     )
     return scenario({ modules: [...runs, Starter] }, async ({ app, cluster }) => {
       expect(await errorOf(app.getRun(chain, 'sent').result())).toMatch(/^NOT_FOUND/)
@@ -243,7 +243,7 @@ describe('bad input', () => {
     }))
 
   it('rejects a hand-made graph with a cycle or a dangling input', () => {
-    const needing = (of: string, node: number): NodeSpec => ({ type: 'task', of: `${of}@1`, inputs: [{ node }] })
+    const needing = (source: string, node: number): NodeSpec => ({ type: 'task', target: `${source}@1`, inputs: [{ node }] })
     const check =
       (...nodes: NodeSpec[]) =>
       () =>

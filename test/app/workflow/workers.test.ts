@@ -8,7 +8,7 @@ const naps = workflow('naps', { shards: 4 }, (w, { ms, version = 1 }: { ms: numb
   w.run(declared(version), ms),
 )
 
-interface Scene {
+interface Fixture {
   readonly cluster: SimulatedCluster
   readonly app: App
   readonly hosts: readonly SimulatedHost[]
@@ -19,12 +19,12 @@ interface Scene {
 
 function withWorkers(
   options: { hosts?: number } & Pick<SimulatedAppOptions, 'limits'>,
-  body: (scene: Scene) => Promise<void>,
+  body: (fixture: Fixture) => Promise<void>,
 ) {
-  return scenario({ modules: [naps], ...options }, (scene) => {
-    const { cluster } = scene
-    const calls: Scene['calls'] = []
-    const worker: Scene['worker'] = async (name, settings = {}) => {
+  return scenario({ modules: [naps], ...options }, (fixture) => {
+    const { cluster } = fixture
+    const calls: Fixture['calls'] = []
+    const worker: Fixture['worker'] = async (name, settings = {}) => {
       const nap = task('nap', settings, async (context, ms: number) => {
         calls.push({ worker: name, atMs: cluster.clock.now(), context })
         await cluster.clock.sleep(ms)
@@ -34,7 +34,7 @@ function withWorkers(
       await cluster.clock.sleep(500)
       return host
     }
-    return body({ ...scene, calls, worker })
+    return body({ ...fixture, calls, worker })
   })
 }
 
@@ -62,15 +62,15 @@ describe('a task', () => {
   it('survives a restart of the owner of its run, and can be aborted by the new owner', () =>
     withWorkers({}, async ({ app, calls, cluster, hosts, worker }) => {
       await worker('first')
-      const [kept, cancelled] = [await app.start(naps, { ms: 4_000 }), await app.start(naps, { ms: 4_000 })]
+      const [kept, terminated] = [await app.start(naps, { ms: 4_000 }), await app.start(naps, { ms: 4_000 })]
       await worker('second')
       await hosts[0]!.restart()
       await cluster.clock.sleep(1_000)
-      await cancelled.terminate()
+      await terminated.terminate()
       expect(await kept.result()).toBe('first')
       await cluster.clock.sleep(500)
       expect(calls.map(({ context }) => context.signal.aborted)).toEqual([false, true])
-      expect([await steps(kept), await steps(cancelled)]).toEqual(['started completed', 'started terminated discarded'])
+      expect([await steps(kept), await steps(terminated)]).toEqual(['started completed', 'started terminated discarded'])
     }))
 
   it('fails on timeout, and its late result appears in the history', () =>

@@ -5,7 +5,7 @@ import { encodeKey } from '../../../src/client/data/keys.js'
 import { routes } from '../../../src/app/console/console.js'
 import { consumer } from '../../../src/app/consumer/consumer.js'
 import { encode } from '../../../src/app/entity/values.js'
-import { FRONT_RIGHTS } from '../../../src/app/http/guard.js'
+import { GATEWAY_PERMISSIONS } from '../../../src/app/http/guard.js'
 import type { HostRequest } from '../../../src/app/host/messages.js'
 import { operations } from '../../../src/common/protocol/operations.js'
 import { Certificates } from '../../../src/common/security/certificates.js'
@@ -176,8 +176,8 @@ function httpRows(): Row[] {
     ...Object.entries(MONITORING_RIGHTS).map(([path, verb]) =>
       row(`node: GET ${path}`, verb ?? 'none', `https://${stage.nodes[0]!.http}${path}`),
     ),
-    ...Object.entries(FRONT_RIGHTS).map(([method, verb]) =>
-      row(`front: ${method} /kind/id/name`, verb, `${host.url}/box/x/${verb === 'call' ? 'add' : 'n'}`, method),
+    ...Object.entries(GATEWAY_PERMISSIONS).map(([method, verb]) =>
+      row(`gateway: ${method} /type/id/name`, verb, `${host.url}/box/x/${verb === 'call' ? 'add' : 'n'}`, method),
     ),
   ]
 }
@@ -188,11 +188,11 @@ function consoleRows(): Row[] {
     placement: 'monitor',
     hosts: 'any-of-app',
     data: 'read-all',
-    runs: 'inspect',
+    workflows: 'inspect',
     entities: 'inspect',
     consumers: 'inspect',
   }
-  const kinds: Record<string, string> = { runs: 'waiting', entities: 'box', consumers: 'sums' }
+  const kinds: Record<string, string> = { workflows: 'waiting', entities: 'box', consumers: 'sums' }
   const tokens = new Map<string, string>()
   const visit = async (holder: string, method: string, path: string): Promise<string> => {
     if (holder !== 'client' && !tokens.has(holder))
@@ -202,11 +202,11 @@ function consoleRows(): Row[] {
     return answer.location === undefined ? codeOfHttp(answer) : visit(holder, 'GET', answer.location)
   }
   return [...routes].flatMap(([path, { section, post }]) => {
-    const query = section in kinds ? `?app=app&kind=${kinds[section]}&id=x&as=svg&do=cancel` : ''
+    const query = section in kinds ? `?app=app&type=${kinds[section]}&id=x&format=svg&action=terminate` : ''
     const row = (method: string, verb: string): Row => ({
       call: `console: ${method} ${path}`,
       verb,
-      attempt: (holder) => visit(holder, method, path + query),
+      attempt: (holder) => visit(holder, method, path.replace(':app/:type', `app/${kinds[section]}`).replace(':id', '1') + query),
     })
     return [row('GET', verbs[section]), ...(post === undefined ? [] : [row('POST', 'repair')])]
   })

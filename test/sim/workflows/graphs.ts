@@ -16,7 +16,7 @@ import { HoldfastError } from '../../../src/common/base/errors.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { ON_PURPOSE } from '../entities/model.js'
 import type { World } from '../entities/world.js'
-import { SKIPPED, compute, drawGraph, oracle, type Sketch } from './oracle.js'
+import { SKIPPED, compute, randomGraph, oracle, type NodeModel } from './oracle.js'
 
 const RUNS = 7
 const ACTIONS = 6
@@ -25,7 +25,7 @@ const ACTIONS = 6
  * A workload that starts runs of random graphs, signals and repairs them at random, and checks the outcomes against the
  * oracle.
  */
-export class Graphs {
+export class GraphWorkload {
   readonly tasks
   readonly workflow
   readonly #world: World
@@ -35,8 +35,8 @@ export class Graphs {
    * For each value sent to a run, whether it must (true) or must not (false) appear in the history. Unknown outcomes
    * are omitted.
    */
-  readonly #given = new Map<number, boolean>()
-  readonly #started = new Map<string, { run: Run; graph: readonly Sketch[] }>()
+  readonly #sentValues = new Map<number, boolean>()
+  readonly #started = new Map<string, { run: Run; graph: readonly NodeModel[] }>()
   readonly #races: Promise<unknown>[] = []
   #values = 0
 
@@ -46,13 +46,13 @@ export class Graphs {
     const options = { timeout: '800ms', maxAttempts: 2, concurrency: this.#random.pick([1, 3, 100]) } as const
     const work = (context: TaskContext, ...args: unknown[]) => this.#work(context, args)
     this.tasks = { near: task('near', options, work), far: task('far', options, work) }
-    this.workflow = workflow('graph', { shards: world.plan.groups }, (w, graph: readonly Sketch[]) => {
+    this.workflow = workflow('graph', { shards: world.plan.groups }, (w, graph: readonly NodeModel[]) => {
       const refs: Ref<unknown>[] = []
       for (const [at, { type, inputs }] of graph.entries()) {
-        const given = inputs.map(({ from, isMaybe }) => (isMaybe ? w.optional(refs[from]!) : refs[from]!))
+        const args = inputs.map(({ from, isOptional }) => (isOptional ? w.optional(refs[from]!) : refs[from]!))
         if (type === 'signal') refs.push(w.waitForSignal(`e${at}`, { timeout: '2s' }))
         else if (type === 'replay') refs.push(w.replay(`e${at}`))
-        else refs.push(type === 'timer' ? w.after(...given).sleep('300ms') : w.run(this.tasks[type], ...given))
+        else refs.push(type === 'timer' ? w.after(...args).sleep('300ms') : w.run(this.tasks[type], ...args))
       }
       return refs.at(-1)!
     })
@@ -60,9 +60,9 @@ export class Graphs {
 
   async drive(app: App): Promise<void> {
     const random = this.#random
-    const live = async (at: number) => {
+    const driveRun = async (at: number) => {
       await this.#world.sleep(random.between(0, 0.8 * this.#world.plan.store.healedMs))
-      const graph = drawGraph(random)
+      const graph = randomGraph(random)
       const options = { id: random.chance(0.5) ? `r${at}` : undefined, fairnessKey: random.pick(['a', 'b']) }
       const run = await (random.chance(0.8)
         ? app.start(this.workflow, graph, options)
@@ -70,20 +70,20 @@ export class Graphs {
       this.#started.set(run.id, { run, graph })
       for (let left = ACTIONS; left > 0 && !this.#world.isHealed; left--) {
         await this.#world.sleep(random.between(0, random.pick([100, 1_000])))
-        await this.#meddle(run, graph).catch(expectPassing)
+        await this.#randomAction(run, graph).catch(ignoreExpectedError)
       }
     }
-    await Promise.all(Array.from({ length: RUNS }, (_, at) => live(at).catch(expectPassing)))
+    await Promise.all(Array.from({ length: RUNS }, (_, at) => driveRun(at).catch(ignoreExpectedError)))
   }
 
   /** Describes the runs that are still open. Sidelined tasks are retried; everything else must finish without help. */
-  async unrest(app: App): Promise<string[]> {
+  async unfinishedWork(app: App): Promise<string[]> {
     await Promise.all(this.#races)
     const open: string[] = []
     for (const status of ['stuck', 'running'] as const) {
       for await (const { id } of app.listRuns({ workflow: 'graph', status })) {
         const { nodes } = await app.getRun('graph', id).graph()
-        if (nodes.some((node) => node.status === 'sidelined')) await app.getRun('graph', id).retry().catch(expectPassing)
+        if (nodes.some((node) => node.status === 'sidelined')) await app.getRun('graph', id).retry().catch(ignoreExpectedError)
         open.push(`${id} is ${status}: ${nodes.map((node) => `${node.name} ${node.status}`).join(', ')}`)
       }
     }
@@ -91,43 +91,43 @@ export class Graphs {
     return running + stuck > 0 ? [...open, 'runs are counted as open'] : open
   }
 
-  async audit(app: App): Promise<void> {
+  async verify(app: App): Promise<void> {
     const world = this.#world
     const found: unknown[] = []
     for await (const { id } of app.listRuns({ workflow: 'graph' })) {
       const run = app.getRun('graph', id)
-      const [graph, log] = await Promise.all([run.graph(), run.history()])
+      const [graph, history] = await Promise.all([run.graph(), run.history()])
       const result = await run.result().catch((error) => (error instanceof RejectedError ? SKIPPED : String(error)))
-      found.push(id, ...log.map(({ value }) => value))
-      for (const { type } of log) world.count(type)
-      world.report([...this.#compare(graph, log, result)].map((problem) => `in the run ${id}, ${problem}`))
+      found.push(id, ...history.map(({ value }) => value))
+      for (const { type } of history) world.count(type)
+      world.report([...this.#compare(graph, history, result)].map((problem) => `in the run ${id}, ${problem}`))
     }
     const ids = [...this.#started.keys(), ...this.#calls.map(({ id }) => id)].map((id) => [id, true] as const)
-    for (const [value, isStored] of [...this.#given, ...ids]) {
+    for (const [value, isStored] of [...this.#sentValues, ...ids]) {
       const times = found.filter((each) => each === value).length
       if (times !== Number(isStored)) world.report([`${value} is stored ${times} times, not ${Number(isStored)}`])
     }
   }
 
-  *#compare({ id, status, input, nodes }: RunGraph, log: readonly HistoryEvent[], result: unknown): Generator<string> {
-    const graph = input as Sketch[]
+  *#compare({ id, status, input, nodes }: RunGraph, history: readonly HistoryEvent[], result: unknown): Generator<string> {
+    const graph = input as NodeModel[]
     const valuesOf = (...steps: HistoryEvent['type'][]) =>
-      log
+      history
         .filter(({ type }) => steps.includes(type))
         .map(({ node, value }): [number, unknown] => [Number(node!.slice(1)), value])
-    const [posts, replays] = [valuesOf('signaled', 'overridden'), valuesOf('replayed')]
+    const [signals, replays] = [valuesOf('signaled', 'overridden'), valuesOf('replayed')]
     for (const { node, execution, args } of this.#calls.filter((call) => call.id === id)) {
       const argsAfter = (count: number) =>
-        oracle(graph, new Map(posts.slice(0, count)), replays.slice(0, execution))[node]!.args
-      const isRight = [...posts.keys(), posts.length].some((count) => isEqual(argsAfter(count), args))
+        oracle(graph, new Map(signals.slice(0, count)), replays.slice(0, execution))[node]!.args
+      const isRight = [...signals.keys(), signals.length].some((count) => isEqual(argsAfter(count), args))
       if (!isRight)
-        yield `${nodes[node]!.name} ran with ${JSON.stringify(args)}, not ${JSON.stringify(argsAfter(posts.length))}`
+        yield `${nodes[node]!.name} ran with ${JSON.stringify(args)}, not ${JSON.stringify(argsAfter(signals.length))}`
     }
-    const completions = log
+    const completions = history
       .filter(({ type }) => type === 'completed')
       .map(({ node, execution }) => `${node} ${execution}`)
     if (new Set(completions).size < completions.length) yield 'a task was completed twice'
-    const ends = oracle(graph, new Map(posts), replays)
+    const ends = oracle(graph, new Map(signals), replays)
     if (result !== (status === 'terminated' ? SKIPPED : ends.at(-1)!.value)) yield `the result is ${result}`
     for (const [at, node] of nodes.entries()) {
       if (node.type !== 'task' || (status === 'terminated' && node.status === 'skipped')) continue
@@ -137,7 +137,7 @@ export class Graphs {
     }
   }
 
-  async #meddle(run: Run, graph: readonly Sketch[]): Promise<unknown> {
+  async #randomAction(run: Run, graph: readonly NodeModel[]): Promise<unknown> {
     const random = this.#random
     const events = [...graph.keys()].filter((at) => ['signal', 'replay'].includes(graph[at]!.type))
     if (random.chance(0.02)) return run.terminate()
@@ -145,18 +145,18 @@ export class Graphs {
     const at = random.pick(events)
     // Override only signals with one dependent. With several, some would keep the old value, which the oracle does not
     // model.
-    const hasOneTaker = graph.filter(({ inputs }) => inputs.some(({ from }) => from === at)).length === 1
-    const verb = graph[at]!.type === 'replay' ? 'replay' : hasOneTaker && random.chance(0.5) ? 'override' : 'signal'
-    return this.#give(run, verb, at)
+    const hasOneDependent = graph.filter(({ inputs }) => inputs.some(({ from }) => from === at)).length === 1
+    const verb = graph[at]!.type === 'replay' ? 'replay' : hasOneDependent && random.chance(0.5) ? 'override' : 'signal'
+    return this.#sendValue(run, verb, at)
   }
 
-  async #give(run: Run, verb: 'signal' | 'override' | 'replay', at: number): Promise<unknown> {
+  async #sendValue(run: Run, verb: 'signal' | 'override' | 'replay', at: number): Promise<unknown> {
     const value = --this.#values
     try {
       await run[verb](`e${at}`, value)
-      return this.#given.set(value, true)
+      return this.#sentValues.set(value, true)
     } catch (error) {
-      if (!(error instanceof HoldfastError && error.mayHaveBeenApplied)) this.#given.set(value, false)
+      if (!(error instanceof HoldfastError && error.mayHaveBeenApplied)) this.#sentValues.set(value, false)
       throw error
     }
   }
@@ -168,7 +168,7 @@ export class Graphs {
     const { run, graph = [] } = this.#started.get(id) ?? {}
     const at = graph.findIndex(({ type }) => type === 'replay')
     if (run === undefined || at < 0 || this.#world.isHealed) return
-    this.#races.push(this.#give(run, 'replay', at).catch(expectPassing))
+    this.#races.push(this.#sendValue(run, 'replay', at).catch(ignoreExpectedError))
     await this.#world.sleep(this.#random.between(0, 5))
   }
 
@@ -188,7 +188,7 @@ export class Graphs {
 }
 
 /** Throws unless the error is one that faults or bad timing explain. */
-export function expectPassing(error: unknown): void {
+export function ignoreExpectedError(error: unknown): void {
   const codes = 'OUTCOME_UNKNOWN UNAVAILABLE DEADLINE_EXCEEDED OVERLOADED INVALID_STATE FINISHED EXPIRED ALREADY_SIGNALED TOO_MANY_REPLAYS'
   if (!codes.split(' ').includes((error as RejectedError).code)) throw error
 }

@@ -5,9 +5,9 @@ import type { SeededRandom } from '../../../src/testing/simulator/world/random.j
  * A node of a random graph. 'near' tasks run on the owners of runs and on a separate worker, 'far' tasks only on that
  * worker. A 'replay' node is an input of the next task.
  */
-export interface Sketch {
+export interface NodeModel {
   readonly type: 'near' | 'far' | 'signal' | 'replay' | 'timer'
-  readonly inputs: readonly { readonly from: number; readonly isMaybe: boolean }[]
+  readonly inputs: readonly { readonly from: number; readonly isOptional: boolean }[]
 }
 
 export const SKIPPED = 'skipped'
@@ -23,20 +23,20 @@ export function compute(node: number, args: readonly unknown[]): number | typeof
 
 /** The reference model: computes each node's final state from the signals that were sent and the replays, in order. */
 export function oracle(
-  graph: readonly Sketch[],
-  posted: ReadonlyMap<number, unknown>,
+  graph: readonly NodeModel[],
+  signals: ReadonlyMap<number, unknown>,
   replays: readonly [number, unknown][],
 ) {
   const ends: { value: unknown; args: unknown[] | null; execution: number }[] = []
   for (const [at, { type, inputs }] of graph.entries()) {
     const needed = inputs.filter(({ from }) => graph[from]!.type !== 'replay')
-    const dead = needed.filter(({ from }) => ends[from]!.value === SKIPPED)
-    const runs = dead.length === 0 || (dead.every(({ isMaybe }) => isMaybe) && dead.length < needed.length)
+    const skipped = needed.filter(({ from }) => ends[from]!.value === SKIPPED)
+    const runs = skipped.length === 0 || (skipped.every(({ isOptional }) => isOptional) && skipped.length < needed.length)
     const args = runs
       ? inputs.map(({ from }) => (ends[from]!.value === SKIPPED ? undefined : ends[from]!.value))
       : null
     const replay = replays.findLastIndex(([node]) => node === at)
-    const others = { signal: posted.get(at) ?? SKIPPED, replay: replays[replay]?.[1], timer: undefined }
+    const others = { signal: signals.get(at) ?? SKIPPED, replay: replays[replay]?.[1], timer: undefined }
     const value = args === null ? SKIPPED : type === 'near' || type === 'far' ? compute(at, args) : others[type]
     ends.push({ value, args, execution: Math.max(replay + 1, ...inputs.map(({ from }) => ends[from]!.execution)) })
   }
@@ -44,8 +44,8 @@ export function oracle(
 }
 
 /** Generates a graph whose last node is a task. */
-export function drawGraph(random: SeededRandom): Sketch[] {
-  const graph: Sketch[] = []
+export function randomGraph(random: SeededRandom): NodeModel[] {
+  const graph: NodeModel[] = []
   for (let left = 2 + random.below(6); left > 0; left--) {
     const type = random.pick(
       left === 1 ? (['near', 'far'] as const) : (['near', 'near', 'near', 'far', 'signal', 'timer'] as const),
@@ -53,9 +53,9 @@ export function drawGraph(random: SeededRandom): Sketch[] {
     const sources = [...graph.keys()].filter(
       (at) => type !== 'signal' && graph[at]!.type !== 'replay' && random.chance(0.5),
     )
-    const inputs = sources.slice(-3).map((from) => ({ from, isMaybe: random.chance(0.5) }))
+    const inputs = sources.slice(-3).map((from) => ({ from, isOptional: random.chance(0.5) }))
     if (type === 'near' && random.chance(0.4))
-      inputs.push({ from: graph.push({ type: 'replay', inputs: [] }) - 1, isMaybe: false })
+      inputs.push({ from: graph.push({ type: 'replay', inputs: [] }) - 1, isOptional: false })
     graph.push({ type, inputs })
   }
   return graph

@@ -1,19 +1,19 @@
 import { HOST_FAULTS } from '../../../src/testing/simulator/hosts/host-faults.js'
 import { runSuite } from '../entities/suite.js'
-import { drawWorkflowPlan, smallLimits } from './simulation.js'
+import { randomWorkflowPlan, smallLimits } from './simulation.js'
 
-const STEPS =
+const HISTORY_EVENT_TYPES =
   'started signaled timerFired completed failed skipped reassigned noWorker discarded retried overridden replayed terminated rejected'
 
 await runSuite({
   name: 'workflows',
-  planOf: drawWorkflowPlan,
+  planOf: randomWorkflowPlan,
   limits: Object.keys(smallLimits),
   figures: ['started', 'completed', 'consumed'],
   demanded: [
-    ...HOST_FAULTS.map((kind) => `fault: ${kind}`),
+    ...HOST_FAULTS.map((type) => `fault: ${type}`),
     'replicas on nodes that joined',
     ...['faults of nodes', 'splits', 'joins', 'leaves', 'deploys', 'erased', 'consumed', 'dead-lettered'],
-    ...STEPS.split(' '),
+    ...HISTORY_EVENT_TYPES.split(' '),
   ],
 })

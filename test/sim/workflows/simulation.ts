@@ -3,8 +3,8 @@ import type { Fleet } from '../entities/fleet.js'
 import { drawEntityPlan, type EntityPlan, type WorkLimitName } from '../entities/plan.js'
 import { type EntityJob, type EntityOutcome, simulateApp } from '../entities/simulation.js'
 import type { World } from '../entities/world.js'
-import { expectPassing, Graphs } from './graphs.js'
-import { Streams } from './streams.js'
+import { ignoreExpectedError, GraphWorkload } from './graphs.js'
+import { ConsumerWorkload } from './consumers.js'
 
 export const smallLimits: Readonly<Record<WorkLimitName, readonly number[]>> = {
   bufferedIndexEntriesMax: [0, 2],
@@ -14,14 +14,14 @@ export const smallLimits: Readonly<Record<WorkLimitName, readonly number[]>> = {
   deadLetterEntitiesMax: [1],
 }
 
-const REST_MS = 40_000
+const SETTLE_TIMEOUT_MS = 40_000
 const EXPECTED_LINES = [/^(info|warn): .* failed, attempt \d/, /^warn: consumer .*dead-lettered/]
 
 /**
  * Extends the random entity plan with small workflow limits. The row size keeps its default, because a run's size limit
  * depends on it.
  */
-export function drawWorkflowPlan(seed: number): EntityPlan {
+export function randomWorkflowPlan(seed: number): EntityPlan {
   const random = new SeededRandom(seed).fork('workflow plan')
   const plan = drawEntityPlan(seed)
   const { rowBytesMax: _, ...shared } = plan.limits
@@ -32,8 +32,8 @@ export function drawWorkflowPlan(seed: number): EntityPlan {
 }
 
 export function simulateWorkflows(job: EntityJob): Promise<EntityOutcome> {
-  return simulateApp(job, drawWorkflowPlan(job.seed), (world) => {
-    const [graphs, streams] = [new Graphs(world), new Streams(world)]
+  return simulateApp(job, randomWorkflowPlan(job.seed), (world) => {
+    const [graphs, streams] = [new GraphWorkload(world), new ConsumerWorkload(world)]
     // With odd seeds only the worker that joins later hosts the consumer, which then has to catch up by scanning.
     const consumers = job.seed % 2 === 0 ? [streams.consumer] : []
     return {
@@ -44,7 +44,7 @@ export function simulateWorkflows(job: EntityJob): Promise<EntityOutcome> {
   })
 }
 
-async function run(world: World, fleet: Fleet, graphs: Graphs, streams: Streams): Promise<void> {
+async function run(world: World, fleet: Fleet, graphs: GraphWorkload, streams: ConsumerWorkload): Promise<void> {
   const db = world.cluster.client()
   const app = await fleet.start()
   const addWorker = async () => {
@@ -53,19 +53,19 @@ async function run(world: World, fleet: Fleet, graphs: Graphs, streams: Streams)
   }
   await Promise.all([fleet.run(db), addWorker(), graphs.drive(app), streams.drive(app)])
   await fleet.thinOut()
-  const lookAt = (part: Graphs | Streams) =>
-    part.unrest(app).catch((error) => {
-      expectPassing(error)
+  const poll = (workload: GraphWorkload | ConsumerWorkload) =>
+    workload.unfinishedWork(app).catch((error) => {
+      ignoreExpectedError(error)
       return [String(error)]
     })
-  const untilMs = world.cluster.nowMs + REST_MS
+  const untilMs = world.cluster.nowMs + SETTLE_TIMEOUT_MS
   for (let pauseMs = 1_000; ; pauseMs += 250) {
     await world.sleep(pauseMs)
-    const unrest = [...(await lookAt(graphs)), ...(await lookAt(streams))]
-    if (unrest.length === 0) break
-    if (world.cluster.nowMs > untilMs) return world.report([`${REST_MS} ms after the last fault ${unrest.join('; ')}`])
+    const unfinishedWork = [...(await poll(graphs)), ...(await poll(streams))]
+    if (unfinishedWork.length === 0) break
+    if (world.cluster.nowMs > untilMs) return world.report([`${SETTLE_TIMEOUT_MS} ms after the last fault ${unfinishedWork.join('; ')}`])
   }
-  await graphs.audit(app)
-  await streams.audit(app)
+  await graphs.verify(app)
+  await streams.verify(app)
   await fleet.finish(db, EXPECTED_LINES)
 }

@@ -1,37 +1,39 @@
 import { readConsumer } from '../../host/inspect/consumers.js'
 import { html } from '../html.js'
-import { action, count, link, type Page, table, urlOf } from '../layout.js'
-import type { Visit } from '../visit.js'
+import { action, count, link, PATHS, type Page, table, urlOf } from '../layout.js'
+import type { ConsoleRequest } from '../request.js'
 
-export async function consumersPage(visit: Visit): Promise<Page> {
-  const kinds = await visit.kinds('consumer')
-  const all = await Promise.all(kinds.map(async (kind) => ({ ...kind, ...(await readConsumer(visit.db, kind)) })))
+/** Shows the lag and dead letters of every consumer. */
+export async function consumersPage(request: ConsoleRequest): Promise<Page> {
+  const consumers = await request.storedTypes('consumer')
+  const all = await Promise.all(consumers.map(async (type) => ({ ...type, ...(await readConsumer(request.db, type)) })))
   const rows = all.map(({ app, type, source, partitions, lag, deadLetters, gaps }) => {
-    const held = deadLetters.reduce((sum, { commits }) => sum + commits, 0)
-    return [app, type, link('/entities', { app, kind: source }, source), partitions, count(lag), count(held), count(gaps)]
+    const failed = deadLetters.reduce((sum, { commits }) => sum + commits, 0)
+    return [app, type, link(PATHS.entities, { app, type: source }, source), partitions, count(lag), count(failed), count(gaps)]
   })
-  const troubles = all.map(({ app, type, source, deadLetters }) => {
-    const held = deadLetters.map(({ id, revision, commits, error }) => [
-      link('/entity', { app, kind: source, id, at: revision }, `${source}/${id}`),
+  const deadLetterSections = all.map(({ app, type, source, deadLetters }) => {
+    const failed = deadLetters.map(({ id, revision, commits, error }) => [
+      link(PATHS.entity, { app, type: source, id, revision }, `${source}/${id}`),
       error,
       count(commits - 1),
-      action(urlOf('/consumers', { app, kind: type, id, skip: revision }), `Go on without commit ${revision}`, { isFinal: true }),
+      action(urlOf('/consumers', { app, type, id, skip: revision }), `Skip revision ${revision}`, { isIrreversible: true }),
     ])
-    const retry = action(urlOf('/consumers', { app, kind: type }), 'Try all of them again now')
+    const retry = action(urlOf('/consumers', { app, type }), 'Retry all now')
     return (
-      held.length > 0 &&
-      html`<h2>Set aside by ${type}</h2>${retry}${table(['Entity', 'Error', 'Waiting behind it', ''], held)}`
+      failed.length > 0 &&
+      html`<h2>Dead letters of ${type}</h2>${retry}${table(['Entity', 'Error', 'Later commits waiting', ''], failed)}`
     )
   })
-  const headings = ['App', 'Consumer', 'Of', 'Parts', 'Commits behind', 'Set aside', 'Gaps in history']
-  return { title: 'Consumers', body: [table(headings, rows, 'No host has run a consumer yet.'), troubles] }
+  const headings = ['App', 'Consumer', 'Source', 'Partitions', 'Lag (commits)', 'Dead letters', 'Retention gaps']
+  return { title: 'Consumers', body: [table(headings, rows, 'No consumers are registered yet.'), deadLetterSections] }
 }
 
-export async function repairConsumer(visit: Visit): Promise<string> {
-  const { type } = await visit.kind('consumer')
-  const n = visit.number('skip')
-  await visit.withApp((app) =>
-    n === undefined ? app.consumer(type).retry() : app.consumer(type).skip(visit.text('id'), n),
+/** Skips the dead letter named by the `id` and `skip` parameters, or otherwise retries all of them. */
+export async function repairConsumer(request: ConsoleRequest): Promise<string> {
+  const { type } = await request.storedType('consumer')
+  const revision = request.number('skip')
+  await request.withApp((app) =>
+    revision === undefined ? app.consumer(type).retry() : app.consumer(type).skip(request.text('id'), revision),
   )
-  return n === undefined ? `${type} is trying them again.` : `${type} goes on without commit ${n}.`
+  return revision === undefined ? `Retrying the dead letters of ${type}.` : `${type} skipped revision ${revision}.`
 }

@@ -2,30 +2,43 @@ import type { Version } from '../../../common/base/ids.js'
 import { versionMs } from '../../../common/base/version.js'
 import { keyFromJson, keyToJson } from '../../../client/data/key-json.js'
 import { encodeBound } from '../../../client/data/keys.js'
-import type { Entry, KeyInput } from '../../../client/index.js'
-import { storedSpan } from '../../../client/scans/spans.js'
+import type { Entry, Holdfast, KeyInput } from '../../../client/index.js'
+import { hiddenSpan, type SpanOptions, storedSpan } from '../../../client/scans/spans.js'
 import { html } from '../html.js'
 import { field, link, type Page, search, table, time, value } from '../layout.js'
-import { PAGE_ROWS, type Visit } from '../visit.js'
+import { PAGE_ROWS, type ConsoleRequest } from '../request.js'
 
-export async function dataPage(visit: Visit): Promise<Page> {
-  const text = visit.optional('prefix')
-  const prefix = text?.startsWith('[') ? (visit.json('prefix', keyFromJson) as KeyInput) : text
-  const start = visit.json('start', keyFromJson) as KeyInput | undefined
-  const entries: Entry[] = []
-  const all = prefix === undefined ? {} : { prefix }
-  const { end } = storedSpan(all)
-  for await (const entry of visit.db.scan({ ...(start === undefined ? all : { start }), limit: PAGE_ROWS + 1 })) {
-    if (encodeBound(entry.key) < end) entries.push(entry)
-  }
+/** Lists the user's keys and values, optionally under a string or tuple prefix. */
+export async function dataPage(request: ConsoleRequest): Promise<Page> {
+  const text = request.optional('prefix')
+  const prefix = text?.startsWith('[') ? (request.json('prefix', keyFromJson) as KeyInput) : text
+  const start = request.json('start', keyFromJson) as KeyInput | undefined
+  const entries = await readEntries(request.db, prefix, start)
   const keyText = ({ key }: Entry) => JSON.stringify(keyToJson(key))
   const [next] = entries.splice(PAGE_ROWS)
   const rows = entries.map((entry) => {
     return [html`<code>${keyText(entry)}</code>`, value(entry.value), time(versionMs(entry.version as Version))]
   })
-  const body = html`${search('/data', {}, field('Keys that begin with', 'prefix', text), 'Show')}
-<p class="dim">Text, or a tuple such as ["user", 7]. ${link('/data', {}, 'All strings')} · ${link('/data', { prefix: '[]' }, 'All tuples')}</p>
-${table(['Key', 'Value', 'Written'], rows, text === undefined ? 'No key is a string. Entities and runs are among the tuples.' : 'No such key.')}
+  const body = html`${search('/data', {}, field('Key prefix', 'prefix', text), 'Show')}
+<p class="dim">Enter text, or a tuple such as ["user", 7]. The internal rows of entities, workflows and consumers are hidden.</p>
+${table(['Key', 'Value', 'Last written'], rows, 'No keys found.')}
 <p>${next && link('/data', { prefix: text, start: keyText(next) }, 'More keys')}</p>`
   return { title: 'Data', body }
+}
+
+/** Reads a page of entries and the first entry of the next page. `start` is given for every page but the first. */
+async function readEntries(db: Holdfast, prefix?: KeyInput, start?: KeyInput): Promise<Entry[]> {
+  const selection: SpanOptions = prefix === undefined ? { keyType: 'all' } : { prefix }
+  const span = storedSpan(selection)
+  const includeInternal = hiddenSpan(span, {}) === undefined
+  const scans: SpanOptions[] = [start === undefined ? selection : { start, includeInternal }]
+  // A scan with a start key covers one key type, and tuples sort after strings and bytes.
+  if (prefix === undefined && start !== undefined && !Array.isArray(start)) scans.push({ keyType: 'tuple' })
+  const entries: Entry[] = []
+  for (const scan of scans) {
+    for await (const entry of db.scan({ ...scan, limit: PAGE_ROWS + 1 })) {
+      if (encodeBound(entry.key) >= span.end || entries.push(entry) > PAGE_ROWS) return entries
+    }
+  }
+  return entries
 }

@@ -1,25 +1,26 @@
 import { describeBusy, describeOperation, describePlacement, describeSize, formatMebibytes } from '../../../common/base/placement.js'
 import type { PlacementOperation } from '../../../client/index.js'
 import { html } from '../html.js'
-import { badge, count, lines, link, type Page, table } from '../layout.js'
-import { PAGE_ROWS, type Visit } from '../visit.js'
+import { badge, count, lines, link, PATHS, type Page, table } from '../layout.js'
+import { PAGE_ROWS, type ConsoleRequest } from '../request.js'
 
-const DONE_ROWS = 15
+const RECENT_OPERATIONS = 15
 
-export async function placementPage({ db }: Visit): Promise<Page> {
+/** Shows how replicas are spread over the nodes, and what the allocator is doing. */
+export async function placementPage({ db }: ConsoleRequest): Promise<Page> {
   const report = await db.cluster.placement()
   const { nodes, running, completed, problems } = report
-  const most = Math.max(...nodes.map(({ replicas }) => replicas))
+  const max = Math.max(...nodes.map(({ replicas }) => replicas))
   const rows = nodes.map(({ id, health, membership, locality, replicas, bytes, leaders, load, busyPercent }) => {
     const moves = (end: 'from' | 'to', word: string) => {
-      const { length } = running.filter((order) => order.kind === 'move' && order[end] === id)
+      const { length } = running.filter((operation) => operation.kind === 'move' && operation[end] === id)
       return length > 0 && html` <span class="badge busy">${length} ${word}</span>`
     }
     return [
       id,
       [membership !== 'decommissioned' && badge(health), ' ', membership !== 'active' && badge(membership)],
       locality.join(', '),
-      html`<meter max="${most}" value="${replicas}"></meter> ${count(replicas)}${moves('to', 'coming')}${moves('from', 'going')}`,
+      html`<meter max="${max}" value="${replicas}"></meter> ${count(replicas)}${moves('to', 'incoming')}${moves('from', 'outgoing')}`,
       formatMebibytes(bytes),
       count(leaders),
       count(load),
@@ -28,29 +29,29 @@ export async function placementPage({ db }: Visit): Promise<Page> {
   })
   const problemRows = problems.slice(0, PAGE_ROWS).map(({ range, reason }) => [rangeLink(range), reason])
   const body = html`<p>${describePlacement(report)}</p>
-${table(['Node', 'State', 'Failure domains', 'Replicas', 'Size', 'Leaders', 'Load', 'Busy'], rows)}
+${table(['Node', 'State', 'Locality', 'Replicas', 'Size', 'Leaders', 'Load', 'Busy'], rows)}
 ${problems.length > 0 && html`<h2>Problems</h2>${table(['Range', 'Problem'], problemRows)}`}
-<h2>Under way</h2>${ordersTable(running)}
-<h2>Done lately</h2>${ordersTable(completed.slice(0, DONE_ROWS))}`
+<h2>Running operations</h2>${operationsTable(running)}
+<h2>Recent operations</h2>${operationsTable(completed.slice(0, RECENT_OPERATIONS))}`
   return { title: 'Placement', body }
 }
 
-export async function rangePage(visit: Visit): Promise<Page> {
-  const id = visit.number('id') ?? 1
-  return { title: `Range ${id}`, body: lines(await visit.db.cluster.explain(id)) }
+export async function rangePage(request: ConsoleRequest): Promise<Page> {
+  const id = request.number('id') ?? 1
+  return { title: `Range ${id}`, body: lines(await request.db.cluster.explain(id)) }
 }
 
 export function rangeLink(id: number) {
-  return link('/range', { id }, id)
+  return link(PATHS.range, { id }, id)
 }
 
-function ordersTable(orders: readonly PlacementOperation[]) {
-  const rows = orders.map((order) => [
-    rangeLink(order.range),
-    describeOperation(order),
-    describeSize(order),
-    order.rule,
-    order.reason,
+function operationsTable(operations: readonly PlacementOperation[]) {
+  const rows = operations.map((operation) => [
+    rangeLink(operation.range),
+    describeOperation(operation),
+    describeSize(operation),
+    operation.rule,
+    operation.reason,
   ])
-  return table(['Range', 'Order', 'Size', 'Rule', 'Why'], rows, 'Nothing.')
+  return table(['Range', 'Operation', 'Size', 'Rule', 'Reason'], rows)
 }

@@ -1,6 +1,6 @@
 import { expectArgument } from '../../../common/base/arguments.js'
 import type { TupleElement } from '../../../common/base/tuple.js'
-import { partId, partOf } from '../../consumer/part.js'
+import { partitionId, partitionOf } from '../../consumer/partition.js'
 import type { ConsumerStatus, ConsumerHandle } from '../../consumer/types.js'
 import { expectId } from '../../entity/definition.js'
 import { RejectedError } from '../../entity/outcome.js'
@@ -12,11 +12,11 @@ import { type AppContext, callBuiltIn, builtInTypeName, requireEntityType } from
 /** Implements `app.consumer`. Reads go to the store, and repairs to the hosts that own the partitions. */
 export class ConsumerClient implements ConsumerHandle {
   readonly #context: AppContext
-  readonly #kind: string
+  readonly #name: string
 
-  constructor(context: AppContext, of: unknown) {
+  constructor(context: AppContext, consumer: unknown) {
     this.#context = context
-    this.#kind = builtInTypeName('consumer', of)
+    this.#name = builtInTypeName('consumer', consumer)
   }
 
   async status(): Promise<ConsumerStatus> {
@@ -25,34 +25,34 @@ export class ConsumerClient implements ConsumerHandle {
 
   async *rows<T>(prefix: RowKey = []): AsyncGenerator<{ partition: number; key: TupleElement[]; value: T }> {
     expectArgument('the prefix', prefix, 'an array')
-    for (const group of shardsOf(await this.#stored())) {
-      for await (const { key, value } of this.#context.db.scan<T>({ prefix: keys.index(group, 'rows', ...prefix) })) {
-        yield { partition: group[2], key: (key as RowKey).slice(2), value }
+    for (const shard of shardsOf(await this.#stored())) {
+      for await (const { key, value } of this.#context.db.scan<T>({ prefix: keys.index(shard, 'rows', ...prefix) })) {
+        yield { partition: shard[2], key: (key as RowKey).slice(2), value }
       }
     }
   }
 
   async retry(): Promise<void> {
     const stored = await this.#stored()
-    await Promise.all(shardsOf(stored).map(([, , partition]) => this.#call(partId(partition, stored.shards), 'retry')))
+    await Promise.all(shardsOf(stored).map(([, , partition]) => this.#call(partitionId(partition, stored.shards), 'retry')))
   }
 
-  async skip(id: string, n: number): Promise<void> {
+  async skip(id: string, revision: number): Promise<void> {
     expectId('the id', id)
-    expectArgument('n', n, 'a whole number from 1')
-    const held = (await this.status()).deadLetters.find((each) => each.id === id)
-    if (held !== undefined && held.revision > n)
-      throw new RejectedError('NOT_FOUND', `the first dead letter of ${id} is revision ${held.revision}, not ${n}`)
-    const { shards: parts, source } = await this.#stored()
+    expectArgument('n', revision, 'a whole number from 1')
+    const deadLetters = (await this.status()).deadLetters.find((each) => each.id === id)
+    if (deadLetters !== undefined && deadLetters.revision > revision)
+      throw new RejectedError('NOT_FOUND', `the first dead letter of ${id} is revision ${deadLetters.revision}, not ${revision}`)
+    const { shards: partitions, source } = await this.#stored()
     const { shards } = await requireEntityType(this.#context, 'entity', source!)
-    await this.#call(partId(partOf(shardNumber(id, shards), { groups: shards, parts }), parts), 'skip', id, n)
+    await this.#call(partitionId(partitionOf(shardNumber(id, shards), { shards, partitions }), partitions), 'skip', id, revision)
   }
 
   #call(id: string, command: string, ...args: unknown[]): Promise<unknown> {
-    return callBuiltIn(this.#context, { category: 'consumer', type: this.#kind, id }, command, args)
+    return callBuiltIn(this.#context, { category: 'consumer', type: this.#name, id }, command, args)
   }
 
   #stored() {
-    return requireEntityType(this.#context, 'consumer', this.#kind)
+    return requireEntityType(this.#context, 'consumer', this.#name)
   }
 }

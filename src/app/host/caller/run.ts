@@ -7,7 +7,7 @@ import { encodeChecked } from '../../entity/values.js'
 import { checkGraph } from '../../workflow/graph.js'
 import type { HistoryEvent, RunGraph } from '../../workflow/types.js'
 import { workflowOf } from '../../workflow/workflow.js'
-import { readAudit, readGraph } from '../inspect/runs.js'
+import { readHistory, readGraph } from '../inspect/runs.js'
 import type { Run, StartOptions } from '../run-types.js'
 import { type AppContext, callBuiltIn, builtInTypeName, requireEntityType } from './built-in.js'
 
@@ -17,12 +17,12 @@ const RESULT_TIMEOUT_MS_MAX = 600_000
  * Implements `app.start`. Given a definition, it builds the graph in this process; given a name, it leaves that to the
  * host.
  */
-export async function startRun(context: AppContext, of: unknown, input: unknown, options: StartOptions = {}): Promise<Run> {
+export async function startRun(context: AppContext, workflow: unknown, input: unknown, options: StartOptions = {}): Promise<Run> {
   expectOptions(options, { id: 'a string or nothing', fairnessKey: 'a string or nothing' })
   const { id = context.newCallId(), fairnessKey = '' } = options
   if (fairnessKey !== '') expectId('fairnessKey', fairnessKey)
-  const run = new RunHandle(context, of, id)
-  const graph = typeof of === 'string' ? undefined : workflowOf(of).graphOf(input)
+  const run = new RunHandle(context, workflow, id)
+  const graph = typeof workflow === 'string' ? undefined : workflowOf(workflow).graphOf(input)
   if (graph !== undefined) checkGraph(graph)
   const args = encodeChecked('the graph and input', [input, fairnessKey, graph], context.limits)
   await callBuiltIn(context, { category: 'workflow', type: run.workflow, id, createsEntity: id !== options.id }, 'start', args)
@@ -38,8 +38,8 @@ export class RunHandle implements Run {
   readonly id: string
   readonly #context: AppContext
 
-  constructor(context: AppContext, of: unknown, id: string) {
-    this.workflow = builtInTypeName('workflow', of)
+  constructor(context: AppContext, workflow: unknown, id: string) {
+    this.workflow = builtInTypeName('workflow', workflow)
     expectId('the id', id)
     this.id = id
     this.#context = context
@@ -49,7 +49,7 @@ export class RunHandle implements Run {
     const { requests, polls } = this.#context
     const { timeout = this.#context.timeoutMs, ...others } = options
     const isEndless = timeout === Number.POSITIVE_INFINITY
-    expectOptions(isEndless ? others : options, { timeout: 'a string or a number or nothing' })
+    expectOptions(isEndless ? others : options, { timeout: 'a duration or nothing' })
     const waitMs = isEndless ? null : durationMs('timeout', timeout, { minMs: 1, maxMs: RESULT_TIMEOUT_MS_MAX })
     const pending = requests.query({ op: 'result', type: this.workflow, id: this.id }, waitMs)
     const end = () => pending.fail({ code: 'CANCELLED', message: 'the app was closed while waiting for the result; the run continues' })
@@ -66,17 +66,17 @@ export class RunHandle implements Run {
     }
   }
 
-  async signal(event: string, data?: unknown, options: Parameters<Run['signal']>[2] = {}): Promise<void> {
+  async signal(name: string, data?: unknown, options: Parameters<Run['signal']>[2] = {}): Promise<void> {
     expectOptions(options, { at: 'a number or a Date or nothing' })
-    await this.#call('signal', event, data, Math.max(0, Math.ceil(Number(options.at ?? 0))))
+    await this.#call('signal', name, data, Math.max(0, Math.ceil(Number(options.at ?? 0))))
   }
 
   async override(name: string, data: unknown): Promise<void> {
     await this.#call('override', name, data)
   }
 
-  async replay(event: string, data: unknown): Promise<void> {
-    await this.#call('replay', event, data)
+  async replay(name: string, data: unknown): Promise<void> {
+    await this.#call('replay', name, data)
   }
 
   retry(task?: string): Promise<number> {
@@ -96,7 +96,7 @@ export class RunHandle implements Run {
   }
 
   async history(): Promise<HistoryEvent[]> {
-    return readAudit(this.#context.db, await this.#key())
+    return readHistory(this.#context.db, await this.#key())
   }
 
   #call(command: string, ...args: unknown[]): Promise<unknown> {

@@ -9,12 +9,12 @@ import type { RunSummary, Run, RunCounts, RunFilter, RunList } from '../run-type
 import { type AppContext, builtInTypeName, requireEntityType } from './built-in.js'
 import { RunHandle } from './run.js'
 
-const CALLS_AT_ONCE = 128
+const BULK_CONCURRENCY = 128
 
 /** Implements `app.listRuns`. It searches the run indexes in the store, and makes one call per run for bulk changes. */
-export class RunSet implements RunList {
+export class RunQuery implements RunList {
   readonly #context: AppContext
-  readonly #kind: string
+  readonly #workflow: string
   readonly #filter: RunFilter
 
   constructor(context: AppContext, filter: RunFilter) {
@@ -33,7 +33,7 @@ export class RunSet implements RunList {
       expectArgument('after.updatedAt', after.updatedAt, 'a whole number')
     }
     this.#context = context
-    this.#kind = builtInTypeName('workflow', filter.workflow)
+    this.#workflow = builtInTypeName('workflow', filter.workflow)
     this.#filter = filter
   }
 
@@ -53,8 +53,8 @@ export class RunSet implements RunList {
     return this.#forEachOpen((run) => run.terminate().then(() => true))
   }
 
-  async *#search(among: readonly RunStatus[]): AsyncGenerator<RunSummary> {
-    const statuses = among.filter((each) => each === (this.#filter.status ?? each))
+  async *#search(candidates: readonly RunStatus[]): AsyncGenerator<RunSummary> {
+    const statuses = candidates.filter((each) => each === (this.#filter.status ?? each))
     yield* searchRuns(this.#context.db, await this.#stored(), statuses, this.#filter)
   }
 
@@ -63,23 +63,23 @@ export class RunSet implements RunList {
    * newest end of the index, which the search has already passed.
    */
   async #forEachOpen(action: (run: Run) => Promise<boolean>): Promise<number> {
-    const found = this.#search(RUN_STATUSES.filter((is) => !isFinished(is)))
+    const found = this.#search(RUN_STATUSES.filter((status) => !isFinished(status)))
     let count = 0
-    const takeSome = async () => {
+    const processRuns = async () => {
       for await (const { id } of found) {
         try {
-          if (await action(new RunHandle(this.#context, this.#kind, id))) count++
+          if (await action(new RunHandle(this.#context, this.#workflow, id))) count++
         } catch (error) {
           // A rejection means that the run has finished in the meantime.
           if (!(error instanceof RejectedError)) throw error
         }
       }
     }
-    await Promise.all(Array.from({ length: CALLS_AT_ONCE }, takeSome))
+    await Promise.all(Array.from({ length: BULK_CONCURRENCY }, processRuns))
     return count
   }
 
   #stored(): Promise<StoredEntityType> {
-    return requireEntityType(this.#context, 'workflow', this.#kind)
+    return requireEntityType(this.#context, 'workflow', this.#workflow)
   }
 }

@@ -2,7 +2,7 @@ import { expectArgument, invalidArgument } from '../../../common/base/arguments.
 import { HoldfastError } from '../../../common/base/errors.js'
 import { decodeTuple, encodeTuple } from '../../../common/base/tuple.js'
 import type { ConsumerDefinition } from '../../consumer/consumer.js'
-import type { PartTurn } from '../../consumer/part.js'
+import type { PartitionContext } from '../../consumer/partition.js'
 import type { ConsumerContext } from '../../consumer/types.js'
 import { definitionOf, expectId, type Handler } from '../../entity/definition.js'
 import { type Commit, keys, type RowKey, type RowWrite } from '../../entity/rows.js'
@@ -15,10 +15,10 @@ const KEY_BYTES_MAX = 1_024
 const MESSAGE_BYTES = 128
 
 /** The writes and messages of one call of a consumer's handler, buffered until they are committed. */
-export class Effects {
+export class BatchEffects {
   /** The last write to each row, by encoded key. */
   readonly rows = new Map<string, RowWrite>()
-  readonly sends: ((turn: PartTurn) => void)[] = []
+  readonly sends: ((ctx: PartitionContext) => void)[] = []
   rowBytes = 0
   messageBytes = 0
 }
@@ -28,62 +28,62 @@ export class Effects {
  *
  * @throws Whatever the handler throws, or HoldfastError `DEADLINE_EXCEEDED` or `CANCELLED`.
  */
-export async function runHandler(group: Shard, commits: readonly StoredCommit[], stop: AbortSignal): Promise<Effects> {
-  const { handler, timeoutMs } = group.definition as ConsumerDefinition
-  const effects = new Effects()
+export async function runHandler(shard: Shard, commits: readonly StoredCommit[], stop: AbortSignal): Promise<BatchEffects> {
+  const { handler, timeoutMs } = shard.definition as ConsumerDefinition
+  const effects = new BatchEffects()
   if (commits.length === 0) return effects
-  const batch = commits.map(({ id, n, bytes }) => {
+  const batch = commits.map(({ id, revision, bytes }) => {
     const { timeMs, events } = decode<Commit>(bytes)
-    return { id, revision: n, timestamp: timeMs, events }
+    return { id, revision, timestamp: timeMs, events }
   })
   const controller = new AbortController()
   const { signal } = controller
   const onStop = () => controller.abort(stop.reason)
-  const cancel = group.host.ports.clock.setTimer(timeoutMs, () => {
+  const cancel = shard.host.ports.clock.setTimer(timeoutMs, () => {
     controller.abort(new HoldfastError('DEADLINE_EXCEEDED', `the handler timed out after ${timeoutMs} ms`))
   })
-  let isOver = false
-  const open = () => {
-    if (!isOver) return effects
+  let isFinished = false
+  const activeEffects = () => {
+    if (!isFinished) return effects
     throw new HoldfastError('COMMAND_FAILED', 'this batch has finished; use the context only while the handler is running')
   }
   stop.addEventListener('abort', onStop)
   try {
     await new Promise((resolve, reject) => {
       signal.addEventListener('abort', () => reject(signal.reason))
-      Promise.resolve(handler(batch, outputOf(group, open, signal))).then(resolve, reject)
+      Promise.resolve(handler(batch, createContext(shard, activeEffects, signal))).then(resolve, reject)
     })
     return effects
   } finally {
-    isOver = true
+    isFinished = true
     cancel()
     stop.removeEventListener('abort', onStop)
   }
 }
 
-function outputOf(group: Shard, open: () => Effects, signal: AbortSignal): ConsumerContext {
-  const { db, limits } = group.host.ports
-  const locate = (given: RowKey) => {
-    expectArgument('the key', given, 'an array')
-    const slot = encodeTuple(given)
-    if (slot.length === 0 || slot.length > KEY_BYTES_MAX) throw invalidArgument('the key', given, '1 byte to 1 KiB')
-    return { slot, key: keys.index(group.key, 'rows', ...decodeTuple(slot)) }
+function createContext(shard: Shard, activeEffects: () => BatchEffects, signal: AbortSignal): ConsumerContext {
+  const { db, limits } = shard.host.ports
+  const locate = (userKey: RowKey) => {
+    expectArgument('the key', userKey, 'an array')
+    const encodedKey = encodeTuple(userKey)
+    if (encodedKey.length === 0 || encodedKey.length > KEY_BYTES_MAX) throw invalidArgument('the key', userKey, '1 byte to 1 KiB')
+    return { slot: encodedKey, key: keys.index(shard.key, 'rows', ...decodeTuple(encodedKey)) }
   }
-  const write = (given: RowKey, value: Uint8Array | null) => {
-    const { slot, key } = locate(given)
-    const effects = open()
-    const before = effects.rows.get(slot)
-    effects.rowBytes += (value?.length ?? 0) + (before === undefined ? slot.length : -(before.value?.length ?? 0))
-    effects.rows.set(slot, { key, value })
+  const write = (userKey: RowKey, value: Uint8Array | null) => {
+    const { slot: encodedKey, key } = locate(userKey)
+    const effects = activeEffects()
+    const before = effects.rows.get(encodedKey)
+    effects.rowBytes += (value?.length ?? 0) + (before === undefined ? encodedKey.length : -(before.value?.length ?? 0))
+    effects.rows.set(encodedKey, { key, value })
   }
   return {
-    partition: group.key[2],
+    partition: shard.key[2],
     signal,
     put: (key, value) => write(key, encodeChecked('a row', value, limits)),
     delete: (key) => write(key, null),
-    async get<T>(given: RowKey) {
-      const { slot, key } = locate(given)
-      const value = open().rows.get(slot)?.value
+    async get<T>(userKey: RowKey) {
+      const { slot: encodedKey, key } = locate(userKey)
+      const value = activeEffects().rows.get(encodedKey)?.value
       if (value === undefined) return db.get<T>(key)
       return value === null ? undefined : decode<T>(value)
     },
@@ -91,13 +91,13 @@ function outputOf(group: Shard, open: () => Effects, signal: AbortSignal): Consu
       const { type, commands } = definitionOf(receiver, 'the receiver')
       expectId("the receiver's id", id)
       const sender = (name: string, ...args: unknown[]) => {
-        const effects = open()
+        const effects = activeEffects()
         // Nest the arguments as deeply as the commit will, so that a depth error surfaces here and not while
         // committing.
-        const bytes = encodeChecked('a message', [[[args]], group.key, type, id, name], limits)
+        const bytes = encodeChecked('a message', [[[args]], shard.key, type, id, name], limits)
         effects.messageBytes += MESSAGE_BYTES + bytes.length
-        effects.sends.push((turn) =>
-          (turn.send(receiver, id) as Record<string, Handler>)[name]!(...decode<[[[unknown[]]]]>(bytes)[0][0][0]),
+        effects.sends.push((ctx) =>
+          (ctx.send(receiver, id) as Record<string, Handler>)[name]!(...decode<[[[unknown[]]]]>(bytes)[0][0][0]),
         )
       }
       return Object.fromEntries([...commands.keys()].map((name) => [name, sender.bind(null, name)])) as never

@@ -1,18 +1,18 @@
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Change, Holdfast } from '../../../client/types.js'
 import type { ConsumerDefinition } from '../../consumer/consumer.js'
-import { type CommitName, type Cursor, compareCommits, isConsumed, type Offset, partOf } from '../../consumer/part.js'
+import { type CommitId, type ShardPosition, compareCommits, isConsumed, type ConsumerOffset, partitionOf } from '../../consumer/partition.js'
 import { type Commit, type ShardKey, type ShardRecord, keys, type RowKey, shardOfRow } from '../../entity/rows.js'
 import { decode } from '../../entity/values.js'
 import { shardsOf } from '../inspect/lists.js'
 import type { AppPorts } from '../ports.js'
 
-const NOTHING: Cursor = { after: 0, changes: 0 }
+const START_POSITION: ShardPosition = { after: 0, changes: 0 }
 const PAGE_ROWS = 1_000
 /** Errors after which a watch cursor is unusable, so that the reader must catch up by scanning. */
-const EXPIRED: readonly string[] = ['COMPACTED', 'WRONG_CLUSTER', 'DATA_LOSS']
+const CURSOR_EXPIRED_CODES: readonly string[] = ['COMPACTED', 'WRONG_CLUSTER', 'DATA_LOSS']
 
-export interface StoredCommit extends CommitName {
+export interface StoredCommit extends CommitId {
   readonly bytes: Uint8Array
 }
 
@@ -20,12 +20,12 @@ export interface StoredCommit extends CommitName {
  * One unit of progress: possibly a commit, and how the offset changes once this item and all earlier ones are consumed.
  * A batch can therefore end at any item.
  */
-export interface Item {
+export interface SourceItem {
   readonly commit?: StoredCommit
-  readonly cursor?: readonly [group: number, Cursor]
-  readonly token?: string | null
+  readonly position?: readonly [shard: number, ShardPosition]
+  readonly watchCursor?: string | null
   /** Set if retention has deleted the commits just before this one. */
-  readonly gap?: CommitName
+  readonly gap?: CommitId
 }
 
 /**
@@ -35,89 +35,89 @@ export interface Item {
  * the version that the shard record has afterwards. Scan and watch therefore overlap without a gap, and the shard
  * positions filter out the duplicates.
  */
-export class Source {
+export class SourceReader {
   readonly #ports: AppPorts
-  readonly #groups: readonly ShardKey[]
-  readonly #cursors: Record<number, Cursor>
-  readonly #token: string | null
+  readonly #shards: readonly ShardKey[]
+  readonly #positions: Record<number, ShardPosition>
+  readonly #watchCursor: string | null
 
-  constructor(ports: AppPorts, groups: readonly ShardKey[], { token, cursors }: Offset) {
+  constructor(ports: AppPorts, shards: readonly ShardKey[], { watchCursor, positions }: ConsumerOffset) {
     this.#ports = ports
-    this.#groups = groups
-    this.#cursors = { ...cursors }
-    this.#token = token
+    this.#shards = shards
+    this.#positions = { ...positions }
+    this.#watchCursor = watchCursor
   }
 
-  async *read(signal: AbortSignal): AsyncGenerator<Item[], never> {
+  async *read(signal: AbortSignal): AsyncGenerator<SourceItem[], never> {
     const { db } = this.#ports
-    for (let from = this.#token; ; from = null) {
+    for (let from = this.#watchCursor; ; from = null) {
       if (from === null) {
         // Clear the stored cursor first. A watch cannot resume from a mid-scan position, and after a restart another
         // replica might still accept the old cursor.
-        yield [{ token: null }]
-        from = await newToken(db, this.#groups)
-        const oldestFirst = this.#groups.toSorted((a, b) => this.#cursorOf(a[2]).after - this.#cursorOf(b[2]).after)
-        for (const group of oldestFirst) yield* this.#catchUp(group)
-        yield [{ token: from }]
+        yield [{ watchCursor: null }]
+        from = await newWatchCursor(db, this.#shards)
+        const oldestFirst = this.#shards.toSorted((a, b) => this.#positionOf(a[2]).after - this.#positionOf(b[2]).after)
+        for (const shard of oldestFirst) yield* this.#catchUp(shard)
+        yield [{ watchCursor: from }]
       }
       try {
         for await (const { changes, cursor } of db.watch<Uint8Array>({
-          ...spanOf(this.#groups),
+          ...spanOf(this.#shards),
           from,
           signal,
           raw: true,
         })) {
-          yield [...this.#itemsOf(changes), { token: cursor }]
+          yield [...this.#itemsOf(changes), { watchCursor: cursor }]
         }
       } catch (error) {
-        if (!(error instanceof HoldfastError && EXPIRED.includes(error.code))) throw error
+        if (!(error instanceof HoldfastError && CURSOR_EXPIRED_CODES.includes(error.code))) throw error
       }
     }
   }
 
-  *#itemsOf(changes: readonly Change<Uint8Array>[]): Generator<Item> {
+  *#itemsOf(changes: readonly Change<Uint8Array>[]): Generator<SourceItem> {
     const rows = changes.flatMap((change) => {
       const key = change.key as RowKey
       // The shard record is written in every batch of commits. The empty id sorts it after them.
-      const name = key.length === 1 ? { id: '', n: 0 } : commitAt(key)
-      return change.deleted || name === null ? [] : [{ ...change, name, group: shardOfRow(key)[2] }]
+      const name = key.length === 1 ? { id: '', revision: 0 } : commitAt(key)
+      return change.deleted || name === null ? [] : [{ ...change, name, shard: shardOfRow(key)[2] }]
     })
     rows.sort((a, b) => a.version - b.version || compareCommits(a.name, b.name))
-    for (const { group, name, version, value } of rows) {
-      if (isConsumed(this.#cursorOf(group), name, version)) continue
-      if (name.id === '') yield this.#move(group, { after: version, changes: decode<ShardRecord>(value).changes ?? 0 })
-      else yield this.#take(group, { ...name, bytes: value }, { after: version - 1, upTo: version })
+    for (const { shard, name, version, value } of rows) {
+      if (isConsumed(this.#positionOf(shard), name, version)) continue
+      if (name.id === '') yield this.#advanceTo(shard, { after: version, changes: decode<ShardRecord>(value).changes ?? 0 })
+      else yield this.#commitItem(shard, { ...name, bytes: value }, { after: version - 1, upTo: version })
     }
   }
 
-  async *#catchUp(group: ShardKey): AsyncGenerator<Item[]> {
-    const { partly } = this.#cursorOf(group[2])
-    if (partly !== undefined) yield* this.#scan(group, partly.upTo)
-    const head = await presentCursor(this.#ports.db, group)
-    const { after, changes } = this.#cursorOf(group[2])
-    if (head.after > after && (head.changes !== changes || after === 0)) yield* this.#scan(group, head.after)
-    yield [this.#move(group[2], head)]
+  async *#catchUp(shard: ShardKey): AsyncGenerator<SourceItem[]> {
+    const { partial } = this.#positionOf(shard[2])
+    if (partial !== undefined) yield* this.#scan(shard, partial.upTo)
+    const current = await currentPosition(this.#ports.db, shard)
+    const { after, changes } = this.#positionOf(shard[2])
+    if (current.after > after && (current.changes !== changes || after === 0)) yield* this.#scan(shard, current.after)
+    yield [this.#advanceTo(shard[2], current)]
   }
 
   /**
    * Scans a shard's unconsumed commits up to version `upTo`. Each page is a separate scan, so a slow handler does not
    * hold back MVCC garbage collection.
    */
-  async *#scan(shard: ShardKey, upTo: number): AsyncGenerator<Item[]> {
+  async *#scan(shard: ShardKey, upTo: number): AsyncGenerator<SourceItem[]> {
     const { db, limits } = this.#ports
-    const { after, partly } = this.#cursorOf(shard[2])
-    let last: CommitName | undefined = partly
-    let end: RowKey = partly === undefined ? [...keys.shardRecord(shard), []] : keys.commit({ shard, id: partly.id }, partly.n)
+    const { after, partial } = this.#positionOf(shard[2])
+    let last: CommitId | undefined = partial
+    let end: RowKey = partial === undefined ? [...keys.shardRecord(shard), []] : keys.commit({ shard, id: partial.id }, partial.revision)
     for (let hasMore = true; hasMore; ) {
-      const items: Item[] = []
+      const items: SourceItem[] = []
       let [rows, bytes] = [0, 0]
       hasMore = false
       const page = { start: keys.entity({ shard, id: '' }), end, limit: PAGE_ROWS, reverse: true, raw: true }
       for await (const { key, value, version } of db.scan<Uint8Array>(page)) {
         const name = commitAt(key as RowKey)
         if (name !== null && version > after) {
-          if (name.n !== (last?.id === name.id ? last.n + 1 : 1)) items.push({ gap: name })
-          if (version <= upTo) items.push(this.#take(shard[2], { ...name, bytes: value }, { after, upTo }))
+          if (name.revision !== (last?.id === name.id ? last.revision + 1 : 1)) items.push({ gap: name })
+          if (version <= upTo) items.push(this.#commitItem(shard[2], { ...name, bytes: value }, { after, upTo }))
         }
         last = name ?? last
         end = key as RowKey
@@ -127,33 +127,33 @@ export class Source {
       }
       yield items
     }
-    yield [this.#move(shard[2], { after: upTo, changes: this.#cursorOf(shard[2]).changes })]
+    yield [this.#advanceTo(shard[2], { after: upTo, changes: this.#positionOf(shard[2]).changes })]
   }
 
-  #take(group: number, commit: StoredCommit, { after, upTo }: { after: number; upTo: number }): Item {
+  #commitItem(shard: number, commit: StoredCommit, { after, upTo }: { after: number; upTo: number }): SourceItem {
     const hasEvents = decode<Commit>(commit.bytes).events !== undefined
-    const changes = this.#cursorOf(group).changes + (hasEvents ? 1 : 0)
-    const item = this.#move(group, { after, partly: { id: commit.id, n: commit.n, upTo }, changes })
+    const changes = this.#positionOf(shard).changes + (hasEvents ? 1 : 0)
+    const item = this.#advanceTo(shard, { after, partial: { id: commit.id, revision: commit.revision, upTo }, changes })
     return hasEvents ? { ...item, commit } : item
   }
 
-  #move(group: number, cursor: Cursor): Item {
-    this.#cursors[group] = cursor
-    return { cursor: [group, cursor] }
+  #advanceTo(shard: number, cursor: ShardPosition): SourceItem {
+    this.#positions[shard] = cursor
+    return { position: [shard, cursor] }
   }
 
-  #cursorOf(group: number): Cursor {
-    return this.#cursors[group] ?? NOTHING
+  #positionOf(shard: number): ShardPosition {
+    return this.#positions[shard] ?? START_POSITION
   }
 }
 
-export function sourceGroups({ source, shards: parts }: ConsumerDefinition, [app, , part]: ShardKey): ShardKey[] {
+export function sourceShards({ source, shards: partitions }: ConsumerDefinition, [app, , partition]: ShardKey): ShardKey[] {
   const { type, shards } = source
-  return shardsOf({ app, type, shards }).filter((group) => partOf(group[2], { groups: shards, parts }) === part)
+  return shardsOf({ app, type, shards }).filter((shard) => partitionOf(shard[2], { shards, partitions }) === partition)
 }
 
-export async function readOrigin(db: Holdfast, key: RowKey): Promise<Offset> {
-  return (await db.get<Offset>(key)) ?? { token: null, cursors: {} }
+export async function readOrigin(db: Holdfast, key: RowKey): Promise<ConsumerOffset> {
+  return (await db.get<ConsumerOffset>(key)) ?? { watchCursor: null, positions: {} }
 }
 
 /**
@@ -161,33 +161,33 @@ export async function readOrigin(db: Holdfast, key: RowKey): Promise<Offset> {
  * partitions may start much later.
  */
 export async function writeOrigins(db: Holdfast, app: string, definition: ConsumerDefinition): Promise<void> {
-  for (const part of shardsOf({ app, ...definition })) {
-    const groups = sourceGroups(definition, part)
-    const token = await newToken(db, groups)
-    const cursors = await Promise.all(groups.map(async (group) => [group[2], await presentCursor(db, group)]))
-    const origin: Offset = { token, cursors: Object.fromEntries(cursors) }
-    const key = keys.origin(part, definition.source.type, definition.shards)
+  for (const partition of shardsOf({ app, ...definition })) {
+    const shards = sourceShards(definition, partition)
+    const watchCursor = await newWatchCursor(db, shards)
+    const positions = await Promise.all(shards.map(async (shard) => [shard[2], await currentPosition(db, shard)]))
+    const origin: ConsumerOffset = { watchCursor, positions: Object.fromEntries(positions) }
+    const key = keys.origin(partition, definition.source.type, definition.shards)
     await db.put(key, origin, { ifAbsent: true, codec: 'msgpack' }).catch((error) => {
       if (!(error instanceof HoldfastError) || error.code !== 'CONDITION_FAILED') throw error
     })
   }
 }
 
-async function presentCursor(db: Holdfast, group: ShardKey): Promise<Cursor> {
-  const head = await db.getEntry<ShardRecord>(keys.shardRecord(group))
-  return { after: head?.version ?? 0, changes: head?.value.changes ?? 0 }
+async function currentPosition(db: Holdfast, shard: ShardKey): Promise<ShardPosition> {
+  const record = await db.getEntry<ShardRecord>(keys.shardRecord(shard))
+  return { after: record?.version ?? 0, changes: record?.value.changes ?? 0 }
 }
 
-async function newToken(db: Holdfast, groups: readonly ShardKey[]): Promise<string> {
-  for await (const { cursor } of db.watch({ ...spanOf(groups), timeout: 10_000 })) return cursor
+async function newWatchCursor(db: Holdfast, shards: readonly ShardKey[]): Promise<string> {
+  for await (const { cursor } of db.watch({ ...spanOf(shards), timeout: 10_000 })) return cursor
   throw new HoldfastError('INTERNAL', 'the watch ended without returning a cursor')
 }
 
-function spanOf(groups: readonly ShardKey[]): { start: RowKey; end: RowKey } {
-  const [app, kind, first] = groups[0]!
-  return { start: keys.shardRecord([app, kind, first]), end: keys.shardRecord([app, kind, first + groups.length]) }
+function spanOf(shards: readonly ShardKey[]): { start: RowKey; end: RowKey } {
+  const [app, type, first] = shards[0]!
+  return { start: keys.shardRecord([app, type, first]), end: keys.shardRecord([app, type, first + shards.length]) }
 }
 
-function commitAt([, id, minusN, ...rest]: RowKey): CommitName | null {
-  return typeof id === 'string' && typeof minusN === 'number' && rest.length === 0 ? { id, n: -minusN } : null
+function commitAt([, id, negatedRevision, ...rest]: RowKey): CommitId | null {
+  return typeof id === 'string' && typeof negatedRevision === 'number' && rest.length === 0 ? { id, revision: -negatedRevision } : null
 }

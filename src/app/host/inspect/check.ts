@@ -6,10 +6,10 @@ import { type EntityDefinition, DEFINITION_OPTION_TYPES, definitionsIn, listedDe
 import { messageOf } from '../../entity/outcome.js'
 import { type Commit, type ShardKey, shardNumber, type ShardRecord, type ShardIndex, entityName, type PendingMessage, type Suspension, type RowKey, type DeadLetterMessage, type Snapshot, shardOfRow } from '../../entity/rows.js'
 import type { Message } from '../../entity/types.js'
-import { anyWorkflow } from '../../workflow/workflow.js'
+import { genericWorkflow } from '../../workflow/workflow.js'
 import { readAppRegistry } from '../routing/directory.js'
 import { LogCheck } from './check-log.js'
-import { MarksCheck } from './check-marks.js'
+import { RunIndexCheck } from './check-run-index.js'
 
 export interface CheckOptions extends AppDefinitions {
   /** Called for each entity, to check invariants of your own. Entities of one range are seen at the same moment. */
@@ -65,7 +65,7 @@ export async function check(db: Holdfast, app: string, options: CheckOptions = {
     if (stored === undefined) continue
     if (shard?.key[1] !== type || shard.key[2] !== number) {
       shard?.finish()
-      const definition = stored.category === 'workflow' ? anyWorkflow(type) : definitions.get(type)
+      const definition = stored.category === 'workflow' ? genericWorkflow(type) : definitions.get(type)
       shard = new ShardCheck(key, { shards: stored.shards, definition, onEntity: options.onEntity, result, nowMs })
     }
     shard.addRow(row)
@@ -88,7 +88,7 @@ class ShardCheck {
   readonly #context: CheckContext
   readonly #listed = new Set<string>()
   readonly #timerIndex = new Map<string, number>()
-  readonly #runIndexes = new MarksCheck()
+  readonly #runIndexes = new RunIndexCheck()
   #record: ShardRecord | undefined
   #log: LogCheck | null = null
   #newestVersion = 0

@@ -13,11 +13,11 @@ import {
   type Snapshot,
 } from '../../entity/rows.js'
 import { decode } from '../../entity/values.js'
-import { notFound } from '../../workflow/commands.js'
-import type { State } from '../../workflow/run.js'
-import { auditOf, graphOf } from '../../workflow/sight.js'
+import { runNotFound } from '../../workflow/commands.js'
+import type { RunEntityState } from '../../workflow/run.js'
+import { historyOf, graphOf } from '../../workflow/run-views.js'
 import type { HistoryEvent, RunGraph, RunStatus } from '../../workflow/types.js'
-import { anyWorkflow } from '../../workflow/workflow.js'
+import { genericWorkflow } from '../../workflow/workflow.js'
 import { readTail, rowsOldestFirst } from '../log.js'
 import type { RunSummary, RunCounts, RunFilter } from '../run-types.js'
 import { shardsOf, readShardRecords, type StoredEntityType } from './lists.js'
@@ -25,35 +25,35 @@ import { shardsOf, readShardRecords, type StoredEntityType } from './lists.js'
 export const RUN_STATUSES: readonly RunStatus[] = ['running', 'stuck', 'completed', 'terminated']
 
 const PAGE_ROWS = { first: 16, last: 512 }
-const SCANS_AT_ONCE = 64
+const SCAN_CONCURRENCY = 64
 
 type Position = Pick<RunSummary, 'id' | 'updatedAt'>
 
 /** Loads a run's current state. Throws RejectedError `NOT_FOUND` if there is no such run. */
 export async function readGraph(db: Holdfast, key: EntityKey): Promise<RunGraph> {
-  const [, kind] = key.shard
+  const [, workflow] = key.shard
   const { tail } = await readTail(db, key)
-  const { run } = new EntityMachine(anyWorkflow(kind), key, tail, appLimits).state as State
-  if (run === undefined) throw notFound(key.id)
-  return graphOf(kind, key.id, run)
+  const { run } = new EntityMachine(genericWorkflow(workflow), key, tail, appLimits).state as RunEntityState
+  if (run === undefined) throw runNotFound(key.id)
+  return graphOf(workflow, key.id, run)
 }
 
 /** Rebuilds a run's history from its log. Throws RejectedError `NOT_FOUND` if there is no such run. */
-export async function readAudit(db: Holdfast, key: EntityKey): Promise<HistoryEvent[]> {
+export async function readHistory(db: Holdfast, key: EntityKey): Promise<HistoryEvent[]> {
   const entries: HistoryEvent[] = []
   // If retention has already truncated the log, start from its snapshot.
-  let folded = { n: 0, state: {} as State }
+  let folded = { n: 0, state: {} as RunEntityState }
   for await (const { rowType, revision, bytes } of rowsOldestFirst(db, key)) {
-    if (rowType === 'snapshot' && revision > folded.n + 1) folded = { n: revision, state: decode<Snapshot>(bytes).state as State }
+    if (rowType === 'snapshot' && revision > folded.n + 1) folded = { n: revision, state: decode<Snapshot>(bytes).state as RunEntityState }
     if (rowType === 'commit' && revision === folded.n + 1)
-      entries.push(...auditOf(folded.state, ++folded.n, decode<Commit>(bytes)))
+      entries.push(...historyOf(folded.state, ++folded.n, decode<Commit>(bytes)))
   }
-  if (folded.n === 0) throw notFound(key.id)
+  if (folded.n === 0) throw runNotFound(key.id)
   return entries
 }
 
 /** Returns why a run is stuck, or an empty string if it is not. */
-export async function readProblem(
+export async function readStuckReason(
   db: Holdfast,
   { app, type, shards }: StoredEntityType,
   { id, status }: RunSummary,
@@ -64,12 +64,12 @@ export async function readProblem(
   return node === undefined ? '' : `${node.name}: ${node.error}`
 }
 
-export async function countRuns(db: Holdfast, kind: StoredEntityType): Promise<RunCounts> {
+export async function countRuns(db: Holdfast, workflow: StoredEntityType): Promise<RunCounts> {
   const sums = new Map<string, number>()
-  for (const head of await readShardRecords(db, kind)) {
-    for (const [name, count] of Object.entries(head?.counts ?? {})) sums.set(name, (sums.get(name) ?? 0) + count)
+  for (const record of await readShardRecords(db, workflow)) {
+    for (const [name, count] of Object.entries(record?.counts ?? {})) sums.set(name, (sums.get(name) ?? 0) + count)
   }
-  const byStatus = Object.fromEntries(RUN_STATUSES.map((is) => [is, sums.get(is) ?? 0])) as Record<RunStatus, number>
+  const byStatus = Object.fromEntries(RUN_STATUSES.map((status) => [status, sums.get(status) ?? 0])) as Record<RunStatus, number>
   return { ...byStatus, requiredTasks: Object.fromEntries([...sums].filter(([name]) => name.includes('@')).sort()) }
 }
 
@@ -79,7 +79,7 @@ export async function countRuns(db: Holdfast, kind: StoredEntityType): Promise<R
  */
 export async function* searchRuns(
   db: Holdfast,
-  kind: StoredEntityType,
+  workflow: StoredEntityType,
   statuses: readonly RunStatus[],
   { since = 0, until = Number.MAX_SAFE_INTEGER, after, limit = Number.POSITIVE_INFINITY }: Omit<RunFilter, 'workflow' | 'status'>,
 ): AsyncGenerator<RunSummary> {
@@ -87,31 +87,31 @@ export async function* searchRuns(
   let last: Position = { updatedAt: Math.ceil(Number(until)), id: '' }
   if (after !== undefined && compare(after, last) < 0) last = after
   if (last.updatedAt < sinceMs) return
-  const heads = await readShardRecords(db, kind)
-  const buffered = heads
-    .flatMap((head) => head?.bufferedEntries ?? [])
-    .flatMap((mark) => (mark[0] === 'status' ? [foundIn(mark)] : []))
-    .filter((found) => statuses.includes(found.status) && found.updatedAt >= sinceMs)
-  const unread: (Iterator<RunSummary> | AsyncIterator<RunSummary>)[] = shardsOf(kind).flatMap((group) => {
-    const present = statuses.filter((is) => heads[group[2]]?.counts?.[is])
-    return present.map((is) => scanIndex(db, group, { is, sinceMs, before: last }))
+  const records = await readShardRecords(db, workflow)
+  const buffered = records
+    .flatMap((record) => record?.bufferedEntries ?? [])
+    .flatMap((entry) => (entry[0] === 'status' ? [decodeIndexEntry(entry)] : []))
+    .filter((run) => statuses.includes(run.status) && run.updatedAt >= sinceMs)
+  const unread: (Iterator<RunSummary> | AsyncIterator<RunSummary>)[] = shardsOf(workflow).flatMap((shard) => {
+    const present = statuses.filter((status) => records[shard[2]]?.counts?.[status])
+    return present.map((status) => scanIndex(db, shard, { status, sinceMs, before: last }))
   })
   unread.push(buffered.sort((a, b) => compare(b, a)).values())
   /** The next run of each source, oldest first. */
-  const fronts: { found: RunSummary; source: (typeof unread)[number] }[] = []
+  const candidates: { run: RunSummary; source: (typeof unread)[number] }[] = []
   const advance = async (source: (typeof unread)[number]) => {
-    const { value: found, done } = await source.next()
-    if (!done) fronts.splice(fronts.findLastIndex((front) => compare(front.found, found) < 0) + 1, 0, { found, source })
+    const { value: run, done } = await source.next()
+    if (!done) candidates.splice(candidates.findLastIndex((candidate) => compare(candidate.run, run) < 0) + 1, 0, { run, source })
   }
-  for (let left = limit; left > 0; ) {
-    while (unread.length > 0) await Promise.all(unread.splice(-SCANS_AT_ONCE).map(advance))
-    const front = fronts.pop()
-    if (front === undefined) return
-    unread.push(front.source)
-    if (compare(front.found, last) >= 0) continue
-    last = front.found
-    left--
-    yield front.found
+  for (let remaining = limit; remaining > 0; ) {
+    while (unread.length > 0) await Promise.all(unread.splice(-SCAN_CONCURRENCY).map(advance))
+    const candidate = candidates.pop()
+    if (candidate === undefined) return
+    unread.push(candidate.source)
+    if (compare(candidate.run, last) >= 0) continue
+    last = candidate.run
+    remaining--
+    yield candidate.run
   }
 }
 
@@ -121,15 +121,15 @@ export async function* searchRuns(
  */
 async function* scanIndex(
   db: Holdfast,
-  group: ShardKey,
-  { is, sinceMs, before }: { is: RunStatus; sinceMs: number; before: Position },
+  shard: ShardKey,
+  { status, sinceMs, before }: { status: RunStatus; sinceMs: number; before: Position },
 ): AsyncGenerator<RunSummary> {
-  const start = keys.index(group, 'status', is, sinceMs)
+  const start = keys.index(shard, 'status', status, sinceMs)
   for (let limit = PAGE_ROWS.first, last = before; ; limit = Math.min(PAGE_ROWS.last, 2 * limit)) {
-    const end = keys.index(group, 'status', is, last.updatedAt, last.id)
+    const end = keys.index(shard, 'status', status, last.updatedAt, last.id)
     const page: RunSummary[] = []
     for await (const { key } of db.scan({ start, end, limit, reverse: true, keysOnly: true })) {
-      page.push(foundIn(key as RowKey))
+      page.push(decodeIndexEntry(key as RowKey))
     }
     yield* page
     if (page.length < limit) return
@@ -138,7 +138,7 @@ async function* scanIndex(
 }
 
 /** Decodes a status index entry, or the key of its row. */
-function foundIn(elements: readonly unknown[]): RunSummary {
+function decodeIndexEntry(elements: readonly unknown[]): RunSummary {
   const [status, updatedAt, id] = elements.slice(-3) as [RunStatus, number, string]
   return { id, status, updatedAt }
 }

@@ -1,7 +1,7 @@
 import type { EntityDefinition } from '../../entity/definition.js'
 import { messageOf } from '../../entity/outcome.js'
 import { type EntityKey, type ShardKey, shardNumber, type ShardRecord, entityName } from '../../entity/rows.js'
-import { PartDriver } from '../consumers/driver.js'
+import { PartitionDriver } from '../consumers/driver.js'
 import { trimLog } from '../log.js'
 import { type HostRequest, type Respond, unavailable } from '../messages.js'
 import type { AppPorts } from '../ports.js'
@@ -124,7 +124,7 @@ export class ShardOwner implements LocalHost, ShardHost {
   createDriver(shard: Shard): ShardDriver | null {
     const { category } = shard.definition
     if (category === 'entity') return null
-    return category === 'workflow' ? new RunsDriver(shard, this.dispatcher) : new PartDriver(shard)
+    return category === 'workflow' ? new RunsDriver(shard, this.dispatcher) : new PartitionDriver(shard)
   }
 
   trimSoon(entity: EntityKey, beforeMs: number): void {

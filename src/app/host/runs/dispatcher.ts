@@ -3,7 +3,7 @@ import type { AppPorts } from '../ports.js'
 import type { HostLink } from '../routing/link.js'
 import type { Router } from '../routing/router.js'
 import { TaskQueue } from './task-queue.js'
-import type { Issuer, Ticket, WorkerLink } from './ticket.js'
+import type { TaskSource, QueuedTask, WorkerLink } from './queued-task.js'
 import type { Worker } from './worker.js'
 
 /**
@@ -17,20 +17,20 @@ const KEY_SHARE = 1 / 1_000
  * in-memory `TaskQueue` per task definition. Tasks are pushed to workers; nothing polls the store.
  */
 export class Dispatcher {
-  readonly issuers = new Set<Issuer>()
+  readonly sources = new Set<TaskSource>()
   readonly #ports: AppPorts
   readonly #router: Router
-  readonly #workers = new Map<string, WorkerLink & { readonly isGone: () => boolean }>()
+  readonly #workers = new Map<string, WorkerLink & { readonly isDisconnected: () => boolean }>()
   readonly #queues = new Map<string, TaskQueue>()
-  readonly #owedByKey = new Map<string, number>()
-  #owed = 0
+  readonly #outstandingByKey = new Map<string, number>()
+  #outstanding = 0
 
   constructor(ports: AppPorts, router: Router, local: Worker) {
     this.#ports = ports
     this.#router = router
-    const { name, offers } = local
-    const order = local.serve.bind(local, this)
-    this.#workers.set(name, { name, tasks: new Set(Object.keys(offers)), order, isGone: () => false })
+    const { name, taskStats } = local
+    const send = local.serve.bind(local, this)
+    this.#workers.set(name, { name, tasks: new Set(Object.keys(taskStats)), send, isDisconnected: () => false })
   }
 
   get queued(): HostRow['queued'] {
@@ -42,7 +42,7 @@ export class Dispatcher {
    * anything else.
    */
   findWorkers(): WorkerLink[] {
-    for (const [name, { isGone }] of this.#workers) if (isGone()) this.#workers.delete(name)
+    for (const [name, { isDisconnected }] of this.#workers) if (isDisconnected()) this.#workers.delete(name)
     for (const [name, { tasks }] of this.#router.directory.hosts) {
       const link = this.#workers.has(name) ? null : this.#router.responsiveLink(name)
       if (link !== null && Object.keys(tasks).length > 0) this.#add(name, link, new Set(Object.keys(tasks)))
@@ -50,45 +50,45 @@ export class Dispatcher {
     return [...this.#workers.values()]
   }
 
-  queueOf({ task }: Ticket): TaskQueue {
+  queueOf({ task }: QueuedTask): TaskQueue {
     if (!this.#queues.has(task)) this.#queues.set(task, new TaskQueue(this.#ports, task, this.#workers))
     return this.#queues.get(task)!
   }
 
-  onOpened({ key }: Ticket): void {
-    this.#count(key, 1)
+  onOpened({ fairnessKey }: QueuedTask): void {
+    this.#count(fairnessKey, 1)
   }
 
-  close(ticket: Ticket): void {
-    ticket.isOpen = false
-    this.queueOf(ticket).onClosed(ticket)
-    this.#count(ticket.key, -1)
+  close(queued: QueuedTask): void {
+    queued.isOpen = false
+    this.queueOf(queued).onClosed(queued)
+    this.#count(queued.fairnessKey, -1)
   }
 
   /** Backpressure: whether new runs with this fairness key must be rejected. At twice the limit, all keys are. */
   isFull(keyOf: () => string): boolean {
     const { limits } = this.#ports
-    if (!limits.exceeds('pendingTasksMax', this.#owed)) return false
-    return this.#owed > 2 * limits.pendingTasksMax || (this.#owedByKey.get(keyOf()) ?? 0) > KEY_SHARE * limits.pendingTasksMax
+    if (!limits.exceeds('pendingTasksMax', this.#outstanding)) return false
+    return this.#outstanding > 2 * limits.pendingTasksMax || (this.#outstandingByKey.get(keyOf()) ?? 0) > KEY_SHARE * limits.pendingTasksMax
   }
 
-  beat(): void {
+  tick(): void {
     this.findWorkers()
-    for (const queue of this.#queues.values()) queue.beat()
+    for (const queue of this.#queues.values()) queue.tick()
   }
 
   #add(name: string, link: HostLink, tasks: ReadonlySet<string>): void {
     const { failures } = link
-    const isGone = () => link.failures !== failures
-    const worker = { name, tasks, isGone, order: link.sendToWorker.bind(link, failures) }
+    const isDisconnected = () => link.failures !== failures
+    const worker = { name, tasks, isDisconnected, send: link.sendToWorker.bind(link, failures) }
     this.#workers.set(name, worker)
-    for (const issuer of this.issuers) void issuer.survey(worker)
+    for (const source of this.sources) void source.reconcile(worker)
   }
 
-  #count(key: string, by: number): void {
-    const count = (this.#owedByKey.get(key) ?? 0) + by
-    if (count === 0) this.#owedByKey.delete(key)
-    else this.#owedByKey.set(key, count)
-    this.#owed += by
+  #count(key: string, delta: number): void {
+    const count = (this.#outstandingByKey.get(key) ?? 0) + delta
+    if (count === 0) this.#outstandingByKey.delete(key)
+    else this.#outstandingByKey.set(key, count)
+    this.#outstanding += delta
   }
 }

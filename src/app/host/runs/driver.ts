@@ -1,31 +1,31 @@
 import type { Call, Step } from '../../entity/machine.js'
 import { keys, type RowKey } from '../../entity/rows.js'
 import { decode, decodeArguments, encode } from '../../entity/values.js'
-import type { RunTurn } from '../../workflow/commands.js'
-import { argumentsOf, isNews, isWanted, markUnserved, type Report, reassign, takeReport } from '../../workflow/jobs.js'
-import type { Run, State } from '../../workflow/run.js'
+import type { RunContext } from '../../workflow/commands.js'
+import { argumentsOf, shouldRecordReport, isCurrentJob, markNoWorker, type JobReport, reassign, recordReport } from '../../workflow/jobs.js'
+import type { RunState, RunEntityState } from '../../workflow/run.js'
 import { DONE, type Job, type HostRequest, type Respond, type RunRequest, unavailable } from '../messages.js'
 import type { ShardDriver } from '../owner/driver.js'
 import type { Shard } from '../owner/shard.js'
 import type { Activation } from '../owner/activation.js'
 import type { Dispatcher } from './dispatcher.js'
 import { FairQueue } from './fair-queue.js'
-import { Results } from './results.js'
+import { ResultWaiters } from './results.js'
 import { startRetention } from './retention.js'
-import { type Issuer, isWaiting, type Ticket, type WorkerLink } from './ticket.js'
+import { type TaskSource, isWaiting, type QueuedTask, type WorkerLink } from './queued-task.js'
 
 /**
  * A host dispatches only if it confirmed its ownership of the shard this recently. After a process pause, a new owner
  * may have completed or terminated everything in its queue.
  */
-const PROOF_MS = 500
+const CONFIRMATION_AGE_MS_MAX = 500
 /**
  * The same limit for prepared jobs. Sweeps reconfirm ownership within this time, so a prepared job does not repeatedly
  * lose its worker slot while it waits for another confirmation.
  */
-const PREPARED_PROOF_MS = 5_000
-const LOADS_AT_ONCE = 8
-const INHERITED = 'the run moved to a new owner while the task was queued or lost'
+const PREPARED_CONFIRMATION_AGE_MS_MAX = 5_000
+const LOAD_CONCURRENCY = 8
+const NEW_OWNER_REASON = 'the run moved to a new owner while the task was queued or lost'
 const NONE: readonly never[] = []
 
 /**
@@ -36,71 +36,71 @@ const NONE: readonly never[] = []
  * through the shard's index. Before dispatching any of them, it asks all workers which jobs they still have, so a
  * failover does not start those jobs again.
  */
-export class RunsDriver implements ShardDriver, Issuer {
-  readonly #group: Shard
+export class RunsDriver implements ShardDriver, TaskSource {
+  readonly #shard: Shard
   readonly #dispatcher: Dispatcher
-  readonly #results: Results
+  readonly #results: ResultWaiters
   /** The outstanding tasks, by run id. */
-  readonly #tickets = new Map<string, readonly Ticket[]>()
-  #surveyed: Promise<unknown> = Promise.resolve()
+  readonly #tasksByRun = new Map<string, readonly QueuedTask[]>()
+  #reconciled: Promise<unknown> = Promise.resolve()
   /** The latest monotonic time at which this host is known to have owned the shard. */
-  #provenMs = Number.NEGATIVE_INFINITY
+  #confirmedAtMs = Number.NEGATIVE_INFINITY
   #stopRetention = () => {}
 
-  constructor(group: Shard, dispatcher: Dispatcher) {
-    this.#group = group
+  constructor(shard: Shard, dispatcher: Dispatcher) {
+    this.#shard = shard
     this.#dispatcher = dispatcher
-    this.#results = new Results(group)
+    this.#results = new ResultWaiters(shard)
   }
 
   start(): void {
-    const hasRuns = this.#group.fence.summary.lastCommitAt > 0
+    const hasRuns = this.#shard.fence.summary.lastCommitAt > 0
     const workers = this.#dispatcher.findWorkers()
-    this.#dispatcher.issuers.add(this)
-    this.#stopRetention = startRetention(this.#group)
+    this.#dispatcher.sources.add(this)
+    this.#stopRetention = startRetention(this.#shard)
     if (!hasRuns) return
-    this.#surveyed = Promise.all(workers.map((worker) => this.survey(worker)))
-    this.#loadBusyRuns().catch(this.#group.end)
+    this.#reconciled = Promise.all(workers.map((worker) => this.reconcile(worker)))
+    this.#loadBusyRuns().catch(this.#shard.end)
   }
 
   /** Forgets the shard's tasks. Jobs already at workers keep running, and report to the next owner. */
   stop(): void {
     this.#stopRetention()
-    this.#dispatcher.issuers.delete(this)
-    for (const tickets of this.#tickets.values()) for (const ticket of tickets) this.#dispatcher.close(ticket)
-    this.#tickets.clear()
+    this.#dispatcher.sources.delete(this)
+    for (const queuedTasks of this.#tasksByRun.values()) for (const queued of queuedTasks) this.#dispatcher.close(queued)
+    this.#tasksByRun.clear()
   }
 
-  onChange(resident: Activation, step: Step | 'loaded'): void {
-    const { id } = resident.key
-    const run = runOf(resident)
-    const before = this.#tickets.get(id) ?? NONE
-    const kept = before.filter((ticket) => isWanted(run, ticket.jobId) || this.#close(ticket))
-    const issued = run === undefined ? NONE : this.#issue(id, run, kept, step === 'loaded' ? INHERITED : null)
-    if (kept.length + issued.length === 0) this.#tickets.delete(id)
-    else this.#tickets.set(id, [...kept, ...issued])
-    this.#results.onChange(resident)
-    if (issued.length === 0) return
+  onChange(activation: Activation, step: Step | 'loaded'): void {
+    const { id } = activation.key
+    const run = runOf(activation)
+    const before = this.#tasksByRun.get(id) ?? NONE
+    const existing = before.filter((queued) => isCurrentJob(run, queued.jobId) || this.#close(queued))
+    const created = run === undefined ? NONE : this.#createTasks(id, run, existing, step === 'loaded' ? NEW_OWNER_REASON : null)
+    if (existing.length + created.length === 0) this.#tasksByRun.delete(id)
+    else this.#tasksByRun.set(id, [...existing, ...created])
+    this.#results.onChange(activation)
+    if (created.length === 0) return
     const queue = () => {
-      for (const ticket of issued) this.#dispatcher.queueOf(ticket).push(ticket)
+      for (const queued of created) this.#dispatcher.queueOf(queued).push(queued)
     }
-    if (step === 'loaded') void this.#surveyed.then(queue)
-    else this.#afterProof(queue)
+    if (step === 'loaded') void this.#reconciled.then(queue)
+    else this.#afterConfirmation(queue)
   }
 
-  serve(resident: Activation, request: RunRequest, respond: Respond): void {
-    if (request.op === 'result') return this.#results.serve(resident, respond)
-    const report = decode<Report>(request.args)
-    const ticket = this.#tickets.get(request.id)?.find(({ jobId }) => jobId.node === report.jobId.node)
-    const isOwed = ticket !== undefined && isWanted(runOf(resident), report.jobId) && report.ending.type !== 'late'
-    const others = isOwed ? ticket.holders.filter(({ name }) => name !== report.host) : NONE
+  serve(activation: Activation, request: RunRequest, respond: Respond): void {
+    if (request.op === 'result') return this.#results.serve(activation, respond)
+    const report = decode<JobReport>(request.args)
+    const queued = this.#tasksByRun.get(request.id)?.find(({ jobId }) => jobId.node === report.jobId.node)
+    const isCurrent = queued !== undefined && isCurrentJob(runOf(activation), report.jobId) && report.outcome.type !== 'late'
+    const others = isCurrent ? queued.workers.filter(({ name }) => name !== report.host) : NONE
     // A failure from a worker that was presumed lost must not fail the copy of the job that replaced it.
-    const isOvertaken = report.ending.type === 'failed' && others.length > 0 && others.length === ticket!.holders.length
-    if (!isOvertaken && isNews(runOf(resident), report)) {
-      if (isOwed) ticket.holders = others
-      if (!resident.step((t: RunTurn) => takeReport(t, report))) return respond(unavailable('the run cannot commit the report now'))
+    const isSuperseded = report.outcome.type === 'failed' && others.length > 0 && others.length === queued!.workers.length
+    if (!isSuperseded && shouldRecordReport(runOf(activation), report)) {
+      if (isCurrent) queued.workers = others
+      if (!activation.step((ctx: RunContext) => recordReport(ctx, report))) return respond(unavailable('the run cannot commit the report now'))
     }
-    this.#afterProof(() => respond(DONE))
+    this.#afterConfirmation(() => respond(DONE))
   }
 
   isOverloadedBy(request: HostRequest): boolean {
@@ -109,39 +109,39 @@ export class RunsDriver implements ShardDriver, Issuer {
   }
 
   sweep(nowMs: number): void {
-    if (this.#results.sweep(nowMs) || this.#tickets.size > 0) this.#afterProof(() => {})
+    if (this.#results.sweep(nowMs) || this.#tasksByRun.size > 0) this.#afterConfirmation(() => {})
   }
 
-  maybeJob(ticket: Ticket): Job | null {
-    const resident = this.#group.activations.get(ticket.id)
-    const isProven = this.#isProven(PROOF_MS)
-    return isProven && ticket.doubt === null && resident?.machine ? this.#jobOf(guardedRunOf(resident), ticket) : null
+  maybeJob(queued: QueuedTask): Job | null {
+    const activation = this.#shard.activations.get(queued.id)
+    const isConfirmed = this.#isOwnershipConfirmed(CONFIRMATION_AGE_MS_MAX)
+    return isConfirmed && queued.reassignReason === null && activation?.machine ? this.#jobOf(guardedRunOf(activation), queued) : null
   }
 
-  prepare(ticket: Ticket, done: (jobOf: () => Job | null) => void): void {
-    this.#withRun(ticket, (resident) => {
-      const run = guardedRunOf(resident)
-      if (isWaiting(ticket)) this.#recordDoubt(resident, ticket)
-      this.#afterProof(() => done(() => (this.#isProven(PREPARED_PROOF_MS) ? this.#jobOf(run, ticket) : null)))
+  prepare(queued: QueuedTask, done: (jobOf: () => Job | null) => void): void {
+    this.#withRun(queued, (activation) => {
+      const run = guardedRunOf(activation)
+      if (isWaiting(queued)) this.#recordReassignment(activation, queued)
+      this.#afterConfirmation(() => done(() => (this.#isOwnershipConfirmed(PREPARED_CONFIRMATION_AGE_MS_MAX) ? this.#jobOf(run, queued) : null)))
     })
   }
 
-  markUnserved(ticket: Ticket): void {
-    if (ticket.hasNoWorker) return
-    this.#withRun(ticket, (resident) => {
-      if (!isWaiting(ticket) || ticket.hasNoWorker) return
-      ticket.hasNoWorker = resident.step((t: RunTurn) => markUnserved(t, ticket.jobId.node))
-      ticket.doubt = 'a worker for the task is available again'
+  markNoWorker(queued: QueuedTask): void {
+    if (queued.hasNoWorker) return
+    this.#withRun(queued, (activation) => {
+      if (!isWaiting(queued) || queued.hasNoWorker) return
+      queued.hasNoWorker = activation.step((ctx: RunContext) => markNoWorker(ctx, queued.jobId.node))
+      queued.reassignReason = 'a worker for the task is available again'
     })
   }
 
-  survey(worker: WorkerLink): Promise<void> {
-    const [, type, shard] = this.#group.key
+  reconcile(worker: WorkerLink): Promise<void> {
+    const [, type, shard] = this.#shard.key
     return new Promise((resolve) => {
-      worker.order({ op: 'list', type, shard }, (reply) => {
-        for (const job of reply.type === 'jobs' && this.#group.phase === 'owned' ? reply.jobs : NONE) {
-          if (this.#tickets.has(job.id)) this.#adopt(worker, job)
-          else this.#group.activation(job.id).whenLoaded(() => this.#adopt(worker, job))
+      worker.send({ op: 'list', type, shard }, (reply) => {
+        for (const job of reply.type === 'jobs' && this.#shard.phase === 'owned' ? reply.jobs : NONE) {
+          if (this.#tasksByRun.has(job.id)) this.#adopt(worker, job)
+          else this.#shard.activation(job.id).whenLoaded(() => this.#adopt(worker, job))
         }
         resolve()
       })
@@ -149,49 +149,49 @@ export class RunsDriver implements ShardDriver, Issuer {
   }
 
   #adopt(worker: WorkerLink, { id, name }: Pick<Job, 'id' | 'name'>): void {
-    const ticket = this.#tickets.get(id)?.find((each) => this.#nameOf(each) === name)
+    const queued = this.#tasksByRun.get(id)?.find((each) => this.#nameOf(each) === name)
     // Abort an unknown job only after confirming ownership, because a newer owner may have dispatched it.
-    if (ticket === undefined) return this.#afterProof(() => worker.order({ op: 'abort', name }, () => {}))
-    if (ticket.holders.includes(worker)) return
-    this.#dispatcher.queueOf(ticket).entrust(worker, ticket, { op: 'follow', name })
-    if (ticket.hasNoWorker) this.#withRun(ticket, (resident) => this.#recordDoubt(resident, ticket))
+    if (queued === undefined) return this.#afterConfirmation(() => worker.send({ op: 'abort', name }, () => {}))
+    if (queued.workers.includes(worker)) return
+    this.#dispatcher.queueOf(queued).assign(worker, queued, { op: 'follow', name })
+    if (queued.hasNoWorker) this.#withRun(queued, (activation) => this.#recordReassignment(activation, queued))
   }
 
-  #recordDoubt(resident: Activation, ticket: Ticket): void {
-    const { doubt, jobId } = ticket
-    if (doubt !== null) resident.step((t: RunTurn) => reassign(t, jobId.node, doubt))
-    ticket.doubt = null
-    ticket.hasNoWorker = false
+  #recordReassignment(activation: Activation, queued: QueuedTask): void {
+    const { reassignReason, jobId } = queued
+    if (reassignReason !== null) activation.step((ctx: RunContext) => reassign(ctx, jobId.node, reassignReason))
+    queued.reassignReason = null
+    queued.hasNoWorker = false
   }
 
-  #issue(id: string, { nodes, fairnessKey, startedAt }: Run, kept: readonly Ticket[], doubt: string | null): Ticket[] {
-    const known = kept.length === 0 ? null : new Set(kept.map(({ jobId }) => jobId.node))
-    const issued: Ticket[] = []
+  #createTasks(id: string, { nodes, fairnessKey, startedAt }: RunState, existing: readonly QueuedTask[], reassignReason: string | null): QueuedTask[] {
+    const known = existing.length === 0 ? null : new Set(existing.map(({ jobId }) => jobId.node))
+    const created: QueuedTask[] = []
     for (let node = 0; node < nodes.length; node++) {
       const { status, spec, jobNumber, execution, hasNoWorker } = nodes[node]!
       if (status !== 'running' || known?.has(node)) continue
       const jobId = { startedAt, node, jobNumber, execution }
-      issued.push({
-        issuer: this,
+      created.push({
+        source: this,
         id,
-        key: fairnessKey,
-        task: spec.of,
+        fairnessKey,
+        task: spec.target,
         jobId,
         isOpen: true,
         isQueued: true,
         hasNoWorker,
-        doubt,
-        holders: NONE,
+        reassignReason,
+        workers: NONE,
       })
-      this.#dispatcher.onOpened(issued.at(-1)!)
+      this.#dispatcher.onOpened(created.at(-1)!)
     }
-    return issued
+    return created
   }
 
-  #close(ticket: Ticket): false {
-    this.#dispatcher.close(ticket)
-    for (const worker of ticket.holders) {
-      this.#group.commits.afterCommit(() => worker.order({ op: 'abort', name: this.#nameOf(ticket) }, () => {}))
+  #close(queued: QueuedTask): false {
+    this.#dispatcher.close(queued)
+    for (const worker of queued.workers) {
+      this.#shard.commits.afterCommit(() => worker.send({ op: 'abort', name: this.#nameOf(queued) }, () => {}))
     }
     return false
   }
@@ -200,13 +200,13 @@ export class RunsDriver implements ShardDriver, Issuer {
    * Loads the task's run, and calls `action` if the task is still open. If the run is suspended, its tasks are dropped;
    * they are recreated when it loads again.
    */
-  #withRun(ticket: Ticket, action: (resident: Activation) => void): void {
-    if (!ticket.isOpen || this.#group.phase !== 'owned') return
-    const resident = this.#group.activation(ticket.id)
-    resident.whenLoaded(() => {
-      if (resident.machine !== null) return void (ticket.isOpen && action(resident))
-      for (const each of this.#tickets.get(ticket.id) ?? NONE) this.#close(each)
-      this.#tickets.delete(ticket.id)
+  #withRun(queued: QueuedTask, action: (activation: Activation) => void): void {
+    if (!queued.isOpen || this.#shard.phase !== 'owned') return
+    const activation = this.#shard.activation(queued.id)
+    activation.whenLoaded(() => {
+      if (activation.machine !== null) return void (queued.isOpen && action(activation))
+      for (const each of this.#tasksByRun.get(queued.id) ?? NONE) this.#close(each)
+      this.#tasksByRun.delete(queued.id)
     })
   }
 
@@ -214,32 +214,32 @@ export class RunsDriver implements ShardDriver, Issuer {
    * Builds the job for a worker. An open task's inputs never change, so they are durable if the commit that made it
    * ready is.
    */
-  #jobOf(run: Run, ticket: Ticket): Job {
-    const { id, task, jobId } = ticket
-    const [, type, shard] = this.#group.key
+  #jobOf(run: RunState, queued: QueuedTask): Job {
+    const { id, task, jobId } = queued
+    const [, type, shard] = this.#shard.key
     const node = run.nodes[jobId.node]!
     const args = encode(argumentsOf(run, node))
-    return { type, id, name: this.#nameOf(ticket), shard, task, jobId, attempt: node.count + 1, args }
+    return { type, id, name: this.#nameOf(queued), shard, task, jobId, attempt: node.count + 1, args }
   }
 
-  #nameOf({ id, jobId }: Ticket): string {
-    return `${this.#group.key[1]}/${id}/${jobId.startedAt}.${jobId.node}.${jobId.jobNumber}`
+  #nameOf({ id, jobId }: QueuedTask): string {
+    return `${this.#shard.key[1]}/${id}/${jobId.startedAt}.${jobId.node}.${jobId.jobNumber}`
   }
 
-  #isProven(withinMs: number): boolean {
-    return this.#group.phase === 'owned' && this.#nowMs() - this.#provenMs < withinMs
+  #isOwnershipConfirmed(maxAgeMs: number): boolean {
+    return this.#shard.phase === 'owned' && this.#nowMs() - this.#confirmedAtMs < maxAgeMs
   }
 
-  #afterProof(action: () => void): void {
-    const askedMs = this.#nowMs()
-    this.#group.afterConfirmedCommit(() => {
-      this.#provenMs = Math.max(this.#provenMs, askedMs)
+  #afterConfirmation(action: () => void): void {
+    const requestedAtMs = this.#nowMs()
+    this.#shard.afterConfirmedCommit(() => {
+      this.#confirmedAtMs = Math.max(this.#confirmedAtMs, requestedAtMs)
       action()
     })
   }
 
   #nowMs(): number {
-    return this.#group.host.ports.clock.monotonicMs()
+    return this.#shard.host.ports.clock.monotonicMs()
   }
 
   /**
@@ -247,19 +247,19 @@ export class RunsDriver implements ShardDriver, Issuer {
    * record are read first, because they may be flushed to rows during the scan.
    */
   async #loadBusyRuns(): Promise<void> {
-    const group = this.#group
-    const { bufferedEntries = [] } = group.fence.summary.stored
+    const shard = this.#shard
+    const { bufferedEntries = [] } = shard.fence.summary.stored
     const ids = new FairQueue<string>()
-    for (const mark of bufferedEntries) if (mark[0] === 'busy') ids.push(mark[1], mark[2])
-    await group.fetch(async () => {
-      for await (const { key } of group.host.ports.db.scan({ prefix: keys.index(group.key, 'busy'), keysOnly: true })) {
+    for (const entry of bufferedEntries) if (entry[0] === 'busy') ids.push(entry[1], entry[2])
+    await shard.fetch(async () => {
+      for await (const { key } of shard.host.ports.db.scan({ prefix: keys.index(shard.key, 'busy'), keysOnly: true })) {
         ids.push(...((key as RowKey).slice(2) as [string, string]))
       }
     })
     const loadNext = async () => {
-      while (ids.size > 0) await group.load(ids.shift()!)
+      while (ids.size > 0) await shard.load(ids.shift()!)
     }
-    await Promise.all(Array.from({ length: LOADS_AT_ONCE }, loadNext))
+    await Promise.all(Array.from({ length: LOAD_CONCURRENCY }, loadNext))
   }
 }
 
@@ -272,10 +272,10 @@ function fairnessKeyOf({ args }: Call): string {
   }
 }
 
-function guardedRunOf(resident: Activation): Run {
-  return resident.runUserCode(() => runOf(resident)!)
+function guardedRunOf(activation: Activation): RunState {
+  return activation.runUserCode(() => runOf(activation)!)
 }
 
-function runOf({ machine }: Activation): Run | undefined {
-  return (machine!.state as State).run
+function runOf({ machine }: Activation): RunState | undefined {
+  return (machine!.state as RunEntityState).run
 }

@@ -2,7 +2,7 @@ import { HoldfastError } from '../../../common/base/errors.js'
 import { messageOf } from '../../entity/outcome.js'
 import { decodeArguments } from '../../entity/values.js'
 import { sizeOfResult } from '../../workflow/commands.js'
-import type { Ending } from '../../workflow/jobs.js'
+import type { JobOutcome } from '../../workflow/jobs.js'
 import { SkipBranch, NonRetryableError, type TaskDefinition } from '../../workflow/task.js'
 import type { TaskContext } from '../../workflow/types.js'
 import type { Job, Respond } from '../messages.js'
@@ -14,13 +14,13 @@ const ABANDONED_AFTER_MS = 60_000
 export interface ExecutionHost {
   readonly ports: AppPorts
   readonly app: string
-  report(execution: Execution, ending: Ending, tookMs: number): void
+  report(execution: JobExecution, outcome: JobOutcome, durationMs: number): void
   /** Called exactly once, when the handler has finished, has been abandoned, or will never be called. */
-  onStopped(execution: Execution): void
+  onStopped(execution: JobExecution): void
 }
 
 /** Runs one job on a worker: calls the task's handler, enforces its timeout, and reports the outcome. */
-export class Execution {
+export class JobExecution {
   readonly job: Job
   /** The shard owners to notify when the worker no longer has this job. */
   readonly followers = new Map<object, Respond>()
@@ -56,7 +56,7 @@ export class Execution {
     try {
       value = await handler(new Context(this.#host.app, this), ...decodeArguments(this.job.args))
     } catch (error) {
-      return this.#end(() => this.#endingOf(error))
+      return this.#end(() => this.#outcomeOfError(error))
     }
     this.#end(() => resultOf(value))
   }
@@ -76,15 +76,15 @@ export class Execution {
     this.#host.onStopped(this)
   }
 
-  #end(endingOf: () => Ending): void {
-    const ending = endingOf()
+  #end(getOutcome: () => JobOutcome): void {
+    const outcome = getOutcome()
     // A handler that blocked the event loop may have kept the timeout from firing.
-    if (this.#phase === 'running' && this.#tookMs() > this.#task.timeoutMs) this.#timeOut()
+    if (this.#phase === 'running' && this.#elapsedMs() > this.#task.timeoutMs) this.#timeOut()
     // An aborted handler may return a partial result, so that is reported as 'late' and only appears in the history.
-    if (this.#phase === 'running') this.#host.report(this, ending, this.#tookMs())
-    else if (ending.type === 'completed') {
-      const why = this.#phase === 'aborted' ? 'the task was aborted' : 'the timeout'
-      this.#host.report(this, { ...ending, type: 'late', error: `the result came after ${why}` }, this.#tookMs())
+    if (this.#phase === 'running') this.#host.report(this, outcome, this.#elapsedMs())
+    else if (outcome.type === 'completed') {
+      const cause = this.#phase === 'aborted' ? 'the task was aborted' : 'the timeout'
+      this.#host.report(this, { ...outcome, type: 'late', error: `the result came after ${cause}` }, this.#elapsedMs())
     }
     this.#phase = 'ended'
     this.stop()
@@ -92,7 +92,7 @@ export class Execution {
 
   #timeOut(): void {
     const error = new HoldfastError('DEADLINE_EXCEEDED', `the task timed out after ${this.#task.timeoutMs} ms`)
-    this.#host.report(this, this.#endingOf(error), this.#tookMs())
+    this.#host.report(this, this.#outcomeOfError(error), this.#elapsedMs())
     this.#signal('timed out', error)
   }
 
@@ -103,18 +103,18 @@ export class Execution {
     this.controller.abort(reason)
   }
 
-  #endingOf(error: unknown): Ending {
+  #outcomeOfError(error: unknown): JobOutcome {
     if (error instanceof SkipBranch) return { type: 'skipped', error: messageOf(error.message) }
-    const { type, id, task, attempt: tried } = this.job
+    const { type, id, task, attempt } = this.job
     const maxAttempts = error instanceof NonRetryableError ? 1 : this.#task.maxAttempts
     if (this.#phase === 'running') {
-      const message = `${task} of ${type}/${id} failed, attempt ${tried}${tried < maxAttempts ? '' : ', the last'}: ${messageOf(error)}`
-      this.#host.ports.logger.log(tried < maxAttempts ? 'info' : 'warn', message, error instanceof NonRetryableError ? {} : { error })
+      const message = `${task} of ${type}/${id} failed, attempt ${attempt}${attempt < maxAttempts ? '' : ', the last'}: ${messageOf(error)}`
+      this.#host.ports.logger.log(attempt < maxAttempts ? 'info' : 'warn', message, error instanceof NonRetryableError ? {} : { error })
     }
     return { type: 'failed', error: messageOf(error), maxAttempts }
   }
 
-  #tookMs(): number {
+  #elapsedMs(): number {
     return Math.floor(this.#host.ports.clock.monotonicMs() - this.#startedMs)
   }
 }
@@ -122,7 +122,7 @@ export class Execution {
 /**
  * A result that cannot be stored is not retried: another attempt would repeat the task's effects and fail the same way.
  */
-function resultOf(value: unknown): Ending {
+function resultOf(value: unknown): JobOutcome {
   try {
     return { type: 'completed', value, bytes: sizeOfResult(value) }
   } catch (error) {
@@ -136,14 +136,14 @@ class Context implements TaskContext {
   readonly runId: string
   readonly idempotencyKey: string
   readonly attempt: number
-  readonly #execution: Execution
+  readonly #execution: JobExecution
 
-  constructor(app: string, execution: Execution) {
-    const { type, id, jobId, attempt: tried } = execution.job
+  constructor(app: string, execution: JobExecution) {
+    const { type, id, jobId, attempt } = execution.job
     this.workflow = type
     this.runId = id
     this.idempotencyKey = `${app}/${type}/${id}/${jobId.node}.${jobId.execution}@${jobId.startedAt}`
-    this.attempt = tried
+    this.attempt = attempt
     this.#execution = execution
   }
 

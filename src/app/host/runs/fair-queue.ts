@@ -2,7 +2,7 @@
  * A FIFO queue with amortized constant-time operations, which neither `shift` on a long array nor taking a Set's first
  * item offers.
  */
-class Line<T> {
+class Fifo<T> {
   #front: T[] = []
   #back: T[] = []
 
@@ -27,32 +27,32 @@ class Line<T> {
 /** Round robin over keys, in order within each (Nagle's fair queuing, RFC 970). */
 export class FairQueue<T> {
   size = 0
-  readonly #lines = new Map<string, Line<T>>()
-  readonly #turns = new Line<string>()
+  readonly #queues = new Map<string, Fifo<T>>()
+  readonly #rotation = new Fifo<string>()
 
   push(key: string, item: T): void {
-    let line = this.#lines.get(key)
-    if (line === undefined) {
-      line = new Line()
-      this.#lines.set(key, line)
-      this.#turns.push(key)
+    let queue = this.#queues.get(key)
+    if (queue === undefined) {
+      queue = new Fifo()
+      this.#queues.set(key, queue)
+      this.#rotation.push(key)
     }
-    line.push(item)
+    queue.push(item)
     this.size++
   }
 
   shift(): T | undefined {
-    const key = this.#turns.shift()
+    const key = this.#rotation.shift()
     if (key === undefined) return undefined
-    const line = this.#lines.get(key)!
-    if (line.size > 1) this.#turns.push(key)
-    else this.#lines.delete(key)
+    const queue = this.#queues.get(key)!
+    if (queue.size > 1) this.#rotation.push(key)
+    else this.#queues.delete(key)
     this.size--
-    return line.shift()
+    return queue.shift()
   }
 
   /** Returns all items, grouped by key. */
   toArray(): T[] {
-    return this.#turns.toArray().flatMap((key) => this.#lines.get(key)!.toArray())
+    return this.#rotation.toArray().flatMap((key) => this.#queues.get(key)!.toArray())
   }
 }

@@ -1,6 +1,6 @@
 import { encode } from '../../entity/values.js'
-import type { State } from '../../workflow/run.js'
-import { outcomeOf } from '../../workflow/sight.js'
+import type { RunEntityState } from '../../workflow/run.js'
+import { runOutcome } from '../../workflow/run-views.js'
 import { failure, type Respond } from '../messages.js'
 import type { Shard } from '../owner/shard.js'
 import type { Activation } from '../owner/activation.js'
@@ -13,23 +13,23 @@ const NOT_YET = failure({ code: 'UNAVAILABLE', message: 'the run has not finishe
  * Holds the `run.result()` long polls of one shard until their runs have an outcome. A waiter does not keep its run in
  * memory.
  */
-export class Results {
-  readonly #group: Shard
+export class ResultWaiters {
+  readonly #shard: Shard
   readonly #waiting = new Map<string, { readonly sinceMs: number; readonly callers: Respond[] }>()
 
-  constructor(group: Shard) {
-    this.#group = group
+  constructor(shard: Shard) {
+    this.#shard = shard
   }
 
-  serve(resident: Activation, respond: Respond): void {
-    const { id } = resident.key
-    if (this.#maybeAnswer(resident, [respond]) || this.#waiting.get(id)?.callers.push(respond)) return
-    this.#waiting.set(id, { sinceMs: this.#group.host.ports.clock.monotonicMs(), callers: [respond] })
+  serve(activation: Activation, respond: Respond): void {
+    const { id } = activation.key
+    if (this.#maybeRespond(activation, [respond]) || this.#waiting.get(id)?.callers.push(respond)) return
+    this.#waiting.set(id, { sinceMs: this.#shard.host.ports.clock.monotonicMs(), callers: [respond] })
   }
 
-  onChange(resident: Activation): void {
-    const waiting = this.#waiting.get(resident.key.id)
-    if (waiting !== undefined && this.#maybeAnswer(resident, waiting.callers)) this.#waiting.delete(resident.key.id)
+  onChange(activation: Activation): void {
+    const waiting = this.#waiting.get(activation.key.id)
+    if (waiting !== undefined && this.#maybeRespond(activation, waiting.callers)) this.#waiting.delete(activation.key.id)
   }
 
   /** Expires old long polls. Returns whether any remain. */
@@ -42,11 +42,11 @@ export class Results {
     return false
   }
 
-  #maybeAnswer({ key, machine }: Activation, callers: readonly Respond[]): boolean {
-    const outcome = machine!.listing?.status === 'running' ? null : outcomeOf(key.id, machine!.state as State)
+  #maybeRespond({ key, machine }: Activation, callers: readonly Respond[]): boolean {
+    const outcome = machine!.listing?.status === 'running' ? null : runOutcome(key.id, machine!.state as RunEntityState)
     if (outcome === null) return false
     const reply = { type: 'outcomes', outcomes: [encode(outcome)] } as const
-    this.#group.afterConfirmedCommit(() => {
+    this.#shard.afterConfirmedCommit(() => {
       for (const respond of callers) respond(reply)
     })
     return true

@@ -1,22 +1,27 @@
 import { assertNever } from '../../../common/base/assert.js'
 import type { HostRow } from '../../entity/rows.js'
 import { encode } from '../../entity/values.js'
-import type { Ending, Report } from '../../workflow/jobs.js'
+import type { JobOutcome, JobReport } from '../../workflow/jobs.js'
 import type { TaskDefinition } from '../../workflow/task.js'
-import { DONE, type Job, jobNameBytes, type WorkerRequest, overloaded, type Respond } from '../messages.js'
+import { DONE, type Job, jobNameBytes, type WorkerRequest, overloaded, type Respond, type RunRequest } from '../messages.js'
 import { TimeSlice } from '../owner/time-slice.js'
 import type { AppPorts } from '../ports.js'
-import type { Router } from '../routing/router.js'
 import { backoffMs } from '../timing.js'
-import { Execution, type ExecutionHost } from './execution.js'
-import { Room } from './room.js'
+import { JobExecution, type ExecutionHost } from './execution.js'
+import { TaskSlots } from './task-slots.js'
+
+/** The part of the host's `Router` with which a worker sends reports to the current owner of a run. */
+interface ReportRouter {
+  readonly directory: { readonly app: string }
+  send(request: RunRequest, respond: Respond): void
+}
 
 const BACKOFF = { initialMs: 10, maxMs: 1_000 }
 /**
  * An undeliverable report is dropped after about ten minutes, and its task will run again. Otherwise one workflow
  * without an owner could fill the worker.
  */
-const REPORT_TRIES_MAX = 800
+const REPORT_RETRIES_MAX = 800
 
 /**
  * Runs the jobs that shard owners send to this host. The worker keeps a job until its result is committed by whichever
@@ -26,19 +31,19 @@ export class Worker implements ExecutionHost {
   readonly name: string
   readonly app: string
   readonly ports: AppPorts
-  readonly #router: Router
+  readonly #router: ReportRouter
   readonly #tasks: ReadonlyMap<string, TaskDefinition>
-  readonly #rooms = new Map<string, Room>()
-  readonly #jobs = new Map<string, Execution>()
+  readonly #slots = new Map<string, TaskSlots>()
+  readonly #jobs = new Map<string, JobExecution>()
   /** Executions whose handler is still running although their job has been dropped. */
-  readonly #strays = new Set<Execution>()
+  readonly #orphans = new Set<JobExecution>()
   readonly #slice: TimeSlice
   readonly #reports = { count: 0, bytes: 0 }
-  #unstarted: Execution[] = []
+  #unstarted: JobExecution[] = []
   #phase: 'open' | 'draining' | 'closed' = 'open'
   #onIdle = () => {}
 
-  constructor(ports: AppPorts, router: Router, name: string, tasks: ReadonlyMap<string, TaskDefinition>) {
+  constructor(ports: AppPorts, router: ReportRouter, name: string, tasks: ReadonlyMap<string, TaskDefinition>) {
     this.name = name
     this.app = router.directory.app
     this.ports = ports
@@ -46,54 +51,54 @@ export class Worker implements ExecutionHost {
     this.#tasks = tasks
     this.#slice = new TimeSlice(ports.clock)
     for (const [id, { concurrency }] of tasks)
-      this.#rooms.set(id, new Room(ports.clock, () => (this.#isFull() ? 0 : concurrency)))
+      this.#slots.set(id, new TaskSlots(ports.clock, () => (this.#isFull() ? 0 : concurrency)))
   }
 
-  get offers(): HostRow['tasks'] {
-    const offers = [...this.#tasks].map(([id, { concurrency }]) => [id, { concurrency, running: this.#rooms.get(id)!.used }])
-    return Object.fromEntries(offers)
+  get taskStats(): HostRow['tasks'] {
+    const taskStats = [...this.#tasks].map(([id, { concurrency }]) => [id, { concurrency, running: this.#slots.get(id)!.used }])
+    return Object.fromEntries(taskStats)
   }
 
   /** Handles a request from a shard owner. `owner` identifies the connection. */
-  serve(owner: object, order: WorkerRequest, respond: Respond): void {
-    switch (order.op) {
+  serve(owner: object, request: WorkerRequest, respond: Respond): void {
+    switch (request.op) {
       case 'slots':
-        return this.#rooms.get(order.task)!.ask(owner, order.count, respond)
+        return this.#slots.get(request.task)!.request(owner, request.count, respond)
       case 'run':
-        if (this.#jobs.has(order.job.name) || this.#maybeAccept(owner, order.job)) {
-          return this.#follow(owner, order.job.name, respond)
+        if (this.#jobs.has(request.job.name) || this.#maybeAccept(owner, request.job)) {
+          return this.#follow(owner, request.job.name, respond)
         }
-        return respond(overloaded(order.job.task))
+        return respond(overloaded(request.job.task))
       case 'follow':
-        return this.#follow(owner, order.name, respond)
+        return this.#follow(owner, request.name, respond)
       case 'abort':
-        this.#abort(this.#jobs.get(order.name), 'the result of this task is no longer needed')
+        this.#abort(this.#jobs.get(request.name), 'the result of this task is no longer needed')
         return respond(DONE)
       case 'list':
-        return respond({ type: 'jobs', jobs: this.#list(order) })
+        return respond({ type: 'jobs', jobs: this.#list(request) })
       default:
-        return assertNever(order)
+        return assertNever(request)
     }
   }
 
   /** Releases the reservations of a closed connection. Its jobs keep running. */
   forget(owner: object): void {
-    for (const room of this.#rooms.values()) room.forget(owner)
+    for (const slots of this.#slots.values()) slots.forget(owner)
     for (const { followers } of this.#jobs.values()) followers.delete(owner)
   }
 
-  beat(): void {
-    for (const room of this.#rooms.values()) room.beat()
+  tick(): void {
+    for (const slots of this.#slots.values()) slots.tick()
   }
 
   /**
    * Stops accepting jobs and waits for the running ones. Those that outlast the grace period are aborted, and restart
    * on another worker.
    */
-  async close(withinMs: number): Promise<void> {
+  async close(graceMs: number): Promise<void> {
     this.#phase = 'draining'
     if (this.#jobs.size > 0) {
-      const cancel = this.ports.clock.setTimer(withinMs, () => this.#onIdle())
+      const cancel = this.ports.clock.setTimer(graceMs, () => this.#onIdle())
       await new Promise<void>((resolve) => {
         this.#onIdle = resolve
       })
@@ -101,22 +106,22 @@ export class Worker implements ExecutionHost {
     }
     this.#phase = 'closed'
     for (const execution of this.#jobs.values()) this.#abort(execution, 'the host is shutting down')
-    for (const execution of this.#strays) execution.stop()
+    for (const execution of this.#orphans) execution.stop()
   }
 
-  report(execution: Execution, ending: Ending, durationMs: number): void {
+  report(execution: JobExecution, outcome: JobOutcome, durationMs: number): void {
     const { clock, random } = this.ports
     const { type, id, jobId } = execution.job
-    const args = encode({ jobId, host: this.name, durationMs, ending } satisfies Report)
-    const send = (tries: number) => {
+    const args = encode({ jobId, host: this.name, durationMs, outcome } satisfies JobReport)
+    const send = (retries: number) => {
       if (this.#phase === 'closed') return
       this.#router.send({ op: 'report', type, id, args }, (reply) => {
-        if (reply.type === 'failure' && tries < REPORT_TRIES_MAX)
-          return void clock.setTimer(backoffMs(random, tries, BACKOFF), () => send(tries + 1))
-        if (this.#isFull()) for (const room of this.#rooms.values()) room.grantSoon()
+        if (reply.type === 'failure' && retries < REPORT_RETRIES_MAX)
+          return void clock.setTimer(backoffMs(random, retries, BACKOFF), () => send(retries + 1))
+        if (this.#isFull()) for (const slots of this.#slots.values()) slots.grantSoon()
         this.#reports.count--
         this.#reports.bytes -= args.length
-        if (ending.type !== 'late') this.#drop(execution)
+        if (outcome.type !== 'late') this.#drop(execution)
       })
     }
     this.#reports.count++
@@ -124,9 +129,9 @@ export class Worker implements ExecutionHost {
     send(0)
   }
 
-  onStopped(execution: Execution): void {
-    this.#strays.delete(execution)
-    this.#rooms.get(execution.job.task)!.release()
+  onStopped(execution: JobExecution): void {
+    this.#orphans.delete(execution)
+    this.#slots.get(execution.job.task)!.release()
   }
 
   #isFull(): boolean {
@@ -136,8 +141,8 @@ export class Worker implements ExecutionHost {
   }
 
   #maybeAccept(owner: object, job: Job): boolean {
-    if (this.#phase !== 'open' || !this.#rooms.get(job.task)!.maybeTake(owner)) return false
-    const execution = new Execution(this, this.#tasks.get(job.task)!, job)
+    if (this.#phase !== 'open' || !this.#slots.get(job.task)!.maybeTake(owner)) return false
+    const execution = new JobExecution(this, this.#tasks.get(job.task)!, job)
     this.#jobs.set(job.name, execution)
     if (this.#unstarted.push(execution) === 1) void Promise.resolve().then(() => this.#startSome())
     return true
@@ -162,16 +167,16 @@ export class Worker implements ExecutionHost {
     followers.set(owner, respond)
   }
 
-  #abort(execution: Execution | undefined, reason: string): void {
+  #abort(execution: JobExecution | undefined, reason: string): void {
     if (execution === undefined) return
     this.#drop(execution)
     execution.abort(reason)
   }
 
-  #drop(execution: Execution): void {
+  #drop(execution: JobExecution): void {
     if (this.#jobs.get(execution.job.name) !== execution) return
     this.#jobs.delete(execution.job.name)
-    if (!execution.isStopped) this.#strays.add(execution)
+    if (!execution.isStopped) this.#orphans.add(execution)
     for (const respond of execution.followers.values()) respond(DONE)
     if (this.#jobs.size === 0) this.#onIdle()
   }

@@ -5,34 +5,34 @@ import { type SimulatedCluster, simulate } from '../../../../src/testing/index.j
 import { errorOf, upTo } from '../../host/fixtures.js'
 import { isFullVolume } from '../../../support/volume.js'
 import * as graphs from './graphs.js'
-import { calmAndKilled, endOf } from './stage.js'
+import { withAndWithoutCrashes, finalNodes } from './harness.js'
 
 const start = (app: App, id = 'x') => app.start('flow', id, { id })
-const valuesOf = async (run: Run) => Object.fromEntries((await endOf(run)).map(({ name, value }) => [name, value]))
+const valuesOf = async (run: Run) => Object.fromEntries((await finalNodes(run)).map(({ name, value }) => [name, value]))
 
 /** The names of the tasks of a completed run, by status or execution. */
 async function tasksBy(field: 'status' | 'execution', run: Run) {
   const names: Record<string, string> = {}
-  for (const node of await endOf(run)) {
+  for (const node of await finalNodes(run)) {
     if (node.type === 'task') names[node[field]] = `${names[node[field]] ?? ''} ${node.name}`.trim()
   }
   return names
 }
 
-async function until(cluster: SimulatedCluster, run: Run, name: string, is: TaskStatus) {
-  while ((await run.graph()).nodes.find((node) => node.name === name)!.status !== is) await cluster.clock.sleep(100)
+async function until(cluster: SimulatedCluster, run: Run, name: string, status: TaskStatus) {
+  while ((await run.graph()).nodes.find((node) => node.name === name)!.status !== status) await cluster.clock.sleep(100)
 }
 
 describe("Flux's example workflows, with and without host and leader crashes", () => {
   it('SimpleWorkflow: the input and two results reach the last task', () =>
-    calmAndKilled(graphs.simple, async ({ app }) => {
+    withAndWithoutCrashes(graphs.simple, async ({ app }) => {
       const run = await start(app)
       expect(await valuesOf(run)).toEqual({ text: 'text(x)', number: 2, both: 'both(text(x),2)' })
       return [run]
     }))
 
   it('CancelPathWorkflow: a join runs unless all its inputs are skipped', () =>
-    calmAndKilled(graphs.cancelPath, async ({ app }) => {
+    withAndWithoutCrashes(graphs.cancelPath, async ({ app }) => {
       const run = await start(app)
       expect(await tasksBy('status', run)).toEqual({
         completed: 'task1 task3 task4 task10',
@@ -43,7 +43,7 @@ describe("Flux's example workflows, with and without host and leader crashes", (
     }))
 
   it('TestReplayEventTriggerWorkflow: a replay raises the execution number of all downstream tasks', () =>
-    calmAndKilled(graphs.replayTrigger, async ({ app }) => {
+    withAndWithoutCrashes(graphs.replayTrigger, async ({ app }) => {
       const run = await start(app)
       const first = { t1: 1, t2: 2, t3: 3, t4: 4, t5: 5, t6: 6, t8: 8, t9: 9 }
       expect(await valuesOf(run)).toEqual(first)
@@ -57,7 +57,7 @@ describe("Flux's example workflows, with and without host and leader crashes", (
     }))
 
   it('ReplayEventWorkflow: two replays meet in the last task', () =>
-    calmAndKilled(graphs.replay, async ({ app }) => {
+    withAndWithoutCrashes(graphs.replay, async ({ app }) => {
       const run = await start(app)
       await run.result()
       await run.replay('RE1', 'a')
@@ -71,7 +71,7 @@ describe("Flux's example workflows, with and without host and leader crashes", (
     }))
 
   it('ReplayEventWorkflow2: the result of a task that a replay overtook is discarded', () =>
-    calmAndKilled(graphs.slowReplay, async ({ app, cluster, isCalm }) => {
+    withAndWithoutCrashes(graphs.slowReplay, async ({ app, cluster, isFaultFree }) => {
       const run = await start(app)
       await until(cluster, run, 't3', 'running')
       await run.replay('RE1', 42)
@@ -81,7 +81,7 @@ describe("Flux's example workflows, with and without host and leader crashes", (
       const log = (await run.history()).filter(({ node }) => node === 't3')
       expect(log.filter(({ type }) => type === 'completed')).toMatchObject([{ execution: 1, value: 44 }])
       // With crashes, the late result may be lost with its host.
-      if (isCalm) expect(log.filter(({ type }) => type === 'discarded')).toMatchObject([{ execution: 0, value: 12 }])
+      if (isFaultFree) expect(log.filter(({ type }) => type === 'discarded')).toMatchObject([{ execution: 0, value: 12 }])
       return [run]
     }))
 
@@ -98,17 +98,17 @@ describe("Flux's example workflows, with and without host and leader crashes", (
         `INVALID_ARGUMENT: ${problem}`,
       )
       // When a run is started by workflow name, the host builds the graph.
-      const calm = await errorOf(start(app))
+      const faultFree = await errorOf(start(app))
       cluster.crash('leader')
       const [killed] = await Promise.all([errorOf(start(app)), host.restart()])
-      for (const error of [calm, killed]) expect(error).toMatch(new RegExp(`^COMMAND_FAILED: .*${problem}`))
+      for (const error of [faultFree, killed]) expect(error).toMatch(new RegExp(`^COMMAND_FAILED: .*${problem}`))
       expect(await errorOf(app.getRun('flow', 'x').graph())).toMatch(/^NOT_FOUND/)
     })
     await cluster.verify()
   })
 
   it('EventUpdateWorkflow: override repairs two tasks that timed out, but is rejected while one is running', () =>
-    calmAndKilled(graphs.eventUpdate, async ({ app, cluster }) => {
+    withAndWithoutCrashes(graphs.eventUpdate, async ({ app, cluster }) => {
       const run = await start(app)
       await until(cluster, run, 'task1', 'completed')
       // Override twice. If a crash delays the first call until both tasks have timed out, it restarts them, and the
@@ -123,7 +123,7 @@ describe("Flux's example workflows, with and without host and leader crashes", (
     }))
 
   it('ManualSellerVerificationFlow: waits for a verdict', () =>
-    calmAndKilled(graphs.seller, async ({ app, cluster }) => {
+    withAndWithoutCrashes(graphs.seller, async ({ app, cluster }) => {
       const runs = [await start(app, 'ann'), await start(app, 'bob')]
       for (const run of runs) {
         await until(cluster, run, 'askSupport', 'completed')
@@ -139,14 +139,14 @@ describe("Flux's example workflows, with and without host and leader crashes", (
     }))
 
   it('UserVerificationWorkflow: decides in a task', () =>
-    calmAndKilled(graphs.user, async ({ app }) => {
+    withAndWithoutCrashes(graphs.user, async ({ app }) => {
       const runs = [await start(app, 'ann'), await start(app, 'bob')]
       expect(await Promise.all(runs.map(valuesOf))).toMatchObject([{ decide: 'welcome' }, { decide: 'to support' }])
       return runs
     }))
 
   it('EmailMarketingWorkflow: runs one task per address concurrently', () =>
-    calmAndKilled(graphs.marketing, async ({ app }) => {
+    withAndWithoutCrashes(graphs.marketing, async ({ app }) => {
       const addresses = upTo(10).map((n) => `${n}@example.com`)
       const run = await app.start('flow', addresses, { id: 'x' })
       expect(Object.values(await valuesOf(run))).toEqual(addresses.map((address) => `sent to ${address}`))
@@ -160,7 +160,7 @@ describe("Flux's example workflows, with and without host and leader crashes", (
     ['WorkflowLatentSimulation', 20],
     ['PaymentGatewayWF', 25],
   ] as const)('%s: %i tasks, each counted once', (name, tasks) =>
-    calmAndKilled(
+    withAndWithoutCrashes(
       (work) => defineBenchmark(name, work, { slowOneIn: 13, groups: 2 }),
       async ({ app }) => {
         const runs = await Promise.all(upTo(isFullVolume ? 8 : 2).map((n) => app.start(name, n, { id: `${n}` })))

@@ -1,6 +1,6 @@
 // The graphs of the examples and end-to-end tests of Flux (github.com/flipkart-incubator/flux), as tables.
 import { SkipBranch, type Ref, type TaskOptions, task, workflow } from '../../../../src/app/index.js'
-import type { Define } from './stage.js'
+import type { Define } from './harness.js'
 
 /**
  * Describes one task. `inputs` is a space-separated list of: `input` (the run's), `task`, `?task` (optional), `!signal`
@@ -40,7 +40,7 @@ function graph(rows: Record<string, Row>): Define {
 }
 
 const nothing = () => undefined
-const cancel = () => {
+const skip = () => {
   throw new SkipBranch()
 }
 const overrunsWith = (bad: unknown, timeout: '400ms' | '500ms' = '400ms') => ({
@@ -56,7 +56,7 @@ export const simple = graph({
 
 export const cancelPath = graph({
   task1: [''],
-  task2: ['task1', cancel],
+  task2: ['task1', skip],
   task3: ['task1'],
   task4: ['?task2 ?task3'],
   task5: ['task2'],
@@ -70,13 +70,13 @@ export const cancelPath = graph({
 const replayRows: Record<string, Row> = {
   t1: ['input', () => 1],
   t2: ['t1', () => 2],
-  t5: ['@RE1 t1', (given) => given ?? 5],
+  t5: ['@RE1 t1', (replayed) => replayed ?? 5],
   t3: ['t2 t5', () => 3],
   t4: ['t3', () => 4],
   t6: ['t5', () => 6],
   t7: ['t4 t6', nothing],
   t8: ['t1', () => 8],
-  t9: ['@RE2 t5 t8', (given) => given ?? 9],
+  t9: ['@RE2 t5 t8', (replayed) => replayed ?? 9],
   t10: ['t9', nothing],
 }
 
@@ -84,11 +84,11 @@ export const replayTrigger = graph(replayRows)
 
 export const slowReplay = graph({
   ...replayRows,
-  t5: ['@RE1 t1', (given) => given ?? 10],
+  t5: ['@RE1 t1', (replayed) => replayed ?? 10],
   t3: ['t2 t5', (a, b) => Number(a) + Number(b), { timeout: '5s', takesMs: () => 4_500 }],
   t6: ['t5', (value) => value],
   t7: ['t4 t6', nothing, overrunsWith(10)],
-  t9: ['@RE2 t5 t8', (given) => given ?? 18],
+  t9: ['@RE2 t5 t8', (replayed) => replayed ?? 18],
   t10: ['t9', nothing, overrunsWith(18, '500ms')],
 })
 

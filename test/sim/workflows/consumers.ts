@@ -3,16 +3,16 @@ import { type App, consumer, entity, task, workflow } from '../../../src/app/ind
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { ON_PURPOSE } from '../entities/model.js'
 import type { World } from '../entities/world.js'
-import { expectPassing } from './graphs.js'
+import { ignoreExpectedError } from './graphs.js'
 
 const IDS = ['a', 'b', '\uffee', '😀']
 const BURSTS = 12
 
-function listKind(kind: string, shards: number) {
+function listType(type: string, shards: number) {
   return entity(
-    kind,
+    type,
     { shards, initialState: (): number[] => [], events: { added: (list, item: number) => list.push(item) } },
-    { commands: { add: (t, item: number) => t.emit('added', item), idle() {} }, views: { items: (list) => list } },
+    { commands: { add: (ctx, item: number) => ctx.emit('added', item), idle() {} }, views: { items: (list) => list } },
   )
 }
 
@@ -20,7 +20,7 @@ function listKind(kind: string, shards: number) {
  * A workload that appends to list entities while a consumer copies them twice: into its own rows, and by message into
  * other entities. It also starts runs with a short retention, to exercise their deletion.
  */
-export class Streams {
+export class ConsumerWorkload {
   readonly hosted
   readonly consumer
   readonly #world: World
@@ -30,8 +30,8 @@ export class Streams {
 
   constructor(world: World) {
     const random = world.cluster.random.fork('streams')
-    const { groups } = world.plan
-    const [List, Copy] = [listKind('list', groups), listKind('copy', 1)]
+    const { groups: shards } = world.plan
+    const [List, Copy] = [listType('list', shards), listType('copy', 1)]
     const note = task(
       'note',
       ({ runId, idempotencyKey }) => void this.#keys.set(runId, (this.#keys.get(runId) ?? new Set<string>()).add(idempotencyKey)),
@@ -43,7 +43,7 @@ export class Streams {
     }
     const options = {
       source: List,
-      partitions: 1 + random.below(groups),
+      partitions: 1 + random.below(shards),
       batch,
       maxAttempts: random.pick([1, 2]),
       timeout: '2s',
@@ -51,13 +51,13 @@ export class Streams {
     const poison = random.pick([5, 13, 1_000])
     this.#world = world
     this.#random = random
-    this.hosted = { List, Copy, note, brief: workflow('brief', { shards: 1, retention: '1s' }, (w) => w.run(note)) }
-    this.consumer = consumer('copier', options, async (commits, out) => {
+    this.hosted = { List, Copy, note, shortLived: workflow('brief', { shards: 1, retention: '1s' }, (w) => w.run(note)) }
+    this.consumer = consumer('copier', options, async (commits, ctx) => {
       if (commits.length > batch.maxSize) world.report([`a batch has ${commits.length} commits`])
       for (const { id, events } of commits) {
         const [, item] = events[0]!
-        out.put([id], [...((await out.get<number[]>([id])) ?? []), item])
-        out.send(Copy, id).add(item)
+        ctx.put([id], [...((await ctx.get<number[]>([id])) ?? []), item])
+        ctx.send(Copy, id).add(item)
         if (!world.isHealed && (item % poison === 0 || random.chance(0.03))) throw new Error(ON_PURPOSE)
       }
     })
@@ -65,28 +65,28 @@ export class Streams {
 
   async drive(app: App): Promise<void> {
     const random = this.#random
-    const { List, brief } = this.hosted
+    const { List, shortLived } = this.hosted
     const calls: Promise<unknown>[] = []
     for (let burst = 0; burst < BURSTS; burst++) {
       await this.#world.sleep(random.between(0, (1.6 * this.#world.plan.store.healedMs) / BURSTS))
       for (let left = random.pick([1, 1, 5]); left > 0; left--) {
         const list = app.entity(List, random.pick(IDS))
-        calls.push((random.chance(0.1) ? list.idle() : list.add(calls.length + 1)).catch(expectPassing))
+        calls.push((random.chance(0.1) ? list.idle() : list.add(calls.length + 1)).catch(ignoreExpectedError))
       }
-      if (random.chance(0.4)) calls.push(app.start(brief).catch(expectPassing))
+      if (random.chance(0.4)) calls.push(app.start(shortLived).catch(ignoreExpectedError))
     }
     await Promise.all(calls)
   }
 
-  async unrest(app: App): Promise<string[]> {
-    const { List, Copy, brief } = this.hosted
+  async unfinishedWork(app: App): Promise<string[]> {
+    const { List, Copy, shortLived } = this.hosted
     const copier = app.consumer(this.consumer)
     const { lag, deadLetters, gaps } = await copier.status()
-    const { running, completed } = await app.listRuns({ workflow: brief }).counts()
-    if (deadLetters.length > 0) await copier.retry().catch(expectPassing)
+    const { running, completed } = await app.listRuns({ workflow: shortLived }).counts()
+    if (deadLetters.length > 0) await copier.retry().catch(ignoreExpectedError)
     if (lag + deadLetters.length + gaps > 0) return [`the consumer has ${JSON.stringify({ lag, deadLetters, gaps })}`]
     if (running > 0 || (completed > 0 && 'timerIndexPeriodMs' in this.#world.plan.limits))
-      return ['a brief run is not erased']
+      return ['a short-lived run is not erased']
     const rows = new Map<unknown, unknown>()
     for await (const { key, value } of copier.rows()) rows.set(key[0], value)
     for (const id of IDS) {
@@ -101,10 +101,10 @@ export class Streams {
     return []
   }
 
-  async audit(app: App): Promise<void> {
+  async verify(app: App): Promise<void> {
     const world = this.#world
     for (const [id, { size }] of this.#keys)
-      if (size > 1) world.report([`the brief run ${id} was started ${size} times`])
+      if (size > 1) world.report([`the short-lived run ${id} was started ${size} times`])
     for await (const { value } of app.consumer(this.consumer).rows<number[]>()) world.count('consumed', value.length)
     world.count('erased', this.#keys.size - (await app.listRuns({ workflow: 'brief' }).counts()).completed)
     world.count(

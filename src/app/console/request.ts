@@ -11,36 +11,39 @@ export const PAGE_ROWS = 50
 
 export interface ConsolePorts {
   readonly db: Holdfast
-  /** Opens an app as a caller. */
+  /** Connects to an app without hosting anything. */
   open(app: string, db: Holdfast): Promise<App>
 }
 
-/** One request: its parameters, from the URL and the form. Wrong ones throw INVALID_ARGUMENT. */
-export class Visit {
+/**
+ * What a page handler receives: a client with the user's permissions, and typed access to the path, query and form
+ * parameters. An invalid parameter throws `INVALID_ARGUMENT`.
+ */
+export class ConsoleRequest {
   readonly db: Holdfast
   readonly #ports: ConsolePorts
-  readonly #params: URLSearchParams
+  readonly #params: Readonly<Record<string, string>>
 
-  constructor(ports: ConsolePorts, params: URLSearchParams) {
+  constructor(ports: ConsolePorts, params: Readonly<Record<string, string>>) {
     this.db = ports.db
     this.#ports = ports
     this.#params = params
   }
 
-  /** An empty field counts as none. */
+  /** Returns a parameter, or undefined if it is missing or empty. */
   optional(name: string): string | undefined {
-    return this.#params.get(name) || undefined
+    return this.#params[name] || undefined
   }
 
   text(name: string): string {
-    return this.#parsed(name, 'some text', (text) => text) ?? this.#refuse(name, 'some text')
+    return this.#parsed(name, 'a non-empty string', (text) => text) ?? this.#throwInvalid(name, 'a non-empty string')
   }
 
   number(name: string): number | undefined {
     return this.#parsed(name, 'a whole number', (text) => (/^\d{1,15}$/.test(text) ? Number(text) : undefined))
   }
 
-  /** Milliseconds since the Unix epoch. */
+  /** Parses a `datetime-local` field as UTC, and returns milliseconds since the Unix epoch. */
   time(name: string): number | undefined {
     return this.#parsed(name, 'a time in UTC, as in 2027-01-31T12:00', (text) => Date.parse(`${text}Z`) || undefined)
   }
@@ -50,28 +53,28 @@ export class Visit {
     try {
       return text === undefined ? undefined : convert(parseJson(text))
     } catch (error) {
-      if (error instanceof SyntaxError) this.#refuse(name, 'JSON, such as {"ok": true}, 42, "text" or null')
+      if (error instanceof SyntaxError) this.#throwInvalid(name, 'JSON, such as {"ok": true}, 42, "text" or null')
       throw error
     }
   }
 
-  async kinds(type: EntityCategory): Promise<(StoredEntityType & EntityTypeRow)[]> {
-    return (await readEntityTypes(this.db, await readApps(this.db))).filter((kind) => kind.category === type)
+  async storedTypes(category: EntityCategory): Promise<(StoredEntityType & EntityTypeRow)[]> {
+    return (await readEntityTypes(this.db, await readApps(this.db))).filter((each) => each.category === category)
   }
 
-  /** The one that `app` and `kind` name. */
-  async kind(type: EntityCategory): Promise<StoredEntityType & EntityTypeRow> {
+  /** Looks up the entity type, workflow or consumer named by the `app` and `type` parameters. */
+  async storedType(category: EntityCategory): Promise<StoredEntityType & EntityTypeRow> {
     const all = await readEntityTypes(this.db, [this.text('app')])
-    const found = all.find((each) => each.category === type && each.type === this.text('kind'))
-    return found ?? this.#refuse('kind', `one that a host of ${this.text('app')} has run as ${type}`)
+    const found = all.find((each) => each.category === category && each.type === this.text('type'))
+    return found ?? this.#throwInvalid('type', `a registered ${category} of the app ${this.text('app')}`)
   }
 
-  /** The one that `app`, `kind` and `id` name. */
-  async entity(type: EntityCategory): Promise<EntityKey> {
-    const { app, type: kind, shards } = await this.kind(type)
+  /** Returns the key of the entity or run named by the `app`, `type` and `id` parameters. */
+  async entityKey(category: EntityCategory): Promise<EntityKey> {
+    const { app, type, shards } = await this.storedType(category)
     const id = this.text('id')
     expectId('id', id)
-    return { shard: [app, kind, shardNumber(id, shards)], id }
+    return { shard: [app, type, shardNumber(id, shards)], id }
   }
 
   async withApp<T>(action: (app: App) => Promise<T>): Promise<T> {
@@ -85,15 +88,15 @@ export class Visit {
 
   #parsed<T>(name: string, expected: string, parse: (text: string) => T | undefined): T | undefined {
     const text = this.optional(name)
-    return text === undefined ? undefined : (parse(text) ?? this.#refuse(name, expected))
+    return text === undefined ? undefined : (parse(text) ?? this.#throwInvalid(name, expected))
   }
 
-  #refuse(name: string, expected: string): never {
+  #throwInvalid(name: string, expected: string): never {
     throw invalidArgument(name, this.optional(name), expected)
   }
 }
 
-/** `last`: the last of the rows, if there are more. */
+/** Reads one page of rows. If more follow, `last` is the row after which the next page starts. */
 export async function firstPage<T>(all: AsyncIterable<T>): Promise<{ rows: T[]; last: T | undefined }> {
   const rows: T[] = []
   for await (const row of all) {

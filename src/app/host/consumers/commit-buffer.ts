@@ -1,6 +1,6 @@
 import type { ConsumerDefinition } from '../../consumer/consumer.js'
 import type { AppPorts } from '../ports.js'
-import type { Item } from './source.js'
+import type { SourceItem } from './source.js'
 
 /** Items that only advance the offset do not trigger a batch until there are this many. */
 const ITEMS_MAX = 10_000
@@ -9,12 +9,12 @@ const ITEMS_MAX = 10_000
  * Groups the items of a `SourceReader` into batches by count, size and linger time. It reads ahead until one full batch
  * is buffered.
  */
-export class Batches {
+export class CommitBuffer {
   readonly #ports: AppPorts
-  readonly #bounds: ConsumerDefinition['batch']
-  readonly #source: AsyncIterator<Item[], never>
+  readonly #limits: ConsumerDefinition['batch']
+  readonly #source: AsyncIterator<SourceItem[], never>
   readonly #onRead: () => void
-  #items: Item[] = []
+  #items: SourceItem[] = []
   #commits = 0
   #bytes = 0
   /** Monotonic times at which the newest batch got its first commit, and at which the last batch was taken. */
@@ -28,11 +28,11 @@ export class Batches {
   constructor(
     ports: AppPorts,
     { batch }: ConsumerDefinition,
-    source: AsyncIterator<Item[], never>,
+    source: AsyncIterator<SourceItem[], never>,
     onRead: () => void,
   ) {
     this.#ports = ports
-    this.#bounds = batch
+    this.#limits = batch
     this.#source = source
     this.#onRead = onRead
     this.#takenMs = ports.clock.monotonicMs()
@@ -45,17 +45,17 @@ export class Batches {
    */
   get dueMs(): number {
     if (this.#isFull || this.#hasCaughtUp || this.#failure !== null) return Number.NEGATIVE_INFINITY
-    if (this.#commits > 0) return this.#firstMs + this.#bounds.lingerMs
+    if (this.#commits > 0) return this.#firstMs + this.#limits.lingerMs
     return this.#items.length === 0 ? Number.POSITIVE_INFINITY : this.#takenMs + this.#ports.limits.timerIndexPeriodMs
   }
 
   /** Removes and returns the next batch. If the source failed, throws its error once all earlier items are taken. */
-  take(): Item[] {
+  take(): SourceItem[] {
     if (this.#items.length === 0) throw this.#failure!.error
     let [count, commits, bytes] = [0, 0, 0]
     for (const { commit } of this.#items) {
       if (commit !== undefined) {
-        if (commits === this.#bounds.maxSize || (commits > 0 && bytes + commit.bytes.length > this.#bounds.maxBytes)) break
+        if (commits === this.#limits.maxSize || (commits > 0 && bytes + commit.bytes.length > this.#limits.maxBytes)) break
         commits++
         bytes += commit.bytes.length
       }
@@ -71,7 +71,7 @@ export class Batches {
   }
 
   get #isFull(): boolean {
-    const { maxSize, maxBytes } = this.#bounds
+    const { maxSize, maxBytes } = this.#limits
     return this.#commits >= maxSize || this.#bytes >= maxBytes || this.#items.length - this.#commits >= ITEMS_MAX
   }
 
@@ -89,14 +89,14 @@ export class Batches {
     this.#isReading = false
   }
 
-  #add(item: Item): void {
+  #add(item: SourceItem): void {
     this.#items.push(item)
-    if (item.token !== undefined) {
-      this.#hasCaughtUp ||= this.#isScanning && item.token !== null
-      this.#isScanning = item.token === null
+    if (item.watchCursor !== undefined) {
+      this.#hasCaughtUp ||= this.#isScanning && item.watchCursor !== null
+      this.#isScanning = item.watchCursor === null
     }
     if (item.commit === undefined) return
-    if (this.#commits++ % this.#bounds.maxSize === 0) this.#firstMs = this.#ports.clock.monotonicMs()
+    if (this.#commits++ % this.#limits.maxSize === 0) this.#firstMs = this.#ports.clock.monotonicMs()
     this.#bytes += item.commit.bytes.length
   }
 }

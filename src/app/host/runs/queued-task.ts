@@ -5,18 +5,18 @@ import type { Job, WorkerRequest, Respond } from '../messages.js'
 export interface WorkerLink {
   readonly name: string
   readonly tasks: ReadonlySet<string>
-  order(order: WorkerRequest, respond: Respond): void
+  send(send: WorkerRequest, respond: Respond): void
 }
 
 /**
  * A task attempt that is queued or at a worker, as the run's owner tracks it. It holds no arguments, because it stays
  * in memory after its run is evicted.
  */
-export interface Ticket {
-  readonly issuer: Issuer
+export interface QueuedTask {
+  readonly source: TaskSource
   /** The run id. */
   readonly id: string
-  readonly key: string
+  readonly fairnessKey: string
   readonly task: string
   readonly jobId: JobId
   /** False once the run no longer needs this attempt, or this host has lost the shard. */
@@ -25,22 +25,22 @@ export interface Ticket {
   isQueued: boolean
   hasNoWorker: boolean
   /** If set, the run must record a 'reassigned' event with this reason before the task is dispatched. */
-  doubt: string | null
+  reassignReason: string | null
   /** The workers that currently have the job. */
-  holders: readonly WorkerLink[]
+  workers: readonly WorkerLink[]
 }
 
 /** What the dispatcher needs from the shard that a task belongs to. Implemented by `RunsDriver`. */
-export interface Issuer {
+export interface TaskSource {
   /** Returns the job if it can be sent immediately, or null if `prepare` is needed first. */
-  maybeJob(ticket: Ticket): Job | null
+  maybeJob(queued: QueuedTask): Job | null
   /** Loads the run, records any reassignment and confirms ownership. Calls `done` only if all that succeeds. */
-  prepare(ticket: Ticket, done: (jobOf: () => Job | null) => void): void
-  markUnserved(ticket: Ticket): void
+  prepare(queued: QueuedTask, done: (jobOf: () => Job | null) => void): void
+  markNoWorker(queued: QueuedTask): void
   /** Asks a worker for its jobs of this shard, adopts those that are still needed, and aborts the rest. */
-  survey(worker: WorkerLink): Promise<void>
+  reconcile(worker: WorkerLink): Promise<void>
 }
 
-export function isWaiting({ isOpen, holders }: Ticket): boolean {
-  return isOpen && holders.length === 0
+export function isWaiting({ isOpen, workers }: QueuedTask): boolean {
+  return isOpen && workers.length === 0
 }

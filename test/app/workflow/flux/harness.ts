@@ -11,16 +11,16 @@ const KILL_AFTER_MS = [TASK_MS / 2, TASK_MS + 1, TASK_MS / 2, TASK_MS + 3]
 const DOWN_MS = 100
 
 export type Define = (work: Work) => object[]
-type Script = (scene: { app: App; cluster: SimulatedCluster; isCalm: boolean }) => Promise<Run[]>
+type Script = (fixture: { app: App; cluster: SimulatedCluster; isFaultFree: boolean }) => Promise<Run[]>
 
 /** Runs the script without faults and then with crashes. The runs that it returns must end with the same graphs. */
-export async function calmAndKilled(define: Define, script: Script): Promise<void> {
-  const calm = await play(define, script, { seed: 0, isCalm: true })
+export async function withAndWithoutCrashes(define: Define, script: Script): Promise<void> {
+  const faultFree = await runScript(define, script, { seed: 0, isFaultFree: true })
   for (const seed of upTo(isFullVolume ? 3 : 1)) {
-    const { graphs, kills, repeated } = await play(define, script, { seed, isCalm: false })
-    deepStrictEqual(graphs, calm.graphs)
+    const { graphs, kills, repeated } = await runScript(define, script, { seed, isFaultFree: false })
+    deepStrictEqual(graphs, faultFree.graphs)
     ok(
-      kills > 0 && repeated > calm.repeated,
+      kills > 0 && repeated > faultFree.repeated,
       `seed ${seed}: ${kills} leaders were killed, and ${repeated} attempts were repeated`,
     )
   }
@@ -30,13 +30,13 @@ export async function calmAndKilled(define: Define, script: Script): Promise<voi
  * Runs the script once. With faults, each new task attempt crashes its host and the leader node, provided that the
  * previous victims have restarted.
  */
-async function play(define: Define, script: Script, { seed, isCalm }: { seed: number; isCalm: boolean }) {
+async function runScript(define: Define, script: Script, { seed, isFaultFree }: { seed: number; isFaultFree: boolean }) {
   const cluster = simulate({ seed, nodes: 3 })
   const hosts: SimulatedHost[] = []
   const begun = new Set<string>()
   const counts = { kills: 0, repeated: 0 }
-  let striking: Promise<void> | null = null
-  const strike = async (host: SimulatedHost) => {
+  let crashing: Promise<void> | null = null
+  const crashAndRestart = async (host: SimulatedHost) => {
     await cluster.clock.sleep(KILL_AFTER_MS[counts.kills % KILL_AFTER_MS.length]!)
     host.crash()
     const node = cluster.crash('leader')
@@ -45,22 +45,22 @@ async function play(define: Define, script: Script, { seed, isCalm }: { seed: nu
     await cluster.clock.sleep(DOWN_MS)
     cluster.restart(node)
     await host.restart()
-    striking = null
+    crashing = null
   }
   const workAt =
     (at: number): Work =>
     (context, ms) => {
       const name = `${context.idempotencyKey}/${context.attempt}`
       if (begun.has(name)) counts.repeated++
-      else if (!isCalm) striking ??= strike(hosts[at]!)
+      else if (!isFaultFree) crashing ??= crashAndRestart(hosts[at]!)
       begun.add(name)
       return cluster.clock.sleep(Math.max(ms, TASK_MS))
     }
   const body = async () => {
     for (const at of [0, 1]) hosts.push(await cluster.host({ name: 'flux', modules: define(workAt(at)) }))
     const app = await cluster.app({ name: 'flux', timeout: 120_000 })
-    const graphs = await Promise.all((await script({ app, cluster, isCalm })).map(endOf))
-    await striking
+    const graphs = await Promise.all((await script({ app, cluster, isFaultFree })).map(finalNodes))
+    await crashing
     return graphs
   }
   const graphs = await cluster.run(body, { timeout: 300_000 })
@@ -69,7 +69,7 @@ async function play(define: Define, script: Script, { seed, isCalm }: { seed: nu
 }
 
 /** Waits until the run is completed, and returns its nodes without their times. */
-export async function endOf(run: Run) {
+export async function finalNodes(run: Run) {
   await run.result()
   return (await run.graph()).nodes.map(({ name, type, status, value, execution }) => ({ name, type, status, value, execution }))
 }

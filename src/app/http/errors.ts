@@ -2,7 +2,7 @@ import { type ErrorCode, errorCatalogue, HoldfastError } from '../../common/base
 import { valueToJson } from '../../client/data/value-json.js'
 import { RejectedError } from '../entity/outcome.js'
 
-/** An error whose code alone does not tell the status. */
+/** An error with an explicit HTTP status, for cases in which the code does not determine it. */
 export class HttpError extends HoldfastError {
   readonly status: number
 
@@ -12,7 +12,7 @@ export class HttpError extends HoldfastError {
   }
 }
 
-export interface Problem {
+export interface ErrorResponse {
   readonly status: number
   readonly body: { code: string; message: string; mayHaveBeenApplied: boolean; details?: unknown }
 }
@@ -25,19 +25,23 @@ const statuses: Partial<Record<ErrorCode, number>> = {
   OUTCOME_UNKNOWN: 504,
 }
 
-/** Whether its message may quote an exception, and so hidden state, or the arguments of another caller. */
-export function isPrivate(error: RejectedError | HoldfastError): boolean {
+/**
+ * Whether the message must be hidden from clients. It may quote an exception, which could reveal entity state or
+ * another caller's arguments.
+ */
+export function hasPrivateMessage(error: RejectedError | HoldfastError): boolean {
   return error instanceof HoldfastError && ['COMMAND_FAILED', 'SUSPENDED', 'INTERNAL'].includes(error.code)
 }
 
-export function problemOf(error: RejectedError | HoldfastError): Problem {
+/** Maps an error to its HTTP status and JSON body. */
+export function toErrorResponse(error: RejectedError | HoldfastError): ErrorResponse {
   const { code } = error
-  const message = isPrivate(error) ? "see the server's log" : error.message
+  const message = hasPrivateMessage(error) ? "see the server's log" : error.message
   if (error instanceof RejectedError) {
     const details = error.details === undefined ? undefined : valueToJson(error.details)
     return { status: 409, body: { code, message, mayHaveBeenApplied: false, details } }
   }
-  const usual = statuses[error.code] ?? (errorCatalogue[error.code].retry === 'never' ? 500 : 503)
-  const status = error instanceof HttpError ? error.status : usual
+  const defaultStatus = statuses[error.code] ?? (errorCatalogue[error.code].retry === 'never' ? 500 : 503)
+  const status = error instanceof HttpError ? error.status : defaultStatus
   return { status, body: { code, message, mayHaveBeenApplied: error.mayHaveBeenApplied } }
 }

@@ -7,8 +7,8 @@ import { type ErrorCode, HoldfastError } from '../../../src/common/base/errors.j
 import { silentLogger } from '../../../src/common/base/ports.js'
 import { realClock } from '../../../src/client/real-ports.js'
 import { RESERVED_NAMES } from '../../../src/app/entity/definition.js'
-import { Front } from '../../../src/app/http/front.js'
-import { type FrontLimits, frontLimits } from '../../../src/app/http/limits.js'
+import { HttpGateway } from '../../../src/app/http/gateway.js'
+import { type GatewayLimits, gatewayLimits } from '../../../src/app/http/limits.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
 
 const Box = entity(
@@ -20,11 +20,11 @@ const Box = entity(
   },
   {
     commands: {
-      set(t, value: unknown) {
-        t.emit('set', value)
-        return [t.caller, t.state.count]
+      set(ctx, value: unknown) {
+        ctx.emit('set', value)
+        return [ctx.caller, ctx.state.count]
       },
-      refuse() {
+      reject() {
         throw new RejectedError('NO', { max: 1n })
       },
       crash() {
@@ -42,6 +42,7 @@ const Box = entity(
 )
 
 const LONG = { timeout: 60_000, interval: 5 }
+const NATIVE_GLOBALS = [Request, Response]
 const STREAM = { accept: 'text/event-stream' }
 let cluster: LocalCluster
 let app: RunningApp
@@ -49,7 +50,7 @@ let app: RunningApp
 beforeAll(async () => {
   cluster = await startLocalCluster({ nodes: 1 })
   app = await createApp(cluster.db, {
-    name: 'front',
+    name: 'gateway',
     modules: [Box],
     http: '127.0.0.1:0',
     timeout: LONG.timeout,
@@ -68,20 +69,20 @@ afterAll(async () => {
   await cluster.stop()
 })
 
-interface Given {
+interface RequestOptions {
   readonly url?: string | null
   readonly body?: string | Buffer
   readonly headers?: Record<string, string>
 }
 
-async function send(line: string, { url = app.url, body, headers = {} }: Given = {}): Promise<IncomingMessage> {
+async function send(line: string, { url = app.url, body, headers = {} }: RequestOptions = {}): Promise<IncomingMessage> {
   const [method, path] = line.split(' ')
   const options = { method, path, headers: { connection: 'keep-alive', ...headers }, agent: false }
   return (await once(request(url!, options).end(body), 'response'))[0]
 }
 
-async function ask(line: string, given?: Given) {
-  const response = await send(line, given)
+async function fetchJson(line: string, options?: RequestOptions) {
+  const response = await send(line, options)
   return { status: response.statusCode, json: JSON.parse(await text(response)), headers: response.headers }
 }
 
@@ -96,17 +97,17 @@ async function listen(path: string, headers = {}) {
 }
 
 /** Starts a gateway whose app has one fake entity handle, and whose timers fire only when the test calls them. */
-async function frontOf(methods: object, limits: Partial<FrontLimits> = {}) {
+async function fakeGateway(methods: object, limits: Partial<GatewayLimits> = {}) {
   const handle: object = { with: () => handle, look: () => 0, ...methods }
   const timers = new Set<() => void>()
   const setTimer = (_: number, action: () => void) => {
     timers.add(action)
     return () => void timers.delete(action)
   }
-  const ports = { clock: { ...realClock, setTimer }, logger: silentLogger, limits: { ...frontLimits, ...limits } }
-  const front = new Front({ ...ports, app: { entity: () => handle, nowMs: () => 0 } as unknown as App }, {})
-  onTestFinished(() => front.close())
-  return { front, timers, url: await front.listen({ host: '127.0.0.1', port: 0 }) }
+  const ports = { clock: { ...realClock, setTimer }, logger: silentLogger, limits: { ...gatewayLimits, ...limits } }
+  const gateway = new HttpGateway({ ...ports, app: { entity: () => handle, nowMs: () => 0 } as unknown as App }, {})
+  onTestFinished(() => gateway.close())
+  return { gateway, timers, url: await gateway.listen({ host: '127.0.0.1', port: 0 }) }
 }
 
 async function* silence({ signal }: { signal: AbortSignal }) {
@@ -116,46 +117,56 @@ async function* silence({ signal }: { signal: AbortSignal }) {
 
 describe('commands and views over HTTP', () => {
   it('runs a call once per idempotency key and caller', async () => {
-    const key = `k@${(await ask('GET /')).headers['holdfast-time']}`
+    const key = `k@${(await fetchJson('GET /')).headers['holdfast-time']}`
     const set = async (from: string) => {
-      return (await ask('POST /box/a%2Fb/set', { body: '[7]', headers: { from, 'idempotency-key': key } })).json.join()
+      return (await fetchJson('POST /box/a%2Fb/set', { body: '[7]', headers: { from, 'idempotency-key': key } })).json.join()
     }
     expect([await set('ann'), await set('ann'), await set('bob')]).toEqual(['ann,1', 'ann,1', 'bob,2'])
     expect(await app.entity(Box, 'a/b').query('value')).toBe(7)
   })
 
   it('puts the caller before the arguments of a view', async () => {
-    expect((await ask('GET /box/a/echo?args=["bob"]', { headers: { from: 'ann' } })).json).toEqual(['ann', 'bob'])
-    expect((await ask('GET /box/a/echo?args=["bob"]')).json).toEqual([null, 'bob'])
+    expect((await fetchJson('GET /box/a/echo?args=["bob"]', { headers: { from: 'ann' } })).json).toEqual(['ann', 'bob'])
+    expect((await fetchJson('GET /box/a/echo?args=["bob"]')).json).toEqual([null, 'bob'])
   })
 
   it('round-trips values that JSON cannot represent', async () => {
-    await ask('POST /box/odd/set', { body: '[[9007199254740993, {"$bytes":"AQ=="}, {"$number":"NaN"}]]' })
-    const { json } = await ask('GET /box/odd/value')
+    await fetchJson('POST /box/odd/set', { body: '[[9007199254740993, {"$bytes":"AQ=="}, {"$number":"NaN"}]]' })
+    const { json } = await fetchJson('GET /box/odd/value')
     expect(json).toEqual([{ $bigint: '9007199254740993' }, { $bytes: 'AQ==' }, { $number: 'NaN' }])
-    expect((await ask('POST /box/odd/refuse')).json).toMatchObject({ code: 'NO', details: { max: { $bigint: '1' } } })
+    expect((await fetchJson('POST /box/odd/reject')).json).toMatchObject({ code: 'NO', details: { max: { $bigint: '1' } } })
   })
 
   it('hides exception messages from the client', async () => {
-    expect((await ask('POST /box/a/crash')).json).toMatchObject({
+    expect((await fetchJson('POST /box/a/crash')).json).toMatchObject({
       code: 'COMMAND_FAILED',
       message: "see the server's log",
     })
   })
 
-  it('leaves other paths to the fallback', async () => {
-    expect((await ask('GET /assets/images/a.png')).json).toBe('/assets/images/a.png')
-    expect((await ask('GET /bug')).status).toBe(500)
-    expect((await ask('GET /', await frontOf({}))).status).toBe(404)
+  it('does not replace the global Request and Response', () => {
+    expect([Request, Response]).toEqual(NATIVE_GLOBALS)
   })
 
-  type Case = [status: number, line: string, given?: Given]
+  it('decodes an id exactly once, and serves HEAD', async () => {
+    await fetchJson('POST /box/x%252F.y/set', { body: '[1]' })
+    expect(await app.entity(Box, 'x%2F.y').query('value')).toBe(1)
+    expect((await send('HEAD /box/x%252F.y/value')).resume().statusCode).toBe(200)
+  })
+
+  it('leaves other paths to the fallback', async () => {
+    expect((await fetchJson('GET /assets/images/a.png')).json).toBe('/assets/images/a.png')
+    expect((await fetchJson('GET /bug')).status).toBe(500)
+    expect((await fetchJson('GET /', await fakeGateway({}))).status).toBe(404)
+  })
+
+  type Case = [status: number, line: string, options?: RequestOptions]
   const SET = 'POST /box/bad/set'
   const bodies = ['5', '[', '[0.12345678901234567890123]', '[{"a":1,"a":2}]', Buffer.from('["\xff"]', 'latin1')]
-  const monsters = ['['.repeat(1e5) + ']'.repeat(1e5), `[${'0,'.repeat(2e5)}0]`]
+  const hugeBodies = ['['.repeat(1e5) + ']'.repeat(1e5), `[${'0,'.repeat(2e5)}0]`]
   it.each<Case>([
     ...[...RESERVED_NAMES, '__proto__', 'nothing'].map((name): Case => [400, `POST /box/bad/${name}`]),
-    ...[...bodies, ...monsters].map((body): Case => [400, SET, { body }]),
+    ...[...bodies, ...hugeBodies].map((body): Case => [400, SET, { body }]),
     [400, 'GET /box/bad/at'],
     [400, 'GET /box/%zz/value'],
     [400, 'GET /box/bad/echo?args=["%ff"]'],
@@ -169,24 +180,24 @@ describe('commands and views over HTTP', () => {
     [403, SET, { headers: { origin: 'null' } }],
     [403, 'GET /', { headers: { host: '127.0.0.1.example.com' } }],
     [405, 'PUT /box/bad/set'],
-    [409, 'POST /box/bad/refuse'],
-    [413, SET, { body: '[1]'.padEnd(frontLimits.bodyBytesMax + 1) }],
+    [409, 'POST /box/bad/reject'],
+    [413, SET, { body: '[1]'.padEnd(gatewayLimits.bodyBytesMax + 1) }],
     [500, 'POST /box/bad/crash'],
     [503, SET, { headers: { from: 'bug' } }],
-  ])('answers %i to %s (%#)', async (...[status, line, given]) => {
-    expect(await ask(line, given)).toMatchObject({ status, json: { mayHaveBeenApplied: false } })
+  ])('answers %i to %s (%#)', async (...[status, line, options]) => {
+    expect(await fetchJson(line, options)).toMatchObject({ status, json: { mayHaveBeenApplied: false } })
     expect((await app.entity(Box, 'bad').stateAt()).state.count).toBe(0)
   })
 
   it('distinguishes an unknown outcome from a definite failure', async () => {
-    const { url } = await frontOf({ fail: (code: ErrorCode) => Promise.reject(new HoldfastError(code, '')) })
-    const fail = (code: ErrorCode) => ask('POST /a/b/fail', { url, body: `["${code}"]` })
+    const { url } = await fakeGateway({ fail: (code: ErrorCode) => Promise.reject(new HoldfastError(code, '')) })
+    const fail = (code: ErrorCode) => fetchJson('POST /a/b/fail', { url, body: `["${code}"]` })
     expect(await fail('OUTCOME_UNKNOWN')).toMatchObject({ status: 504, json: { mayHaveBeenApplied: true } })
     expect(await fail('DEADLINE_EXCEEDED')).toMatchObject({ status: 503, json: { mayHaveBeenApplied: false } })
   })
 
   it('listens only on a free loopback address, and ends its streams when the app closes', async () => {
-    const at = (http: string) => createApp(cluster.db, { name: 'front', http })
+    const at = (http: string) => createApp(cluster.db, { name: 'gateway', http })
     await expect(at('0.0.0.0:0')).rejects.toMatchObject({ code: 'PERMISSION_DENIED' })
     await expect(at(new URL(app.url!).host)).rejects.toThrow('EADDRINUSE')
     const gateway = await at('127.0.0.1:0')
@@ -211,7 +222,7 @@ describe('server-sent events', () => {
     for (const value of [{ a: 1 }, { a: 1, $b: 1n }, { a: 2, $b: 1n }]) await app.entity(Box, 'patches').set(value)
     const patches = (await events(4)).map(([, patch]) => patch)
     expect(patches[3]).toEqual([{ op: 'replace', path: '/$object/a', value: 2 }])
-    expect(applyPatch(undefined, patches.flat())).toEqual((await ask('GET /box/patches/value')).json)
+    expect(applyPatch(undefined, patches.flat())).toEqual((await fetchJson('GET /box/patches/value')).json)
   })
 
   it('end with a failure event that clears the id, so that reconnecting gets the error status', async () => {
@@ -219,11 +230,11 @@ describe('server-sent events', () => {
     await events(1)
     await app.entity(Box, 'hidden').set('secret')
     expect((await events(2))[1]).toMatchObject(['', { code: 'HIDDEN' }])
-    expect((await ask('GET /box/hidden/value', { headers: STREAM })).status).toBe(409)
+    expect((await fetchJson('GET /box/hidden/value', { headers: STREAM })).status).toBe(409)
   })
 
   it('report server errors with status 200, so that browsers reconnect', async () => {
-    const { url } = await frontOf({ look: () => Promise.reject(new HoldfastError('UNAVAILABLE', '')) })
+    const { url } = await fakeGateway({ look: () => Promise.reject(new HoldfastError('UNAVAILABLE', '')) })
     const response = await send('GET /a/b/c', { url, headers: STREAM })
     expect([response.statusCode, await text(response)]).toEqual([200, expect.stringContaining('event: failure')])
   })
@@ -232,7 +243,7 @@ describe('server-sent events', () => {
 describe('gateway limits', () => {
   it('stops pulling updates for a stalled client, and then disconnects it', async () => {
     let taken = 0
-    const { url, timers } = await frontOf({
+    const { url, timers } = await fakeGateway({
       async *watch({ signal }: { signal: AbortSignal }) {
         while (!signal.aborted && taken < 100) yield { n: ++taken, value: 'x'.repeat(1e6) }
       },
@@ -246,15 +257,15 @@ describe('gateway limits', () => {
   })
 
   it.each([
-    [{ heldBytesMax: frontLimits.requestBytes * 1.5 }, 'OVERLOADED'],
+    [{ heldBytesMax: gatewayLimits.requestBytes * 1.5 }, 'OVERLOADED'],
     [{ connectionsMax: 1 }, 'closed'],
-  ])('rejects requests beyond %o until a stream is closed', async (limits, refusal) => {
-    const { url } = await frontOf({ watch: silence }, limits)
-    const look = async () => (await ask('GET /a/b/c', { url }).catch(() => ({ json: { code: 'closed' } }))).json
+  ])('rejects requests beyond %o until a stream is closed', async (limits, rejection) => {
+    const { url } = await fakeGateway({ watch: silence }, limits)
+    const query = async () => (await fetchJson('GET /a/b/c', { url }).catch(() => ({ json: { code: 'closed' } }))).json
     const stream = await send('GET /a/b/c', { url, headers: STREAM })
-    expect((await look()).code).toBe(refusal)
+    expect((await query()).code).toBe(rejection)
     stream.destroy()
-    await vi.waitUntil(async () => (await look()) === 0, LONG)
+    await vi.waitUntil(async () => (await query()) === 0, LONG)
   })
 
   it('finishes calls in flight when it closes, but does not wait for incomplete bodies', async () => {
@@ -263,12 +274,12 @@ describe('gateway limits', () => {
       new Promise((resolve) => {
         reply = resolve
       })
-    const { url, front } = await frontOf({ slow })
+    const { url, gateway } = await fakeGateway({ slow })
     const unfinished = request(`${url}/a/b/slow`, { method: 'POST', headers: { expect: '100-continue' } })
     await once(unfinished, 'continue')
-    const answer = ask('POST /a/b/slow', { url })
+    const answer = fetchJson('POST /a/b/slow', { url })
     await vi.waitUntil(() => reply !== undefined, LONG)
-    const closed = front.close()
+    const closed = gateway.close()
     expect((await once(unfinished, 'response'))[0].statusCode).toBe(503)
     reply!(7)
     expect(await answer).toMatchObject({ json: 7, headers: { connection: 'close' } })

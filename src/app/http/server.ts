@@ -1,0 +1,35 @@
+/** Server setup shared by the HTTP gateway and the console. */
+import { once } from 'node:events'
+import { createServer, type Server } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { getRequestListener, type HttpBindings } from '@hono/node-server'
+import { HoldfastError } from '../../common/base/errors.js'
+import { formatAddress, type HostPort } from '../../common/process/addresses.js'
+import { messageOf } from '../entity/outcome.js'
+import type { GatewayLimits } from './limits.js'
+
+/** Creates a Node server for a Hono handler, with limits on connections and on the time to receive a request. */
+export function createHonoServer(
+  handler: (request: Request, bindings: HttpBindings) => Response | Promise<Response>,
+  { stallMs, connectionsMax }: Pick<GatewayLimits, 'stallMs' | 'connectionsMax'>,
+): Server {
+  const listener = getRequestListener((request, bindings) => handler(request, bindings as HttpBindings), {
+    // This is the user's process, so the global Request and Response must not be replaced.
+    overrideGlobalObjects: false,
+    // Node discards unread bodies. The adapter would close the connection, which can lose the error response.
+    autoCleanupIncoming: false,
+  })
+  const timeouts = { requestTimeout: stallMs, connectionsCheckingInterval: stallMs / 10 }
+  const server = createServer(timeouts, (request, response) => void listener(request, response))
+  server.maxConnections = connectionsMax
+  return server
+}
+
+/** Starts listening, and returns the bound address as host:port. `name` identifies the server in the error. */
+export async function listenOn(server: Server, { host, port }: HostPort, name: string): Promise<string> {
+  await once(server.listen(port, host), 'listening').catch((cause: unknown) => {
+    const message = `cannot start ${name}: ${messageOf(cause)}; choose another address`
+    throw new HoldfastError('UNAVAILABLE', message, { cause })
+  })
+  return formatAddress({ host, port: (server.address() as AddressInfo).port })
+}
