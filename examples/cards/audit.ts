@@ -4,8 +4,8 @@ import { Table, type TableState } from './table.js'
 import { FIRST_CHIPS, Wallet } from './wallet.js'
 
 /**
- * Counts all chips, also while the game runs: those in wallets, on tables and in messages must be those that the
- * wallets began with. The app has to lie in one range, to be seen at one moment.
+ * Checks that the chips in wallets, on tables and in messages add up to the chips that were issued. This works while
+ * the game runs, provided that the app lies in one range and so is read at a single version.
  */
 export async function audit(db: Holdfast) {
   const chips = { issued: 0, wallets: 0, tables: 0, messages: 0 }
@@ -25,7 +25,7 @@ export async function audit(db: Holdfast) {
       for (const id of calls.keys()) if (!rejected.has(id)) accepted.add(id)
     },
   })
-  // A sender keeps a message until it has the answer, so for a moment the receiver has the same chips.
+  // A sender keeps a message until the receiver has replied. Do not count its chips again if it was accepted.
   for (const [id, amount] of sent) if (!accepted.has(id)) chips.messages += amount
   if (chips.wallets + chips.tables + chips.messages !== chips.issued) {
     problems.push(`the chips don't add up: ${JSON.stringify(chips)}`)

@@ -16,24 +16,24 @@ export interface Bot {
   onBet?(bet: { player: string; amount: number; round: number; pot: number }): void
 }
 
-/** Plays until the signal. A bot that has lost everything comes back under a new name, with a new wallet. */
+/** Plays until the signal aborts. A bot that has lost everything comes back under a new name, with a new wallet. */
 export async function play(app: App, bot: Bot): Promise<void> {
   for (let life = 1; !bot.signal.aborted; life++) {
     await playUntilBroke(app, life === 1 ? bot : { ...bot, name: `${bot.name} ${life}` })
   }
 }
 
-/** A bot sees what a person sees. Nothing here knows of hosts: watchers and calls follow the table by themselves. */
+/** A bot uses the same view as a human player. Its watch and its calls follow the table when it moves between hosts. */
 async function playUntilBroke(app: App, bot: Bot): Promise<void> {
   const { name, signal } = bot
   const table = app.entity(Table, bot.table).as(name)
   const wallet = app.entity(Wallet, name).as(name)
-  // Several updates may show the same occasion, as when somebody sits down during this bot's turn.
-  let lastOccasion = ''
-  const isNew = (occasion: string) => {
-    const before = lastOccasion
-    lastOccasion = occasion
-    return occasion !== before
+  // Act only once per situation. Several updates can show the same one, as when someone sits down during our turn.
+  let lastSituation = ''
+  const isNew = (situation: string) => {
+    const before = lastSituation
+    lastSituation = situation
+    return situation !== before
   }
   for await (const { value: view } of table.watch({ view: ['seat', name], signal })) {
     const seat = view.seats.find(({ player }) => player === name)
@@ -54,7 +54,7 @@ async function playUntilBroke(app: App, bot: Bot): Promise<void> {
   }
 }
 
-/** The better its hand, the larger a pot it stays in for. */
+/** Chooses a move. The stronger the hand, the longer the bot stays in. */
 function choose({ seats, pot, stake }: Immutable<TableState>, { chips, hand }: (typeof seats)[number]) {
   const strength = strengthOf(hand!)
   if (chips < stake) return 'fold'
@@ -62,7 +62,7 @@ function choose({ seats, pot, stake }: Immutable<TableState>, { chips, hand }: (
   return strength > 0.6 && seats.filter((seat) => seat.hand !== null).length === 2 ? 'show' : 'fold'
 }
 
-/** Repeats a call beyond its deadline, until its outcome is known. With one key for all tries it runs once. */
+/** Retries a call until its outcome is known. All attempts share an idempotency key, so the command runs only once. */
 async function isAccepted<H>(
   app: App,
   handle: { withOptions(options: { idempotencyKey: string }): H },
@@ -75,9 +75,9 @@ async function isAccepted<H>(
       return true
     } catch (error) {
       if (error instanceof RejectedError) return false
-      const mayPass =
+      const isRetryable =
         error instanceof HoldfastError && ['OUTCOME_UNKNOWN', 'UNAVAILABLE', 'DEADLINE_EXCEEDED'].includes(error.code)
-      if (!mayPass) throw error
+      if (!isRetryable) throw error
     }
   }
 }

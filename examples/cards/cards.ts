@@ -10,7 +10,10 @@ export function shuffled(): string[] {
   return deck
 }
 
-/** From 0 to below 6; the stronger hand wins. The whole part is its kind, the fraction its ranks. Aces are high. */
+/**
+ * Scores a hand from 0 to just below 6. The integer part is the kind of hand, and the fraction breaks ties by rank.
+ * Aces are high.
+ */
 export function strengthOf(hand: readonly string[]): number {
   const [high = 0, middle = 0, low = 0] = hand.map((card) => RANKS.indexOf(card[0]!)).sort((a, b) => b - a)
   const fraction = (...ranks: number[]) => ranks.reduceRight((rest, rank) => (rank + rest) / 16, 0)

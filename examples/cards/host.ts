@@ -5,10 +5,10 @@ import { Lobby } from './lobby.js'
 import { Table } from './table.js'
 import { Wallet } from './wallet.js'
 
-// If it was forked, it ends with its parent.
+// A forked host exits with its parent.
 process.on('disconnect', () => process.exit())
 
 const [listen, advertise] = process.argv.slice(2)
-const db = await connect({ timeout: 60_000 })
+const db = await connect({ timeout: '1m' })
 await createApp(db, { name: 'cards', entities: [Table, Wallet, Lobby], listen, advertise })
 process.send?.('ready')

@@ -5,7 +5,7 @@ interface Listing {
   players: number
 }
 
-/** The tables at which somebody sits. They report to the lobby 'main'. */
+/** Lists the tables that have players. Tables report to the lobby with the id 'main'. */
 export const Lobby = entity(
   'lobby',
   {

@@ -16,7 +16,7 @@ const BOTS = {
   Onyx: ['Ivo', 'Juno'],
   Ruby: ['Kofi', 'Lena', 'Milo', 'Nia'],
 }
-/** This program runs from dist. */
+/** The path is relative to the compiled file in dist/. */
 const PAGE = new URL('../../../examples/cards/page/', import.meta.url)
 const FILES = new Map([
   ['/', { name: 'index.html', type: 'text/html' }],
@@ -52,10 +52,10 @@ try {
 process.exit()
 
 async function serveAndPlay(): Promise<void> {
-  const db = await connect({ endpoints: cluster.endpoints, timeout: 60_000 })
+  const db = await connect({ endpoints: cluster.endpoints, timeout: '1m' })
   const app = await createApp(db, {
     name: 'cards',
-    timeout: 60_000,
+    timeout: '1m',
     http: `127.0.0.1:${process.env.PORT ?? 7800}`,
     // Everybody is who they claim to be. A real game looks up a session cookie here.
     authenticate: (request) => urlOf(request).searchParams.get('player') || null,
@@ -85,10 +85,10 @@ async function fallback(request: IncomingMessage, response: ServerResponse): Pro
   return response.writeHead(200, { 'Content-Type': `${file.type}; charset=utf-8` }).end(content)
 }
 
-/** Resolves when it serves. One that dies is replaced. */
+/** Starts a host process and resolves once it is ready. A host that dies is replaced. */
 function startHost(): Promise<unknown> {
   const env = { ...process.env, HOLDFAST_ENDPOINTS: cluster.endpoints.join() }
-  // Detached, so that Ctrl-C leaves it the time to answer open calls.
+  // Detach the host, so that Ctrl-C does not kill it before it has replied to outstanding calls.
   const host = fork(new URL('host.js', import.meta.url), { env, detached: true })
   hosts.add(host)
   host.on('exit', () => {

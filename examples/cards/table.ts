@@ -13,11 +13,11 @@ export interface TableState {
   seats: { player: string; chips: number; hand: string[] | null }[]
   round: number
   pot: number
-  /** The last bet. The next one is once to twice as much. */
+  /** The last bet. The next bet must be between this and twice as much. */
   stake: number
   /** Null between rounds. */
   turn: { player: string; untilMs: number } | null
-  /** Of the round that has just ended. `shown`: the kind of the winning hand, unless all others folded. */
+  /** The result of the last round. `shown` is the kind of the winning hand, unless all others folded. */
   result: { player: string; chips: number; shown: string | null } | null
 }
 
@@ -57,7 +57,7 @@ export const Table = entity(
   {
     initialState: (): TableState => ({ seats: [], round: 0, pot: 0, stake: 0, turn: null, result: null }),
     events,
-    // Enough for a few hosts. The fewer groups, the more moves share a commit, and the sooner a host is replaced.
+    // Enough for a few hosts. With fewer shards, more moves share a write and failover is faster.
     shards: 32,
   },
   {
@@ -73,7 +73,7 @@ export const Table = entity(
       bet(ctx, amount: number) {
         pay(ctx, amount)
         passOn(ctx)
-        // The reply leaves once the bet is on the disks of a majority.
+        // The reply is sent once the bet is durable on a majority of nodes.
         return { round: ctx.state.round, pot: ctx.state.pot }
       },
       fold(ctx) {
@@ -139,7 +139,7 @@ function rivals({ state: { seats, turn } }: TableContext) {
 function pay(ctx: TableContext, amount: number): void {
   const { player, chips } = seatInTurn(ctx)
   const [min, max] = [ctx.state.stake, Math.min(chips, 2 * ctx.state.stake)]
-  // Types don't bind a browser.
+  // Validate at run time, because a browser can send anything.
   if (!Number.isInteger(amount) || amount < min || amount > max) throw new RejectedError('BAD_AMOUNT', { min, max })
   ctx.emit('bet', { player, amount })
 }

@@ -33,7 +33,7 @@ export const Wallet = entity(
         ctx.emit('received', chips)
       },
     },
-    // The table had no seat.
+    // The table had no free seat, so refund the buy-in.
     onRejected(ctx, { args: [, chips] }) {
       ctx.emit('received', chips as number)
     },

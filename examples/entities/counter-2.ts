@@ -20,7 +20,7 @@ export const Counter = entity(
     commands: {
       add(ctx, by: number) {
         ctx.emit('added', by)
-        ctx.setTimer('idle', 60_000) // Each call pushes it back.
+        ctx.setTimer('idle', '1m') // Each call restarts the timer.
         return ctx.state.count
       },
     },

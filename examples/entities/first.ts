@@ -7,7 +7,7 @@ const app = await createApp(db, { name: 'site', entities: [Counter] })
 
 const visits = app.entity(Counter, 'visits')
 console.log(await visits.add(2)) // 2, and 4 when you run it again
-await visits.add(-1).catch((refusal: RejectedError) => console.log(refusal.code))
+await visits.add(-1).catch((rejection: RejectedError) => console.log(rejection.code))
 console.log(await visits.query('count'))
 
 await app.close()

@@ -23,27 +23,41 @@ import { openSecurity } from './security.js'
 import { closeOnSigterm } from './sigterm.js'
 import { WatchdogThread } from './watchdog.js'
 
+/** The options of {@link createApp}. */
 export interface CreateAppOptions extends AppOptions, HttpOptions {
-  /** host:port at which a host takes calls of other processes. Default: a free port of 127.0.0.1. */
+  /**
+   * The `host:port` on which a host accepts calls from other processes.
+   *
+   * @defaultValue a free port on 127.0.0.1
+   */
   readonly listen?: string | undefined
-  /** host:port under which others reach `listen`. Default: the same. */
+  /**
+   * The `host:port` that other processes dial to reach `listen`.
+   *
+   * @defaultValue the address that `listen` was bound to
+   */
   readonly advertise?: string | undefined
   /**
-   * Lets anybody call any entity without TLS, also outside loopback. Default false: with `certs` in `connect`, callers
-   * need TLS and rights; without, only loopback is allowed.
+   * Lets anyone call any entity without TLS, even on a non-loopback address. Otherwise callers need TLS and permissions
+   * if `connect` was given `certs`, and the host may listen only on loopback if it was not.
+   *
+   * @defaultValue false
    */
   readonly insecure?: boolean | undefined
   /**
-   * If a command, reducer or view runs for this many milliseconds, its entity is parked and the process is killed.
-   * 0: never. Default 2,000, but 0 if the process was started for a debugger.
+   * If a command, reducer or view runs for this long, its entity is suspended and the process is killed. 0 disables the
+   * watchdog.
+   *
+   * @defaultValue `'2s'`, or 0 if the Node.js inspector is active
    */
   readonly watchdogTimeout?: Duration | undefined
   /** Gets the failures of commands, with `error` among the fields. Default: warnings, errors and the audit go to the console. */
   readonly logger?: Logger | undefined
 }
 
+/** The app returned by {@link createApp}. */
 export interface RunningApp extends App {
-  /** Where `http` is served, such as 'http://127.0.0.1:7800'; null without that option. */
+  /** The base URL of the HTTP gateway, such as `'http://127.0.0.1:7800'`. Null without the `http` option. */
   readonly url: string | null
 }
 
@@ -61,7 +75,7 @@ const OPTION_TYPES = {
 
 const WATCHDOG_MS = 2_000
 
-/** Not Math.random, which programs seed or replace: the ids of calls must differ between processes. */
+/** Call ids must differ between processes, so avoid Math.random, which programs sometimes seed or replace. */
 const random: Random = { next: () => randomInt(2 ** 32) / 2 ** 32 }
 
 const consoleLogger: Logger = {
@@ -75,10 +89,21 @@ const consoleLogger: Logger = {
 }
 
 /**
- * Opens an app, to call its entities. With `runs` this process also becomes one of their hosts. On SIGTERM a host hands
- * its groups on and ends; if the program has a handler of its own, that has to call `close`.
- * @throws HoldfastError INVALID_ARGUMENT, also if a kind is stored with another number of groups; PERMISSION_DENIED for
- * an address outside loopback, or for a host of an app that was restored and not resumed; UNAVAILABLE.
+ * Connects to the app with the given name, to call its entities and start its workflows. If the options list entities,
+ * workflows, tasks or consumers, this process also becomes one of the hosts that run them.
+ *
+ * On SIGTERM, a host hands its shards over to other hosts and exits. A program with its own SIGTERM handler must call
+ * `close()` there instead.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if an option is wrong, or a type is stored with a different shard count.
+ * @throws HoldfastError `PERMISSION_DENIED` if the user lacks permissions, if a non-loopback address is used without
+ * TLS, or if a host is started for an app that was restored from a backup and not yet resumed.
+ * @throws HoldfastError `UNAVAILABLE` if the cluster cannot be reached.
+ * @example
+ * ```ts
+ * await using app = await createApp(db, { name: 'site', entities: [Counter] })
+ * await app.entity(Counter, 'visits').add(1)
+ * ```
  */
 export async function createApp(db: Holdfast, options: CreateAppOptions): Promise<RunningApp> {
   const hasTls = connectionOf(db).credentials.certs !== undefined
@@ -88,7 +113,7 @@ export async function createApp(db: Holdfast, options: CreateAppOptions): Promis
   const { advertisedHost, ...listening } = resolveListenAddress(options, hasTls)
   const httpAddress = gatewayAddress(options, hasTls)
   const hosts = modules.length > 0 ? [advertisedHost] : httpAddress && []
-  // Anybody who reaches a port can cause a refusal.
+  // Anyone who can reach a port can cause rejected connections, so their log lines are rate-limited.
   const throttledLogger = new NodeLogger(logger, () => null, realClock)
   const security = await openSecurity(db, {
     app: options.name,
@@ -136,12 +161,12 @@ function resolveListenAddress({ listen = '127.0.0.1:0', advertise, insecure }: C
     const problem = `listen ${listen} is outside loopback, and anyone who reaches it can call any entity under any name`
     throw new HoldfastError(
       'PERMISSION_DENIED',
-      `${problem}; connect with certs, or say insecure: true if you trust the network`,
+      `${problem}; connect with certs, or set insecure: true if you trust the network`,
     )
   }
   const advertisedHost = advertise === undefined ? host : parseDialled('advertise', advertise).host
   if (isUnnamed(advertisedHost)) {
-    throw invalidArgument('advertise', advertise, `the host:port under which others reach ${listen}`)
+    throw invalidArgument('advertise', advertise, `the host:port at which other processes can reach ${listen}`)
   }
   const addressOf = (bound: number) => advertise ?? formatAddress({ host, port: bound })
   return { host, port, addressOf, advertisedHost }

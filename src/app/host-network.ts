@@ -13,18 +13,18 @@ import { hostMethods } from '../common/grpc/methods.js'
 import { plain } from '../common/grpc/statuses.js'
 
 const ENVELOPES = bytes(1)
-/** A connection whose other end leaves this much unread is cut. Its requests are repeated. */
+/** A connection is aborted if its peer leaves this many bytes unread. Its requests are then retried. */
 const UNSENT_BYTES_MAX = 512 * 1024 * 1024
-/** How long the last frames of a closed connection get to leave. */
+/** How long a closed connection may take to flush its last frames. */
 const LINGER_MS = 1_000
 
 const writer = new Writer()
 
 interface Options {
-  /** Where to listen. */
+  /** The interface to listen on. */
   readonly host: string
   readonly port: number
-  /** The address for others, from the port that was bound. */
+  /** Returns the address to advertise, given the port that was bound. */
   addressOf(port: number): string
   readonly logger: Logger
   readonly dialer: Dialer
@@ -32,7 +32,7 @@ interface Options {
   readonly admit: Authenticate
 }
 
-/** Connections between callers and hosts: each is one gRPC stream on an HTTP/2 connection of its own. */
+/** The production `HostNetwork`. Each connection is one bidirectional gRPC stream on its own HTTP/2 connection. */
 export class GrpcHostNetwork implements HostNetwork {
   readonly #options: Options
 

@@ -1,4 +1,4 @@
-/** `holdfast/app`: entities, workflows and consumers: state that lives in memory, moves in whole steps, and loses nothing. */
+/** `holdfast/app`: durable entities, workflows and consumers, which run in your own processes on top of the store. */
 
 export type { Logger, LogLevel } from '../common/base/ports.js'
 export { toMermaid, toSvg } from './console/drawing.js'

@@ -15,15 +15,17 @@ const SERVERS = ['host', 'node'] as const
 
 interface AppSecurityOptions {
   readonly app: string
-  /** The names or addresses under which others dial this process; null: it listens nowhere. */
+  /** The host names or IP addresses at which other processes dial this one. Null if the process does not listen. */
   readonly hosts: readonly string[] | null
   readonly insecure: boolean
   readonly logger: Logger
 }
 
 /**
- * An app has TLS and permissions if its client of the store has.
- * @throws HoldfastError INVALID_ARGUMENT or PERMISSION_DENIED, if it is to listen without the certificate or right of a host.
+ * Sets up TLS and authentication for an app's connections. The app uses them exactly when its store client does.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` or `PERMISSION_DENIED` if the process is to listen but lacks a host
+ * certificate or the host permission.
  */
 export async function openSecurity(db: Holdfast, { app, hosts, insecure, logger }: AppSecurityOptions) {
   const { credentials, dialerOptions, auth } = connectionOf(db)
@@ -33,7 +35,7 @@ export async function openSecurity(db: Holdfast, { app, hosts, insecure, logger 
   const user = certs === undefined ? undefined : await requireAppPermission(db, app, hosts !== null)
   const audit = new AuditLog(logger, realClock)
   const callers = new CallerAuthenticator(realClock, (claim) => auth.call('identify', { app, ...claim }, LEASE_MS))
-  // A host never sees a password of its callers, only a token that is worthless elsewhere.
+  // Callers never send their password to a host. They send a token that is valid only for this app's hosts.
   const authorization = dialerOptions.authorization ? async () => formatAuthorization(await db.auth.login({ app })) : null
   return {
     user,
@@ -47,12 +49,15 @@ export async function openSecurity(db: Holdfast, { app, hosts, insecure, logger 
   }
 }
 
-/** The store would refuse it too, but name a key instead of the right. Returns the user, unless it may host the app. */
+/**
+ * Fails early if the user may not use the app. The store would reject the user too, but its error would name a key
+ * instead of the missing permission. Returns the user name, or undefined if the user may host the app.
+ */
 async function requireAppPermission(db: Holdfast, app: string, isHost: boolean): Promise<string | undefined> {
   const { user, permissions } = await db.auth.whoAmI()
   const granted = new Permissions(permissions)
   if (granted.allowsApp('host', app, '*')) return undefined
   if (!isHost && granted.forApp(app).length > 0) return user
-  const missing = isHost ? `the right host:${app}, which runs and http need` : `a right such as call:${app}/*`
+  const missing = isHost ? `the permission host:${app}, which is required to host the app or serve HTTP` : `a permission such as call:${app}/*`
   throw new HoldfastError('PERMISSION_DENIED', `the user ${user} lacks ${missing}`)
 }

@@ -1,14 +1,14 @@
-/** What a shell reports for a process that SIGTERM has ended. */
+/** The exit code that a shell reports for a process terminated by SIGTERM. */
 const EXIT_CODE = 143
 
 const closers = new Set<() => Promise<void>>()
 
 /**
- * Lets `close` finish before SIGTERM ends the process. A program that handles the signal itself is left alone. Returns
- * a function that takes this back.
+ * Runs `close` on SIGTERM and then exits, unless the program has its own handler for the signal. Returns a function
+ * that unregisters `close`.
  */
 export function closeOnSigterm(close: () => Promise<void>): () => void {
-  // In front, where it still sees handlers that were added with `once`.
+  // Run first, because handlers added with `once` can no longer be counted after they have run.
   if (closers.size === 0) process.prependListener('SIGTERM', onSigterm)
   closers.add(close)
   return () => {
@@ -17,7 +17,8 @@ export function closeOnSigterm(close: () => Promise<void>): () => void {
 }
 
 function onSigterm(): void {
-  // Others may raise the signal again once they are alone, and a second signal ends the process at once.
+  // Unregister, so that a second signal terminates the process immediately. Some libraries also re-raise the signal
+  // when theirs is the only listener left.
   process.off('SIGTERM', onSigterm)
   if (process.listenerCount('SIGTERM') > 0) return
   void Promise.allSettled([...closers].map((close) => close())).then(() => process.exit(EXIT_CODE))

@@ -8,8 +8,8 @@ import type { WatchdogData } from './watchdog.js'
 
 const POLL_MS = 50
 const { app, entityTypes, cluster, limitMs, running } = workerData as WatchdogData
-const reason = `its code did not return within ${limitMs} ms, so its host was ended`
-const provisionalSuspension: Suspension = { reason: 'only for a few seconds, while its code held up a host', ttlMs: limitMs + 10_000 }
+const reason = `its code did not return within ${limitMs} ms, so its host was killed`
+const provisionalSuspension: Suspension = { reason: 'its code is blocking a host; this suspension expires by itself', ttlMs: limitMs + 10_000 }
 
 for (;;) {
   const invocation = Atomics.load(running, 0)
@@ -17,15 +17,21 @@ for (;;) {
   if (invocation % 2 !== 0 && (await keepsRunning(invocation, limitMs / 20))) await handleSlowInvocation(invocation)
 }
 
-/** Counts beats instead of time: if the whole process was paused, the code is not to blame. */
+/**
+ * Returns whether the invocation is still running after `ms`. It counts polls instead of elapsed time, so that user
+ * code is not blamed when the whole process was paused.
+ */
 async function keepsRunning(invocation: number, ms: number): Promise<boolean> {
   for (let remainingMs = ms; remainingMs > 0 && Atomics.load(running, 0) === invocation; remainingMs -= POLL_MS) await sleep(POLL_MS)
   return Atomics.load(running, 0) === invocation
 }
 
 /**
- * Callers take their call to the next host after a second. So the entity is parked long before the limit, and that is
- * taken back if its code returns after all; or it lapses, if the process ends before either.
+ * Suspends the entity and kills the process if the invocation reaches the limit.
+ *
+ * Callers fail over to the next host after one second, and would block that host too. So the entity is suspended
+ * provisionally well before the limit. That suspension is removed if the code returns in time, and expires if the
+ * process dies first.
  */
 async function handleSlowInvocation(invocation: number): Promise<void> {
   const id = String.fromCharCode(...running.subarray(4, 4 + running[3]!))
@@ -39,15 +45,15 @@ async function handleSlowInvocation(invocation: number): Promise<void> {
     await provisionalWrite
     const isWritten = await writeSuspension(await connected, entity, isStuck ? { reason } : null)
     if (isStuck) {
-      // The console of a worker goes through the main thread.
-      writeSync(2, `holdfast: ${entity.shard[1]}/${id}${isWritten ? ' is parked' : ''}: ${reason}\n`)
+      // Write directly, because a worker's console output goes through the main thread, which is blocked.
+      writeSync(2, `holdfast: ${entity.shard[1]}/${id}${isWritten ? ' is suspended' : ''}: ${reason}\n`)
       endProcess()
     }
   }
   await (await connected)?.close()
 }
 
-/** Writes or deletes the mark, unless the entity is parked for good. Returns false if that failed. */
+/** Writes or deletes the entity's suspension, but leaves a permanent one unchanged. Returns false on failure. */
 async function writeSuspension(db: Holdfast | null, entity: EntityKey, suspension: Suspension | null): Promise<boolean> {
   if (db === null) return false
   const { keys, suspensionRows } = await import('./entity/rows.js')

@@ -6,21 +6,27 @@ import type { ConnectOptions } from '../client/connect.js'
 import type { EntityKey } from './entity/rows.js'
 import type { Watchdog } from './host/ports.js'
 
+/** The configuration passed to the watchdog's worker thread. */
 export interface WatchdogData {
   readonly app: string
   readonly entityTypes: readonly string[]
   readonly cluster: ConnectOptions
-  /** After this time in one handler the process is ended. */
+  /** The process is killed when one handler has run for this long. */
   readonly limitMs: number
-  /** Shared: a count of entries and exits, which is odd inside; the position of the kind; group; length of the id; id. */
+  /**
+   * Shared memory that describes the running handler:
+   * - `[0]` counts entries into and exits from user code, so it is odd while user code runs.
+   * - `[1]` is an index into `entityTypes`, and `[2]` is the shard number.
+   * - `[3]` is the length of the entity id, whose UTF-16 code units follow.
+   */
   readonly running: Int32Array
 }
 
 const RUNNING_LENGTH = 2_048
 
 /**
- * A command that never returns would stop its host, then the one that takes over, and so on. So a thread watches whose
- * code runs, parks that entity, and ends the process.
+ * Protects an app from a handler that never returns, which would block its host, then the host that takes over, and so
+ * on. A worker thread (watchdog-worker.ts) detects the handler, suspends its entity and kills the process.
  */
 export class WatchdogThread implements Watchdog {
   readonly #running = new Int32Array(new SharedArrayBuffer(RUNNING_LENGTH * Int32Array.BYTES_PER_ELEMENT))
@@ -28,7 +34,7 @@ export class WatchdogThread implements Watchdog {
   readonly #worker: Worker
 
   constructor(data: Omit<WatchdogData, 'running'>, logger: Logger) {
-    // By the name of the package, as this module may have been bundled.
+    // Locate the worker through the package name, because this module may have been bundled.
     const root = dirname(createRequire(import.meta.url).resolve('holdfast/package.json'))
     const workerData: WatchdogData = { ...data, running: this.#running }
     this.#kinds = data.entityTypes

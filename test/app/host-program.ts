@@ -1,4 +1,4 @@
-// A host in a process of its own, which ends with its parent. Arguments: endpoints, app, watchdogTimeout.
+// Runs a host in a child process, which exits with its parent. Arguments: endpoints, app name, watchdog timeout in ms.
 import { entity, createApp } from '../../src/app/index.js'
 import { connect } from '../../src/client/index.js'
 import { List } from './host/fixtures.js'

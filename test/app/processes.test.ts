@@ -35,7 +35,7 @@ function holdfast(line: string) {
 }
 
 describe('a host process', () => {
-  it('hands its groups on at SIGTERM, and no call fails', async () => {
+  it('hands over its shards on SIGTERM without failing any call', async () => {
     const host = await startHost('term')
     const app = await openHere('term')
     const addAll = (n: number) => Promise.all(upTo(20).map((id) => app.entity(List, `${id}`).add(n)))
@@ -48,27 +48,36 @@ describe('a host process', () => {
     expect([...(await readAppRegistry(cluster.db, 'term')).hosts.keys()]).toEqual([next.host])
   })
 
-  it('is ended by a command that never returns, but the next one is not', async () => {
+  it('is killed by a command that never returns, but its replacement is not', async () => {
     const host = await startHost('hang', 2_000)
     const app = await openHere('hang')
     const call = errorOf(app.entity('spinner', 'a').hang!())
     expect(await once(host, 'exit')).toEqual([null, 'SIGKILL'])
     await startHost('hang')
-    expect(await call).toMatch(/spinner\/a is parked: its code did not return within 2000 ms/)
+    expect(await call).toMatch(/spinner\/a is suspended: its code did not return within 2000 ms/)
     expect((await holdfast('entities --parked')).out).toBe('spinner/a\n')
     expect((await holdfast('entity spinner/a --app hang --unpark')).out).toBe('unparked\n')
     expect(await app.entity('spinner', 'a').ping!()).toBe('pong')
   })
 
-  it('starts although the nodes were silent for a moment', async () => {
+  it('leaves the app when its `await using` scope ends', async () => {
+    const hostCount = async () => (await readAppRegistry(cluster.db, 'scoped')).hosts.size
+    {
+      await using _app = await createApp(cluster.db, { name: 'scoped', entities: [List], watchdogTimeout: '2m' })
+      expect(await hostCount()).toBe(1)
+    }
+    expect(await hostCount()).toBe(0)
+  })
+
+  it('starts even if the nodes are briefly unavailable', async () => {
     vi.spyOn(cluster.db.cluster, 'status').mockRejectedValueOnce(new HoldfastError('UNAVAILABLE', 'no node answered'))
     const app = await createApp(cluster.db, { name: 'patient', modules: [List], timeout: 120_000, watchdogTimeout: 120_000 })
     await app.close()
   })
 
-  it('listens outside loopback only if told that this is insecure', async () => {
+  it('does not listen outside loopback without TLS or the insecure option', async () => {
     const opened = createApp(cluster.db, { name: 'far', modules: [List], listen: '192.0.2.1:7900' })
-    expect(await errorOf(opened)).toMatch(/^PERMISSION_DENIED: .*say insecure: true/)
+    expect(await errorOf(opened)).toMatch(/^PERMISSION_DENIED: .*set insecure: true/)
   })
 })
 
@@ -88,7 +97,7 @@ describe('the command line', () => {
     expect((await holdfast('check cli')).out).toBe('entities: 1, commits: 2, problems: 0, warnings: 0\n')
   })
 
-  it('says what is wrong', async () => {
+  it('explains invalid arguments', async () => {
     await Promise.all([openHere('one', [List]), openHere('two', [List])])
     expect(await holdfast('entity list/z --app one')).toMatchObject({ exit: 1, err: 'list/z was never called\n' })
     expect((await holdfast('entity list/a')).err).toMatch(/one.*two.*choose one with --app/)

@@ -9,9 +9,9 @@ import { Wallet } from '../../examples/cards/wallet.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { SeededRandom, simulate } from '../../src/testing/index.js'
 
-const runs = [Table, Wallet, Lobby]
+const modules = [Table, Wallet, Lobby]
 
-/** Commits are written once, so their rows are their changes. */
+/** Builds a ledger from a scan. Commit rows are immutable, so the scan is equivalent to a change feed. */
 async function ledgerOf(db: Holdfast): Promise<Ledger> {
   const changes = []
   for await (const entry of db.scan({ keyType: 'tuple', includeInternal: true })) changes.push({ ...entry, deleted: false as const })
@@ -33,9 +33,9 @@ it('bots lose no chip and no bet while nodes and hosts fail', async () => {
     return { table, name, think, signal: stop.signal, onBet: (bet) => referee.acknowledge(table, bet) }
   }
   const game = async () => {
-    await Promise.all([1, 2].map(() => cluster.host({ name: 'cards', modules: runs })))
+    await Promise.all([1, 2].map(() => cluster.host({ name: 'cards', modules })))
     const app = await cluster.app({ name: 'cards', timeout: 60_000 })
-    // Seven want the six seats of one table.
+    // Seven bots compete for the six seats of one table.
     const bots = [...'abcdefghij'].map((name, at) => play(app, botAt(at < 7 ? 'full' : 'small', name)))
     await cluster.clock.sleep(40_000)
     expect((await audit(cluster.db)).problems).toEqual([])
@@ -49,15 +49,15 @@ it('bots lose no chip and no bet while nodes and hosts fail', async () => {
   await cluster.verify()
 })
 
-it('the audit counts chips once at every moment of a buy-in, also of one that is refused', async () => {
+it('the audit counts each chip once throughout a buy-in, even a rejected one', async () => {
   const cluster = simulate({ seed: 1 })
   await cluster.run(async () => {
-    await cluster.host({ name: 'cards', modules: runs })
+    await cluster.host({ name: 'cards', modules })
     const wallet = (await cluster.app({ name: 'cards' })).entity(Wallet, 'ann').as('ann')
     for (const amount of [100, 30]) {
-      const looks = Array.from({ length: 100 }, (_, ms) => cluster.clock.sleep(ms).then(() => audit(cluster.db)))
+      const results = Array.from({ length: 100 }, (_, ms) => cluster.clock.sleep(ms).then(() => audit(cluster.db)))
       await wallet.buyIn('t', amount)
-      const seen = await Promise.all(looks)
+      const seen = await Promise.all(results)
       expect(seen.flatMap(({ problems }) => problems)).toEqual([])
       expect(seen.map(({ chips }) => chips.messages)).toContain(amount)
       expect(seen.at(-1)!.chips).toMatchObject({ wallets: 900, tables: 100 })
@@ -70,7 +70,7 @@ it('audit, ledger and referee notice a log that was tampered with', async () => 
   const { db } = cluster
   const referee = new Referee()
   await cluster.run(async () => {
-    await cluster.host({ name: 'cards', modules: runs })
+    await cluster.host({ name: 'cards', modules })
     const app = await cluster.app({ name: 'cards' })
     for (const name of ['ann', 'bob']) {
       await app.entity(Wallet, name).as(name).buyIn('t', 100)

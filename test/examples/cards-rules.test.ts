@@ -20,7 +20,7 @@ describe('the rules of the card game', () => {
     expect(new Set(shuffled()).size).toBe(52)
   })
 
-  it('takes bets in turn, of once to twice the stake', () => {
+  it('accepts bets in turn, between the stake and twice the stake', () => {
     const table = dealtTo('ann', 'bob')
     expect(() => table.as('bob').bet(ANTE)).toThrow('NOT_YOUR_TURN')
     expect(() => table.call.fold()).toThrow('NOT_YOUR_TURN')
@@ -45,7 +45,7 @@ describe('the rules of the card game', () => {
     expect(table.state.result).toMatchObject({ player: strengthOf(bob!) > strengthOf(cy!) ? 'bob' : 'cy', chips: 20 })
   })
 
-  it('sends the chips home of who leaves or stays silent', () => {
+  it('returns the chips of a player who leaves or times out', () => {
     const table = dealtTo('ann', 'bob')
     expect(() => table.as('bob').leave()).toThrow('FOLD_FIRST')
     table.advance(TURN_MS + BREAK_MS)

@@ -6,7 +6,7 @@ import type { TableState } from '../../examples/cards/table.js'
 
 const LONG = { timeout: 180_000 }
 
-it('the card game starts, serves its page, plays without one of its hosts, and ends', LONG, async () => {
+it('the card game starts, serves its page, survives the loss of a host, and shuts down', LONG, async () => {
   const main = fileURLToPath(new URL('../../examples/cards/main.js', import.meta.url))
   const game = spawn(process.execPath, [main], {
     env: { ...process.env, PORT: '0' },
@@ -19,11 +19,11 @@ it('the card game starts, serves its page, plays without one of its hosts, and e
   })
   await Promise.race([once(game.stdout, 'data'), once(game, 'exit')])
   const [url] = /http:\S+/.exec(output)!
-  const ask = async (path: string, method = 'GET') => (await fetch(url + path, { method })).text()
-  expect(await ask('/')).toContain('Three cards')
-  expect(await ask('/kill-host', 'POST')).toContain('2 of 3 hosts left')
+  const request = async (path: string, method = 'GET') => (await fetch(url + path, { method })).text()
+  expect(await request('/')).toContain('Three cards')
+  expect(await request('/kill-host', 'POST')).toContain('2 of 3 hosts left')
   await vi.waitUntil(async () => {
-    const { turn, seats } = JSON.parse(await ask('/table/Jade/seat')) as TableState
+    const { turn, seats } = JSON.parse(await request('/table/Jade/seat')) as TableState
     return turn && turn.player !== seats[0]!.player
   }, LONG)
   game.kill('SIGINT')

@@ -34,7 +34,7 @@ function start(name: string) {
   }
 }
 
-interface Answer {
+interface HttpResult {
   readonly status: number
   readonly body: string
   readonly cookie: string
@@ -44,11 +44,11 @@ interface Answer {
 async function startService(name: string) {
   const { lines, end } = start(name)
   const { value: url } = (await lines.next()) as { value: string }
-  const ask = async (method: string, path: string, options: RequestInit = {}): Promise<Answer> => {
+  const request = async (method: string, path: string, options: RequestInit = {}): Promise<HttpResult> => {
     const response = await fetch(`${url}/${path}`, { method, ...options })
     return { status: response.status, body: await response.text(), cookie: response.headers.get('set-cookie') ?? '' }
   }
-  return { ask, end }
+  return { ask: request, end }
 }
 
 describe('the examples', () => {
@@ -66,24 +66,24 @@ describe('the examples', () => {
     expect(shown).toEqual(expected)
   })
 
-  it('are described by the whole comment at their top', async () => {
+  it('print their leading comment for --help', async () => {
     const run = fileURLToPath(new URL('../../examples/run.js', import.meta.url))
     const { stdout } = await promisify(execFile)(process.execPath, [run, 'cart', '--help'])
     expect(stdout).toMatch(/^Shopping carts\. .*\ncontents\.\n$/)
   })
 
   it('counter', async () => {
-    const { ask, end } = await startService('counter')
-    const counted = await Promise.all(Array.from({ length: 20 }, () => ask('POST', 'home')))
+    const { ask: request, end } = await startService('counter')
+    const counted = await Promise.all(Array.from({ length: 20 }, () => request('POST', 'home')))
     expect(counted.map(({ body }) => Number(body)).sort((a, b) => a - b)).toEqual(counted.map((_, at) => at + 1))
-    expect(await ask('GET', 'home')).toMatchObject({ status: 200, body: '20' })
-    expect(await ask('GET', 'other')).toMatchObject({ status: 200, body: '0' })
+    expect(await request('GET', 'home')).toMatchObject({ status: 200, body: '20' })
+    expect(await request('GET', 'other')).toMatchObject({ status: 200, body: '0' })
     expect(await end()).toBe(0)
   })
 
   it('entities/host', async () => {
-    const { ask, end } = await startService('entities/host')
-    expect(await ask('POST', 'counter/page/add', { body: '[3]' })).toMatchObject({
+    const { ask: request, end } = await startService('entities/host')
+    expect(await request('POST', 'counter/page/add', { body: '[3]' })).toMatchObject({
       status: 200,
       body: expect.stringMatching(/^3\s*$/),
     })
@@ -91,24 +91,24 @@ describe('the examples', () => {
   })
 
   it('cart', async () => {
-    const { ask, end } = await startService('cart')
-    await Promise.all(['apple/2', 'apple/3', 'pear'].map((what) => ask('POST', `ann/${what}`)))
-    expect(JSON.parse((await ask('GET', 'ann')).body)).toEqual({ apple: 5, pear: 1 })
-    expect(JSON.parse((await ask('POST', 'ann/order')).body)).toEqual({ apple: 5, pear: 1 })
-    expect(await ask('GET', 'ann')).toMatchObject({ status: 200, body: '{}' })
-    expect(await ask('POST', 'ann/apple/some')).toMatchObject({ status: 400 })
-    expect(await ask('GET', '%zz')).toMatchObject({ status: 400 })
+    const { ask: request, end } = await startService('cart')
+    await Promise.all(['apple/2', 'apple/3', 'pear'].map((what) => request('POST', `ann/${what}`)))
+    expect(JSON.parse((await request('GET', 'ann')).body)).toEqual({ apple: 5, pear: 1 })
+    expect(JSON.parse((await request('POST', 'ann/order')).body)).toEqual({ apple: 5, pear: 1 })
+    expect(await request('GET', 'ann')).toMatchObject({ status: 200, body: '{}' })
+    expect(await request('POST', 'ann/apple/some')).toMatchObject({ status: 400 })
+    expect(await request('GET', '%zz')).toMatchObject({ status: 400 })
     expect(await end()).toBe(0)
   })
 
   it('sessions', async () => {
-    const { ask, end } = await startService('sessions')
-    expect(await ask('GET', '')).toMatchObject({ status: 401 })
-    const { cookie } = await ask('POST', 'login', { body: 'ann' })
+    const { ask: request, end } = await startService('sessions')
+    expect(await request('GET', '')).toMatchObject({ status: 401 })
+    const { cookie } = await request('POST', 'login', { body: 'ann' })
     const known = { headers: { cookie } }
-    expect(await ask('GET', '', known)).toMatchObject({ status: 200, body: 'hello ann' })
-    expect(await ask('POST', 'logout', known)).toMatchObject({ status: 200, body: 'goodbye ann' })
-    expect(await ask('GET', '', known)).toMatchObject({ status: 401 })
+    expect(await request('GET', '', known)).toMatchObject({ status: 200, body: 'hello ann' })
+    expect(await request('POST', 'logout', known)).toMatchObject({ status: 200, body: 'goodbye ann' })
+    expect(await request('GET', '', known)).toMatchObject({ status: 401 })
     expect(await end()).toBe(0)
   })
 })

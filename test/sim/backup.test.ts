@@ -331,7 +331,7 @@ describe('an app', () => {
       expect([(await readAppRegistry(there, 'test')).hosts.size, await there.get(keys.hosts('no app', 'mine'))]).toEqual([
         0, 1,
       ])
-      expect(await errorOf(open())).toMatch(/^PERMISSION_DENIED: .*holdfast resume test/)
+      expect(await errorOf(open())).toMatch(/^PERMISSION_DENIED: .*holdfast app resume test/)
       await there.delete(keys.restored('test'))
       const app = await open()
       await app.getRun(flow, 'r').result()

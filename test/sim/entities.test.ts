@@ -4,7 +4,7 @@ import { simulateEntities } from './entities/simulation.js'
 
 describe('entities under faults of hosts and nodes', () => {
   it.each(suites.entities.seeds.slice(0, 3))(
-    'keep all guarantees with seed %i, which decides the whole run',
+    'keep all guarantees with seed %i, deterministically',
     async (seed) => {
       const outcome = await simulateEntities({ seed })
       expect(outcome.violation).toBeNull()
@@ -13,7 +13,7 @@ describe('entities under faults of hosts and nodes', () => {
     },
   )
 
-  it('load an entity again if an outage of the store has outlasted the history that its scan needs', async () => {
+  it('retry a load whose scan fell below the GC threshold during a store outage', async () => {
     expect((await simulateEntities({ seed: 2446 })).violation).toBeNull()
   })
 })

@@ -2,7 +2,7 @@ const BUY_IN = 200
 const SEATS = 6
 const $ = (id) => document.getElementById(id)
 
-// All that the page remembers. After a reload the table tells it the rest.
+// The page stores only the player's name. After a reload, everything else comes from the table's view.
 let player = sessionStorage.getItem('player') ?? ''
 const tableId = () => decodeURIComponent(location.hash.slice(1)) || 'Amber'
 
@@ -14,19 +14,19 @@ let noticeTimer
 const urlOf = (path) => `/${path.map(encodeURIComponent).join('/')}?${new URLSearchParams({ player })}`
 const clusterMs = () => Math.floor(performance.now() + clockOffsetMs)
 
-async function ask(url, options) {
+async function request(url, options) {
   const response = await fetch(url, options)
   clockOffsetMs = Number(response.headers.get('Holdfast-Time')) - performance.now()
   return { status: response.status, text: await response.text() }
 }
 
-/** Tries until the outcome is known. All tries have one key, so the command runs once. */
+/** Retries until the outcome is known. All attempts share an idempotency key, so the command runs once. */
 async function call(path, ...args) {
   const url = urlOf(path)
   const headers = { 'Idempotency-Key': `${crypto.randomUUID()}@${clusterMs()}` }
   $('moves').disabled = true
   for (;;) {
-    const answer = await ask(url, { method: 'POST', headers, body: JSON.stringify(args) }).catch(() => null)
+    const answer = await request(url, { method: 'POST', headers, body: JSON.stringify(args) }).catch(() => null)
     if (answer !== null && answer.status < 503) {
       if (answer.status !== 200) notify(JSON.parse(answer.text).message)
       break
@@ -48,18 +48,18 @@ function watch(path, draw) {
 function watchAll() {
   for (const source of sources) source.close()
   sources = []
-  // A browser has six connections to a server, for all its tabs.
+  // A browser allows six connections per server across all tabs, so a hidden tab closes its streams.
   if (document.hidden) return
   watch(['lobby', 'main', 'tables'], drawLobby)
   const table = watch(['table', tableId(), 'seat'], drawTable)
-  table.addEventListener('message', ({ lastEventId }) => write('link', `Live · commit ${lastEventId}`))
+  table.addEventListener('message', ({ lastEventId }) => write('link', `Live · revision ${lastEventId}`))
   table.onopen = () => write('link', 'Live')
   table.onerror = () => write('link', 'Reconnecting…')
 }
 
-/** Asked for, not watched: with a third stream each, two windows would have no connection left for their moves. */
+/** The wallet is polled instead of watched. With a third stream each, two windows would have no connection left for their moves. */
 async function drawWallet() {
-  const answer = player === '' ? null : await ask(urlOf(['wallet', player, 'chips'])).catch(() => null)
+  const answer = player === '' ? null : await request(urlOf(['wallet', player, 'chips'])).catch(() => null)
   if (answer?.status === 200) {
     walletChips = Number(answer.text)
     write('wallet', `${player} · wallet ${walletChips}`)
@@ -150,11 +150,11 @@ $('join').onsubmit = (event) => {
   watchAll()
   call(['wallet', player, 'buyIn'], tableId(), chips)
 }
-$('kill').onclick = async () => notify((await ask('/kill-host', { method: 'POST' })).text)
+$('kill').onclick = async () => notify((await request('/kill-host', { method: 'POST' })).text)
 window.onhashchange = watchAll
 document.onvisibilitychange = watchAll
 
-// For the cluster's time.
-await ask('/', { method: 'HEAD' })
+// Learn the cluster's time, which idempotency keys need.
+await request('/', { method: 'HEAD' })
 watchAll()
 drawWallet()

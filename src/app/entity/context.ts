@@ -6,7 +6,7 @@ import { messageOf } from './outcome.js'
 import { type Commit, type EntityKey, entityName } from './rows.js'
 import { decode, encodeChecked, expectSynchronous } from './values.js'
 
-/** The entity that a turn works on, before its step. */
+/** The entity that a handler runs on. `revision` is that of the commit before the current step. */
 interface ContextEntity {
   readonly definition: EntityDefinition
   readonly limits: AppLimits
@@ -17,7 +17,7 @@ interface ContextEntity {
 
 const RETURNED_NEW_STATE = 'it returned a new state, which would be dropped; change the state in place'
 
-/** The `Turn` that a handler gets. It writes what the handler does into a commit. */
+/** Implements the `Context` that handlers receive. It records their events, timers and messages in a commit. */
 export class HandlerContext {
   readonly id: string
   readonly state: unknown
@@ -28,12 +28,14 @@ export class HandlerContext {
   #hasReturned = false
   #reducerError: HoldfastError | null = null
 
-  /** Runs the handler and returns its result. If it throws, the state may have changed if the commit has events. */
+  /**
+   * Runs a handler and returns its result. If this throws and the commit has events, the state may have been modified.
+   */
   static run(entity: ContextEntity, commit: Commit, handler: (ctx: HandlerContext) => unknown): unknown {
     const ctx = new HandlerContext(entity, commit)
     try {
       const result = expectSynchronous('it', handler(ctx))
-      // Half an event has changed the state, even if the handler caught the error.
+      // A reducer that threw may have left the state half updated, so fail even if the handler caught the error.
       if (ctx.#reducerError !== null) throw ctx.#reducerError
       return result
     } finally {
@@ -54,13 +56,13 @@ export class HandlerContext {
     const commit = this.#currentCommit()
     const { definition, limits, state } = this.#entity
     const reducer = handlerOf(definition, 'events', name)
-    // Built-in kinds emit only what was decoded, and never change it.
+    // Built-in types need no validation or copy: they emit only values that were decoded, and never mutate them.
     const bytes = data === undefined || definition.category !== 'entity' ? null : encodeChecked('an event', data, limits)
     const copy = () => (bytes === null ? data : decode(bytes))
     commit.events ??= []
     commit.events.push(data === undefined ? [name] : [name, copy()])
     try {
-      // A copy of its own: the reducer may keep it in the state, where the next event changes it.
+      // The reducer gets its own copy, because it may put the data into the state, where a later event can mutate it.
       const result = expectSynchronous('it', reducer(state, copy()))
       if (isNewState(result, state as object)) throw new HoldfastError('COMMAND_FAILED', RETURNED_NEW_STATE)
     } catch (error) {
@@ -104,11 +106,14 @@ export class HandlerContext {
 
   #currentCommit(): Commit {
     if (!this.#hasReturned) return this.#commit
-    throw new HoldfastError('COMMAND_FAILED', 'this turn is over: use it only until its handler returns')
+    throw new HoldfastError('COMMAND_FAILED', 'the context was used after its handler returned; handlers must be synchronous')
   }
 }
 
-/** As reducers of Redux return it. Other results are harmless: an arrow function returns its last assignment. */
+/**
+ * Detects a Redux-style reducer, which returns a new state instead of mutating the old one. Other return values are
+ * allowed, because an arrow function returns the value of its assignment.
+ */
 function isNewState(result: unknown, state: object): boolean {
   if (typeof result !== 'object' || result === null || result === state || Array.isArray(state)) return false
   const fields = Object.keys(state)

@@ -4,24 +4,24 @@ import { HoldfastError } from '../../common/base/errors.js'
 import { RejectedError } from './outcome.js'
 import type { Commands, Entity, EntityBehavior, EntityModel, Reducers, Context, Views } from './types.js'
 
-/** A function of the user. */
+/** A user-supplied function (command, reducer, view, timer handler or migration) with its types erased. */
 export type Handler = (...args: unknown[]) => unknown
 
-/** Runs of workflows and parts of consumers are entities whose code is built in. */
+/** Who implements an entity type. Workflow runs and consumer partitions are entities whose code is built in. */
 export type EntityCategory = 'entity' | 'workflow' | 'consumer'
 
-/** How an entity stands in the indexes and counts of its group. */
+/** The properties by which a shard indexes and counts an entity. Only workflow runs have a listing. */
 export interface Listing {
-  /** Its status, and since when it has it. */
+  /** The run's status. `updatedAt` is the cluster time at which the run entered it. */
   readonly status: string
   readonly updatedAt: number
-  /** Its fairness key, if it owes tasks. */
+  /** The run's fairness key while it has tasks to execute, otherwise null. */
   readonly busyKey: string | null
-  /** What it is counted under besides. Changes only with the status. */
+  /** Counters that include this run, besides the counter for its status. Tags change only when the status changes. */
   tags(): Iterable<string>
 }
 
-/** An `Entity` as hosts see it: checked, with defaults, without types. */
+/** The internal form of an {@link Entity}: validated, with defaults applied and type parameters erased. */
 export interface EntityDefinition {
   readonly category: EntityCategory
   readonly type: string
@@ -35,11 +35,11 @@ export interface EntityDefinition {
   readonly timers: ReadonlyMap<string, Handler>
   readonly views: ReadonlyMap<string, Handler>
   readonly onRejected: Handler | undefined
-  /** For kinds that are listed by status. Their initial state is `{}`. */
+  /** Computes the listing. Set only for types that are indexed by status, whose initial state must be `{}`. */
   readonly listing?: (state: unknown, createdMs: number) => Listing
 }
 
-/** Methods of handles, and names that JavaScript looks up on any object. */
+/** Names that commands cannot have: the methods of a handle, and properties that JavaScript looks up on any object. */
 export const RESERVED_NAMES: readonly string[] = [
   'as',
   'query',
@@ -53,7 +53,7 @@ export const RESERVED_NAMES: readonly string[] = [
   'constructor',
 ]
 
-/** The caller of the built-in commands. Neither `as` nor a request over HTTP can take this name. */
+/** The caller name with which the SDK invokes built-in commands. Neither `as()` nor an HTTP request can use it. */
 export const INTERNAL_CALLER = '/'
 
 export const TASK_BRAND = Symbol.for('holdfast.task')
@@ -63,16 +63,30 @@ const SHARDS_MAX = 65_536
 const ID_LENGTH_MAX = 256
 
 /**
- * Defines a kind of entity. It takes two objects, so that TypeScript knows state and events when it checks the
- * commands.
- * @throws HoldfastError INVALID_ARGUMENT, naming the part of the definition that is wrong.
+ * Defines an entity type: a durable, event-sourced object that lives in the memory of one host at a time.
+ *
+ * The definition is split into two objects so that TypeScript has inferred the state and the events by the time it
+ * checks the commands.
+ *
+ * @param type - The name of the type, unique in the app: 1 to 64 letters, digits, `_`, `.` or `-`.
+ * @param model - The state, and the events that change it.
+ * @param behavior - The commands, timers and views.
+ * @throws HoldfastError `INVALID_ARGUMENT`, naming the part of the definition that is wrong.
+ * @example
+ * ```ts
+ * const Counter = entity(
+ *   'counter',
+ *   { initialState: () => ({ count: 0 }), events: { added: (state, by: number) => (state.count += by) } },
+ *   { commands: { add: (ctx, by: number) => ctx.emit('added', by) }, views: { count: (state) => state.count } },
+ * )
+ * ```
  */
 export function entity<S, E extends Reducers<S>, C extends Commands<S, E>, V extends Views<S>>(
   type: string,
   model: EntityModel<S, E>,
   behavior: EntityBehavior<S, E, C, V>,
 ): Entity<S, E, C, V> {
-  expectName('the kind', type)
+  expectName('the entity type', type)
   expectOptions(model, {
     initialState: 'a function',
     events: 'an object',
@@ -94,7 +108,7 @@ export function entity<S, E extends Reducers<S>, C extends Commands<S, E>, V ext
     throw invalidArgument(`a command of ${type}`, reserved, `a name other than ${RESERVED_NAMES.join(', ')}`)
   }
   const badMigration = Object.keys(migrations).find((old) => !/^[1-9]\d*$/.test(old) || Number(old) >= schemaVersion)
-  if (badMigration !== undefined) throw invalidArgument('a key of from', badMigration, `a shape below ${schemaVersion}`)
+  if (badMigration !== undefined) throw invalidArgument('a key of migrations', badMigration, `a version below ${schemaVersion}`)
   const definition: EntityDefinition = {
     category: 'entity',
     type,
@@ -112,7 +126,10 @@ export function entity<S, E extends Reducers<S>, C extends Commands<S, E>, V ext
   return Object.assign(definition, { [BRAND]: true })
 }
 
-/** A kind whose commands are only for their own handles, and for messages. */
+/**
+ * Defines the entity type behind a workflow or consumer. Its commands accept only calls from run and consumer handles
+ * and messages from entities, both of which have a slash in the caller name.
+ */
 export function builtInEntity<S, E extends Reducers<S>>(
   category: EntityCategory,
   type: string,
@@ -123,17 +140,21 @@ export function builtInEntity<S, E extends Reducers<S>>(
   const guarded = Object.entries(behavior.commands).map(([name, command]) => {
     const handler = (ctx: Context<S, E>, ...args: never[]) => {
       if (ctx.caller?.includes('/')) return command(ctx, ...args)
-      throw new RejectedError('NOT_AN_ENTITY', `${type} is a ${category}, and takes no calls as an entity`)
+      throw new RejectedError('NOT_AN_ENTITY', `${type} is a ${category}, and cannot be called as an entity`)
     }
     return [name, handler] as const
   })
   return { ...definitionOf(entity(type, model, { ...behavior, commands: Object.fromEntries(guarded) })), category }
 }
 
-/** @throws HoldfastError INVALID_ARGUMENT, if `entity` did not make the value. */
+/**
+ * Returns the internal form of an entity type.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if the value was not created by `entity()`.
+ */
 export function definitionOf(value: unknown, name = 'the entity'): EntityDefinition {
   if (isDefinition(value)) return value
-  throw invalidArgument(name, value, 'what entity() returns')
+  throw invalidArgument(name, value, 'the result of entity()')
 }
 
 /** The options that list definitions of a single category, and the function that creates such definitions. */
@@ -167,16 +188,16 @@ export function listedDefinitions(
   return all
 }
 
-/** The definitions in a list of definitions and of modules that export some, by kind. */
+/** Collects the entity types, workflows and consumers from a list of definitions and modules, keyed by type name. */
 export function definitionsIn(modules: readonly object[]): ReadonlyMap<string, EntityDefinition> {
   return exportedBy(modules, isDefinition, ({ type }) => type)
 }
 
-/** The chosen ones among all that a host can run, by name. */
+/** Collects the definitions that match a predicate from a list of definitions and modules, keyed by name. */
 export function exportedBy<T>(
   modules: readonly object[],
-  isChosen: (value: unknown) => value is T,
-  nameOf: (chosen: T) => string,
+  matches: (value: unknown) => value is T,
+  nameOf: (definition: T) => string,
 ): ReadonlyMap<string, T> {
   const isRunnable = (value: unknown) => isDefinition(value) || TASK_BRAND in Object(value)
   const found = new Map<string, T>()
@@ -185,17 +206,21 @@ export function exportedBy<T>(
     if (all.length === 0) {
       throw invalidArgument(`modules[${at}]`, item, 'an entity, workflow, task or consumer, or a module that exports one')
     }
-    for (const chosen of all.filter(isChosen)) {
-      if ((found.get(nameOf(chosen)) ?? chosen) !== chosen) {
-        throw new HoldfastError('INVALID_ARGUMENT', `runs has two definitions of ${nameOf(chosen)}; expected one`)
+    for (const definition of all.filter(matches)) {
+      if ((found.get(nameOf(definition)) ?? definition) !== definition) {
+        throw new HoldfastError('INVALID_ARGUMENT', `the app has two different definitions of ${nameOf(definition)}; rename or remove one`)
       }
-      found.set(nameOf(chosen), chosen)
+      found.set(nameOf(definition), definition)
     }
   }
   return found
 }
 
-/** @throws HoldfastError INVALID_ARGUMENT, with the names that the definition has. */
+/**
+ * Looks up a reducer, command, timer handler or view by name.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if there is none. The message lists the names that exist.
+ */
 export function handlerOf(definition: EntityDefinition, section: 'events' | 'commands' | 'timers' | 'views', name: string): Handler {
   const handler = definition[section].get(name)
   if (handler !== undefined) return handler
@@ -203,7 +228,9 @@ export function handlerOf(definition: EntityDefinition, section: 'events' | 'com
   throw new HoldfastError('INVALID_ARGUMENT', `${definition.type} has no ${section.slice(0, -1)} ${formatArgument(name)}; ${known}`)
 }
 
-/** Names of apps and kinds stand in URLs and on command lines. */
+/**
+ * Validates the name of an app or a type. The alphabet is restricted because names appear in URLs and shell commands.
+ */
 export function expectName(what: string, name: unknown): void {
   if (typeof name === 'string' && /^\w[\w.-]{0,63}$/.test(name)) return
   throw invalidArgument(what, name, '1 to 64 letters, digits, "_", "." or "-"')
@@ -218,7 +245,9 @@ export function expectId(what: string, id: unknown): void {
   throw invalidArgument(what, id, `a string of 1 to ${ID_LENGTH_MAX} characters`)
 }
 
-/** Names with a slash are left to entities, so that a command can trust `turn.caller` of a message. */
+/**
+ * Validates a caller name. Names with a slash are reserved for entities, so the sender of a message cannot be forged.
+ */
 export function expectCaller(caller: string): void {
   expectId('the caller', caller)
   if (caller.includes('/')) throw invalidArgument('the caller', caller, 'a name without "/", which only entities have')

@@ -2,74 +2,90 @@ const KiB = 1024
 const MiB = 1024 * KiB
 
 const defaults = {
-  /** A commit of an entity, a snapshot with what it owes, the arguments of a call, the value of a view. */
+  /**
+   * Maximum encoded size of a commit, a snapshot (including pending messages), a call's arguments or a view's value.
+   */
   rowBytesMax: 900 * KiB,
-  /** A snapshot is written once the commits since the last one outweigh it, and have at least this size. */
+  /** A snapshot is written once the commits since the last snapshot are larger than both that snapshot and this. */
   snapshotAfterBytes: 4 * KiB,
-  /** Steps of a group are gathered into one batch up to this size (one larger step still travels alone). */
+  /** Maximum size of one write batch of a shard. A single step that is larger gets a batch of its own. */
   commitBytesMax: 1 * MiB,
   commitRowsMax: 990,
-  /** Calls and queries that wait in one group; above it new ones are refused with OVERLOADED. */
+  /** Maximum number of calls and queries waiting in one shard. Further ones are rejected with OVERLOADED. */
   shardCallsMax: 10_000,
-  /** Over all groups of a host, each: waiting arguments and rows; answers to queries; watchers' steps; their arguments. */
+  /**
+   * A host-wide budget that applies separately to each of: waiting requests plus uncommitted rows, unsent query
+   * results, updates retained for watchers, and the arguments of watched views.
+   */
   hostBytesMax: 128 * MiB,
-  /** Open calls and queries of one caller; above it they fail with OVERLOADED. */
+  /** Maximum number of calls and queries that one process has in flight. Further ones fail with OVERLOADED. */
   callerCallsMax: 131_072,
   callerBytesMax: 256 * MiB,
-  /** Calls to one entity that travel in one request. */
+  /** Maximum number of calls to one entity that are sent in a single request. */
   requestCallsMax: 1_000,
-  /** Requests, replies and frames are cut near this size (one larger item still travels alone). */
+  /** Requests, replies and frames are split at about this size. A single item is never split. */
   messageBytesTarget: 1 * MiB,
-  /** Entities in the memory of a host; above it the least recently used ones leave. */
+  /** Maximum number of entities in a host's memory. Above it, the least recently used ones are evicted. */
   activationsMax: 100_000,
-  /** The same for the size of their snapshots. */
+  /** Like `activationsMax`, for the total encoded size of the entities' states. */
   activationBytesMax: 256 * MiB,
-  /** States kept as objects, by the size of their snapshots. The others, unless busy, are decoded for each use. */
+  /** Budget for states kept as objects, by encoded size. Other states are decoded for each use, unless they are hot. */
   unpackedBytesMax: 16 * MiB,
-  /** An entity that was not used for this long leaves memory. */
+  /** An entity that has not been used for this long is evicted. */
   idleMs: 60_000,
-  /** Ids of calls stay in memory for once to twice this time; older ones are searched in the log. */
+  /** Call ids stay in memory for one to two times this long. Older calls are deduplicated by searching the log. */
   recentCallsMs: 2_000,
-  /** An idempotency key is searched among this many commits; the outcome of an older one is unknown. */
+  /** Maximum number of commits searched for an idempotency key. A call with an older key fails with OUTCOME_UNKNOWN. */
   keySearchCommitsMax: 50_000,
-  /** Logs that a host reads at the same time, besides one per group. */
+  /** Maximum number of concurrent log reads on a host. Each shard may always have one read regardless. */
   logReadsMax: 128,
-  /** Steps kept for watchers that lag, per view and arguments. */
+  /** Maximum number of updates that one watch feed retains for lagging watchers. */
   feedStepsMax: 64,
   feedBytesMax: 1 * MiB,
-  /** Different views and arguments that are watched at one entity: each is computed at every step. */
+  /**
+   * Maximum number of distinct (view, arguments) pairs watched on one entity. Each is recomputed after every change.
+   */
   entityFeedsMax: 1_000,
-  /** Watchers that wait at one host. */
+  /** Maximum number of long polls waiting on one host. */
   watchersMax: 100_000,
-  /** This many failures in a row park an entity. */
+  /** An entity is suspended after this many consecutive failures. */
   failuresMax: 5,
-  /** How far the time of a call may be ahead of the host's. */
+  /** How far a call's `issuedAt` may be ahead of the host's estimate of cluster time. */
   callTimeAheadMsMax: 2_000,
-  /** Times in the wake index are rounded down to this, and hosts read the index this often. Equal on all hosts. */
+  /** The granularity of the timer index, and the interval at which hosts scan it. Must be the same on all hosts. */
   timerIndexPeriodMs: 60_000,
-  /** Index entries of busy runs that wait in the head of a group. */
+  /** Maximum number of run index entries buffered in a shard record. See `ShardSummary`. */
   bufferedIndexEntriesMax: 128,
-  /** Tasks that the groups of a host owe. Above it the keys that have most can start no runs; above twice that, none. */
+  /**
+   * Limit on the pending tasks in a host's shards. Above it, the fairness keys with the most tasks cannot start new
+   * runs. Above twice the limit, no key can.
+   */
   pendingTasksMax: 500_000,
-  /** Results that a worker has yet to deliver; above it, or above `hostBytesMax`, it takes no more tasks. */
+  /**
+   * Maximum number of undelivered results on a worker. Above it, or above `hostBytesMax`, the worker takes no tasks.
+   */
   reportsMax: 10_000,
-  /** If no host has offered a task for this long, the runs that wait for it count as stuck. */
+  /** If no host has offered to execute a task for this long, the runs that wait for the task become stuck. */
   noWorkerMs: 10_000,
-  /** Entities whose commits one part of a consumer has set aside. With more it stops at the commit that fails. */
+  /**
+   * Maximum number of dead-lettered entities per consumer partition. Beyond it, a failing commit blocks the partition.
+   */
   deadLetterEntitiesMax: 256,
 } as const
 
 export type AppLimitName = keyof typeof defaults
 
-/** The bounds of hosts and callers; sizes in bytes. Simulations draw them small. */
+/**
+ * The resource limits of hosts and callers. Sizes are in bytes. Simulations use small values to exercise the limits.
+ */
 export interface AppLimits extends Readonly<Record<AppLimitName, number>> {
   /** Called when a limit is reached. For statistics only. */
   onHit(limit: AppLimitName): void
-  /** Whether `amount` is above the limit; calls `met` if so. */
+  /** Returns whether `amount` is above the limit, and calls `onHit` if it is. */
   exceeds(limit: AppLimitName, amount: number): boolean
 }
 
-/** The limits of production. */
+/** The limits used in production. */
 export const appLimits: AppLimits = {
   ...defaults,
   onHit() {},

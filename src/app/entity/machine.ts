@@ -21,15 +21,19 @@ import { decode, decodeArguments, encode, encodeChecked, encodeStrictly, expectS
 
 const NO_REPLY = encode({}).slice()
 
+/** One invocation of a command, by a caller or by a message. Retries have the same `id`. */
 export interface Call {
   readonly id: string
-  /** Any time that is the same for all copies of the call. Its commit gets no earlier one, so a search can end there. */
+  /**
+   * A cluster time that is the same for every retry of the call. The call's commit never gets an earlier timestamp, so
+   * a backward search of the log for a duplicate can stop at this time.
+   */
   readonly issuedAt: number
   readonly name: string
   readonly caller: string | null
-  /** An encoded array. */
+  /** The arguments, as an encoded array. */
   readonly args: Uint8Array
-  /** The caller has drawn the entity's id for this call, so nothing else can have created it. */
+  /** Set if the caller generated the entity's id for this call, so that no other call can have created the entity. */
   readonly createsEntity?: true
 }
 
@@ -37,14 +41,14 @@ export interface Call {
 export interface LogTail {
   readonly snapshot: Snapshot
   readonly commits: readonly Commit[]
-  /** Number and time of the last commit. */
+  /** The revision of the last commit. `timeMs` is its timestamp. */
   readonly revision: number
   readonly timeMs: number
   readonly snapshotBytes: number
   readonly commitBytes: number
 }
 
-/** Commit `n`, and the rows that have to be written with it, atomically. */
+/** One state transition of an entity: its commit, and all the rows that must be written atomically to record it. */
 export interface Step {
   readonly revision: number
   readonly commit: Commit
@@ -53,41 +57,49 @@ export interface Step {
   readonly listingChange: ListingChange | null
 }
 
+/** The result of running a command. */
 export interface CallStep {
   readonly step: Step
   /** An encoded `Outcome`. */
   readonly outcome: Uint8Array
-  /** Why the call failed; null if it has a reply or was refused. */
+  /** Why the call failed. Null if the command returned normally or threw `RejectedError`. */
   readonly failure: HoldfastError | null
 }
 
-/** An entity in memory: takes calls and times, and returns rows. Whoever drives it writes them, in order. */
+/**
+ * The state machine of one entity. It runs the user's handlers against the in-memory state and returns each transition
+ * as a {@link Step}. It does no I/O and reads no clock: the caller supplies the time, and must write the steps' rows in
+ * order.
+ */
 export class EntityMachine {
   readonly definition: EntityDefinition
   readonly key: EntityKey
   readonly limits: AppLimits
   pending: PendingWork
-  /** Number and time of the last commit, and the time of the first. */
+  /** The revision of the last commit, or 0. `timeMs` is that commit's timestamp, and `createdAt` the first commit's. */
   revision = 0
   timeMs = 0
   createdAt = 0
-  /** A step failed halfway, so memory no longer is what the rows say. The entity has to be loaded again. */
+  /**
+   * Set when a step was aborted after changing the state. Memory no longer matches the log, so a reload is required.
+   */
   isStale = false
-  /** Size of the last snapshot. */
+  /** The encoded size of the last snapshot. */
   snapshotBytes = 0
-  /** Null, unless its kind is listed and it has a commit. */
+  /** Null unless the entity is a workflow run with at least one commit. */
   listing: Listing | null = null
-  /** The state as objects, as bytes, or both. */
+  /** The state is held as objects (`#state`), in encoded form (`#packed`), or both. */
   #state: unknown = null
   #packed: Uint8Array | null = null
-  /** Size of the commits after it; Infinity if the next step needs a snapshot anyway. */
+  /** The size of the commits since the last snapshot. Infinity forces the next step to write a snapshot. */
   #commitBytes = Number.POSITIVE_INFINITY
-  /** The last wake row that was deleted together with a message. */
+  /** The time of the last timer index entry that was deleted early because its message had been delivered. */
   #lastDeletedWakeAt: number | null = null
 
   /**
-   * Folds the tail, which it takes over; null: a new entity.
-   * @throws HoldfastError SUSPENDED, if this definition can't.
+   * Rebuilds the entity by replaying `tail`, whose objects it keeps and mutates. A null tail creates a new entity.
+   *
+   * @throws HoldfastError `SUSPENDED` if this definition cannot replay the log.
    */
   constructor(definition: EntityDefinition, key: EntityKey, tail: LogTail | null, limits: AppLimits) {
     this.definition = definition
@@ -110,25 +122,28 @@ export class EntityMachine {
     return this.#state
   }
 
-  /** About the size of the state when stored. */
+  /** An estimate of the state's encoded size. */
   get bytes(): number {
     const commitBytes = Number.isFinite(this.#commitBytes) ? this.#commitBytes : 0
-    // A run keeps what its commits have. Most commits of other entities replace what was there.
+    // A run accumulates the data of its commits, whereas most commits of other entities overwrite existing data.
     return this.listing === null ? Math.max(this.snapshotBytes, commitBytes / 4) : this.snapshotBytes + commitBytes
   }
 
-  /** Keeps the state only as bytes, which take about a third of the memory, until it is needed again. */
+  /** Drops the decoded state until it is next needed. The encoded form takes about a third of the memory. */
   pack(): void {
     try {
       this.#packed ??= encodeStrictly(this.#state).slice()
       this.#state = null
       this.listing &&= detached(this.listing)
     } catch {
-      // It can't be stored, which its next snapshot reports.
+      // The state cannot be encoded, so it stays unpacked. The next snapshot will report the error.
     }
   }
 
-  /** Runs a command. A refusal or a failure is a commit too, so that it is fenced and later copies find it. */
+  /**
+   * Runs a command. Rejections and failures also produce a commit, so that they pass through the shard's fence and a
+   * retry of the call finds the same outcome.
+   */
   call({ id, issuedAt, name, caller, args }: Call, nowMs: number): CallStep {
     const call = { id, name, caller }
     const timeMs = this.#nextCommitTime(Math.max(nowMs, issuedAt))
@@ -146,7 +161,11 @@ export class EntityMachine {
     }
   }
 
-  /** @throws HoldfastError, if the handler fails. The timer then stays owed. */
+  /**
+   * Runs the handler of a due timer.
+   *
+   * @throws HoldfastError if the handler fails. The timer then remains pending.
+   */
   fireTimer(name: string, nowMs: number): Step {
     return this.#runHandler({ timeMs: this.#nextCommitTime(nowMs), fired: name }, `the timer ${name}`, (ctx) => {
       return handlerOf(this.definition, 'timers', name)(ctx)
@@ -154,16 +173,19 @@ export class EntityMachine {
   }
 
   /**
-   * A step of a built-in kind that neither a call nor a timer has caused.
-   * @throws HoldfastError, if the handler fails.
+   * Runs a step that a workflow or consumer driver initiates, rather than a call or a timer.
+   *
+   * @throws HoldfastError if the handler fails.
    */
   step(handler: (ctx: HandlerContext) => void, nowMs: number): Step {
     return this.#runHandler({ timeMs: this.#nextCommitTime(nowMs) }, 'a step', handler)
   }
 
   /**
-   * Strikes out a message that its receiver has answered.
-   * @throws HoldfastError, if the handler `refused` fails. The message then stays owed.
+   * Removes a message from the outbox once its receiver has responded. A message that was rejected or failed is passed
+   * to `onRejected`. It is dead-lettered instead if there is no such handler or the outcome is unknown.
+   *
+   * @throws HoldfastError if `onRejected` fails. The message then remains pending.
    */
   settleMessage(message: PendingMessage, outcome: Outcome, nowMs: number): Step {
     const commit: Commit = { timeMs: this.#nextCommitTime(nowMs), settled: message.id }
@@ -171,7 +193,7 @@ export class EntityMachine {
     const { onRejected } = this.definition
     if (onRejected === undefined || ('failed' in outcome && outcome.failed === 'OUTCOME_UNKNOWN')) {
       const step = this.#buildStep(commit)
-      // Without details, and with a short code: together with the message they might not fit into a row.
+      // Drop the details and truncate the code, because together with the message they might not fit into one row.
       const brief = 'rejected' in outcome ? { rejected: messageOf(outcome.rejected) } : outcome
       const value = encode({ message, outcome: brief })
       step.rows.push({ key: keys.index(this.key.shard, 'deadLetters', this.key.id, message.id), value })
@@ -182,12 +204,12 @@ export class EntityMachine {
         ? new RejectedError(outcome.rejected, outcome.details)
         : new RejectedError(outcome.failed, outcome.message)
     const { type, to, name, args } = decode<PendingMessage>(encode(message))
-    return this.#runHandler(commit, 'the handler refused', (ctx) => onRejected(ctx, { type, to, name, args }, rejection))
+    return this.#runHandler(commit, 'the onRejected handler', (ctx) => onRejected(ctx, { type, to, name, args }, rejection))
   }
 
   /**
-   * From when on the wake row has to be moved. Periods end for all entities at once, so each group waits for a part of
-   * the next one.
+   * The time from which the entity's timer index entry needs updating. Index periods end at the same instant for all
+   * entities, so each shard adds its own offset to spread the writes over the next period.
    */
   get timerIndexUpdateAtMs(): number {
     const { timerIndexPeriodMs } = this.limits
@@ -195,23 +217,23 @@ export class EntityMachine {
     return atMs === 0 ? 0 : atMs + Math.floor((timerIndexPeriodMs * this.key.shard[2]) / this.definition.shards)
   }
 
-  /** A step that only moves the wake row, if that is due. */
+  /** Returns a step that only updates the timer index entry, or null if no update is due. */
   maybeUpdateTimerIndex(nowMs: number): Step | null {
     return nowMs < this.timerIndexUpdateAtMs ? null : this.#buildStep({ timeMs: this.#nextCommitTime(nowMs) })
   }
 
-  /** A step that only writes a snapshot, if that is overdue: steps that are undone can't write one. */
+  /** Returns a step that only writes a snapshot, or null if none is overdue. Aborted steps cannot write snapshots. */
   maybeCatchUpSnapshot(nowMs: number): Step | null {
     const isDue = this.revision > 0 && this.#commitBytes >= Math.max(this.snapshotBytes, this.limits.snapshotAfterBytes)
     return isDue ? this.#buildStep({ timeMs: this.#nextCommitTime(nowMs) }) : null
   }
 
-  /** The next step writes one. */
+  /** Makes the next step write a snapshot. */
   requireSnapshot(): void {
     this.#commitBytes = Math.max(this.#commitBytes, this.limits.rowBytesMax)
   }
 
-  /** The encoded `Outcome` of a view, which is a copy. */
+  /** Evaluates a view and returns its encoded `Outcome`, which shares nothing with the state. */
   view(name: string, args: Uint8Array): Uint8Array {
     try {
       const view = handlerOf(this.definition, 'views', name)
@@ -232,7 +254,7 @@ export class EntityMachine {
       return
     }
     this.#state = this.#copyOfState('initial', this.definition.initialState(this.key.id))
-    // Commit 1 must be possible.
+    // The first commit must write a snapshot even if its command fails, so check now that the snapshot can be stored.
     encodeChecked('the initial state', { ...this.snapshot(), createdAt: Number.MAX_SAFE_INTEGER }, this.limits)
   }
 
@@ -243,7 +265,7 @@ export class EntityMachine {
 
   #replay({ snapshot, commits, revision, timeMs, snapshotBytes, commitBytes }: LogTail): void {
     const { definition } = this
-    if (snapshot.schemaVersion > definition.schemaVersion) throw invalidArgument('its shape', snapshot.schemaVersion, `${definition.schemaVersion}`)
+    if (snapshot.schemaVersion > definition.schemaVersion) throw invalidArgument('its stored version', snapshot.schemaVersion, `${definition.schemaVersion}`)
     this.#state = snapshot.state
     for (let schemaVersion = snapshot.schemaVersion; schemaVersion < definition.schemaVersion; schemaVersion++) {
       const migrate = definition.migrations.get(String(schemaVersion))
@@ -264,7 +286,7 @@ export class EntityMachine {
   }
 
   #nextCommitTime(nowMs: number): number {
-    assert(!this.isStale, 'a stale entity takes no step')
+    assert(!this.isStale, 'a stale entity must be reloaded before its next step')
     return Math.max(this.timeMs, nowMs)
   }
 
@@ -280,7 +302,7 @@ export class EntityMachine {
 
   #abortStep(commit: Commit): void {
     this.isStale ||= commit.events !== undefined
-    // Commit 1 needs a snapshot, whatever its outcome.
+    // The first commit needs a snapshot whatever its outcome, so restore the initial state.
     if (this.revision === 0) this.#reset()
   }
 
@@ -291,8 +313,8 @@ export class EntityMachine {
   ): { outcome: Outcome; failure: HoldfastError | null } {
     if (error instanceof RejectedError) {
       try {
-        // As deeply nested as in its commit, which must not fail.
-        return decode(encodeChecked('the refusal', { outcome: rejectionOutcome(error), failure: null }, this.limits))
+        // Encode the rejection at the same nesting depth as in its commit, because encoding the commit must not fail.
+        return decode(encodeChecked('the rejection', { outcome: rejectionOutcome(error), failure: null }, this.limits))
       } catch (encodingError) {
         return this.#outcomeOf(encodingError, section, name)
       }
@@ -304,12 +326,15 @@ export class EntityMachine {
 
   #handlerError(what: string, error: unknown): HoldfastError {
     const code = error instanceof HoldfastError && error.code === 'TOO_LARGE' ? 'TOO_LARGE' : 'COMMAND_FAILED'
-    const advice = error instanceof HoldfastError ? '' : '; mend it (a command says no by throwing Refused)'
+    const advice = error instanceof HoldfastError ? '' : '; fix the code (to reject a call, throw RejectedError)'
     const message = `${what} of ${entityName(this.key)} failed, and changed nothing: ${messageOf(error)}${advice}`
     return new HoldfastError(code, message, { cause: error })
   }
 
-  /** Encodes the rows of a step. Throws only for a step that adds something, so any other can always be recorded. */
+  /**
+   * Encodes the rows of a commit and advances the revision. Only a commit with events, messages or timers can be too
+   * large and throw, so the commit that records a failure always succeeds.
+   */
   #buildStep(commit: Commit): Step {
     const { key, limits, isStale } = this
     const revision = this.revision + 1
@@ -347,7 +372,8 @@ export class EntityMachine {
 
   #maybeMoveTimerIndexEntry(commit: Commit, rows: RowWrite[]): void {
     const { pending, key, limits } = this
-    // A row that stays costs a load at a takeover, and a step. Only who sends again and again is better off with it.
+    // A leftover index entry costs an extra step later, and a load if the shard moves. So delete the entry together
+    // with the last message, but only once per period: an entity that keeps sending is better off keeping its entry.
     const isDone = commit.settled !== undefined && pending.messages.size === 0 && pending.timers.size === 0
     if (isDone && pending.wakeAt !== this.#lastDeletedWakeAt) this.#lastDeletedWakeAt = pending.wakeAt
     else if (commit.timeMs < this.timerIndexUpdateAtMs) return
@@ -360,15 +386,15 @@ export class EntityMachine {
   }
 
   /**
-   * Snapshots at most double what is written. Near the bound they come sooner, so that the step that takes the state
-   * over it is the one that fails.
+   * Encodes a snapshot if one is due. Snapshots are spaced so that they at most double the bytes written. Near the row
+   * size limit they become more frequent, so that the step that makes the state too large is the one that fails.
    */
   #maybeSnapshot(isRequired: boolean): Uint8Array | null {
     const { limits, snapshotBytes } = this
     const dueBytes = Math.min(Math.max(snapshotBytes, limits.snapshotAfterBytes), limits.rowBytesMax - snapshotBytes)
     if (this.#commitBytes < dueBytes) return null
     try {
-      const bytes = encodeChecked('the state, with the messages that it owes,', this.snapshot(), limits)
+      const bytes = encodeChecked('the state, including undelivered messages,', this.snapshot(), limits)
       if (this.revision > 0) limits.onHit('snapshotAfterBytes')
       this.snapshotBytes = bytes.length
       this.#commitBytes = 0
@@ -379,7 +405,7 @@ export class EntityMachine {
     }
   }
 
-  /** It shares the state. */
+  /** Returns a snapshot that refers to the live state. Encode it before the next step. */
   snapshot(): Snapshot {
     const { definition, state, pending, createdAt } = this
     const messages = [...pending.messages.values()]
@@ -387,7 +413,7 @@ export class EntityMachine {
   }
 }
 
-/** `tags` would keep the objects of the state alive. */
+/** Copies a listing, because its `tags` closure would keep the decoded state from being garbage collected. */
 function detached(listing: Listing): Listing {
   const tags = [...listing.tags()]
   return { ...listing, tags: () => tags }

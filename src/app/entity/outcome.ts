@@ -1,11 +1,20 @@
 import { type ErrorCode, HoldfastError } from '../../common/base/errors.js'
 
-/** Thrown by a command to say no, and thrown to its caller in turn. Nothing has changed. */
+/**
+ * Thrown by a command or view to reject a call for a business reason. The entity is left unchanged, and the caller
+ * receives a `RejectedError` with the same code and details.
+ *
+ * @example
+ * ```ts
+ * if (amount > ctx.state.balance) throw new RejectedError('INSUFFICIENT_FUNDS', { balance: ctx.state.balance })
+ * ```
+ */
 export class RejectedError extends Error {
-  override readonly name = 'Refused'
-  /** Chosen by the command, such as 'NOT_YOUR_TURN'. */
+  /** Always `'RejectedError'`. */
+  override readonly name = 'RejectedError'
+  /** An application-defined code, such as `'NOT_YOUR_TURN'`. */
   readonly code: string
-  /** Any value that can be stored. A string is also part of the message. */
+  /** Any value that can be stored. If it is a string, it is also appended to the error message. */
   readonly details: unknown
 
   constructor(code: string, details?: unknown) {
@@ -15,7 +24,7 @@ export class RejectedError extends Error {
   }
 }
 
-/** How a call or a view ended. */
+/** The result of a command or view: a reply, a rejection by the user's code, or a failure. */
 export type Outcome =
   | { readonly reply?: unknown }
   | { readonly rejected: string; readonly details?: unknown }
@@ -24,7 +33,7 @@ export type Outcome =
 const MESSAGE_LENGTH_MAX = 1_000
 const CAUSES_MAX = 3
 
-/** Returns the reply, or throws the refusal or the failure. */
+/** Returns the reply of a successful outcome. Otherwise throws a `RejectedError` or a `HoldfastError`. */
 export function unwrapOutcome(outcome: Outcome): unknown {
   if ('rejected' in outcome) throw new RejectedError(outcome.rejected, outcome.details)
   if ('failed' in outcome) throw new HoldfastError(outcome.failed, outcome.message)
@@ -35,12 +44,12 @@ export function rejectionOutcome({ code, details }: RejectedError): Outcome {
   return details === undefined ? { rejected: code } : { rejected: code, details }
 }
 
-/** The text of anything thrown, in a form that can be stored. */
+/** Describes any thrown value as a well-formed string of bounded length, which is safe to store. */
 export function messageOf(error: unknown): string {
   try {
     return textOf(error, CAUSES_MAX).slice(0, MESSAGE_LENGTH_MAX).toWellFormed()
   } catch {
-    return 'an object without a text'
+    return 'an object that cannot be converted to a string'
   }
 }
 

@@ -1,7 +1,8 @@
 import { bytesEqual } from '../../common/base/bytes.js'
-/** The part of JSON Patch (RFC 6902) that watchers get. Values may also be bytes, dates and bigints. */
+/** A JSON Patch (RFC 6902) limited to `add`, `replace` and `remove`. Values may also be bytes, dates and bigints. */
 export type Patch = PatchOperation[]
 
+/** One operation of a {@link Patch}. `path` is a JSON Pointer (RFC 6901). */
 export type PatchOperation =
   | { readonly op: 'add' | 'replace'; readonly path: string; readonly value: unknown }
   | { readonly op: 'remove'; readonly path: string }
@@ -10,14 +11,14 @@ type Container = Record<string, unknown>
 
 const PATHS_LENGTH_MAX = 1_000_000
 
-/** A patch from one decoded value to another, in linear time: arrays are compared by position. */
+/** Computes a patch from one decoded value to another. Arrays are compared by position, so this takes linear time. */
 export function diff(before: unknown, after: unknown, path = '', patch: Patch = []): Patch {
   if (!isContainer(before) || !isContainer(after) || Array.isArray(before) !== Array.isArray(after)) {
     if (!isSameLeaf(before, after)) patch.push({ op: 'replace', path, value: after })
     return patch
   }
   const pathOf = (name: string) => `${path}/${name.replaceAll('~', '~0').replaceAll('/', '~1')}`
-  // From the end, so that the positions in an array stay valid.
+  // Remove from the end, so that the remaining array indexes stay valid.
   for (const name of Object.keys(before).reverse()) {
     if (!Object.hasOwn(after, name)) patch.push({ op: 'remove', path: pathOf(name) })
   }
@@ -28,14 +29,20 @@ export function diff(before: unknown, after: unknown, path = '', patch: Patch = 
   return patch
 }
 
-/** A patch that is safe to encode. Paths repeat names, so their size may be the square of the value's. */
+/**
+ * Like {@link diff}, but replaces the whole value if the patch would be huge. Paths repeat property names, so their
+ * total size can be quadratic in the size of the value.
+ */
 export function boundedDiff(before: unknown, after: unknown): Patch {
   const patch = diff(before, after)
   const length = patch.reduce((sum, { path }) => sum + path.length, 0)
   return length > PATHS_LENGTH_MAX ? [{ op: 'replace', path: '', value: after }] : patch
 }
 
-/** Returns the value after a patch from `watch`. The given value is not changed, and shares what stays the same. */
+/**
+ * Applies a patch from `watch({ mode: 'patches' })` and returns the new value. The old value is not modified, and
+ * unchanged parts are shared with it. Pass `undefined` with the first patch.
+ */
 export function applyPatch<T>(value: T | undefined, patch: Patch): T {
   const copies = new Set<unknown>()
   const root: Container = { '': value }

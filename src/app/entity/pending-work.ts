@@ -2,10 +2,15 @@ import type { Commit, PendingMessage, Snapshot } from './rows.js'
 
 const NONE: ReadonlyMap<string, never> = new Map<string, never>()
 
-/** The timers and messages of an entity, and its wake row. They follow from its rows alone, without its definition. */
+/**
+ * An entity's unfired timers and undelivered messages, and the time of its entry in the shard's timer index. A new
+ * owner scans that index to find entities with pending work. All of this can be rebuilt from the log without running
+ * user code.
+ */
 export class PendingWork {
+  /** The time of the entity's timer index entry, or null if it has none. */
   wakeAt: number | null = null
-  // Most entities owe nothing, and an empty Map takes 200 bytes.
+  // The maps are created lazily: most entities have no pending work, and an empty Map takes 200 bytes.
   #timers: Map<string, number> | null = null
   #messages: Map<string, PendingMessage> | null = null
 
@@ -14,22 +19,25 @@ export class PendingWork {
     this.apply({ timers: [...snapshot.timers], sends: [...snapshot.messages], wakeAt: snapshot.wakeAt })
   }
 
-  /** Due times by name. */
+  /** The due time of each timer, by name. */
   get timers(): ReadonlyMap<string, number> {
     return this.#timers ?? NONE
   }
 
-  /** By id, in the order in which they were sent. */
+  /** The undelivered messages by id, in the order in which they were sent. */
   get messages(): ReadonlyMap<string, PendingMessage> {
     return this.#messages ?? NONE
   }
 
-  /** Infinity if there is no timer. */
+  /** The earliest due time, or Infinity if no timer is set. */
   get firstTimerMs(): number {
     return this.#timers === null ? Number.POSITIVE_INFINITY : Math.min(...this.#timers.values())
   }
 
-  /** The latest time that the wake row may have; null if nothing is owed. */
+  /**
+   * Returns the start of the period in which the earliest work is due, or null if none is pending. The timer index
+   * entry must not be later than this.
+   */
   requiredWakeAt(periodMs: number): number | null {
     const firstMessageMs = this.#messages?.values().next().value?.issuedAt ?? Number.POSITIVE_INFINITY
     const firstMs = Math.min(this.firstTimerMs, firstMessageMs)
@@ -37,8 +45,9 @@ export class PendingWork {
   }
 
   /**
-   * From when on the wake row has to be moved; Infinity: it is right. A row that is too early stays until its period is
-   * over, so a timer that is pushed back with every call costs one write per period.
+   * Returns the time from which the timer index entry needs updating: Infinity if it is correct, and 0 if it is missing
+   * or too late. An entry that is too early is harmless and stays until its period ends, so a timer that every call
+   * postpones costs only one index write per period.
    */
   timerIndexUpdateAtMs(periodMs: number): number {
     const needed = this.requiredWakeAt(periodMs)
@@ -46,6 +55,7 @@ export class PendingWork {
     return this.wakeAt === null || (needed !== null && needed < this.wakeAt) ? 0 : this.wakeAt + periodMs
   }
 
+  /** Applies the changes that a commit records. */
   apply({ fired, settled, timers = [], sends = [], wakeAt }: Partial<Commit>): void {
     if (fired !== undefined) this.#timers?.delete(fired)
     if (settled !== undefined) this.#messages?.delete(settled)

@@ -1,13 +1,16 @@
-/** A place in the log of an entity: the number of a commit, and a time that is not before that commit's. */
+/** A position in an entity's log: a revision, and a time at or after that revision's timestamp. */
 export interface LogPosition {
   readonly revision: number
   readonly timeMs: number
 }
 
-/** The ids of the calls in all commits after `forgotten`, in two generations. */
+/**
+ * Remembers the ids of an entity's recent calls, so that most new calls are known not to be duplicates without reading
+ * the log. It holds the id of every call committed after the position `#forgotten`, in two generations that expire in
+ * turn.
+ */
 export class RecentCalls {
   #forgotten: LogPosition
-  /** The end of the old generation. */
   #oldGenerationEnd: LogPosition
   #old: Set<string> | null = null
   #young: Set<string> | null = null
@@ -26,12 +29,18 @@ export class RecentCalls {
     return this.#young?.has(id) === true || this.#old?.has(id) === true
   }
 
-  /** Whether the call may be in a commit after `searched`. Times never fall along a log, and its is at least `since`. */
+  /**
+   * Returns whether the call may have been committed after revision `searchedUpTo`. Timestamps never decrease along a
+   * log, and a call's commit is no earlier than its `issuedAt`. So a call issued after the forgotten position would be
+   * in memory if it had run.
+   */
   mayHaveRun({ id, issuedAt }: { readonly id: string; readonly issuedAt: number }, searchedUpTo: number): boolean {
     return (issuedAt <= this.#forgotten.timeMs && searchedUpTo < this.#forgotten.revision) || this.has(id)
   }
 
-  /** Forgets the old generation; the young one ends at the given end of the log. Returns whether ids were forgotten. */
+  /**
+   * Drops the old generation and starts a new one at the given end of the log. Returns whether any ids were dropped.
+   */
   rotate({ revision, timeMs }: LogPosition): boolean {
     const forgets = this.#old !== null
     this.#forgotten = this.#oldGenerationEnd

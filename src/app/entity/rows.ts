@@ -1,25 +1,32 @@
 /**
- * The rows of an app in the store, all in msgpack. G is `['$app', app, kind, group]`, so no split separates the rows of a group.
+ * The storage format of an app. Keys are tuples, and values are MessagePack.
+ *
+ * `A` stands for `['$app', app]`, and `S` for `['$app', app, type, shard]`. All rows of a shard have the same first key
+ * element, so they form a key group, which a range split never divides.
  *
  * | key | value |
  * |---|---|
- * | `[G]` | `Head` |
- * | `[G, id]` | `Parked`, if it is |
- * | `[G, id, -n]` | `Commit` n; a scan meets the newest first |
- * | `[G, id, -n, 'state']` | `Snapshot` after commit n: after the first, then from time to time |
- * | `[G, ['all'], id]`, `[G, ['suspended'], id]` | null: indexes |
- * | `[G, ['deadLetters'], id, message id]` | `SetAside` |
- * | `[G, ['timers'], ms, id]` | null: the entity may owe something from this time on |
- * | `[G, ['status'], status, ms, id]`, `[G, ['busy'], key, id]` | null: the `Mark`s of runs, which are not in 'all' |
- * | `[G, ['failedCommits'], id, n]` | a commit that a consumer has set aside |
- * | `[G, ['rows'], ...key]` | what a consumer has put |
- * | `[['$app', app], 'origins', consumer, source, parts, part]` | where a consumer begins, unless at the beginning |
- * | `[['$app', app], 'epoch']` | null: rewritten by every claim |
- * | `[['$app', app], 'hosts', name]` | `HostRow` |
- * | `[['$app', app], 'hostsLeft']` | null: rewritten by every host that deletes its row |
- * | `[['$app', app], 'hostedTypes', kind]` | `EntityTypeRow` |
- * | `[['$app', app], 'restored']` | `RestoredRow`, from a restore until `holdfast resume` |
- * | `[['$app'], app]` | null: index |
+ * | `[S]` | `ShardRecord` |
+ * | `[S, id]` | `Suspension`, while the entity is suspended |
+ * | `[S, id, -revision]` | `Commit`; negated, so that a scan returns the newest first |
+ * | `[S, id, -revision, 'state']` | `Snapshot`, after the first commit and then periodically |
+ * | `[S, ['all'], id]` | null: index of all entities except workflow runs |
+ * | `[S, ['suspended'], id]` | null: index of suspended entities |
+ * | `[S, ['deadLetters'], id, messageId]` | `DeadLetterMessage` |
+ * | `[S, ['timers'], ms, id]` | null: timer index; a timer or message may be due from this time on |
+ * | `[S, ['status'], status, ms, id]` | null: index of runs by status |
+ * | `[S, ['busy'], fairnessKey, id]` | null: index of runs that have tasks to execute |
+ * | `[S, ['failedCommits'], id, revision]` | a commit that a consumer has dead-lettered |
+ * | `[S, ['rows'], ...key]` | a row written by a consumer's handler |
+ * | `[A, 'epoch']` | null: rewritten whenever a shard is claimed |
+ * | `[A, 'hostedTypes', type]` | `EntityTypeRow` |
+ * | `[A, 'hosts', name]` | `HostRow` |
+ * | `[A, 'hostsLeft']` | null: rewritten whenever a host deletes its own row |
+ * | `[A, 'origins', consumer, source, partitions, partition]` | a consumer's start offset, unless it is the earliest |
+ * | `[A, 'restored']` | `RestoredRow`, from a restore until `holdfast app resume` |
+ * | `[['$app'], app]` | null: index of apps |
+ *
+ * The three tables whose names start with `host` are adjacent, so that `readAppRegistry` reads them in one scan.
  */
 import { APP_KEY_TAG } from '../../common/base/app-keys.js'
 import { utf8FromText } from '../../common/base/text.js'
@@ -29,6 +36,7 @@ import type { Outcome } from './outcome.js'
 import type { Message } from './types.js'
 import { encode } from './values.js'
 
+/** Identifies a shard: the unit of ownership and of write batching. Entities are assigned to shards by hash. */
 export type ShardKey = readonly [app: string, type: string, shard: number]
 export type RowKey = readonly TupleElement[]
 
@@ -38,118 +46,120 @@ export interface EntityKey {
   readonly id: string
 }
 
-/** An entry of an index of runs: by status and time, or of those that owe tasks. */
+/** An entry in one of the two indexes of workflow runs: by status and time, or of runs with tasks to execute. */
 export type RunIndexEntry = readonly ['status', status: string, ms: number, id: string] | readonly ['busy', key: string, id: string]
 
-/** See `Summary`. What is left out is 0, or empty. */
+/** The stored form of `ShardSummary`. Omitted fields are 0 or empty. */
 export interface StoredShardSummary {
-  /** No commit of the group has a later time. */
+  /** The latest timestamp of any commit in the shard. */
   readonly lastCommitAt?: number
-  /** The same for the commits of entities that were erased. */
+  /** The latest timestamp of any commit of an entity that has since been erased. */
   readonly erasedAt?: number
-  /** The number of commits with events, ever. */
+  /** The total number of commits with events that the shard has ever had. */
   readonly changes?: number
-  /** Entities by status and by tag. */
+  /** The number of runs with each status and each tag. */
   readonly counts?: Readonly<Record<string, number>>
-  /** Marks that have no row yet. Whoever scans an index reads these first. */
+  /** Index entries that have not been written as rows yet. Read these before scanning an index. */
   readonly bufferedEntries?: readonly RunIndexEntry[]
 }
 
-/** The fence of a group: every batch of its owner checks and rewrites it. */
+/** The row that names a shard's owner. Every batch of the owner checks and rewrites it. See `Fence`. */
 export interface ShardRecord extends StoredShardSummary {
-  /** The claim that owns the group: `host name.number`. */
+  /** Identifies the claim that owns the shard, as `hostName.counter`. */
   readonly claimId: string
-  /** Grows with every batch. */
+  /** Increases with every batch. */
   readonly sequence: number
-  /** The highest shape that has claimed the group. */
+  /** The highest definition version that has claimed the shard. Hosts with a lower version cannot claim it. */
   readonly schemaVersion: number
 }
 
 export type StoredEvent = readonly [name: string, data?: unknown]
 
-/** A message from the commit that sends it until the commit that settles it. */
+/** A message in an entity's outbox. It stays there from the commit that sends it until the commit that settles it. */
 export interface PendingMessage extends Message {
-  /** `kind/id#n.position`; the id of the call at the receiver. */
+  /** Has the form `type/id#revision.position`. The receiver uses it as the call id, to deduplicate deliveries. */
   readonly id: string
-  /** Number and time of the commit that sent it. */
+  /** The revision of the commit that sent the message. `issuedAt` is that commit's timestamp. */
   readonly revision: number
   readonly issuedAt: number
 }
 
-/** One step of an entity. Empty parts are left out. */
+/** One record in an entity's log, holding everything that one step did. Empty fields are omitted. */
 export interface Commit {
-  /** Cluster time in milliseconds. Never below that of the commit before it, nor below `since` of its call. */
+  /** Cluster time in milliseconds. Never earlier than the previous commit, or than the call's `issuedAt`. */
   timeMs: number
   call?: { readonly id: string; readonly name: string; readonly caller: string | null }
-  /** Of the call. */
+  /** The outcome of `call`. */
   outcome?: Outcome
-  /** The timer that fired; it is no longer owed, unless `timers` sets it again. */
+  /** The name of the timer that fired. It is no longer pending, unless `timers` sets it again. */
   fired?: string
-  /** Id of the message that its receiver has answered; it is no longer owed. */
+  /** The id of a message whose receiver has responded. It is no longer pending. */
   settled?: string
   events?: StoredEvent[]
   timers?: (readonly [name: string, dueMs: number | null])[]
   sends?: PendingMessage[]
-  /** The time of the entity's wake row from now on; null: it has none. */
+  /** The new time of the entity's timer index entry. Null means that the entry was deleted. */
   wakeAt?: number | null
-  /** It is commit 1, and needs no snapshot: the state before it is `{}`. */
+  /** Marks a first commit that has no snapshot because the state before it is `{}`. */
   isOrigin?: true
 }
 
-/** An entity after a commit. */
+/** The state and pending work of an entity as of one commit. */
 export interface Snapshot {
   readonly schemaVersion: number
   readonly state: unknown
   readonly timers: readonly (readonly [name: string, dueMs: number])[]
   readonly messages: readonly PendingMessage[]
   readonly wakeAt: number | null
-  /** Time of commit 1. */
+  /** The timestamp of the entity's first commit. */
   readonly createdAt: number
 }
 
-/** The entity before a commit with `isOrigin`. */
+/** Returns the implicit snapshot that precedes a commit with `isOrigin`. */
 export function emptySnapshotBefore({ timeMs }: Commit): Snapshot {
   return { schemaVersion: 1, state: {}, timers: [], messages: [], wakeAt: null, createdAt: timeMs }
 }
 
+/** Marks an entity as suspended. It runs no calls, timers or messages until it is resumed. */
 export interface Suspension {
   readonly reason: string
-  /** A watchdog's suspicion, which lapses this long after it was written. */
+  /** Set for a provisional suspension by the watchdog, which expires this long after the row was written. */
   readonly ttlMs?: number
 }
 
-/** A message that was refused with no handler to take it back, or whose outcome can't be known any more. */
+/** A message that was rejected or failed while its sender had no `onRejected` handler, or whose outcome is unknown. */
 export interface DeadLetterMessage {
   readonly message: PendingMessage
   readonly outcome: Outcome
 }
 
-/** Rewritten by its host every second. */
+/** A host's registration. The host rewrites it every second as a heartbeat. */
 export interface HostRow {
   readonly address: string
   readonly entityTypes: readonly { readonly type: string; readonly schemaVersion: number }[]
-  /** Groups that it owns, and entities in its memory. */
+  /** The number of shards that the host owns. `activations` is the number of entities in its memory. */
   readonly shards: number
   readonly activations: number
-  /** The tasks that it runs, by id: how many at most, and how many now. */
+  /** For each task id that the host can execute: its concurrency limit, and the number of attempts now running. */
   readonly tasks: Readonly<Record<string, { readonly concurrency: number; readonly running: number }>>
-  /** The tasks of its groups that wait for room, by id. */
+  /** For each task id: the number of attempts in the host's shards that are waiting for a worker slot. */
   readonly queued: Readonly<Record<string, number>>
 }
 
+/** The registration of an entity type, workflow or consumer. */
 export interface EntityTypeRow {
   readonly category: EntityCategory
-  /** The kind that a consumer reads. */
+  /** For a consumer, the entity type that it reads. */
   readonly source?: string
   readonly shards: number
-  /** The highest shape that a host has run, and the names of its fields, events and timers. */
+  /** The highest version that any host has run. `members` names the state fields, events and timers of that version. */
   readonly schemaVersion: number
   readonly members: readonly string[]
 }
 
-/** While it exists no host opens the app. */
+/** Marks an app as restored from a backup. No host can start while this row exists. */
 export interface RestoredRow {
-  /** The cluster whose backup this is, and the moment. */
+  /** The cluster that was backed up. `atMs` is the point in time that was restored. */
   readonly cluster: string
   readonly atMs: number
 }
@@ -158,15 +168,16 @@ export interface RestoredRow {
 export interface RowWrite {
   readonly key: RowKey
   readonly value: Uint8Array | null
-  /** Identifies the key within its group, if several steps may write it. */
+  /** Set if several steps may write this key. A batch keeps only the last write with the same `dedupKey`. */
   readonly dedupKey?: string
 }
 
 export type ShardIndex = 'all' | 'deadLetters' | 'suspended' | 'timers' | RunIndexEntry[0] | 'failedCommits' | 'rows'
 
+/** Builds the keys that are listed at the top of this file. */
 export const keys = {
   shardRecord: (shard: ShardKey): RowKey => [[APP_KEY_TAG, ...shard]],
-  /** The key of `Parked`, and the prefix of the log. */
+  /** The key of the entity's `Suspension`, and the prefix of its log. */
   entity: ({ shard, id }: EntityKey): RowKey => [[APP_KEY_TAG, ...shard], id],
   commit: ({ shard, id }: EntityKey, revision: number): RowKey => [[APP_KEY_TAG, ...shard], id, -revision],
   snapshot: ({ shard, id }: EntityKey, revision: number): RowKey => [[APP_KEY_TAG, ...shard], id, -revision, 'state'],
@@ -177,7 +188,10 @@ export const keys = {
   hosts: (app: string, ...name: [string] | []): RowKey => [[APP_KEY_TAG, app], 'hosts', ...name],
   hostsLeft: (app: string): RowKey => [[APP_KEY_TAG, app], 'hostsLeft'],
   entityTypes: (app: string, ...type: [string] | []): RowKey => [[APP_KEY_TAG, app], 'hostedTypes', ...type],
-  /** Written before the `EntityTypeRow`, which a definition with another source or other parts may still get. */
+  /**
+   * The key includes the source and partition count because the row is written before the `EntityTypeRow`, and a
+   * competing definition with other settings may still win the registration.
+   */
   origin([app, consumer, partition]: ShardKey, source: string, partitions: number): RowKey {
     return [[APP_KEY_TAG, app], 'origins', consumer, source, partitions, partition]
   },
@@ -188,22 +202,22 @@ export function shardOfRow(key: RowKey): ShardKey {
   return (key[0] as RowKey).slice(1) as unknown as ShardKey
 }
 
-/** `kind/id` */
+/** Returns `type/id`, the name of an entity in messages and logs. */
 export function entityName({ shard, id }: EntityKey): string {
   return `${shard[1]}/${id}`
 }
 
-/** In the order of their keys. */
+/** Compares entity ids in the order of their keys, that is by UTF-8 bytes. */
 export function compareIds(a: string, b: string): number {
   return a === b ? 0 : utf8FromText(a)! < utf8FromText(b)! ? -1 : 1
 }
 
-/** The group of an entity. Part of the stored format. */
+/** Returns the shard that an entity belongs to. This mapping is part of the stored format. */
 export function shardNumber(id: string, shards: number): number {
   return hash(id) % shards
 }
 
-/** 32 bits: FNV-1a over UTF-16 code units, then the finalizer of MurmurHash3. */
+/** A 32-bit hash: FNV-1a over UTF-16 code units, followed by the finalizer of MurmurHash3. */
 export function hash(text: string): number {
   let bits = 0x811c9dc5
   for (let at = 0; at < text.length; at++) bits = Math.imul(bits ^ text.charCodeAt(at), 0x01000193)
@@ -215,11 +229,11 @@ export function hash(text: string): number {
 /** The value of index rows. */
 export const NO_VALUE = encode(null)
 
-/** The rows that park an entity; null lets it run again. */
+/** Returns the writes that suspend an entity, or that resume it if `suspension` is null. */
 export function suspensionRows(entity: EntityKey, suspension: Suspension | null): RowWrite[] {
   const { shard, id } = entity
   return [
-    { key: keys.entity(entity), value: suspension && encode(suspension), dedupKey: `mark ${id}` },
-    { key: keys.index(shard, 'suspended', id), value: suspension && NO_VALUE, dedupKey: `parked ${id}` },
+    { key: keys.entity(entity), value: suspension && encode(suspension), dedupKey: `suspension ${id}` },
+    { key: keys.index(shard, 'suspended', id), value: suspension && NO_VALUE, dedupKey: `suspended-index ${id}` },
   ]
 }

@@ -2,20 +2,20 @@ import type { Listing } from './definition.js'
 import type { AppLimits } from './limits.js'
 import { type ShardKey, type StoredShardSummary, keys, type RunIndexEntry, NO_VALUE, type RowWrite } from './rows.js'
 
-/** A mark waits in the head for at most this many batches. */
+/** An index entry that has been buffered in the shard record for this many batches is written out as a row. */
 const BATCHES_MAX = 32
 
-/** An entity got another listing. Null: it was created, or erased. */
+/** A change to a run's listing. `before` is null if the run was created, and `after` is null if it was erased. */
 export interface ListingChange {
   readonly id: string
   readonly before: Listing | null
   readonly after: Listing | null
 }
 
-/** The most rows that one relisting takes. */
+/** The most index rows that one listing change can write: a delete and a put in each of two indexes. */
 export const LISTING_CHANGE_ROWS_MAX = 4
 
-/** What the steps of one batch mean for the summary. */
+/** What the steps of one batch contribute to the shard's summary. */
 export interface BatchStats {
   lastCommitAt: number
   changes: number
@@ -24,10 +24,11 @@ export interface BatchStats {
 }
 
 /**
- * What the head of a group says about its entities. As the head is part of every batch, this is exact, and costs no row.
+ * Maintains the aggregates stored in a shard's record, such as the number of runs per status. Every batch rewrites the
+ * record anyway, so the aggregates are exact and need no extra writes.
  *
- * The head is also a write buffer for indexes. Most runs are over within a few batches: to put their marks and delete them
- * again would double their rows, and leave a tombstone for each in the way of every scan.
+ * The record is also a write buffer for the run indexes. Most runs finish within a few batches. Writing and then
+ * deleting their index entries would double their rows, and leave tombstones that every scan has to skip.
  */
 export class ShardSummary {
   lastCommitAt: number
@@ -36,7 +37,7 @@ export class ShardSummary {
   #batches = 0
   readonly #shard: ShardKey
   readonly #counts: Map<string, number>
-  /** Oldest first. */
+  /** The buffered index entries, oldest first. */
   readonly #buffered: Map<string, { readonly entry: RunIndexEntry; readonly batch: number }>
 
   constructor(shard: ShardKey, { lastCommitAt = 0, changes = 0, erasedAt = 0, counts = {}, bufferedEntries = [] }: StoredShardSummary = {}) {
@@ -56,7 +57,7 @@ export class ShardSummary {
     return { lastCommitAt, changes, erasedAt, counts: Object.fromEntries(this.#counts), bufferedEntries }
   }
 
-  /** Takes the next batch. Returns the rows that have to be written with it, each key once. */
+  /** Updates the summary for the next batch. Returns the index rows to write with that batch, at most one per key. */
   applyBatch({ lastCommitAt, changes, erasedAt, listingChanges }: BatchStats, limits: AppLimits): RowWrite[] {
     this.lastCommitAt = Math.max(this.lastCommitAt, lastCommitAt)
     this.erasedAt = Math.max(this.erasedAt, erasedAt)
@@ -67,7 +68,7 @@ export class ShardSummary {
     const write = (entryId: string, entry: RunIndexEntry, value: Uint8Array | null) => {
       rows.set(entryId, { key: keys.index(this.#shard, entry[0], ...entry.slice(1)), value })
     }
-    // Puts and deletes of a mark take turns, so two in one batch cancel out.
+    // Puts and deletes of an entry alternate, so two writes to the same entry in one batch cancel out.
     const replace = (old: RunIndexEntry | null, entry: RunIndexEntry | null, isShortLived: boolean) => {
       const [oldEntryId, entryId] = [old && entryIdOf(old), entry && entryIdOf(entry)]
       if (oldEntryId === entryId) return
@@ -109,7 +110,7 @@ export function busyIndexEntry(id: string, listing: Listing | null): RunIndexEnt
   return listing === null || listing.busyKey === null ? null : ['busy', listing.busyKey, id]
 }
 
-/** Joined by a lone surrogate, which no id or key contains. */
+/** Returns a map key for an entry. The separator is a lone surrogate, which no id or fairness key can contain. */
 function entryIdOf(entry: RunIndexEntry): string {
   return entry.join('\ud800')
 }

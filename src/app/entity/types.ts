@@ -10,34 +10,50 @@ export type Immutable<T> = T extends Date | Uint8Array
 
 /** The parameters of a function after its first. */
 export type Arguments<F> = F extends (first: never, ...rest: infer Rest) => unknown ? Rest : never
+/** The return type of a function. */
 export type Result<F> = F extends (...args: never) => infer R ? R : never
 
+/** Reducers by event name. Each mutates the state `S` in place. */
 export type Reducers<S> = Record<string, (state: S, event: never) => void>
+/** Command handlers by name, for the state `S` and the reducers `E`. */
 export type Commands<S, E> = Record<string, (ctx: Context<S, E>, ...args: never[]) => unknown>
+/** Views by name. Each computes a value from the state `S`. */
 export type Views<S> = Record<string, (state: Immutable<S>, ...args: never[]) => unknown>
 
-/** One of the events that the reducers `E` understand: its name and its data. */
+/** An event that the reducers `E` accept, as a tuple of its name and its data. */
 export type EventOf<E> = { [Name in keyof E & string]: [name: Name, ...data: Arguments<E[Name]>] }[keyof E & string]
 
-/** What a command or timer can do. All of it is stored together with the reply, or none of it. */
+/**
+ * The first argument of a command, a timer handler or `onRejected`. Everything that a handler does through it is
+ * committed atomically with the reply. It is valid only until the handler returns.
+ */
 export interface Context<S, E> {
   /** The id of this entity. */
   readonly id: string
-  /** The present state, with the events emitted so far. Only reducers may change it. */
+  /** The current state, including the effects of the events emitted so far. Only reducers may change it. */
   readonly state: Immutable<S>
-  /** The name given to `as`; `kind/id` of the sender for a message; else null. */
+  /** The name that the caller passed to `as()`, or the sender's `type/id` for a message. Otherwise null. */
   readonly caller: string | null
   /** The cluster's time in milliseconds since the Unix epoch. Never decreases for one entity. */
   readonly nowMs: number
-  /** Records an event and applies its reducer at once. The data is copied. */
+  /** Records an event and applies its reducer immediately. The data is copied. */
   emit<Name extends keyof E & string>(name: Name, ...data: Immutable<Arguments<E[Name]>>): void
-  /** Sets or moves the timer of this name; null cancels it. It fires once, and never early. */
+  /**
+   * Sets the durable timer with this name, replacing any earlier due time. After `delay`, the handler of the same name
+   * in `timers` runs exactly once, and never early. A negative number counts as 0.
+   */
   setTimer(name: string, delay: Duration): void
   /** Cancels the timer with this name. Does nothing if the timer is not set. */
   cancelTimer(name: string): void
   /**
-   * Calls a command of another entity after this step is stored: once, and in order per receiver. Its reply is
-   * dropped; its refusal or failure goes to the handler `refused`.
+   * Sends a message, which calls a command of another entity after this handler's changes are committed. Messages are
+   * delivered exactly once, and in order per receiver. The reply is discarded. A rejection or failure is passed to the
+   * sender's `onRejected`.
+   *
+   * @example
+   * ```ts
+   * ctx.send(Wallet, 'ann').credit(50)
+   * ```
    */
   send<C>(
     to: Entity<unknown, unknown, C>,
@@ -45,51 +61,73 @@ export interface Context<S, E> {
   ): { readonly [Name in keyof C]: (...args: Immutable<Arguments<C[Name]>>) => void }
 }
 
-/** A message to the entity `to` of `kind`: a call of its command `name`. */
+/** A command call that one entity has sent to another with {@link Context.send}. */
 export interface Message {
+  /** The receiver's entity type. */
   readonly type: string
+  /** The receiver's id. */
   readonly to: string
+  /** The name of the command. */
   readonly name: string
+  /** The command's arguments. */
   readonly args: readonly unknown[]
 }
 
-/** What an entity is: its state, and the events that change it. */
+/** The data model of an entity type: its state, the events that change the state, and how they are stored. */
 export interface EntityModel<S, E> {
-  /** The state before the first event: a tree of values that `db.put` accepts, at most 900 KiB when stored. */
+  /** Creates the state of a new entity: an object or array of values that `db.put` accepts, at most 900 KiB encoded. */
   readonly initialState: (id: string) => S
-  /** A reducer per event, which changes the state in place. It runs again at every load: no clock, no randomness. */
+  /**
+   * One reducer per event name, which mutates the state in place. Reducers run again whenever the entity is loaded, so
+   * they must be deterministic: no clocks, randomness or I/O.
+   */
   readonly events: E
   /**
-   * Version of state and events; raise it when you add or change one. Hosts with a lower shape no longer take the
-   * groups that this one has written. Default 1.
+   * The version of the state and events. Increase it when you add or change a field, an event or a timer. Once a host
+   * with this version has claimed a shard, hosts with a lower version no longer serve that shard.
+   *
+   * @defaultValue 1
    */
   readonly version?: number
-  /** `from[n]` converts a state of shape n to shape n + 1. Without an entry the state stays as it is. */
+  /** `migrations[n]` converts a state from version n to version n + 1. Without an entry, the state is kept as it is. */
   readonly migrations?: Readonly<Record<number, (old: never) => unknown>>
-  /** How long commits are kept at least: for `at`, for watchers of events, to recognise retries. Default '1h'. */
+  /**
+   * The minimum time for which commits are kept, at least one second. `stateAt`, event watchers and the deduplication
+   * of retries depend on this history. The current state is kept forever.
+   *
+   * @defaultValue `'1h'`
+   */
   readonly retention?: Duration | 'forever'
   /**
-   * Number of groups, 1 to 65,536; fixed when the kind is first run. A group lives on one host and in one range, and
-   * its entities share commits. Default 64.
+   * The number of shards, from 1 to 65,536. It cannot be changed once the type has been hosted. A shard lives on one
+   * host and in one range, and its entities share write batches.
+   *
+   * @defaultValue 64
    */
   readonly shards?: number
 }
 
-/** What an entity does. All functions are synchronous. */
+/** The handlers of an entity type. All of them must be synchronous. */
 export interface EntityBehavior<S, E, C, V> {
-  /** Each runs once per call, so it may use randomness. It returns the reply, or throws `Refused`. */
+  /**
+   * The commands, by name. A command returns its reply or throws {@link RejectedError}. Commands are not replayed when
+   * the entity is loaded, so they may use randomness.
+   */
   readonly commands: C
-  /** A handler for each name given to `turn.timer`. */
+  /** A handler for each timer name that is passed to {@link Context.setTimer}. */
   readonly timers?: Readonly<Record<string, (ctx: Context<S, E>) => void>>
-  /** Functions of the state, for `look` and `watch`. Over HTTP the caller is their first argument. */
+  /**
+   * Read-only functions of the state, for `query` and `watch`. Over HTTP, the argument after the state is the caller.
+   */
   readonly views?: V
-  /** Called if the receiver of a message refused it or failed. Without it such a message is set aside. */
+  /** Called when the receiver of a message rejects it or fails. Without this handler, the message is dead-lettered. */
   readonly onRejected?: (ctx: Context<S, E>, message: Message, error: RejectedError) => void
 }
 
-/** A kind of entity, as `entity` returns it. */
+/** An entity type, as returned by {@link entity}. */
 export interface Entity<S = unknown, E = unknown, C = unknown, V = unknown> {
+  /** The name of the entity type. */
   readonly type: string
-  /** For the compiler only. */
+  /** Carries the type parameters for the compiler. It is undefined at run time. */
   readonly types?: { readonly state: S; readonly events: E; readonly commands: C; readonly views: V }
 }

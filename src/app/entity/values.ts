@@ -2,10 +2,14 @@ import { HoldfastError } from '../../common/base/errors.js'
 import { decodeValue, encodeTrusted, encodeValue } from '../../client/data/values.js'
 import type { AppLimits } from './limits.js'
 
-/** For rows and messages whose parts are checked already. */
+/** Encodes a value as MessagePack without validation. Use it for data that has been validated already. */
 export const encode = encodeTrusted
 
-/** @throws HoldfastError INVALID_ARGUMENT, for what would not come back as it is. */
+/**
+ * Encodes a value as MessagePack.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if decoding would not return the same value.
+ */
 export function encodeStrictly(value: unknown): Uint8Array {
   return encodeValue(value, 'msgpack')
 }
@@ -14,14 +18,15 @@ export function decode<T>(bytes: Uint8Array): T {
   return decodeValue(bytes, 'msgpack') as T
 }
 
-/** Most views and many commands have none, which takes one byte. */
+/** Decodes an argument list. The common empty list, which takes one byte, bypasses the decoder. */
 export function decodeArguments(bytes: Uint8Array): unknown[] {
   return bytes.length === 1 ? [] : decode(bytes)
 }
 
 /**
- * Encodes something that a user's code has made; `what` names it in errors.
- * @throws HoldfastError INVALID_ARGUMENT, TOO_LARGE.
+ * Encodes a value produced by user code, and enforces the row size limit. `what` names the value in errors.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` or `TOO_LARGE`.
  */
 export function encodeChecked(what: string, value: unknown, limits: AppLimits, encoder = encodeStrictly): Uint8Array {
   let bytes: Uint8Array
@@ -37,10 +42,10 @@ export function encodeChecked(what: string, value: unknown, limits: AppLimits, e
   throw new HoldfastError('TOO_LARGE', `${what} would take ${bytes.length} bytes; ${advice}`)
 }
 
-/** Returns what a user's function has returned, unless that is a promise. */
+/** Returns the result of a user's function, or throws `COMMAND_FAILED` if the result is a promise. */
 export function expectSynchronous(what: string, result: unknown): unknown {
   if (typeof (result as PromiseLike<unknown> | null)?.then !== 'function') return result
-  // Its rejection must not end the process.
+  // Prevent an unhandled rejection from terminating the process.
   void (result as PromiseLike<unknown>).then(undefined, () => {})
   const advice = 'it must be synchronous: wait outside of the entity, and pass the result to a command'
   throw new HoldfastError('COMMAND_FAILED', `${what} returned a promise; ${advice}`)

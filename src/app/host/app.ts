@@ -25,9 +25,9 @@ import { coalesced, every } from './timing.js'
 import type { App, AppOptions } from './types.js'
 
 export const DEFAULT_TIMEOUT_MS = 10_000
-/** How long a host that stops waits for the store, for its last batches and again to remove its row. */
+/** How long a stopping host waits for the store: once for its last batches, and once more to delete its host row. */
 const LEAVE_MS = 3_000
-/** And how long for the tasks that it is running. */
+/** How long a stopping host waits for its running tasks. */
 const DRAIN_MS = 3_000
 
 /** The expected types of {@link AppOptions}, for `expectOptions`. */
@@ -38,8 +38,10 @@ export const APP_OPTION_TYPES = {
 } as const
 
 /**
- * Opens an app over the given ports: a caller, and with `runs` also a host.
- * @throws HoldfastError INVALID_ARGUMENT, or the error of the store if it can't be reached.
+ * Opens an app on the given ports, which are real in `createApp` and virtual in the simulator. The process also becomes
+ * a host if the options list any definitions.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT`, or the store's error if the store cannot be reached.
  */
 export async function openApp(ports: AppPorts, options: AppOptions): Promise<App> {
   expectOptions(options, APP_OPTION_TYPES)
@@ -64,6 +66,7 @@ interface Hosting {
   readonly listener: HostListener
 }
 
+/** Wires together the caller side of an app (router and requests) and, on a host, the shard owner and worker. */
 class AppImpl implements App {
   readonly #ports: AppPorts
   readonly #router: Router
@@ -120,7 +123,7 @@ class AppImpl implements App {
     }
     await this.#publish()
     await router.directory.refresh()
-    // A store that takes no writes may still serve queries.
+    // Ignore a failure: a store that rejects writes may still serve queries.
     if (this.#hosting === null) await router.directory.syncTime().catch(() => {})
     router.setLocal(this.#hosting?.owner ?? null)
     const heartbeat = coalesced(() => this.#heartbeat().catch((error) => this.#warnOnce(error)))
@@ -178,11 +181,11 @@ class AppImpl implements App {
 
   async #close(): Promise<void> {
     const context = this.#context
-    // Tasks may still call entities and start runs.
+    // Drain the worker first, because running tasks may still call entities and start runs.
     if (this.#hosting !== null) await this.#hosting.owner.worker.close(DRAIN_MS)
     context.isClosed = true
     for (const end of context.polls) end()
-    // First, as this may be the only host that can answer them.
+    // Finish outstanding calls before releasing the shards, because no other host may be able to serve them.
     await context.requests.drain()
     if (this.#hosting !== null) await this.#leave(this.#hosting)
     this.#hasLeft = true
@@ -198,7 +201,7 @@ class AppImpl implements App {
     await owner.close(LEAVE_MS)
     this.#hasLeft = true
     inbound.announce('released')
-    // If the row stays, it grows old.
+    // If the host row cannot be deleted, it expires.
     await this.#router.directory.withdraw(owner.name, LEAVE_MS).catch(() => {})
   }
 
@@ -211,7 +214,10 @@ class AppImpl implements App {
     await this.#router.directory.publish(owner.name, { address: listener.address, entityTypes, ...sizes, ...work })
   }
 
-  /** The next one does not wait for the read, which may queue behind loads: a host that takes over would seem gone. */
+  /**
+   * Publishes the host row and starts a refresh of the directory. The refresh is not awaited: it can queue behind
+   * entity loads, and delayed heartbeats would make a host look dead while it takes over shards.
+   */
   async #heartbeat(): Promise<void> {
     await this.#publish()
     if (this.#hasLeft) return
@@ -231,12 +237,12 @@ class AppImpl implements App {
 }
 
 function targetOf(definition: unknown, id: string): EntityAddress {
-  if (typeof definition === 'string') expectName('the kind', definition)
+  if (typeof definition === 'string') expectName('the entity type', definition)
   expectId('the id', id)
   return { type: typeof definition === 'string' ? definition : definitionOf(definition).type, id }
 }
 
-/** Five random bits per character. */
+/** Returns a random base-32 string, with five bits per character. */
 function randomName(random: Random, length: number): string {
   return Array.from({ length }, () => randomBelow(random, 32).toString(32)).join('')
 }

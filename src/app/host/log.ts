@@ -1,4 +1,4 @@
-/** Reads and trims the log of an entity. Its rows are written once, so none of this needs to own the group. */
+/** Reads and trims an entity's log. Log rows are immutable, so these functions do not require owning the shard. */
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import { versionMs } from '../../common/base/version.js'
@@ -17,7 +17,7 @@ import {
 import { decode } from '../entity/values.js'
 import type { AppPorts } from './ports.js'
 
-/** A commit, or the snapshot after it. */
+/** An encoded row of an entity: a commit, a snapshot, or its suspension. */
 export interface LogRow {
   readonly rowType: 'commit' | 'snapshot' | 'suspension'
   readonly revision: number
@@ -29,7 +29,10 @@ export interface LogRow {
 const FIRST_PAGE_ROWS = 24
 const PAGE_ROWS_MAX = 1_000
 
-/** Rows from commit `upTo` back, each snapshot after its commit. By default from the mark of a parked entity on. */
+/**
+ * Yields rows from revision `upTo` backward, each snapshot after its commit. Without `upTo`, it starts with the
+ * suspension row, if there is one, and then the newest commit.
+ */
 export async function* rowsNewestFirst(db: Holdfast, entity: EntityKey, upTo?: number): AsyncGenerator<LogRow> {
   const end = keys.commit(entity, 0)
   let start = upTo === undefined ? keys.entity(entity) : keys.commit(entity, upTo)
@@ -43,7 +46,7 @@ export async function* rowsNewestFirst(db: Holdfast, entity: EntityKey, upTo?: n
   }
 }
 
-/** Rows of the commits above `after` up to `upTo` that are still kept, each snapshot before its commit. */
+/** Yields the retained rows with revisions in `(after, upTo]`, each snapshot before its commit. */
 export async function* rowsOldestFirst(
   db: Holdfast,
   entity: EntityKey,
@@ -56,16 +59,17 @@ export async function* rowsOldestFirst(
 }
 
 export interface StoredEntity {
-  /** Null: there is no commit. */
+  /** Null if the entity has no commits. */
   readonly tail: LogTail | null
-  /** Time of the commit of the snapshot. */
+  /** The timestamp of the commit that the tail's snapshot belongs to. */
   readonly snapshotAt: number
   readonly suspension: { readonly reason: string; readonly untilMs: number } | null
 }
 
 /**
- * What is needed to fold the entity up to commit `upTo`, by default the last.
- * @throws HoldfastError COMPACTED, if the snapshot before it was trimmed; DATA_LOSS, if a commit is missing.
+ * Reads what is needed to rebuild the entity at revision `upTo`, by default the latest.
+ *
+ * @throws HoldfastError `COMPACTED` if the required snapshot was trimmed, or `DATA_LOSS` if a commit is missing.
  */
 export async function readTail(db: Holdfast, entity: EntityKey, upTo?: number): Promise<StoredEntity> {
   const commits: Commit[] = []
@@ -94,7 +98,7 @@ export async function readTail(db: Holdfast, entity: EntityKey, upTo?: number): 
   }
   if (revision === 0) return { tail: null, snapshotAt: 0, suspension }
   if (commits.at(-1)!.isOrigin !== true) {
-    // Between two pages the log may have got a newer snapshot, and lost what lay before it.
+    // Between two pages, a newer snapshot may have been written and the older rows trimmed. If so, start again.
     if (upTo === undefined && (await hasCommit(db, entity, { above: revision }))) return readTail(db, entity)
     throw trimmedError(entity, revision)
   }
@@ -107,21 +111,27 @@ async function hasCommit(db: Holdfast, entity: EntityKey, { above }: { above: nu
   return false
 }
 
-/** Unlike the store's COMPACTED, it does not go away if the read is repeated. */
+/** A `COMPACTED` error for trimmed entity history. Unlike the store's own `COMPACTED`, it persists on retry. */
 class LogTrimmedError extends HoldfastError {}
 
-/** Makes the error transient if a scan has outlasted the store's history, as across an outage: a new one reads the present. */
+/**
+ * Rethrows an error, but makes it retryable if a scan's version fell below the store's GC threshold, for example during
+ * an outage. A new scan reads at a new version.
+ */
 export function rethrowExpiredScan(error: unknown): never {
   const isOutdated = error instanceof HoldfastError && error.code === 'COMPACTED' && !(error instanceof LogTrimmedError)
   throw isOutdated ? new HoldfastError('UNAVAILABLE', error.message, { cause: error }) : error
 }
 
 export function trimmedError(entity: EntityKey, revision: number): HoldfastError {
-  const advice = 'start from a later one, or give the entity a longer history'
+  const advice = "start from a later revision, or increase the entity type's retention"
   return new LogTrimmedError('COMPACTED', `commit ${revision} of ${entityName(entity)} is no longer kept; ${advice}`)
 }
 
-/** Deletes all rows below the last snapshot from before `beforeMs`. The oldest go first, so a log never has a gap. */
+/**
+ * Deletes all rows older than the last snapshot written before `beforeMs`. The oldest rows are deleted first, so the
+ * log never has a gap.
+ */
 export async function trimLog({ db, limits }: AppPorts, entity: EntityKey, beforeMs: number): Promise<void> {
   const span = { start: keys.commit(entity, Number.MAX_SAFE_INTEGER), end: keys.commit(entity, 0) }
   const older: RowKey[] = []

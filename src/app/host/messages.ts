@@ -1,4 +1,4 @@
-/** What callers and hosts say to each other. A frame is an array of `Envelope`s in msgpack. */
+/** The protocol between callers and hosts. Each frame is a MessagePack array of {@link Envelope}s. */
 import { assertNever } from '../../common/base/assert.js'
 import { type ErrorCode, HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
@@ -6,14 +6,15 @@ import type { Call } from '../entity/machine.js'
 import { messageOf } from '../entity/outcome.js'
 import type { JobId } from '../workflow/jobs.js'
 
-export const HOST_PROTOCOL_VERSION = 2
+export const HOST_PROTOCOL_VERSION = 3
 
-/** Begins the id of a call that has an idempotency key, and of no other call or message. */
+/** The prefix of the ids of calls that have an idempotency key. No other call or message id starts with it. */
 export const IDEMPOTENT_CALL_PREFIX = '/'
 
 /**
- * The id of a user's call. Hosts with rights enforce it. The caller makes it too: while TLS is being turned on, a call may
- * be repeated at a host that knows no users.
+ * Appends the user name to a call id, unless it is already there. Hosts that authenticate callers enforce this. Callers
+ * apply it too, because while TLS is being rolled out a call may be retried on a host that does not authenticate, and
+ * the id must be the same there.
  */
 export function userScopedCallId(id: string, user: string): string {
   return id.endsWith(` ${user}`) ? id : `${id} ${user}`
@@ -24,7 +25,7 @@ export interface EntityAddress {
   readonly id: string
 }
 
-/** Runs calls in order. The host may answer only the first ones; it has not run the others. */
+/** Runs calls in order. The reply may cover only a prefix of them, in which case the host has not run the rest. */
 export interface CallsRequest extends EntityAddress {
   readonly op: 'calls'
   readonly calls: readonly Call[]
@@ -37,29 +38,29 @@ export interface QueryRequest extends EntityAddress {
   readonly isStale: boolean
 }
 
-/** A watcher asks for what came after commit `after`. So one that does not read costs nothing. */
+/** A watcher's long poll for updates. Because watchers pull, the host queues nothing for one that stops reading. */
 export interface PollRequest extends EntityAddress {
   readonly op: 'poll'
-  /** Null: events. */
+  /** The name of the view, or null to watch events. */
   readonly view: string | null
   readonly args: Uint8Array
-  /** Null: the present. */
+  /** The last revision that the watcher has seen, or null to start from the current one. */
   readonly after: number | null
-  /** Asks for patches, if this is the feed from which the watcher has its value. */
+  /** The feed that produced the watcher's current value. If the same feed serves this poll, it replies with patches. */
   readonly baseFeed: string | null
   /** The first poll of a watcher is linearizable, and does not wait for a change. */
   readonly isFirst: boolean
 }
 
 export type RunRequest =
-  /** Waits for the end of a run, for some seconds; then it has to be repeated. */
+  /** Long-polls for the end of a run. It returns after a few seconds at most, and must then be repeated. */
   | (EntityAddress & { readonly op: 'result' })
-  /** `args`: an encoded `Report`. It may be repeated. */
+  /** Delivers the result of a task attempt, encoded in `args`. It is idempotent. */
   | (EntityAddress & { readonly op: 'report'; readonly args: Uint8Array })
 
 /** One attempt at a task of the run `id`. */
 export interface Job extends EntityAddress {
-  /** Unique in the app. */
+  /** Identifies the job within the app. */
   readonly name: string
   readonly shard: number
   readonly task: string
@@ -68,16 +69,17 @@ export interface Job extends EntityAddress {
   readonly args: Uint8Array
 }
 
-/** From the owner of a group to a worker. */
+/** A request from the owner of a shard to a worker. */
 export type WorkerRequest =
-  /** Gives back the room that this owner has not used. Is answered once there is some, which is then kept for it. */
+  /** Returns this owner's unused slots and asks for up to `count`. The worker replies once it has reserved some. */
   | { readonly op: 'slots'; readonly task: string; readonly count: number }
-  /** Is answered once the worker no longer has the job; with OVERLOADED if it has no room. */
+  /** Starts a job. The worker replies once it is done with the job, or with OVERLOADED if it has no free slot. */
   | { readonly op: 'run'; readonly job: Job }
-  /** 'follow': like 'run', for a job that the worker has listed. */
+  /** `follow` waits like `run`, for a job that the worker already has. `abort` cancels a job. */
   | { readonly op: 'follow' | 'abort'; readonly name: string }
   | { readonly op: 'list'; readonly type: string; readonly shard: number }
 
+/** A request about one entity, which is routed to the owner of the entity's shard. */
 export type HostRequest =
   | RunRequest
   | CallsRequest
@@ -86,7 +88,9 @@ export type HostRequest =
   | (EntityAddress & { readonly op: 'state'; readonly revision: number | null })
   | (EntityAddress & { readonly op: 'resume' })
 
-/** `bytes`: the events, the `Outcome` of a view, or a patch to the one before. */
+/**
+ * One update for a watcher. `bytes` encodes a commit's events, a view's `Outcome`, or a patch to the previous value.
+ */
 export interface Update {
   readonly revision: number
   readonly bytes: Uint8Array
@@ -99,7 +103,7 @@ export interface Failure {
   readonly message: string
   /** The calls of the request may have been committed. */
   readonly mayHaveRun?: true
-  /** Only hosts with at least this shape can serve the group. */
+  /** Only hosts with at least this definition version can serve the shard. */
   readonly schemaVersion?: number
 }
 
@@ -114,25 +118,34 @@ export const DONE: Success = { type: 'outcomes', outcomes: [] }
 export type HostReply = Success | Failure
 export type Respond = (reply: HostReply) => void
 
+/** One protocol message. A `reply` carries the id of the request that it responds to. */
 export type Envelope =
-  /** First on a connection. `to` tells a host from a later one at the same address; `from`: the sender, if a host. */
+  /**
+   * Opens a connection. `to` names the expected host, since addresses are reused. `from` names a sender that is a host.
+   */
   | readonly ['hello', protocol: number, to: string, from: string | null]
-  /** `needs`: the lowest shape that can serve it; or 'owned': only if the host has the group, which it is handing on. */
-  | readonly ['request', number: number, request: HostRequest, needs: number | 'owned']
-  /** Is answered once the host no longer serves the group. */
-  | readonly ['release', number: number, type: string, shard: number]
-  | readonly ['worker', number: number, order: WorkerRequest]
-  | readonly ['reply', number: number, reply: HostReply]
-  /** From a host: the highest version that it has seen. See `Channel.sendInOrder`. */
+  /**
+   * `minVersion` is the lowest definition version that can serve the request. During a handover it is `'owned'`, which
+   * tells the receiver to serve the request only if it still owns the shard.
+   */
+  | readonly ['request', requestId: number, request: HostRequest, minVersion: number | 'owned']
+  /** Asks the host to give up a shard. It replies once it no longer serves the shard. */
+  | readonly ['release', requestId: number, type: string, shard: number]
+  | readonly ['worker', requestId: number, request: WorkerRequest]
+  | readonly ['reply', requestId: number, reply: HostReply]
+  /** The highest store version that the sending host has seen. See `Channel.sendCausally`. */
   | readonly ['seen', version: Version]
-  /** 'released': the host has handed groups on. 'leaving': it takes no more groups. */
+  /** `released` announces that the host has given up shards, and `leaving` that it will claim no more. */
   | readonly ['ping' | 'pong' | 'released' | 'leaving']
 
 export function failure({ code, message }: { code: ErrorCode; message: string }): Failure {
   return { type: 'failure', code, message }
 }
 
-/** CANCELLED here means that the host's client was closed, which another host may make up for. */
+/**
+ * Converts an error to a reply. CANCELLED means that this host's store client was closed, so it becomes UNAVAILABLE,
+ * which the caller retries.
+ */
 export function failureOf(error: unknown): Failure {
   if (!(error instanceof HoldfastError)) return failure({ code: 'INTERNAL', message: messageOf(error) })
   return error.code === 'CANCELLED' ? unavailable(error.message) : failure(error)
@@ -143,13 +156,13 @@ export function unavailable(message: string): Failure {
 }
 
 export function overloaded(type: string): Failure {
-  return failure({ code: 'OVERLOADED', message: `too much is waiting at the host of this ${type}` })
+  return failure({ code: 'OVERLOADED', message: `the host of this ${type} has too many waiting requests; retry later, or add hosts` })
 }
 
-/** The fields of an item, besides names and payloads. */
+/** The estimated size of an item's fixed fields, excluding names and payloads. */
 const ITEM_BYTES = 64
 
-/** About the encoded size; a character takes up to three bytes. */
+/** Estimates the encoded size of a call, allowing three bytes per character. */
 export function callBytes({ id, name, caller, args }: Call): number {
   return ITEM_BYTES + 3 * (id.length + name.length + (caller?.length ?? 0)) + args.length
 }

@@ -5,15 +5,15 @@ import type { Holdfast } from '../../client/types.js'
 import type { AppLimits } from '../entity/limits.js'
 import type { EntityKey } from '../entity/rows.js'
 
-/** One end of a stream of frames: they arrive whole and in order, or not at all from some point on. */
+/** One end of a stream of frames. Frames arrive complete and in order until the connection breaks. */
 export interface HostConnection {
-  /** May be called before the connection is established. A frame has less than 4 MiB. */
+  /** Sends a frame of less than 4 MiB. May be called before the connection is established. */
   send(frame: Uint8Array): void
-  /** Frames sent before still arrive if they can. No events follow at this end. */
+  /** Closes the connection after trying to flush the frames already sent. This end receives no further events. */
   close(): void
 }
 
-/** Never called from within `connect`, `send` or `close`. */
+/** The callbacks of a connection. They are never called synchronously from `connect`, `send` or `close`. */
 export interface HostConnectionEvents {
   onFrame(frame: Uint8Array): void
   /** The connection was refused, broke, or was closed by the other end. Called at most once, and last. */
@@ -21,19 +21,19 @@ export interface HostConnectionEvents {
 }
 
 export interface HostListener {
-  /** What others pass to `connect`. */
+  /** The address that other processes pass to `connect`. */
   readonly address: string
   close(): Promise<void>
 }
 
-/** Streams between callers and hosts. Pings and batching are done above it. */
+/** The transport between callers and hosts. Pings and batching are implemented on top of it. */
 export interface HostNetwork {
-  /** Without a `principal` nothing is checked. */
+  /** Accepts connections. Permissions are checked only on connections that have a `principal`. */
   listen(accept: (connection: HostConnection, principal?: Principal) => HostConnectionEvents): Promise<HostListener>
   connect(address: string, events: HostConnectionEvents): HostConnection
 }
 
-/** Is told whose code is running, to park an entity whose code never returns. Calls are not nested. */
+/** Tracks which entity's code is running, in order to suspend an entity whose code never returns. Calls do not nest. */
 export interface Watchdog {
   enter(entity: EntityKey): void
   leave(): void
@@ -41,15 +41,18 @@ export interface Watchdog {
 
 export const noWatchdog: Watchdog = { enter() {}, leave() {} }
 
-/** The outside world of a host or caller. The wall clock decides nothing. */
+/**
+ * Everything that a host or caller needs from its environment, injected so that the simulator can replace it. No
+ * decision depends on the wall clock.
+ */
 export interface AppPorts {
   readonly db: Holdfast
-  /** Of the same client. */
+  /** Reads and advances the highest store version that `db` has seen. */
   readonly versions: Pick<ClientCore, 'seen' | 'see'>
-  /** Of that client, if it has TLS and is no host of the app. */
+  /** The user that `db` is authenticated as. Undefined without TLS, or if the user has the app's host permission. */
   readonly user?: string | undefined
   readonly clock: Clock
-  /** Also the source of the names of hosts and the ids of calls: no two processes may get the same numbers. */
+  /** Also generates host names and call ids, so no two processes may get the same sequence. */
   readonly random: Random
   readonly network: HostNetwork
   readonly watchdog: Watchdog

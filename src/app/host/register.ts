@@ -6,8 +6,9 @@ import { writeOrigins } from './consumers/source.js'
 import type { AppPorts } from './ports.js'
 
 /**
- * Compares a definition with what is stored about its kind, and stores it if it is the first of its shape.
- * @throws HoldfastError INVALID_ARGUMENT, if the kind exists as something else, or with another number of groups.
+ * Checks a definition against the stored `EntityTypeRow`, and updates the row if the definition's version is new.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if the type is stored with a different category, source or shard count.
  */
 export async function registerEntityType(ports: AppPorts, app: string, definition: EntityDefinition): Promise<void> {
   const { category, type, shards, schemaVersion } = definition
@@ -22,14 +23,14 @@ export async function registerEntityType(ports: AppPorts, app: string, definitio
     throw new HoldfastError('INVALID_ARGUMENT', `${problem}; give it another name`)
   }
   if (stored.shards !== shards) {
-    const advice = `say ${source ? 'partitions' : 'groups'}: ${stored.shards}, or give the app or the kind another name`
-    const problem = `${type} of the app ${app} is stored in ${stored.shards} groups, not ${shards}`
+    const advice = `set ${source ? 'partitions' : 'shards'}: ${stored.shards}, or rename the app or the ${category}`
+    const problem = `${type} of the app ${app} is stored in ${stored.shards} shards, not ${shards}`
     throw new HoldfastError('INVALID_ARGUMENT', `${problem}; ${advice}`)
   }
   const added = current.members.filter((member) => !stored.members.includes(member))
   if (stored.schemaVersion === schemaVersion && added.length > 0) {
-    const advice = `say shape: ${schemaVersion + 1}, and give stored states their new fields with from: { ${schemaVersion}: (old) => … }`
-    ports.logger.log('warn', `${type} has a new ${added.join(', ')}, but still shape ${schemaVersion}; ${advice}`)
+    const advice = `set version: ${schemaVersion + 1}, and add new fields to stored states with migrations: { ${schemaVersion}: (old) => … }`
+    ports.logger.log('warn', `${type} has a new ${added.join(', ')}, but is still version ${schemaVersion}; ${advice}`)
   }
   if (isConsumer(definition)) await registerEntityType(ports, app, definition.source)
   if (stored.schemaVersion >= schemaVersion) return
@@ -42,13 +43,13 @@ export async function registerEntityType(ports: AppPorts, app: string, definitio
   }
 }
 
-/** @throws HoldfastError PERMISSION_DENIED, if the app comes from a backup and nobody has said that it may go on here. */
+/** Throws `PERMISSION_DENIED` if the app was restored from a backup and an operator has not resumed it yet. */
 export async function rejectIfRestored({ db }: AppPorts, app: string): Promise<void> {
   const restored = await db.get<RestoredRow>(keys.restored(app))
   if (restored === undefined) return
   const what = `the app ${app} was restored from cluster ${restored.cluster} as of ${new Date(restored.atMs).toISOString()}`
   const why = 'a host would run its timers, messages, tasks and consumers, which that cluster may run too'
-  throw new HoldfastError('PERMISSION_DENIED', `${what}, and ${why}. If that is meant: \`holdfast resume ${app}\``)
+  throw new HoldfastError('PERMISSION_DENIED', `${what}, and ${why}. If you intend that, run \`holdfast app resume ${app}\``)
 }
 
 function membersOf({ initialState, events, timers }: EntityDefinition): string[] {
@@ -57,7 +58,7 @@ function membersOf({ initialState, events, timers }: EntityDefinition): string[]
   try {
     return [...named('field', Object.keys(initialState('0') as object)), ...parts]
   } catch {
-    // It takes only ids of a certain form.
+    // `initialState` may accept only ids of a certain form. The state's fields are then not compared.
     return parts
   }
 }

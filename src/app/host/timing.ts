@@ -4,7 +4,10 @@ import type { AppPorts } from './ports.js'
 
 const RETRY_DELAY_MS = 50
 
-/** Calls the store until it answers, fails for good, or the answer is no longer wanted: then throws the last error. */
+/**
+ * Retries a store operation after transient errors. Throws the last error if it is permanent, or once `isWanted`
+ * returns false.
+ */
 export async function retryTransient<T>(
   { clock }: Pick<AppPorts, 'clock'>,
   isWanted: () => boolean,
@@ -21,12 +24,12 @@ export async function retryTransient<T>(
   }
 }
 
-/** Each try gets longer: a fixed deadline below the latency of the store would never be met. */
+/** Doubles the timeout with each attempt, because a fixed timeout below the store's latency would never succeed. */
 export function growingTimeout(attempt: number): { timeout: number } {
   return { timeout: Math.min(60_000, 3_000 * 2 ** attempt) }
 }
 
-/** Exponential backoff, of which the second half is random. */
+/** Exponential backoff with jitter: returns between half of the nominal delay and all of it. */
 export function backoffMs(random: Random, attempt: number, { initialMs, maxMs }: { initialMs: number; maxMs: number }) {
   return (Math.min(maxMs, initialMs * 2 ** attempt) * (1 + random.next())) / 2
 }
@@ -36,7 +39,7 @@ function isTransient(error: unknown): error is HoldfastError {
   return errorCatalogue[error.code].retry !== 'never' || error.code === 'CLOCK_SKEW'
 }
 
-/** Runs a job on request, one run at a time. Requests that come during a run share the next one. */
+/** Wraps a job so that it never runs concurrently with itself. All calls made during one run share the next run. */
 export function coalesced(job: () => Promise<void>): () => Promise<void> {
   let last: Promise<void> = Promise.resolve()
   let isQueued = false
@@ -51,7 +54,7 @@ export function coalesced(job: () => Promise<void>): () => Promise<void> {
   }
 }
 
-/** Calls `action` again and again, with this pause before each call. Returns a function that ends that. */
+/** Calls `action` every `intervalMs`, starting after the first interval. Returns a function that stops the timer. */
 export function every(clock: Clock, intervalMs: number, action: () => void): () => void {
   const tick = () => {
     cancel = clock.setTimer(intervalMs, tick)

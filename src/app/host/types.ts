@@ -23,27 +23,48 @@ export interface AppDefinitions {
 
 /** The options of an app. A process that lists any definitions becomes a host, and runs them. */
 export interface AppOptions extends AppDefinitions {
-  /** Name of the app. Processes that open the same name in one cluster share its entities. */
+  /** The name of the app. All processes that use the same name on one cluster share its entities and runs. */
   readonly name: string
-  /** Default deadline of calls and queries, in milliseconds. Default 10,000; at most 600,000. */
+  /**
+   * The default timeout of calls and queries, including retries. At most 10 minutes.
+   *
+   * @defaultValue `'10s'`
+   */
   readonly timeout?: Duration | undefined
 }
 
+/** The options of {@link HandleMethods.withOptions}. */
 export interface HandleOptions {
-  /** Milliseconds until a call or query fails at the latest. Default: that of the app. */
+  /**
+   * The timeout of each call or query, including retries. At most 10 minutes.
+   *
+   * @defaultValue the app's `timeout`
+   */
   readonly timeout?: Duration | undefined
-  /** 'stale' lets `look` answer without asking the store whether the host still owns the entity. */
+  /**
+   * With `'stale'`, `query` skips the store read that confirms that the host still owns the entity. The result may miss
+   * recent calls while the entity moves to another host.
+   *
+   * @defaultValue `'linearizable'`
+   */
   readonly consistency?: 'linearizable' | 'stale' | undefined
   /**
-   * Makes a call safe to repeat, also from another process: of all calls with the same key, caller, entity and command
-   * one runs, and all get its outcome. The form is `unique text@time`, with `app.nowMs()` from before the first try;
-   * `app.idempotencyKey()` makes one.
+   * Makes a call safe to retry, even from another process. Among all calls with the same key, caller, entity and
+   * command, one runs and all receive its outcome.
+   *
+   * Create a key with {@link App.idempotencyKey}, or write it as `uniqueText@time`, where `time` is `app.nowMs()` from
+   * before the first attempt.
    */
   readonly idempotencyKey?: string | undefined
 }
 
+/** The options common to all modes of `watch`. */
 export interface WatchOptions {
-  /** The `n` of the last update that the watcher has. Default: a view begins with its value, events with the next. */
+  /**
+   * Resumes after this revision, which is normally that of the last update received.
+   *
+   * @defaultValue A view starts with its current value, and events start with the next commit.
+   */
   readonly from?: number | undefined
   /** Ends the iteration, without an error. */
   readonly signal?: AbortSignal | undefined
@@ -52,67 +73,98 @@ export interface WatchOptions {
 /** The name of a view with its arguments. */
 export type ViewCall<V, Name extends keyof V> = readonly [Name, ...Arguments<V[Name]>]
 
-/** The methods that every handle has. `n` is the number of a commit of the entity, from 1. */
+/**
+ * The methods that every entity handle has. A revision is the number of a commit in the entity's log, starting at 1.
+ */
 export interface HandleMethods<S, E, C, V> {
-  /** A handle whose commands see this name as `turn.caller`. It can't contain "/". */
+  /** Returns a handle whose commands see this name as `ctx.caller`. The name cannot contain `/`. */
   as(caller: string): Handle<S, E, C, V>
-  /** A handle with other options. */
+  /** Returns a handle with these options changed. The original handle is not affected. */
   withOptions(options: HandleOptions): Handle<S, E, C, V>
-  /** The value of a view. Linearizable: it reflects every call that was answered before. */
+  /**
+   * Evaluates a view. By default the result is linearizable: it reflects every call that completed before the query.
+   *
+   * @throws RejectedError if the view throws one.
+   * @throws HoldfastError `INVALID_ARGUMENT` for an unknown view, or `SUSPENDED` if the entity is suspended.
+   * @example
+   * ```ts
+   * const count = await app.entity(Counter, 'visits').query('count')
+   * ```
+   */
   query<Name extends keyof V & string>(view: Name, ...args: Arguments<V[Name]>): Promise<Result<V[Name]>>
   /**
-   * The state after commit `n` (default: the last), folded from the log.
-   * @throws HoldfastError COMPACTED, if `history` no longer reaches back to it.
+   * Rebuilds the state at a revision, by default the latest, from the log. Revision 0 is the initial state.
+   *
+   * @throws HoldfastError `COMPACTED` if the revision is no longer retained.
    */
   stateAt(revision?: number): Promise<{ revision: number; state: S }>
   /**
-   * The value of a view, and again whenever it changes. Continues by itself when hosts fail. A watcher that lags, or
-   * whose host changed, skips to the present value.
+   * Yields the value of a view, and a new value whenever it changes. The watch survives host failures. A watcher that
+   * lags, or whose entity moves to another host, skips to the current value.
+   *
+   * @example
+   * ```ts
+   * for await (const { revision, value } of counter.watch({ view: ['count'] })) console.log(revision, value)
+   * ```
    */
   watch<Name extends keyof V & string>(
     options: WatchOptions & { readonly view: ViewCall<V, Name>; readonly mode?: 'values' },
   ): AsyncIterable<{ revision: number; value: Result<V[Name]> }>
-  /** The same as patches (RFC 6902) for `applyPatch`. The first one, and one that skips, replaces the whole value. */
+  /**
+   * Yields the changes of a view as patches for `applyPatch`. The first patch, and any patch after skipped updates,
+   * replaces the whole value.
+   */
   watch<Name extends keyof V & string>(
     options: WatchOptions & { readonly view: ViewCall<V, Name>; readonly mode: 'patches' },
   ): AsyncIterable<{ revision: number; patch: Patch }>
   /**
-   * The events of every commit that has some, in order, none left out.
-   * @throws HoldfastError COMPACTED, if `history` no longer has the next commit.
+   * Yields the events of every commit that has any, in order and without gaps.
+   *
+   * @throws HoldfastError `COMPACTED` if the next commit is no longer retained.
    */
   watch(options: WatchOptions & { readonly mode: 'events' }): AsyncIterable<{ revision: number; events: EventOf<E>[] }>
 }
 
 /**
- * One entity, with a method for each command. A call resolves once its step is on disk on a majority, and runs at most
- * once. Calls of one app to one entity run in the order in which they were made. A call throws `Refused` or a
- * HoldfastError; only after OUTCOME_UNKNOWN may it have run, or still run.
+ * A reference to one entity, with an async method for each command.
+ *
+ * A call takes effect at most once, and resolves when its commit is durable on a majority of replicas. Calls from one
+ * `App` to one entity run in the order in which they were made. A failed call throws `RejectedError` or
+ * `HoldfastError`, and has changed nothing unless the code is `OUTCOME_UNKNOWN`.
  */
 export type Handle<S, E, C, V> = HandleMethods<S, E, C, V> & {
   readonly [Name in keyof C]: (...args: Arguments<C[Name]>) => Promise<Result<C[Name]>>
 }
 
-/** The reducers, commands or views of a kind that is known only by name. */
+/** The reducers, commands or views of an entity type that is known only by name. */
 export type Untyped = Record<string, (first: never, ...args: unknown[]) => unknown>
 
-/** The entities, runs and consumers of an app, wherever they are hosted. */
+/** Gives access to the entities, workflow runs and consumers of an app, whichever process hosts them. */
 export interface App extends WorkflowClient {
-  /** This process's name among the hosts; null if it runs nothing. */
+  /** This process's generated host name, or null if it hosts nothing. */
   readonly host: string | null
-  /** A handle; it costs nothing. An entity exists from its first call on. `id` has 1 to 256 characters. */
+  /**
+   * Returns a handle to an entity, without any I/O. The entity is created by its first call.
+   *
+   * @throws HoldfastError `INVALID_ARGUMENT` unless `id` has 1 to 256 characters.
+   * @example
+   * ```ts
+   * const count = await app.entity(Counter, 'visits').add(1)
+   * ```
+   */
   entity<S, E, C, V>(definition: Entity<S, E, C, V>, id: string): Handle<S, E, C, V>
   entity(type: string, id: string): Handle<unknown, Untyped, Untyped, Untyped>
   /** A handle; it costs nothing. */
   consumer(of: Consumer | string): ConsumerHandle
-  /** Lets a parked entity run again. Does nothing if it is not parked. */
+  /** Resumes a suspended entity. Does nothing if the entity is not suspended. */
   resumeEntity(definition: Entity | string, id: string): Promise<void>
-  /** The cluster's time in milliseconds since the Unix epoch, as far as this process knows it. */
+  /** Returns this process's estimate of the cluster's time, in milliseconds since the Unix epoch. */
   nowMs(): number
-  /** A new key for `with({ idempotencyKey })`. */
+  /** Generates a new key for `withOptions({ idempotencyKey })`. */
   idempotencyKey(): string
   /**
-   * Gives running tasks three seconds, ends watchers, waits for open calls, and hands all groups to other hosts. Does not
-   * close `db`.
+   * Shuts down gracefully: gives running tasks three seconds to finish, ends watchers, waits for outstanding calls, and
+   * hands all shards over to other hosts. Does not close `db`.
    */
   close(): Promise<void>
   /** Calls {@link App.close}, so that `await using app = await createApp(…)` works. */

@@ -8,34 +8,34 @@ import { List } from '../host/fixtures.js'
 
 const model = { initialState: () => ({ value: null as unknown }), events: {} }
 
-describe('a definition', () => {
+describe('an entity definition', () => {
   it.each([
-    [() => entity('a/b', model, { commands: {} }), /the kind is "a\/b"; expected 1 to 64 letters/],
+    [() => entity('a/b', model, { commands: {} }), /the entity type is "a\/b"; expected 1 to 64 letters/],
     [() => entity('a', model, { commands: { watch() {} } }), /a command of a is "watch"; expected a name other/],
     [() => entity('a', { ...model, shards: 70_000 }, { commands: {} }), /shards is 70000; expected at most 65536/],
     [() => entity('a', { ...model, retention: '1w' as '1h' }, { commands: {} }), /retention is "1w"; expected 'forever'/],
-    [() => entity('a', { ...model, migrations: { 1: () => ({}) } }, { commands: {} }), /expected a shape below 1/],
+    [() => entity('a', { ...model, migrations: { 1: () => ({}) } }, { commands: {} }), /expected a version below 1/],
     [() => testEntity(entity('a', { initialState: () => 0, events: {} }, { commands: {} })), /expected an object/],
-  ])('is refused with the reason (%#)', (define, expected) => expect(define).toThrow(expected))
+  ])('is rejected with an explanation if it is invalid (%#)', (define, expected) => expect(define).toThrow(expected))
 
-  it('types commands, events and views', () => {
+  it('gives commands, events and views static types', () => {
     const list = testEntity(List)
     expect(list.call.add('x') satisfies number).toBe(1)
     // @ts-expect-error: no such view
     expect(() => list.query('all')).toThrow(/no view "all"/)
-    // @ts-expect-error: a delay is a number
+    // @ts-expect-error: not a duration
     expect(() => list.call.ring('bell', 'soon')).toThrow(/the delay of the timer bell is "soon"/)
     // @ts-expect-error: no such event
     const Odd = entity('odd', model, { commands: { go: (ctx) => ctx.emit('went') } })
     expect(() => testEntity(Odd).call.go()).toThrow(/no event "went"/)
   })
 
-  it('keeps its entities in the groups in which they are stored', () => {
+  it('maps ids to the same shards as the stored format', () => {
     expect(['a', 't-17', 'änn'].map((id) => shardNumber(id, 65_536))).toEqual([45491, 18352, 39151])
   })
 })
 
-describe('an entity alone', () => {
+describe('testEntity', () => {
   it('fires timers when they are due, and lists events and messages', () => {
     const list = testEntity(List)
     list.call.ring('bell', 1_000)
@@ -97,14 +97,14 @@ describe('a patch', () => {
     expect(boundedDiff(before, after).length).toBe(1)
   })
 
-  it('leads from any value to any other, and leaves the first as it was', () => {
+  it('transforms any value into any other without modifying the original', () => {
     const leaves = [fc.constantFrom(null, undefined, 0, -0, 1n, 'x', new Date(0), new Date(1)), fc.uint8Array()]
     const value = fc.anything({ key: fc.constantFrom('', 'a', '0', '~1', '/', 'length'), values: leaves, maxDepth: 3 })
-    const leads = (before: unknown, after: unknown) => {
+    const roundTrips = (before: unknown, after: unknown) => {
       const copy = structuredClone(before)
       expect(applyPatch(before, diff(before, after))).toStrictEqual(after)
       expect(diff(before, copy)).toEqual([])
     }
-    fc.assert(fc.property(value, value, leads), { numRuns: 500, seed: 1 })
+    fc.assert(fc.property(value, value, roundTrips), { numRuns: 500, seed: 1 })
   })
 })

@@ -6,11 +6,11 @@ import { errorOf, List, listEntity, scenario, upTo } from './fixtures.js'
 describe('a command that has emitted an event', () => {
   it.each([
     ['throws', /^COMMAND_FAILED: the command "misbehave" of list\/a failed, and changed nothing: TypeError: a bug/],
-    ['refuses', /^LATE/],
+    ['rejects', /^LATE/],
     ['waits', /^COMMAND_FAILED: .*returned a promise; it must be synchronous/],
     ['replies with a Map', /^COMMAND_FAILED: .*the reply can't be stored: .*class Map.*use plain objects/],
     ['replies too much', /^TOO_LARGE: .*the reply would take 1000012 bytes; expected at most 921600/],
-  ] as const)('and %s is undone, and the calls around it are not', (how, expected) =>
+  ] as const)('and then %s is rolled back without affecting adjacent calls', (how, expected) =>
     scenario({}, async ({ app }) => {
       const list = app.entity(List, 'a')
       expect(await errorOf(list.misbehave(how))).toMatch(expected)
@@ -21,20 +21,20 @@ describe('a command that has emitted an event', () => {
   )
 })
 
-describe('an entity is parked', () => {
-  it('after five failures in a row, on every host, until it is unparked; its neighbours go on', () =>
+describe('an entity is suspended', () => {
+  it('on every host after five consecutive failures, until it is resumed; other entities keep running', () =>
     scenario({ modules: [listEntity({ shards: 1 })] }, async ({ app, hosts }) => {
       const list = app.entity(List, 'a')
       await list.add(1)
       for (const _ of upTo(5)) expect(await errorOf(list.misbehave('throws'))).toMatch(/^COMMAND_FAILED/)
       await hosts[0]!.restart()
       expect(await app.entity(List, 'b').add(1)).toBe(1)
-      expect(await errorOf(list.add(2))).toMatch(/^SUSPENDED: .*a bug.*holdfast entity list\/a --app test --unpark/)
+      expect(await errorOf(list.add(2))).toMatch(/^SUSPENDED: .*a bug.*holdfast entity resume list\/a --app test/)
       await app.resumeEntity(List, 'a')
       expect(await list.add(2)).toBe(2)
     }))
 
-  it('only for a while, if a watchdog suspected it and never came back to that', () =>
+  it('only temporarily if the watchdog never confirms its provisional suspension', () =>
     scenario({}, async ({ app, cluster }) => {
       const list = app.entity(List, 'a')
       await list.add(1)
@@ -52,7 +52,7 @@ describe('an entity is parked', () => {
     scenario({}, async ({ app, cluster }) => {
       await app.entity(List, 'a').ring('bomb', 0)
       await cluster.clock.sleep(16_000)
-      expect((await check(cluster.db, 'test')).warnings).toEqual([expect.stringMatching(/list\/a: parked: .*bang/)])
+      expect((await check(cluster.db, 'test')).warnings).toEqual([expect.stringMatching(/list\/a: suspended: .*bang/)])
       await app.entity(List, 'b').tell('a', 'add', [1])
       await cluster.clock.sleep(22_000)
       expect((await check(cluster.db, 'test')).warnings.join()).toMatch(/add to list\/a of commit 1 is not delivered/)
@@ -72,7 +72,7 @@ describe('an entity is parked', () => {
 })
 
 describe('an error says what to do', () => {
-  it('if the state would exceed its bound; it can still shrink', () =>
+  it('if the state would exceed the size limit, and the state can still shrink', () =>
     scenario({ limits: { rowBytesMax: 10_000 } }, async ({ app }) => {
       const list = app.entity(List, 'a')
       for (const _ of upTo(3)) await list.add('x'.repeat(3_000))
@@ -81,7 +81,7 @@ describe('an error says what to do', () => {
       await list.clear()
     }))
 
-  it('if nobody runs the kind, or it has no such command or view', () =>
+  it('if no host runs the entity type, or the command or view does not exist', () =>
     scenario({}, async ({ app, hosts }) => {
       expect(await errorOf(app.entity('lost', 'a').add!())).toMatch(/^INVALID_ARGUMENT: .*"lost", only list; start a/)
       expect(await errorOf(app.entity('list', 'a').sub!())).toMatch(
@@ -92,22 +92,22 @@ describe('an error says what to do', () => {
       expect(await errorOf(app.entity(List, 'a').add(1))).toMatch(/^UNAVAILABLE: no host .* runs list.*; start a/)
     }))
 
-  it('if a kind is stored with another number of groups', () =>
+  it('if an entity type is stored with a different shard count', () =>
     scenario({}, async ({ cluster }) => {
       const opened = cluster.host({ name: 'test', modules: [listEntity({ shards: 8 })] })
-      expect(await errorOf(opened)).toMatch(/^INVALID_ARGUMENT: .*in 4 groups, not 8; say groups: 4/)
+      expect(await errorOf(opened)).toMatch(/^INVALID_ARGUMENT: .*in 4 shards, not 8; set shards: 4/)
     }))
 })
 
 describe('a host', () => {
-  it('warns of a new field under the old shape', () =>
+  it('warns if a state field was added without a new version', () =>
     scenario({}, async ({ cluster }) => {
       const model = { shards: 4, initialState: () => ({ items: [], size: 0 }), events: {} }
       const { logs } = await cluster.host({ name: 'test', modules: [entity('list', model, { commands: {} })] })
-      expect(logs).toEqual([expect.stringMatching(/^warn: list has a new field size, but still shape 1; say shape: 2/)])
+      expect(logs).toEqual([expect.stringMatching(/^warn: list has a new field size, but is still version 1; set version: 2/)])
     }))
 
-  it.each([3_600_000, -3_600_000])("whose clock is %i ms off keeps the cluster's time, and says so", (skewMs) =>
+  it.each([3_600_000, -3_600_000])('whose clock is off by %i ms follows cluster time and logs a warning', (skewMs) =>
     scenario({}, async ({ app, cluster, hosts }) => {
       const list = app.entity(List, 'a')
       await list.ring('bell', 5_000)
@@ -120,20 +120,20 @@ describe('a host', () => {
     }),
   )
 
-  it('that comes back from a pause of a minute shows nothing old, and does nothing twice', () =>
+  it('that resumes after a one-minute pause serves no stale data and repeats no work', () =>
     scenario({ hosts: 2 }, async ({ app, cluster, hosts }) => {
       const ids = upTo(12).map(String)
-      const lookAt = (id: string) => hosts[0]!.entity(List, id).query('items')
+      const queryItems = (id: string) => hosts[0]!.entity(List, id).query('items')
       await Promise.all(ids.map((id) => app.entity(List, id).ring('bell', 20_000)))
-      await Promise.all(ids.map(lookAt))
+      await Promise.all(ids.map(queryItems))
       hosts[0]!.pause()
       await Promise.all(ids.map((id) => app.entity(List, id).add('once')))
       await cluster.clock.sleep(60_000)
-      const looks = Promise.all(ids.map(lookAt))
+      const results = Promise.all(ids.map(queryItems))
       hosts[0]!.resume()
-      expect(await looks).toEqual(ids.map(() => ['once', expect.any(Number)]))
+      expect(await results).toEqual(ids.map(() => ['once', expect.any(Number)]))
       await cluster.clock.sleep(3_000)
-      expect(await Promise.all(ids.map(lookAt))).toEqual(await looks)
-      expect(hosts[0]!.logs).toContainEqual(expect.stringMatching(/did not report for 6\d s/))
+      expect(await Promise.all(ids.map(queryItems))).toEqual(await results)
+      expect(hosts[0]!.logs).toContainEqual(expect.stringMatching(/sent no heartbeat for 6\d s/))
     }))
 })

@@ -9,7 +9,7 @@ import {
 
 type Settings = Pick<EntityModel<unknown, unknown>, 'shards' | 'retention' | 'version'>
 
-/** A list, with a command for everything that can go wrong. */
+/** Defines a list entity, with commands that trigger each kind of failure. */
 export function listEntity(settings: Settings = {}) {
   const List = entity(
     'list',
@@ -33,17 +33,17 @@ export function listEntity(settings: Settings = {}) {
           return ctx.state.items.length
         },
         clear: (ctx) => ctx.emit('cleared'),
-        ring: (ctx, name: string, inMs: number | null) => (inMs === null ? ctx.cancelTimer(name) : ctx.setTimer(name, inMs)),
+        ring: (ctx, name: string, delayMs: number | null) => (delayMs === null ? ctx.cancelTimer(name) : ctx.setTimer(name, delayMs)),
         tell(ctx, to: string, command: 'add' | 'refuse', items: unknown[]): void {
           for (const item of items) ctx.send(List, to)[command](item)
         },
         refuse(_, details: unknown): void {
           throw new RejectedError('NO', details)
         },
-        misbehave(ctx, how: 'throws' | 'refuses' | 'waits' | 'replies with a Map' | 'replies too much'): unknown {
+        misbehave(ctx, how: 'throws' | 'rejects' | 'waits' | 'replies with a Map' | 'replies too much'): unknown {
           ctx.emit('added', 'half')
           if (how === 'throws') throw new TypeError('a bug')
-          if (how === 'refuses') throw new RejectedError('LATE')
+          if (how === 'rejects') throw new RejectedError('LATE')
           if (how === 'waits') return Promise.reject(new Error('later'))
           return how === 'replies with a Map' ? new Map() : 'x'.repeat(1_000_000)
         },
@@ -62,16 +62,16 @@ export function listEntity(settings: Settings = {}) {
 
 export const List = listEntity()
 
-interface Scene {
+interface Fixture {
   readonly cluster: SimulatedCluster
   readonly hosts: readonly SimulatedHost[]
   readonly app: App
 }
 
-/** Runs a test on virtual time, with hosts of the app 'test' and a caller, and checks all rows afterwards. */
+/** Runs a test on virtual time with hosts and a caller of the app 'test', then verifies all stored rows. */
 export async function scenario(
   options: Pick<SimulatedAppOptions, 'modules' | 'limits'> & { readonly hosts?: number },
-  body: (scene: Scene) => Promise<void>,
+  body: (fixture: Fixture) => Promise<void>,
 ): Promise<void> {
   const { hosts: count = 1, modules = [List], limits = {} } = options
   const cluster = simulate({ seed: 1, nodes: 1 })
@@ -84,7 +84,7 @@ export async function scenario(
   await cluster.verify()
 }
 
-/** `CODE: message` of a call that must fail. */
+/** Resolves with `CODE: message` for a call that is expected to fail. */
 export function errorOf(call: Promise<unknown>): Promise<string> {
   return call.then(
     () => 'no error',

@@ -10,17 +10,17 @@ import type { SimulatedHost } from '../../../src/testing/index.js'
 import { errorOf, List, listEntity, scenario, take, upTo } from './fixtures.js'
 
 const ids = upTo(24).map(String)
-const runs = [listEntity({ shards: 16 })]
+const modules = [listEntity({ shards: 16 })]
 
-describe('calls run once and in order, and wait', () => {
+describe('calls run exactly once and in order', () => {
   it.each([
     ['stops', 100, (host: SimulatedHost) => void host.close()],
     ['is killed', 500, (host: SimulatedHost) => host.crash()],
     ['is paused', 1_500, (host: SimulatedHost) => host.pause()],
     ['is cut off', 1_500, (host: SimulatedHost) => void host.partition()],
     ['is cut off from the nodes only', 4_500, (host: SimulatedHost) => void host.partition('nodes')],
-  ])('if their host %s, less than %i ms', (_, limitMs, fault) =>
-    scenario({ hosts: 3, modules: runs }, async ({ app, cluster, hosts }) => {
+  ])('if their host %s, and are delayed by less than %i ms', (_, limitMs, fault) =>
+    scenario({ hosts: 3, modules }, async ({ app, cluster, hosts }) => {
       await Promise.all(ids.map((id) => app.entity(List, id).clear()))
       const calls = ids.map((id) => Promise.all(upTo(5).map((n) => app.entity(List, id).add(n))))
       await cluster.clock.sleep(1)
@@ -33,34 +33,34 @@ describe('calls run once and in order, and wait', () => {
   )
 })
 
-describe('groups move one after the other, and are served meanwhile', () => {
+describe('shards move one at a time, and keep serving requests', () => {
   it.each(['joins', 'leaves'])('if a host %s', (change) =>
-    scenario({ hosts: change === 'joins' ? 1 : 2, modules: runs }, async ({ app, cluster, hosts }) => {
+    scenario({ hosts: change === 'joins' ? 1 : 2, modules }, async ({ app, cluster, hosts }) => {
       const many = upTo(320).map(String)
-      const lookAll = () => Promise.all(many.map((id) => app.entity(List, id).query('items')))
-      const heads = () => Promise.all(upTo(16).map((n) => cluster.db.getEntry(keys.shardRecord(['test', 'list', n - 1]))))
+      const queryAll = () => Promise.all(many.map((id) => app.entity(List, id).query('items')))
+      const shardRecords = () => Promise.all(upTo(16).map((n) => cluster.db.getEntry(keys.shardRecord(['test', 'list', n - 1]))))
       await cluster.clock.sleep(100)
-      await lookAll()
+      await queryAll()
       const beganMs = cluster.clock.now()
-      const changed = change === 'joins' ? cluster.host({ name: 'test', modules: runs }) : hosts[0]!.close()
+      const changed = change === 'joins' ? cluster.host({ name: 'test', modules }) : hosts[0]!.close()
       for (const _ of upTo(20)) {
         await cluster.clock.sleep(100)
-        const askedMs = cluster.clock.now()
-        await lookAll()
-        expect(cluster.clock.now() - askedMs).toBeLessThan(100)
+        const queriedMs = cluster.clock.now()
+        await queryAll()
+        expect(cluster.clock.now() - queriedMs).toBeLessThan(100)
       }
       await changed
-      const claimsMs = (await heads()).map((head) => versionMs(head!.version as Version)).filter((ms) => ms > beganMs)
+      const claimsMs = (await shardRecords()).map((record) => versionMs(record!.version as Version)).filter((ms) => ms > beganMs)
       expect(Math.max(...claimsMs) - Math.min(...claimsMs)).toBeGreaterThan(400)
     }),
   )
 })
 
 describe('without any call', () => {
-  it('a host that joins gets groups, and another one fires their timers when it dies', () =>
-    scenario({ modules: runs }, async ({ app, cluster }) => {
+  it('a joining host gets shards, and another host fires their timers when it dies', () =>
+    scenario({ modules }, async ({ app, cluster }) => {
       await Promise.all(ids.map((id) => app.entity(List, id).ring('bell', 5_000)))
-      const joined = await cluster.host({ name: 'test', modules: runs })
+      const joined = await cluster.host({ name: 'test', modules })
       await cluster.clock.sleep(2_500)
       expect((await readAppRegistry(cluster.db, 'test')).hosts.get(joined.host!)!.shards).toBeGreaterThan(0)
       joined.crash()
@@ -68,20 +68,20 @@ describe('without any call', () => {
       expect((await check(cluster.db, 'test')).commits).toBe(2 * ids.length)
     }))
 
-  it('timers fire in time that a host has set which came and went between two looks of the others', () =>
-    scenario({ modules: runs }, async ({ cluster }) => {
-      const guest = await cluster.host({ name: 'test', modules: runs })
-      guest.partition('hosts')
-      guest.pause()
+  it('timers fire on time even if no other host ever saw the host that set them', () =>
+    scenario({ modules }, async ({ cluster }) => {
+      const shortLived = await cluster.host({ name: 'test', modules })
+      shortLived.partition('hosts')
+      shortLived.pause()
       await cluster.clock.sleep(6_100)
-      guest.resume()
-      await Promise.all(ids.map((id) => guest.entity(List, id).ring('bell', 2_000)))
-      await guest.close()
+      shortLived.resume()
+      await Promise.all(ids.map((id) => shortLived.entity(List, id).ring('bell', 2_000)))
+      await shortLived.close()
       await cluster.clock.sleep(3_000)
       expect((await check(cluster.db, 'test')).commits).toBe(2 * ids.length)
     }))
 
-  it('an idle entity leaves memory, and comes back for a far timer', () =>
+  it('an idle entity is evicted, and is loaded again for a distant timer', () =>
     scenario({ limits: { timerIndexPeriodMs: 2_000, idleMs: 1_000 } }, async ({ app, cluster, hosts }) => {
       await app.entity(List, 'a').ring('bell', 15_000)
       await cluster.clock.sleep(8_000)
@@ -92,32 +92,32 @@ describe('without any call', () => {
       expect(states).toEqual([{ items: [expect.any(Number)] }])
     }))
 
-  it('messages arrive in order after a crash; one that is refused with no handler is set aside', () =>
+  it('messages arrive in order after a crash, and a rejected one without a handler is dead-lettered', () =>
     scenario({ limits: { requestCallsMax: 3 } }, async ({ app, cluster, hosts }) => {
       const sender = app.entity(List, 'a')
       await Promise.all([sender.tell('b', 'add', upTo(20)), sender.tell('b', 'refuse', [0])])
       await hosts[0]!.restart()
       await cluster.clock.sleep(2_000)
       const { warnings } = await check(cluster.db, 'test')
-      expect(warnings).toEqual(['list/a: the message refuse to list/b of commit 2 was set aside: NO'])
+      expect(warnings).toEqual(['list/a: the message refuse to list/b of commit 2 was dead-lettered: NO'])
       expect(await app.entity(List, 'b').query('items')).toEqual(upTo(20))
     }))
 })
 
 describe('a query', () => {
-  it('is not answered from the memory of a host that does not know that it lost the group', () =>
-    scenario({ hosts: 2, modules: runs }, async ({ cluster, hosts }) => {
-      const lookAll = () => Promise.all(ids.map((id) => hosts[0]!.entity(List, id).query('items')))
+  it('is not served from the memory of a host that has unknowingly lost the shard', () =>
+    scenario({ hosts: 2, modules }, async ({ cluster, hosts }) => {
+      const queryAll = () => Promise.all(ids.map((id) => hosts[0]!.entity(List, id).query('items')))
       hosts[0]!.partition('hosts')
       await cluster.clock.sleep(1_500)
       for (const n of upTo(3)) {
-        await lookAll()
+        await queryAll()
         await Promise.all(ids.map((id) => hosts[1]!.entity(List, id).add(n)))
-        expect(await lookAll()).toEqual(ids.map(() => upTo(n)))
+        expect(await queryAll()).toEqual(ids.map(() => upTo(n)))
       }
     }))
 
-  it('that may be stale needs no store', () =>
+  it('with stale consistency works while the store is down', () =>
     scenario({}, async ({ app, cluster }) => {
       const list = app.entity(List, 'a').withOptions({ timeout: 1_000 })
       await list.add(1)
@@ -128,7 +128,7 @@ describe('a query', () => {
 })
 
 describe('history', () => {
-  it('recognises an idempotency key from another process, but not from another caller', () =>
+  it('deduplicates an idempotency key across processes, but not across callers', () =>
     scenario({}, async ({ app, hosts }) => {
       const once = { idempotencyKey: app.idempotencyKey() }
       const list = app.entity(List, 'a').withOptions(once)
@@ -138,7 +138,7 @@ describe('history', () => {
       expect(await list.as('bob').add(2)).toBe(2)
     }))
 
-  it('is searched only so far for an idempotency key', () =>
+  it('is searched to a limited depth for an idempotency key', () =>
     scenario({ limits: { keySearchCommitsMax: 10 } }, async ({ app, cluster }) => {
       const list = app.entity(List, 'a')
       await Promise.all(upTo(10).map((n) => list.add(n)))
@@ -147,7 +147,7 @@ describe('history', () => {
       expect(await errorOf(list.withOptions({ idempotencyKey: 'y@0' }).add(12))).toMatch(/^OUTCOME_UNKNOWN/)
     }))
 
-  it('has every state until it is trimmed; then nothing is skipped or repeated in silence', () =>
+  it('provides every revision until it is trimmed, and then fails instead of skipping or repeating', () =>
     scenario({ modules: [listEntity({ retention: '5s' })], limits: { snapshotAfterBytes: 300 } }, async ({ app, cluster }) => {
       const list = app.entity(List, 'a')
       const first = list.withOptions({ idempotencyKey: app.idempotencyKey() })
@@ -164,21 +164,21 @@ describe('history', () => {
 })
 
 describe('watchers', () => {
-  it('get absolutes, patches and events, also after their host has died', () =>
+  it('get values, patches and events, even after their host has died', () =>
     scenario({}, async ({ app, cluster, hosts }) => {
       const list = app.entity(List, 'a')
-      const absolutes = take(5, list.watch({ view: ['items'] }))
-      const deltas = take(5, list.watch({ view: ['items'], mode: 'patches' }))
+      const values = take(5, list.watch({ view: ['items'] }))
+      const patches = take(5, list.watch({ view: ['items'], mode: 'patches' }))
       const events = take(4, list.watch({ mode: 'events' }))
       for (const n of upTo(4)) {
         if (n === 3) await hosts[0]!.restart()
         await cluster.clock.sleep(1_500)
         await list.add(n)
       }
-      expect(await absolutes).toEqual([0, ...upTo(4)].map((n) => ({ n, value: upTo(n) })))
-      expect(await events).toEqual(upTo(4).map((n) => ({ n, events: [['added', n]] })))
-      expect((await deltas).at(-1)!.patch).toEqual([{ op: 'add', path: '/3', value: 4 }])
-      expect((await deltas).reduce((value, { patch }) => applyPatch(value, patch), {})).toEqual(upTo(4))
+      expect(await values).toEqual([0, ...upTo(4)].map((n) => ({ revision: n, value: upTo(n) })))
+      expect(await events).toEqual(upTo(4).map((n) => ({ revision: n, events: [['added', n]] })))
+      expect((await patches).at(-1)!.patch).toEqual([{ op: 'add', path: '/3', value: 4 }])
+      expect((await patches).reduce((value, { patch }) => applyPatch(value, patch), {})).toEqual(upTo(4))
     }))
 
   it('of one entity have a bounded number of different views', () =>
@@ -189,7 +189,7 @@ describe('watchers', () => {
       expect(await errorOf(first('eve'))).toMatch(/^OVERLOADED: list\/a is watched with too many/)
     }))
 
-  it('end with their signal, and with their app', () =>
+  it('end when their signal aborts or their app closes', () =>
     scenario({}, async ({ app, cluster }) => {
       const list = app.entity(List, 'a')
       const abort = new AbortController()
@@ -224,8 +224,8 @@ describe('in a rolling deploy', () => {
     },
   )
 
-  it('states are converted, and an older host leaves their groups alone', () =>
-    scenario({ modules: runs }, async ({ app, cluster, hosts }) => {
+  it('states are migrated, and an older host does not claim upgraded shards', () =>
+    scenario({ modules }, async ({ app, cluster, hosts }) => {
       const addAll = async (n: number) => {
         expect(await Promise.all(ids.map((id) => app.entity(List, id).add(n)))).toEqual(ids.map(() => n))
       }
@@ -239,7 +239,7 @@ describe('in a rolling deploy', () => {
       await cluster.clock.sleep(2_000)
       await addAll(5)
       await newer.close()
-      expect(await errorOf(app.entity(List, '1').query('items'))).toMatch(/runs list with shape 2 or higher/)
+      expect(await errorOf(app.entity(List, '1').query('items'))).toMatch(/runs list with version 2 or higher/)
       await hosts[0]!.restart({ modules: [Counted] })
       await addAll(6)
     }))
@@ -253,9 +253,9 @@ describe('check', () => {
     ['repeats the call of commit 2', (commit, { call }) => ({ ...commit, call: call! })],
     ['has an earlier time', (commit) => ({ ...commit, timeMs: 1 })],
     ['fires the timer bell, which was not due', (commit) => ({ ...commit, fired: 'bell' })],
-    ['does not owe what the commits before it do', (commit) => ({ ...commit, timers: [['bell', 1]] })],
-    ['differs from the fold of the log at /items/2', (commit) => ({ ...commit, events: [['added', 0]] })],
-    ['written without its head', (commit) => commit],
+    ['pending timers or messages differ', (commit) => ({ ...commit, timers: [['bell', 1]] })],
+    ['differs from the replayed state at /items/2', (commit) => ({ ...commit, events: [['added', 0]] })],
+    ['written without updating the shard record', (commit) => commit],
   ])('finds: %s', (problem, change) =>
     scenario({ limits: { snapshotAfterBytes: 500 } }, async ({ app, cluster: { db } }) => {
       await Promise.all(upTo(10).map((n) => app.entity(List, 'a').add(n)))
@@ -269,11 +269,11 @@ describe('check', () => {
   )
 })
 
-it('a host that leaves a full store deletes its row all the same', () =>
-  scenario({ modules: runs }, async ({ cluster: { db }, hosts }) => {
+it('a stopping host deletes its row even if the store is full', () =>
+  scenario({ modules }, async ({ cluster: { db }, hosts }) => {
     const name = hosts[0]!.host!
     hosts[0]!.pause()
-    const full = { batch: () => Promise.reject(new HoldfastError('DISK_FULL', 'no room')), delete: db.delete.bind(db) }
+    const full = { batch: () => Promise.reject(new HoldfastError('DISK_FULL', 'the disk is full')), delete: db.delete.bind(db) }
     expect(await db.get(keys.hosts('test', name))).toBeDefined()
     await new Directory({ db: full } as unknown as AppPorts, 'test', () => {}).withdraw(name, 1_000)
     expect(await db.get(keys.hosts('test', name))).toBeUndefined()

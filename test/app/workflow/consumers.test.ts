@@ -189,7 +189,7 @@ describe('a consumer', () => {
   it('rejects a change of its partition count', () =>
     scenario({ modules: [recordingConsumer().notes] }, async ({ cluster }) => {
       expect(await errorOf(cluster.host({ name: 'test', modules: [recordingConsumer({ partitions: 2 }).notes] }))).toMatch(
-        /say partitions: 1/,
+        /set partitions: 1/,
       )
     }))
 })

@@ -159,7 +159,7 @@ describe('a run', () => {
       await cluster.clock.sleep(3_000)
       expect(await short.result()).toBe(2)
       await cluster.clock.sleep(6_000)
-      expect(await all(cluster.db.scan({ prefix: [['$app', 'test', 'flow', 0]] }))).toMatchObject([{ value: { marks: [] } }])
+      expect(await all(cluster.db.scan({ prefix: [['$app', 'test', 'flow', 0]] }))).toMatchObject([{ value: { bufferedEntries: [] } }])
       expect(await (await app.start(flow, 2, { id: 'long' })).result()).toBe(4)
     })
   })

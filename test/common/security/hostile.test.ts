@@ -73,7 +73,7 @@ it.each<[string, () => Buffer]>([
 ])('a host hangs up on a frame with %s, logs one line, and goes on', async (_, frame) => {
   const before = stage.hostLines.all.length
   expect(await settled(() => sendToHost(eve, address, frame()))).toBe(HUNG_UP)
-  expect(stage.hostLines.all.slice(before).filter((line) => /refused$|last frame/.test(line))).toEqual([
+  expect(stage.hostLines.all.slice(before).filter((line) => /refused$|invalid frame/.test(line))).toEqual([
     'warn: refused',
   ])
   expect(await settled(() => sendToHost(eve, address, asking(LOOK)))).toBe('OK')

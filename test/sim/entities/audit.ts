@@ -1,38 +1,38 @@
-/** Checks of the whole history in the store. Each yields what is wrong. */
+/** Invariant checks over the complete history of the store. Each generator yields the violations that it finds. */
 import { isDeepStrictEqual } from 'node:util'
 import type { ShardRecord } from '../../../src/app/entity/rows.js'
 import { LogCheck } from '../../../src/app/host/inspect/check-log.js'
-import type { Ledger, Log, Written } from './ledger.js'
+import type { Ledger, Log, LedgerCommit } from './ledger.js'
 import { type Account, OPENING_BALANCE } from './model.js'
 import type { EntityPlan } from './plan.js'
 
-/** The timers and messages that are still owed. */
-export function* owedIn({ logs }: Ledger): Generator<string> {
+/** Yields a line for each timer and message that is still pending. */
+export function* pendingWorkIn({ logs }: Ledger): Generator<string> {
   for (const [name, { commits }] of logs) {
-    const owed = new Set<string | undefined>()
+    const pending = new Set<string | undefined>()
     for (const { fired, settled, timers = [], sends = [] } of commits) {
-      owed.delete(fired ?? settled)
-      for (const [timer, dueMs] of timers) owed[dueMs === null ? 'delete' : 'add'](timer)
-      for (const { id } of sends) owed.add(id)
+      pending.delete(fired ?? settled)
+      for (const [timer, dueMs] of timers) pending[dueMs === null ? 'delete' : 'add'](timer)
+      for (const { id } of sends) pending.add(id)
     }
-    for (const what of owed) yield `${name} still owes ${what}`
+    for (const what of pending) yield `${name} still has ${what} pending`
   }
 }
 
-/** What holds at any time. */
+/** Checks the invariants that hold at any time. */
 export function* auditLogs(ledger: Ledger, plan: EntityPlan): Generator<string> {
-  for (const heads of ledger.heads) yield* auditHeads(heads)
+  for (const shardRecords of ledger.shardRecords) yield* auditShardRecords(shardRecords)
   for (const [name, log] of ledger.logs) {
     for (const problem of [...auditLog(log), ...auditTimes(log, plan)]) yield `${name}: ${problem}`
     if (log.key.shard[1] === 'register') continue
     for (const [revision, { state }] of log.snapshots) {
-      const isFold = isDeepStrictEqual((state as Account).shown, ledger.shownBy(name)[revision])
-      if (!isFold) yield `${name}: snapshot ${revision} is not the fold of the log`
+      const matchesReplay = isDeepStrictEqual((state as Account).shown, ledger.shownBy(name)[revision])
+      if (!matchesReplay) yield `${name}: snapshot ${revision} differs from a replay of the log`
     }
   }
 }
 
-/** What holds once nothing is owed. */
+/** Checks message delivery and the conservation of money. Valid only once no messages are pending. */
 export function* auditMessages(ledger: Ledger): Generator<string> {
   let surplus = 0
   for (const [name, { key, commits }] of ledger.logs) {
@@ -42,13 +42,13 @@ export function* auditMessages(ledger: Ledger): Generator<string> {
     for (const { id, type, to, issuedAt, args } of commits.flatMap(({ sends = [] }) => sends)) {
       const receiver = `${type}/${to}`
       const run = ledger.commitsOf(receiver).find(({ call }) => call?.id === id)
-      if (ledger.aside.has(id)) {
-        if (!isTrimmedSince(ledger.commitsOf(receiver), issuedAt)) yield `the message ${id} was set aside without need`
+      if (ledger.deadLetters.has(id)) {
+        if (!isTrimmedSince(ledger.commitsOf(receiver), issuedAt)) yield `the message ${id} was dead-lettered although its outcome was known`
         if (run?.events === undefined) surplus += args[0] as number
       } else if (run === undefined) yield `the message ${id} never reached ${receiver}`
       if (run === undefined) continue
       if (run.revision < (lastAt.get(receiver) ?? 0)) yield `the message ${id} overtook an earlier one to ${receiver}`
-      if (run.timeMs < issuedAt) yield `the message ${id} stands in the log of ${receiver} before its own time`
+      if (run.timeMs < issuedAt) yield `the message ${id} is in the log of ${receiver} with a time before it was sent`
       lastAt.set(receiver, run.revision)
     }
   }
@@ -56,16 +56,16 @@ export function* auditMessages(ledger: Ledger): Generator<string> {
 }
 
 /** Whether a log was trimmed so far that it has no commit from before this time. */
-function isTrimmedSince(commits: readonly Written[], sinceMs: number): boolean {
+function isTrimmedSince(commits: readonly LedgerCommit[], sinceMs: number): boolean {
   const oldest = commits.find(({ trimmedMs }) => trimmedMs === Number.POSITIVE_INFINITY)
   return oldest !== undefined && oldest.revision > 1 && oldest.timeMs >= sinceMs
 }
 
-function* auditHeads(heads: readonly ShardRecord[]): Generator<string> {
-  for (const [at, head] of heads.slice(1).entries()) {
-    const before = heads[at]!
-    if (head.sequence <= before.sequence || head.schemaVersion < before.schemaVersion) {
-      yield `the head ${JSON.stringify(head)} follows ${JSON.stringify(before)}`
+function* auditShardRecords(shardRecords: readonly ShardRecord[]): Generator<string> {
+  for (const [at, record] of shardRecords.slice(1).entries()) {
+    const before = shardRecords[at]!
+    if (record.sequence <= before.sequence || record.schemaVersion < before.schemaVersion) {
+      yield `the shard record ${JSON.stringify(record)} follows ${JSON.stringify(before)}`
     }
   }
 }
@@ -77,25 +77,25 @@ function auditLog({ key, commits, snapshots }: Log): string[] {
     const { revision, outcome = {}, events, timers, sends } = commit
     if (snapshots.has(revision)) check.addSnapshot(revision, snapshots.get(revision)!)
     check.addCommit(revision, commit)
-    const saidNo = 'rejected' in outcome || 'failed' in outcome
-    if (saidNo && (events ?? timers ?? sends) !== undefined) problems.push(`commit ${revision} says no, and has an effect`)
+    const wasUnsuccessful = 'rejected' in outcome || 'failed' in outcome
+    if (wasUnsuccessful && (events ?? timers ?? sends) !== undefined) problems.push(`commit ${revision} was rejected or failed, but has an effect`)
   }
   return problems
 }
 
-/** By the versions of the rows, which no host chooses. */
+/** Checks timers and retention against the rows' store versions, which hosts cannot influence. */
 function* auditTimes({ commits }: Log, plan: EntityPlan): Generator<string> {
   const slackMs = clockSlackMs(plan)
   const due = new Map<string | undefined, number | null>()
   for (const { revision, fired, timers = [], writtenMs, trimmedMs } of commits) {
     const earlyMs = (due.get(fired) ?? 0) - writtenMs
     if (earlyMs > slackMs) yield `commit ${revision} fires ${fired} ${earlyMs} ms early`
-    if (trimmedMs - writtenMs < plan.historyMs - slackMs) yield `commit ${revision} was kept for ${trimmedMs - writtenMs} ms`
+    if (trimmedMs - writtenMs < plan.retentionMs - slackMs) yield `commit ${revision} was kept for ${trimmedMs - writtenMs} ms`
     for (const [name, dueMs] of timers) due.set(name, dueMs)
   }
 }
 
-/** How far the times of two leaders may be apart, and that of one from a steady clock. */
+/** Returns how far leaders' clocks may differ from each other, or from a steady clock, under this plan. */
 function clockSlackMs({ store: { nodes, faults, clockOffsetsMs } }: EntityPlan): number {
   const isWrong = faults.some(({ kind }) => kind === 'clock') || clockOffsetsMs.some((ms) => Math.abs(ms) > 1_000)
   if (isWrong) return Number.POSITIVE_INFINITY

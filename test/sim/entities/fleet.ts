@@ -7,48 +7,50 @@ import type { SeededRandom } from '../../../src/testing/simulator/world/random.j
 import { APP } from './model.js'
 import type { World } from './world.js'
 
-/** Small, these can keep a watcher out or a handler failing for ever, so they end with the faults. */
-const LIFTED: readonly AppLimitName[] = ['rowBytesMax', 'watchersMax', 'entityFeedsMax', 'hostBytesMax']
+/** Small values of these limits can block a watcher or a handler forever, so they are lifted when the faults end. */
+const LIFTED_AFTER_FAULTS: readonly AppLimitName[] = ['rowBytesMax', 'watchersMax', 'entityFeedsMax', 'hostBytesMax']
 const USUAL_LINES = [
   /^debug/,
-  /^warn: .*(can't reach the store|did not report for|the clock of this machine|are waiting)/,
+  /^warn: .*(can't reach the store|sent no heartbeat for|the clock of this machine|are waiting)/,
 ]
 const LONG_PAUSE_MS = 64_000
 
-/** What the hosts run. */
-export interface Model {
-  /** Before and after a deploy. */
-  runs(shape: 1 | 2, shouldFail: () => boolean): readonly object[]
-  drawEntity(random: SeededRandom): { type: string; id: string }
+/** The application that the simulated hosts run. */
+export interface SimulatedWorkload {
+  /** Returns the definitions before (version 1) or after (version 2) a deploy. */
+  definitions(version: 1 | 2, shouldFail: () => boolean): readonly object[]
+  randomEntity(random: SeededRandom): { type: string; id: string }
 }
 
-/** The hosts of a run, and what an operator does to them and to the ranges. */
+/**
+ * Manages the hosts of a simulation. It injects faults, and acts as an operator who scales, deploys and splits ranges.
+ */
 export class Fleet {
   readonly limitsHit: Partial<Record<AppLimitName, number>> = {}
   /** The highest amount that any process has compared with each limit. */
   readonly peaks = new Map<AppLimitName, number>()
   readonly #world: World
-  readonly #model: Model
+  readonly #model: SimulatedWorkload
   readonly #random: SeededRandom
   readonly #limits: Partial<AppLimits>
   readonly #members: SimHost[] = []
-  #runs: readonly object[]
+  #modules: readonly object[]
   #untilMs = 0
 
-  constructor(world: World, model: Model) {
+  constructor(world: World, model: SimulatedWorkload) {
     this.#model = model
     this.#world = world
     this.#random = world.cluster.random.fork('fleet')
-    this.#runs = this.#definitions(1)
+    this.#modules = this.#definitions(1)
     const onHit = (limit: AppLimitName) => {
       this.limitsHit[limit] = (this.limitsHit[limit] ?? 0) + 1
     }
-    const drawn: AppLimits = { ...appLimits, ...world.plan.limits, onHit }
+    const planned: AppLimits = { ...appLimits, ...world.plan.limits, onHit }
     const exceeds = (limit: AppLimitName, amount: number) => {
       this.peaks.set(limit, Math.max(amount, this.peaks.get(limit) ?? Number.NEGATIVE_INFINITY))
-      return (world.isHealed && LIFTED.includes(limit) ? appLimits : drawn).exceeds(limit, amount)
+      return (world.isHealed && LIFTED_AFTER_FAULTS.includes(limit) ? appLimits : planned).exceeds(limit, amount)
     }
-    this.#limits = { ...drawn, exceeds }
+    this.#limits = { ...planned, exceeds }
   }
 
   /** Starts the hosts, and returns a caller. */
@@ -57,7 +59,7 @@ export class Fleet {
     return this.#world.hosts.add('caller', { name: APP, limits: this.#limits })
   }
 
-  /** Causes the faults of nodes and hosts, and heals all. A deploy that has begun is finished. */
+  /** Injects node and host faults, then heals them all. A deploy that has started is completed. */
   async run(db: Holdfast): Promise<void> {
     const world = this.#world
     const { cluster, plan, hosts } = world
@@ -96,7 +98,7 @@ export class Fleet {
     const deployAtMs = world.cluster.nowMs + this.#random.between(0, store.healedMs / 2)
     this.#untilMs = world.cluster.nowMs + store.healedMs
     if (isLong) world.spawn(this.#pauseLong(this.#members.pop()!))
-    for (const host of this.#members) this.#afflict(host)
+    for (const host of this.#members) this.#injectFaults(host)
     for (let isDeployDue = deploys; ; ) {
       const pauseMs = this.#random.between(0, store.healedMs / 2)
       if (world.cluster.nowMs + pauseMs >= this.#untilMs) return
@@ -109,24 +111,24 @@ export class Fleet {
     }
   }
 
-  /** During `run`: a host with other work, which has faults but is not replaced. */
-  async addOutsider(modules: readonly object[]): Promise<void> {
-    this.#afflict(await this.#world.hosts.add('host', { name: APP, modules, limits: this.#limits }))
+  /** Adds a host with other definitions during `run`. It gets faults, but is not scaled down or redeployed. */
+  async addExtraHost(modules: readonly object[]): Promise<void> {
+    this.#injectFaults(await this.#world.hosts.add('host', { name: APP, modules, limits: this.#limits }))
   }
 
-  /** After the last call: what the hosts that go owe is left to the wake rows. */
-  async thinOut(): Promise<void> {
+  /** Stops some hosts after the last call, so that their pending work can be found only through the timer index. */
+  async stopSomeHosts(): Promise<void> {
     const [first, ...others] = this.#members
     for (const host of others) {
-      const part = this.#random.next()
-      if (part < 0.3) host.crash()
-      else if (part < 0.5) await host.close()
+      const roll = this.#random.next()
+      if (roll < 0.3) host.crash()
+      else if (roll < 0.5) await host.close()
     }
     if (this.#random.chance(0.2)) await first!.restart()
   }
 
   async #join(): Promise<SimHost> {
-    const host = await this.#world.hosts.add('host', { name: APP, modules: this.#runs, limits: this.#limits })
+    const host = await this.#world.hosts.add('host', { name: APP, modules: this.#modules, limits: this.#limits })
     this.#members.push(host)
     return host
   }
@@ -135,24 +137,24 @@ export class Fleet {
     const { length } = this.#members
     const joins = length === 1 || (length === 2 && this.#random.chance(0.5))
     this.#world.count(joins ? 'joins' : 'leaves')
-    if (joins) this.#afflict(await this.#join())
+    if (joins) this.#injectFaults(await this.#join())
     else await this.#members.splice(this.#random.below(length), 1)[0]!.close()
   }
 
   async #deploy(): Promise<void> {
     this.#world.count('deploys')
-    this.#runs = this.#definitions(2)
+    this.#modules = this.#definitions(2)
     for (const host of this.#members) {
       await host.close()
-      await host.restart({ modules: this.#runs })
+      await host.restart({ modules: this.#modules })
       await this.#world.sleep(this.#random.between(0, 1_500))
     }
   }
 
-  /** In the middle of a log, which the store must not allow. */
+  /** Requests a split in the middle of an entity's log. The store must keep the shard in one range regardless. */
   #split(db: Holdfast): void {
-    const { type, id } = this.#model.drawEntity(this.#random)
-    db.cluster.split([['$app', APP, type, this.#random.below(this.#world.plan.groups)], id, -3]).then(
+    const { type, id } = this.#model.randomEntity(this.#random)
+    db.cluster.split([['$app', APP, type, this.#random.below(this.#world.plan.shards)], id, -3]).then(
       () => this.#world.count('splits'),
       () => {},
     )
@@ -166,7 +168,7 @@ export class Fleet {
     host.resume()
   }
 
-  #afflict(host: SimHost): void {
+  #injectFaults(host: SimHost): void {
     const { hosts, plan } = this.#world
     const mayStrike = (kind: string) => {
       this.#world.count(`fault: ${kind}`)
@@ -175,9 +177,9 @@ export class Fleet {
     afflict(hosts, host, { untilMs: this.#untilMs, kinds: plan.hostFaults, gapMs: plan.faultGapMs, mayStrike })
   }
 
-  #definitions(shape: 1 | 2): readonly object[] {
-    const random = this.#random.fork(`failures of shape ${shape}`)
+  #definitions(version: 1 | 2): readonly object[] {
+    const random = this.#random.fork(`failures of shape ${version}`)
     const chance = random.pick([0, 0.03, 0.1])
-    return this.#model.runs(shape, () => !this.#world.isHealed && random.chance(chance))
+    return this.#model.definitions(version, () => !this.#world.isHealed && random.chance(chance))
   }
 }

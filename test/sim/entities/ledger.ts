@@ -9,42 +9,44 @@ import type { StateRecord } from '../../../src/store/kv/types.js'
 import type { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { type Account, newAccount, reducers } from './model.js'
 
-export interface Written extends Commit {
+export interface LedgerCommit extends Commit {
   readonly revision: number
-  /** The times of the versions that wrote and deleted it; Infinity: it is kept. */
+  /**
+   * When the commit was written and deleted, according to store versions. `trimmedMs` is Infinity if it still exists.
+   */
   readonly writtenMs: number
   readonly trimmedMs: number
 }
 
 export interface Log {
   readonly key: EntityKey
-  readonly commits: Written[]
+  readonly commits: LedgerCommit[]
   readonly snapshots: Map<number, Snapshot>
 }
 
-/** All that the store has ever applied for the app, also what was trimmed or overwritten since. */
+/** Everything that the store has ever applied for the app, including rows that were later trimmed or overwritten. */
 export class Ledger {
-  /** By `kind/id`. */
+  /** The log of each entity, keyed by `type/id`. */
   readonly logs = new Map<string, Log>()
-  readonly heads: (readonly ShardRecord[])[] = []
-  readonly aside = new Map<string, DeadLetterMessage>()
-  /** The entities that are parked now, and those that have a wake row now. */
-  readonly parked: EntityKey[] = []
-  readonly waking: string[] = []
+  readonly shardRecords: (readonly ShardRecord[])[] = []
+  readonly deadLetters = new Map<string, DeadLetterMessage>()
+  /** The entities that are currently suspended. */
+  readonly suspended: EntityKey[] = []
+  readonly inTimerIndex: string[] = []
   readonly #cluster: SimCluster
   readonly #states = new Map<string, Account['shown'][]>()
 
   constructor(cluster: SimCluster) {
     this.#cluster = cluster
-    for (const key of cluster.records.keysWith(storedKey(KEYSPACES.tuple, ''))) this.#take(key)
+    for (const key of cluster.records.keysWith(storedKey(KEYSPACES.tuple, ''))) this.#addRow(key)
     for (const { commits } of this.logs.values()) commits.sort((a, b) => a.revision - b.revision)
   }
 
-  commitsOf(name: string): readonly Written[] {
+  commitsOf(name: string): readonly LedgerCommit[] {
     return this.logs.get(name)?.commits ?? []
   }
 
-  /** What an account shows after each number of commits, folded without the code of hosts. */
+  /** Returns an account's visible state at each revision, replayed independently of the host code. */
   shownBy(name: string): readonly Account['shown'][] {
     const known = this.#states.get(name)
     if (known !== undefined) return known
@@ -58,21 +60,21 @@ export class Ledger {
     return states
   }
 
-  #take(stored: Key): void {
+  #addRow(stored: Key): void {
     const [[, ...shard], id, ...rest] = decodeKey(stored) as unknown as [['$app', ...ShardKey], (string | [string])?, ...RowKey]
     if (shard[1] === undefined) return
     const records = this.#cluster.records.recordsOf(stored)
     const { value } = records.at(-1)!
-    if (id === undefined) this.heads.push(records.map((record) => decode<ShardRecord>(record.value!)))
-    else if (typeof id === 'string' && rest.length > 0) this.#takeLog({ shard, id }, rest, records)
+    if (id === undefined) this.shardRecords.push(records.map((record) => decode<ShardRecord>(record.value!)))
+    else if (typeof id === 'string' && rest.length > 0) this.#addLogRow({ shard, id }, rest, records)
     else if (value === null) return
-    else if (typeof id === 'string') this.parked.push({ shard, id })
-    else if (id[0] === 'deadLetters') this.aside.set(rest[1] as string, decode(value))
-    else if (id[0] === 'timers') this.waking.push(`${shard[1]}/${rest[1]}`)
+    else if (typeof id === 'string') this.suspended.push({ shard, id })
+    else if (id[0] === 'deadLetters') this.deadLetters.set(rest[1] as string, decode(value))
+    else if (id[0] === 'timers') this.inTimerIndex.push(`${shard[1]}/${rest[1]}`)
   }
 
-  #takeLog(key: EntityKey, [minusN, isSnapshot]: RowKey, [first, ...later]: readonly StateRecord[]): void {
-    const revision = -(minusN as number)
+  #addLogRow(key: EntityKey, [negatedRevision, isSnapshot]: RowKey, [first, ...later]: readonly StateRecord[]): void {
+    const revision = -(negatedRevision as number)
     const name = entityName(key)
     const log: Log = this.logs.get(name) ?? { key, commits: [], snapshots: new Map() }
     this.logs.set(name, log)

@@ -1,4 +1,6 @@
-/** The entities of the workload. Every call carries a token of its own, by which its commit is found. */
+/**
+ * The entities of the simulated workload. Every call carries a unique token, which identifies its commit in the log.
+ */
 import { entity } from '../../../src/app/entity/definition.js'
 import { RejectedError } from '../../../src/app/entity/outcome.js'
 import type { Entity, Context } from '../../../src/app/entity/types.js'
@@ -7,14 +9,14 @@ import type { EntityPlan } from './plan.js'
 export const APP = 'bank'
 export const OPENING_BALANCE = 100
 export const ON_PURPOSE = 'failed on purpose'
-/** Both kinds hold money, and pay each other by messages. */
+/** Both entity types hold money, and pay each other with messages. */
 export const ACCOUNTS = ['wallet', 'table'] as const
 
 export interface Account {
-  /** The value of the view `shown`, which so shares all its objects with the state. */
+  /** The view `shown` returns this object itself, to test that view results do not alias the state. */
   shown: { balance: number; recent: { amount: number; age: number }[]; rings: Record<string, number> }
   padding: string
-  /** From shape 2 on. */
+  /** Added in version 2. */
   stamps?: number
 }
 
@@ -23,7 +25,7 @@ export function newAccount(): Account {
 }
 
 export const reducers = {
-  /** Keeps the event in the state, and changes it there. */
+  /** Stores the event object in the state and mutates it there, to test that logged events are copies. */
   moved({ shown }: Account, event: { amount: number; age: number }) {
     shown.balance += event.amount
     if (shown.recent.push(event) > 3) shown.recent.splice(0, 2)
@@ -49,32 +51,32 @@ export const views = {
 type AccountContext = Context<Account, typeof reducers>
 type Payee = Entity<unknown, unknown, { credit(ctx: never, amount: number): void }>
 
-/** What a host of this shape runs. `fails` decides whether a handler throws now, after its events. */
-export function definitionsOf(plan: EntityPlan, shape: 1 | 2, fails: () => boolean): Entity[] {
+/** Returns the definitions of the given version. `fails` decides whether a handler throws after emitting its events. */
+export function definitionsOf(plan: EntityPlan, version: 1 | 2, fails: () => boolean): Entity[] {
   const { stamped: _, ...first } = reducers
   const model = {
     initialState: newAccount,
-    events: (shape === 1 ? first : reducers) as typeof reducers,
-    version: shape,
-    migrations: shape === 1 ? {} : { 1: (old: Account) => ({ ...old, stamps: 0 }) },
-    shards: plan.groups,
-    retention: `${plan.historyMs / 1_000}s` as const,
+    events: (version === 1 ? first : reducers) as typeof reducers,
+    version,
+    migrations: version === 1 ? {} : { 1: (old: Account) => ({ ...old, stamps: 0 }) },
+    shards: plan.shards,
+    retention: `${plan.retentionMs / 1_000}s` as const,
   }
   const move = (ctx: AccountContext, amount: number, token = '') => {
     ctx.emit('moved', { amount, age: 0 })
-    if (shape === 2) ctx.emit('stamped')
+    if (version === 2) ctx.emit('stamped')
     if (fails()) throw new Error(`${ON_PURPOSE} ${token}`)
   }
-  const behavior = behaviorOf(move, (kind) => accounts.find((each) => each.type === kind)!)
-  const accounts: Payee[] = ACCOUNTS.map((kind) => entity(kind, model, behavior))
+  const behavior = behaviorOf(move, (type) => accounts.find((each) => each.type === type)!)
+  const accounts: Payee[] = ACCOUNTS.map((type) => entity(type, model, behavior))
   return [...accounts, Register]
 }
 
-function behaviorOf(move: (ctx: AccountContext, amount: number, token?: string) => void, payee: (kind: string) => Payee) {
+function behaviorOf(move: (ctx: AccountContext, amount: number, token?: string) => void, payee: (type: string) => Payee) {
   return {
     commands: {
       pay(ctx: AccountContext, token: string, to: { type: string; id: string }, amount: number) {
-        if (amount > ctx.state.shown.balance) throw new RejectedError('POOR', token)
+        if (amount > ctx.state.shown.balance) throw new RejectedError('NO_FUNDS', token)
         ctx.send(payee(to.type), to.id).credit(amount)
         move(ctx, -amount, token)
         if (amount % 17 === 0) throw new RejectedError('AFTER_AN_EVENT', token)
@@ -84,9 +86,9 @@ function behaviorOf(move: (ctx: AccountContext, amount: number, token?: string) 
         if (amount % 5 === 0) throw new RejectedError('UNWANTED')
         move(ctx, amount)
       },
-      wind(ctx: AccountContext, token: string, name: string, inMs: number | null) {
-        if (inMs === null) ctx.cancelTimer(name)
-        else ctx.setTimer(name, inMs)
+      wind(ctx: AccountContext, token: string, name: string, delayMs: number | null) {
+        if (delayMs === null) ctx.cancelTimer(name)
+        else ctx.setTimer(name, delayMs)
         return { token }
       },
       pad(ctx: AccountContext, token: string, length: number) {

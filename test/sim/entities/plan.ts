@@ -6,7 +6,7 @@ import { withMoves } from '../../../src/testing/simulator/plans/moving.js'
 import { healthyLink } from '../../../src/testing/simulator/world/network.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 
-/** What a seed decides before its run. Times are in milliseconds. */
+/** The parameters of one simulation, derived from its seed. Times are in milliseconds. */
 export interface EntityPlan {
   /** Nodes and their faults. Its `healedMs` also ends the faults of hosts. */
   readonly store: FaultPlan
@@ -16,16 +16,16 @@ export interface EntityPlan {
   /** One host is paused for more than a minute. */
   readonly isLong: boolean
   readonly deploys: boolean
-  /** The run goes on until memory and wake rows must be empty. */
-  readonly drains: boolean
-  readonly groups: number
-  readonly historyMs: number
+  /** Whether the run continues until all entities should be evicted and the timer index empty, to check for leaks. */
+  readonly checksForLeaks: boolean
+  readonly shards: number
+  readonly retentionMs: number
   /** Mean time between two actions of callers. */
   readonly thinkMs: number
   readonly limits: Partial<Record<AppLimitName, number>>
 }
 
-/** These are met by the simulation of workflows and consumers. */
+/** The limits that only the simulation of workflows and consumers can hit. */
 export type WorkLimitName = 'bufferedIndexEntriesMax' | 'pendingTasksMax' | 'reportsMax' | 'noWorkerMs' | 'deadLetterEntitiesMax'
 
 export const smallLimits: Readonly<Record<Exclude<AppLimitName, WorkLimitName>, readonly number[]>> = {
@@ -55,21 +55,21 @@ export const smallLimits: Readonly<Record<Exclude<AppLimitName, WorkLimitName>, 
   unpackedBytesMax: [1, 300],
 }
 
-/** With the values of production, little of what depends on these would happen in a run of seconds. */
+/** These limits are small in most runs, because a run of a few seconds would rarely reach their production values. */
 const MOSTLY_SMALL: readonly string[] = ['snapshotAfterBytes', 'idleMs', 'timerIndexPeriodMs']
 const LONG_EVERY = 40
-/** Part of the runs in which nodes join and leave. */
-const MOVING = 0.15
+/** The fraction of runs in which nodes join and leave. */
+const MEMBERSHIP_CHANGE_RATIO = 0.15
 const ACTIONS = 90
-/** The store has seeds of its own; with room in its caches a run is faster. */
-const ROOMY = {
+/** Large caches make a run faster. The store's own simulation covers small ones. */
+const LARGE_CACHES = {
   latestCacheBytes: 256 * 1024,
   writeBufferBytesMax: 256 * 1024,
   tailBytesMax: 256 * 1024,
   coldReadsInFlightMax: 64,
 }
 
-export function drawEntityPlan(seed: number): EntityPlan {
+export function randomEntityPlan(seed: number): EntityPlan {
   const random = new SeededRandom(seed).fork('entity plan')
   const isLong = seed % LONG_EVERY === 0
   const faultDurationMs = isLong ? 70_000 : random.pick([6_000, 9_000])
@@ -79,32 +79,32 @@ export function drawEntityPlan(seed: number): EntityPlan {
       .map(([name, values]) => [name, random.pick(values)]),
   )
   const hosts = random.pick(isLong ? [2] : [1, 2, 2, 3, 3])
-  // A single host keeps its groups while it repeats their commits; several fight for them if they disagree.
+  // Favor the faults that matter most: a single host must retry its commits, and several hosts compete for shards.
   const favored = hosts === 1 ? 'deaf to nodes' : random.pick(['partitioned from hosts', 'zombie'] as const)
   return {
-    store: drawStore(random.fork('store'), faultDurationMs),
+    store: randomStorePlan(random.fork('store'), faultDurationMs),
     hosts,
     hostFaults: [favored, favored, ...HOST_FAULTS.filter(() => random.chance(0.4))],
     faultGapMs: faultDurationMs / random.pick([4, 8, 16]),
     isLong,
     deploys: random.chance(0.3),
-    drains: 'idleMs' in limits && 'timerIndexPeriodMs' in limits && random.chance(0.2),
-    groups: random.pick([1, 2, 3]),
-    historyMs: random.pick([1_000, 3_000, 3_600_000]),
+    checksForLeaks: 'idleMs' in limits && 'timerIndexPeriodMs' in limits && random.chance(0.2),
+    shards: random.pick([1, 2, 3]),
+    retentionMs: random.pick([1_000, 3_000, 3_600_000]),
     thinkMs: faultDurationMs / ACTIONS / (isLong ? 2 : 1),
     limits,
   }
 }
 
-function drawStore(random: SeededRandom, untilMs: number): FaultPlan {
+function randomStorePlan(random: SeededRandom, untilMs: number): FaultPlan {
   const nodes = random.chance(0.2) ? 3 : 1
-  const drawn = randomFaultPlan(random, { nodes, ranges: 1, fromMs: 0, untilMs, tempo: 0.7 })
+  const planned = randomFaultPlan(random, { nodes, ranges: 1, fromMs: 0, untilMs, tempo: 0.7 })
   const moves = random.fork('moves')
-  const plan = moves.chance(MOVING) ? withMoves(drawn, moves) : drawn
-  // The clock of a single node is the cluster's time, which timers have to follow wherever it goes.
+  const plan = moves.chance(MEMBERSHIP_CHANGE_RATIO) ? withMoves(planned, moves) : planned
+  // A single node gets no clock faults, because its clock is the cluster time and timers would have to follow it.
   const faults = plan.faults.filter(({ kind }) => kind !== 'split' && (nodes > 1 || kind !== 'clock'))
   const quality = random.chance(0.3) ? plan.quality : { ...healthyLink, jitterMs: random.pick([0.2, 5, 15]) }
-  // The checks at the end scan all rows, for longer than a second.
+  // Use the default for this limit, because the final checks scan all rows, which takes more than a second.
   const { historyPinMsMax: _, ...limits } = plan.limits ?? {}
-  return { ...plan, faults, quality, limits, ...(random.chance(0.8) ? { limits: ROOMY, rare: {} } : {}) }
+  return { ...plan, faults, quality, limits, ...(random.chance(0.8) ? { limits: LARGE_CACHES, rare: {} } : {}) }
 }

@@ -1,17 +1,17 @@
 import { HOST_FAULTS } from '../../../src/testing/simulator/hosts/host-faults.js'
-import { drawEntityPlan, smallLimits } from './plan.js'
+import { randomEntityPlan, smallLimits } from './plan.js'
 import { runSuite } from './suite.js'
 
 await runSuite({
   name: 'entities',
-  planOf: drawEntityPlan,
+  planOf: randomEntityPlan,
   limits: Object.keys(smallLimits),
-  figures: ['replies', 'commits', 'takeovers'],
-  demanded: [
+  printedCounts: ['replies', 'commits', 'takeovers'],
+  requiredEvents: [
     ...[...HOST_FAULTS, 'pause of a minute'].map((kind) => `fault: ${kind}`),
     'replicas on nodes that joined',
     ...['faults of nodes', 'splits', 'joins', 'leaves', 'deploys', 'takeovers', 'checks for leaks'],
-    ...['replies', 'refusals', 'timers', 'messages', 'updates', 'patches', 'commits trimmed'],
+    ...['replies', 'rejections', 'timers', 'messages', 'updates', 'patches', 'commits trimmed'],
     ...['COMMAND_FAILED', 'OUTCOME_UNKNOWN', 'OVERLOADED', 'SUSPENDED', 'TOO_LARGE', 'COMPACTED'],
   ],
 })

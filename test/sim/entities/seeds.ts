@@ -1,6 +1,6 @@
 const upTo = (count: number): readonly number[] => Array.from({ length: count }, (_, at) => 1 + at)
 
-/** The simulations with hosts, and their seeds of every full build: each list takes less than a minute on two cores. */
+/** The simulations that include hosts, with their fixed CI seeds. Each list takes less than a minute on two cores. */
 export const suites = {
   entities: { seeds: upTo(80), program: new URL('./worker.js', import.meta.url) },
   workflows: { seeds: upTo(60), program: new URL('../workflows/worker.js', import.meta.url) },

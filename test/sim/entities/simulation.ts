@@ -4,14 +4,14 @@ import { readAppRegistry } from '../../../src/app/host/routing/directory.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'
 import { SimHosts } from '../../../src/testing/simulator/hosts/hosts.js'
-import { auditLogs, auditMessages, owedIn } from './audit.js'
+import { auditLogs, auditMessages, pendingWorkIn } from './audit.js'
 import { Callers } from './callers.js'
-import { Fleet, type Model } from './fleet.js'
+import { Fleet, type SimulatedWorkload } from './fleet.js'
 import { Ledger } from './ledger.js'
 import { ACCOUNTS, APP, definitionsOf, ON_PURPOSE } from './model.js'
-import { drawEntityPlan, type EntityPlan } from './plan.js'
+import { randomEntityPlan, type EntityPlan } from './plan.js'
 import { Watcher } from './watcher.js'
-import { drawAccount, World } from './world.js'
+import { randomAccount, World } from './world.js'
 
 export interface EntityJob {
   readonly seed: number
@@ -22,7 +22,7 @@ export interface EntityJob {
 export interface EntityOutcome {
   readonly seed: number
   readonly hash: string
-  /** The first one; null: there was none. */
+  /** The first violation found, or null. */
   readonly violation: string | null
   readonly virtualMs: number
   readonly counts: Readonly<Record<string, number>>
@@ -30,29 +30,34 @@ export interface EntityOutcome {
   readonly lastEvents: readonly string[]
 }
 
-/** By then nothing may be owed. Less than the wake period of production, which must not be needed for that. */
-const REST_MS = 30_000
-/** A poll that was left behind ends after ten seconds, and its feed after ten more. */
+/**
+ * All pending work must finish within this time. It is shorter than the production timer index period, because recovery
+ * must not depend on the periodic scan.
+ */
+const SETTLE_MS = 30_000
+/** An abandoned poll ends after ten seconds, and its feed after ten more. */
 const DRAINED_MS = 30_000
 /** A host counts the arguments of a view until 10 s after its last watcher. */
 const FEED_KEPT_MS = 13_000
 const RUN_MS_MAX = 400_000
-const EXPECTED_LINES = [new RegExp(`^error: .*(${ON_PURPOSE}|would take \\d+ bytes|is parked after)`)]
-/** What the first request after a time of rest finds, itself included where it counts. */
-const AMOUNTS_AT_REST = { callerCallsMax: 1, callerBytesMax: 0, hostBytesMax: 0, watchersMax: 1, shardCallsMax: 0 }
+const EXPECTED_LINES = [new RegExp(`^error: .*(${ON_PURPOSE}|would take \\d+ bytes|is suspended after)`)]
+/** The amounts that the first request to an idle app should compare with each limit. Some include that request. */
+const IDLE_AMOUNTS = { callerCallsMax: 1, callerBytesMax: 0, hostBytesMax: 0, watchersMax: 1, shardCallsMax: 0 }
 
-/** Runs entities under faults of hosts and nodes, heals all, and checks. What it finds is in `violation`. */
+/**
+ * Runs entities under host and node faults, heals the faults, and checks all guarantees. See `violation` in the result.
+ */
 export function simulateEntities(job: EntityJob): Promise<EntityOutcome> {
-  return simulateApp(job, drawEntityPlan(job.seed), (world) => {
-    const runs = definitionsOf.bind(null, world.plan)
-    return { runs, drawEntity: drawAccount, run: (fleet) => new Run(world, fleet).run() }
+  return simulateApp(job, randomEntityPlan(job.seed), (world) => {
+    const definitions = definitionsOf.bind(null, world.plan)
+    return { definitions, randomEntity: randomAccount, run: (fleet) => new Run(world, fleet).run() }
   })
 }
 
 export async function simulateApp(
   { seed, keepEvents = 0 }: EntityJob,
   plan: EntityPlan,
-  modelOf: (world: World) => Model & { run(fleet: Fleet): Promise<void> },
+  modelOf: (world: World) => SimulatedWorkload & { run(fleet: Fleet): Promise<void> },
 ): Promise<EntityOutcome> {
   const cluster = new SimCluster({ ...plan.store, seed, keepEvents })
   const world = new World(plan, new SimHosts(cluster))
@@ -61,8 +66,8 @@ export async function simulateApp(
   await cluster.start()
   await cluster.run(() => model.run(fleet), RUN_MS_MAX).catch((error) => cluster.report(error.stack))
   const { trace, violations, nowMs } = cluster
-  const figures = { virtualMs: nowMs, counts: world.counts, limitsHit: fleet.limitsHit }
-  return { seed, hash: trace.hash, violation: violations[0] ?? null, ...figures, lastEvents: trace.last }
+  const stats = { virtualMs: nowMs, counts: world.counts, limitsHit: fleet.limitsHit }
+  return { seed, hash: trace.hash, violation: violations[0] ?? null, ...stats, lastEvents: trace.last }
 }
 
 class Run {
@@ -77,7 +82,7 @@ class Run {
     this.#fleet = fleet
     this.#db = world.cluster.client()
     this.#callers = new Callers(world)
-    this.#watchers = (['values', 'patches', 'events'] as const).map((as) => new Watcher(world, as))
+    this.#watchers = (['values', 'patches', 'events'] as const).map((mode) => new Watcher(world, mode))
   }
 
   async run(): Promise<void> {
@@ -87,42 +92,45 @@ class Run {
     for (const watcher of this.#watchers) world.spawn(watcher.run(app, watching.signal))
     world.spawn(this.#callers.run())
     await this.#fleet.run(this.#db)
-    await this.#fleet.thinOut()
-    await this.#comeToRest(app)
+    await this.#fleet.stopSomeHosts()
+    await this.#settleAndAudit(app)
     watching.abort()
-    if (world.plan.drains) await this.#checkDrained(app)
-    await Promise.all(ACCOUNTS.map((kind) => app.entity(kind, '0').withOptions({ timeout: REST_MS }).query('shown')))
+    if (world.plan.checksForLeaks) await this.#checkForLeaks(app)
+    await Promise.all(ACCOUNTS.map((type) => app.entity(type, '0').withOptions({ timeout: SETTLE_MS }).query('shown')))
     await this.#fleet.finish(this.#db, EXPECTED_LINES)
   }
 
-  /** It looks into the store from outside: a request would wake the entities that have to wake by themselves. */
-  async #comeToRest(app: SimHost): Promise<void> {
+  /**
+   * Waits until no work is pending, then audits. It inspects the store directly, because a request would load entities
+   * that are supposed to be loaded by their timers.
+   */
+  async #settleAndAudit(app: SimHost): Promise<void> {
     const world = this.#world
-    const untilMs = world.cluster.nowMs + REST_MS
+    const untilMs = world.cluster.nowMs + SETTLE_MS
     for (let pauseMs = 1_500; ; pauseMs += 250) {
       await world.sleep(pauseMs)
       const ledger = new Ledger(world.cluster)
-      const unrest = [
+      const outstanding = [
         ...(this.#callers.isWaiting ? ['a call has not ended'] : []),
-        ...ledger.parked.map(({ shard, id }) => `${shard[1]}/${id} is parked`),
-        ...owedIn(ledger),
+        ...ledger.suspended.map(({ shard, id }) => `${shard[1]}/${id} is suspended`),
+        ...pendingWorkIn(ledger),
         ...this.#watchers.flatMap((watcher) => [...watcher.lag(ledger)]),
       ]
-      if (unrest.length === 0 || world.cluster.nowMs > untilMs) return this.#audit(ledger, unrest)
-      // Tried again in the next round.
-      for (const { shard, id } of ledger.parked) app.resumeEntity(shard[1], id).catch(() => {})
+      if (outstanding.length === 0 || world.cluster.nowMs > untilMs) return this.#audit(ledger, outstanding)
+      // A failed resume is retried in the next round.
+      for (const { shard, id } of ledger.suspended) app.resumeEntity(shard[1], id).catch(() => {})
     }
   }
 
-  #audit(ledger: Ledger, unrest: readonly string[]): void {
+  #audit(ledger: Ledger, outstanding: readonly string[]): void {
     const world = this.#world
     world.report(auditLogs(ledger, world.plan))
     world.report(this.#callers.audit(ledger))
     for (const watcher of this.#watchers) world.report(watcher.audit(ledger))
-    world.report(unrest.map((what) => `${REST_MS} ms after the last fault ${what}`))
+    world.report(outstanding.map((what) => `${SETTLE_MS} ms after the last fault ${what}`))
     world.report(auditMessages(ledger))
-    world.count('messages set aside', ledger.aside.size)
-    for (const heads of ledger.heads) world.count('takeovers', new Set(heads.map(({ claimId }) => claimId)).size - 1)
+    world.count('messages dead-lettered', ledger.deadLetters.size)
+    for (const shardRecords of ledger.shardRecords) world.count('takeovers', new Set(shardRecords.map(({ claimId }) => claimId)).size - 1)
     for (const { fired, settled, trimmedMs } of [...ledger.logs.values()].flatMap(({ commits }) => commits)) {
       world.count('commits')
       if (fired !== undefined) world.count('timers')
@@ -131,25 +139,25 @@ class Run {
     }
   }
 
-  async #checkDrained(app: SimHost): Promise<void> {
+  async #checkForLeaks(app: SimHost): Promise<void> {
     const world = this.#world
     await world.sleep(DRAINED_MS)
     world.count('checks for leaks')
-    world.report(new Ledger(world.cluster).waking.map((name) => `at rest ${name} keeps its wake row`))
+    world.report(new Ledger(world.cluster).inTimerIndex.map((name) => `the idle entity ${name} still has a timer index entry`))
     const { hosts } = await readAppRegistry(this.#db, APP)
     for (const { place, host } of world.hosts.all.filter(({ state, host }) => state === 'up' && host !== null)) {
-      const residents = hosts.get(host!)?.activations
-      if (residents !== 0) world.cluster.report(`at rest ${place} keeps ${residents} entities in memory`)
+      const activations = hosts.get(host!)?.activations
+      if (activations !== 0) world.cluster.report(`while idle, ${place} keeps ${activations} entities in memory`)
     }
     this.#fleet.peaks.clear()
-    for (const handle of ACCOUNTS.flatMap((kind) => ['0', '1', '2'].map((id) => app.entity(kind, id)))) {
+    for (const handle of ACCOUNTS.flatMap((type) => ['0', '1', '2'].map((id) => app.entity(type, id)))) {
       await handle.query('shown')
       for await (const _ of handle.watch({ view: ['shown'] })) break
       await world.sleep(FEED_KEPT_MS)
     }
-    for (const [limit, amount] of Object.entries(AMOUNTS_AT_REST)) {
+    for (const [limit, amount] of Object.entries(IDLE_AMOUNTS)) {
       const peak = this.#fleet.peaks.get(limit as AppLimitName) ?? 0
-      if (peak !== amount) world.cluster.report(`at rest ${peak} is counted against ${limit}, not ${amount}`)
+      if (peak !== amount) world.cluster.report(`while idle, ${peak} is counted against ${limit}, not ${amount}`)
     }
   }
 }

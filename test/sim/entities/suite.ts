@@ -12,11 +12,13 @@ import type { EntityJob, EntityOutcome } from './simulation.js'
 interface Suite {
   readonly name: SuiteName
   planOf(seed: number): EntityPlan
-  /** The limits that the fixed list must meet, and what else must happen in it, or its checks would prove nothing. */
+  /**
+   * The CI seeds must hit each of these limits and produce each of `requiredEvents`, or the checks would prove little.
+   */
   readonly limits: readonly string[]
-  readonly demanded: readonly string[]
+  readonly requiredEvents: readonly string[]
   /** The counts that are printed for each seed. */
-  readonly figures: readonly string[]
+  readonly printedCounts: readonly string[]
 }
 
 const usageOf = (
@@ -26,7 +28,7 @@ const usageOf = (
   --seed N       run one seed (default 1)
   --seeds COUNT  run this many seeds
   --from SEED    the first of them (default 1)
-  --moves        only seeds with random orders, drains, and nodes that join and leave
+  --moves        only seeds with random placement operations, drains, and nodes that join and leave
   --ci           run the fixed list of every build, which must reach every limit and have every fault
   --jobs N       number of processes (default: one per core)
   --verbose      print the plan of each run, its faults, and what its hosts logged`
@@ -69,21 +71,21 @@ async function main(suite: Suite): Promise<number> {
     },
   })
   const counts = totals(outcomes.map((outcome) => outcome.counts))
-  const met = totals(outcomes.map(({ limitsHit }) => limitsHit))
+  const hits = totals(outcomes.map(({ limitsHit }) => limitsHit))
   const row = (name: string, times: unknown) => `${name.padEnd(20)}${String(times).padStart(9)}`
   console.log(totalsText(counts))
   if (seeds.length > 1) {
-    console.log([row('limit', 'times met'), ...suite.limits.map((name) => row(name, met.get(name) ?? 0))].join('\n'))
+    console.log([row('limit', 'times hit'), ...suite.limits.map((name) => row(name, hits.get(name) ?? 0))].join('\n'))
   }
-  const lacks = values.ci
-    ? [...suite.limits, ...suite.demanded].filter((name) => (met.get(name) ?? counts.get(name) ?? 0) === 0)
+  const missing = values.ci
+    ? [...suite.limits, ...suite.requiredEvents].filter((name) => (hits.get(name) ?? counts.get(name) ?? 0) === 0)
     : []
-  for (const name of lacks) console.log(`FAILED no seed met ${name}`)
+  for (const name of missing) console.log(`FAILED no seed hit ${name}`)
   const failed = outcomes.filter(({ violation }) => violation !== null).length
   console.log(
     `${seeds.length} seeds of ${suite.name}, ${failed} failed; ${Math.round((performance.now() - began) / 1000)} s`,
   )
-  return failed + lacks.length > 0 ? 1 : 0
+  return failed + missing.length > 0 ? 1 : 0
 }
 
 function show(suite: Suite, { seed, hash, violation, virtualMs, counts, lastEvents }: EntityOutcome): void {
@@ -92,8 +94,8 @@ function show(suite: Suite, { seed, hash, violation, virtualMs, counts, lastEven
     const events = lastEvents.filter((line) => /^ *[\d.]+ (host|plan) (?!.* frame )/.test(line))
     console.log([JSON.stringify(plan), describePlan(store), ...events].join('\n'))
   }
-  const figures = suite.figures.map((name) => `${counts[name] ?? 0} ${name}`).join(', ')
-  const line = `seed ${seed} ${hash} ${figures}, ${(virtualMs / 1000).toFixed(1)} virtual s`
+  const stats = suite.printedCounts.map((name) => `${counts[name] ?? 0} ${name}`).join(', ')
+  const line = `seed ${seed} ${hash} ${stats}, ${(virtualMs / 1000).toFixed(1)} virtual s`
   if (violation === null) console.log(`ok     ${line}`)
   else console.log(`FAILED ${line}\n${violation}\nreplay: npm run sim -- ${suite.name} --seed ${seed} --verbose`)
 }

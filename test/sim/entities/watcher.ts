@@ -6,9 +6,9 @@ import type { SeededRandom } from '../../../src/testing/simulator/world/random.j
 import { isExpected } from './callers.js'
 import type { Ledger } from './ledger.js'
 import { OPENING_BALANCE, views } from './model.js'
-import { drawAccount, type World } from './world.js'
+import { randomAccount, type World } from './world.js'
 
-type Form = 'values' | 'patches' | 'events'
+type WatchMode = 'values' | 'patches' | 'events'
 
 interface Update {
   readonly revision: number
@@ -23,33 +23,33 @@ export class Watcher {
   readonly #random: SeededRandom
   readonly #target: EntityAddress
   readonly #name: string
-  readonly #as: Form
+  readonly #mode: WatchMode
   readonly #view: keyof typeof views
   readonly #seen: { readonly after: number; readonly revision: number; readonly value: unknown }[] = []
-  /** The commits after which it was told that the log is trimmed. */
-  readonly #floors: number[] = []
+  /** The revisions after which the watcher received a COMPACTED error. */
+  readonly #compactedAfter: number[] = []
   #from: number | undefined
 
-  constructor(world: World, as: Form) {
+  constructor(world: World, mode: WatchMode) {
     this.#world = world
-    this.#random = world.cluster.random.fork(`watcher of ${as}`)
-    this.#target = drawAccount(this.#random)
+    this.#random = world.cluster.random.fork(`watcher of ${mode}`)
+    this.#target = randomAccount(this.#random)
     this.#name = `${this.#target.type}/${this.#target.id}`
-    this.#as = as
+    this.#mode = mode
     this.#view = this.#random.chance(0.2) ? 'has' : 'shown'
-    this.#from = as === 'events' ? 0 : undefined
+    this.#from = mode === 'events' ? 0 : undefined
   }
 
   async run(app: App, signal: AbortSignal): Promise<void> {
     const handle = app.entity(this.#target.type, this.#target.id)
-    const what = this.#as === 'events' ? {} : { view: [this.#view, OPENING_BALANCE] }
+    const what = this.#mode === 'events' ? {} : { view: [this.#view, OPENING_BALANCE] }
     while (!signal.aborted) {
       try {
-        if (this.#floors.includes(this.#from ?? -1)) this.#from = (await handle.stateAt()).revision
-        await this.#read(handle.watch({ ...what, mode: this.#as, from: this.#from, signal } as never))
+        if (this.#compactedAfter.includes(this.#from ?? -1)) this.#from = (await handle.stateAt()).revision
+        await this.#read(handle.watch({ ...what, mode: this.#mode, from: this.#from, signal } as never))
       } catch (error) {
         if (!isExpected(error)) throw error
-        if (error.code === 'COMPACTED') this.#floors.push(this.#from!)
+        if (error.code === 'COMPACTED') this.#compactedAfter.push(this.#from!)
         this.#world.count(error.code)
       }
       await this.#world.sleep(this.#random.between(50, 500))
@@ -58,26 +58,26 @@ export class Watcher {
 
   *audit(ledger: Ledger): Generator<string> {
     const commits = ledger.commitsOf(this.#name)
-    const who = `the watcher of ${this.#as} of ${this.#name}`
+    const who = `the watcher of ${this.#mode} of ${this.#name}`
     for (const { after, revision, value } of this.#seen) {
-      const skips = this.#as === 'events' && commits.slice(after, revision - 1).some(({ events }) => events !== undefined)
+      const skips = this.#mode === 'events' && commits.slice(after, revision - 1).some(({ events }) => events !== undefined)
       if (revision <= after || skips) yield `${who} got commit ${revision} after ${after}`
       if (!isDeepStrictEqual(value, this.#valueAt(ledger, revision)))
         yield `${who} got ${JSON.stringify(value)} for commit ${revision}`
     }
-    for (const after of this.#floors) {
+    for (const after of this.#compactedAfter) {
       if (!Number.isFinite(commits[after]?.trimmedMs)) yield `${who} was denied commit ${after + 1}, which is kept`
     }
   }
 
-  /** Yields a line if it does not have the present yet. */
+  /** Yields a line if the watcher has not caught up yet. */
   *lag(ledger: Ledger): Generator<string> {
     const commits = ledger.commitsOf(this.#name)
     const isBehind =
-      this.#as === 'events'
+      this.#mode === 'events'
         ? commits.slice(this.#from).some(({ events }) => events !== undefined)
         : !isDeepStrictEqual(this.#seen.at(-1)?.value, this.#valueAt(ledger, commits.length))
-    if (isBehind) yield `the watcher of ${this.#as} of ${this.#name} is at commit ${this.#from} of ${commits.length}`
+    if (isBehind) yield `the watcher of ${this.#mode} of ${this.#name} is at commit ${this.#from} of ${commits.length}`
   }
 
   async #read(updates: AsyncIterable<Update>): Promise<void> {
@@ -93,7 +93,7 @@ export class Watcher {
   }
 
   #valueAt(ledger: Ledger, revision: number): unknown {
-    if (this.#as === 'events') return ledger.commitsOf(this.#name)[revision - 1]?.events
+    if (this.#mode === 'events') return ledger.commitsOf(this.#name)[revision - 1]?.events
     const shown = ledger.shownBy(this.#name)[revision]
     return shown && views[this.#view]({ shown }, OPENING_BALANCE)
   }

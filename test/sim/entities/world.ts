@@ -5,12 +5,12 @@ import type { SeededRandom } from '../../../src/testing/simulator/world/random.j
 import { ACCOUNTS } from './model.js'
 import type { EntityPlan } from './plan.js'
 
-/** What the parts of a run share. */
+/** The state shared by all components of one simulation. */
 export class World {
   readonly plan: EntityPlan
   readonly cluster: SimCluster
   readonly hosts: SimHosts
-  /** How often each thing has happened. */
+  /** Event counters, by name. */
   readonly counts: Record<string, number> = {}
   isHealed = false
 
@@ -28,7 +28,7 @@ export class World {
     return new Promise((resolve) => this.cluster.scheduler.schedule(ms, resolve, true))
   }
 
-  /** Lets a task go on beside the others. Its failure is a violation. */
+  /** Runs a task in the background, and reports its failure as a violation. */
   spawn(task: Promise<unknown>): void {
     task.catch((error) => this.cluster.report(`unexpected: ${describeBug(error)}`))
   }
@@ -38,7 +38,7 @@ export class World {
   }
 }
 
-/** A few accounts are busy; the others leave memory between their calls. */
-export function drawAccount(random: SeededRandom): { type: string; id: string } {
+/** Picks a random account. A few accounts are hot, and the others are evicted between their calls. */
+export function randomAccount(random: SeededRandom): { type: string; id: string } {
   return { type: random.pick(ACCOUNTS), id: String(random.chance(0.6) ? 0 : random.below(5)) }
 }

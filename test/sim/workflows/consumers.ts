@@ -30,7 +30,7 @@ export class ConsumerWorkload {
 
   constructor(world: World) {
     const random = world.cluster.random.fork('streams')
-    const { groups: shards } = world.plan
+    const { shards: shards } = world.plan
     const [List, Copy] = [listType('list', shards), listType('copy', 1)]
     const note = task(
       'note',

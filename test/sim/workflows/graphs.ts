@@ -46,7 +46,7 @@ export class GraphWorkload {
     const options = { timeout: '800ms', maxAttempts: 2, concurrency: this.#random.pick([1, 3, 100]) } as const
     const work = (context: TaskContext, ...args: unknown[]) => this.#work(context, args)
     this.tasks = { near: task('near', options, work), far: task('far', options, work) }
-    this.workflow = workflow('graph', { shards: world.plan.groups }, (w, graph: readonly NodeModel[]) => {
+    this.workflow = workflow('graph', { shards: world.plan.shards }, (w, graph: readonly NodeModel[]) => {
       const refs: Ref<unknown>[] = []
       for (const [at, { type, inputs }] of graph.entries()) {
         const args = inputs.map(({ from, isOptional }) => (isOptional ? w.optional(refs[from]!) : refs[from]!))

@@ -9,8 +9,8 @@ await runSuite({
   name: 'workflows',
   planOf: randomWorkflowPlan,
   limits: Object.keys(smallLimits),
-  figures: ['started', 'completed', 'consumed'],
-  demanded: [
+  printedCounts: ['started', 'completed', 'consumed'],
+  requiredEvents: [
     ...HOST_FAULTS.map((type) => `fault: ${type}`),
     'replicas on nodes that joined',
     ...['faults of nodes', 'splits', 'joins', 'leaves', 'deploys', 'erased', 'consumed', 'dead-lettered'],

@@ -1,6 +1,6 @@
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import type { Fleet } from '../entities/fleet.js'
-import { drawEntityPlan, type EntityPlan, type WorkLimitName } from '../entities/plan.js'
+import { randomEntityPlan, type EntityPlan, type WorkLimitName } from '../entities/plan.js'
 import { type EntityJob, type EntityOutcome, simulateApp } from '../entities/simulation.js'
 import type { World } from '../entities/world.js'
 import { ignoreExpectedError, GraphWorkload } from './graphs.js'
@@ -23,7 +23,7 @@ const EXPECTED_LINES = [/^(info|warn): .* failed, attempt \d/, /^warn: consumer 
  */
 export function randomWorkflowPlan(seed: number): EntityPlan {
   const random = new SeededRandom(seed).fork('workflow plan')
-  const plan = drawEntityPlan(seed)
+  const plan = randomEntityPlan(seed)
   const { rowBytesMax: _, ...shared } = plan.limits
   const own = Object.entries(smallLimits).flatMap(([name, values]) =>
     random.chance(0.3) ? [[name, random.pick(values)]] : [],
@@ -37,8 +37,8 @@ export function simulateWorkflows(job: EntityJob): Promise<EntityOutcome> {
     // With odd seeds only the worker that joins later hosts the consumer, which then has to catch up by scanning.
     const consumers = job.seed % 2 === 0 ? [streams.consumer] : []
     return {
-      runs: () => [graphs.workflow, graphs.tasks.near, streams.hosted, ...consumers],
-      drawEntity: (random) => ({ type: random.pick(['graph', 'list']), id: 'a' }),
+      definitions: () => [graphs.workflow, graphs.tasks.near, streams.hosted, ...consumers],
+      randomEntity: (random) => ({ type: random.pick(['graph', 'list']), id: 'a' }),
       run: (fleet) => run(world, fleet, graphs, streams),
     }
   })
@@ -49,10 +49,10 @@ async function run(world: World, fleet: Fleet, graphs: GraphWorkload, streams: C
   const app = await fleet.start()
   const addWorker = async () => {
     await world.sleep(world.cluster.random.fork('worker').between(0, world.plan.store.healedMs / 2))
-    await fleet.addOutsider([graphs.tasks, streams.consumer])
+    await fleet.addExtraHost([graphs.tasks, streams.consumer])
   }
   await Promise.all([fleet.run(db), addWorker(), graphs.drive(app), streams.drive(app)])
-  await fleet.thinOut()
+  await fleet.stopSomeHosts()
   const poll = (workload: GraphWorkload | ConsumerWorkload) =>
     workload.unfinishedWork(app).catch((error) => {
       ignoreExpectedError(error)

@@ -1,4 +1,4 @@
-/** What the handles of runs and of consumers share. */
+/** Helpers shared by the handles of workflow runs and consumers, which are entities with built-in commands. */
 import { invalidArgument } from '../../../common/base/arguments.js'
 import type { Holdfast } from '../../../client/types.js'
 import { type EntityDefinition, expectName, type EntityCategory, INTERNAL_CALLER } from '../../entity/definition.js'
@@ -15,15 +15,19 @@ export interface AppContext extends HandleContext {
   readonly timeoutMs: number
 }
 
-/** `of`: a definition, or its name. */
+/** Returns the type name of a workflow or consumer, given its definition or its name. */
 export function builtInTypeName(category: EntityCategory, definition: unknown): string {
   if ((definition as EntityDefinition | null)?.category === category) return (definition as EntityDefinition).type
-  if (typeof definition !== 'string') throw invalidArgument(`the ${category}`, definition, `what ${category}() returns, or its name`)
+  if (typeof definition !== 'string') throw invalidArgument(`the ${category}`, definition, `the result of ${category}(), or its name`)
   expectName(`the name of the ${category}`, definition)
   return definition
 }
 
-/** @throws HoldfastError INVALID_ARGUMENT, unless a host has run the kind as this type. */
+/**
+ * Looks up the registration of a type.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if no host has registered the type in this category.
+ */
 export async function requireEntityType(
   { directory }: AppContext,
   category: EntityCategory,
@@ -33,10 +37,11 @@ export async function requireEntityType(
   const stored = directory.entityTypes.get(type)
   if (stored?.category === category) return { app: directory.app, type, ...stored }
   const known = [...directory.entityTypes].filter(([, row]) => row.category === category).map(([name]) => name)
-  const expected = `one that a host has had in open(db, { app: '${directory.app}', runs })`
+  const expected = `one that a host of the app ${directory.app} has passed to createApp()`
   throw invalidArgument(`the ${category}`, type, `${expected}: ${known.join(', ') || 'there is none yet'}`)
 }
 
+/** Calls a built-in command of a workflow run or consumer partition. The arguments may be encoded already. */
 export async function callBuiltIn(
   context: AppContext,
   target: EntityAddress & { readonly category: EntityCategory; readonly createsEntity?: boolean },
@@ -45,7 +50,7 @@ export async function callBuiltIn(
 ): Promise<unknown> {
   const { category, type, createsEntity } = target
   const args = values instanceof Uint8Array ? values : encodeChecked('the data', values, context.limits)
-  // An entity may have a command of the same name.
+  // Check the category first, because an ordinary entity type could have a command with the same name.
   if (context.directory.entityTypes.get(type)?.category !== category) await requireEntityType(context, category, type)
   const call = { id: context.newCallId(), issuedAt: context.nowMs(), name, caller: INTERNAL_CALLER, args }
   return context.requests.call(target, createsEntity ? { ...call, createsEntity } : call, context.timeoutMs)

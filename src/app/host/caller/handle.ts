@@ -9,7 +9,7 @@ import { type AnyWatchOptions, type WatchContext, watch } from './watch.js'
 
 export interface HandleContext extends WatchContext {
   nowMs(): number
-  /** Never the same twice, in any process. */
+  /** Returns an id that is unique across all processes. */
   newCallId(): string
 }
 
@@ -22,7 +22,10 @@ export interface HandleSettings {
 
 const NO_ARGUMENTS = new Uint8Array(encode([]))
 
-/** Implements `Handle`. Any name that it lacks is a command, so callers need no definition at run time. */
+/**
+ * Implements `Handle`. A proxy in the prototype chain treats every unknown property as a command, so callers do not
+ * need the entity's definition at run time.
+ */
 export class EntityHandle {
   readonly #context: HandleContext
   readonly #target: EntityAddress
@@ -96,11 +99,11 @@ export class EntityHandle {
       const context = this.#context
       const { caller, timeoutMs, key } = this.#settings
       const nowMs = context.nowMs()
-      // Its host would put off the call, and with it all that this app makes to the entity.
+      // The host would defer a call from the future, and so block all later calls from this app to the entity.
       if (key !== null && key.issuedAt > nowMs + context.limits.callTimeAheadMsMax) {
-        throw invalidArgument('the time of the idempotency key', key.issuedAt, `at most the cluster's, ${nowMs}`)
+        throw invalidArgument('the time of the idempotency key', key.issuedAt, `at most the current cluster time, ${nowMs}`)
       }
-      // No caller gets at the outcomes of another one.
+      // The id includes the caller, so that one caller cannot obtain another's outcome by reusing its key.
       const id = key === null ? context.newCallId() : `${IDEMPOTENT_CALL_PREFIX}${caller ?? ''}/${name}/${key.text}`
       const call = { id, issuedAt: key?.issuedAt ?? nowMs, name, caller, args: this.#encode(values) }
       return context.requests.call(this.#target, call, timeoutMs)
@@ -122,6 +125,6 @@ export function callTimeoutMs(timeout: unknown): number {
 function parseIdempotencyKey(text: string): HandleSettings['key'] {
   const issuedAt = /^[!-~]{1,128}@(\d{1,15})$/.exec(text)?.[1]
   if (issuedAt !== undefined) return { text, issuedAt: Number(issuedAt) }
-  const expected = "up to 128 unique ASCII characters, @, and the cluster's time before the first try in milliseconds"
+  const expected = 'TEXT@TIME: up to 128 unique ASCII characters, and the cluster time in milliseconds before the first attempt'
   throw invalidArgument('the idempotency key', text, expected)
 }

@@ -10,13 +10,14 @@ import { backoffMs } from '../timing.js'
 
 const BACKOFF = { initialMs: 4, maxMs: 250 }
 
-/** A call or query from its start to its end, over all attempts. */
+/** Tracks one call or query across all its attempts, until it completes or times out. */
 export class PendingRequest extends WheelTimer {
   isDone = false
-  /** A call whose attempt is open, and one with an earlier attempt that ended without an answer. */
+  /** Whether an attempt of this call is in flight. */
   isSent = false
+  /** Whether an earlier attempt failed in a way that leaves its outcome unknown. */
   mayHaveRun = false
-  /** How the last attempt ended. */
+  /** Why the last attempt failed. It is reported if the request times out. */
   lastFailure: Failure | null = null
   readonly bytes: number
   readonly promise: Promise<unknown>
@@ -35,14 +36,14 @@ export class PendingRequest extends WheelTimer {
   }
 
   override onDue(): void {
-    this.fail(this.lastFailure ?? { code: 'DEADLINE_EXCEEDED', message: 'no answer came before the deadline' })
+    this.fail(this.lastFailure ?? { code: 'DEADLINE_EXCEEDED', message: 'no host replied within the timeout' })
   }
 
   resolve(value: unknown): void {
     if (this.#end()) this.#resolve(value)
   }
 
-  /** Ends with an encoded `Outcome`. */
+  /** Resolves or rejects according to an encoded `Outcome`. */
   settle(outcome: Uint8Array): void {
     try {
       this.resolve(unwrapOutcome(decode<Outcome>(outcome)))
@@ -54,7 +55,7 @@ export class PendingRequest extends WheelTimer {
   fail({ code, message }: Pick<Failure, 'code' | 'message'>): void {
     if (!this.#end()) return
     if (this.isSent || this.mayHaveRun) {
-      this.#reject(new HoldfastError('OUTCOME_UNKNOWN', `the call may have run, or may still: ${message}`))
+      this.#reject(new HoldfastError('OUTCOME_UNKNOWN', `the call may have run, or may still run: ${message}`))
     } else this.#reject(new HoldfastError(code, message, { mayHaveBeenApplied: false }))
   }
 
@@ -66,7 +67,7 @@ export class PendingRequest extends WheelTimer {
   }
 }
 
-/** The open calls to one entity, in order. */
+/** The outstanding calls to one entity, oldest first. */
 interface CallQueue extends EntityAddress {
   readonly name: string
   calls: { readonly call: Call; readonly pending: PendingRequest }[]
@@ -74,8 +75,10 @@ interface CallQueue extends EntityAddress {
 }
 
 /**
- * The open requests of a caller: bounds, deadlines and retries. Calls to one entity keep their order, as they have one
- * open request at a time, which begins with the oldest of them; the others gather for the next.
+ * Sends a process's calls and queries, and handles their limits, timeouts and retries.
+ *
+ * Calls to one entity stay in order because at most one request per entity is in flight, and each request starts with
+ * the oldest outstanding call. Calls made in the meantime are batched into the next request.
  */
 export class RequestTracker {
   readonly #ports: AppPorts
@@ -93,7 +96,7 @@ export class RequestTracker {
     this.#wheel = new TimerWheel(ports.clock)
   }
 
-  /** Resolves with the reply. */
+  /** Queues a call, and resolves with the command's reply. */
   call({ type, id }: EntityAddress, original: Call, timeoutMs: number): Promise<unknown> {
     const { user } = this.#ports
     const call = user === undefined ? original : { ...original, id: userScopedCallId(original.id, user) }
@@ -112,14 +115,14 @@ export class RequestTracker {
     return pending.promise
   }
 
-  /** For requests that may be repeated freely. Ends with the reply of their outcome, or with the updates of a poll. */
+  /** Sends an idempotent request. Its promise resolves with the value of the outcome, or with the reply to a poll. */
   query(request: HostRequest, timeoutMs: number | null): PendingRequest {
     const pending = this.#admit(requestBytes(request), timeoutMs)
     this.#attempt(request, pending, 0)
     return pending
   }
 
-  /** Takes no more requests, and resolves once the open ones have ended. */
+  /** Stops accepting requests, and resolves once the outstanding ones have finished. */
   async drain(): Promise<void> {
     await new Promise<void>((resolve) => {
       this.#onDrained = resolve
@@ -135,9 +138,9 @@ export class RequestTracker {
     this.#count++
     this.#bytes += bytes
     if (this.#onDrained !== null) pending.fail({ code: 'CANCELLED', message: 'the app is closed' })
-    // Without a deadline it is the next poll of a watcher, which was admitted before.
+    // A request without a timeout is a follow-up poll of a watcher that has been admitted already.
     else if (timeoutMs === null) return pending
-    else if (isFull) pending.fail({ code: 'OVERLOADED', message: 'too many calls are open already; await some' })
+    else if (isFull) pending.fail({ code: 'OVERLOADED', message: 'too many calls are in flight; await some before making more' })
     else this.#wheel.arm(pending, clock.monotonicMs() + timeoutMs)
     return pending
   }
@@ -161,7 +164,7 @@ export class RequestTracker {
     })
   }
 
-  /** After the callers that were just answered have made their next calls. */
+  /** Sends in a microtask, so that callers that just got their replies can add their next calls to the same request. */
   #sendSoon(queue: CallQueue): void {
     if (this.#readyQueues.push(queue) > 1) return
     void Promise.resolve().then(() => {

@@ -15,12 +15,12 @@ export interface AnyWatchOptions extends WatchOptions {
 export interface WatchContext {
   readonly requests: RequestTracker
   readonly limits: AppLimits
-  /** Functions that end the polls that are open. */
+  /** One cancel function for each poll in flight. */
   readonly polls: Set<() => void>
   isClosed: boolean
 }
 
-/** Polls the owner of an entity, whichever host that is, each time the reader has taken all updates. */
+/** Implements `Handle.watch`. It long-polls the entity's current owner whenever the reader has consumed all updates. */
 export async function* watch(
   context: WatchContext,
   { type, id }: EntityAddress,
@@ -42,7 +42,7 @@ export async function* watch(
   }
 }
 
-/** Null, if the watcher is ended first. */
+/** Waits for the reply to a poll. Returns null if the signal aborts or the app closes first. */
 async function awaitPoll({ polls }: WatchContext, signal: AbortSignal | undefined, poll: PendingRequest): Promise<Success | null> {
   const end = () => poll.resolve(null)
   polls.add(end)
@@ -72,7 +72,7 @@ function expectWatchOptions(options: AnyWatchOptions): void {
   const { mode = 'values', view } = options
   if (!['values', 'patches', 'events'].includes(mode)) throw invalidArgument('mode', mode, 'values, patches or events')
   if ((mode === 'events') !== (view === undefined)) {
-    throw invalidArgument('view', view, "[name, ...arguments], or as: 'events' without a view")
+    throw invalidArgument('view', view, "[name, ...arguments], or mode: 'events' without a view")
   }
   if (view !== undefined) expectId('the name of the view', view[0])
 }

@@ -6,16 +6,19 @@ import { PendingWork } from '../../entity/pending-work.js'
 import { diff } from '../../entity/patch.js'
 import { type Commit, type EntityKey, emptySnapshotBefore, type Snapshot } from '../../entity/rows.js'
 
-/** Checks the log of one entity, oldest row first. It holds the commits since the last snapshot, and the ids of calls. */
+/**
+ * Verifies the log of one entity, whose rows must be added oldest first. It keeps only the call ids and the commits
+ * since the last snapshot in memory.
+ */
 export class LogCheck {
   readonly key: EntityKey
-  /** The last commit. */
+  /** The revision of the last commit added. */
   revision = 0
-  /** Null before the first snapshot. */
+  /** The pending work according to the rows added so far. Null before the first snapshot. */
   pending: PendingWork | null = null
-  /** Ids of the calls so far, with their commits. */
+  /** Maps each call id seen so far to the revision of its commit. */
   readonly calls = new Map<string, number>()
-  /** Those of them that were refused or failed. */
+  /** The ids of the calls that were rejected or failed. */
   readonly rejected = new Set<string>()
   readonly #definition: EntityDefinition | undefined
   readonly #report: (problem: string) => void
@@ -30,7 +33,7 @@ export class LogCheck {
     this.#report = report
   }
 
-  /** It comes before its commit. */
+  /** Adds a snapshot. It must be added just before the commit with the same revision. */
   addSnapshot(revision: number, snapshot: Snapshot): void {
     this.#expectNoSnapshot()
     this.#nextSnapshot = { revision, snapshot }
@@ -48,7 +51,7 @@ export class LogCheck {
     if (this.pending !== null) {
       const dueMs = fired === undefined ? timeMs : this.pending.timers.get(fired)
       if (dueMs === undefined || timeMs < dueMs) report(`fires the timer ${fired}, which was not due`)
-      if (settled !== undefined && !this.pending.messages.has(settled)) report(`settles ${settled}, which was not owed`)
+      if (settled !== undefined && !this.pending.messages.has(settled)) report(`settles the message ${settled}, which was not pending`)
       this.pending.apply(commit)
       this.#commits.push(commit)
     }
@@ -59,7 +62,9 @@ export class LogCheck {
     this.#nextSnapshot = null
   }
 
-  /** Returns the entity after its last commit, if there is a definition that can fold it. */
+  /**
+   * Runs the final checks. Returns the entity at its last revision, if there is a definition that can replay the log.
+   */
   finish(): EntityMachine | undefined {
     this.#expectNoSnapshot()
     if (this.#snapshot === null && this.revision > 0) this.#report('its log has no snapshot')
@@ -74,13 +79,13 @@ export class LogCheck {
     const pending = new PendingWork(snapshot)
     const comparable = ({ timers, messages, wakeAt }: PendingWork) => [Object.fromEntries(timers), [...messages.values()], wakeAt]
     if (this.pending !== null && diff(comparable(this.pending), comparable(pending)).length > 0) {
-      this.#report(`snapshot ${this.revision} does not owe what the commits before it do`)
+      this.#report(`snapshot ${this.revision}: pending timers or messages differ from those found by replaying the log`)
     }
     const state = snapshot.schemaVersion === this.#definition?.schemaVersion ? this.#replay()?.state : undefined
     const [difference] = state === undefined ? [] : diff(state, snapshot.state)
     if (difference !== undefined) {
       const causes = 'a command or view changes the state, or a reducer was changed or is not deterministic'
-      this.#report(`snapshot ${this.revision} differs from the fold of the log at ${difference.path}: ${causes}`)
+      this.#report(`snapshot ${this.revision} differs from the replayed state at ${difference.path}: ${causes}`)
     }
     this.pending = pending
     this.#snapshot = snapshot

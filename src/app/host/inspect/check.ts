@@ -11,32 +11,45 @@ import { readAppRegistry } from '../routing/directory.js'
 import { LogCheck } from './check-log.js'
 import { RunIndexCheck } from './check-run-index.js'
 
+/**
+ * The options of {@link check}. For each listed definition, snapshots are also compared with a replay of the events.
+ */
 export interface CheckOptions extends AppDefinitions {
-  /** Called for each entity, to check invariants of your own. Entities of one range are seen at the same moment. */
+  /**
+   * Called for each entity, so that you can check your own invariants. Entities in one range are read at one version.
+   */
   readonly onEntity?: ((entity: CheckedEntity) => void) | undefined
 }
 
+/** An entity as {@link check} read it from the store. */
 export interface CheckedEntity {
+  /** The name of the entity type. */
   readonly type: string
+  /** The entity's id. */
   readonly id: string
-  /** Its last commit. */
+  /** The revision of the entity's last commit. */
   readonly revision: number
-  /** Undefined without its definition. */
+  /** The current state, or undefined if the entity's definition was not passed to `check`. */
   readonly state: unknown
-  /** The messages that it owes. The receiver may have run one already: then its `id` is among that one's `calls`. */
+  /** The messages in the entity's outbox. If a receiver has already run one, its `id` is in that receiver's `calls`. */
   readonly messages: readonly (Message & { readonly id: string })[]
-  /** The ids of the calls in its history, with the numbers of their commits. */
+  /** Maps the id of each call in the retained history to the revision of its commit. */
   readonly calls: ReadonlyMap<string, number>
-  /** The ids among `calls` that were refused or failed, and so changed nothing. */
+  /** The ids in `calls` that were rejected or failed, and so changed nothing. */
   readonly rejected: ReadonlySet<string>
 }
 
+/** The findings of {@link check}. */
 export interface CheckResult {
+  /** The number of entities checked, including workflow runs and consumer partitions. */
   entities: number
+  /** The number of commits checked. */
   commits: number
-  /** Rows that contradict each other; the first thousand. */
+  /** Inconsistencies in the stored data. At most 1,000 are listed. */
   readonly problems: string[]
-  /** What waits for a person: parked entities, stuck runs and messages, and what was set aside; the first thousand. */
+  /**
+   * What needs an operator: suspended entities, stuck runs and messages, and dead letters. At most 1,000 are listed.
+   */
   readonly warnings: string[]
 }
 
@@ -44,9 +57,17 @@ const LINES_MAX = 1_000
 const STUCK_MS = 20_000
 
 /**
- * Checks the rows of an app, also while it runs: logs without gaps, no call twice, no timer early or twice, snapshots
- * that match their logs, a wake row for all that is owed, indexes and counts that match the runs. Reads the whole history.
- * @throws HoldfastError INVALID_ARGUMENT, if there is no such app.
+ * Verifies the stored data of an app, which may be running. It reads all retained history and checks that:
+ * - logs have no gaps, no call ran twice, and no timer fired early or twice;
+ * - snapshots match their logs;
+ * - the timer index covers all pending timers and messages;
+ * - the run indexes and counts match the runs.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if there is no such app.
+ * @example
+ * ```ts
+ * const { problems } = await check(db, 'site', { entities: [Counter] })
+ * ```
  */
 export async function check(db: Holdfast, app: string, options: CheckOptions = {}): Promise<CheckResult> {
   expectName('app', app)
@@ -57,7 +78,7 @@ export async function check(db: Holdfast, app: string, options: CheckOptions = {
   if (entityTypes.size === 0) throw invalidArgument('app', app, 'the name of an app that a host has opened')
   const result: CheckResult = { entities: 0, commits: 0, problems: [], warnings: [] }
   let shard = null as ShardCheck | null
-  // A group lies in one range, so a scan sees it at one moment. Numbers sort after all names of kinds.
+  // A shard lies in one range, so the scan reads it at a single version.
   for await (const row of db.scan({ start: [[APP_KEY_TAG, app, '']], end: [[APP_KEY_TAG, app, -Number.MAX_VALUE]], reverse: true })) {
     const key = shardOfRow(row.key as RowKey)
     const [, type, number] = key
@@ -76,13 +97,15 @@ export async function check(db: Holdfast, app: string, options: CheckOptions = {
 
 interface CheckContext extends Pick<CheckOptions, 'onEntity'> {
   readonly shards: number
-  /** When a host last reported. */
+  /** The time of the latest host heartbeat. */
   readonly nowMs: number
   readonly definition: EntityDefinition | undefined
   readonly result: CheckResult
 }
 
-/** Takes the rows of a group in descending order: indexes, then each log from its oldest row, then the head. */
+/**
+ * Verifies one shard. Rows arrive in descending key order: indexes, each log from oldest to newest, the shard record.
+ */
 class ShardCheck {
   readonly key: ShardKey
   readonly #context: CheckContext
@@ -105,7 +128,7 @@ class ShardCheck {
     try {
       if (id === undefined) [this.#record, this.#recordVersion] = [value as ShardRecord, version]
       else if (typeof id !== 'string') this.#addIndexRow((id as [ShardIndex])[0], rest, value)
-      else if (rest.length === 0) this.#report('warnings', id, `parked: ${(value as Suspension).reason}`)
+      else if (rest.length === 0) this.#report('warnings', id, `suspended: ${(value as Suspension).reason}`)
       else this.#addLogRow(id, rest, value, version)
     } catch (error) {
       this.#report('problems', String(id), `the row ${rest.join()} is malformed: ${messageOf(error)}`)
@@ -115,9 +138,9 @@ class ShardCheck {
   finish(): void {
     this.#finishLog()
     for (const id of new Set([...this.#listed, ...this.#timerIndex.keys()])) this.#report('problems', id, 'it has no log')
-    for (const problem of this.#runIndexes.finish(this.#record)) this.#report('problems', '*', `group ${this.key[2]} ${problem}`)
+    for (const problem of this.#runIndexes.finish(this.#record)) this.#report('problems', '*', `shard ${this.key[2]} ${problem}`)
     if (this.#newestVersion > this.#recordVersion) {
-      this.#report('problems', '*', `group ${this.key[2]} has rows that were written without its head`)
+      this.#report('problems', '*', `shard ${this.key[2]} has rows that were written without updating the shard record`)
     }
   }
 
@@ -125,13 +148,13 @@ class ShardCheck {
     const id = rest[index === 'timers' ? 1 : 0] as string
     if (index === 'all') this.#listed.add(id)
     else if (index === 'status' || index === 'busy') this.#runIndexes.found([index, ...rest])
-    else if (index === 'failedCommits') this.#report('warnings', '*', `commit ${rest[1]} of ${id} is set aside`)
+    else if (index === 'failedCommits') this.#report('warnings', '*', `commit ${rest[1]} of ${id} is dead-lettered`)
     else if (index === 'timers') {
-      if (this.#timerIndex.has(id)) this.#report('problems', id, 'it has two wake rows')
+      if (this.#timerIndex.has(id)) this.#report('problems', id, 'it has two timer index entries')
       this.#timerIndex.set(id, rest[0] as number)
     } else if (index === 'deadLetters') {
       const { message, outcome } = value as DeadLetterMessage
-      this.#report('warnings', id, `${describe(message)} was set aside: ${Object.values(outcome).join(': ')}`)
+      this.#report('warnings', id, `${describe(message)} was dead-lettered: ${Object.values(outcome).join(': ')}`)
     }
   }
 
@@ -156,12 +179,12 @@ class ShardCheck {
     const wakeAt = this.#timerIndex.get(id) ?? null
     const firstMs = pending?.requiredWakeAt(1) ?? null
     this.#timerIndex.delete(id)
-    if (shardNumber(id, shards) !== this.key[2]) report(`it does not belong in group ${this.key[2]}`)
+    if (shardNumber(id, shards) !== this.key[2]) report(`it does not belong in shard ${this.key[2]}`)
     if (listing?.status === 'stuck') this.#report('warnings', id, 'the run is stuck')
     if (listing !== null) this.#runIndexes.expect(id, listing)
     else if (!this.#listed.delete(id)) report('it is missing from the index')
-    if (firstMs !== null && (wakeAt === null || wakeAt > firstMs)) report('no wake row comes before what it owes')
-    else if (pending !== null && wakeAt !== pending.wakeAt) report(`its wake row is at ${wakeAt}, but by its log at ${pending.wakeAt}`)
+    if (firstMs !== null && (wakeAt === null || wakeAt > firstMs)) report('its timer index entry is missing, or later than its pending work')
+    else if (pending !== null && wakeAt !== pending.wakeAt) report(`its timer index entry is at ${wakeAt}, but its log says ${pending.wakeAt}`)
     const [oldest] = pending?.messages.values() ?? []
     if (oldest !== undefined && this.#context.nowMs - oldest.issuedAt > STUCK_MS) {
       this.#report('warnings', id, `${describe(oldest)} is not delivered yet; the log of its host says why`)

@@ -8,13 +8,14 @@ export interface StoredEntityType {
   readonly shards: number
 }
 
+/** Lists the registered entity types, workflows and consumers of the given apps. */
 export async function readEntityTypes(db: Holdfast, apps: readonly string[]): Promise<(StoredEntityType & EntityTypeRow)[]> {
   const ofApp = async (app: string) =>
     [...(await readAppRegistry(db, app)).entityTypes].map(([type, row]) => ({ app, type, ...row }))
   return (await Promise.all(apps.map(ofApp))).flat()
 }
 
-/** `seenMs`: the age of its last report at `nowMs`. */
+/** Lists the hosts of the given apps. `seenMs` is the age of a host's last heartbeat at `nowMs`. */
 export async function readHosts(db: Holdfast, apps: readonly string[], nowMs: number) {
   const ofApp = async (app: string) => {
     return [...(await readAppRegistry(db, app)).hosts].map(([host, { writtenMs, activations, ...row }]) => {
@@ -33,14 +34,16 @@ export function readShardRecords(db: Holdfast, type: StoredEntityType): Promise<
   return db.getMany<ShardRecord>(shardsOf(type).map(keys.shardRecord))
 }
 
-/** The names of the apps that hosts have opened. */
+/** Lists the names of all apps that have ever had a host. */
 export async function readApps(db: Holdfast): Promise<string[]> {
   const names: string[] = []
   for await (const { key } of db.scan({ prefix: keys.apps(), keysOnly: true })) names.push((key as RowKey)[1] as string)
   return names
 }
 
-/** The ids of the entities of a kind, or of the parked ones, group by group; `after` continues behind one. */
+/**
+ * Yields the ids of all entities of a type, or of the suspended ones, shard by shard. `after` resumes after that id.
+ */
 export async function* entityIds(
   db: Holdfast,
   type: StoredEntityType,

@@ -16,70 +16,106 @@ import {
   type HostReply,
   type HostRequest,
   type Respond,
+  type RunRequest,
   unavailable,
 } from '../messages.js'
 import { backoffMs } from '../timing.js'
 import { FencedError } from './fence.js'
-import type { Shard } from './shard.js'
+import type { ActiveEntity, HostServices, ShardServices } from './services.js'
 import { EntityOutbox } from './outbox.js'
 import { type CallBatch, searchLog, tooOldOutcome } from './search.js'
 import { EntityWatchers } from './watchers.js'
 
-/** Pauses before a handler that failed is tried again. */
+/** The backoff before retrying a failed timer handler, `onRejected` handler or driver step. */
 const HANDLER_BACKOFF = { initialMs: 1_000, maxMs: 30_000 }
 const SEARCH_SWEEPS = 15
 const NEW_ENTITY: StoredEntity = { tail: null, snapshotAt: 0, suspension: null }
 
-/** When its rows are read. 'last': only watchers wait for it. 'none': it is known to have none. */
+/**
+ * How urgently an entity is loaded. 'last' is for watchers, and 'none' skips the read for an entity known to be new.
+ */
 export type LoadPriority = 'soon' | 'last' | 'none'
 
+/** The background work of a workflow or consumer shard, such as dispatching tasks. A driver lives for one claim. */
+export interface ShardDriver {
+  /** Called once the claim is committed. */
+  start(): void
+  /** Called when the claim ends. */
+  stop(): void
+  /** Called when an entity has been loaded, or has taken a step that is not committed yet. */
+  onChange(activation: Activation, step: Step | 'loaded'): void
+  /** Serves a workflow-specific request for a loaded entity. */
+  serve?(activation: Activation, request: RunRequest, respond: Respond): void
+  isOverloadedBy?(request: HostRequest): boolean
+  /** Called every few seconds. */
+  sweep?(nowMs: number): void
+}
+
+/** What an activation uses of its `Shard`. */
+export interface ParentShard extends ShardServices {
+  readonly host: HostServices & { readonly memory: { onUnpacked(activation: Activation): void } }
+  readonly driver: ShardDriver | null
+  readonly activations: ReadonlyMap<string, Activation>
+  readonly justCommitted: Set<Activation>
+  evict(activation: Activation, createdByMs?: number): void
+}
+
 /**
- * An entity in the memory of its group's owner. Steps are taken at once, and what they show is held back until their
- * batch is committed: replies, views, messages, updates.
+ * An entity in the memory of its shard's owner, like an activation in Orleans. It loads the entity, deduplicates calls,
+ * runs them on the `EntityMachine`, fires timers, and suspends the entity after repeated failures.
+ *
+ * Steps are applied to memory immediately. Replies, query results, messages and watch updates are held back until the
+ * steps that they depend on are committed.
  */
-export class Activation {
-  readonly shard: Shard
+export class Activation implements ActiveEntity {
+  readonly shard: ParentShard
   readonly key: EntityKey
-  /** The last commit that is acknowledged. */
+  /** The last revision that the store has acknowledged. */
   committed = 0
-  /** Monotonic time of the last sweep before which it was used; Infinity: since the last one. */
+  /**
+   * The monotonic time of the first sweep after the entity's last use. Infinity if it was used since the last sweep.
+   */
   usedMs = Number.POSITIVE_INFINITY
-  /** Whether its state stays unpacked; if not, in how many ticks it was used since the last sweep. For `Memory`. */
+  /**
+   * Whether `MemoryManager` keeps the state decoded. If not, `uses` counts the ticks that used it since the last sweep.
+   */
   staysUnpacked = false
   uses = 0
   #machine: EntityMachine | null = null
-  /** Why it can't run. */
+  /** Why the last load produced no machine, for example because the entity is suspended. */
   #loadFailure: Failure | null = null
   #isProvisionallySuspended = false
-  /** What waits for the load; null if there is none. */
+  /** The callbacks waiting for the current load. Null if the entity is not being loaded. */
   #waiting: (() => void)[] | null = null
-  /** Requests that wait for the next search of the log; null if none is running. */
+  /** The requests waiting for the next search of the log. Null if no search is running. */
   #searches: CallBatch[] | null = null
   #recent: RecentCalls | null = null
   #outbox: EntityOutbox | null = null
   #watchers: EntityWatchers | null = null
-  /** Failures in a row, of calls and of the handlers of what it owes, and until when those pause. */
+  /**
+   * Consecutive failures are counted separately for calls and for other handlers, which back off until
+   * `#pausedUntilMs`.
+   */
   #callFailures = 0
   #handlerFailures = 0
   #pausedUntilMs = 0
   #trimmedMs = 0
   #sweepsInSearch = 0
-  /** The commit of the last timer that fired. */
   #lastTimerRevision = 0
 
-  constructor(shard: Shard, id: string, load: LoadPriority) {
+  constructor(shard: ParentShard, id: string, load: LoadPriority) {
     this.shard = shard
     this.key = { shard: shard.key, id }
     if (load === 'none') this.#install(NEW_ENTITY)
     else this.#load(load === 'last')
   }
 
-  /** Null while it is being loaded, or if it can't run. */
+  /** Null while the entity is being loaded, or if it is suspended or failed to load. */
   get machine(): EntityMachine | null {
     return this.#machine
   }
 
-  /** Whether it may leave memory. With rows that are not committed it must not: the next load would miss them. */
+  /** Whether the entity can be evicted. It cannot while it has uncommitted rows, which the next load would miss. */
   get isIdle(): boolean {
     if (this.#waiting !== null || this.#searches !== null || this.isWatched || (this.#outbox?.inFlight ?? 0) > 0)
       return false
@@ -116,7 +152,7 @@ export class Activation {
       case 'result':
         if (machine === null) return this.#respondWithLoadFailure(respond)
         if (this.shard.driver?.serve) return this.shard.driver.serve(this, request, respond)
-        return respond(failure(invalidArgument('the kind', request.type, 'a workflow')))
+        return respond(failure(invalidArgument('the type', request.type, 'a workflow')))
       case 'resume':
         this.#setSuspension(null)
         return this.shard.commits.afterCommit(() => respond({ type: 'outcomes', outcomes: [encode({})] }))
@@ -125,7 +161,7 @@ export class Activation {
     }
   }
 
-  /** Runs `action` once no load is going on; never, if the group is no longer owned. */
+  /** Runs `action` as soon as no load is in progress. It never runs if the shard is no longer owned. */
   whenLoaded(action: () => void): void {
     if (this.#waiting !== null) this.#waiting.push(action)
     else if (this.shard.phase === 'owned') action()
@@ -136,7 +172,7 @@ export class Activation {
     this.processPendingWork()
   }
 
-  /** Fires the timers that are due, sends messages, and sets the alarm for what comes next. */
+  /** Fires the timers that are due, sends pending messages, and sets the alarm for the next work. */
   processPendingWork(): void {
     const machine = this.#machine
     const { shard } = this
@@ -144,7 +180,7 @@ export class Activation {
     const { pending } = machine
     const nowMs = shard.nowMs()
     if (nowMs < this.#pausedUntilMs) return shard.setAlarm(this.key.id, this.#pausedUntilMs)
-    // Timers wait for the commit of the last ones, or one that sets itself again would outrun the store.
+    // Wait until the previous timers are committed. Otherwise a timer that sets itself again would outrun the store.
     const mustWait = pending.firstTimerMs > nowMs || this.#lastTimerRevision > this.committed
     const timers = mustWait ? [] : [...pending.timers].sort(([, a], [, b]) => a - b)
     for (const [name] of timers) {
@@ -161,7 +197,7 @@ export class Activation {
     if (Number.isFinite(nextMs)) shard.setAlarm(this.key.id, nextMs)
   }
 
-  /** Returns whether the message is no longer owed. */
+  /** Records the receiver's outcome for a message. Returns whether the message is no longer pending. */
   settleMessage(message: PendingMessage, outcome: Outcome): boolean {
     const machine = this.#machine
     if (machine === null) return false
@@ -169,7 +205,9 @@ export class Activation {
     return this.#tryStep(machine, () => machine.settleMessage(message, outcome, this.shard.nowMs()))
   }
 
-  /** A step of its driver, with further rows. Returns false if it could not be taken. */
+  /**
+   * Takes a step for the shard's driver, and writes `rows` atomically with it. Returns false if that was not possible.
+   */
   step<T>(handler: (ctx: T) => void, rows: readonly RowWrite[] = []): boolean {
     const machine = this.#machine
     if (machine === null || this.shard.phase !== 'owned') return false
@@ -180,7 +218,10 @@ export class Activation {
     })
   }
 
-  /** Deletes an idle entity, which has these rows besides its marks. Calls wait, and then find a new one. */
+  /**
+   * Deletes an idle entity. `rows` must delete all its rows except the run index entries. Calls that arrive meanwhile
+   * wait, and then see a new entity.
+   */
   erase(rows: readonly RowWrite[]): void {
     const { timeMs, listing } = this.#machine!
     const tally = this.shard.commits.add(rows, { id: this.key.id, before: listing, after: null })
@@ -192,17 +233,17 @@ export class Activation {
     this.shard.commits.afterCommit(() => (this.#waiting!.length === 0 ? this.shard.evict(this, timeMs) : this.#load()))
   }
 
-  /** Called every `recentCallsMs`. */
+  /** Periodic maintenance, called every `recentCallsMs`. */
   sweep(nowMs: number, retained: { bytes: number }): void {
     const machine = this.#machine
     const wasUsed = this.usedMs > nowMs
     if (wasUsed) this.usedMs = nowMs
-    // More slowly during searches, which would else never catch up.
+    // Forget call ids more slowly during a log search. Otherwise a slow search would have to be repeated forever.
     if (machine !== null && (this.#searches === null || ++this.#sweepsInSearch % SEARCH_SWEEPS === 0)) {
       if (this.#recent!.rotate(machine)) machine.limits.onHit('recentCallsMs')
     }
     if (this.#watchers?.sweep(nowMs, retained) === false) this.#watchers = null
-    // A watchdog's suspicion ends without a word to this host, and so may a failure of the store.
+    // Retry a failed load. This host is not notified when a provisional suspension expires or the store recovers.
     if (this.#loadFailure !== null && this.#waiting === null && (wasUsed || this.#isProvisionallySuspended)) this.#load()
   }
 
@@ -210,7 +251,7 @@ export class Activation {
     this.#machine?.pack()
   }
 
-  /** Runs code of the user. */
+  /** Runs user code under the watchdog. */
   runUserCode<T>(action: () => T): T {
     const { watchdog } = this.shard.host.ports
     if (!this.staysUnpacked) this.shard.host.memory.onUnpacked(this)
@@ -246,22 +287,23 @@ export class Activation {
     this.shard.read(() => readTail(this.shard.host.ports.db, this.key), callbacks, isForWatcher ? this.key.id : undefined)
   }
 
-  /** Returns why the entity can't run, or null. */
+  /** Builds the machine from the stored rows. Returns null on success, or the reason why the entity cannot run. */
   #install({ tail, snapshotAt, suspension }: StoredEntity): Failure | null {
     if (suspension !== null && this.shard.nowMs() < suspension.untilMs) {
       this.#isProvisionallySuspended = Number.isFinite(suspension.untilMs)
       const name = entityName(this.key)
-      const advice = `After mending it: holdfast entity ${name} --app ${this.key.shard[0]} --unpark`
-      return failure({ code: 'SUSPENDED', message: `${name} is parked: ${suspension.reason}. ${advice}` })
+      const advice = `Fix the cause, then run: holdfast entity resume ${name} --app ${this.key.shard[0]}`
+      return failure({ code: 'SUSPENDED', message: `${name} is suspended: ${suspension.reason}. ${advice}` })
     }
     try {
       this.#machine = this.#replay(tail)
     } catch (error) {
-      // The rows may be those of a higher shape, which has taken the group without this host knowing.
+      // Confirm ownership before logging: a host with a newer version may have claimed the shard and written these
+      // rows.
       if (this.#loadFailure === null) this.shard.confirmOwnership(() => this.#logError(error as HoldfastError))
       return failureOf(error)
     }
-    // Only a host that has lost the group finds other commits than those that it wrote.
+    // If a reload finds commits that this host did not write, the host has lost the shard.
     if (this.#recent !== null && this.#machine.revision !== this.committed) throw new FencedError(undefined)
     this.committed = this.#machine.revision
     this.shard.host.memory.grow(0, this.bytes)
@@ -294,9 +336,9 @@ export class Activation {
     const recent = this.#recent!
     const nowMs = this.shard.nowMs()
     if (calls.some(({ issuedAt }) => limits.exceeds('callTimeAheadMsMax', issuedAt - nowMs))) {
-      return respond(unavailable("the time of a call is ahead of the cluster's, as far as its host knows that"))
+      return respond(unavailable("the call's timestamp is ahead of the host's estimate of the cluster time"))
     }
-    // Also after a search: another copy of the call may have run meanwhile.
+    // This check is repeated after a search, because another attempt of the same call may have run meanwhile.
     if (calls.some((call) => found?.has(call.id) !== true && recent.mayHaveRun(call, searchedUpTo))) {
       return this.#searches === null ? this.#search([request]) : void this.#searches.push(request)
     }
@@ -316,7 +358,7 @@ export class Activation {
     this.shard.commits.afterCommit(() => respond({ type: 'outcomes', outcomes }))
   }
 
-  /** Whether the call may have run in an earlier entity with this id. */
+  /** Returns whether the call may have run on an earlier entity with the same id, which has since been erased. */
   #mayBeErased({ revision, createdAt }: EntityMachine, { issuedAt }: Call): boolean {
     const { erasedAt } = this.shard.fence.summary
     return erasedAt > 0 && issuedAt <= erasedAt && (revision === 0 || createdAt > issuedAt)
@@ -328,13 +370,17 @@ export class Activation {
     this.#record(machine, step)
     if (failure === null) this.#callFailures = 0
     else if (failure.code !== 'INVALID_ARGUMENT') this.#logError(failure)
-    // An error before the first event costs no load and does not count, or wrong arguments would park any entity.
+    // An error before the first event needs no reload and does not count toward suspension. Otherwise any caller could
+    // suspend an entity by passing invalid arguments.
     if (machine.isStale && failure?.code === 'COMMAND_FAILED') this.#onFailure(machine, failure, ++this.#callFailures)
     else if (machine.isStale) this.#reload()
     return outcome
   }
 
-  /** One search serves all requests that came while the last one ran. Other calls go on meanwhile. */
+  /**
+   * Searches the log for earlier attempts of these calls. Requests that need a search while one is running share the
+   * next one. Other calls are not blocked.
+   */
   #search(requests: readonly CallBatch[]): void {
     const { shard } = this
     this.#searches = []
@@ -371,14 +417,14 @@ export class Activation {
     const { db, limits } = this.shard.host.ports
     let { tail } = await readTail(db, this.key)
     const last = tail?.revision ?? 0
-    if (revision !== null && revision > last) throw invalidArgument('revision', revision, `at most ${last}, the last commit of ${entityName(this.key)}`)
+    if (revision !== null && revision > last) throw invalidArgument('revision', revision, `at most ${last}, the latest revision of ${entityName(this.key)}`)
     if (revision !== null && revision < last) tail = (await readTail(db, this.key, revision)).tail
     if (tail === null && revision !== null && revision > 0) throw trimmedError(this.key, revision)
     const reply = { n: revision ?? last, state: this.#replay(tail).state }
     return { type: 'outcomes', outcomes: [encodeChecked('the state', { reply }, limits)] }
   }
 
-  /** Takes a step for something that is owed. Returns false if its handler failed. */
+  /** Takes a step for a timer, a message outcome or the driver. If the handler fails, backs off and returns false. */
   #tryStep(machine: EntityMachine, takeStep: () => Step): boolean {
     try {
       this.#record(machine, this.runUserCode(takeStep))
@@ -397,7 +443,7 @@ export class Activation {
 
   #onFailure(machine: EntityMachine, error: HoldfastError, failures: number): void {
     if (machine.limits.exceeds('failuresMax', failures + 1)) {
-      this.shard.host.ports.logger.log('error', `${entityName(this.key)} is parked after ${failures} failures in a row`)
+      this.shard.host.ports.logger.log('error', `${entityName(this.key)} is suspended after ${failures} failures in a row`)
       this.#setSuspension({ reason: `${failures} failures in a row, the last: ${error.message}`.toWellFormed() })
     } else if (machine.isStale) this.#reload()
   }

@@ -4,26 +4,28 @@ import { LISTING_CHANGE_ROWS_MAX, type ListingChange, type BatchStats } from '..
 import type { AppPorts } from '../ports.js'
 import type { Fence } from './fence.js'
 
-/** An upper bound for the usual key; longer ones fit as a batch is far below the limit of the store. */
+/** The assumed size of a key. Longer keys are safe, because batches stay far below the store's size limit. */
 const KEY_BYTES = 64
 
 interface Batch extends BatchStats {
   readonly rows: RowWrite[]
-  /** Positions in `rows`. */
+  /** Maps each `dedupKey` to its position in `rows`. */
   positions: Map<string, number> | null
   bytes: number
   readonly callbacks: (() => void)[]
 }
 
 interface CommitBatcherEvents {
-  /** After the callbacks of each batch. */
+  /** Called after the `afterCommit` callbacks of each batch. */
   onCommitted(): void
   onError(error: unknown): void
 }
 
 /**
- * Group commit without a timer: one batch of a group is on its way, and steps gather for the next. It is also the
- * output gate (as in Cloudflare's Durable Objects): whatever may have seen a step waits in `afterAll`.
+ * Writes a shard's steps to the store with group commit: one batch is in flight while new steps collect in the next.
+ *
+ * It also acts as an output gate, as in Cloudflare's Durable Objects: any reply, message or update that could reveal an
+ * uncommitted step is held back with `afterCommit`.
  */
 export class CommitBatcher {
   readonly #ports: AppPorts
@@ -33,7 +35,7 @@ export class CommitBatcher {
   readonly #queued: Batch[] = []
   #inFlight: Batch | null = null
 
-  /** `load` counts the bytes that wait on this host. */
+  /** `load` is the host-wide count of waiting bytes, to which uncommitted rows are added. */
   constructor(ports: AppPorts, fence: Fence, load: { bytes: number }, events: CommitBatcherEvents) {
     this.#ports = ports
     this.#fence = fence
@@ -41,7 +43,7 @@ export class CommitBatcher {
     this.#events = events
   }
 
-  /** Whether the last batch has yet to leave. */
+  /** Whether there is a batch that has not been sent yet. */
   get hasQueuedBatch(): boolean {
     return this.#queued.length > 0
   }
@@ -52,7 +54,7 @@ export class CommitBatcher {
     if (commit.events !== undefined) stats.changes++
   }
 
-  /** Adds rows that stay together. Returns the tally of their batch. */
+  /** Adds rows that must be written atomically. Returns the stats of their batch, for the caller to update. */
   add(rows: readonly RowWrite[], listingChange: ListingChange | null = null): BatchStats {
     const bytes = rows.reduce((sum, { value }) => sum + KEY_BYTES + (value?.length ?? 0), 0)
     const batch = this.#batchWithCapacity(rows.length + (listingChange === null ? 0 : LISTING_CHANGE_ROWS_MAX), bytes)
@@ -71,7 +73,7 @@ export class CommitBatcher {
     return batch
   }
 
-  /** Calls `action` once all rows added so far are committed; never, if the claim ends before. */
+  /** Calls `action` once all rows added so far are committed. It is never called if the claim ends first. */
   afterCommit(action: () => void): void {
     if (this.#fence.hasEnded) return
     const last = this.#queued.at(-1) ?? this.#inFlight
@@ -79,12 +81,12 @@ export class CommitBatcher {
     else last.callbacks.push(action)
   }
 
-  /** `afterAll` as a promise. */
+  /** Like `afterCommit`, but returns a promise. */
   flushed(): Promise<void> {
     return new Promise((resolve) => this.afterCommit(resolve))
   }
 
-  /** The claim has ended. */
+  /** Drops the unsent batches when the claim ends. */
   discard(): void {
     for (const { bytes } of this.#queued.splice(0)) this.#load.bytes -= bytes
   }
@@ -114,7 +116,7 @@ export class CommitBatcher {
     return batch
   }
 
-  /** Not at once: callers that were just answered add their next steps in this tick. */
+  /** Defers the send, so that callers that just got their replies can add their next steps to the batch. */
   #sendSoon(): void {
     this.#ports.clock.defer(() => void this.#send().catch(this.#events.onError))
   }
@@ -129,7 +131,7 @@ export class CommitBatcher {
     } finally {
       this.#load.bytes -= batch.bytes
     }
-    // Actions may add others to this batch, which so run in order.
+    // The batch still counts as in flight here, so callbacks registered by a callback run after the existing ones.
     for (const action of batch.callbacks) if (!this.#fence.hasEnded) action()
     this.#inFlight = null
     if (this.hasQueuedBatch) this.#sendSoon()

@@ -6,15 +6,15 @@ import { boundedDiff } from '../../entity/patch.js'
 import { decode, encodeChecked } from '../../entity/values.js'
 import type { PollRequest, Respond, Update } from '../messages.js'
 
-/** A poll is answered after this time even if nothing has happened, and a feed without polls ends. */
+/** A poll gets an empty reply after this long without updates, and a feed is dropped after this long without polls. */
 const LONG_POLL_MS = 10_000
-/** The objects of an item. */
+/** The estimated memory overhead of an item. */
 const ITEM_BYTES = 256
 
 interface Item {
   readonly revision: number
   readonly bytes: Uint8Array
-  /** From the item before; made when first asked for. */
+  /** The patch from the previous item, computed on first use. */
   patch?: Update
 }
 
@@ -22,16 +22,21 @@ interface Poll {
   readonly request: PollRequest
   readonly respond: Respond
   readonly startedMs: number
-  /** A watcher that skips gets nothing older than this commit. */
+  /** The feed's newest revision when the poll arrived. A watcher that skips ahead gets nothing older than this. */
   readonly revisionAtStart: number
 }
 
-/** The last values of one view with its arguments, or the last events of an entity, shared by all their watchers. */
+/**
+ * Buffers an entity's recent updates and serves long polls from them. There is one feed for each watched view and
+ * argument list, and one for events. All watchers of the same data share a feed.
+ */
 export class WatchFeed {
-  /** Null: events. */
+  /** The name of the view, or null for the feed of events. */
   readonly view: string | null
   readonly args: Uint8Array
-  /** The feed has everything after this commit. Its first item is from it: the base of the first patch. */
+  /**
+   * The feed has every update after this revision. Its first item has this revision and is the base of the first patch.
+   */
   from: number
   readonly #name: string
   readonly #limits: AppLimits
@@ -42,7 +47,7 @@ export class WatchFeed {
   #committed = -1
   #usedMs = 0
 
-  /** `name` tells it from all other feeds of the same view, on any host. */
+  /** `name` distinguishes this feed from all other feeds of the same view, on any host. */
   constructor(name: string, { view, args }: PollRequest, first: Item, limits: AppLimits) {
     this.#name = name
     this.view = view
@@ -52,7 +57,7 @@ export class WatchFeed {
     this.#pending.push(itemOf(first.revision, first.bytes))
   }
 
-  /** Commit `n` has these events, or leaves the view with this outcome. */
+  /** Records the events of a new commit, or the view's outcome after it. An unchanged view value is skipped. */
   record(revision: number, bytes: Uint8Array): void {
     if (this.view !== null) {
       if (bytesEqual(this.#last.bytes, bytes)) return
@@ -61,7 +66,7 @@ export class WatchFeed {
     this.#pending.push(itemOf(revision, bytes))
   }
 
-  /** All commits up to this one are acknowledged. */
+  /** Makes the updates up to the revision `committed` visible to watchers. */
   publish(committed: number): void {
     if (committed === this.#committed) return
     this.#committed = committed
@@ -72,14 +77,17 @@ export class WatchFeed {
     this.#drop(this.#excess(this.#items))
   }
 
-  /** A poll for events must not begin before `from`. */
+  /** Replies now if there are updates, and otherwise holds the poll. A poll for events must not start before `from`. */
   poll(request: PollRequest, respond: Respond, nowMs: number): void {
     const poll = { request, respond, startedMs: nowMs, revisionAtStart: this.#last.revision }
     this.#usedMs = nowMs
     if (!this.#maybeRespond(poll, request.isFirst)) this.#polls.push(poll)
   }
 
-  /** Answers old polls. Returns whether somebody still watches. `kept` sums up the past items of a host's feeds. */
+  /**
+   * Replies to expired polls, and returns whether the feed is still in use. `retained` accumulates the size of old
+   * items across the host's feeds. Once that exceeds the budget, this feed drops its old items.
+   */
   sweep(nowMs: number, retained: { bytes: number }): boolean {
     const past = this.#items.slice(0, -1)
     for (const { bytes, patch } of past) retained.bytes += ITEM_BYTES + bytes.length + (patch?.bytes.length ?? 0)
@@ -98,7 +106,7 @@ export class WatchFeed {
     this.from = this.#items[0]!.revision
   }
 
-  /** How many of the first items are beyond the bounds. The last one never is. */
+  /** Returns how many of the oldest items exceed the feed's limits. The newest item is always kept. */
   #excess(items: readonly Item[]): number {
     let bytes = 0
     for (let at = items.length - 2; at >= 0; at--) {
@@ -117,7 +125,7 @@ export class WatchFeed {
     if (skips && newest.revision < revisionAtStart) return false
     const updates = skips ? [{ revision: newest.revision, bytes: newest.bytes }] : this.#updates(after, request.baseFeed)
     if (updates.length === 0 && !evenIfEmpty) return false
-    // A watcher of events moves on over commits without any, so that it never needs the part of the log that is trimmed.
+    // Advance an event watcher past commits without events, so that its position does not fall into trimmed history.
     const upTo = updates.at(-1)?.revision ?? (this.view === null ? Math.max(after, this.#committed) : after)
     respond({ type: 'updates', feed: this.#name, updates, upTo })
     return true
@@ -130,7 +138,7 @@ export class WatchFeed {
     for (let at = items.findLastIndex(({ revision }) => revision <= after) + 1; at < items.length; at++) {
       if (this.#limits.exceeds('messageBytesTarget', size)) break
       const { revision, bytes } = items[at]!
-      // Another feed may have been computed by another version of the view.
+      // Send patches only against this feed's values. Another feed may have run a different version of the view.
       const update = baseFeed === this.#name ? this.#patch(items[at - 1]!, items[at]!) : { revision, bytes }
       updates.push(update)
       size += update.bytes.length
@@ -148,14 +156,14 @@ export class WatchFeed {
       const patch = encodeChecked('a patch', boundedDiff(from.reply, to.reply), this.#limits)
       item.patch = { ...itemOf(revision, patch), isPatch: true }
     } catch (error) {
-      // Too large: the whole value goes instead.
+      // The patch is too large, so the whole value is sent instead.
       if (!(error instanceof HoldfastError)) throw error
     }
     return item.patch
   }
 }
 
-/** Copies the bytes: they are part of a buffer of the encoder, which may have megabytes. */
+/** Copies the bytes, because they are a view into the encoder's buffer and would keep megabytes alive. */
 function itemOf(revision: number, bytes: Uint8Array): Item {
   return { revision, bytes: bytes.slice() }
 }

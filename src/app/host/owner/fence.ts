@@ -6,30 +6,32 @@ import { encode } from '../../entity/values.js'
 import type { AppPorts } from '../ports.js'
 import { growingTimeout, retryTransient } from '../timing.js'
 
-/** Another claim owns the group, or one with a higher shape did. */
+/** Thrown when another claim owns the shard, or when the shard requires a higher definition version. */
 export class FencedError extends Error {
-  override readonly name = 'Fenced'
+  override readonly name = 'FencedError'
   readonly record: ShardRecord | undefined
 
   constructor(record: ShardRecord | undefined) {
-    super(`the group was claimed by ${record?.claimId ?? 'another host'}`)
+    super(`the shard was claimed by ${record?.claimId ?? 'another host'}`)
     this.record = record
   }
 }
 
-/** The last commits of the previous owner may come between the read of the head and its write. */
+/** A claim is retried because the previous owner's last batches may commit between reading and writing the record. */
 const CLAIM_ATTEMPTS_MAX = 5
 
 /**
- * One claim of a group. Every batch checks the version of the group's head and rewrites it. So once a claim is
- * acknowledged no batch of an earlier one is applied, however long its process was paused: what the owner then reads
- * and keeps in memory is the truth, until one of its own batches is refused.
+ * Guarantees that a shard has a single writer. An instance represents one claim of the shard by this host.
+ *
+ * Every batch is conditional on the version of the shard record, and rewrites that record. So once a claim is
+ * committed, no batch of an earlier claim can be applied, however long its process was paused. What the owner then
+ * reads and caches stays authoritative until one of its own batches is rejected.
  */
 export class Fence {
   readonly claimId: string
-  /** The claim has ended: calls to the store are no longer repeated. */
+  /** Set when the claim ends. Store operations are then no longer retried. */
   hasEnded = false
-  /** As of the last batch that was sent. */
+  /** The shard's summary as of the last batch that was sent. */
   summary: ShardSummary
   readonly #ports: AppPorts
   readonly #shard: ShardKey
@@ -38,7 +40,7 @@ export class Fence {
   #sequence = 0
   #recordVersion = 0
 
-  /** `by` is never used for another claim. */
+  /** `claimId` must never be reused for another claim. */
   constructor(ports: AppPorts, shard: ShardKey, { claimId, schemaVersion }: Pick<ShardRecord, 'claimId' | 'schemaVersion'>) {
     this.summary = new ShardSummary(shard)
     this.#ports = ports
@@ -47,7 +49,11 @@ export class Fence {
     this.#schemaVersion = schemaVersion
   }
 
-  /** @throws Fenced */
+  /**
+   * Takes ownership of the shard by rewriting its record.
+   *
+   * @throws FencedError if the record keeps changing, or requires a higher definition version.
+   */
   async claim(): Promise<void> {
     let found = await this.readRecord()
     for (let attempt = 0; attempt < CLAIM_ATTEMPTS_MAX && !this.hasEnded; attempt++) {
@@ -63,8 +69,9 @@ export class Fence {
   }
 
   /**
-   * Writes the rows, each key at most once. One call at a time.
-   * @throws Fenced. The rows may have been written before the other claim.
+   * Writes the rows atomically. Each key may appear only once, and calls must not overlap.
+   *
+   * @throws FencedError if another claim owns the shard. The rows may still have been written before that claim.
    */
   async commit(rows: readonly RowWrite[]): Promise<void> {
     const conflict = await this.#tryCommit(rows)
@@ -77,7 +84,7 @@ export class Fence {
     })
   }
 
-  /** Returns null, or the head that was in the way. */
+  /** Returns null on success. Otherwise returns the conflicting record, or undefined if the record is missing. */
   async #tryCommit(rows: readonly RowWrite[]): Promise<Entry<ShardRecord> | undefined | null> {
     const { db } = this.#ports
     const record: ShardRecord = { claimId: this.claimId, sequence: ++this.#sequence, schemaVersion: this.#schemaVersion, ...this.summary.stored }
@@ -88,7 +95,8 @@ export class Fence {
       ...rows.map(operationOf),
     ]
     try {
-      // Repeated word for word: any copy may be the one that is applied, and the check lets only one through.
+      // Retries send the identical batch, and the version check lets at most one copy apply. If the check fails, the
+      // record shows whether an earlier copy succeeded.
       const written = await retryTransient(this.#ports, this.#isWanted, (attempt) =>
         db.batch(operations, growingTimeout(attempt)),
       )

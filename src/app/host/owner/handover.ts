@@ -1,6 +1,9 @@
 /**
- * Groups move between living hosts one after the other. If all moved at once, each entity would wait for the loads of
- * all others. None of this is needed for safety: whenever it fails, the new host claims the group, which fences the old.
+ * Graceful handover of shards between live hosts. Shards move one at a time, because otherwise each entity would wait
+ * behind the loads of all the others.
+ *
+ * Safety does not depend on any of this. If a handover fails, the new host claims the shard anyway, which fences the
+ * old host.
  */
 import type { Clock } from '../../../common/base/ports.js'
 import { type ShardKey, type ShardRecord, keys } from '../../entity/rows.js'
@@ -8,21 +11,21 @@ import { type HostRequest, type Respond, unavailable } from '../messages.js'
 import type { HostLink } from '../routing/link.js'
 import type { Shard, ShardHost } from './shard.js'
 
-/** The time that the next host gets for each entity of a group; it may have just started, and be slow. */
+/** The time allowed for the next host to load each entity. That host may have just started, and still be slow. */
 const MS_PER_ENTITY = 20
-/** The time for all groups together. A host that stops has to be done before its supervisor kills it. */
+/** The time budget for releasing all shards. A stopping host must finish before its supervisor kills it. */
 const TOTAL_MS = { staying: 12_000, leaving: 5_000 }
 const PAUSE_MS_MAX = 1_500
 const LAST_BATCH_MS = 300
 const READ_OPTIONS = { timeout: 500 }
 
-/** The groups that this host is going to release. It serves each until its turn. */
+/** The queue of shards that this host is going to release. The host keeps serving each shard until it is dequeued. */
 export class OutgoingHandovers {
   readonly #clock: Clock
   readonly #hasSuccessor: (shard: Shard) => boolean
-  /** With what waits for their turn. */
+  /** Maps each queued shard to the callbacks that wait for its release. */
   readonly #queue = new Map<Shard, (() => void)[]>()
-  /** When the queue should be empty; null: nothing is being released. */
+  /** The monotonic time by which the queue should be empty. Null while nothing is being released. */
   #endMs: number | null = null
 
   constructor(clock: Clock, hasSuccessor: (shard: Shard) => boolean) {
@@ -30,7 +33,9 @@ export class OutgoingHandovers {
     this.#clock = clock
   }
 
-  /** Unless somebody waits for it, the group stays if its successor is gone by its turn. */
+  /**
+   * Queues a shard. If no callback waits for it and its successor has disappeared in the meantime, it is not released.
+   */
   add(shard: Shard, ...waiting: (() => void)[]): void {
     if (shard.phase !== 'owned') return this.#release(shard, waiting)
     this.#queue.set(shard, [...(this.#queue.get(shard) ?? []), ...waiting])
@@ -39,7 +44,7 @@ export class OutgoingHandovers {
     this.#clock.defer(() => this.#releaseNext())
   }
 
-  /** Resolves once all these groups are released. */
+  /** Queues the shards of a stopping host, and resolves once all are released. */
   async releaseAll(shards: readonly Shard[]): Promise<void> {
     const released = shards.map((shard) => new Promise<void>((resolve) => this.add(shard, resolve)))
     if (this.#endMs !== null) this.#endMs = Math.min(this.#endMs, this.#clock.monotonicMs() + TOTAL_MS.leaving)
@@ -62,7 +67,7 @@ export class OutgoingHandovers {
     this.#clock.setTimer(this.#queue.size === 0 ? 0 : pauseMs, () => this.#releaseNext())
   }
 
-  /** Those who wait are told once the last batch is back, which their claim would else fence. */
+  /** Notifies the waiters after the last batch has committed, or a timeout. An earlier claim would fence that batch. */
   #release(shard: Shard, waiting: (() => void)[]): void {
     const notify = () => {
       cancel()
@@ -74,14 +79,17 @@ export class OutgoingHandovers {
   }
 }
 
-/** A group that this host is going to claim. As long as its owner answers and has not released it, requests go there. */
+/**
+ * A shard that this host is about to claim. It asks the current owner to release the shard, and forwards requests to
+ * that owner until it does so or stops responding.
+ */
 export class IncomingHandover {
   readonly #claim: () => Shard | null
   #owner: HostLink | null = null
   readonly #waiting: [HostRequest, Respond][] = []
   #isFinished = false
 
-  /** `claim` is called once; it returns null if the group no longer belongs here. */
+  /** `claim` is called once. It returns null if the shard is no longer assigned to this host. */
   constructor({ ports, router }: ShardHost, key: ShardKey, claim: () => Shard | null) {
     this.#claim = claim
     ports.db.get<ShardRecord>(keys.shardRecord(key), READ_OPTIONS).then((record) => {
@@ -105,7 +113,7 @@ export class IncomingHandover {
     this.#isFinished = true
     const shard = this.#claim()
     for (const [request, respond] of this.#waiting.splice(0)) {
-      if (shard === null || shard.phase === 'ended') respond(unavailable('the group is moving to another host'))
+      if (shard === null || shard.phase === 'ended') respond(unavailable('the shard is moving to another host'))
       else shard.serve(request, respond)
     }
   }

@@ -1,35 +1,40 @@
 import type { AppPorts } from '../ports.js'
-import type { Shard } from './shard.js'
-import type { Activation } from './activation.js'
+import type { Activation, ParentShard } from './activation.js'
 
-/** Eviction sorts all entities, so it makes more room than is needed, and waits a little. */
+/** Eviction sorts all entities. To make it rare, it runs after a short delay and evicts to below the limit. */
 const EVICTION_TARGET_RATIO = 0.95
 const EVICT_AFTER_MS = 50
-/** An entity that is used in more ticks than this between two sweeps is busy. */
+/** An entity that is used in more ticks than this between two sweeps is hot, and stays unpacked despite the budget. */
 const USES_MAX = 4
-/** A sweep packs idle states to make room for others, but only this part of the bound, as that takes time. */
+/**
+ * A sweep packs idle states to free budget for others. Packing takes time, so it frees only this share of the budget.
+ */
 const PACK_PER_SWEEP_RATIO = 1 / 16
 
-/** Bounds the entities in the memory of a host. One that leaves has nothing to save. */
+/**
+ * Bounds the memory that a host's entities use. It packs (encodes) the states of rarely used entities, and evicts idle
+ * and least recently used ones. Eviction writes nothing, because an idle entity is fully committed.
+ */
 export class MemoryManager {
-  /** Exact after a sweep, and estimated until the next. */
+  /** The number of entities in memory. It is exact after a sweep, and an estimate until the next one. */
   activations = 0
-  /** The arguments of watched views, counted in the same way. */
+  /** The size of the arguments of watched views. Each sweep recomputes it. */
   feedBytes = 0
   #bytes = 0
   #isEvicting = false
   #unpackedBytes = 0
-  /** A state was packed for lack of room since the last sweep. */
+  /** Whether the budget for unpacked states was exceeded since the last sweep. */
   #isOverBudget = false
   #justUnpacked = new Set<Activation>()
   readonly #ports: AppPorts
-  readonly #shards: ReadonlySet<Shard>
+  readonly #shards: ReadonlySet<ParentShard>
 
-  constructor(ports: AppPorts, shards: ReadonlySet<Shard>) {
+  constructor(ports: AppPorts, shards: ReadonlySet<ParentShard>) {
     this.#ports = ports
     this.#shards = shards
   }
 
+  /** Accounts for added entities and bytes, and schedules an eviction if a limit is exceeded. */
   grow(activations: number, bytes: number): void {
     const { clock, limits } = this.#ports
     this.activations += activations
@@ -39,12 +44,16 @@ export class MemoryManager {
     if (this.#isEvicting) clock.setTimer(EVICT_AFTER_MS, () => this.#evictOldest())
   }
 
-  /** Its state is in use. Without room it is packed again after this tick, while its objects are cheap to collect. */
+  /**
+   * Called when a state is used. If there is no budget for it, the state is packed again after this tick, while its
+   * objects are still young and cheap to garbage collect.
+   */
   onUnpacked(activation: Activation): void {
     if (this.#justUnpacked.size === 0) this.#ports.clock.defer(() => this.#keepOrPack())
     this.#justUnpacked.add(activation)
   }
 
+  /** Runs the periodic maintenance of every entity, packs or evicts idle ones, and recomputes the totals. */
   sweep(): void {
     const { clock, limits } = this.#ports
     const nowMs = clock.monotonicMs()
@@ -68,12 +77,12 @@ export class MemoryManager {
         if (activation.staysUnpacked) this.#unpackedBytes += activation.bytes
         else activation.pack()
         isWatched ||= activation.isWatched
-        // A run that owes no task is finished, or may wait for months.
+        // A run with no task to execute has finished or may wait for months, so it is evicted early.
         const isDormant = activation.usedMs < nowMs && activation.machine?.listing?.busyKey === null
         if (activation.isIdle && (isDormant || limits.exceeds('idleMs', nowMs - activation.usedMs))) shard.evict(activation)
         else this.grow(1, activation.bytes)
       }
-      // Or its watchers would wait here while another host has the group.
+      // Detect a lost claim. Otherwise watchers would keep waiting here while another host owns the shard.
       if (isWatched) shard.confirmOwnership(() => {})
     }
   }

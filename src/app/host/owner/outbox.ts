@@ -4,33 +4,33 @@ import { entityName, type PendingMessage } from '../../entity/rows.js'
 import { decode, encode } from '../../entity/values.js'
 import { callBytes, type HostReply } from '../messages.js'
 import { backoffMs } from '../timing.js'
-import type { Activation } from './activation.js'
+import type { ActiveEntity } from './services.js'
 
 const BACKOFF = { initialMs: 20, maxMs: 2_000 }
-/** After about ten seconds. */
+/** With the backoff above, this attempt comes after about ten seconds. */
 const WARN_AT_ATTEMPT = 12
 
 interface Receiver {
-  /** Cluster time from which the next request may leave; Infinity while one is open. */
+  /** The cluster time from which the next request may be sent. Infinity while a request is in flight. */
   nextSendAtMs: number
   attempt: number
 }
 
 /**
- * Delivers the messages of one entity. They stay in order, as a receiver has one open request at a time, which begins
- * with the oldest message that is owed to it. They run once, as every copy has the same id.
+ * Delivers the messages of one entity. They stay in order because each receiver has at most one request in flight,
+ * which starts with the oldest pending message. They take effect once because every retry uses the same call id.
  */
 export class EntityOutbox {
-  /** Number of open requests. */
+  /** The number of requests in flight. */
   inFlight = 0
-  readonly #sender: Activation
+  readonly #sender: ActiveEntity
   readonly #receivers = new Map<string, Receiver>()
 
-  constructor(sender: Activation) {
+  constructor(sender: ActiveEntity) {
     this.#sender = sender
   }
 
-  /** Sends the committed messages whose receivers are free. Returns when to call this again at the latest. */
+  /** Sends committed messages to every receiver that is ready. Returns the time of the next retry, or Infinity. */
   deliver(pending: Iterable<PendingMessage>, nowMs: number): number {
     const due = new Map<string, PendingMessage[]>()
     let nextMs = Number.POSITIVE_INFINITY
@@ -60,7 +60,7 @@ export class EntityOutbox {
     this.#receivers.set(name, { nextSendAtMs: Number.POSITIVE_INFINITY, attempt })
     this.inFlight++
     const { type, to } = messages[0]!
-    // Outside of this step's stack: the receiver may be the sender itself.
+    // Defer the send to avoid reentrancy, because the receiver may be the sender itself.
     new Promise<HostReply>((resolve) => ports.clock.defer(() => router.send({ op: 'calls', type, id: to, calls }, resolve)))
       .then((reply) => this.#sender.whenLoaded(() => this.#onReply(name, messages, reply, attempt)))
       .catch(this.#sender.shard.end)

@@ -12,36 +12,42 @@ import { RunsDriver } from '../runs/driver.js'
 import type { Worker } from '../runs/worker.js'
 import { backoffMs, coalesced, every } from '../timing.js'
 import { OwnershipChecker } from './ownership-checker.js'
-import type { ShardDriver } from './driver.js'
+import type { ShardDriver } from './activation.js'
 import { FencedError } from './fence.js'
 import { Shard, type ShardHost, scanTimerIndex } from './shard.js'
 import { IncomingHandover, OutgoingHandovers } from './handover.js'
 import { MemoryManager } from './memory.js'
 import { TimeSlice } from './time-slice.js'
 
-/** Hosts that disagree about a group take it from each other ever more slowly. */
+/** Backoff after a lost claim. It slows down hosts that disagree about a shard and keep taking it from each other. */
 const CLAIM_BACKOFF = { initialMs: 100, maxMs: 3_000 }
 const LOSS_REMEMBERED_MS = 10_000
 const CHECK_RETRY_MS = 500
 const CHECK_READS_MAX = 256
 const TRIMS_MAX = 4
 
-/** A group of a kind that this host runs, whoever owns it. */
+/** This host's bookkeeping for one shard of a hosted type, whether or not it owns the shard. */
 interface ShardSlot {
   readonly definition: EntityDefinition
   readonly key: ShardKey
   shard: Shard | null
-  /** Before there is a `group`. */
+  /** The handover in progress, which precedes the claim. */
   incoming: IncomingHandover | null
-  /** Claims lost in a row, when the last was, and when the next may be made. */
+  /**
+   * The number of claims lost in a row. `lostMs` is the time of the last loss, and `claimableMs` the end of the
+   * backoff.
+   */
   losses: number
   lostMs: number
   claimableMs: number
-  /** `n` of the head when the group was found to owe nothing in this period. */
+  /** The shard record's sequence number when the shard was last found to have no work due in this period. */
   idleAtSequence: number | null
 }
 
-/** The groups that this host owns: claims them when a request comes or something is due, and hands them on. */
+/**
+ * Manages the shards that this host owns. It claims a shard lazily, when a request arrives or work becomes due, and
+ * releases it when the router assigns the shard to another host.
+ */
 export class ShardOwner implements LocalHost, ShardHost {
   readonly name: string
   readonly definitions: ReadonlyMap<string, EntityDefinition>
@@ -58,7 +64,7 @@ export class ShardOwner implements LocalHost, ShardHost {
   readonly #outgoing: OutgoingHandovers
   readonly #onReleased: () => void
   readonly #timerCancels: (() => void)[]
-  /** Groups whose heads have to be looked at; `#patrol` takes them. */
+  /** The shards whose records `#checkShards` has yet to read. */
   readonly #unchecked = new Set<ShardSlot>()
   readonly #trims = new Map<string, () => Promise<void>>()
   #trimsInFlight = 0
@@ -66,7 +72,7 @@ export class ShardOwner implements LocalHost, ShardHost {
   #isClosed = false
   #onEmpty = () => {}
 
-  /** `onReleased`: another host should look at a group's wake rows. */
+  /** `onReleased` is called after a shard was released, so that other hosts can be told to check its timer index. */
   constructor(
     ports: AppPorts,
     router: Router,
@@ -110,7 +116,7 @@ export class ShardOwner implements LocalHost, ShardHost {
     const slots = this.#slots.get(request.type)
     const shard = slots?.[shardNumber(request.id, slots.length)]?.shard
     if (shard?.phase === 'owned') shard.serve(request, respond)
-    else respond(unavailable('the group is moving to another host'))
+    else respond(unavailable('the shard is moving to another host'))
   }
 
   release(type: string, number: number, done: () => void): void {
@@ -128,7 +134,7 @@ export class ShardOwner implements LocalHost, ShardHost {
   }
 
   trimSoon(entity: EntityKey, beforeMs: number): void {
-    // One that is dropped, or fails, is made up for after a later snapshot.
+    // Trimming is best effort. A skipped or failed trim is repeated after a later snapshot.
     if (this.#trims.size >= this.ports.limits.activationsMax) return
     this.#trims.set(entityName(entity), () => trimLog(this.ports, entity, beforeMs))
     if (this.#trimsInFlight < TRIMS_MAX) void this.#trim()
@@ -147,17 +153,17 @@ export class ShardOwner implements LocalHost, ShardHost {
       return this.#onReleased()
     }
     if (error instanceof FencedError) this.router.raiseMinVersion(type, number, error.record?.schemaVersion ?? 1)
-    else logger.log('error', `group ${number} of ${type} is dropped from memory: ${messageOf(error)}`, { error })
+    else logger.log('error', `shard ${number} of ${type} was unloaded after an error: ${messageOf(error)}`, { error })
     const nowMs = clock.monotonicMs()
     if (nowMs - slot.lostMs > LOSS_REMEMBERED_MS) slot.losses = 0
     slot.lostMs = nowMs
     slot.claimableMs = nowMs + backoffMs(random, slot.losses++, CLAIM_BACKOFF)
-    // Of two hosts that can't reach each other only the first takes the group back for its timers alone.
+    // If two hosts cannot reach each other, only the top-ranked one reclaims the shard just to fire its timers.
     if (!(error instanceof FencedError) || this.router.ranking(type, number)[0] === this) this.#unchecked.add(slot)
     this.router.directory.refresh().catch(() => {})
   }
 
-  /** Releases all groups; those whose last batch is not back within `withinMs` are dropped. */
+  /** Releases all shards. A shard whose last batch has not committed within `timeoutMs` is abandoned. */
   async close(timeoutMs: number): Promise<void> {
     await this.#outgoing.releaseAll([...this.shards].filter((shard) => this.#hasSuccessor(shard)))
     this.#isClosed = true
@@ -215,13 +221,13 @@ export class ShardOwner implements LocalHost, ShardHost {
     }
   })
 
-  /** Claims the group if it should be here and owes something soon. Notices if another host has had it meanwhile. */
+  /** Claims the shard if it is assigned to this host and has work due soon. Also detects that a claim has been lost. */
   async #check(slot: ShardSlot, read: Promise<ShardRecord | undefined>): Promise<void> {
     const [, type, number] = slot.key
     const owned = slot.shard?.phase === 'owned' ? slot.shard : null
     const record = await read
     const isMine = () => this.router.hostOf(type, number) === this
-    // A driver has work without calls or timers: a consumer from the start, a workflow once it has runs.
+    // Drivers have work even without calls or timers: a consumer's always, and a workflow's once it has runs.
     const isDriven = slot.definition.category === 'consumer' || record?.counts !== undefined
     if (isDriven && slot.shard === null) return void (isMine() && this.#ensureClaimed(slot))
     if (record === undefined) return
@@ -229,7 +235,7 @@ export class ShardOwner implements LocalHost, ShardHost {
     const { shard } = slot
     if (shard !== null) {
       if (record.claimId === shard.fence.claimId) return
-      // Else the head may be older than the claim.
+      // If the claim was not yet committed when the read began, the record may just predate it. Check again later.
       if (shard === owned) shard.end(new FencedError(record))
       return void this.#unchecked.add(slot)
     }

@@ -2,43 +2,48 @@ import { type ShardKey, type ShardRecord, keys, type RowKey } from '../../entity
 import type { AppPorts } from '../ports.js'
 import { coalesced, growingTimeout, retryTransient } from '../timing.js'
 import { FencedError } from './fence.js'
-import type { Shard } from './shard.js'
+import type { ShardServices } from './services.js'
 
-/** A read for many groups waits for its slowest range; after this time each head is read alone. */
+/** A multi-shard read is as slow as its slowest range. After this timeout, each shard record is read separately. */
 const SHARED_READ_OPTIONS = { timeout: 500 }
 
 /**
- * Shows that no other host has taken a step in a group, with one read for all queries of a tick, like ReadIndex in Raft.
+ * Makes queries from memory linearizable, by confirming that no other host has committed to the shard. Like ReadIndex
+ * in Raft, one store read confirms all queries of an event loop tick.
  *
- * Every claim writes the app's epoch row, after its head and before its first step. So if a group's head was ours when it
- * was read after some version of that row, no other claim has taken a step for as long as the row has this version.
+ * Every claim rewrites the app's epoch row after writing the shard record and before its first step. Suppose that we
+ * read the epoch row and then find our own claim in the shard record. As long as the epoch row keeps that version, no
+ * other claim can have taken a step. So usually only the epoch row has to be read.
  */
 export class OwnershipChecker {
   isClosed = false
   readonly #ports: AppPorts
   readonly #epochKey: RowKey
-  /** The version of the epoch row after which the head was last found to be ours. */
-  readonly #epochs = new WeakMap<Shard, number>()
-  #waiting = new Map<Shard, (() => void)[]>()
+  /** For each shard, the version of the epoch row after which its record was last seen to hold our claim. */
+  readonly #epochs = new WeakMap<ShardServices, number>()
+  #waiting = new Map<ShardServices, (() => void)[]>()
 
   constructor(ports: AppPorts, app: string) {
     this.#ports = ports
     this.#epochKey = keys.epoch(app)
   }
 
-  /** Resolves after a write of the epoch row that began after the call. */
+  /** Rewrites the epoch row. Resolves after a write that started after this call. */
   readonly announceClaim = coalesced(async () => {
     const put = (tries: number) => this.#ports.db.put(this.#epochKey, null, { codec: 'msgpack', ...growingTimeout(tries) })
     await retryTransient(this.#ports, () => !this.isClosed, put)
   })
 
-  /** Calls `action` if no other claim had taken a step at some moment after this call; else ends the group. */
-  confirm(shard: Shard, action: () => void): void {
+  /**
+   * Calls `action` once a read started after this call shows that no other claim has taken a step. If the shard has
+   * been claimed by another host, ends the local claim instead.
+   */
+  confirm(shard: ShardServices, action: () => void): void {
     if (this.#waiting.size === 0) this.#ports.clock.defer(() => void this.#runRound())
     if (this.#waiting.get(shard)?.push(action) === undefined) this.#waiting.set(shard, [action])
   }
 
-  /** The head of each group. A range without a leader holds up the others only for a moment. */
+  /** Reads the record of each shard. A range without a leader delays the other results only briefly. */
   readShardRecords(shards: readonly { readonly key: ShardKey }[]): Promise<ShardRecord | undefined>[] {
     const { db } = this.#ports
     const recordKeys = shards.map(({ key }) => keys.shardRecord(key))
@@ -49,11 +54,11 @@ export class OwnershipChecker {
   async #runRound(): Promise<void> {
     const waiting = this.#waiting
     this.#waiting = new Map()
-    const confirmed = (shard: Shard) => {
+    const confirmed = (shard: ShardServices) => {
       for (const action of waiting.get(shard)!) if (shard.phase !== 'ended') action()
     }
     const epoch = (await this.#ports.db.getEntry(this.#epochKey, SHARED_READ_OPTIONS).catch(() => undefined))?.version
-    const unconfirmed: Shard[] = []
+    const unconfirmed: ShardServices[] = []
     for (const shard of waiting.keys()) {
       if (epoch !== undefined && this.#epochs.get(shard) === epoch) confirmed(shard)
       else unconfirmed.push(shard)

@@ -6,17 +6,20 @@ import { rowsNewestFirst } from '../log.js'
 import { IDEMPOTENT_CALL_PREFIX, type Respond } from '../messages.js'
 import type { AppPorts } from '../ports.js'
 
-/** The calls of one request, and what the log has said about them. */
+/** The calls of one request, and the results of searching the log for earlier attempts of them. */
 export interface CallBatch {
   readonly calls: readonly Call[]
   readonly respond: Respond
-  /** Calls that are not in `found` are in no commit up to this one. */
+  /** A call that is missing from `found` has no commit up to this revision. */
   searchedUpTo: number
-  /** Encoded outcomes by id. */
+  /** The encoded outcomes that were found, by call id. */
   found: Map<string, Uint8Array> | null
 }
 
-/** Searches the commits up to `upTo` for the calls of several requests in one pass, and notes the result in them. */
+/**
+ * Deduplicates calls by searching the log backward from revision `upTo`, in one pass for all requests. The results are
+ * stored in the requests. A call that is older than the searched history gets the outcome OUTCOME_UNKNOWN.
+ */
 export async function searchLog(
   { db, limits }: AppPorts,
   entity: EntityKey,
@@ -25,7 +28,7 @@ export async function searchLog(
 ): Promise<void> {
   const calls = requests.flatMap((request) => request.calls)
   const issuedAtMin = earliest(calls)
-  // Anybody can make up an old idempotency key. Other calls are searched for however far back they lie.
+  // Anyone can make up an old idempotency key, so searches for keys are bounded. Searches for other calls are not.
   const trustedIssuedAtMin = earliest(calls.filter(({ id }) => !id.startsWith(IDEMPOTENT_CALL_PREFIX)))
   const searchedMin = requests.reduce((min, { searchedUpTo }) => Math.min(min, searchedUpTo), upTo)
   const wanted = new Set(calls.map(({ id }) => id))
@@ -56,6 +59,6 @@ function earliest(calls: readonly Call[]): number {
 
 export function tooOldOutcome(entity: EntityKey): Uint8Array {
   const problem = `the call is older than the history that ${entityName(entity)} keeps or searches, and may have run`
-  const message = `${problem}; look at the state before you make a new one`
+  const message = `${problem}; check the entity's state before making a new call`
   return encode({ failed: 'OUTCOME_UNKNOWN', message } satisfies Outcome)
 }

@@ -1,36 +1,31 @@
 import type { EntityDefinition } from '../../entity/definition.js'
 import { messageOf } from '../../entity/outcome.js'
-import { type EntityKey, type ShardKey, keys, type RowKey } from '../../entity/rows.js'
+import { type ShardKey, keys, type RowKey } from '../../entity/rows.js'
 import { rethrowExpiredScan } from '../log.js'
 import { overloaded, type HostReply, type HostRequest, type Respond, requestBytes, unavailable } from '../messages.js'
-import type { AppPorts } from '../ports.js'
-import type { Router } from '../routing/router.js'
 import { retryTransient } from '../timing.js'
 import { CommitBatcher } from './commit-batcher.js'
 import type { OwnershipChecker } from './ownership-checker.js'
-import type { ShardDriver } from './driver.js'
 import { Fence } from './fence.js'
 import type { MemoryManager } from './memory.js'
-import { type LoadPriority, Activation } from './activation.js'
-import type { TimeSlice } from './time-slice.js'
+import { type LoadPriority, Activation, type ParentShard, type ShardDriver } from './activation.js'
+import type { HostServices, ReadCallbacks } from './services.js'
 
-/** What a group needs from its host. */
-export interface ShardHost {
-  readonly ports: AppPorts
-  readonly router: Router
-  /** What waits in all groups together. */
-  readonly load: { bytes: number; watchers: number; viewBytes: number; reads: number }
-  readonly slice: TimeSlice
+/** What a shard uses of its `ShardOwner`. */
+export interface ShardHost extends HostServices {
   readonly memory: MemoryManager
   readonly ownership: OwnershipChecker
   createDriver(shard: Shard): ShardDriver | null
-  trimSoon(entity: EntityKey, beforeMs: number): void
-  /** The claim has ended; `error` is null if it was released. */
+  /** Called when a claim ends. `error` is null if the shard was released voluntarily. */
   onEnded(shard: Shard, error: unknown): void
 }
 
-/** One claim of a group on this host, with the entities that it has in memory. If it ends, all of that is dropped. */
-export class Shard {
+/**
+ * A shard that this host has claimed, with its entities in memory. It admits requests, schedules reads from the store,
+ * and keeps the alarms for timers. When the claim ends the whole object is discarded, and a later claim creates a new
+ * one.
+ */
+export class Shard implements ParentShard {
   readonly host: ShardHost
   readonly definition: EntityDefinition
   readonly key: ShardKey
@@ -38,20 +33,26 @@ export class Shard {
   readonly commits: CommitBatcher
   readonly driver: ShardDriver | null
   readonly activations = new Map<string, Activation>()
-  /** Entities take steps only while it is 'owned'. */
-  phase: 'claiming' | 'owned' | 'releasing' | 'ended' = 'claiming'
+  /** Entities take steps only in the phase 'owned'. */
+  phase: ParentShard['phase'] = 'claiming'
   /** Entities with a step in the batch that was just committed. */
   justCommitted = new Set<Activation>()
-  /** Open requests, and the free places among them. The discarded tables of a Set would keep them from dying young. */
+  /**
+   * The reply callbacks of outstanding requests. This is an array with a free list because the discarded hash tables of
+   * a Set would keep the callbacks alive past young-generation garbage collection.
+   */
   readonly #responders: (Respond | null)[] = []
   readonly #freeSlots: number[] = []
   readonly #alarms = new Map<string, { readonly atMs: number; readonly cancel: () => void }>()
-  /** Entities whose alarm has come, and that are not in memory. They are loaded one by one, beside callers' reads. */
+  /** Entities whose alarm has fired but that are not in memory. They are loaded one at a time, to limit read load. */
   readonly #dueEntities = new Set<string>()
   readonly #reads: (() => void)[] = []
-  /** Loads that only watchers wait for, by id. They come last: nothing has happened to those entities. */
+  /**
+   * Loads that only watchers wait for, by entity id. They have the lowest priority, since no call is changing the
+   * entity.
+   */
   readonly #watcherLoads = new Map<string, () => void>()
-  /** Every entity that is stored but not in memory was created by this time. */
+  /** Every entity that is stored but not in memory was created at or before this time. */
   #unloadedCreatedByMs = Number.POSITIVE_INFINITY
   #readsInFlight = 0
   #isLoadingDueEntity = false
@@ -74,6 +75,7 @@ export class Shard {
     this.driver = host.createDriver(this)
   }
 
+  /** Claims the shard after a delay. Requests are accepted meanwhile, and wait for the claim. */
   claim(delayMs: number): void {
     const claim = async () => {
       await this.fence.claim()
@@ -88,9 +90,10 @@ export class Shard {
     this.#cancelClaim = this.host.ports.clock.setTimer(delayMs, () => void claim().catch(this.end))
   }
 
+  /** Admits a request and passes it to its entity, or rejects it with OVERLOADED. */
   serve(request: HostRequest, respond: Respond): void {
     const { load, ports } = this.host
-    if (this.phase === 'releasing') return respond(unavailable('the group is moving to another host'))
+    if (this.phase === 'releasing') return respond(unavailable('the shard is moving to another host'))
     const bytes = requestBytes(request)
     const watchers = request.op === 'poll' || request.op === 'result' ? 1 : 0
     const calls = request.op === 'calls' ? request.calls.length : 1 - watchers
@@ -121,31 +124,34 @@ export class Shard {
     }
   }
 
-  /** Counts the answer to a query while it waits; a negative number takes it back. */
+  /** Accounts for a query result that is waiting to be sent. Pass a negative number once it has been sent. */
   trackViewBytes(bytes: number): void {
     this.#viewBytes += bytes
     this.host.load.viewBytes += bytes
   }
 
-  /** Calls `action` once the store has shown that memory was still the truth at some moment after this call. */
+  /**
+   * Calls `action` once the store has confirmed that this host still owned the shard at some point after this call. The
+   * commit of a batch that has not been sent yet proves that without an extra read.
+   */
   confirmOwnership(action: () => void): void {
     if (this.commits.hasQueuedBatch) this.commits.afterCommit(action)
     else this.host.ownership.confirm(this, action)
   }
 
-  /** `confirm`, and besides all steps so far are committed. */
+  /** Like `confirmOwnership`, but also waits until all steps so far are committed. */
   afterConfirmedCommit(action: () => void): void {
     if (this.commits.hasQueuedBatch) this.commits.afterCommit(action)
     else this.confirmOwnership(() => this.commits.afterCommit(action))
   }
 
   /**
-   * Reads from the store, a few reads at a time, and only once the claim is acknowledged: until then the previous owner
-   * may add commits. No callback is called once the group is no longer owned.
+   * Queues a read from the store, with retries and limited concurrency. Reads start only once the claim is committed,
+   * because until then the previous owner can add commits. No callback is called once the shard is no longer owned.
    */
   read<T>(
     read: () => Promise<T>,
-    callbacks: { done(value: T): void; failed(error: unknown): void },
+    callbacks: ReadCallbacks<T>,
     watcherLoadOf?: string,
   ): void {
     const isOwned = () => this.phase === 'owned'
@@ -168,12 +174,12 @@ export class Shard {
     this.#startReads()
   }
 
-  /** `read` as a promise, which never settles once the group is no longer owned. */
+  /** Like `read`, but returns a promise. The promise never settles if the shard is no longer owned. */
   fetch<T>(read: () => Promise<T>): Promise<T> {
     return new Promise((done, failed) => this.read(read, { done, failed }))
   }
 
-  /** Resolves once the entity is loaded; never, if the group is no longer owned. */
+  /** Resolves once the entity is loaded. The promise never settles if the shard is no longer owned. */
   load(id: string): Promise<Activation> {
     return new Promise((resolve) => {
       const activation = this.phase === 'owned' ? this.activation(id) : null
@@ -181,13 +187,13 @@ export class Shard {
     })
   }
 
-  /** The entity has to be idle. */
+  /** Removes an entity from memory. The entity must be idle. */
   evict({ key, machine }: Activation, createdByMs = machine?.createdAt ?? this.fence.summary.lastCommitAt): void {
     this.activations.delete(key.id)
     this.#unloadedCreatedByMs = Math.max(this.#unloadedCreatedByMs, createdByMs)
   }
 
-  /** Sets alarms for the entities that may owe something before the next call of this. */
+  /** Sets alarms for the entities whose pending work may become due before the next scan of the timer index. */
   scheduleFromTimerIndex(): void {
     const read = async () => {
       for await (const { ms, id } of scanTimerIndex(this.host, this.key)) {
@@ -198,7 +204,10 @@ export class Shard {
     this.read(read, { done() {}, failed: this.end })
   }
 
-  /** Has the entity look at what it owes at this cluster time or earlier. Far times are left to its wake row. */
+  /**
+   * Makes the entity process its pending work at the cluster time `atMs` or earlier. Times more than two periods ahead
+   * are ignored, because a later scan of the timer index finds them.
+   */
   setAlarm(id: string, atMs: number): void {
     const { clock, limits } = this.host.ports
     const known = this.#alarms.get(id)
@@ -224,14 +233,17 @@ export class Shard {
     return this.host.router.directory.nowMs()
   }
 
-  /** Takes no more steps, answers those taken, and ends. */
+  /** Gives up the shard gracefully: stops taking steps, waits for the last batch, and ends the claim. */
   release(): void {
     if (this.phase === 'releasing' || this.phase === 'ended') return
     this.phase = 'releasing'
     this.commits.afterCommit(() => this.end(null))
   }
 
-  /** Sends all callers on. The next owner finds their calls in the log, or runs them. */
+  /**
+   * Ends the claim, and fails all outstanding requests with a retryable error. The next owner either finds a retried
+   * call in the log or runs it.
+   */
   readonly end = (error: unknown): void => {
     if (this.phase === 'ended') return
     const mayHaveRun = error !== null && this.phase !== 'claiming'
@@ -243,11 +255,11 @@ export class Shard {
     this.trackViewBytes(-this.#viewBytes)
     for (const { cancel } of this.#alarms.values()) cancel()
     this.host.onEnded(this, error)
-    const reply = unavailable(error === null ? 'the group has moved to another host' : messageOf(error))
+    const reply = unavailable(error === null ? 'the shard has moved to another host' : messageOf(error))
     for (const respond of this.#responders) respond?.(mayHaveRun ? { ...reply, mayHaveRun } : reply)
   }
 
-  /** The entity, which may have yet to be loaded. */
+  /** Returns the entity's activation, creating it if necessary. It may still be loading. */
   activation(id: string, priority: LoadPriority = 'soon'): Activation {
     if (priority !== 'last' && this.#watcherLoads.size > 0) this.#promoteLoad(id)
     let activation = this.activations.get(id)
@@ -259,7 +271,10 @@ export class Shard {
     return activation
   }
 
-  /** If a copy of a first call has run, it has created the entity, no earlier than its `since`. */
+  /**
+   * A call with `createsEntity` can usually skip the load. If an earlier attempt of it had run, that attempt would have
+   * created the entity at or after `issuedAt`. So if all entities outside memory are older, this one does not exist.
+   */
   #loadPriorityFor(request: HostRequest): LoadPriority {
     if (request.op === 'poll') return 'last'
     const call = request.op === 'calls' ? request.calls[0] : undefined
@@ -271,11 +286,13 @@ export class Shard {
     if (this.#watcherLoads.delete(id)) this.#reads.push(start!)
   }
 
-  /** Each group may always have one read open, so that a range without a leader holds up only its own. */
+  /**
+   * Starts queued reads. Each shard may always have one in flight, so a leaderless range blocks only its own shards.
+   */
   #startReads(): void {
     const { load, ports } = this.host
     while (this.phase === 'owned' && this.#reads.length + this.#watcherLoads.size > 0) {
-      // The more a group has, the more it leaves to the others.
+      // A shard's own reads count extra against the limit, which leaves capacity for other shards.
       if (this.#readsInFlight > 0 && ports.limits.exceeds('logReadsMax', load.reads + 4 * this.#readsInFlight)) return
       if (this.#reads.length === 0) this.#promoteLoad(this.#watcherLoads.keys().next().value!)
       this.#readsInFlight++
@@ -284,7 +301,7 @@ export class Shard {
     }
   }
 
-  /** An entity looks at what it owes whenever it was loaded. */
+  /** Loading a due entity is enough, because an entity processes its pending work after every load. */
   #loadNextDueEntity(): void {
     for (const id of this.#dueEntities) {
       if (this.#isLoadingDueEntity) return
@@ -299,7 +316,7 @@ export class Shard {
   }
 }
 
-/** The wake rows of a group up to two periods ahead, earliest first. */
+/** Yields a shard's timer index entries up to two periods ahead, earliest first. */
 export async function* scanTimerIndex(
   { ports, router }: ShardHost,
   shard: ShardKey,

@@ -4,8 +4,8 @@ const SLICE_MS = 100
 const RENEW_MS = 20
 
 /**
- * Bounds how long requests hold up the event loop. A host that answers no ping for a second loses its groups before it
- * has committed its work, and the next host, which gets the same requests, would fare no better.
+ * Limits how long requests can block the event loop. A host that misses pings for a second loses its shards before it
+ * has committed its work, and the same requests would then overload the next host.
  */
 export class TimeSlice {
   readonly #clock: Clock
@@ -15,7 +15,9 @@ export class TimeSlice {
     this.#clock = clock
   }
 
-  /** Asked before each piece of work. The first one begins a slice. */
+  /**
+   * Call this before each unit of work. The first call starts a slice, which is reset once the event loop runs timers.
+   */
   isUsedUp(): boolean {
     const nowMs = this.#clock.monotonicMs()
     if (this.#endMs !== null) return nowMs > this.#endMs

@@ -5,16 +5,16 @@ import { decode, encode } from '../../entity/values.js'
 import { rowsOldestFirst, trimmedError } from '../log.js'
 import { failure, failureOf, type PollRequest, type HostReply, type Respond, type Update } from '../messages.js'
 import { WatchFeed } from './feed.js'
-import type { Activation } from './activation.js'
+import type { ActiveEntity } from './services.js'
 
 const PAST_COMMITS_MAX = 1_000
 
-/** The feeds of one entity. */
+/** Serves the watchers of one entity. It keeps their feeds up to date, and reads older events from the log. */
 export class EntityWatchers {
-  readonly #activation: Activation
+  readonly #activation: ActiveEntity
   readonly #feeds = new Map<string, WatchFeed>()
 
-  constructor(activation: Activation) {
+  constructor(activation: ActiveEntity) {
     this.#activation = activation
   }
 
@@ -22,8 +22,8 @@ export class EntityWatchers {
     const { shard, key, committed } = this.#activation
     const { after, view, isFirst } = request
     if (after !== null && after > machine.revision) {
-      // Unless another host has gone on without this one knowing.
-      const expected = `at most ${machine.revision}, the last commit of ${entityName(key)}`
+      // Confirm ownership before rejecting, because another host may have claimed the shard and added revisions.
+      const expected = `at most ${machine.revision}, the latest revision of ${entityName(key)}`
       return shard.confirmOwnership(() => respond(failure(invalidArgument('from', after, expected))))
     }
     const feed = this.#feedOf(machine, request)
@@ -53,7 +53,7 @@ export class EntityWatchers {
     for (const feed of this.#feeds.values()) feed.publish(this.#activation.committed)
   }
 
-  /** Returns whether somebody still watches. */
+  /** Drops unused feeds, and returns whether any remain. */
   sweep(nowMs: number, retained: { bytes: number }): boolean {
     for (const [key, feed] of this.#feeds) {
       if (feed.sweep(nowMs, retained)) this.#activation.shard.host.memory.feedBytes += key.length
@@ -69,7 +69,7 @@ export class EntityWatchers {
     if (feed === undefined) {
       if (machine.limits.exceeds('entityFeedsMax', this.#feeds.size + 1)) return null
       const { shard } = this.#activation
-      // A feed outlasts its polls, so the bound on what waits does not cover it.
+      // A feed outlives its polls, so the limit on waiting requests does not cover its arguments.
       if (machine.limits.exceeds('hostBytesMax', shard.host.memory.feedBytes)) return null
       shard.host.memory.feedBytes += key.length
       const bytes = view === null ? encode([]) : this.#activation.runUserCode(() => machine.view(view, args))

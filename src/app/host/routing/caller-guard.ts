@@ -10,7 +10,7 @@ import { hash } from '../../entity/rows.js'
 import { decode, decodeArguments, encode } from '../../entity/values.js'
 import { type Envelope, failureOf, userScopedCallId, type HostReply, type HostRequest, type Respond } from '../messages.js'
 import type { Directory } from './directory.js'
-import { TEXT_LENGTH_MAX } from './well-formed.js'
+import { TEXT_LENGTH_MAX } from './frame-validation.js'
 
 export type Serve = (request: HostRequest, minVersion: number | 'owned', respond: Respond) => void
 
@@ -20,7 +20,7 @@ interface AdmittedRequest {
   readonly isAudited: boolean
 }
 
-/** Checks what comes over one connection against the rights of its user. The hosts of an app trust each other. */
+/** Authorizes and audits the requests on one inbound connection. The hosts of an app trust each other. */
 export class CallerGuard {
   readonly #principal: Principal
   readonly #directory: Directory
@@ -32,16 +32,16 @@ export class CallerGuard {
     this.#limits = limits
   }
 
-  /** Throws if the connection must end. */
+  /** Throws if the envelope must close the connection: the credentials are invalid, or a non-host acts as a host. */
   check(envelope: Envelope): void {
     const [name] = envelope
-    if (!this.#principal.isValid()) throw new Error('its credentials no longer hold')
+    if (!this.#principal.isValid()) throw new Error("the caller's credentials are no longer valid")
     const isHostOnly = ['worker', 'release', 'seen'].includes(name) || (name === 'hello' && envelope[3] !== null)
     if (isHostOnly) this.#principal.requireApp('host', this.#directory.app)
   }
 
   onProtocolError(error: unknown): void {
-    // A missing right was logged where it was demanded.
+    // A missing permission has already been logged by the permission check.
     if ((error as HoldfastError).code !== 'PERMISSION_DENIED') this.#principal.logRejection(messageOf(error))
   }
 
@@ -53,7 +53,7 @@ export class CallerGuard {
       return respond(failureOf(error))
     }
     const { request, isTrusted, isAudited } = admitted
-    // With a made-up shape no host would serve the group any more.
+    // Ignore `minVersion` from untrusted callers. A forged high version would stop every host from serving the shard.
     serve(request, isTrusted ? minVersion : 1, (reply) => {
       if (isAudited) this.#audit(request, reply)
       respond(request.op === 'poll' || request.op === 'result' ? this.#recheckPermissions(request, reply) : reply)
@@ -74,15 +74,15 @@ export class CallerGuard {
   #requirePermissions(request: HostRequest): readonly AppVerb[] {
     const { app, entityTypes } = this.#directory
     const category = entityTypes.get(request.type)?.category
-    if (category === undefined) throw new HoldfastError('UNAVAILABLE', 'the host is starting, or does not run this kind')
+    if (category === undefined) throw new HoldfastError('UNAVAILABLE', 'the host is starting, or does not host this type')
     const verbs = verbsOf(request, category)
     for (const verb of verbs) this.#principal.requireApp(verb, app, request.type)
     return verbs
   }
 
   /**
-   * The id belongs to the user, who so can neither fetch the outcomes of others nor displace their calls. That the entity
-   * is new is not believed.
+   * Makes a call from an untrusted user safe. The id is scoped to the user, who therefore can neither read other users'
+   * outcomes nor suppress their calls as duplicates. `createsEntity` is dropped, because it skips the load.
    */
   #sanitizeCall({ id, issuedAt, name, caller, args }: Call): Call {
     const latest = this.#directory.nowMs() + this.#limits.callTimeAheadMsMax
@@ -93,7 +93,7 @@ export class CallerGuard {
     return { id: scopedId, issuedAt, name, caller, args }
   }
 
-  /** It has waited, and may tell what happened after the right was taken. */
+  /** Checks permissions again after a long poll, whose reply could reveal changes made after they were revoked. */
   #recheckPermissions(request: HostRequest, reply: HostReply): HostReply {
     try {
       this.#requirePermissions(request)
@@ -103,7 +103,7 @@ export class CallerGuard {
     }
   }
 
-  /** Ids are keys of users, so only their hash is logged. The entity's own log has the rest. */
+  /** Entity ids are user data, so the audit log gets only their hash. The entity's own log has the details. */
   #audit(request: HostRequest, reply: HostReply): void {
     const target = { app: this.#directory.app, type: request.type, idHash: hash(request.id) }
     const outcome = reply.type !== 'failure' ? 'OK' : reply.mayHaveRun ? 'OUTCOME_UNKNOWN' : reply.code
@@ -142,7 +142,9 @@ function verbOf({ name, caller }: Call, category: EntityCategory): AppVerb {
   return category === 'entity' || (category === 'workflow' && (name === 'start' || name === 'signal')) ? 'call' : 'repair'
 }
 
-/** The host builds it from the input: one that a user brings could name any task, with any arguments. */
+/**
+ * Strips the graph from a start call, so the host builds it. A user's own graph could run any task with any arguments.
+ */
 function withoutGraph(call: Call): Call {
   return call.name === 'start' ? { ...call, args: encode(decodeArguments(call.args).slice(0, 2)) } : call
 }

@@ -2,34 +2,39 @@ import { Packr } from 'msgpackr'
 import { messageOf } from '../../entity/outcome.js'
 import type { Envelope } from '../messages.js'
 import type { AppPorts, HostConnection, HostConnectionEvents } from '../ports.js'
-import { isEnvelopeForHost, isPlain } from './well-formed.js'
+import { isEnvelopeForHost, isPlain } from './frame-validation.js'
 
-/** Records: the names of fields stand once in each frame. */
+/** With msgpackr's record extension, field names are encoded only once per frame. */
 const packr = new Packr({ useRecords: true })
 
 interface ChannelEvents {
-  /** Throws to end the connection. */
+  /** Handles a received envelope. Throwing closes the connection. */
   onEnvelope(envelope: Envelope): void
   onClose(reason: string): void
-  /** A frame ends the connection. Default: a warning is logged. */
+  /** Called when a received frame causes the connection to be closed. By default a warning is logged. */
   readonly onProtocolError?: ((error: unknown) => void) | undefined
 }
 
-/** Envelopes over a connection. Those of one tick travel in one frame. */
+/**
+ * Sends and receives envelopes on a connection. Envelopes sent in the same event loop tick are batched into a frame.
+ */
 export class Channel implements HostConnectionEvents {
-  /** Counted up by the owner of the channel, and reset by every frame. Not a time: this process may have been paused. */
+  /**
+   * The number of ping intervals since the last received frame, incremented by the channel's owner. Counting ticks
+   * instead of time avoids blaming the peer when this process was paused.
+   */
   silentTicks = 0
   readonly #ports: AppPorts
   readonly #events: ChannelEvents
   readonly #connection: HostConnection
-  /** Anybody may be at its other end. Who dials trusts the hosts of its app. */
+  /** Inbound frames are validated, because anyone may connect. A dialing process trusts the hosts of its app. */
   readonly #isInbound: boolean
   #unsent: Envelope[] = []
   #unsentBytes = 0
   #lastSentVersion = 0
   #isClosed = false
 
-  /** `to`: an address, or a connection that was accepted. */
+  /** `to` is an address to dial, or an accepted connection. */
   constructor(ports: AppPorts, to: string | HostConnection, events: ChannelEvents) {
     this.#ports = ports
     this.#events = events
@@ -45,8 +50,9 @@ export class Channel implements HostConnectionEvents {
   }
 
   /**
-   * For hosts: whatever the other end writes after this envelope gets a higher version than all that this end has seen,
-   * whatever the clocks of the nodes say. So no backup has a message delivered but not sent, or settled but not delivered.
+   * Sends an envelope preceded by the highest store version that this host has seen. Whatever the peer writes afterward
+   * gets a higher version, regardless of clock skew between nodes. So a backup never contains a message that was
+   * delivered but not sent, or settled but not delivered.
    */
   sendCausally(envelope: Envelope, bytes: number): void {
     const { seen } = this.#ports.versions
@@ -72,7 +78,7 @@ export class Channel implements HostConnectionEvents {
       const { onProtocolError } = this.#events
       if (onProtocolError !== undefined) onProtocolError(error)
       else
-        this.#ports.logger.log('warn', `a connection is closed because of its last frame: ${messageOf(error)}`, {
+        this.#ports.logger.log('warn', `closing a connection after an invalid frame: ${messageOf(error)}`, {
           error,
         })
       this.close(messageOf(error))
@@ -93,7 +99,8 @@ export class Channel implements HostConnectionEvents {
 }
 
 function decodeUntrustedFrame(frame: Uint8Array): Envelope[] {
-  // Not `unpack`, which for bytes behind the end puts all that it has read into a message, each name of a field each time.
+  // Avoid `unpack`: on trailing bytes it serializes everything decoded into its error message, repeating every field
+  // name, so a small frame could produce a huge string.
   const [envelopes, ...more]: unknown[] = isPlain(frame, 'frame') ? packr.unpackMultiple(frame) : []
   if (more.length === 0 && Array.isArray(envelopes) && envelopes.every(isEnvelopeForHost)) return envelopes
   throw new Error('its frame is malformed')

@@ -6,23 +6,23 @@ import { type HostRow, type EntityTypeRow, keys, type RowKey } from '../../entit
 import type { AppPorts } from '../ports.js'
 import { coalesced } from '../timing.js'
 
-/** Hosts write their rows this often, and everybody reads them. */
+/** The interval at which hosts rewrite their rows, and at which all processes read them. */
 export const HEARTBEAT_MS = 1_000
-/** A host whose row is this much older than the newest one is gone. */
+/** A host is considered dead if its row is this much older than the newest host row. */
 export const HOST_EXPIRY_MS = 3_000
 const DELETED_AFTER_MS = 60_000
 const TIME_SAMPLES = 8
 const CLOCK_WARNING_MS = 10_000
 
 export interface AppRegistry {
-  /** By name, with the cluster time of the row. */
+  /** The host rows by name, each with the cluster time at which it was written. */
   readonly hosts: ReadonlyMap<string, HostRow & { readonly writtenMs: number }>
   readonly entityTypes: ReadonlyMap<string, EntityTypeRow>
-  /** The version at which the last host left; 0: none has. */
+  /** The store version at which a host last left gracefully, or 0 if none has. */
   readonly leftAt: number
 }
 
-/** The hosts and kinds of an app. */
+/** Reads the registered hosts and entity types of an app in one scan. */
 export async function readAppRegistry(db: Holdfast, app: string): Promise<AppRegistry> {
   const hosts = new Map<string, HostRow & { writtenMs: number }>()
   const entityTypes = new Map<string, EntityTypeRow>()
@@ -37,7 +37,10 @@ export async function readAppRegistry(db: Holdfast, app: string): Promise<AppReg
   return { hosts, entityTypes, leftAt }
 }
 
-/** Which hosts are alive, and the cluster's time. Both follow from the versions of the hosts' rows, not from a clock. */
+/**
+ * Tracks which hosts of an app are alive, and estimates the cluster's time. Both are derived from the store versions of
+ * the hosts' heartbeat rows, so they do not depend on this machine's wall clock.
+ */
 export class Directory {
   readonly app: string
   /** The name under which this process has published itself. */
@@ -45,11 +48,11 @@ export class Directory {
   /** The hosts that are alive. */
   hosts: AppRegistry['hosts'] = new Map()
   entityTypes: AppRegistry['entityTypes'] = new Map()
-  /** Resolves after a read that began after the call. */
+  /** Reloads the registry. Resolves after a read that started after this call. */
   readonly refresh = coalesced(async () => this.#applyRegistry(await readAppRegistry(this.#ports.db, this.app)))
   readonly #ports: AppPorts
   readonly #onChange: () => void
-  /** Cluster time minus monotonic time. Each is too low by the time that its version took to get here. */
+  /** Recent samples of cluster time minus monotonic time. Latency makes each too low, so the maximum is used. */
   readonly #offsetsMs: number[] = []
   #offsetMs = 0
   #newestMs = 0
@@ -65,18 +68,21 @@ export class Directory {
     this.#onChange = onChange
   }
 
-  /** Whole milliseconds; a little behind the cluster, never ahead. */
+  /** Returns the estimated cluster time in whole milliseconds. It lags slightly, and is never ahead. */
   nowMs(): number {
     return Math.floor(this.#ports.clock.monotonicMs() + this.#offsetMs)
   }
 
-  /** For a process that writes no row: those of hosts tell the time only while one of them runs. */
+  /**
+   * Samples the cluster time with an empty write. A non-host needs this because host rows are stale if no host is
+   * running.
+   */
   async syncTime(): Promise<void> {
     const { version } = await this.#ports.db.batch([{ check: keys.hosts(this.app, ''), ifAbsent: true }])
     this.#sampleTime(versionMs(version as Version))
   }
 
-  /** Writes the row of this host. */
+  /** Writes this host's heartbeat row, and deletes the row of at most one long-dead host. */
   async publish(name: string, row: HostRow): Promise<void> {
     const { db } = this.#ports
     const obsolete = this.#hostToDelete === undefined || this.#hostToDelete === name ? [] : [this.#hostToDelete]
@@ -90,15 +96,15 @@ export class Directory {
   }
 
   /**
-   * Deletes the row of this host. Others may never have read it, and must still look for the timers in its groups: so a
-   * trace stays (test: 'timers fire in time that a host has set which came and went between two looks of the others').
+   * Deletes this host's row and rewrites the `hostsLeft` marker. Other hosts may never have seen a short-lived host,
+   * and the marker tells them to check its former shards for timers.
    */
   async withdraw(name: string, timeout: number): Promise<void> {
     const marker = { put: keys.hostsLeft(this.app), value: null, codec: 'msgpack' } as const
     const { db } = this.#ports
     const key = keys.hosts(this.app, name)
     await db.batch([{ delete: key }, marker], { timeout }).catch((error: HoldfastError) => {
-      // A full store takes only deletes. Nor would the row grow old, as nobody can write a newer one.
+      // A full store accepts only deletes. The row would not expire either, because no host can write a newer one.
       if (error.code !== 'DISK_FULL') throw error
       return db.delete(key, { timeout })
     })
@@ -110,8 +116,8 @@ export class Directory {
     this.#sampleTime(ms)
     if (ms - this.#publishedMs > HOST_EXPIRY_MS) {
       const advice =
-        'nothing is lost; if that was not meant, look for a blocked process or a store that is out of reach'
-      const what = `host ${name} did not report for ${seconds(ms - this.#publishedMs)} s, so others may have had its groups`
+        'no data is lost; if this is unexpected, check for a blocked process or an unreachable store'
+      const what = `host ${name} sent no heartbeat for ${seconds(ms - this.#publishedMs)} s, so other hosts may have claimed its shards`
       logger.log('warn', `${what}: ${advice}`)
       this.#onChange()
     }
@@ -121,7 +127,7 @@ export class Directory {
     this.#isClockSkewed = Math.abs(aheadMs) > CLOCK_WARNING_MS
     if (wasSkewed || !this.#isClockSkewed) return
     const what = `the clock of this machine is ${seconds(aheadMs)} s ${aheadMs > 0 ? 'ahead of' : 'behind'} the cluster's`
-    logger.log('warn', `${what}: set it right. Timers and turn.nowMs do not depend on it`)
+    logger.log('warn', `${what}: synchronize it. Timers and ctx.nowMs do not depend on it`)
   }
 
   #sampleTime(ms: number): void {
@@ -133,7 +139,7 @@ export class Directory {
     const before = this.hosts
     const newestMs = Math.max(this.#newestMs, ...[...hosts.values()].map(({ writtenMs }) => writtenMs))
     if (newestMs > this.#newestMs) this.#sampleTime(newestMs)
-    // After a pause of the store the first host that writes must not make all others look gone.
+    // After a store outage, the first host to write a heartbeat must not make all the others look dead.
     const hasPaused = newestMs - this.#newestMs > HOST_EXPIRY_MS - HEARTBEAT_MS
     if (hasPaused) this.#resumedMs = newestMs
     this.#newestMs = newestMs

@@ -6,15 +6,15 @@ import { CallerGuard, type Serve } from './caller-guard.js'
 import { Channel } from './channel.js'
 import type { LocalHost, Router } from './router.js'
 
-/** A caller pings at every beat. */
+/** Callers ping on every tick, so a connection that is silent for this many ticks is closed. */
 const SILENT_TICKS_MAX = 150
 
-/** The connections that callers and other hosts have made to this host. */
+/** Accepts connections from callers and other hosts, and dispatches their envelopes to the local host. */
 export class InboundConnections {
   readonly #ports: AppPorts
   readonly #host: LocalHost
   readonly #router: Router
-  /** Each with whether it has said hello. */
+  /** Maps each channel to whether it has completed the `hello` handshake. */
   readonly #channels = new Map<Channel, boolean>()
   #isLeaving = false
 
@@ -60,12 +60,12 @@ export class InboundConnections {
     guard?.check(envelope)
     if (envelope[0] === 'hello') {
       const [, protocol, to, from] = envelope
-      if (protocol !== HOST_PROTOCOL_VERSION) throw new Error(`its protocol is ${formatArgument(protocol)}; expected ${HOST_PROTOCOL_VERSION}`)
+      if (protocol !== HOST_PROTOCOL_VERSION) throw new Error(`the peer's protocol version is ${formatArgument(protocol)}; expected ${HOST_PROTOCOL_VERSION}`)
       if (to !== this.#host.name || this.#isLeaving) return channel.close('the host is gone')
       this.#channels.set(channel, true)
       if (from !== null) this.#router.onHostSeen(from)
       channel.send(['pong'])
-    } else if (this.#channels.get(channel) !== true) throw new Error('it did not begin with hello')
+    } else if (this.#channels.get(channel) !== true) throw new Error('the connection did not begin with hello')
     else if (envelope[0] === 'ping') channel.send(['pong'])
     else if (envelope[0] === 'seen') this.#ports.versions.see(envelope[1])
     else if (envelope[0] === 'request') {

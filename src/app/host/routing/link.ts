@@ -12,20 +12,19 @@ import {
 import type { AppPorts } from '../ports.js'
 import { Channel } from './channel.js'
 
-/** Interval of pings. */
+/** The interval between pings. */
 export const TICK_MS = 200
-/** A host that is silent for a second is passed over. */
+/** A host that is silent for this many ticks (one second) is marked down, and requests go to other hosts. */
 const SILENT_TICKS_MAX = 5
-/** Its connection is replaced only later, as a new one takes longer than a ping. */
+/** A silent connection is replaced only after a longer wait, because connecting takes longer than a ping. */
 const RECONNECT_AFTER_TICKS = 15
 
-/** The standing connection to one host, which also tells whether that host can be reached. */
+/** A persistent outbound connection to one host. It matches replies to requests, and detects failures with pings. */
 export class HostLink {
-  /** 'new': not heard from yet, and not silent for long; requests wait. */
+  /** A link is 'new' until the first pong or failure. Requests are queued in that state. */
   state: 'new' | 'up' | 'down' = 'new'
-  /** Why it is down. */
   downReason = ''
-  /** How often it has given up on its open requests. */
+  /** The number of times that the link has failed, abandoning its requests in flight. */
   failures = 0
   readonly #ports: AppPorts
   readonly #endpoints: { readonly address: string; readonly to: string; readonly from: string | null }
@@ -36,7 +35,7 @@ export class HostLink {
   #lastRequestId = 0
   #isLeaving = false
 
-  /** `onChange`: the state has changed, or the host may have given up groups. */
+  /** `onChange` is called when the state changes, or when the host may have released shards. */
   constructor(ports: AppPorts, endpoints: { address: string; to: string; from: string | null }, onChange: () => void) {
     this.#ports = ports
     this.#endpoints = endpoints
@@ -44,7 +43,7 @@ export class HostLink {
     this.#dial()
   }
 
-  /** Whether requests may be sent. A host that leaves is down, but still serves the groups that it has. */
+  /** Whether requests can be sent. A stopping host is marked down, but still serves the shards that it owns. */
   get isResponsive(): boolean {
     if (this.state !== 'down') return true
     return this.#isLeaving && this.#channel !== null && this.#channel.silentTicks < SILENT_TICKS_MAX
@@ -54,13 +53,16 @@ export class HostLink {
     this.#request(['request', ++this.#lastRequestId, request, minVersion], requestBytes(request), respond)
   }
 
-  /** Fails if the link has had more than these `failures`: orders build on the ones before. */
+  /**
+   * Sends a request to the host's worker. Such requests depend on earlier ones, so this fails if the link has failed
+   * since the caller read `failures`.
+   */
   sendToWorker(failures: number, request: WorkerRequest, respond: Respond): void {
     if (failures === this.failures) this.#request(['worker', ++this.#lastRequestId, request], workerRequestBytes(request), respond)
     else this.#ports.clock.defer(() => respond(unavailable(this.downReason)))
   }
 
-  /** Calls `done` once the host has released the group, or does not answer. */
+  /** Asks the host to release a shard. Calls `done` once it has, or if the link fails. */
   requestRelease([, type, shard]: ShardKey, done: () => void): void {
     this.#request(['release', ++this.#lastRequestId, type, shard], 2 * type.length, done)
   }
@@ -111,7 +113,7 @@ export class HostLink {
       for (const send of this.#unsent.splice(0)) send()
       this.#onChange()
     } else if (envelope[0] === 'leaving') {
-      // Open requests are still answered.
+      // The host still replies to the requests in flight.
       this.#isLeaving = true
       this.#markDown('it is stopping')
     } else if (envelope[0] === 'released') this.#onChange()

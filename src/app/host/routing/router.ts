@@ -14,26 +14,28 @@ export interface LocalHost {
   readonly definitions: ReadonlyMap<string, EntityDefinition>
   readonly worker: Worker
   serve(request: HostRequest, shard: number, respond: Respond): void
-  /** For a group that it is handing on: fails unless it still has it. */
+  /** Serves a request forwarded during a handover. It fails, rather than claiming, if the shard is no longer owned. */
   serveOwned(request: HostRequest, respond: Respond): void
   release(type: string, shard: number, done: () => void): void
-  /** Groups may belong to other hosts than before. */
+  /** Called when the assignment of shards to hosts may have changed. */
   onPlacementChanged(): void
 }
 
-/** What is known about the groups of a kind, by number. */
+/** Routing information for the shards of one entity type. The arrays are indexed by shard number. */
 interface Placement {
   readonly shards: number
-  /** The lowest shape that can serve it. */
+  /** The lowest definition version that can serve each shard, as far as this process knows. */
   readonly minVersions: number[]
   /** A cache of `hostOf`. */
   hosts: (HostLink | LocalHost | null)[]
 }
 
 /**
- * Takes a request to the host that should own its group: the first that can be reached, in the order of rendezvous
- * hashing (Thaler and Ravishankar 1998). That is a hint; who does own the group is decided by its head. A host passes
- * a request on only to one before itself, so requests never go in circles, whatever the hosts believe.
+ * Routes each request to the host that should own its shard: the first reachable host in rendezvous hash order (Thaler
+ * and Ravishankar 1998).
+ *
+ * Routing is only a hint, and the shard record decides ownership. A host forwards a request only to a host ranked above
+ * itself, so requests never loop, even if hosts disagree about who is alive.
  */
 export class Router {
   readonly directory: Directory
@@ -48,13 +50,13 @@ export class Router {
     this.directory = new Directory(ports, app, () => this.#updateLinks())
   }
 
-  /** Null: this process hosts nothing, or no longer. */
+  /** Sets the host in this process. Pass null if there is none, or if it is stopping. */
   setLocal(local: LocalHost | null): void {
     this.#local = local
     this.#invalidatePlacement()
   }
 
-  /** One attempt. `respond` is called once, possibly at once. Returns false if no host gets the request. */
+  /** Makes one attempt. `respond` is called once, possibly synchronously. Returns false if no host is available. */
   send(request: HostRequest, respond: Respond): boolean {
     const { type, id } = request
     const placement = this.#placementOf(type)
@@ -71,7 +73,7 @@ export class Router {
     return host !== null
   }
 
-  /** A request from another process, which knows that the group needs `shape`. */
+  /** Serves or forwards a request from another process, which knows that the shard needs at least `schemaVersion`. */
   receive(request: HostRequest, schemaVersion: number, respond: Respond): void {
     const { type, id } = request
     const definition = this.#local?.definitions.get(type)
@@ -80,9 +82,10 @@ export class Router {
     this.raiseMinVersion(type, shard, schemaVersion)
     const needed = this.#minVersionOf(type, shard)
     if (needed <= definition.schemaVersion) this.send(request, respond)
-    else respond({ ...unavailable(`the host runs an older shape of ${type}`), schemaVersion: needed })
+    else respond({ ...unavailable(`the host runs an older version of ${type}`), schemaVersion: needed })
   }
 
+  /** Returns the best reachable host for a shard, or null if there is none. */
   hostOf(type: string, shard: number): HostLink | LocalHost | null {
     const hosts = this.#placementOf(type)?.hosts
     if (hosts === undefined) return null
@@ -90,7 +93,7 @@ export class Router {
     return hosts[shard]
   }
 
-  /** The living hosts that can serve a group, in order, whether they can be reached or not. */
+  /** Returns the live hosts that can serve a shard, best first, including unreachable ones. */
   ranking(type: string, shard: number): (HostLink | LocalHost)[] {
     const needed = this.#minVersionOf(type, shard)
     const hosts: [string, HostLink | LocalHost][] = [...this.#links].filter(([name]) => {
@@ -102,7 +105,7 @@ export class Router {
     return hosts.sort(([a], [b]) => weight(b) - weight(a) || (a < b ? -1 : 1)).map(([, host]) => host)
   }
 
-  /** The link to another host, if that takes requests. */
+  /** Returns the link to the named host, or null if that host is not accepting requests. */
   responsiveLink(name: string): HostLink | null {
     const link = this.#links.get(name)
     return link?.isResponsive ? link : null
@@ -115,7 +118,9 @@ export class Router {
     placement.hosts[shard] = null
   }
 
-  /** A host has shown itself. If it is new, waiting for the next heartbeat would mean a second of disagreement. */
+  /**
+   * Called when a host connects. If it is unknown, refresh now instead of disagreeing with it until the next heartbeat.
+   */
   onHostSeen(name: string): void {
     if (!this.#links.has(name)) this.directory.refresh().catch(() => {})
   }
@@ -161,7 +166,7 @@ export class Router {
     this.#local?.onPlacementChanged()
   }
 
-  /** Why there is no host, after a fresh look at the directory. */
+  /** Refreshes the directory, and builds an error that explains why no host can serve the shard. */
   async #explainNoHost(type: string, shard: number): Promise<Failure> {
     try {
       await this.directory.refresh()
@@ -169,15 +174,15 @@ export class Router {
       return unavailable(`the list of hosts can't be read: ${messageOf(error)}`)
     }
     const { app, entityTypes } = this.directory
-    const advice = `start a process that has it in open(db, { app: '${app}', runs })`
+    const advice = `start a process that lists it in createApp(db, { name: '${app}', … })`
     if (!entityTypes.has(type)) {
-      const known = entityTypes.size === 0 ? 'nor any other kind' : `only ${[...entityTypes.keys()].join(', ')}`
+      const known = entityTypes.size === 0 ? 'nor any other type' : `only ${[...entityTypes.keys()].join(', ')}`
       const message = `no host of the app ${app} has ever run ${formatArgument(type)}, ${known}; ${advice}`
       return failure({ code: 'INVALID_ARGUMENT', message })
     }
     const schemaVersion = this.#minVersionOf(type, shard)
     const problems = this.ranking(type, shard).map((host) => (host instanceof HostLink ? ` (${host.downReason})` : ''))
-    const what = schemaVersion > 1 ? `${type} with shape ${schemaVersion} or higher` : type
+    const what = schemaVersion > 1 ? `${type} with version ${schemaVersion} or higher` : type
     return unavailable(`no host that can be reached runs ${what}${problems.slice(0, 3).join('')}; ${advice}`)
   }
 }

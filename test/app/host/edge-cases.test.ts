@@ -8,8 +8,8 @@ import { WatchFeed } from '../../../src/app/host/owner/feed.js'
 import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'
 import { errorOf, List, listEntity, scenario, take, upTo } from './fixtures.js'
 
-/** One value; `onRun` is called by its command `set`, its timer and its view. */
-function cellKind(onRun = () => {}) {
+/** Defines an entity that holds one value. Its command `set`, its timer and its view all call `onRun`. */
+function cellEntity(onRun = () => {}) {
   const Cell = entity(
     'cell',
     {
@@ -23,7 +23,7 @@ function cellKind(onRun = () => {}) {
           onRun()
           ctx.emit('set', value)
         },
-        tick: (ctx, inMs: number | null) => (inMs === null ? ctx.cancelTimer('tick') : ctx.setTimer('tick', inMs)),
+        tick: (ctx, delayMs: number | null) => (delayMs === null ? ctx.cancelTimer('tick') : ctx.setTimer('tick', delayMs)),
         refuse(_, code: string): void {
           throw new RejectedError(code)
         },
@@ -47,16 +47,16 @@ function cellKind(onRun = () => {}) {
   return Cell
 }
 
-const Cell = cellKind()
+const Cell = cellEntity()
 
-describe('a refusal does not stop its group', () => {
+describe('a rejection does not bring down its shard', () => {
   it('if its details are nested as deep as arguments can be', () =>
     scenario({}, async ({ app }) => {
       const details = upTo(128).reduce<unknown>((inner) => [inner], 0)
       expect(await errorOf(app.entity(List, 'a').refuse(details))).toMatch(/^COMMAND_FAILED: .*nested over 128/)
     }))
 
-  it('if its code and the refused message do not fit into one row', () =>
+  it('if its code and the rejected message do not fit into one row', () =>
     scenario({ modules: [Cell] }, async ({ app, cluster, hosts }) => {
       await app.entity(Cell, 'a').provoke('x'.repeat(600_000))
       await cluster.clock.sleep(500)
@@ -64,10 +64,10 @@ describe('a refusal does not stop its group', () => {
     }))
 })
 
-describe('while the store is away', () => {
+describe('while the store is unreachable', () => {
   it('a timer that sets itself again does not pile up steps', () => {
     const onRun = vi.fn()
-    return scenario({ modules: [cellKind(onRun)] }, async ({ app, cluster, hosts }) => {
+    return scenario({ modules: [cellEntity(onRun)] }, async ({ app, cluster, hosts }) => {
       await app.entity(Cell, 'a').tick(10)
       const heal = hosts[0]!.partition('nodes')
       await cluster.clock.sleep(1_000)
@@ -80,16 +80,16 @@ describe('while the store is away', () => {
     })
   })
 
-  it('the answers to queries do not pile up', () => {
+  it('query results do not pile up', () => {
     const onRun = vi.fn()
-    return scenario({ modules: [cellKind(onRun)], limits: { hostBytesMax: 50_000 } }, async ({ app, cluster, hosts }) => {
+    return scenario({ modules: [cellEntity(onRun)], limits: { hostBytesMax: 50_000 } }, async ({ app, cluster, hosts }) => {
       await app.entity(Cell, 'a').set('x'.repeat(10_000))
       const heal = hosts[0]!.partition('nodes')
-      const looks = Promise.all(upTo(20).map(() => app.entity(Cell, 'a').query('value')))
+      const results = Promise.all(upTo(20).map(() => app.entity(Cell, 'a').query('value')))
       await cluster.clock.sleep(300)
       expect(onRun).toHaveBeenCalledTimes(1 + 5)
       heal()
-      await looks
+      await results
     })
   })
 })
@@ -97,7 +97,7 @@ describe('while the store is away', () => {
 describe('slow commands leave their host time for pings', () => {
   it.each([1, 30])('in calls to %i entities', (count) => {
     const onRun = vi.fn()
-    return scenario({ modules: [cellKind(onRun)] }, async ({ app, hosts }) => {
+    return scenario({ modules: [cellEntity(onRun)] }, async ({ app, hosts }) => {
       const setAll = () => Promise.all(upTo(30).map((n) => app.entity(Cell, `${n % count}`).set(n)))
       await setAll()
       const { clock } = (hosts[0] as SimHost).process
@@ -111,15 +111,15 @@ describe('slow commands leave their host time for pings', () => {
   })
 })
 
-describe('a log', () => {
-  it('gets snapshots even if every step is undone', () =>
+describe("an entity's log", () => {
+  it('gets snapshots even if every command is rolled back', () =>
     scenario({ modules: [listEntity({ shards: 1 })], limits: { snapshotAfterBytes: 500 } }, async ({ app, cluster }) => {
-      for (const _ of upTo(30)) await errorOf(app.entity(List, 'a').misbehave('refuses'))
+      for (const _ of upTo(30)) await errorOf(app.entity(List, 'a').misbehave('rejects'))
       const { tail } = await readTail(cluster.db, { shard: ['test', 'list', 0], id: 'a' })
       expect(tail!.commits.length).toBeLessThan(10)
     }))
 
-  it('is read anew if it is trimmed between two pages', () =>
+  it('is read again if it is trimmed between two pages', () =>
     scenario({ modules: [listEntity({ shards: 1, retention: '1s' })] }, async ({ app, cluster }) => {
       const list = app.entity(List, 'a')
       for (const _ of upTo(40)) await list.add('x')
@@ -147,10 +147,10 @@ describe('a log', () => {
     }))
 })
 
-describe("a caller keeps the cluster's time", () => {
+describe('a caller knows the cluster time', () => {
   it('if it starts before the hosts', () =>
-    scenario({ modules: [listEntity({ retention: '1s' })], limits: { snapshotAfterBytes: 1 } }, async (scene) => {
-      const { app, cluster, hosts } = scene
+    scenario({ modules: [listEntity({ retention: '1s' })], limits: { snapshotAfterBytes: 1 } }, async (fixture) => {
+      const { app, cluster, hosts } = fixture
       for (const n of upTo(6)) await Promise.all([app.entity(List, 'a').add(n), cluster.clock.sleep(1_000)])
       await hosts[0]!.close()
       const early = await cluster.app({ name: 'test' })
@@ -159,8 +159,8 @@ describe("a caller keeps the cluster's time", () => {
     }))
 })
 
-describe('a message to a kind that nobody runs', () => {
-  it('is reported once, and arrives when somebody does', () =>
+describe('a message to an entity type without a host', () => {
+  it('causes one warning, and is delivered once a host starts', () =>
     scenario({ modules: [Cell] }, async ({ app, cluster, hosts }) => {
       await app.entity(Cell, 'a').tellList()
       await cluster.clock.sleep(15_000)
@@ -174,7 +174,7 @@ describe('a message to a kind that nobody runs', () => {
 describe('a watcher', () => {
   const poll = { view: null, args: encode([]), after: null, baseFeed: null, isFirst: true } as PollRequest
 
-  it('of events gets the next one, also if that shares its batch with an earlier one', () => {
+  it('of events gets the next event even if it is committed in the same batch as an earlier one', () => {
     const feed = new WatchFeed('a', poll, { revision: 1, bytes: encode([]) }, appLimits)
     const respond = vi.fn()
     feed.publish(0)
@@ -184,7 +184,7 @@ describe('a watcher', () => {
     expect(respond.mock.lastCall).toMatchObject([{ updates: [{ revision: 2 }] }])
   })
 
-  it('that lags skips to the present if the feeds of its host hold too much', () =>
+  it("that lags skips to the current value if its host's feeds exceed their memory budget", () =>
     scenario({ modules: [Cell], limits: { hostBytesMax: 50_000 } }, async ({ app, cluster }) => {
       const cell = app.entity(Cell, 'a')
       await take(1, cell.watch({ view: ['value'] }))

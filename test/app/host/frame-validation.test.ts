@@ -2,13 +2,13 @@ import fc from 'fast-check'
 import { Packr } from 'msgpackr'
 import { expect, it } from 'vitest'
 import { encode } from '../../../src/app/entity/values.js'
-import { isPlain } from '../../../src/app/host/routing/well-formed.js'
+import { isPlain } from '../../../src/app/host/routing/frame-validation.js'
 import { errorOf, scenario, take, upTo } from './fixtures.js'
 
 const kinds = { withDate: true, withBigInt: false, stringUnit: 'grapheme', key: fc.constantFrom('a', 'ä', '') } as const
 const leaves = [new Uint8Array(300), new Uint8Array(70_000), 'x'.repeat(70_000), 2n ** 63n, -0, upTo(70_000)]
 
-it('every value that can be stored is plain, and no longer if it lacks its last byte', () => {
+it('isPlain accepts every storable value, and rejects it when truncated', () => {
   fc.assert(
     fc.property(fc.anything(kinds), fc.constantFrom(...leaves), (value, leaf) => {
       const bytes = encode([value, leaf, 'end'])
@@ -25,11 +25,11 @@ it.each<[string, unknown, object]>([
   ['a huge integer', 2n ** 99n, { useBigIntExtension: true }],
   ['a bundle of strings', ['one string', 'another'], { bundleStrings: true }],
   ['a record', { a: 1 }, { useRecords: true }],
-])('a value with %s is not plain', (_, value, options) => {
+])('isPlain rejects a value with %s', (_, value, options) => {
   expect(isPlain(new Packr({ useRecords: false, ...options }).pack(value), 'value')).toBe(false)
 })
 
-it('the arguments of watchers are bounded, also once they have left', () =>
+it('the memory for view arguments is bounded, even after their watchers have left', () =>
   scenario({ limits: { hostBytesMax: 10_000 } }, async ({ app, cluster }) => {
     const watch = (id: number) => {
       const list = app.entity('list', String(id)).withOptions({ timeout: 500 })

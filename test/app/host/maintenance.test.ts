@@ -4,8 +4,8 @@ import type { Commit } from '../../../src/app/entity/rows.js'
 import { readAppRegistry } from '../../../src/app/host/routing/directory.js'
 import { List, listEntity, scenario, upTo } from './fixtures.js'
 
-/** The commits that deleted a wake row without writing another. */
-async function wakeDeletions(db: Holdfast): Promise<Commit[]> {
+/** Returns the commits that deleted a timer index entry without writing a new one. */
+async function timerIndexDeletions(db: Holdfast): Promise<Commit[]> {
   const commits: Commit[] = []
   for await (const { value } of db.scan<Commit | null>({ keyType: 'tuple', includeInternal: true })) {
     if (value?.wakeAt === null && 'timeMs' in value) commits.push(value)
@@ -13,27 +13,27 @@ async function wakeDeletions(db: Holdfast): Promise<Commit[]> {
   return commits
 }
 
-describe('wake rows', () => {
-  it('are not all moved at the end of their period', () =>
+describe('timer index entries', () => {
+  it('are not all updated at the same instant when a period ends', () =>
     scenario({ modules: [listEntity({ shards: 16 })], limits: { timerIndexPeriodMs: 4_000 } }, async ({ app, cluster }) => {
       await Promise.all(upTo(24).map((id) => app.entity(List, `${id}`).ring('bell', 0)))
       await cluster.clock.sleep(8_500)
-      const times = (await wakeDeletions(cluster.db)).map(({ timeMs }) => timeMs)
+      const times = (await timerIndexDeletions(cluster.db)).map(({ timeMs }) => timeMs)
       expect(times).toHaveLength(24)
       expect(Math.max(...times) - Math.min(...times)).toBeGreaterThan(2_000)
     }))
 
-  it('go with the last message, but only once per period', () =>
+  it('are deleted with the last message, but only once per period', () =>
     scenario({}, async ({ app, cluster }) => {
       for (const item of upTo(3)) {
         await app.entity(List, 'a').tell('b', 'add', [item])
         await cluster.clock.sleep(200)
-        expect(await wakeDeletions(cluster.db)).toHaveLength(1)
+        expect(await timerIndexDeletions(cluster.db)).toHaveLength(1)
       }
     }))
 })
 
-it('a host whose scans are slow still reports every second', () =>
+it('a host whose scans are slow still sends a heartbeat every second', () =>
   scenario({}, async ({ app, cluster, hosts }) => {
     const { db, host } = hosts[0]!
     const scan = db.scan.bind(db)
