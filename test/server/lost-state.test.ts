@@ -11,11 +11,11 @@ const loseState = (node: TestNode) => rm(join(node.directory, 'state'), { recurs
 
 describe('a node whose state is lost', () => {
   test.each([
-    ['the file is missing', loseState, 'the state is lost: it does not contain sync marker'],
+    ['its directory is missing', loseState, 'the state is lost: it does not contain sync marker'],
     [
       'its record of damage is unreadable',
       (node: TestNode) => writeFile(join(node.directory, 'state', 'CORRUPTION.json'), '{'),
-      'the state database is corrupt: CORRUPTION.json is unreadable',
+      'the state is corrupt: CORRUPTION.json is unreadable',
     ],
   ])('reports it, keeps its replica ids, and gets its state from the others: %s', async (_, lose, what) => {
     const said = `error: ${what}`

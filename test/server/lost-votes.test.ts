@@ -65,7 +65,7 @@ describe('a data directory restored from an older copy', () => {
       0,
       expect.stringMatching(/^node 3 of cluster \w+ can be started again; .*moved to aside-1 in the data directory\n$/),
     ])
-    expect((await readdir(inside(old, 'aside-1'))).sort()).toEqual(['wal', 'state'])
+    expect((await readdir(inside(old, 'aside-1'))).sort()).toEqual(['state', 'wal'])
     await old.start()
     const db = await replaced(nodes, 3)
     await db.put('a', 1)
@@ -313,7 +313,7 @@ describe('a lost disk', () => {
       const from = needsPeer ? { from: { node: 3, join: one!.peer } } : {}
       const { aside } = await rejoinNode({ dataDirectory: node!.directory, ...from })
       expect((await readdir(inside(node!, aside!))).sort()).toEqual(
-        needsPeer ? ['wal', 'node.json', 'state'] : ['wal', 'state'],
+        needsPeer ? ['node.json', 'state', 'wal'] : ['state', 'wal'],
       )
       await node!.start()
       expect(node!.id).toBe(3)

@@ -109,7 +109,7 @@ describe('a node does not start, with a reason', () => {
     await mkdir(node.directory)
     await writeFile(join(node.directory, 'thesis.tex'), 'years of work')
     const { code, message } = await refusal(node.start())
-    expect([code, message]).toEqual(['INVALID_ARGUMENT', expect.stringContaining('holds thesis.tex')])
+    expect([code, message]).toEqual(['INVALID_ARGUMENT', expect.stringContaining('contains thesis.tex')])
     expect(await readdir(node.directory)).toEqual(['thesis.tex'])
   })
 })

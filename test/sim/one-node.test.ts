@@ -57,7 +57,7 @@ describe('the only node with a range', () => {
     await lose(cluster, NAMES[7]!)
     // For the record after it, a newer version may be missing.
     expect(await read(cluster, db)).toEqual([NAMES[7], NAMES[8]])
-    await expect(cluster.run(() => db.get(NAMES[7]!))).rejects.toThrow(/range 2 .*damaged/)
+    await expect(cluster.run(() => db.get(NAMES[7]!))).rejects.toThrow(/range 2 .*corrupt/)
     expect(await cluster.run(codeOf(() => db.delete(NAMES[7]!)))).toBe('DATA_LOSS')
     expect(await cluster.run(codeOf(() => db.put(NAMES[7]!, 'again', { ifAbsent: true })))).toBe('DATA_LOSS')
     expect(await cluster.run(codeOf(() => db.getMany([NAMES[1]!, NAMES[8]!])))).toBe('DATA_LOSS')
@@ -98,7 +98,7 @@ describe('the only node with a range', () => {
     const scan = async (start: string): Promise<void> => {
       for await (const { key } of db.scan({ start, end: 'l' })) found.push(key as string)
     }
-    await expect(cluster.run(() => scan('key'))).rejects.toThrow(/DATA_LOSS|damaged/)
+    await expect(cluster.run(() => scan('key'))).rejects.toThrow(/DATA_LOSS|corrupt/)
     expect(found).toEqual(NAMES.slice(0, 6))
     found.length = 0
     await cluster.run(() => scan(NAMES[9]!))
